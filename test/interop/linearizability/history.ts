@@ -1,0 +1,65 @@
+/** The history format of the Go checker in `checker/`, and the functions that build and run it. */
+import { execFile } from 'node:child_process';
+import { mkdtempSync, readFileSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { promisify } from 'node:util';
+import { directoryForTest } from '../../support/for-test.ts';
+import { install, type Skip } from '../peers.ts';
+
+const run = promisify(execFile);
+const sourceDirectory = join(import.meta.dirname, 'checker');
+
+export type OperationKind = 'export' | 'lookup' | 'search' | 'delete';
+
+/**
+ * - `rejected`: an export was rejected because its trace is deleted.
+ * - `not-found`: a deletion found no spans.
+ * - `unknown`: a write may take effect at any time after its call, or never.
+ */
+export type Outcome = 'ok' | 'rejected' | 'not-found' | 'unknown';
+
+export interface Operation {
+  readonly trace: string;
+  readonly node: string;
+  readonly kind: OperationKind;
+  readonly outcome: Outcome;
+  /** The span IDs that an export sent or a read returned. */
+  readonly spans: readonly string[];
+  /** Logical times. Only their order matters. */
+  readonly call: number;
+  readonly return: number;
+}
+
+/** `Unknown` means that Porcupine timed out. */
+export type Verdict = 'Ok' | 'Illegal' | 'Unknown';
+
+export type Checker = (history: readonly Operation[]) => Promise<Record<string, Verdict>>;
+
+/** Skips the test if Go or Porcupine is unavailable. A compile error in the checker fails the test instead. */
+export async function buildChecker(skip: Skip): Promise<Checker> {
+  const files = Object.fromEntries(
+    ['go.mod', 'go.sum'].map((file) => [file, readFileSync(join(sourceDirectory, file), 'utf8')]),
+  );
+  await install({ name: 'porcupine-1.3.1', command: 'go', args: ['mod', 'download'], files }, skip);
+  const directory = directoryForTest('porcupine');
+  const program = join(directory, 'checker');
+  await run('go', ['build', '-buildvcs=false', '-o', program, '.'], { cwd: sourceDirectory });
+  return async (history) => {
+    const path = join(directory, 'history.json');
+    writeFileSync(path, JSON.stringify(history));
+    const { stdout } = await run(program, [path], { maxBuffer: 2 ** 26 });
+    return JSON.parse(stdout) as Record<string, Verdict>;
+  };
+}
+
+/** Throws unless every trace is `Ok`, so a timeout is a failure. The error names a file with the failing traces. */
+export async function assertAccepted(check: Checker, history: readonly Operation[]): Promise<void> {
+  const verdicts = await check(history);
+  const failing = history.filter(({ trace }) => verdicts[trace] !== 'Ok').toSorted((a, b) => a.call - b.call);
+  if (failing.length === 0) return;
+  const path = join(mkdtempSync(join(tmpdir(), 'quorate-history-')), 'history.json');
+  writeFileSync(path, `[\n${failing.map((operation) => JSON.stringify(operation)).join(',\n')}\n]\n`);
+  const traces = [...new Set(failing.map(({ trace }) => `${trace} (${verdicts[trace]})`))];
+  throw new Error(`Porcupine did not accept ${traces.length} traces, including ${traces[0]}: see ${path}`);
+}

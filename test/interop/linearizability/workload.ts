@@ -1,0 +1,112 @@
+/**
+ * Concurrent clients that export, read and delete a few shared traces through every node.
+ *
+ * Checking linearizability is NP-complete, and every indeterminate write can double the search space. Each trace is
+ * therefore replaced after a fixed number of requests, which bounds its history however long a fault lasts.
+ */
+import { setTimeout as delay } from 'node:timers/promises';
+import type { SeededRandom } from '../../support/seeded-random.ts';
+import type { Operation } from './history.ts';
+import type { RecordingClient } from './recording-client.ts';
+
+const activeTraces = 3;
+/** A search must be able to list every span: see `searchSpansMax` in recording-client.ts. */
+const exportsPerTraceMax = 10;
+const deletionsPerTraceMax = 2;
+/** Reads are paced by exports. Otherwise they would use up a trace before a slow disk has stored any of its spans. */
+const readsPerExport = 4;
+const readsPerTraceMax = readsPerExport * (exportsPerTraceMax + 1);
+const thinkTimeMsMax = 30;
+const backoffMs = 100;
+
+interface Trace {
+  readonly id: string;
+  /** The trace can be deleted after this many exports. Infinity for half of the traces. */
+  readonly deleteAfter: number;
+  readonly spanIds: string[];
+  deletions: number;
+  reads: number;
+}
+
+export class Workload {
+  readonly #client: RecordingClient;
+  readonly #random: SeededRandom;
+  readonly #active: Trace[];
+  readonly #workers: Promise<void>[];
+  #error: Error | null = null;
+  #isStopped = false;
+
+  /** Starts the workers. Each sends one kind of request, so a blocked write never keeps a node from being read. */
+  constructor(client: RecordingClient, nodes: readonly string[], random: SeededRandom) {
+    this.#client = client;
+    this.#random = random;
+    this.#active = Array.from({ length: activeTraces }, () => this.#createTrace());
+    this.#workers = nodes.flatMap((node) => [
+      this.#run((trace) => this.#export(node, trace)),
+      this.#run((trace) => this.#delete(node, trace)),
+      this.#run((trace) => this.#read('lookup', node, trace)),
+      this.#run((trace) => this.#read('search', node, trace)),
+    ]);
+  }
+
+  /** Throws if a worker has received an unexpected response. */
+  assertHealthy(): void {
+    if (this.#error !== null) throw this.#error;
+  }
+
+  /** Resolves when all requests in flight have ended. */
+  async stop(): Promise<void> {
+    this.#isStopped = true;
+    await Promise.all(this.#workers);
+  }
+
+  /** `send` returns null if it has no request for the trace. */
+  async #run(send: (trace: Trace) => Promise<Operation | null> | null): Promise<void> {
+    try {
+      while (!this.#isStopped) {
+        const request = send(this.#pickTrace());
+        if (request !== null) {
+          const operation = await request;
+          if (operation === null || operation.outcome === 'unknown') await delay(backoffMs);
+        }
+        await delay(this.#random.between(1, thinkTimeMsMax));
+      }
+    } catch (error) {
+      this.#error ??= error as Error;
+    }
+  }
+
+  #export(node: string, { id, spanIds }: Trace): Promise<Operation | null> | null {
+    if (spanIds.length === exportsPerTraceMax) return null;
+    // Exporters retry, so some spans are sent twice.
+    const isRetry = spanIds.length > 0 && this.#random.below(8) === 0;
+    const spanId = isRetry ? this.#random.pick(spanIds) : this.#random.bytes(8).toString('hex');
+    spanIds.push(spanId);
+    return this.#client.export(node, id, spanId);
+  }
+
+  #delete(node: string, trace: Trace): Promise<Operation | null> | null {
+    if (trace.spanIds.length < trace.deleteAfter || trace.deletions === deletionsPerTraceMax) return null;
+    trace.deletions += 1;
+    return this.#client.delete(node, trace.id);
+  }
+
+  #read(kind: 'lookup' | 'search', node: string, trace: Trace): Promise<Operation | null> | null {
+    if (trace.reads === readsPerExport * (trace.spanIds.length + 1)) return null;
+    trace.reads += 1;
+    return this.#client[kind](node, trace.id);
+  }
+
+  #pickTrace(): Trace {
+    const trace = this.#random.pick(this.#active);
+    if (trace.reads < readsPerTraceMax) return trace;
+    const replacement = this.#createTrace();
+    this.#active[this.#active.indexOf(trace)] = replacement;
+    return replacement;
+  }
+
+  #createTrace(): Trace {
+    const deleteAfter = this.#random.below(2) === 0 ? this.#random.between(1, exportsPerTraceMax - 3) : Infinity;
+    return { id: this.#random.bytes(16).toString('hex'), deleteAfter, spanIds: [], deletions: 0, reads: 0 };
+  }
+}
