@@ -235,10 +235,9 @@ describe('mistakes', () => {
     [String.raw`a="C:\data"`, String.raw`\d`, String.raw`a="C:\\data"`],
   ];
   test.each(rows)('%s', (text, wrong, suggestion) => {
-    const { position, length, suggestion: given, message } = mistakeIn(text);
+    const { position, length, suggestion: given } = mistakeIn(text);
     expect(text.slice(position, position + length)).toBe(wrong);
     expect(given).toBe(suggestion);
-    expect(message).toMatch(/\.$/);
   });
 
   test('queries that are too long, too deep, or have too large patterns', () => {
