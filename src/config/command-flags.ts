@@ -86,7 +86,7 @@ export const searchSettings = table({
   },
   sort: {
     placeholder: groupOrderNames.join('|'),
-    description: 'What the first values of --by have most of.',
+    description: 'The measure by which the groups of --by are sorted, highest first.',
     parse: (text) => parseChoice(text, groupOrderNames),
     default: 'calls',
   },
@@ -133,20 +133,23 @@ export const tailSettings = table({
 export const deleteSettings = table({
   where: {
     placeholder: 'CONDITION',
-    description: 'Deletes all traces that match, for example user.id=4711. See search.md.',
+    description:
+      'Deletes all traces that match a search query, for example user.id=4711. See search.md for the syntax.',
     parse: (text) =>
       text.trim() === '' ? new Refusal('is empty, and would match every trace. Use for example user.id=4711') : text,
     default: '<none>',
   },
   ticket: {
     placeholder: 'TEXT',
-    description: 'Why, for example DSR-812. It is kept for ever, so name no person.',
+    description:
+      'Reason for the deletion, for example the ticket DSR-812. It is stored permanently, so do not include personal data.',
     parse: (text) => text,
     default: '<none>',
   },
   confirm: {
     placeholder: 'NUMBER',
-    description: 'For scripts: deletes if so many traces match. Without it, the command asks.',
+    description:
+      'Deletes without a prompt if this is the number of matching traces, for use in scripts. Without this flag, the command asks for confirmation.',
     parse: (text) => parseCount(text, { least: 1, most: limits.deletionTracesMax }),
     default: '<none>',
   },
@@ -171,7 +174,7 @@ export const deletionsSettings = table({
 export const servicesSettings = table({
   last: {
     placeholder: 'AGE',
-    description: 'How far back the numbers go.',
+    description: 'Time range that the statistics cover, ending now, for example 15m or 24h.',
     parse: parseAge,
     default: '1h',
   },
@@ -207,7 +210,7 @@ export const stopSettings = table({
   url: { ...nodeAccess.url, description: 'HTTP address of the node that is to stop.' },
   wait: {
     placeholder: 'AGE',
-    description: 'Gives up after this time.',
+    description: 'How long to wait until it is safe to stop the node. The command fails after this time.',
     parse: parseAge,
     default: '5m',
   },
@@ -316,7 +319,7 @@ export const recoverSettings = table({
 export const archiveChangeSettings = table({
   yes: {
     placeholder: '',
-    description: 'Does it. Without --yes the command only shows what it would do.',
+    description: 'Applies the change. Without --yes the command only shows what it would do.',
     parse: parseBare('yes'),
     default: 'false',
   },

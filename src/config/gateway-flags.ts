@@ -95,7 +95,7 @@ export const gatewaySettings = {
   cells: {
     placeholder: 'FILE',
     description:
-      'JSON file with several clusters, in place of --members: see cells.md. Changes count without a restart.',
+      'JSON file that lists several clusters (cells), each with its name, state and node URLs. Use it instead of --members. Changes are reloaded automatically. See cells.md.',
     parse: parseFile,
     default: '<none>',
   },

@@ -201,19 +201,21 @@ const access = {
   auth: {
     placeholder: 'FILE',
     description:
-      'JSON file with tokens and roles of clients: see security.md. Without it, everybody may do everything.',
+      'JSON file with the tokens and roles of clients. Changes are reloaded automatically. Without this file, every client has full access. See security.md.',
     parse: parseFile,
     default: '<none>',
   },
   oidc: {
     placeholder: 'FILE',
-    description: 'JSON file with your identity provider: see sign-in.md. Needs --auth.',
+    description:
+      'JSON file that configures an OpenID Connect provider, so that users can sign in to the web UI and with `quorate login`. Requires --auth. See sign-in.md.',
     parse: parseFile,
     default: '<none>',
   },
   audit: {
     placeholder: 'FILE',
-    description: 'File for the audit: a JSON line for each read, change and refusal. Default: the log.',
+    description:
+      'File for the audit log: one JSON line for each read of spans, each change to the cluster and each rejected request. Without this flag, these lines go to the main log.',
     parse: parseFile,
     default: '<none>',
   },
@@ -248,7 +250,8 @@ const sensitive = {
   },
   'redact-prompts': {
     placeholder: '',
-    description: 'Removes what AI agents, people and tools said.',
+    description:
+      'Removes prompts, model responses, and tool arguments and results from the spans of supported AI SDKs before they are stored. Use --redact for custom attributes. See agents.md.',
     parse: parseBare('redact-prompts'),
     default: 'false',
   },
@@ -269,31 +272,36 @@ const storage = {
   },
   archive: {
     placeholder: 'DIR|s3://BUCKET/PREFIX',
-    description: 'Where spans go before they expire: see archive.md.',
+    description:
+      'Archives spans as Parquet files in an S3 bucket, or in a directory that all nodes share. Spans do not expire until they are archived. Use the same value on all nodes. See archive.md.',
     parse: parsePlace,
     default: '<none>',
   },
   'archive-every': {
     placeholder: 'AGE',
-    description: 'Time between two files.',
+    description:
+      'How often a new archive file is written. A file is written earlier if enough spans have accumulated. Use the same value on all nodes.',
     parse: parseAge,
     default: '1h',
   },
   'archive-keep': {
     placeholder: 'SERVICE=AGE,...',
-    description: 'How long the archive keeps traces, for example payment=400d,*=30d.',
+    description:
+      'How long the archive keeps traces, by service and in whole days, for example payment=400d,*=30d. `*` matches all other services. A trace is kept for the longest period that applies to any of its services. Changes apply only to new files.',
     parse: parseKeepRules,
     default: '<for ever>',
   },
   'archive-proofs': {
     placeholder: '',
-    description: 'See proofs.md.',
+    description:
+      'Records hashes of archived traces, so that `quorate trace prove` can show an auditor that a trace has not changed since a checkpoint. Applies only to new archive files, and requires --archive. Use the same value on all nodes. See proofs.md.',
     parse: parseBare('archive-proofs'),
     default: 'false',
   },
   duckdb: {
     placeholder: 'FILE',
-    description: 'For searches of the archive.',
+    description:
+      'Path of the DuckDB executable, which the node runs to search the archive. Lookups by trace ID do not need it.',
     parse: parseFile,
     default: '<on the PATH>',
   },
@@ -320,25 +328,29 @@ const telemetry = {
   },
   'service-graph': {
     placeholder: '',
-    description: 'Metrics for the service graph of Grafana: see grafana.md. Give all nodes the same value.',
+    description:
+      'Adds metrics for the Grafana service graph to /metrics: calls between services, with their failures and durations. Use the same value on all nodes. See grafana.md.',
     parse: parseBare('service-graph'),
     default: 'false',
   },
   'watch-changes': {
     placeholder: '',
-    description: 'Looks every minute for what changed: see events.md. Give all nodes the same value.',
+    description:
+      'Checks recent traces every minute for changes, such as a rise in errors or latency, and reports each new change as an event and in /metrics. Use the same value on all nodes. See events.md.',
     parse: parseBare('watch-changes'),
     default: 'false',
   },
   'change-webhook': {
     placeholder: 'FILE',
-    description: 'File with URL and headers of a webhook for changes. Implies --watch-changes.',
+    description:
+      'File that configures a webhook for detected changes: the URL on the first line, followed by optional HTTP headers, one per line. Implies --watch-changes.',
     parse: parseFile,
     default: '<none>',
   },
   prices: {
     placeholder: 'FILE',
-    description: 'What tokens of AI models cost: see agents.md.',
+    description:
+      'JSON file with the token prices of AI models, in the LiteLLM format (model_prices_and_context_window.json). Quorate uses it to calculate the cost of model calls. See agents.md.',
     parse: parseFile,
     default: '<none>',
   },
@@ -353,7 +365,7 @@ const toolPorts = {
 const logging = {
   'log-level': {
     placeholder: logLevels.join('|'),
-    description: 'The least severe lines that are logged.',
+    description: 'Minimum severity of the messages that are logged.',
     parse: (text) => parseChoice(text, logLevels),
     default: 'info',
   },
