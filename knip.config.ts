@@ -25,6 +25,7 @@ const config: KnipConfig = {
     'test/fuzz/main.ts',
     'test/sim/main.ts',
     'test/tooling/*.ts',
+    'test/tooling/pipeline/run-{all,ci}.ts',
     // Loaded by --import.
     'test/system/fake-node.ts',
     // Forked.

@@ -116,12 +116,13 @@ export default defineConfig({
     // Matchers inside an expectation are typed any.
     { files: ['test/**'], rules: { 'typescript/no-unsafe-assignment': 'off', 'typescript/unbound-method': 'off' } },
     { files: ['src/raft/**'], rules: { 'house/pure-core': 'error' } },
+    { files: ['src/{traces,search,changes,api}/**'], rules: { 'house/no-raw-log': 'error' } },
     {
       files: ['src/cli/**', 'cluster/**', 'packaging/**', 'bench/**', 'demo/**', 'test/**'],
       rules: { 'no-console': 'off' },
     },
     {
-      files: ['*.config.ts', 'ui/vite.config.ts', 'test/tooling/house-rules.ts', 'test/tooling/run-errors.ts'],
+      files: ['*.config.ts', 'ui/vite.config.ts', 'test/tooling/house-rules.ts', 'test/tooling/run-reporter.ts'],
       rules: { 'import/no-default-export': 'off' },
     },
   ],

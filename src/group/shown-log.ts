@@ -1,6 +1,6 @@
 /**
  * The log as people may see it: its blocks come without the spans of deleted traces. Everything that answers clients reads the log
- * here, so no answer can forget a deletion. test/tooling/shown-log.test.ts checks that nothing goes around it.
+ * here, so no answer can forget a deletion. The lint rule `house/no-raw-log` enforces this.
  *
  * The blocks on the disk are rewritten in the background. Until then, a block with such spans is built again for each read.
  */

@@ -4,6 +4,8 @@
  * `import-direction`: imports run one way, `cli -> node -> api -> traces -> {search, group} -> {members, ap} -> upkeep -> replica -> store -> raft`,
  * with `otlp` and `transport` at the side. The table below is a list of what a folder *may* import; all else is refused,
  * types included. `pure-core`: nothing in the Raft core waits, so every test of it is a list of inputs.
+ * `no-raw-log`: code that serves clients reads the log through `ShownLog`, because the stored log still contains the spans of
+ * recently deleted traces.
  */
 import { isBuiltin } from 'node:module';
 import { dirname, relative, resolve, sep } from 'node:path';
@@ -220,6 +222,14 @@ interface Node {
   readonly type: string;
   readonly name?: string;
   readonly async?: boolean;
+  readonly object?: Node;
+  readonly property?: Node;
+  readonly key?: Node;
+  readonly properties?: readonly Node[];
+  readonly init?: Node | null;
+  readonly parent?: Node;
+  readonly typeAnnotation?: Node | null;
+  readonly typeName?: Node;
   readonly source?: { readonly value?: unknown } | null;
 }
 interface Context {
@@ -269,8 +279,29 @@ const pureCore = {
   },
 };
 
+/** Matches `parts` and `anything.parts`. */
+const isNodeParts = (node?: Node | null): boolean => (node?.property ?? node)?.name === 'parts';
+
+/** The stored log is reached through `NodeParts.entries` without an import, so `import-direction` cannot enforce this. */
+const noRawLog = {
+  create(context: Context) {
+    const message = 'The stored log can contain deleted traces: read it through ShownLog instead of parts.entries.';
+    return {
+      MemberExpression: (node: Node): void => {
+        if (node.property?.name === 'entries' && isNodeParts(node.object)) context.report({ node, message });
+      },
+      ObjectPattern: (node: Node): void => {
+        const isParts =
+          isNodeParts(node.parent?.init) || node.typeAnnotation?.typeAnnotation?.typeName?.name === 'NodeParts';
+        const hasEntries = node.properties?.some(({ key }) => key?.name === 'entries') === true;
+        if (isParts && hasEntries) context.report({ node, message });
+      },
+    };
+  },
+};
+
 // oxlint wants a plugin as a default export.
 export default {
   meta: { name: 'house' },
-  rules: { 'import-direction': importDirection, 'pure-core': pureCore },
+  rules: { 'import-direction': importDirection, 'pure-core': pureCore, 'no-raw-log': noRawLog },
 };

@@ -214,6 +214,21 @@ const cases: Readonly<Record<string, Case>> = {
     rule: 'eslint(no-console)',
   },
   'console in a command': { file: 'src/cli/good.ts', code: "console.log('x');\n" },
+  'a search reads the stored log': {
+    file: 'src/search/raw-member.ts',
+    code: 'export const read = (node: Node) => node.parts.entries.read(1);\n',
+    rule: 'house(no-raw-log)',
+  },
+  'a lookup destructures the stored log': {
+    file: 'src/traces/raw-variable.ts',
+    code: 'export const { log, entries } = node.parts;\n',
+    rule: 'house(no-raw-log)',
+  },
+  'a route takes the stored log as a parameter': {
+    file: 'src/api/raw-parameter.ts',
+    code: 'export const read = ({ entries }: NodeParts) => entries;\n',
+    rule: 'house(no-raw-log)',
+  },
   'a default export': { file: 'src/api/default.ts', code: 'export default 1;\n', rule: 'import(no-default-export)' },
 };
 

@@ -1,5 +1,35 @@
-/** Runs the vitest projects named on the command line, names what failed, and ends with one plain line, `N passed, N failed`. */
-import { conclude } from './test-report.ts';
+/**
+ * Runs the vitest projects named on the command line, and ends with `N passed, N failed`.
+ *
+ * --only TEXT   runs only the files whose path contains TEXT
+ * --slowest N   lists the N slowest files
+ */
+import { appendFileSync } from 'node:fs';
+import { parseArgs } from 'node:util';
+import { freshSeed } from '../support/seeded-random.ts';
+import { deepFiles } from './deep-files.ts';
+import { countsFileVariable } from './pipeline/job-runner.ts';
+import { printSummary, type TestCounts } from './test-report.ts';
 import { runVitest } from './vitest-run.ts';
 
-conclude(runVitest(process.argv.slice(2)));
+const { values, positionals: projects } = parseArgs({
+  allowPositionals: true,
+  options: { only: { type: 'string', multiple: true, default: [] }, slowest: { type: 'string', default: '0' } },
+});
+const countsFile = process.env[countsFileVariable];
+// A test that starts this script must not add to the counts of the outer run.
+delete process.env[countsFileVariable];
+process.env['SEED'] = String(freshSeed);
+
+const { passed, failures, skipped, durations, rerunCommands } = runVitest(projects, values.only);
+
+// A quick tier may skip tests in a deep file: the deep tier runs that file again, and reports anything that it skips.
+const isQuickTier = projects.every((name) => ['unit', 'sim', 'stories'].includes(name));
+const deferredFiles = isQuickTier ? deepFiles() : [];
+const counts: TestCounts = { passed, failures, skipped: skipped.filter(({ file }) => !deferredFiles.includes(file)) };
+
+for (const { file, seconds } of durations.toSorted((a, b) => b.seconds - a.seconds).slice(0, Number(values.slowest)))
+  console.log(`${seconds.toFixed(1).padStart(7)} s  ${file}`);
+for (const command of rerunCommands) console.log(`to repeat: SEED=${process.env['SEED']} ${command}`);
+if (countsFile !== undefined) appendFileSync(countsFile, `${JSON.stringify(counts)}\n`);
+printSummary(counts);

@@ -1,89 +1,101 @@
+/** Counts the results in vitest's JSON report, and prints the summary of a run. */
 import { relative } from 'node:path';
 
-const longestShown = 10;
-const lastWordsShown = 5;
+const errorLinesShown = 5;
 
-/** Reads the report of vitest's JSON reporter. A file that could not even be loaded counts as one failure. */
+export interface SkippedTest {
+  /** Relative to the repository root. */
+  readonly file: string;
+  readonly name: string;
+  readonly reason: string;
+}
+
 export interface TestCounts {
   readonly passed: number;
-  readonly failed: number;
-  readonly skipped: number;
-  /** What failed, each with why in a few lines, and where in the test it was. */
+  /** One entry for each failure, with its reason and location. A file that cannot be loaded counts as one failure. */
   readonly failures: readonly string[];
-  /** How long the tests of each file took. */
-  readonly files: readonly { readonly name: string; readonly ms: number }[];
-  /** Files of which the process died before all tests had a result. None of their tests are counted. */
+  readonly skipped: readonly SkippedTest[];
+}
+
+export interface FileDuration {
+  readonly file: string;
+  readonly seconds: number;
+}
+
+export interface ParsedReport extends Omit<TestCounts, 'skipped'> {
+  readonly durations: readonly FileDuration[];
+  /** Files whose worker exited before every test had a result. None of their tests are counted. */
   readonly lost: readonly string[];
 }
 
-export const noTests: TestCounts = { passed: 0, failed: 0, skipped: 0, failures: [], files: [], lost: [] };
-
-interface Report {
-  readonly testResults: readonly {
-    readonly name: string;
+interface FileReport {
+  readonly name: string;
+  readonly status: string;
+  readonly message?: string;
+  readonly startTime: number;
+  readonly endTime: number;
+  readonly assertionResults: readonly {
     readonly status: string;
-    readonly startTime: number;
-    readonly endTime: number;
-    readonly assertionResults: readonly {
-      readonly status: string;
-      readonly fullName: string;
-      readonly failureMessages?: readonly string[] | undefined;
-    }[];
+    readonly fullName: string;
+    readonly failureMessages?: readonly string[] | undefined;
   }[];
 }
 
-export function countTests(json: string): TestCounts {
-  const { testResults } = JSON.parse(json) as Report;
-  const isLost = ({ status, assertionResults: tests }: Report['testResults'][number]): boolean =>
+export function parseReport(json: string): ParsedReport {
+  const { testResults } = JSON.parse(json) as { readonly testResults: readonly FileReport[] };
+  const isLost = ({ status, assertionResults: tests }: FileReport): boolean =>
     tests.some((test) => test.status === 'pending') || (tests.length === 0 && status !== 'failed');
-  const ended = testResults.filter((file) => !isLost(file));
-  let passed = 0;
-  let skipped = 0;
-  const failures: string[] = [];
-  for (const file of ended) {
-    const failuresBefore = failures.length;
-    for (const test of file.assertionResults) {
-      if (test.status === 'passed') passed += 1;
-      else if (test.status === 'failed') failures.push(`${test.fullName}: ${reasonOf(test.failureMessages?.[0])}`);
-      else skipped += 1;
-    }
-    if (file.status === 'failed' && failures.length === failuresBefore)
-      failures.push(`${file.name}: it could not be run`);
-  }
-  const files = ended.map(({ name, startTime, endTime }) => ({ name, ms: endTime - startTime }));
-  const lost = testResults.filter(isLost).map(({ name }) => name);
-  return { passed, failed: failures.length, skipped, failures, files, lost };
+  const finished = testResults.filter((file) => !isLost(file));
+  return {
+    passed: finished.flatMap((file) => file.assertionResults).filter((test) => test.status === 'passed').length,
+    failures: finished.flatMap(listFailures),
+    durations: finished.map((file) => ({
+      file: relative('.', file.name),
+      seconds: (file.endTime - file.startTime) / 1_000,
+    })),
+    lost: testResults.filter(isLost).map(({ name }) => relative('.', name)),
+  };
 }
 
-/** The first line and the place. For a test that ran out of time vitest gives the place alone, under a name of its own. */
-function reasonOf(message = 'no reason was given'): string {
+function listFailures({ name, status, message, assertionResults }: FileReport): string[] {
+  const failures = assertionResults
+    .filter((test) => test.status === 'failed')
+    .map((test) => `${test.fullName}: ${summarizeError(test.failureMessages?.[0])}`);
+  if (status !== 'failed' || failures.length > 0) return failures;
+  return [`${relative('.', name)}: ${summarizeError(message || 'failed outside of a test')}`];
+}
+
+/** Returns the first line and the location. For a timeout, vitest reports only a placeholder error with the location. */
+function summarizeError(message = 'no reason given'): string {
   const [first = '', ...rest] = message.split('\n    at ', 1)[0]?.split('\n') ?? [];
-  // What ends with a colon goes on: the last words of a process, for example.
-  const reason = first.endsWith(':') ? [first, ...rest.slice(-lastWordsShown)].join('\n  ') : first;
-  const [place] = /[\w.-]+\.test\.ts:\d+/.exec(message) ?? [];
-  return `${reason.includes('STACK_TRACE_ERROR') ? 'it ran out of time' : reason}${place === undefined ? '' : ` (${place})`}`;
+  // A trailing colon introduces details, such as the last output of a process.
+  const reason = first.endsWith(':') ? [first, ...rest.slice(-errorLinesShown)].join('\n  ') : first;
+  const [location] = /[\w.-]+\.test\.ts:\d+/.exec(message) ?? [];
+  return `${reason.includes('STACK_TRACE_ERROR') ? 'timed out' : reason}${location === undefined ? '' : ` (${location})`}`;
 }
 
-/** `12 passed, 0 failed`; skipped tests are named only when there are any. */
-export function summaryLine({ passed, failed, skipped }: TestCounts): string {
-  return `${passed} passed, ${failed} failed${skipped > 0 ? ` (${skipped} skipped)` : ''}`;
+export function sumCounts(runs: readonly TestCounts[]): TestCounts {
+  return {
+    passed: runs.reduce((total, run) => total + run.passed, 0),
+    failures: runs.flatMap((run) => run.failures),
+    skipped: runs.flatMap((run) => run.skipped),
+  };
 }
 
-export function sumOf(runs: readonly TestCounts[]): TestCounts {
-  const sum = (count: 'passed' | 'failed' | 'skipped'): number => runs.reduce((total, run) => total + run[count], 0);
-  const failures = runs.flatMap((run) => run.failures);
-  const files = runs.flatMap((run) => run.files);
-  // They ran again, or are among the failures.
-  return { passed: sum('passed'), failed: sum('failed'), skipped: sum('skipped'), failures, files, lost: [] };
+export const countFailure = (failure: string): TestCounts => ({ passed: 0, failures: [failure], skipped: [] });
+
+export const formatSkip = ({ file, name, reason }: SkippedTest): string => `${file} > ${name}: ${reason}`;
+
+/** Formats a duration as right-aligned `m:ss`. */
+export function formatSeconds(seconds: number): string {
+  const whole = Math.round(seconds);
+  return `${Math.floor(whole / 60)}:${String(whole % 60).padStart(2, '0')}`.padStart(6);
 }
 
-/** Names the longest files and what failed, and ends with the summary. Exit code 0 only when there were tests and none failed. */
-export function conclude(counts: TestCounts): void {
-  const longest = counts.files.toSorted((a, b) => b.ms - a.ms).slice(0, longestShown);
-  console.log(`\nthe longest of ${counts.files.length} files:`);
-  for (const { name, ms } of longest)
-    console.log(`${(ms / 1_000).toFixed(1).padStart(7)} s  ${relative(process.cwd(), name)}`);
-  for (const failure of counts.failures) console.log(`failed: ${failure}`);
-  console.log(`\n${summaryLine(counts)}`);
-  process.exitCode = counts.passed + counts.skipped > 0 && counts.failed === 0 ? 0 : 1;
+/** Lists skips and failures, ends with `N passed, N failed`, and sets the exit code. */
+export function printSummary({ passed, failures, skipped }: TestCounts): void {
+  for (const test of skipped) console.log(`skipped: ${formatSkip(test)}`);
+  for (const failure of failures) console.log(`failed: ${failure}`);
+  console.log(`\n${passed} passed, ${failures.length} failed`);
+  process.exitCode = failures.length === 0 ? 0 : 1;
 }

@@ -1,65 +1,77 @@
-/** Runs vitest: its output as it comes, and what its own report counts. */
+/** Runs vitest with short output: progress, and the errors and console output of failed tests only. */
 import { spawnSync } from 'node:child_process';
 import { existsSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
-import { join, relative } from 'node:path';
-import { errorsFileVariable, type RunErrors } from './run-errors.ts';
-import { countTests, noTests, sumOf, type TestCounts } from './test-report.ts';
+import { join } from 'node:path';
+import { detailsFileVariable, type RunDetails } from './run-reporter.ts';
+import { countFailure, parseReport, sumCounts, type FileDuration, type TestCounts } from './test-report.ts';
 
-/** No run takes so long; one that does is ended, and failed. */
-const timeoutMs = 40 * 60_000;
+/** Tests have their own timeouts. This one only stops a worker that is stuck in a synchronous loop. */
+const hangTimeoutMs = 12 * 3_600_000;
 
-interface Run {
-  readonly counts: TestCounts;
+export interface VitestResult extends TestCounts {
+  readonly durations: readonly FileDuration[];
+  readonly rerunCommands: readonly string[];
+}
+
+interface Attempt extends VitestResult {
+  readonly lost: readonly string[];
   readonly deaths: readonly string[];
 }
 
-/**
- * Processes of vitest die now and then without a word (vitest 4, Node.js 24). The tests of such a file run again, once, and it is said.
- */
-export function runVitest(projects: readonly string[], files: readonly string[] = []): TestCounts {
-  const words = projects.flatMap((name) => ['--project', name]);
-  const { counts, deaths } = runOnce([...words, ...files]);
-  if (counts.lost.length === 0) return counts;
-  const names = counts.lost.map((file) => relative(process.cwd(), file)).join(', ');
-  console.log(`\nThe process of ${names} died (${deaths.join(', ') || 'nobody knows how'}). Its tests run again.`);
-  const again = runOnce([...words, ...counts.lost]).counts;
-  const failures = again.lost.map((file) => `${relative(process.cwd(), file)}: its process died twice`);
-  return sumOf([
-    counts,
-    { ...again, failed: again.failed + failures.length, failures: [...again.failures, ...failures] },
-  ]);
+/** Workers of vitest 4 occasionally crash on Node.js 24 without an error. The affected files are retried once. */
+export function runVitest(projects: readonly string[], filters: readonly string[]): VitestResult {
+  const first = runOnce(projects, filters);
+  if (first.lost.length === 0) return first;
+  console.log(
+    `\nThe worker for ${first.lost.join(', ')} exited (${first.deaths.join(', ') || 'cause unknown'}). Retrying.`,
+  );
+  const second = runOnce(projects, first.lost);
+  const crashes = second.lost.map((file) => countFailure(`${file}: the worker exited unexpectedly twice`));
+  return {
+    ...sumCounts([first, second, ...crashes]),
+    durations: [...first.durations, ...second.durations],
+    rerunCommands: [...first.rerunCommands, ...second.rerunCommands],
+  };
 }
 
-function runOnce(words: readonly string[]): Run {
-  const folder = mkdtempSync(join(tmpdir(), 'quorate-tests-'));
-  const [reportFile, errorsFile] = [join(folder, 'report.json'), join(folder, 'errors.json')];
-  const reporters = ['default', 'json', './test/tooling/run-errors.ts'].map((name) => `--reporter=${name}`);
+function runOnce(projects: readonly string[], filters: readonly string[]): Attempt {
+  const directory = mkdtempSync(join(tmpdir(), 'quorate-tests-'));
+  const reportFile = join(directory, 'report.json');
+  const detailsFile = join(directory, 'details.json');
+  const selection = [...projects.flatMap((name) => ['--project', name]), ...filters];
+  const reporters = ['minimal', 'json', './test/tooling/run-reporter.ts'].map((name) => `--reporter=${name}`);
+  const color = process.stdout.isTTY ? [] : ['--no-color'];
   try {
     const { status, signal } = spawnSync(
       process.execPath,
-      ['node_modules/vitest/vitest.mjs', 'run', ...words, ...reporters, `--outputFile.json=${reportFile}`],
+      [
+        'node_modules/vitest/vitest.mjs',
+        'run',
+        ...selection,
+        ...reporters,
+        ...color,
+        `--outputFile.json=${reportFile}`,
+      ],
       {
         stdio: ['ignore', 'inherit', 'inherit'],
-        timeout: timeoutMs,
-        env: { ...process.env, [errorsFileVariable]: errorsFile },
+        timeout: hangTimeoutMs,
+        env: { ...process.env, [detailsFileVariable]: detailsFile },
       },
     );
-    const counts = existsSync(reportFile) ? countTests(readFileSync(reportFile, 'utf8')) : noTests;
-    const { errors, deaths } = existsSync(errorsFile)
-      ? (JSON.parse(readFileSync(errorsFile, 'utf8')) as RunErrors)
-      : { errors: [], deaths: [] };
-    const ran = counts.passed + counts.failed + counts.skipped + counts.lost.length > 0;
-    const isExplained = status === 0 || counts.failed > 0 || counts.lost.length > 0;
-    if (isExplained && errors.length === 0 && ran) return { counts, deaths };
-    const why =
-      errors.length > 0 ? errors : [`vitest ended with ${signal ?? `exit code ${status}`}, and no test says why`];
-    const failures = why.map((one) => `${words.join(' ')}: ${one}`);
-    return {
-      counts: { ...counts, failed: counts.failed + failures.length, failures: [...counts.failures, ...failures] },
-      deaths,
-    };
+    const report = parseReport(existsSync(reportFile) ? readFileSync(reportFile, 'utf8') : '{"testResults":[]}');
+    const details: RunDetails = existsSync(detailsFile)
+      ? (JSON.parse(readFileSync(detailsFile, 'utf8')) as RunDetails)
+      : { errors: [], deaths: [], skipped: [], rerunCommands: [] };
+    const skipped = details.skipped.filter(({ file }) => !report.lost.includes(file));
+    const errors = [...details.errors];
+    if (errors.length + report.failures.length + report.lost.length === 0) {
+      if (status !== 0) errors.push(`vitest exited with ${signal ?? `code ${status}`} without a failed test`);
+      else if (report.passed + skipped.length === 0) errors.push('no tests ran');
+    }
+    const failures = [...report.failures, ...errors.map((error) => `${selection.join(' ')}: ${error}`)];
+    return { ...report, failures, skipped, deaths: details.deaths, rerunCommands: details.rerunCommands };
   } finally {
-    rmSync(folder, { recursive: true, force: true });
+    rmSync(directory, { recursive: true, force: true });
   }
 }

@@ -1,0 +1,82 @@
+/** Runs one job through `make`, and collects its counts and duration. */
+import { spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { countFailure, formatSeconds, sumCounts, type TestCounts } from '../test-report.ts';
+import { buildMakeArguments, type Job, type Stage } from './jobs.ts';
+
+/** Names a file to which each run of run-tests.ts appends its `TestCounts` as one line of JSON. */
+export const countsFileVariable = 'TEST_COUNTS_FILE';
+
+/** Inherited from the caller's shell or `make`, these would change which tests a job runs, or how. */
+const clearedVariables = ['MAKEFLAGS', 'ONLY', 'DEEP', 'SIM_SEEDS', 'PROGRAM', 'UPDATE', 'CHANGED_FILES'];
+/** The exit code of timeout(1) when the limit is reached. */
+const timedOutCode = 124;
+
+export interface JobResult extends Job, TestCounts {
+  readonly seconds: number;
+}
+
+interface JobOptions {
+  readonly env?: Readonly<Record<string, string>>;
+  /** After this time, the job's process group is terminated and the job fails. */
+  readonly timeoutSeconds?: number;
+}
+
+export async function runJob(job: Job, { env = {}, timeoutSeconds }: JobOptions = {}): Promise<JobResult> {
+  const directory = mkdtempSync(join(tmpdir(), 'quorate-job-'));
+  const countsFile = join(directory, 'counts.jsonl');
+  writeFileSync(countsFile, '');
+  const makeArguments = buildMakeArguments(job);
+  const make = ['make', '--no-print-directory', ...makeArguments];
+  const [command = '', ...args] =
+    timeoutSeconds === undefined ? make : ['timeout', '--kill-after=30', String(Math.ceil(timeoutSeconds)), ...make];
+  const inherited = Object.entries(process.env).filter(([name]) => !clearedVariables.includes(name));
+  const startMs = performance.now();
+  const child = spawn(command, args, {
+    stdio: ['ignore', 'inherit', 'inherit'],
+    env: { ...Object.fromEntries(inherited), ...env, [countsFileVariable]: countsFile },
+  });
+  // timeout(1) moves the job to its own process group, which a signal from the terminal does not reach.
+  const interrupt = (signal: NodeJS.Signals): void => {
+    child.kill(signal);
+    rmSync(directory, { recursive: true, force: true });
+    process.kill(process.pid, signal);
+  };
+  process.once('SIGINT', interrupt).once('SIGTERM', interrupt);
+  try {
+    const [code, signal] = (await once(child, 'exit')) as [number | null, string | null];
+    const lines = readFileSync(countsFile, 'utf8').split('\n').filter(Boolean);
+    const runs = lines.map((line) => JSON.parse(line) as TestCounts);
+    // A failure outside of the tests, such as a lint error, counts as one failure.
+    if (runs.length === 0 || (code !== 0 && sumCounts(runs).failures.length === 0)) {
+      const cause = code === timedOutCode ? 'timed out' : `exited with ${signal ?? `code ${code}`}`;
+      runs.push(
+        countFailure(`make ${makeArguments.join(' ')}: ${cause} before its tests finished; see its output above`),
+      );
+    }
+    return { ...job, ...sumCounts(runs), seconds: (performance.now() - startMs) / 1_000 };
+  } finally {
+    process.off('SIGINT', interrupt).off('SIGTERM', interrupt);
+    rmSync(directory, { recursive: true, force: true });
+  }
+}
+
+export function printStageDurations(results: readonly JobResult[]): void {
+  const printRow = (name: Stage | 'total', jobs: readonly JobResult[]): void => {
+    const { passed, failures } = sumCounts(jobs);
+    const seconds = jobs.reduce((total, job) => total + job.seconds, 0);
+    console.log(
+      `${formatSeconds(seconds)}  ${name.padEnd(10)}  jobs: ${jobs.length}, passed: ${passed}, failed: ${failures.length}`,
+    );
+  };
+  console.log('\nDuration of each stage (m:ss):');
+  for (const stage of new Set(results.map((result) => result.stage)))
+    printRow(
+      stage,
+      results.filter((result) => result.stage === stage),
+    );
+  printRow('total', results);
+}

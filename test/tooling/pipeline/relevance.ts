@@ -1,0 +1,50 @@
+/** Decides how closely a set of changed files concerns a job. This is a heuristic; the rotation covers what it misses. */
+import { dirname } from 'node:path';
+import { listImports } from '../deep-files.ts';
+import { isPlantJob, type Job } from './jobs.ts';
+
+/** `direct`: the test or one of its declared inputs changed. `module`: the code that it tests changed. */
+export type Relevance = 'direct' | 'module' | 'none';
+
+const buildInputs = ['packaging/', 'bin/', 'package.json', 'package-lock.json', 'Makefile'];
+const exporterInputs = ['src/api/otlp/', 'docs/integrations.md'];
+
+/** Inputs that imports and names do not reveal. Keys are prefixes of job IDs, and values are prefixes of paths. */
+const declaredInputs: Readonly<Record<string, readonly string[]>> = {
+  packages: [...buildInputs, 'test/packages/', 'cluster/systemd/', 'cluster/chart/', 'docs/install.md'],
+  containers: [...buildInputs, 'test/containers/', 'Dockerfile', 'cluster/compose.yaml', 'cluster/containers.ts'],
+  'test/interop/archive': ['docs/archive.md'],
+  'test/interop/chart': ['cluster/chart/', 'cluster/k8s/'],
+  'test/interop/collector': exporterInputs,
+  'test/interop/exporter-retries': exporterInputs,
+  'test/interop/kubernetes': ['cluster/k8s/'],
+  'test/interop/linearizability': ['test/interop/linearizability', 'src/raft/', 'src/replica/', 'src/group/'],
+  'test/interop/sdks': exporterInputs,
+  'test/sim/': ['test/sim/', 'src/raft/', 'src/replica/'],
+  'test/system/kubernetes': ['cluster/k8s/'],
+  'test/system/newcomer': ['README.md'],
+  'test/system/promtool': ['cluster/prometheus/'],
+  'test/system/release-': ['test/releases/'],
+  'test/system/systemd': ['cluster/systemd/'],
+};
+
+export const isPlantInput = (path: string): boolean => path.startsWith('src/') || path.startsWith('test/sim/');
+
+export function assessRelevance(job: Job, changed: readonly string[]): Relevance {
+  if (isPlantJob(job)) return changed.some(isPlantInput) ? 'direct' : 'none';
+  const imports = job.id === job.stage ? [] : listImports(job.id);
+  const inputs = [
+    job.id,
+    ...imports.filter((path) => path.startsWith(`${dirname(job.id)}/`)),
+    ...Object.entries(declaredInputs).flatMap(([prefix, paths]) => (job.id.startsWith(prefix) ? paths : [])),
+  ];
+  if (changed.some((path) => inputs.some((input) => path.startsWith(input)))) return 'direct';
+  // For example, test/system/archive-join.test.ts tests src/archive/ and src/gateway/join/.
+  const words = job.id.split(/[/.-]/);
+  const isTested = (path: string): boolean =>
+    imports.includes(path) ||
+    dirname(path)
+      .split('/')
+      .some((directory) => words.includes(directory));
+  return changed.some((path) => path.startsWith('src/') && isTested(path)) ? 'module' : 'none';
+}

@@ -1,0 +1,48 @@
+/**
+ * `make test-all`: runs every job, and resumes an earlier run of the same tree and seed.
+ *
+ * --fresh      discards the saved results first
+ * --durations  writes the measured durations to the table that CI uses
+ * --only TEXT  runs only the jobs whose ID contains TEXT
+ */
+import { rmSync } from 'node:fs';
+import { parseArgs } from 'node:util';
+import { freshSeed } from '../../support/seeded-random.ts';
+import { countFailure, printSummary, sumCounts } from '../test-report.ts';
+import { durationsFile, mergeDurations, readDurations, writeDurations } from './durations.ts';
+import { hashWorkTree } from './git-tree.ts';
+import { printStageDurations, runJob } from './job-runner.ts';
+import { listJobs } from './jobs.ts';
+import { runResumably } from './resumable-run.ts';
+
+const stateFile = '.test-all.json';
+
+const { values } = parseArgs({
+  options: { fresh: { type: 'boolean' }, durations: { type: 'boolean' }, only: { type: 'string', default: '' } },
+});
+if (values.fresh === true) rmSync(stateFile, { force: true });
+
+const allJobs = listJobs();
+const jobs = allJobs.filter(({ id }) => id.includes(values.only));
+console.log(`SEED=${freshSeed}`);
+const { results, isConsistent } = await runResumably(jobs, {
+  stateFile,
+  // No test reads the duration table, so refreshing it does not invalidate the results.
+  computeKey: () => `${hashWorkTree('.', [durationsFile])} ${freshSeed}`,
+  runJob: async (job) => runJob(job, { env: { SEED: String(freshSeed) } }),
+  log: console.log,
+});
+
+printStageDurations(results);
+if (values.durations === true) {
+  writeDurations(mergeDurations(readDurations(), allJobs, results));
+  console.log(`Updated ${durationsFile}.`);
+}
+if (jobs.length < allJobs.length) console.log(`This was a partial run: ${jobs.length} of ${allJobs.length} jobs.`);
+printSummary(
+  sumCounts([
+    ...results,
+    ...(jobs.length > 0 ? [] : [countFailure(`no job matches "${values.only}"`)]),
+    ...(isConsistent ? [] : [countFailure('the working tree changed during the run: run `make test-all` again')]),
+  ]),
+);
