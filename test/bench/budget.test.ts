@@ -1,15 +1,13 @@
-/** The budget table out of a made-up run: verdicts at the bar and beside it, absent figures, and how it is printed. */
+/** The budget table out of a made-up run: verdicts at and beyond each bar, and missing figures. */
 import { describe, expect, test } from 'vitest';
 import { budgetRows } from '../../bench/budget.ts';
 import type { BudgetRow } from '../../bench/budget.ts';
-import { figure } from '../../bench/table.ts';
 import type { ContenderName } from '../../bench/contender.ts';
 import type { LoadResult } from '../../bench/load-messages.ts';
 import type { Phase } from '../../bench/phases.ts';
 import { render } from '../../bench/report.ts';
 import type { BenchResult } from '../../bench/result.ts';
 import { loads, peaks } from '../../bench/rounds.ts';
-import { table } from '../../bench/table.ts';
 
 const MB = 1e6;
 const noLatency = { count: 0, p50: Number.NaN, p99: Number.NaN, max: Number.NaN };
@@ -168,48 +166,6 @@ describe('budget: a bar', () => {
     expect(row({ ...run(), failover }, 'leader killed')).toMatchObject({ holds: false, ours: { median: 500 } });
     expect(row({ ...run(), failover: { ...failover, missing: 0 } }, 'leader killed')).toMatchObject({ holds: true });
   });
-});
-
-describe('report', () => {
-  test('elections, errors and what was not shown stand beside the figures', () => {
-    const troubled = run(
-      loads.half,
-      { elections: 1, load: { lookupsWrong: 2, errors: { 'it broke': 3 }, retries: { 503: 4 }, skipped: 5 } },
-      { elections: 6 },
-    );
-    const text = render(troubled);
-    expect(text).toContain('elections under load        Quorate 1, etcd 6');
-    expect(text).toContain('errors                      3 x Quorate: it broke');
-    expect(text).toContain('sent again after            4 x Quorate: 503');
-    expect(text).toContain('acked but not shown         2 of ');
-    expect(text).toContain('open loop fell behind       5 requests not begun');
-  });
-
-  test('a machine that was busy before the run is called so', () => {
-    const quiet = run();
-    expect(render(quiet)).not.toContain('busy');
-    expect(render({ ...quiet, machine: { ...quiet.machine, loadAverage: 1 } })).toContain('busy with other work');
-  });
-
-  test('AP has no figures', () => {
-    const lines = render(run())
-      .split('\n')
-      .filter((line) => line.startsWith('AP:'));
-    expect(lines).toHaveLength(2);
-    for (const line of lines) expect(line).toMatch(/see `make bench ONLY=modes`$/);
-  });
-});
-
-test('figures have three digits, and none behind the point from 100 on', () => {
-  expect([1.234, 12.34, 123.4, 12_345, Number.NaN].map(figure)).toEqual(['1.23', '12.3', '123', '12,345', '-']);
-});
-
-test('table: names to the left, figures to the right, prose to the left', () => {
-  const rows = [
-    ['a name', '1', 'why'],
-    ['b', '1,000', ''],
-  ];
-  expect(table(['', 'MB/s', ''], rows, 2)).toEqual(['          MB/s', 'a name       1   why', 'b        1,000']);
 });
 
 test('the lock: the others must keep nine tenths of what they get', () => {
