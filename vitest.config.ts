@@ -1,10 +1,24 @@
 /**
- * `make test` runs three projects: `unit` is quick and pure, `sim` runs the simulator, `stories` starts real processes. What takes
- * long is in `deep`, which `make test-deep` runs: test/system, and the others' files that do more when there is time. `make test-ui` runs `browser`: the web UI in Chromium.
- * `make test-packages` runs `packages`, and `make test-containers` runs `containers`. `make interop` runs `interop`: real clients and servers from the package registries.
+ * `make test` runs three projects: `unit`, `sim` (the simulator) and `stories` (real processes). `make test-deep` runs `deep`:
+ * test/system, and the files that import test/support/depth.ts, with all their inputs. `make test-ui` runs `browser`,
+ * `make test-packages` runs `packages`, `make test-containers` runs `containers`, and `make interop` runs `interop`.
  */
+import { join } from 'node:path';
 import { defineConfig } from 'vitest/config';
+import { hangTimeoutMs } from './test/support/timeouts.ts';
 import { deepFiles } from './test/tooling/deep-files.ts';
+
+/** These only detect hangs. No test may come close to them, even on a slow, busy machine. */
+const timeouts = { testTimeout: 600_000, hookTimeout: 600_000, expect: { poll: { timeout: hangTimeoutMs } } };
+
+/**
+ * Node.js imports the sources itself, as it does in production. Vite's module runner would transform every file and turn each use
+ * of an import into a getter call. Without it, `vi.mock` and `vi.resetModules` are not available.
+ */
+const nativeImports = { viteModuleRunner: false, nodeLoader: false };
+
+/** The cache that bin/quorate uses, so that test workers, worker threads and child processes share compiled code. */
+const compileCache = { NODE_COMPILE_CACHE: join(import.meta.dirname, 'node_modules/.cache/node-compile-cache') };
 
 export default defineConfig({
   test: {
@@ -21,9 +35,17 @@ export default defineConfig({
           exclude: ['sim', 'stories', 'system', 'browser', 'containers', 'interop', 'packages'].map(
             (folder) => `test/${folder}/**`,
           ),
-          setupFiles: ['test/support/patient-searches.ts'],
-          testTimeout: 60_000,
-          hookTimeout: 60_000,
+          // Importing the product once per worker instead of once per file saves much CPU time.
+          isolate: false,
+          experimental: nativeImports,
+          env: { ...compileCache, EXTEND_DEADLINES: '1' },
+          globalSetup: ['test/support/bundle-cli.ts'],
+          setupFiles: [
+            'test/support/unit-setup.ts',
+            'test/support/seed-fast-check.ts',
+            'test/support/patient-searches.ts',
+          ],
+          ...timeouts,
         },
       },
       {
@@ -31,7 +53,8 @@ export default defineConfig({
         test: {
           name: 'sim',
           include: ['test/sim/**/*.test.ts'],
-          testTimeout: 120_000,
+          setupFiles: ['test/support/seed-fast-check.ts'],
+          ...timeouts,
         },
       },
       {
@@ -39,8 +62,10 @@ export default defineConfig({
         test: {
           name: 'stories',
           include: ['test/stories/**/*.test.ts'],
-          testTimeout: 120_000,
-          hookTimeout: 120_000,
+          isolate: false,
+          experimental: nativeImports,
+          env: compileCache,
+          ...timeouts,
           // One more than two cores can run: each waits for an election or a deadline now and then.
           maxWorkers: 3,
           // After all others: what starves them looks like a fault.
@@ -96,9 +121,8 @@ export default defineConfig({
           name: 'deep',
           include: [...deepFiles()],
           env: { DEEP: '1' },
-          setupFiles: ['test/support/patient-searches.ts'],
-          testTimeout: 600_000,
-          hookTimeout: 120_000,
+          setupFiles: ['test/support/seed-fast-check.ts', 'test/support/patient-searches.ts'],
+          ...timeouts,
           maxWorkers: 1,
           sequence: { groupOrder: 2 },
         },

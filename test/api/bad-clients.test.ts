@@ -462,7 +462,7 @@ describe('connections', () => {
 
 describe('bounds of time and number', () => {
   test('headers that do not come: 408, a body: 503, and the room is free again', async () => {
-    const impatient = await OneNode.start({ headersTimeoutMs: 100, requestTimeoutMs: 200 });
+    const impatient = await OneNode.start({ headersTimeoutMs: 1_000, requestTimeoutMs: 2_000 });
     const { port } = impatient.node.http;
     const headless = connect(port, '127.0.0.1');
     const bodiless = connect(port, '127.0.0.1');

@@ -56,7 +56,7 @@ test('an export and lookups are counted by method, route and status, and so are 
   const counted = async (labels: Record<string, string>, family: string): Promise<void> => {
     const text = Object.entries(labels).map(([name, value]) => `${name}="${value}"`);
     // A request is counted after its answer, so the client can be a little earlier.
-    await expect.poll(() => node.metric(`${family}_count{${text.join()}}`), { timeout: 20_000 }).toBe(1);
+    await expect.poll(() => node.metric(`${family}_count{${text.join()}}`)).toBe(1);
   };
   for (const [method, route, status] of [
     ['POST', '/v1/traces', '200'],

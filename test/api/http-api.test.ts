@@ -7,6 +7,7 @@ import { silentLogger } from '../../src/logger.ts';
 import { type HttpAnswer, HttpClient, type HttpRequest } from '../support/http.ts';
 import { smallExport } from '../support/otlp-workload.ts';
 import { SeededRandom } from '../support/seeded-random.ts';
+import { hangTimeoutMs } from '../support/timeouts.ts';
 import { OneNode, shopOrigin } from './one-node.ts';
 
 const random = new SeededRandom(11);
@@ -329,7 +330,7 @@ describe('pages in browsers', () => {
   });
   afterAll(() => client.close());
   const send = (request: Omit<HttpRequest, 'timeoutMs'>): Promise<HttpAnswer> =>
-    client.send({ ...request, timeoutMs: 10_000 });
+    client.send({ ...request, timeoutMs: hangTimeoutMs });
   const stranger = 'https://stranger.example';
 
   test('a browser that asks first is told what its page may do', async () => {

@@ -10,6 +10,7 @@ import type { Mode } from '../../src/raft/types.ts';
 import { metric } from '../support/metrics.ts';
 import { eventually } from '../support/quorate-client.ts';
 import { LeakWatch } from '../support/secrets.ts';
+import { extendRequestDeadlines } from '../support/time-limits.ts';
 
 /** Pages of it may use the node. */
 export const shopOrigin = 'https://shop.example';
@@ -71,6 +72,7 @@ export class OneNode {
     logger?: Logger,
     retention: RetentionLimits = { ageMs: null, bytes: null },
   ): Promise<OneNode> {
+    extendRequestDeadlines();
     const leaks = new LeakWatch();
     const anyPort = { host: '127.0.0.1', port: 0 };
     const node = await startNode(

@@ -8,7 +8,7 @@ import { type CallChange, findingChanges } from '../../src/changes/call-changes.
 import { oneLineEach } from '../../src/changes/one-line-each.ts';
 import { finish } from '../../src/platform/executor.ts';
 import { minuteMs } from '../../src/search/time-steps.ts';
-import { isDeep } from '../support/depth.ts';
+import { deepTest, isDeep } from '../support/depth.ts';
 import { BankRound, roundMinutes, type RoundOptions, roundStartMs } from './bank-round.ts';
 import { faultsIn, isNear, type ToldLine } from './hidden-faults.ts';
 
@@ -53,19 +53,19 @@ function judge(rounds: number, firstSeed: number, options: RoundOptions): Judged
 
 const rounds = isDeep ? 40 : 2;
 
-describe('what changed in the bank', { timeout: 600_000 }, () => {
+describe('what changed in the bank', () => {
   test('at least 85 % of the small faults are found', () => {
     const { found, missed, falseLines } = judge(rounds, 801, { hasFaults: true });
     expect(found / (3 * rounds), missed.join()).toBeGreaterThanOrEqual(0.85);
     expect(falseLines.length, falseLines.join()).toBeLessThanOrEqual(1);
   });
 
-  test('without faults, at most one line in 40 rounds', () => {
+  deepTest('without faults, at most one line in 40 rounds', () => {
     const { falseLines } = judge(rounds, 901, { hasFaults: false });
     expect(falseLines.length, falseLines.join()).toBeLessThanOrEqual(1);
   });
 
-  test.runIf(isDeep)('nor do load, harmless releases, timeouts and the weather make more', () => {
+  deepTest('nor do load, harmless releases, timeouts and the weather make more', () => {
     const { falseLines } = judge(20, 941, { hasFaults: false, isRough: true });
     expect(falseLines, falseLines.join()).toEqual([]);
     const weather = judge(20, 961, { hasFaults: false, isRough: true, weather: 0.2 });

@@ -3,6 +3,7 @@ import { mkdirSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { OneNode } from '../api/one-node.ts';
+import { deepTest } from '../support/depth.ts';
 import { directoryForTest } from '../support/for-test.ts';
 import { smallExport } from '../support/otlp-workload.ts';
 import { SeededRandom } from '../support/seeded-random.ts';
@@ -47,7 +48,7 @@ test('each run adds what is new', async () => {
   expect(readdirSync(join(archive, 'unfinished'))).toEqual([]);
 });
 
-test('an archive of another cluster, and a directory with other files, stay as they are', async () => {
+deepTest('an archive of another cluster, and a directory with other files, stay as they are', async () => {
   const other = await OneNode.start();
   try {
     await store(1, other);

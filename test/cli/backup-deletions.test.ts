@@ -3,6 +3,7 @@ import { cpSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 'nod
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { OneNode } from '../api/one-node.ts';
+import { deepTest } from '../support/depth.ts';
 import { directoryForTest } from '../support/for-test.ts';
 import { wordsStored } from '../support/stored-bytes.ts';
 import { trimLog } from '../support/trim-log.ts';
@@ -51,7 +52,7 @@ beforeAll(async () => {
     expect((await backUp(join(directory, 'old'))).code).toBe(0);
   }
   await erase(node, deleted);
-}, 60_000);
+});
 afterAll(async () => node.stop());
 
 test('a damaged file does not keep the others from being cleaned', async () => {
@@ -62,18 +63,18 @@ test('a damaged file does not keep the others from being cleaned', async () => {
   expect(await wordsStored(backup, [secret])).toEqual([]);
   expect([code, stderr]).toEqual([1, expect.stringContaining(`${first} is damaged`)]);
   expect(stderr).toContain('may still have deleted traces');
-}, 60_000);
+});
 
-test('a damaged list of deletions is noticed before a restore needs it', async () => {
+deepTest('a damaged list of deletions is noticed before a restore needs it', async () => {
   const backup = oldBackup('list');
   expect((await backUp(backup)).code).toBe(0);
   damage(join(backup, 'deletions'));
   const advice = expect.stringMatching(/deletions is damaged.*Delete that file/);
   expect(await run(['backup', 'verify', backup])).toMatchObject({ code: 1, stdout: advice });
   expect(await backUp(backup)).toMatchObject({ code: 1, stderr: advice });
-}, 60_000);
+});
 
-test('a list of deletions that cannot be written is refused with the name of its flag', async () => {
+deepTest('a list of deletions that cannot be written is refused with the name of its flag', async () => {
   const outcome = await run(['deletions', '--export', join(directory, 'none/list'), '--url', node.url]);
   expect(outcome).toMatchObject({ code: 1, stderr: expect.stringMatching(/cannot be written .*--export/) });
 });
@@ -96,7 +97,7 @@ test('a backup that cannot go on, because the deletion has expired, loses the tr
   await store(again, deleted, secret);
   const statusOf = async (id: string): Promise<number> => (await fetch(`${again.url}/api/v1/traces/${id}`)).status;
   expect([await statusOf(deleted), await statusOf(kept)]).toEqual([404, 200]);
-}, 60_000);
+});
 
 test('the backup of another cluster loses nothing', async () => {
   const stranger = await OneNode.start();
@@ -107,4 +108,4 @@ test('the backup of another cluster loses nothing', async () => {
   const before = readdirSync(backup);
   expect(await backUp(backup)).toMatchObject({ code: 1, stderr: expect.stringContaining('they have expired') });
   expect([readdirSync(backup), await wordsStored(backup, [secret])]).toEqual([before, [secret]]);
-}, 60_000);
+});

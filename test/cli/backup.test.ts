@@ -3,6 +3,7 @@ import { readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { OneNode } from '../api/one-node.ts';
+import { sampleCases } from '../support/depth.ts';
 import { directoryForTest } from '../support/for-test.ts';
 import { smallExport } from '../support/otlp-workload.ts';
 import { SeededRandom } from '../support/seeded-random.ts';
@@ -32,15 +33,12 @@ const backUp = (from: OneNode): Promise<Outcome> => run(['backup', '--url', from
 /** Resolves once the shared log has everything that the node acknowledged. */
 async function copied({ url }: OneNode): Promise<void> {
   await expect
-    .poll(
-      async () => {
-        const { members } = (await (await fetch(`${url}/api/v1/cluster`)).json()) as {
-          members: readonly { uncopied: { blocks: number } }[];
-        };
-        return members[0]?.uncopied.blocks;
-      },
-      { timeout: 10_000 },
-    )
+    .poll(async () => {
+      const { members } = (await (await fetch(`${url}/api/v1/cluster`)).json()) as {
+        members: readonly { uncopied: { blocks: number } }[];
+      };
+      return members[0]?.uncopied.blocks;
+    })
     .toBe(0);
 }
 const endOf = (): number => Number(readdirSync(backup).toSorted().at(-1)?.slice(13, 25));
@@ -78,27 +76,29 @@ test('each backup adds what is new, and a restore can go back to any entry', asy
     /has another entry \d+ than the backup in .*: it belongs to another cluster/,
   );
   expect((await run(['backup', 'verify', backup])).code).toBe(0);
-}, 60_000);
+});
 
-test.each([
-  [['restore', '--from', backup], /^--data is missing\./],
-  [['restore', '--data', join(directory, 'new')], /^--from is missing\./],
-  [['restore', '--from', directory, '--data', join(directory, 'new')], /holds no backup\./],
-  [['restore', '--from', backup, '--data', directory], /is not empty \(it holds [^)]+\), and nothing is overwritten/],
-  [
-    ['restore', '--from', backup, '--data', join(directory, 'new'), '--until', 'noon'],
-    /is neither a time nor an index/,
-  ],
-  [
-    ['restore', '--from', backup, '--data', join(directory, 'new'), '--until', '9999999'],
-    /the backup ends with entry \d+/,
-  ],
-  [
-    ['restore', '--from', backup, '--data', join(directory, 'new'), '--until', '2020-01-01'],
-    /was written after --until/,
-  ],
-  [['backup', 'verify', join(directory, 'nowhere')], /cannot be read/],
-])('%j is refused', async (words, sentence) => {
+test.each(
+  sampleCases(3, [
+    [['restore', '--from', backup], /^--data is missing\./],
+    [['restore', '--data', join(directory, 'new')], /^--from is missing\./],
+    [['restore', '--from', directory, '--data', join(directory, 'new')], /holds no backup\./],
+    [['restore', '--from', backup, '--data', directory], /is not empty \(it holds [^)]+\), and nothing is overwritten/],
+    [
+      ['restore', '--from', backup, '--data', join(directory, 'new'), '--until', 'noon'],
+      /is neither a time nor an index/,
+    ],
+    [
+      ['restore', '--from', backup, '--data', join(directory, 'new'), '--until', '9999999'],
+      /the backup ends with entry \d+/,
+    ],
+    [
+      ['restore', '--from', backup, '--data', join(directory, 'new'), '--until', '2020-01-01'],
+      /was written after --until/,
+    ],
+    [['backup', 'verify', join(directory, 'nowhere')], /cannot be read/],
+  ]),
+)('%j is refused', async (words, sentence) => {
   expect(await run(words)).toMatchObject({ code: 1, stderr: expect.stringMatching(sentence) });
 });
 
@@ -108,28 +108,32 @@ test('two commands do not write to one backup', async () => {
   expect((await backUp(node)).stderr).toMatch(/^Another `quorate backup` writes to /);
 });
 
-test.each([
-  ['a file', 'file', 'is a file, but a directory is needed there: move the file, or choose another --to'],
-  ['a place in a file', 'file/monday', 'or choose another --to'],
-])('a backup into %s says so', async (_what, place, sentence) => {
+test.each(
+  sampleCases(2, [
+    ['a file', 'file', 'is a file, but a directory is needed there: move the file, or choose another --to'],
+    ['a place in a file', 'file/monday', 'or choose another --to'],
+  ]),
+)('a backup into %s says so', async (_what, place, sentence) => {
   writeFileSync(join(directory, 'file'), 'old');
   const { code, stderr } = await run(['backup', '--url', node.url, '--to', join(directory, place)]);
   expect({ code, stderr }).toEqual({ code: 1, stderr: expect.stringContaining(sentence) });
   expect(stderr).not.toMatch(/Another|--data/);
 });
 
-test.each([
-  ['backup', '--to', backup],
-  ['trace', 'search'],
-])('%s %s names the file that it cannot use', async (...command) => {
+test.each(
+  sampleCases(2, [
+    ['backup', '--to', backup],
+    ['trace', 'search'],
+  ]),
+)('%s %s names the file that it cannot use', async (...command) => {
   const quoted = join(directory, 'token');
   writeFileSync(quoted, '"a"\n');
-  for (const [flag, file] of [
+  for (const [flag, file] of sampleCases(2, [
     ['--token-file', quoted],
     ['--token-file', join(directory, 'none')],
     ['--ca-file', quoted],
     ['--certificate', join(directory, 'none')],
-  ] as const) {
+  ])) {
     const { stderr } = await run([...command.filter((word) => word !== undefined), '--url', node.url, flag, file]);
     expect(stderr).toMatch(new RegExp(`^${flag}: the file ${file}`));
   }

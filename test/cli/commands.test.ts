@@ -9,8 +9,9 @@ import { version } from '../../src/version.ts';
 import { afterEach, describe, expect, it } from 'vitest';
 import { notATraceId } from '../../src/otlp/trace-id.ts';
 import { exportOf } from '../otlp/bytes.ts';
+import { deepTest, sampleCases } from '../support/depth.ts';
 import { bytesField, fixed64Field } from '../support/protobuf-writer.ts';
-import { quorate, run } from './run-quorate.ts';
+import { checkoutLauncher, run } from './run-quorate.ts';
 
 const traceId = '4bf92f3577b34da6a3ce929d0e0e4736';
 
@@ -104,11 +105,13 @@ describe('quorate trace get', () => {
     expect(asked.map((request) => request.url).slice(1)).toEqual([`${path}7`, `${path}9`]);
   });
 
-  it.each([
-    ['the first', ['page, expired', 'page', undefined]],
-    ['one in the middle', ['page', 'page,expired', undefined]],
-    ['the last', ['page', 'page', 'expired']],
-  ])('joins the pages of a trace part of which expired, and says so: before %s', async (_, partial) => {
+  it.each(
+    sampleCases(3, [
+      ['the first', ['page, expired', 'page', undefined]],
+      ['one in the middle', ['page', 'page,expired', undefined]],
+      ['the last', ['page', 'page', 'expired']],
+    ]),
+  )('joins the pages of a trace part of which expired, and says so: before %s', async (_, partial) => {
     const path = `/api/v1/traces/${traceId}?after=`;
     const answers = [
       page([1], `${path}7`, partial[0]),
@@ -130,7 +133,7 @@ describe('quorate trace get', () => {
     expect(stdout.endsWith(`\n\n${sentence}`)).toBe(true);
   });
 
-  it('a trace that has expired but for empty pages is unknown', async () => {
+  deepTest('a trace that has expired but for empty pages is unknown', async () => {
     const { url } = await nodeAnswering(page([], undefined, 'expired'));
     const { code, stderr } = await run(['trace', 'get', traceId, '--url', url]);
     expect({ code, stderr }).toEqual({
@@ -139,7 +142,7 @@ describe('quorate trace get', () => {
     });
   });
 
-  it('prints nothing of a trace one page of which fails', async () => {
+  deepTest('prints nothing of a trace one page of which fails', async () => {
     const body = { error: { code: 'damaged', message: 'entry 9 of the log is damaged: ask another node' } };
     const next = `/api/v1/traces/${traceId}?after=7`;
     const { url } = await nodeAnswering(page([1], next), { status: 503, body, headers: { 'retry-after': '1' } });
@@ -150,11 +153,13 @@ describe('quorate trace get', () => {
     });
   });
 
-  it.each([
-    ['does not say where the next page is', undefined],
-    ['names the page it just gave', `/api/v1/traces/${traceId}?after=7`],
-    ['has no next page, for what expired', undefined, 'page, expired'],
-  ])('a node that %s is not followed for ever, nor believed', async (_, next, partial = 'page') => {
+  it.each(
+    sampleCases(3, [
+      ['does not say where the next page is', undefined],
+      ['names the page it just gave', `/api/v1/traces/${traceId}?after=7`],
+      ['has no next page, for what expired', undefined, 'page, expired'],
+    ]),
+  )('a node that %s is not followed for ever, nor believed', async (_, next, partial = 'page') => {
     const { url } = await nodeAnswering(page([1], next, partial));
     const { code, stdout, stderr } = await run(['trace', 'get', traceId, '--url', url]);
     expect({ code, stdout }).toEqual({ code: 1, stdout: '' });
@@ -163,7 +168,7 @@ describe('quorate trace get', () => {
     );
   });
 
-  it('pages with nothing on them are an unknown trace', async () => {
+  deepTest('pages with nothing on them are an unknown trace', async () => {
     const { url } = await nodeAnswering(page([], `/api/v1/traces/${traceId}?after=7`), page([]));
     const { code, stderr } = await run(['trace', 'get', traceId, '--url', url]);
     expect({ code, stderr }).toEqual({
@@ -194,7 +199,7 @@ describe('quorate trace get', () => {
     });
   });
 
-  it('something that is not Quorate', async () => {
+  deepTest('something that is not Quorate', async () => {
     const { url } = await nodeAnswering({ status: 200, body: '<html>' });
     const { code, stderr } = await run(['trace', 'get', traceId, '--url', url]);
     expect({ code, stderr }).toEqual({
@@ -271,7 +276,7 @@ describe('quorate cluster status', () => {
     applicants: [],
   };
 
-  it('says which spans are on one disk alone', async () => {
+  deepTest('says which spans are on one disk alone', async () => {
     const uncopied = { blocks: 3, spans: 24, bytes: 812_000, ageMs: 112 };
     const members = [n1, { ...n2, uncopied }, n3];
     const { url } = await nodeAnswering({ status: 200, body: { ...status, mode: 'ap', members } });
@@ -317,7 +322,7 @@ last hand-over: n3 to n1, 2026-11-25T10:00:00.000Z (slow disk)
 `);
   });
 
-  it('fits 100 columns, however bad things are', async () => {
+  deepTest('fits 100 columns, however bad things are', async () => {
     const http = 'http://127.0.0.1:14318';
     const worst = { role: 'follower', peer: '127.0.0.1:14319', connected: false, voter: false, learner: true };
     const members = ['n1', 'n2'].map((id) => ({
@@ -343,7 +348,7 @@ last hand-over: n3 to n1, 2026-11-25T10:00:00.000Z (slow disk)
     expect(stdout).toContain('learner for n3, 100 %');
   });
 
-  it('shows what is kept, what has expired, and whose clock is wrong', async () => {
+  deepTest('shows what is kept, what has expired, and whose clock is wrong', async () => {
     const retention = { ageMs: 604_800_000, bytes: 50e9, trimmedTo: 0, trimmedToMs: null };
     const trimmed = { ...retention, trimmedTo: 70, trimmedToMs: Date.UTC(2026, 10, 25, 10) };
     const other = await nodeAnswering({ status: 200, body: { ...status, id: 'n2', retention, members: [] } });
@@ -378,7 +383,7 @@ last hand-over: n3 to n1, 2026-11-25T10:00:00.000Z (slow disk)
     expect(stdout).toMatch(/^n2 +http:\S+ +4 +- +- +7 MiB 10 %/m);
   });
 
-  it('says so when another node answers at the address of a member, and ends with exit code 1', async () => {
+  deepTest('says so when another node answers at the address of a member, and ends with exit code 1', async () => {
     const body: object = { ...status };
     const { url } = await nodeAnswering({ status: 200, body });
     Object.assign(body, { members: [n1, { ...n2, http: url }] });
@@ -388,7 +393,7 @@ last hand-over: n3 to n1, 2026-11-25T10:00:00.000Z (slow disk)
     expect(stdout).toMatch(/^n2 +http:\S+ +-/m);
   });
 
-  it('shows who is catching up, for whom, who waits to be added, and that a change is under way', async () => {
+  deepTest('shows who is catching up, for whom, who waits to be added, and that a change is under way', async () => {
     const learner = { ...n2, voter: false, learner: true };
     const members = [n1, learner, { ...learner, id: 'n4', replaces: 'n3' }, { ...n3, voter: false }];
     const body = { ...status, joint: true, members, applicants: [{ id: 'n9', peer: 'h9:4319' }] };
@@ -401,7 +406,7 @@ last hand-over: n3 to n1, 2026-11-25T10:00:00.000Z (slow disk)
     expect(stdout).toMatch(/\nn9 at h9:4319 waits to be added: quorate cluster add n9\n$/);
   });
 
-  it('a follower does not know how far the others are: the leader is asked', async () => {
+  deepTest('a follower does not know how far the others are: the leader is asked', async () => {
     const unknown = { matchIndex: null, lagMs: null };
     const { url, asked } = await nodeAnswering({
       status: 200,
@@ -471,7 +476,7 @@ describe('quorate cluster mode', () => {
     ]);
   });
 
-  it('names who cannot follow yet, and who was started with the other mode', async () => {
+  deepTest('names who cannot follow yet, and who was started with the other mode', async () => {
     const members = [
       { ...member, askedMode: 'ap' },
       { ...member, id: 'n3', connected: false, modeEpoch: 1 },
@@ -487,7 +492,7 @@ describe('quorate cluster mode', () => {
     ]);
   });
 
-  it('knows two modes', async () => {
+  deepTest('knows two modes', async () => {
     const { code, stderr } = await run(['cluster', 'mode', 'eventual']);
     expect({ code, stderr }).toEqual({ code: 1, stderr: '"eventual" is not a mode. Use cp or ap.\n' });
   });
@@ -520,7 +525,7 @@ describe('quorate cluster ok-to-stop', () => {
     });
   });
 
-  it('--all names the nodes that were told', async () => {
+  deepTest('--all names the nodes that were told', async () => {
     const { url, bodies } = await nodeAnswering({ status: 200, body: { nodes: ['n1', 'n2'], forMs: 60_000 } });
     const { code, stdout } = await run(['cluster', 'ok-to-stop', '--all', '--url', url]);
     expect({ code, stdout, bodies }).toEqual({
@@ -549,14 +554,14 @@ describe('quorate cluster transfer', () => {
     expect(bodies).toEqual([sent]);
   });
 
-  it('says so when somebody else was elected', async () => {
+  deepTest('says so when somebody else was elected', async () => {
     const { url } = await nodeAnswering(answer);
     const { code, stdout, stderr } = await run(['cluster', 'transfer', '--url', url, '--to', 'n3']);
     expect({ code, stdout }).toEqual({ code: 1, stdout: '' });
     expect(stderr).toBe('n3 did not become the leader; n2 is the leader now (term 5). Run the command again.\n');
   });
 
-  it('a port that answers in plain text is heard, too: that of gRPC names the right one', async () => {
+  deepTest('a port that answers in plain text is heard, too: that of gRPC names the right one', async () => {
     const { url } = await nodeAnswering({ status: 400, body: 'this port takes gRPC' });
     const { stderr } = await run(['cluster', 'transfer', '--url', url]);
     expect(stderr).toBe(`The node at ${url} refused this (400): this port takes gRPC.\n`);
@@ -576,7 +581,7 @@ describe('quorate cluster transfer', () => {
 describe('quorate cluster add, replace and remove', () => {
   const changed = { configurationIndex: 9, voters: ['n1', 'n2', 'n3'], learners: ['n4'] };
 
-  it('--force says what is given up with the member', async () => {
+  deepTest('--force says what is given up with the member', async () => {
     const uncopied = { blocks: 2, spans: 24, bytes: 812_000, ageMs: 112 };
     const { url, asked } = await nodeAnswering(
       { status: 200, body: { members: [{ id: 'n4', uncopied }] } },
@@ -625,52 +630,54 @@ describe('a mistake on the command line is one sentence, and exit code 1, or 78 
     });
   });
 
-  it.each([
-    [[], /^quorate dev +try it[^\n]+\nquorate start +run one node[^\n]+\nquorate --help +all commands\n$/],
-    [['strat'], /^There is no such command\. Did you mean start\?\n$/],
-    [['status'], /^There is no such command\. Did you mean `quorate cluster status`\?\n$/],
-    [['trace', traceId], /^There is no such command\. Did you mean `quorate trace get 4b\w+`\?\n$/],
-    [
-      ['trace'],
-      /^A command is missing\. To find traces, run `quorate trace search`\. To show one, run `quorate trace get TRACE_ID`\.\n$/,
-    ],
-    [['search', 'error'], /^There is no such command\. Did you mean `quorate trace search`\?\n$/],
-    [
-      ['cluster', 'remove', 'n4', '--force=perhaps'],
-      /^--force: "perhaps" is not allowed\. Use --force alone, or with true or false\.\n$/,
-    ],
-    // `=true` is allowed, so the next mistake is found.
-    [['verify', '--json=true', '--data', '/none'], /^\/none does not exist: [^\n]+\n$/],
-    [
-      ['recover', '--yes=false', '--accept-loss=true', '--data', '/none'],
-      /^--keep is missing. With --accept-loss, [^\n]+\n$/,
-    ],
-    [['start', '--id', 'n1', '--joni', 'x'], /^--joni is not a setting of this command\. [^\n]*\n$/],
-    [
-      ['start', '--id', 'n1', '--data', 'x', '--cluster', 'n2=h:1'],
-      /^--id: "n1" is not in --cluster, which lists n2\. [^\n]*\n$/,
-    ],
-    [['start', '--id'], /^--id: "" is not a node id\. [^\n]*\n$/],
-    [['cluster'], /^A command is missing\. Use `quorate cluster` with status, [^\n]+\n$/],
-    [['cluster', 'add'], /^An argument is missing: 0 given, 1 needed\. Add --help [^\n]+\n$/],
-    [['cluster', 'transfer', '--to', 'n 2'], /^--to: "n 2" is not a node id\. [^\n]*\n$/],
-    [
-      ['cluster', 'status', '--format', 'json'],
-      /^--format is not a setting of this command\. The settings are --url, --token-file, --ca-file, --certificate\.\n$/,
-    ],
-  ])('%j', async (args, sentence) => {
+  it.each(
+    sampleCases(4, [
+      [[], /^quorate dev +try it[^\n]+\nquorate start +run one node[^\n]+\nquorate --help +all commands\n$/],
+      [['strat'], /^There is no such command\. Did you mean start\?\n$/],
+      [['status'], /^There is no such command\. Did you mean `quorate cluster status`\?\n$/],
+      [['trace', traceId], /^There is no such command\. Did you mean `quorate trace get 4b\w+`\?\n$/],
+      [
+        ['trace'],
+        /^A command is missing\. To find traces, run `quorate trace search`\. To show one, run `quorate trace get TRACE_ID`\.\n$/,
+      ],
+      [['search', 'error'], /^There is no such command\. Did you mean `quorate trace search`\?\n$/],
+      [
+        ['cluster', 'remove', 'n4', '--force=perhaps'],
+        /^--force: "perhaps" is not allowed\. Use --force alone, or with true or false\.\n$/,
+      ],
+      // `=true` is allowed, so the next mistake is found.
+      [['verify', '--json=true', '--data', '/none'], /^\/none does not exist: [^\n]+\n$/],
+      [
+        ['recover', '--yes=false', '--accept-loss=true', '--data', '/none'],
+        /^--keep is missing. With --accept-loss, [^\n]+\n$/,
+      ],
+      [['start', '--id', 'n1', '--joni', 'x'], /^--joni is not a setting of this command\. [^\n]*\n$/],
+      [
+        ['start', '--id', 'n1', '--data', 'x', '--cluster', 'n2=h:1'],
+        /^--id: "n1" is not in --cluster, which lists n2\. [^\n]*\n$/,
+      ],
+      [['start', '--id'], /^--id: "" is not a node id\. [^\n]*\n$/],
+      [['cluster'], /^A command is missing\. Use `quorate cluster` with status, [^\n]+\n$/],
+      [['cluster', 'add'], /^An argument is missing: 0 given, 1 needed\. Add --help [^\n]+\n$/],
+      [['cluster', 'transfer', '--to', 'n 2'], /^--to: "n 2" is not a node id\. [^\n]*\n$/],
+      [
+        ['cluster', 'status', '--format', 'json'],
+        /^--format is not a setting of this command\. The settings are --url, --token-file, --ca-file, --certificate\.\n$/,
+      ],
+    ]),
+  )('%j', async (args, sentence) => {
     const { code, stdout, stderr } = await run(args);
     expect({ code, stdout }).toEqual({ code: args[0] === 'start' ? 78 : 1, stdout: '' });
     expect(stderr).toMatch(sentence);
   });
 
-  it('a gateway without members cannot start either', async () => {
+  deepTest('a gateway without members cannot start either', async () => {
     expect(await run(['gateway'])).toMatchObject({ code: 78, stderr: expect.stringMatching(/^--members is missing/) });
   });
 
   it('runs from anywhere and through a link', async () => {
     const folder = mkdtempSync(join(tmpdir(), 'quorate-link-'));
-    symlinkSync(quorate, join(folder, 'q'));
+    symlinkSync(checkoutLauncher, join(folder, 'q'));
     const stdout = execFileSync(join(folder, 'q'), ['--version'], { cwd: folder, encoding: 'utf8' });
     rmSync(folder, { recursive: true });
     expect(stdout).toBe(`${version}\n`);

@@ -9,6 +9,7 @@ import { afterAll, beforeEach, expect, onTestFinished, test, vi } from 'vitest';
 import { ImportRun } from '../../src/cli/import/import-run.ts';
 import { readTrace } from '../../src/otlp/read-trace.ts';
 import { exportResponse } from '../../src/otlp/responses.ts';
+import { deepTest } from '../support/depth.ts';
 import { cleanEnvironment, quorate, run } from './run-quorate.ts';
 import { directoryForTest } from '../support/for-test.ts';
 
@@ -71,7 +72,7 @@ test('an import that was killed goes on where it was, but gives another cluster 
   const env = { ...cleanEnvironment(), XDG_STATE_HOME: state };
   const child = spawn(quorate, ['import', file, '--url', silent.url], { env, stdio: 'ignore' });
   // The first acknowledgement is noted when the next ones are awaited.
-  await expect.poll(() => silent.exports.length >= 5 && notes().length, { timeout: 20_000 }).toBe(1);
+  await expect.poll(() => silent.exports.length >= 5 && notes().length).toBe(1);
   child.kill('SIGKILL');
   await once(child, 'close');
 
@@ -125,7 +126,7 @@ test('it waits for a busy cluster, and names what is not taken', async () => {
   expect(code).toBe(1);
 });
 
-test('a mistake in the command is named before anything is sent', async () => {
+deepTest('a mistake in the command is named before anything is sent', async () => {
   const { url, exports } = await cluster();
   const file = write('one.json', ['a']);
   const said = async (...args: string[]): Promise<string> => (await run(['import', ...args, '--url', url])).stderr;

@@ -3,6 +3,7 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { OneNode } from '../api/one-node.ts';
 import { TestAuthority, trustForTests, writeCertificates } from '../support/certificates.ts';
+import { deepTest } from '../support/depth.ts';
 import { directoryForTest } from '../support/for-test.ts';
 import { run } from './run-quorate.ts';
 
@@ -35,7 +36,7 @@ test('a backup takes the same way in', async () => {
   expect({ code, stderr }).toEqual({ code: 0, stderr: '' });
 });
 
-test('otherwise it says what is missing', async () => {
+deepTest('otherwise it says what is missing', async () => {
   const sentences = await Promise.all([
     status(secure.url),
     status(secure.url, '--ca-file', caFile),

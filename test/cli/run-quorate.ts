@@ -1,8 +1,11 @@
 /** Runs the `quorate` command as a user does, without the settings of whoever runs the tests. */
 import { execFile } from 'node:child_process';
 import { join } from 'node:path';
+import { inject } from 'vitest';
 
-export const quorate = join(import.meta.dirname, '../../bin/quorate');
+export const checkoutLauncher = join(import.meta.dirname, '../../bin/quorate');
+/** The bundle of test/support/bundle-cli.ts, in the projects that build it. */
+export const quorate = inject('bundledCli') ?? checkoutLauncher;
 
 export interface Outcome {
   readonly code: number;

@@ -3,6 +3,7 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { OneNode } from '../api/one-node.ts';
+import { sampleCases } from '../support/depth.ts';
 import { directoryForTest } from '../support/for-test.ts';
 import { testToken, tokenEntry, writeAuthFile } from '../support/secrets.ts';
 import { run } from './run-quorate.ts';
@@ -40,16 +41,18 @@ test('a switch of the mode says which roles it needs', async () => {
   expect(stderr).toContain('A switch of the mode needs the roles read and admin.');
 });
 
-test.each([
-  [['cluster', 'status']],
-  [['cluster', 'mode', 'ap']],
-  [['cluster', 'transfer']],
-  [['cluster', 'ok-to-stop', '--wait', '1s']],
-  [['services']],
-  [['trace', 'search']],
-  [['verify']],
-  [['backup', '--to', join(directory, 'backup')]],
-])('%j sends the token of --token-file', async (words) => {
+test.each(
+  sampleCases(4, [
+    [['cluster', 'status']],
+    [['cluster', 'mode', 'ap']],
+    [['cluster', 'transfer']],
+    [['cluster', 'ok-to-stop', '--wait', '1s']],
+    [['services']],
+    [['trace', 'search']],
+    [['verify']],
+    [['backup', '--to', join(directory, 'backup')]],
+  ]),
+)('%j sends the token of --token-file', async (words) => {
   const asked = [...words, '--url', node.url];
   // Some commands fail later, because a lone node has no other ones.
   expect((await run([...asked, '--token-file', file])).stderr).not.toContain('(401)');

@@ -3,6 +3,7 @@ import { execFile, spawn } from 'node:child_process';
 import { createServer, type Server, type ServerResponse } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { afterEach, describe, expect, it } from 'vitest';
+import { deepTest, sampleCases } from '../support/depth.ts';
 import { cleanEnvironment, type Outcome, quorate, run } from './run-quorate.ts';
 
 const startMs = Date.UTC(2026, 10, 25, 13, 52, 7, 123);
@@ -110,7 +111,7 @@ describe('quorate trace search', () => {
     );
   });
 
-  it('does not ask for the same page for ever', async () => {
+  deepTest('does not ask for the same page for ever', async () => {
     const stuck = lines({ searchedTo: null, next: 'a', truncated: true });
     const { url } = await nodeWith([stuck, stuck, stuck]);
     const { code, stderr } = await search(url);
@@ -130,23 +131,25 @@ describe('quorate trace search', () => {
     });
   });
 
-  it('--json says on stderr what was not searched', async () => {
+  deepTest('--json says on stderr what was not searched', async () => {
     const { url } = await nodeWith([lines(traceOf(1), { searchedTo: nsOf(startMs), next: 'a', truncated: false })]);
     const { stdout, stderr } = await search(url, '--json', '--limit', '1');
     expect(stdout).toBe(`${JSON.stringify(traceOf(1))}\n`);
     expect(stderr).toBe('Everything after 2026-11-25 13:52 was searched. To go on, use --all or a higher --limit.\n');
   });
 
-  it.each([
-    ['without its last line', lines(traceOf(1))],
-    [
-      'with a broken connection',
-      (response: ServerResponse) => {
-        response.writeHead(200, { 'content-type': 'application/x-ndjson' });
-        response.write(`${JSON.stringify(traceOf(1))}\n{"trace`, () => setTimeout(() => response.destroy(), 50));
-      },
-    ],
-  ])('an answer %s is not complete', async (_, answer) => {
+  it.each(
+    sampleCases(2, [
+      ['without its last line', lines(traceOf(1))],
+      [
+        'with a broken connection',
+        (response: ServerResponse) => {
+          response.writeHead(200, { 'content-type': 'application/x-ndjson' });
+          response.write(`${JSON.stringify(traceOf(1))}\n{"trace`, () => setTimeout(() => response.destroy(), 50));
+        },
+      ],
+    ]),
+  )('an answer %s is not complete', async (_, answer) => {
     const { url } = await nodeWith([answer]);
     const { code, stdout, stderr } = await search(url);
     expect(stdout).toContain(idOf(1));
@@ -169,7 +172,7 @@ There is no term "eror". Did you mean error?
     });
   });
 
-  it('says what to do when nothing matches', async () => {
+  deepTest('says what to do when nothing matches', async () => {
     const { url } = await nodeWith([lines(whole), lines(whole)]);
     expect((await search(url, 'error', '--from', '1h')).stdout).toBe(
       'No trace matches. Try fewer words, or a longer time; `quorate services` lists the names of all services. The whole time range was searched.\n',
@@ -177,18 +180,20 @@ There is no term "eror". Did you mean error?
     expect((await search(url)).stdout).toMatch(/^No trace was found\. /);
   });
 
-  it.each([
-    ['Older traces are in the archive: add --archive to search them, too.', { hasArchive: true, files: 2 }, []],
-    ['Older traces have expired.', { hasArchive: true, files: 2 }, ['--archive']],
-    ['Older traces have expired.', { hasArchive: false, files: 0 }, []],
-    ['Older traces have expired.', null, []],
-  ])('says "%s" if the log lacks a part of the time (archive %j, flags %j)', async (text, reach, flags) => {
+  it.each(
+    sampleCases(4, [
+      ['Older traces are in the archive: add --archive to search them, too.', { hasArchive: true, files: 2 }, []],
+      ['Older traces have expired.', { hasArchive: true, files: 2 }, ['--archive']],
+      ['Older traces have expired.', { hasArchive: false, files: 0 }, []],
+      ['Older traces have expired.', null, []],
+    ]),
+  )('says "%s" if the log lacks a part of the time (archive %j, flags %j)', async (text, reach, flags) => {
     const others = reach === null ? {} : { '/api/v1/traces/archived': json(200, { ...reach, bytes: 1 }) };
     const { url } = await nodeWith([lines({ ...whole, expired: true })], others);
     expect((await search(url, 'error', ...flags)).stdout.split('services. ')[1]).toBe(`${text}\n`);
   });
 
-  it('does not wait for a slow histogram', async () => {
+  deepTest('does not wait for a slow histogram', async () => {
     const { url } = await nodeWith([lines(traceOf(1), whole)], { '/api/v1/traces/histogram': () => {} });
     expect((await search(url)).stdout).toMatch(/^ +TIME /);
   });
@@ -225,12 +230,12 @@ elm         9000   <0.1 %  50.0 ms   100 ms   150 ms  ▇█
     ]);
   });
 
-  it('--sort is refused without --by, in place of being ignored', async () => {
+  deepTest('--sort is refused without --by, in place of being ignored', async () => {
     const { code, stderr } = await search('http://127.0.0.1:1', 'service:loans', '--sort', 'p95');
     expect({ code, stderr }).toMatchObject({ code: 1, stderr: expect.stringContaining('Add --by KEY') as string });
   });
 
-  it('a time that is none', async () => {
+  deepTest('a time that is none', async () => {
     const { code, stderr } = await search('http://127.0.0.1:1', '--from', 'yesterday');
     expect({ code, stderr }).toEqual({
       code: 1,
@@ -310,7 +315,7 @@ cart         0.01       -  1.05 ms  1.05 ms  1.05 ms   █
 `);
   });
 
-  it('prints the operations of one service, also as JSON', async () => {
+  deepTest('prints the operations of one service, also as JSON', async () => {
     const { url, asked } = await nodeWith([], { '/api/v1/services/a%2Fb/red': answer });
     const { stdout } = await run(['services', 'a/b', '--json', '--last', '2h', '--url', url]);
     expect(asked[0]).toContain('?by=operation&from=');

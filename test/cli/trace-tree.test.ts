@@ -3,6 +3,7 @@ import { localTime } from '../../src/cli/local-time.ts';
 import { renderTrace } from '../../src/cli/trace-tree.ts';
 import { formatDuration } from '../../src/duration-text.ts';
 import { exportFromJson } from '../../src/otlp/json-decode.ts';
+import { deepTest } from '../support/depth.ts';
 
 interface SpanGiven {
   readonly service?: string;
@@ -154,7 +155,7 @@ describe('a damaged trace still shows every span once', () => {
     expect(body(text)).toHaveLength(1);
   });
 
-  it('a chain of 100,000 spans', () => {
+  deepTest('a chain of 100,000 spans', () => {
     const idOf = (index: number): string => (index + 1).toString(16).padStart(16, '0');
     const chain = Array.from({ length: 100_000 }, (_, index) => ({
       id: idOf(index),

@@ -1,5 +1,4 @@
 /** `quorate verify --data` and `quorate reindex` on the files of a real node. */
-import { execFile } from 'node:child_process';
 import { createHash } from 'node:crypto';
 import { cpSync, mkdtempSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -23,9 +22,7 @@ import { inflict, type FileDamage } from '../platform/damage/files.ts';
 import { smallExport } from '../support/otlp-workload.ts';
 import { QuorateClient } from '../support/quorate-client.ts';
 import { SeededRandom } from '../support/seeded-random.ts';
-
-const patienceMs = 120_000;
-const quorate = join(import.meta.dirname, '../../bin/quorate');
+import { run } from './run-quorate.ts';
 
 let root = '';
 let whole = '';
@@ -52,7 +49,7 @@ beforeAll(async () => {
     await fill(node, count, random);
     await node.end();
   }
-}, patienceMs);
+});
 afterAll(() => rmSync(root, { recursive: true, force: true }));
 beforeEach(() => {
   data = join(root, 'data');
@@ -90,15 +87,6 @@ async function findings(): Promise<string[]> {
   return found;
 }
 
-function run(args: readonly string[]): Promise<{ code: number; stdout: string; stderr: string }> {
-  const env = Object.fromEntries(Object.entries(process.env).filter(([name]) => !name.startsWith('QUORATE_')));
-  return new Promise((resolve) => {
-    execFile(quorate, args, { env }, (error, stdout, stderr) =>
-      resolve({ code: error === null ? 0 : Number(error.code), stdout, stderr }),
-    );
-  });
-}
-
 const besideMiddle = 64;
 
 function hurt(store: 'log' | 'index', suffix: string, how: FileDamage['how'], extent = 0): void {
@@ -128,19 +116,15 @@ async function changeEntry(index: number, change: (record: Uint8Array) => Uint8A
 }
 
 describe('verify --data', () => {
-  it(
-    'finds nothing in what a node left, from the command line too (invariant X8)',
-    { timeout: patienceMs },
-    async () => {
-      expect(await findings()).toEqual([]);
-      const { code, stdout } = await run(['verify', '--data', data]);
-      expect(stdout).toMatch(/entries 1 to 102, 100 blocks, \d+ bytes; index up to 102: sound\.\n$/);
-      expect(code).toBe(0);
-      expect(readdirSync(root).toSorted()).toEqual(['data', 'whole']);
-    },
-  );
+  it('finds nothing in what a node left, from the command line too (invariant X8)', async () => {
+    expect(await findings()).toEqual([]);
+    const { code, stdout } = await run(['verify', '--data', data]);
+    expect(stdout).toMatch(/entries 1 to 102, 100 blocks, \d+ bytes; index up to 102: sound\.\n$/);
+    expect(code).toBe(0);
+    expect(readdirSync(root).toSorted()).toEqual(['data', 'whole']);
+  });
 
-  it('refuses while a node runs on it, and lets one start again afterwards', { timeout: patienceMs }, async () => {
+  it('refuses while a node runs on it, and lets one start again afterwards', async () => {
     const node = await OneNode.start({}, data);
     try {
       // From another process: a lock keeps out others alone.
@@ -199,7 +183,7 @@ describe('verify --data', () => {
       [/^files index\/\d+\.ldb: the block at byte/],
     ],
   ];
-  it.each(damages)('%s', { timeout: patienceMs }, async (_, damage, expected) => {
+  it.each(damages)('%s', async (_, damage, expected) => {
     damage();
     const found = await findings();
     for (const pattern of expected) expect(found).toContainEqual(expect.stringMatching(pattern));
@@ -262,7 +246,7 @@ describe('verify --data', () => {
     ]);
   });
 
-  it('prints a line for each finding, or JSON, and exits 1', { timeout: patienceMs }, async () => {
+  it('prints a line for each finding, or JSON, and exits 1', async () => {
     hurt('log', '.ldb', 'flip');
     const table = await run(['verify', '--data', data]);
     expect(table.code).toBe(1);
@@ -293,7 +277,7 @@ describe('reindex', () => {
     expect(lines.filter((line) => line.includes('rebuilt'))).toEqual([]);
   }
 
-  it('makes a damaged index again, and the next start uses it', { timeout: patienceMs }, async () => {
+  it('makes a damaged index again, and the next start uses it', async () => {
     hurt('index', 'MANIFEST', 'flip');
     const { code, stdout } = await run(['reindex', '--data', data]);
     expect(stdout).toMatch(/^The index of .* is complete, up to log entry 10[12]\. Start the node\.\n$/);
@@ -302,7 +286,7 @@ describe('reindex', () => {
     await expectUsed();
   });
 
-  it('that is stopped half-way leaves an index that goes less far', { timeout: patienceMs }, async () => {
+  it('that is stopped half-way leaves an index that goes less far', async () => {
     let steps = 0;
     const platform = await openRealPlatform({ dataDir: data });
     const stopped = (): boolean => (steps += 1) > 1;

@@ -140,8 +140,11 @@ describe('times', () => {
     '2026-12-21T13:52:00+00:00',
   ])('%s', (text) => expect(parseTime(text)).toBe(new Date(ms).toISOString()));
   test.each(['1h', '-1h', 'now-1h', '1 hour ago'])('%s', (text) => {
+    const beforeMs = Date.now();
     const { from } = readCommandSettings(searchSettings, { flags: { from: text }, environment: {} });
-    expect(Math.abs(Date.now() - 3_600_000 - Date.parse(from ?? ''))).toBeLessThan(10_000);
+    const nowMs = Date.parse(from ?? '') + 3_600_000;
+    expect(nowMs).toBeGreaterThanOrEqual(beforeMs);
+    expect(nowMs).toBeLessThanOrEqual(Date.now());
   });
   test('a backup is restored until a time in nanoseconds', () => {
     expect(restoreSettings.until.parse(`${ms}000000`)).toEqual({ timeMs: ms });

@@ -31,7 +31,7 @@ describe.each(targets)('$name', (target) => {
 
   // A failure is named by the command that shows it again.
   const again = `make fuzz TARGET=${target.name} INPUTS=${generatedInputs} SEED=%i`;
-  test.each([1, freshSeed])(again, (seed) => {
+  test.each([...new Set([1, freshSeed])])(again, (seed) => {
     const corpus = files.map(({ input }) => input);
     const campaign = campaignOf(target, corpus, seed);
     campaign.run(generatedInputs);

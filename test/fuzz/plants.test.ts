@@ -20,7 +20,7 @@ function fuzzWith(bug: PlantedDecoderBug): Promise<PlantedRun> {
   );
 }
 
-describe('planted bugs are found', { timeout: 60_000 }, () => {
+describe('planted bugs are found', () => {
   test.each(plantedDecoderBugs.filter(({ inputs }) => isDeep || inputs <= 5_000))('$name', async (bug) => {
     const { code, output } = await fuzzWith(bug);
     const kinds = Array.from(output.matchAll(/^finding in .*$/gm), ([line]) => line).join('\n');

@@ -5,6 +5,7 @@ import { limits } from '../../src/limits.ts';
 import type { Logger } from '../../src/logger.ts';
 import { LeakWatch } from '../support/secrets.ts';
 import { eventually } from '../support/quorate-client.ts';
+import { extendRequestDeadlines } from '../support/time-limits.ts';
 
 export class OneGateway {
   readonly #gateway: RunningGateway;
@@ -19,6 +20,7 @@ export class OneGateway {
 
   /** Resolves when a member answers it. */
   static async start(config: Partial<GatewayConfig>, logger?: Logger): Promise<OneGateway> {
+    extendRequestDeadlines();
     const leaks = new LeakWatch();
     const anyPort = { host: '127.0.0.1', port: 0 };
     const gateway = await startGateway(

@@ -1,7 +1,7 @@
 /** A leader with a slow disk makes room, once, and only for one that is better off (rule G3). */
 import { describe, expect, test } from 'vitest';
 import { exportOf } from '../store/exports.ts';
-import { isDeep } from '../support/depth.ts';
+import { deepTest, isDeep } from '../support/depth.ts';
 import { type ClusterNode, StoreCluster } from '../traces/store-cluster.ts';
 
 interface Stage {
@@ -66,7 +66,7 @@ describe('a leader with a slow disk', () => {
       });
   });
 
-  test('whose disk only stalled for a moment stays', async () => {
+  deepTest('whose disk only stalled for a moment stays', async () => {
     const stage = await readyCluster();
     const { cluster, leader } = stage;
     slowDown(leader, [100, 150]);
@@ -76,7 +76,7 @@ describe('a leader with a slow disk', () => {
     expect([cluster.leader?.id, handOvers(stage)]).toEqual([leader.id, []]);
   });
 
-  test('whose disk hangs while the others commit makes room, too', async () => {
+  deepTest('whose disk hangs while the others commit makes room, too', async () => {
     const stage = await readyCluster();
     const { cluster, leader } = stage;
     await writeFor(stage, 2_000);
@@ -85,7 +85,7 @@ describe('a leader with a slow disk', () => {
     expect(cluster.leader?.id).not.toBe(leader.id);
   });
 
-  test('and if the slowness follows the lead, it is handed on once a minute at most', async () => {
+  deepTest('and if the slowness follows the lead, it is handed on once a minute at most', async () => {
     const stage = await readyCluster();
     const { cluster } = stage;
     const startMs = cluster.scheduler.nowMs;

@@ -12,6 +12,7 @@ import { ClockSkew } from '../sim/platform/clock.ts';
 import { keyOf } from '../sim/platform/ordered-bytes.ts';
 import { bootSimPlatform, type SimPlatform } from '../sim/platform/platform.ts';
 import { entriesAfter } from '../store/support.ts';
+import { isDeep } from '../support/depth.ts';
 import { ClusterNode, StoreCluster, type StoreClusterOptions } from '../traces/store-cluster.ts';
 
 const traces = [1, 2, 3, 4, 5];
@@ -179,7 +180,7 @@ describe('cut short', () => {
       let cut = true;
       for (let events = 0; cut; events += 1) {
         // What a power cut leaves of a write is chance.
-        for (let chance = 0; chance < 4; chance += 1) {
+        for (let chance = 0; chance < (isDeep ? 4 : 1); chance += 1) {
           const cluster = await lost();
           const [node] = cluster.nodes;
           const before = await look(cluster, node);

@@ -9,6 +9,7 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { limits } from '../../src/limits.ts';
 import { openLevel } from '../../src/platform/real/key-value.ts';
 import { bytesOf } from '../sim/platform/ordered-bytes.ts';
+import { deepTest, isDeep } from '../support/depth.ts';
 import { freshSeed as seed, SeededRandom } from '../support/seeded-random.ts';
 import { Examiner } from './damage/examiner.ts';
 import { drawDamages, inflict, type FileDamage, type FileKind } from './damage/files.ts';
@@ -20,8 +21,8 @@ import { keysOf, reproduce, sameAnswers } from './damage/reproduce.ts';
 import { buildStores, type RealStore } from './damage/stores.ts';
 
 /** Beside its deletion. Raise it to look for what is rare; `DAMAGE_TABLE=1` prints how often each outcome came. */
-const damagesPerFile = Number(process.env['DAMAGES'] ?? 9);
-const examiningMs = 60_000 + damagesPerFile * 10_000;
+const damagesPerFile = Number(process.env['DAMAGES'] ?? (isDeep ? 9 : 2));
+const examiningMs = 600_000 + damagesPerFile * 10_000;
 /** The one verifies all of these small logs, as it does the newest part of a real one; the other leaves most unverified. */
 const verifyBytes = { all: limits.logVerifyBytes, end: 8 * 1024 };
 
@@ -142,19 +143,21 @@ describe(`damage to LevelDB's files, seed ${seed}`, () => {
     expect(cases.filter(({ reproduced }) => !reproduced).map(({ name }) => name)).toEqual([]);
   });
 
-  it.each<[what: string, fault: FaultName, least: number]>([
-    ['loses the end', 'cutLog', 5],
-    ['loses the middle', 'vanish', 3],
-    ['loses everything', 'lose', 2],
-    ['flips a bit of a value', 'flipBit', 3],
-    ['keeps a store from opening', 'refuse', 20],
-    ['fails reads', 'failReads', 5],
-  ])('now and then %s, and without that fault the simulated disk could not follow', (_, fault, least) => {
-    expect(occurrences(fault)).toBeGreaterThanOrEqual(least);
-    expect(outside((kind) => possible[kind].filter((each) => each !== fault)).length).toBeGreaterThanOrEqual(least);
-  });
+  // These frequencies need the full number of damages.
+  if (isDeep)
+    it.each<[what: string, fault: FaultName, least: number]>([
+      ['loses the end', 'cutLog', 5],
+      ['loses the middle', 'vanish', 3],
+      ['loses everything', 'lose', 2],
+      ['flips a bit of a value', 'flipBit', 3],
+      ['keeps a store from opening', 'refuse', 20],
+      ['fails reads', 'failReads', 5],
+    ])('now and then %s, and without that fault the simulated disk could not follow', (_, fault, least) => {
+      expect(occurrences(fault)).toBeGreaterThanOrEqual(least);
+      expect(outside((kind) => possible[kind].filter((each) => each !== fault)).length).toBeGreaterThanOrEqual(least);
+    });
 
-  it('often harms nothing at all', () => {
+  deepTest('often harms nothing at all', () => {
     expect(cases.filter(({ faults }) => faults?.length === 0).length).toBeGreaterThanOrEqual(5);
   });
 
@@ -244,13 +247,13 @@ describe('the block log on damaged files', () => {
     expect(verified.filter(({ log }) => log.wrong !== null).map(({ name, log }) => [name, log.wrong])).toEqual([]);
   });
 
-  it('without its base record serves nothing', () => {
+  deepTest('without its base record serves nothing', () => {
     const unfounded = opened().filter(({ outcome }) => !outcome.founded);
     expect(unfounded.length).toBeGreaterThan(0);
     expect(unfounded.filter(({ outcome }) => outcome.entries.length > 0)).toEqual([]);
   });
 
-  it('serves the rest of a log with damage inside', () => {
+  deepTest('serves the rest of a log with damage inside', () => {
     const partly = opened().filter(({ outcome }) => outcome.entries.some((entry) => 'damaged' in entry));
     expect(partly.length).toBeGreaterThan(0);
     for (const { name, outcome } of partly)

@@ -5,6 +5,7 @@ import { errorOf } from '../../src/errors.ts';
 import type { PipeListener } from '../../src/platform/pipe.ts';
 import { Names } from '../../src/platform/real/names.ts';
 import { RealPipeNetwork } from '../../src/platform/real/pipe.ts';
+import { hangTimeoutMs } from '../support/timeouts.ts';
 
 const here: LookupAddress[] = [{ address: '127.0.0.1', family: 4 }];
 const silence = new Promise<never>(() => undefined);
@@ -23,7 +24,7 @@ function networkWith(...answers: readonly (() => Promise<LookupAddress[]>)[]) {
     return answer();
   });
   const network = new RealPipeNetwork({ names });
-  const connect = async (host: string, timeoutMs = 1_000): Promise<string> => {
+  const connect = async (host: string, timeoutMs = hangTimeoutMs): Promise<string> => {
     const connecting = network.connect({ host, port: listener.address.port }, { timeoutMs });
     try {
       (await connecting).close();
@@ -54,7 +55,7 @@ test('a name that was resolved before keeps its address while the name server is
     () => Promise.reject(new Error('away')),
     () => silence,
   );
-  for (let time = 0; time < 3; time += 1) expect(await connect('m2', 200)).toBe('connected');
+  for (let time = 0; time < 3; time += 1) expect(await connect('m2', 2_000)).toBe('connected');
   expect(asked).toHaveLength(3);
 });
 

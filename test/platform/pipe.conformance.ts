@@ -1,6 +1,7 @@
 /** What every PipeNetwork must do. */
 import { describe, expect, it } from 'vitest';
 import type { Address, Pipe, PipeNetwork } from '../../src/platform/pipe.ts';
+import { hangTimeoutMs } from '../support/timeouts.ts';
 import { bytes, expectRejection, text, type Drive } from './harness.ts';
 
 export interface PipeSubject {
@@ -50,7 +51,7 @@ export function pipeConformance(name: string, open: () => PipeSubject): void {
       let accept: (reader: Reader) => void = () => {};
       const accepted = new Promise<Reader>((resolve) => (accept = resolve));
       const listener = await server.listen({ host, port: 0 }, (pipe) => accept(new Reader(pipe)));
-      const near = new Reader(await client.connect(listener.address, { timeoutMs: 1000 }));
+      const near = new Reader(await client.connect(listener.address, { timeoutMs: hangTimeoutMs }));
       return { listener, near, far: await accepted };
     };
 

@@ -2,7 +2,6 @@
 import { mkdtemp, readdir, readFile, rm, stat, truncate, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { randomBytes } from 'node:crypto';
 import { constants, deflateSync, zstdCompressSync } from 'node:zlib';
 import { Level } from 'level';
 import { once } from 'node:events';
@@ -17,6 +16,8 @@ import { RealPipeNetwork } from '../../src/platform/real/pipe.ts';
 import { openRealPlatform } from '../../src/platform/real/platform.ts';
 import { realRandom } from '../../src/platform/real/random.ts';
 import { diskErrorOf } from '../../src/platform/real/system-error.ts';
+import { freshSeed, SeededRandom } from '../support/seeded-random.ts';
+import { hangTimeoutMs } from '../support/timeouts.ts';
 import { clockConformance, executorConformance } from './clock.conformance.ts';
 import { codecConformance, randomConformance } from './codec.conformance.ts';
 import {
@@ -50,8 +51,9 @@ executorConformance('event loop', () => ({ executor: openRealExecutor(), clock: 
 codecConformance('zstd', realCodec);
 it('frames are those of zstd, whatever was compressed before', () => {
   const params = { [constants.ZSTD_c_compressionLevel]: 1 };
+  const random = new SeededRandom(freshSeed);
   const raws = [3, 60_000, 0, 131_072, 500, 131_073, 64_000].map((length) =>
-    randomBytes(length).fill(7, 0, length >>> 1),
+    random.bytes(length).fill(7, 0, length >>> 1),
   );
   for (const raw of [...raws, ...raws.toReversed()]) {
     const expected = zstdCompressSync(raw, { params, pledgedSrcSize: raw.length });
@@ -176,7 +178,7 @@ describe('what no conformance suite sees', () => {
     const { port } = other.address() as AddressInfo;
     const network = new RealPipeNetwork({ ownHosts: () => ['127.0.0.1'] });
     const listener = await network.listen({ host: everywhere, port }, (pipe) => pipe.close());
-    (await network.connect({ host: '127.0.0.1', port }, { timeoutMs: 1000 })).close();
+    (await network.connect({ host: '127.0.0.1', port }, { timeoutMs: hangTimeoutMs })).close();
     await expect(network.listen({ host: everywhere, port }, () => undefined)).rejects.toThrow('EADDRINUSE');
     await listener.close();
     other.close();
@@ -187,7 +189,7 @@ describe('what no conformance suite sees', () => {
     const server = createServer({ allowHalfOpen: true, pauseOnConnect: true }, (socket) => sockets.push(socket));
     await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
     const { port } = server.address() as AddressInfo;
-    const pipe = await new RealPipeNetwork().connect({ host: '127.0.0.1', port }, { timeoutMs: 1000 });
+    const pipe = await new RealPipeNetwork().connect({ host: '127.0.0.1', port }, { timeoutMs: hangTimeoutMs });
     const closed = new Promise<void>((resolve) => (pipe.onClose = resolve));
     pipe.write([new Uint8Array(32 << 20)]);
     while (sockets.length === 0) await new Promise((resolve) => setImmediate(resolve));

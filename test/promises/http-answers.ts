@@ -1,5 +1,6 @@
 /** What a client can rely on in an answer: the fields and their types, and the headers of Quorate. */
 import { sentEvents } from '../../src/sent-events.ts';
+import { hangTimeoutMs } from '../support/timeouts.ts';
 
 /** Objects whose keys are data, such as the names of services. */
 const maps: readonly string[] = ['asked', 'onDiskMicros', 'processes', 'serviceStats', 'tags'];
@@ -17,7 +18,7 @@ export function* fieldsOf(value: unknown, at = ''): Generator<string, void, void
 
 /** Sends a request, and returns the lines of its answer, each with the status. */
 export async function linesOfAnswer(url: string, request: RequestInit = {}): Promise<string[]> {
-  const answer = await fetch(url, { ...request, signal: AbortSignal.timeout(20_000) });
+  const answer = await fetch(url, { ...request, signal: AbortSignal.timeout(hangTimeoutMs) });
   const headers = [...answer.headers.keys()].filter((name) => /^(quorate-.*|link|retry-after)$/.test(name));
   const type = answer.headers.get('content-type') ?? '';
   const value = type.includes('event-stream') ? await firstEvent(answer) : await answer.text();

@@ -9,16 +9,14 @@ import { freePort } from '../../cluster/local-ports.ts';
 import { Talk } from '../support/agents/talk.ts';
 import { eventually } from '../support/quorate-client.ts';
 import { SeededRandom } from '../support/seeded-random.ts';
+import { hangTimeoutMs } from '../support/timeouts.ts';
 import { fieldsOf, linesOfAnswer } from './http-answers.ts';
 import { followServers } from './http-routes.ts';
 import { followMetrics } from './metrics.ts';
 import { inPaths, queries, zipkinSpan } from './requests.ts';
 import { TwoNodes } from './two-nodes.ts';
 
-/** Some fields come only with time. */
-const patienceMs = 30_000;
-
-/** Asks until `isComplete`. */
+/** Repeats the requests until `isComplete`, because some fields appear only after a while. */
 export async function httpApi(isComplete: (lines: ReadonlySet<string>) => boolean): Promise<ReadonlySet<string>> {
   const lines = new Set<string>();
   for (const [code, { http, grpc }] of Object.entries(errorCodes)) lines.add(`error ${code}: ${http}, gRPC ${grpc}`);
@@ -120,7 +118,7 @@ export async function httpApi(isComplete: (lines: ReadonlySet<string>) => boolea
     for (const line of await metricsAt(first)) lines.add(line);
     for (const field of fieldsOf(cluster.audit())) lines.add(`--audit ${field}`);
   };
-  const endMs = performance.now() + patienceMs;
+  const endMs = performance.now() + hangTimeoutMs;
   do await readAll();
   while (!isComplete(lines) && performance.now() < endMs);
   await cluster.stop();

@@ -7,6 +7,7 @@ import { readNodeConfig } from '../../src/config/node-flags.ts';
 import { startGateway } from '../../src/gateway.ts';
 import { startNode } from '../../src/node.ts';
 import { LeakWatch } from '../support/secrets.ts';
+import { extendRequestDeadlines } from '../support/time-limits.ts';
 
 const nobody = 'http://127.0.0.1:1';
 const sources = (flags: object) => ({
@@ -22,6 +23,7 @@ export class TwoNodes {
 
   /** Resolves with the URL. */
   async node(id: string, place: object): Promise<string> {
+    extendRequestDeadlines();
     const auth = this.write('auth.json', { anonymous: ['read', 'write', 'admin', 'metrics'] });
     const files = { data: join(this.#directory, id), audit: join(this.#directory, `${id}.audit`), auth };
     const archive = join(this.#directory, 'archive');

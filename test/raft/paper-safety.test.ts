@@ -23,6 +23,7 @@
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { asTerm } from '../../src/raft/types.ts';
+import { hangTimeoutMs } from '../support/timeouts.ts';
 import { accepted, append, makeLeader, persist, refused, replicaWith, sentBy, sentOf, vote } from './core-fixture.ts';
 import {
   ElectionSafety,
@@ -59,7 +60,7 @@ function holdsAlways(property: (replicas: readonly Replica[]) => Property): void
       if (!amnesia) cluster.heal();
       for (const watcher of watchers) checked += watcher.checked;
     }),
-    { numRuns: 60, interruptAfterTimeLimit: 12_000 },
+    { numRuns: 60, interruptAfterTimeLimit: hangTimeoutMs, markInterruptAsFailure: true },
   );
   // Truncations, the rarest, come 40 times or so.
   expect(checked).toBeGreaterThan(5);

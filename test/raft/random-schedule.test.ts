@@ -1,11 +1,12 @@
 /** Raft's promises under random schedules: loss, repetition, reordering, one-way cuts, crashes, disks that forget. */
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
+import { hangTimeoutMs } from '../support/timeouts.ts';
 import { noCoverage } from './promises.ts';
 import { RandomCluster, schedule } from './random-cluster.ts';
 
-/** Shrinking ends here; whatever it found by then is reported. */
-const interruptAfterTimeLimit = 12_000;
+/** Bounds the shrinking of a failure. A passing run that reaches this limit fails, instead of passing with fewer schedules. */
+const shrinkLimit = { interruptAfterTimeLimit: hangTimeoutMs, markInterruptAsFailure: true };
 
 describe('random schedules', () => {
   test.each([
@@ -21,7 +22,7 @@ describe('random schedules', () => {
         for (const choice of choices) cluster.step(choice);
         cluster.heal();
       }),
-      { numRuns: runs, interruptAfterTimeLimit },
+      { numRuns: runs, ...shrinkLimit },
     );
     // Schedules in which nothing happens prove nothing.
     const { steps, leaders, committed, readsConfirmed, truncations, transfers, trims, installs } = coverage;
@@ -46,7 +47,7 @@ describe('random schedules', () => {
         const cluster = new RandomCluster(size, true, coverage);
         for (const choice of choices) cluster.step(choice);
       }),
-      { numRuns: runs, interruptAfterTimeLimit },
+      { numRuns: runs, ...shrinkLimit },
     );
     const { steps, committed, amnesia, recovered } = coverage;
     expect(committed).toBeGreaterThan(steps / 200);

@@ -11,7 +11,7 @@ import { parseQuery, QueryError } from '../../src/search/parse-query.ts';
 import type { Comparison, Query, SpanCondition, TraceCondition, ValueTest } from '../../src/search/query.ts';
 import { isDeep } from '../support/depth.ts';
 
-const numRuns = isDeep ? 100_000 : 2_000;
+const numRuns = isDeep ? 100_000 : 600;
 const ms = 1_000_000n;
 
 const and = (...of: SpanCondition[]): SpanCondition => ({ kind: 'and', of });

@@ -241,10 +241,10 @@ test('a search finds what a full scan finds, in order, in pages from any node', 
         }
       }
     }),
-    { numRuns: isDeep ? 1_000 : 50 },
+    { numRuns: isDeep ? 1_000 : 12 },
   );
   expect(Math.min(seen.found, seen.nothing) * 10, JSON.stringify(seen)).toBeGreaterThan(seen.found + seen.nothing);
-}, 600_000);
+});
 
 /** Resolves with the number of traces. */
 async function expectAll(

@@ -285,7 +285,7 @@ test('random conditions find what a naive reading finds, in spans of every form'
       const context = (): string => JSON.stringify(condition, (_, value: unknown) => jsonOf(value));
       expect(found(request, condition), context()).toEqual(expected);
     }),
-    { numRuns: isDeep ? 50_000 : 5_000 },
+    { numRuns: isDeep ? 50_000 : 1_500 },
   );
   expect(Math.min(seen.found, seen.passedOver) * 4, JSON.stringify(seen)).toBeGreaterThan(seen.found + seen.passedOver);
 });

@@ -56,7 +56,7 @@ async function summed(node: CountedNode): Promise<void> {
   }
 }
 
-test('after late spans, trims, restarts and rebuilds', { timeout: 600_000 }, async () => {
+test('after late spans, trims, restarts and rebuilds', async () => {
   const read = { hours: 0, blocks: 0 };
   for (let seed = 1; seed <= (isDeep ? 100 : 4); seed += 1) {
     const node = new CountedNode(seed, small);

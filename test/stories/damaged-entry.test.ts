@@ -10,7 +10,7 @@ import { corruptionRows } from '../system/corruption/rows.ts';
 const quorate = join(import.meta.dirname, '../../bin/quorate');
 
 test('a damaged entry is repaired from another node', async () => {
-  const cluster = await clusterForTest();
+  const cluster = await clusterForTest({ extendDeadlines: true });
   const random = new SeededRandom(5);
   // LevelDB gives up a block of 32 KiB for one bit: there have to be many, or the end of the log is lost with it.
   const written = Array.from({ length: 40 }, () => smallExport(random, { spans: 1, noiseBytes: 10_000 }));

@@ -5,7 +5,7 @@ import type { QuorateClient } from '../support/quorate-client.ts';
 import { SdkSender, senderKinds } from '../support/sdk-sender.ts';
 
 test('stock exporters over HTTP and gRPC do not notice that the leader is killed', async () => {
-  const cluster = await clusterForTest();
+  const cluster = await clusterForTest({ extendDeadlines: true });
   const leader = await cluster.leader();
   const [survivor] = cluster.others(leader.id).map(({ id }) => cluster.node(id));
   if (survivor === undefined) throw new Error('three nodes have two followers');

@@ -7,7 +7,7 @@ import { SeededRandom } from '../support/seeded-random.ts';
 const exportsPerNode = 20;
 
 test('what any node has acknowledged, every node finds at once', async () => {
-  const cluster = await clusterForTest();
+  const cluster = await clusterForTest({ extendDeadlines: true });
   const random = new SeededRandom(2);
   const { traceId } = smallExport(random, { spans: 1 });
   const acked: string[] = [];

@@ -12,7 +12,7 @@ const quorate = join(import.meta.dirname, '../../bin/quorate');
 const run = async (...args: string[]): Promise<string> => (await promisify(execFile)(quorate, args)).stdout;
 
 test('two of three are killed: the third takes writes and answers reads, also after its own kill; then all have all', async () => {
-  const cluster = await clusterForTest({ settings: { QUORATE_MODE: 'ap' } });
+  const cluster = await clusterForTest({ extendDeadlines: true, settings: { QUORATE_MODE: 'ap' } });
   const [n1, n2, n3] = cluster.clients as [QuorateClient, QuorateClient, QuorateClient];
   const random = new SeededRandom(15);
   const exports = Array.from({ length: 4 }, () => smallExport(random, { spans: 2 }));

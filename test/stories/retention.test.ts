@@ -19,7 +19,7 @@ function spaceOf(directory: string): number {
 }
 
 test('what has expired gives its space back on every node; what is newest stays', async () => {
-  const cluster = await clusterForTest({ settings: { QUORATE_RETENTION_BYTES: '4MB' } });
+  const cluster = await clusterForTest({ extendDeadlines: true, settings: { QUORATE_RETENTION_BYTES: '4MB' } });
   const random = new SeededRandom(6);
   const write = async (noiseBytes: number): Promise<SmallExport> => {
     const made = smallExport(random, { spans: 4, noiseBytes });

@@ -36,7 +36,7 @@ export async function archivedNode(
     end = status.archive.archivedTo;
     return status.archive.spans >= spans * traces;
   };
-  await eventually('the archive has the traces', isArchived, { timeoutMs: 90_000 });
+  await eventually('the archive has the traces', isArchived);
   await node.end();
   await trimLog(node.data, end);
   return { node: await OneNode.start({ archive }, node.data), traceIds };

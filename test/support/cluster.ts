@@ -8,8 +8,10 @@ import type { LocalNode } from '../../cluster/local-node.ts';
 import type { Plant } from './plant.ts';
 import { agreedLeader, QuorateClient } from './quorate-client.ts';
 import { LeakWatch } from './secrets.ts';
+import { hangTimeoutMs } from './timeouts.ts';
 
 const plantLoader = join(import.meta.dirname, 'plant.ts');
+const deadlineLoader = new URL('extended-deadlines.ts', import.meta.url);
 
 export type Settings = Readonly<Record<`QUORATE_${string}`, string>>;
 
@@ -19,6 +21,8 @@ export interface TestClusterOptions extends Pick<LocalClusterOptions, 'reach' | 
   readonly data?: (id: string) => string;
   /** A known bug that every node runs with. */
   readonly plant?: Plant;
+  /** Nodes and clients wait much longer before they fail a request. For tests that expect every request to succeed. */
+  readonly extendDeadlines?: boolean;
   /** What the nodes run at first, where that is not this version. PROGRAM sets it for all tests, to try a package. */
   readonly program?: string;
   /** Settings of every node beside its addresses, for example `{ QUORATE_RETENTION: '10s' }`. */
@@ -32,18 +36,27 @@ export class TestCluster {
   readonly #deaths: string[];
   readonly #leaks: LeakWatch;
 
-  private constructor(directory: string, cluster: LocalCluster, deaths: string[], leaks: LeakWatch) {
+  private constructor(
+    directory: string,
+    cluster: LocalCluster,
+    deaths: string[],
+    leaks: LeakWatch,
+    clientOptions: { timeoutMs?: number },
+  ) {
     this.#leaks = leaks;
     this.directory = directory;
     this.#cluster = cluster;
     this.#deaths = deaths;
-    this.#clients = new Map(cluster.nodes.map(({ id, http }) => [id, new QuorateClient({ id, url: http })]));
+    this.#clients = new Map(
+      cluster.nodes.map(({ id, http }) => [id, new QuorateClient({ id, url: http, ...clientOptions })]),
+    );
   }
 
   /** Starts the nodes and resolves when all serve. */
   static async start({
     nodes = 3,
     plant,
+    extendDeadlines = false,
     data,
     program = process.env['PROGRAM'],
     settings = {},
@@ -55,21 +68,30 @@ export class TestCluster {
       deaths.push(`${id} ended by itself (${end}):\n${lastLines.join('\n')}`);
     };
     const bug = plant === undefined ? {} : { PLANT: JSON.stringify(plant), NODE_OPTIONS: `--import=${plantLoader}` };
+    const deadlines = extendDeadlines ? { EXTEND_DEADLINES: '1', NODE_OPTIONS: `--import=${deadlineLoader.href}` } : {};
     const leaks = new LeakWatch();
     const cluster = await LocalCluster.prepare({
       ...others,
       data: data ?? directory,
       nodes,
+      readyTimeoutMs: hangTimeoutMs,
       environment: (id) => ({
         QUORATE_LOG_LEVEL: 'trace',
         ...(typeof settings === 'function' ? settings(id) : settings),
+        ...deadlines,
         ...bug,
       }),
       onLine: (_id, line) => leaks.look(line),
       onDeath,
     });
     if (program !== undefined) for (const node of cluster.nodes) node.program = program;
-    const started = new TestCluster(directory, cluster, deaths, leaks);
+    const started = new TestCluster(
+      directory,
+      cluster,
+      deaths,
+      leaks,
+      extendDeadlines ? { timeoutMs: hangTimeoutMs } : {},
+    );
     try {
       await cluster.startAll();
       return started;

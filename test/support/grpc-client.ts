@@ -2,6 +2,7 @@
 import { getCACertificates } from 'node:tls';
 import { Client, credentials, Metadata, type ServiceError } from '@grpc/grpc-js';
 import type { KeyPair } from '../../src/cli/certificate-authority.ts';
+import { hangTimeoutMs } from './timeouts.ts';
 
 const asIs = (bytes: Buffer): Buffer => bytes;
 
@@ -47,7 +48,7 @@ export class GrpcClient {
   }
 
   /** One unary call. Resolves with any status. */
-  call(path: string, body: Buffer, { timeoutMs = 10_000, headers = {} }: CallOptions = {}): Promise<GrpcAnswer> {
+  call(path: string, body: Buffer, { timeoutMs = hangTimeoutMs, headers = {} }: CallOptions = {}): Promise<GrpcAnswer> {
     return new Promise((resolve) => {
       const done = (error: ServiceError | null, response?: Buffer): void => {
         const [details] = error?.metadata.get('grpc-status-details-bin') ?? [];

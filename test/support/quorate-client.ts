@@ -1,6 +1,7 @@
 /** One node seen through the public HTTP interface: exports, lookups and the cluster's state. */
 import { HttpClient } from './http.ts';
 import type { AddOutcome, ReadConsistency } from './history.ts';
+import { hangTimeoutMs } from './timeouts.ts';
 
 export interface ExportAnswer {
   readonly outcome: AddOutcome;
@@ -44,15 +45,18 @@ export class QuorateClient {
   readonly id: string;
   readonly url: string;
   readonly #http: HttpClient;
+  readonly #timeoutMs: number;
 
-  constructor({ id, url }: { id: string; url: string }) {
+  /** `timeoutMs` is the default for exports, lookups and searches. */
+  constructor({ id, url, timeoutMs = 8_000 }: { id: string; url: string; timeoutMs?: number }) {
+    this.#timeoutMs = timeoutMs;
     this.id = id;
     this.url = url;
     this.#http = new HttpClient(url);
   }
 
   /** Sends an ExportTraceServiceRequest in protobuf once. Never throws: what went wrong is the outcome. */
-  async export(body: Buffer, timeoutMs = 8_000): Promise<ExportAnswer> {
+  async export(body: Buffer, timeoutMs = this.#timeoutMs): Promise<ExportAnswer> {
     const headers = { 'content-type': 'application/x-protobuf' };
     try {
       const answer = await this.#http.send({ method: 'POST', path: '/v1/traces', headers, body, timeoutMs });
@@ -73,14 +77,22 @@ export class QuorateClient {
    * Ids of all spans of a trace of which nothing has expired.
    * Throws on any answer but 200 and 404, on one that is not whole, and when none comes.
    */
-  async spanIds(traceId: string, consistency: ReadConsistency = 'linearizable', timeoutMs = 8_000): Promise<string[]> {
+  async spanIds(
+    traceId: string,
+    consistency: ReadConsistency = 'linearizable',
+    timeoutMs = this.#timeoutMs,
+  ): Promise<string[]> {
     const { spanIds, expired } = await this.lookUp(traceId, consistency, timeoutMs);
     if (expired) throw new Error(`${this.id} says that a part of trace ${traceId} has expired`);
     return spanIds;
   }
 
   /** Throws on any answer but 200 and 404, on a page, and when none comes. */
-  async lookUp(traceId: string, consistency: ReadConsistency = 'linearizable', timeoutMs = 8_000): Promise<Found> {
+  async lookUp(
+    traceId: string,
+    consistency: ReadConsistency = 'linearizable',
+    timeoutMs = this.#timeoutMs,
+  ): Promise<Found> {
     const path = `/api/v1/traces/${traceId}?consistency=${consistency}`;
     const answer = await this.#http.send({ path, headers: { accept: 'application/json' }, timeoutMs });
     if (answer.status === 404) return { spanIds: [], expired: false };
@@ -110,7 +122,10 @@ export class QuorateClient {
     const parameters = new URLSearchParams({ q, limit: String(limit) });
     if (after !== undefined && after !== null) parameters.set('after', after);
     if (from !== undefined) parameters.set('from', from);
-    const answer = await this.#http.send({ path: `/api/v1/traces?${parameters.toString()}`, timeoutMs: 8_000 });
+    const answer = await this.#http.send({
+      path: `/api/v1/traces?${parameters.toString()}`,
+      timeoutMs: this.#timeoutMs,
+    });
     const text = answer.body.toString('utf8');
     if (answer.status !== 200) throw new Error(`${this.id} answered ${answer.status}: ${text.slice(0, 300)}`);
     return JSON.parse(text) as SearchPage;
@@ -162,7 +177,7 @@ interface OtlpTraces {
 export async function eventually<T>(
   what: string,
   ask: () => Promise<T | undefined | false>,
-  { timeoutMs = 20_000, everyMs = 20 }: { timeoutMs?: number; everyMs?: number } = {},
+  { timeoutMs = hangTimeoutMs, everyMs = 20 }: { timeoutMs?: number; everyMs?: number } = {},
 ): Promise<T> {
   const deadlineMs = performance.now() + timeoutMs;
   for (;;) {
@@ -176,7 +191,7 @@ export async function eventually<T>(
 /** Id of the node that a majority of the answering nodes, all of one term, call their leader. */
 export async function agreedLeader(
   clients: readonly QuorateClient[],
-  timeoutMs = 20_000,
+  timeoutMs = hangTimeoutMs,
 ): Promise<{ id: string; term: number }> {
   return eventually(
     'an agreed leader',

@@ -1,4 +1,6 @@
-/** What a test begins its random choices with: another number in each run, or that of `SEED=n`, which repeats a run. */
-export const freshSeed = Number(process.env['SEED'] ?? Math.floor(Math.random() * 2 ** 31));
+/** The seed of all randomized tests. It is fixed so that runs are repeatable; `SEED=n` selects another one. */
+export const freshSeed = Number(process.env['SEED'] || 1);
+
+if (!Number.isSafeInteger(freshSeed)) throw new Error(`SEED must be an integer, got "${process.env['SEED']}"`);
 
 export { SeededRandom } from '../../cluster/sample/seeded-random.ts';

@@ -96,9 +96,7 @@ export class Traffic {
   /** Resolves when `more` exports have been acked, from now on, through these nodes: the cluster is at work. */
   async moreAcks(more: number, ids: readonly string[] = this.#cluster.ids): Promise<void> {
     const enough = this.acks(ids) + more;
-    await eventually(`${more} more acks through ${ids.join(', ')}`, async () => this.acks(ids) >= enough, {
-      timeoutMs: 40_000,
-    });
+    await eventually(`${more} more acks through ${ids.join(', ')}`, async () => this.acks(ids) >= enough);
   }
 
   /** Lets every operation under way end. */

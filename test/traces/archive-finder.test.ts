@@ -74,4 +74,4 @@ test('a search of the archive finds what a full scan finds, in order and in page
     { numRuns: isDeep ? 500 : 8 },
   );
   expect(found).toBeGreaterThan(0);
-}, 120_000);
+});

@@ -27,6 +27,7 @@ import type { TraceRead } from '../../src/traces/trace-store.ts';
 import { keyOf } from '../sim/platform/ordered-bytes.ts';
 import { exportOf, spansIn, type SpanText, traceIdOf } from '../store/exports.ts';
 import { entryAfter } from '../store/support.ts';
+import { isDeep } from '../support/depth.ts';
 import { freshState, LoneNode, voters } from './lone-node.ts';
 
 const wanted = traceIdOf(1);
@@ -167,7 +168,7 @@ describe('pages', () => {
         for (const { trace } of pages.slice(1)) expect(trace).not.toBeNull();
         expect(pages.length).toBeLessThanOrEqual(Math.max(1, blocks.length));
       }),
-      { numRuns: 150 },
+      { numRuns: isDeep ? 150 : 40 },
     );
   });
 

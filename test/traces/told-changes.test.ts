@@ -5,6 +5,7 @@ import type { Services } from '../../src/otlp/services.ts';
 import { asIndex } from '../../src/raft/types.ts';
 import type { BlockEvent, EventFilter } from '../../src/traces/block-event.ts';
 import type { TraceStore } from '../../src/traces/trace-store.ts';
+import { deepTest } from '../support/depth.ts';
 import { type ClusterNode, readyStage, StoreCluster } from './store-cluster.ts';
 
 const atMs = 1_767_225_600_000;
@@ -72,7 +73,7 @@ test('a change is told once: not again by another node, after a restart, or by t
   expect(await eventsOf(cluster, leader, {}, new Set(['cards']))).toEqual([]);
 });
 
-test('a leader without a majority tells nothing, and the next one does it once', async () => {
+deepTest('a leader without a majority tells nothing, and the next one does it once', async () => {
   const { cluster, leader, followers } = await readyStage(1_000);
   await look(cluster, []);
   for (const node of followers) node.pauseFor(20_000);
@@ -87,7 +88,7 @@ test('a leader without a majority tells nothing, and the next one does it once',
   expect(await look(cluster, [failing])).toEqual([]);
 });
 
-test('a leader that dies while it tells leaves one event, or none', async () => {
+deepTest('a leader that dies while it tells leaves one event, or none', async () => {
   const { cluster, leader } = await readyStage(1_000);
   await look(cluster, []);
   const end = (): number => leader.store?.cluster.replicaStatus?.last ?? 0;
@@ -102,7 +103,7 @@ test('a leader that dies while it tells leaves one event, or none', async () => 
   expect(await eventsOf(cluster, leader)).toHaveLength(1);
 });
 
-test('a node whose clock is a day ahead knows what was told', async () => {
+deepTest('a node whose clock is a day ahead knows what was told', async () => {
   const { cluster, followers } = await readyStage(1_000);
   expect(await look(cluster, [failing])).toEqual(['cards']);
   const [node] = followers;

@@ -2,6 +2,7 @@
 import { describe, expect, it } from 'vitest';
 import type { Clock } from '../../src/platform/clock.ts';
 import { crc32 } from '../../src/platform/digest.ts';
+import { realClock } from '../../src/platform/real/clock.ts';
 import { encodeFormatLevel } from '../../src/raft/format-level.ts';
 import { asIndex, asTerm, type NodeId } from '../../src/raft/types.ts';
 import type {
@@ -13,6 +14,7 @@ import type {
   TransportHandlers,
 } from '../../src/transport/transport.ts';
 import type { Drive } from '../platform/harness.ts';
+import { hangTimeoutMs } from '../support/timeouts.ts';
 import { chain, helloOf, n1, n2, n3, reportOf } from './samples.ts';
 
 export interface TransportSubject {
@@ -60,7 +62,11 @@ export class Party implements TransportHandlers {
 }
 
 /** Waits until `check` holds, on whatever time the subject has. */
-export async function until(clock: Clock, check: () => boolean, patienceMs = 20_000): Promise<void> {
+export async function until(
+  clock: Clock,
+  check: () => boolean,
+  patienceMs = clock === realClock ? hangTimeoutMs : 20_000,
+): Promise<void> {
   const endMs = clock.monotonicMs() + patienceMs;
   while (!check()) {
     if (clock.monotonicMs() > endMs) throw new Error(`it never came true: ${check.toString()}`);

@@ -18,6 +18,7 @@ import { formatAddress } from '../../src/platform/pipe.ts';
 import { asNodeId, type NodeId } from '../../src/raft/types.ts';
 import { TcpTransport } from '../../src/transport/tcp.ts';
 import { expired, TestAuthority, writeCertificates } from '../support/certificates.ts';
+import { hangTimeoutMs } from '../support/timeouts.ts';
 import { founded, Party, transportContract, until } from './contract.ts';
 import { helloOf, n1, n2, n3 } from './samples.ts';
 import { openReal } from './tcp-subjects.ts';
@@ -90,7 +91,7 @@ const lead = (from: Node, to: Node, as: NodeId = to.hello.node): void =>
   from.transport.reach(new Map([[as, [formatAddress(to.address)]]]));
 
 const logged = (node: Node, text: string): Promise<unknown> =>
-  vi.waitFor(() => expect(node.log.join('\n')).toContain(text), { timeout: 5_000 });
+  vi.waitFor(() => expect(node.log.join('\n')).toContain(text), { timeout: hangTimeoutMs });
 
 const networks = new Map<NodeId, RealPipeNetwork>();
 for (const id of [n1, n2, n3]) networks.set(id, await networkOf(id, await authority.node(id)));
@@ -228,6 +229,6 @@ test('what strangers cause in the log is told apart, because they can cause any 
   const strangers: string[] = [];
   const node = await start('n1', await authority.node('n1'), {}, (line) => strangers.push(line));
   connectTls({ ...node.address, rejectUnauthorized: false }).on('error', () => undefined);
-  await vi.waitFor(() => expect(strangers).toEqual([expect.stringContaining('showed no certificate')]));
+  await expect.poll(() => strangers).toEqual([expect.stringContaining('showed no certificate')]);
   expect(node.log).toEqual([]);
 });

@@ -5,6 +5,7 @@ import { pagesElsewhere } from '../../ui/parts/elsewhere.tsx';
 import { isOver } from '../../ui/parts/failure.tsx';
 import { retrySearch, search, searchFurther, startSearch, type Wanted } from '../../ui/views/traces/search.ts';
 import { lookAgainMs } from '../../ui/views/traces/use-search.ts';
+import { hangTimeoutMs } from '../support/timeouts.ts';
 
 const wanted: Wanted = { q: '', from: null, to: null, over: null, upTo: null, order: 'newest', columns: '' };
 /** What the node has; null: it is gone. */
@@ -20,7 +21,8 @@ beforeEach(() => {
 afterEach(() => vi.unstubAllGlobals());
 
 const ids = (): readonly string[] | undefined => search.value?.traces.map(({ traceId }) => traceId);
-const asked = (): Promise<void> => vi.waitFor(() => expect(search.value?.isAsking).toBe(false));
+const asked = (): Promise<void> =>
+  vi.waitFor(() => expect(search.value?.isAsking).toBe(false), { timeout: hangTimeoutMs });
 const end = { searchedTo: null, next: null };
 
 test('a list stays while its node is gone, and goes on when it is back', async () => {

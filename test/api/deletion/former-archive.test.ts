@@ -30,7 +30,7 @@ test('after the archive was given up, traces can still be deleted, and the state
   });
   const status = async (): Promise<ArchiveStatus> =>
     ((await (await fetch(`${node.url}/api/v1/cluster`)).json()) as { archive: ArchiveStatus }).archive;
-  await eventually('a file in the archive', async () => (await status()).files > 0, { timeoutMs: 60_000 });
+  await eventually('a file in the archive', async () => (await status()).files > 0);
   await node.end();
 
   node = await OneNode.start({}, data);
@@ -41,7 +41,7 @@ test('after the archive was given up, traces can still be deleted, and the state
   ).toBe(200);
   const deletion = (await (await post(node, '/api/v1/deletions', { traceId })).json()) as Deletion;
   expect(deletion).toMatchObject({ traces: 1, archive: { left: 1, sinceMs: null } });
-}, 120_000);
+});
 
 test('a node that starts deletes the spans that its processes for the archive left when they were killed', async () => {
   let node = await OneNode.start();

@@ -10,6 +10,7 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { GrpcClient } from '../../support/grpc-client.ts';
 import { testToken, tokenEntry, writeAuthFile } from '../../support/secrets.ts';
+import { hangTimeoutMs } from '../../support/timeouts.ts';
 import { OneNode } from '../one-node.ts';
 
 const directory = mkdtempSync(join(tmpdir(), 'quorate-attacks-'));
@@ -21,7 +22,7 @@ let node: OneNode;
 beforeAll(async () => {
   const tokens = [tokenEntry('ops', ['read', 'write', 'admin', 'metrics']), tokenEntry('reader', ['read'])];
   const auth = writeAuthFile(join(directory, 'auth.json'), { tokens });
-  node = await OneNode.start({ auth, headersTimeoutMs: 500, requestTimeoutMs: 1_000 });
+  node = await OneNode.start({ auth, headersTimeoutMs: 2_000, requestTimeoutMs: 4_000 });
 });
 afterAll(async () => {
   await node.stop();
@@ -172,7 +173,7 @@ test('over gRPC: no token, a wrong one, and one in another header', async () => 
   const client = new GrpcClient(node.grpcAddress);
   const path = '/opentelemetry.proto.collector.trace.v1.TraceService/Export';
   const codes = [{}, { authorization: 'Bearer wrong' }, { 'grpc-authorization': `Bearer ${token}` }].map(
-    async (headers) => (await client.call(path, Buffer.alloc(0), { headers, timeoutMs: 5_000 })).code,
+    async (headers) => (await client.call(path, Buffer.alloc(0), { headers, timeoutMs: hangTimeoutMs })).code,
   );
   expect(await Promise.all(codes)).toEqual([16, 16, 16]);
   client.close();

@@ -10,6 +10,7 @@ import type { KeyPair } from '../../../src/cli/certificate-authority.ts';
 import { expired, TestAuthority, trustForTests, writeCertificates } from '../../support/certificates.ts';
 import { GrpcClient } from '../../support/grpc-client.ts';
 import { HttpClient } from '../../support/http.ts';
+import { hangTimeoutMs } from '../../support/timeouts.ts';
 import { OneNode } from '../one-node.ts';
 
 const authority = await TestAuthority.create();
@@ -62,7 +63,7 @@ describe.each(['optional', 'required'] as const)('a node with --client-certifica
   /** What a client gets over HTTP, and over gRPC. */
   async function answers(own: KeyPair | null): Promise<{ readonly http: string; readonly grpc: string }> {
     const [http, grpc] = [new HttpClient(node.url, own), new GrpcClient(node.grpcAddress, { own })];
-    const { status, body } = await http.send({ path: '/api/v1/cluster', timeoutMs: 5_000 });
+    const { status, body } = await http.send({ path: '/api/v1/cluster', timeoutMs: hangTimeoutMs });
     const { error = { message: '' } } = JSON.parse(body.toString()) as { error?: { message: string } };
     const { code, message } = await grpc.export(Buffer.alloc(0));
     http.close();
@@ -89,8 +90,8 @@ describe.each(['optional', 'required'] as const)('a node with --client-certifica
 
   test('a client without a certificate', async () => {
     const http = new HttpClient(node.url);
-    expect((await http.send({ path: '/readyz', timeoutMs: 5_000 })).status).toBe(200);
-    const { status, body } = await http.send({ path: '/api/v1/cluster', timeoutMs: 5_000 });
+    expect((await http.send({ path: '/readyz', timeoutMs: hangTimeoutMs })).status).toBe(200);
+    const { status, body } = await http.send({ path: '/api/v1/cluster', timeoutMs: hangTimeoutMs });
     expect(status).toBe(clientCertificates === 'optional' ? 200 : 401);
     if (status === 401) expect(body.toString()).toContain('this node takes only clients with a certificate');
     http.close();

@@ -22,6 +22,7 @@ import { silentLogger as logger } from '../../../src/logger.ts';
 import { realClock as clock } from '../../../src/platform/real/clock.ts';
 import { GrpcClient } from '../../support/grpc-client.ts';
 import { testToken, tokenEntry } from '../../support/secrets.ts';
+import { hangTimeoutMs } from '../../support/timeouts.ts';
 
 const page = 'https://shop.example';
 const anyPort = { host: '127.0.0.1', port: 0 };
@@ -284,7 +285,7 @@ describe('who may do what', () => {
     const cells = Object.entries(methodRoles).flatMap(([path, role]) =>
       clients.map(async ([token, status]) => {
         // A health watch has no end.
-        const timeoutMs = role === 'open' ? 500 : 10_000;
+        const timeoutMs = role === 'open' ? 500 : hangTimeoutMs;
         const { code } = await client.call(path, Buffer.alloc(0), { headers: authorization(token), timeoutMs });
         const isIn = role === 'open' || role === token.replace('person.', '');
         const refused = code === 16 || code === 7 ? code : null;

@@ -5,7 +5,7 @@ import { connect } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { connect as connectTls } from 'node:tls';
-import { afterAll, beforeAll, expect, test } from 'vitest';
+import { afterAll, beforeAll, expect, test, vi } from 'vitest';
 import type { Logger } from '../../../src/logger.ts';
 import { TestAuthority, trustForTests, writeCertificates } from '../../support/certificates.ts';
 import { GrpcClient } from '../../support/grpc-client.ts';
@@ -24,7 +24,7 @@ let node: OneNode;
 beforeAll(async () => {
   for (const path of [directory, good]) writeCertificates(path, await authority.node('n1'), authority.certificate);
   trustForTests(authority);
-  process.env['OTEL_EXPORTER_OTLP_CERTIFICATE'] = join(directory, 'ca.crt');
+  vi.stubEnv('OTEL_EXPORTER_OTLP_CERTIFICATE', join(directory, 'ca.crt'));
   node = await OneNode.start({ tls: { directory, mode: 'require', clientCertificates: 'none' } }, undefined, logger);
 });
 afterAll(async () => {
@@ -115,7 +115,7 @@ test.each(['http', 'grpc'] as const)(
   'slow clients are closed by the %s port, however far they got',
   async (protocol) => {
     const tls = { directory: good, mode: 'require', clientCertificates: 'none' } as const;
-    const impatient = await OneNode.start({ tls, headersTimeoutMs: 100, requestTimeoutMs: 200 });
+    const impatient = await OneNode.start({ tls, headersTimeoutMs: 1_000, requestTimeoutMs: 2_000 });
     const { port } = impatient.node[protocol];
     const silent = connect(port, '127.0.0.1');
     const halfHandshake = connect(port, '127.0.0.1');

@@ -35,7 +35,7 @@ beforeAll(async () => {
   gateway = await OneGateway.start({ members: [node.url] });
   clients = { node: new GrpcClient(node.grpcAddress), gateway: new GrpcClient(gateway.grpcAddress) };
   await sendInput(node.url, movedBy);
-}, 60_000);
+});
 afterAll(async () => {
   for (const client of Object.values(clients)) client.close();
   await gateway.stop();

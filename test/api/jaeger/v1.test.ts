@@ -20,7 +20,7 @@ let node: OneNode;
 beforeAll(async () => {
   node = await OneNode.start();
   await sendInput(node.url, movedBy);
-}, 60_000);
+});
 afterAll(async () => node.stop());
 
 /** Jaeger numbers processes by chance, and its warnings are its own. */
@@ -187,7 +187,7 @@ describe('calls of an hour long ago', () => {
   beforeAll(async () => {
     old = await OneNode.start();
     await sendInput(old.url, movedBy - 3 * 86_400);
-  }, 60_000);
+  });
   afterAll(async () => old.stop());
   const askedFor = async (path: string): Promise<readonly JsonMap[]> => {
     const body = (await (await fetch(`${old.url}${path}`)).json()) as JsonMap | readonly JsonMap[];

@@ -20,7 +20,7 @@ let node: OneNode;
 beforeAll(async () => {
   node = await OneNode.start();
   await sendInput(node.url, movedBy);
-}, 60_000);
+});
 afterAll(async () => node.stop());
 
 /** Where Quorate answers otherwise, on purpose. */

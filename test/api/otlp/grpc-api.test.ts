@@ -336,7 +336,7 @@ describe('another protocol', () => {
 });
 
 test('a message that does not come in time is given up', async () => {
-  const impatient = await OneNode.start({ headersTimeoutMs: 100, requestTimeoutMs: 200 });
+  const impatient = await OneNode.start({ headersTimeoutMs: 1_000, requestTimeoutMs: 2_000 });
   const http2 = new Http2(impatient.grpcAddress);
   const stream = http2.begin({ 'content-type': 'application/grpc' });
   stream.write(prefix(0, 100));

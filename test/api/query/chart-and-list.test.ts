@@ -82,7 +82,7 @@ test(`a chart has the spans of a full scan (SEED=${freshSeed})`, async () => {
     found += sum;
   }
   expect(found).toBeGreaterThan(0);
-}, 600_000);
+});
 
 test('a chart as NDJSON ends with the whole answer', async () => {
   for (const q of ['root', 'root or http.status>=500']) {

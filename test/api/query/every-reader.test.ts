@@ -108,7 +108,7 @@ beforeAll(async () => {
     const headers: Record<string, string> = url === cellOf.get(spans) ? {} : { [secondTryHeader]: '1' };
     await Promise.all([send(one.url, spans), send(url, spans, headers)]);
   }
-}, 120_000);
+});
 afterAll(async () => {
   await Promise.all([one.stop(), cells.stop()]);
 });
@@ -182,7 +182,7 @@ describe.each(['a node', 'two cells'])('%s (SEED=' + freshSeed + ')', (site) => 
       return isDeepStrictEqual([found(data), found(links)], [drawn, drawn]);
     };
     // On a busy machine, the traces that name a broker can come too late.
-    await eventually('the same calls at Jaeger and Zipkin', isDrawn, { timeoutMs: 60_000 });
+    await eventually('the same calls at Jaeger and Zipkin', isDrawn);
   });
 
   test("Jaeger's monitor and TraceQL metrics", async () => {

@@ -39,7 +39,7 @@ beforeAll(async () => {
   await node.end();
   trimmed = { index, timeMs: await trimLog(node.data, index) };
   node = await OneNode.start({ lookupBlocksMax: 2 }, node.data);
-}, 30_000);
+});
 afterAll(async () => node.stop());
 
 async function get(path: string): Promise<{ status: number; spans: number; partial: string | null; next: string }> {

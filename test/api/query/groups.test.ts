@@ -157,4 +157,4 @@ test(`groups have the spans of a full scan, and so have their queries (SEED=${fr
     listed += answer.groups.length;
   }
   expect(listed).toBeGreaterThan(0);
-}, 600_000);
+});

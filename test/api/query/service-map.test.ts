@@ -89,7 +89,7 @@ beforeAll(async () => {
   const body = JSON.stringify({ resourceSpans });
   const { status } = await fetch(`${node.url}/v1/traces`, { method: 'POST', headers, body });
   expect(status).toBe(200);
-}, 120_000);
+});
 afterAll(() => node.stop());
 
 /** The node that calls to an address lead to. */

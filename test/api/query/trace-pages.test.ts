@@ -7,9 +7,11 @@ import { limits } from '../../../src/limits.ts';
 import { tracesToJson } from '../../../src/otlp/json-encode.ts';
 import { readTrace } from '../../../src/otlp/read-trace.ts';
 import { mergeTrace } from '../../../src/otlp/trace-merge.ts';
+import { deepTest, sampleCases } from '../../support/depth.ts';
 import { HttpClient } from '../../support/http.ts';
 import { smallExport } from '../../support/otlp-workload.ts';
 import { SeededRandom } from '../../support/seeded-random.ts';
+import { hangTimeoutMs } from '../../support/timeouts.ts';
 import { OneNode, shopOrigin } from '../one-node.ts';
 
 const random = new SeededRandom(12);
@@ -111,7 +113,7 @@ describe('a large trace', () => {
     traceId = stored.traceId;
     whole = mergeTrace(stored.bodies, Buffer.from(traceId, 'hex'));
     expect(whole.length).toBeGreaterThan(4 * limits.largeLookupBytes);
-  }, 60_000);
+  });
 
   /** A client that asks for the trace and takes only its beginning. */
   async function begin(accept: string): Promise<IncomingMessage> {
@@ -122,7 +124,7 @@ describe('a large trace', () => {
     return answer;
   }
 
-  test('streamed as JSON it is the same text', async () => {
+  deepTest('streamed as JSON it is the same text', async () => {
     const answer = await fetch(`${url}/api/v1/traces/${traceId}`);
     expect([answer.headers.get('content-type'), answer.headers.has('content-length')]).toEqual([
       'application/json',
@@ -131,16 +133,18 @@ describe('a large trace', () => {
     expect((await answer.text()) === tracesToJson(whole)).toBe(true);
   });
 
-  test.each([
-    ['application/json', 'gzip', gunzipSync],
-    ['application/json', 'gzip;q=0.5, zstd', zstdDecompressSync],
-    [protobuf, 'zstd;q=0, *', gunzipSync],
-    [protobuf, 'zstd, gzip', zstdDecompressSync],
-    [protobuf, 'br, identity', (bytes: Buffer) => bytes],
-  ] as const)('as %s for a client that takes "%s"', async (accept, coding, decompress) => {
+  test.each(
+    sampleCases(3, [
+      ['application/json', 'gzip', gunzipSync],
+      ['application/json', 'gzip;q=0.5, zstd', zstdDecompressSync],
+      [protobuf, 'zstd;q=0, *', gunzipSync],
+      [protobuf, 'zstd, gzip', zstdDecompressSync],
+      [protobuf, 'br, identity', (bytes: Buffer) => bytes],
+    ] as const),
+  )('as %s for a client that takes "%s"', async (accept, coding, decompress) => {
     const client = new HttpClient(url);
     const headers = { accept, 'accept-encoding': coding, origin: shopOrigin };
-    const answer = await client.send({ path: `/api/v1/traces/${traceId}`, headers, timeoutMs: 60_000 });
+    const answer = await client.send({ path: `/api/v1/traces/${traceId}`, headers, timeoutMs: hangTimeoutMs });
     client.close();
     expect(answer.headers.vary).toBe('origin, accept-encoding');
     const expected = accept === protobuf ? whole : Buffer.from(tracesToJson(whole));
@@ -148,7 +152,7 @@ describe('a large trace', () => {
     expect(answer.headers['content-encoding'] === undefined).toBe(answer.body.length === expected.length);
   });
 
-  test.each(['application/json', protobuf])(
+  test.each(sampleCases(2, [protobuf, 'application/json']))(
     'clients that stop reading %s hold the places of large lookups until they go away',
     async (accept) => {
       const idle: IncomingMessage[] = [];
@@ -169,6 +173,5 @@ describe('a large trace', () => {
       for (const answer of idle) answer.destroy();
       expect((await waiting).equals(whole)).toBe(true);
     },
-    20_000,
   );
 });

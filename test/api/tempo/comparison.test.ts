@@ -18,7 +18,7 @@ beforeAll(async () => {
     const body = new Uint8Array(workload.body(batch));
     expect((await fetch(`${node.url}/v1/traces`, { method: 'POST', headers, body })).status).toBe(200);
   }
-}, 60_000);
+});
 afterAll(async () => node.stop());
 
 interface Body {

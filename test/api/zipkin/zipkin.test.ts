@@ -33,7 +33,7 @@ let node: OneNode;
 beforeAll(async () => {
   node = await OneNode.start();
   await sendInput(node.url, movedBy);
-}, 60_000);
+});
 afterAll(async () => node.stop());
 
 const calls = (parent: string, child: string, callCount: number, errorCount?: number): JsonMap => ({

@@ -16,6 +16,7 @@ import { TraceFilters } from '../../../src/archive/process/trace-filters.ts';
 import { asIndex } from '../../../src/raft/types.ts';
 import type { ArchivedFile } from '../../../src/store/log/archive-record.ts';
 import { directoryForTest } from '../../support/for-test.ts';
+import { hangTimeoutMs } from '../../support/timeouts.ts';
 
 const root = directoryForTest('trace-filters', afterAll);
 const opened: TraceFilters[] = [];
@@ -103,7 +104,7 @@ test('files that expired are not found, and leave the table in time', async () =
   const more = [...left, ...filesTo(1_101).slice(-1)];
   await expectAll(tried, more);
   const table = (): string => readFileSync(join(root, 'expires/table'), 'utf8');
-  await vi.waitFor(() => expect(table().includes('"file-5"')).toBe(false), { timeout: 20_000 });
+  await vi.waitFor(() => expect(table().includes('"file-5"')).toBe(false), { timeout: hangTimeoutMs });
   await expectAll(tried, more);
   await tried.filters.close();
   const again = open('expires');
@@ -199,7 +200,7 @@ test('while a new node reads the filters of years, lookups do not wait for all o
   const gate = new Promise<void>((resolve) => (go = resolve));
   const tried = open('new', () => gate);
   const first = find(tried, 0, filesTo(10));
-  await vi.waitFor(() => expect(tried.fetched).not.toEqual([]));
+  await expect.poll(() => tried.fetched).not.toEqual([]);
   nowMs = 2_001;
   await expect(find(tried, 0, filesTo(10))).rejects.toMatchObject({
     code: 'unavailable',

@@ -9,6 +9,7 @@ import type { WriteTask } from '../../../src/archive/archive-worker.ts';
 import { archiveProcess } from '../../../src/archive/process/writing-process.ts';
 import { exportFromJson } from '../../../src/otlp/json-decode.ts';
 import { asIndex, asTerm, type Entry, zeroHash } from '../../../src/raft/types.ts';
+import { deepTest } from '../../support/depth.ts';
 import { directoryForTest } from '../../support/for-test.ts';
 import { OtlpWorkload } from '../../support/otlp-workload.ts';
 import { blockOf, streamOf } from './made-blocks.ts';
@@ -96,23 +97,26 @@ test('a repeated task gives the same files, and rules sort whole traces into fol
   }
 });
 
-test('an archive whose disk is not mounted, and a log that cannot be read, end the task with a sentence', async () => {
-  const worker = archiveProcess({ place: join(directory, 'away'), directory: join(directory, 'scratch') });
-  try {
-    await expect(worker.write({ ...task, isNew: false })).rejects.toThrow('Mount its disk, or correct the place.');
-    expect(readdirSync(directory)).not.toContain('away');
-    const blocks = async function* (): AsyncGenerator<readonly Entry[]> {
-      yield [entries[0] as Entry];
-      throw new Error('entry 6 is not in the log any more');
-    };
-    await expect(worker.write({ ...task, blocks })).rejects.toThrow('entry 6 is not in the log any more');
-    expect(await worker.write(task)).toHaveLength(1);
-  } finally {
-    await worker.close();
-  }
-});
+deepTest(
+  'an archive whose disk is not mounted, and a log that cannot be read, end the task with a sentence',
+  async () => {
+    const worker = archiveProcess({ place: join(directory, 'away'), directory: join(directory, 'scratch') });
+    try {
+      await expect(worker.write({ ...task, isNew: false })).rejects.toThrow('Mount its disk, or correct the place.');
+      expect(readdirSync(directory)).not.toContain('away');
+      const blocks = async function* (): AsyncGenerator<readonly Entry[]> {
+        yield [entries[0] as Entry];
+        throw new Error('entry 6 is not in the log any more');
+      };
+      await expect(worker.write({ ...task, blocks })).rejects.toThrow('entry 6 is not in the log any more');
+      expect(await worker.write(task)).toHaveLength(1);
+    } finally {
+      await worker.close();
+    }
+  },
+);
 
-test('the place has a file only if both parts of it have the right bytes', async () => {
+deepTest('the place has a file only if both parts of it have the right bytes', async () => {
   const place = join(directory, 'compared');
   const worker = archiveProcess({ place, directory: join(directory, 'scratch') });
   try {
@@ -141,20 +145,21 @@ test('the place has a file only if both parts of it have the right bytes', async
   }
 });
 
-test.runIf(process.platform === 'linux')('a task that is urgent runs at the priority of the node', async () => {
-  const place = join(directory, 'priorities');
-  const worker = archiveProcess({ place, directory: join(directory, 'scratch') });
-  const found: number[] = [];
-  const blocks = async function* (): AsyncGenerator<readonly Entry[]> {
-    const { stdout } = await promisify(execFile)('ps', ['-o', 'pid=,args=', '--ppid', String(process.pid)]);
-    const [pid] = stdout.split('\n').flatMap((line) => (line.includes(place) ? [Number.parseInt(line, 10)] : []));
-    found.push(getPriority(pid) - getPriority());
-    yield entries;
-  };
-  try {
-    for (const isUrgent of [false, true]) await worker.write({ ...task, isUrgent, blocks });
-    expect(new Set(found)).toEqual(new Set([10 - getPriority(), 0]));
-  } finally {
-    await worker.close();
-  }
-});
+if (process.platform === 'linux')
+  deepTest('a task that is urgent runs at the priority of the node', async () => {
+    const place = join(directory, 'priorities');
+    const worker = archiveProcess({ place, directory: join(directory, 'scratch') });
+    const found: number[] = [];
+    const blocks = async function* (): AsyncGenerator<readonly Entry[]> {
+      const { stdout } = await promisify(execFile)('ps', ['-o', 'pid=,args=', '--ppid', String(process.pid)]);
+      const [pid] = stdout.split('\n').flatMap((line) => (line.includes(place) ? [Number.parseInt(line, 10)] : []));
+      found.push(getPriority(pid) - getPriority());
+      yield entries;
+    };
+    try {
+      for (const isUrgent of [false, true]) await worker.write({ ...task, isUrgent, blocks });
+      expect(new Set(found)).toEqual(new Set([10 - getPriority(), 0]));
+    } finally {
+      await worker.close();
+    }
+  });

@@ -84,7 +84,7 @@ beforeAll(async () => {
     payloadOf({ what: 'files', first: asIndex(11), to: asIndex(20), files: [later] }),
     payloadOf({ what: 'stop', to: asIndex(20) }),
   ];
-}, 60_000);
+});
 
 test('each trace is proven by the first checkpoint that names its file, and each of its files alone', async () => {
   const lines = [1, 2, 4].map(checkpointAfter);

@@ -1,11 +1,11 @@
 /** Metrics of TraceQL over several cells are those of one node that has all their spans. */
-import { randomBytes } from 'node:crypto';
 import { Packr } from 'msgpackr';
 import { afterAll, afterEach, beforeAll, expect, test } from 'vitest';
 import { unpackCounts } from '../../../src/api/tempo/cell-counts.ts';
 import { limits } from '../../../src/limits.ts';
 import { OneNode } from '../../api/one-node.ts';
 import { eventually } from '../../support/quorate-client.ts';
+import { SeededRandom } from '../../support/seeded-random.ts';
 import { JoinedCells } from './joined-cells.ts';
 
 interface Metrics {
@@ -97,7 +97,7 @@ test.each([
 
 test('if one cell has so many spans that it only counts them by the minute, the others use its steps', async () => {
   const limit = 100 * 1_024;
-  const large = { key: 'picture', value: { stringValue: randomBytes(2 * limit).toString('base64') } };
+  const large = { key: 'picture', value: { stringValue: new SeededRandom(1).bytes(2 * limit).toString('base64') } };
   const span = { traceId: 'f'.repeat(32), spanId: 'f'.repeat(16), startTimeUnixNano: `${nowMs}000000` };
   const body = JSON.stringify({ resourceSpans: [{ scopeSpans: [{ spans: [{ ...span, attributes: [large] }] }] }] });
   for (const url of [one.url, cells.nodes[0]?.url ?? '']) await send(url, body);

@@ -9,7 +9,7 @@ import { naiveSpans } from '../../search/naive-search.ts';
 import { nameOfExport } from '../../api/export-names.ts';
 import { RandomLog } from '../../search/random-log.ts';
 import { traceConditionOf } from '../../search/random-query.ts';
-import { isDeep } from '../../support/depth.ts';
+import { deepTest, isDeep } from '../../support/depth.ts';
 import { freshSeed, SeededRandom } from '../../support/seeded-random.ts';
 import { eventually } from '../../support/quorate-client.ts';
 import { JoinedCells } from './joined-cells.ts';
@@ -64,7 +64,7 @@ beforeAll(async () => {
         .splice(0, 8)
         .flatMap((body) => [one.url, cellOf.get(nameOfExport(body)) ?? ''].map((url) => send(url, body))),
     );
-}, 60_000);
+});
 afterAll(async () => {
   await Promise.all([cells.stop(), one.stop()]);
 });
@@ -187,7 +187,7 @@ test('a search finds what one node finds, in its order, on pages of any size', a
     expect(await pages(cells.url, q, 1 + random.below(8)), q).toEqual(expected);
   }
   expect(found).toBeGreaterThan(0);
-}, 600_000);
+});
 
 test('pages are about the spans that were there when the first one was asked for', async () => {
   const first = await json<Page>(cells.url, '/api/v1/traces?q=&limit=3');
@@ -314,7 +314,7 @@ function nsAgo(ms: number): string {
   return `${Date.now() - ms}000000`;
 }
 
-test('answers of cells that are large leave room for the next ones', async () => {
+deepTest('answers of cells that are large leave room for the next ones', async () => {
   const { largeLookupBytes } = limits;
   onTestFinished(() => void Object.assign(limits, { largeLookupBytes }));
   Object.assign(limits, { largeLookupBytes: 1 });
@@ -369,7 +369,7 @@ describe('one trace', () => {
     }
   });
 
-  test('can be large, for many at the same time, also after a cell has failed', async () => {
+  deepTest('can be large, for many at the same time, also after a cell has failed', async () => {
     const traceId = 'd'.repeat(32);
     const spanOf = (at: number): object => ({
       traceId,

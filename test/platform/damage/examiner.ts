@@ -2,6 +2,7 @@
 import { fork, type ChildProcess } from 'node:child_process';
 import type { LevelOptions } from '../../../src/platform/real/key-value.ts';
 import type { ByteKey } from '../../sim/platform/ordered-bytes.ts';
+import { hangTimeoutMs } from '../../support/timeouts.ts';
 import type { LogOutcome } from './log-outcome.ts';
 import type { Outcome } from './outcome.ts';
 
@@ -14,8 +15,6 @@ export interface Question {
 }
 
 const script = new URL('examine.ts', import.meta.url);
-/** Longer than any answer takes; a store that takes longer counts as one that kills. */
-const patienceMs = 20_000;
 
 export class Examiner {
   #child: ChildProcess | null = null;
@@ -40,7 +39,8 @@ export class Examiner {
     });
     const child = this.#child;
     return new Promise((resolve, reject) => {
-      const patience = setTimeout(() => child.kill('SIGKILL'), patienceMs);
+      // A store that hangs counts as one that crashes the process.
+      const patience = setTimeout(() => child.kill('SIGKILL'), hangTimeoutMs);
       const end = (answer: () => void): void => {
         clearTimeout(patience);
         child.removeAllListeners();

@@ -93,7 +93,7 @@ const exportsOf = (random: SeededRandom, count: number, spans: number, options: 
   Array.from({ length: count }, () => randomExport(random, 1 + random.below(spans), options));
 
 describe('rows are those of a full scan', () => {
-  test('few series, in blocks of one frame and of many', { timeout: 600_000 }, () => {
+  test('few series, in blocks of one frame and of many', () => {
     const random = new SeededRandom(1);
     for (let block = 0; block < (isDeep ? 2_000 : 60); block += 1) {
       const requests = exportsOf(random, 6, 20, few);
@@ -101,7 +101,7 @@ describe('rows are those of a full scan', () => {
     }
   });
 
-  test('2,000 operations and 300 addresses: "others" of each service have the rest', { timeout: 600_000 }, () => {
+  test('2,000 operations and 300 addresses: "others" of each service have the rest', () => {
     const random = new SeededRandom(2);
     for (let block = 0; block < (isDeep ? 100 : 4); block += 1) {
       const requests = exportsOf(random, 20, 400, many);

@@ -269,7 +269,7 @@ describe('random blocks', () => {
     }
   });
 
-  test('odd encodings', { timeout: 600_000 }, () => {
+  test('odd encodings', () => {
     const random = new SeededRandom(11);
     for (let block = 0; block < (isDeep ? 2_000 : 40); block += 1) {
       const requests: Uint8Array[] = [];

@@ -25,7 +25,7 @@ async function started(seed: number, entries: number): Promise<CountedNode> {
 
 const flushed = (node: CountedNode): Promise<void> => node.machine.wait(node.indexer.maybeFlush());
 
-test('rows are those of a scan, whatever is flushed, crashed, trimmed and rebuilt', { timeout: 600_000 }, async () => {
+test('rows are those of a scan, whatever is flushed, crashed, trimmed and rebuilt', async () => {
   for (let seed = 1; seed <= (isDeep ? 300 : 8); seed += 1) {
     const node = await started(seed, 3);
     for (let step = 0; step < 12; step += 1) {

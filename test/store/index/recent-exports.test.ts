@@ -17,7 +17,7 @@ import { CountedNode, nowMs } from './counted-node.ts';
 const few = { nowMs, services: 2, versions: 2, operations: 3, addresses: 4 };
 const small = { windowBytes: 4_000, flushWindows: 1, flushEntries: 1_000 };
 
-test('whatever is joined, flushed, crashed and trimmed', { timeout: 600_000 }, async () => {
+test('whatever is joined, flushed, crashed and trimmed', async () => {
   let most = 0;
   for (let seed = 1; seed <= (isDeep ? 200 : 6); seed += 1) {
     const node = new CountedNode(seed, small);

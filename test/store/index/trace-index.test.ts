@@ -8,6 +8,7 @@ import { type Fingerprint, fingerprintOf } from '../../../src/store/blocks/finge
 import type { EntryWeight } from '../../../src/store/log/entry.ts';
 import { windowOfKey } from '../../../src/store/index/index-records.ts';
 import { TraceIndex, type TraceIndexOptions } from '../../../src/store/index/trace-index.ts';
+import { isDeep } from '../../support/depth.ts';
 import { traceIdOf } from '../exports.ts';
 import { Machine } from '../machine.ts';
 
@@ -120,7 +121,7 @@ describe('trace index', () => {
         expect(reopened.applied).toBe(blocks.length);
         await expectAnswers(machine, reopened, blocks);
       }),
-      { numRuns: 80 },
+      { numRuns: isDeep ? 80 : 30 },
     );
   });
 
@@ -527,7 +528,7 @@ describe('a trimmed trace index', () => {
         expect(windowsOnDisk(machine).length).toBe(windows.length);
         await expectAbove(machine, index, blocks, base);
       }),
-      { numRuns: 60 },
+      { numRuns: isDeep ? 60 : 20 },
     );
   });
 

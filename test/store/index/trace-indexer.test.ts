@@ -12,6 +12,7 @@ import { now } from '../../../src/store/log/disk-reads.ts';
 import { positionOf } from '../../../src/store/log/entry.ts';
 import { type Fingerprint, fingerprintOf } from '../../../src/store/blocks/fingerprint.ts';
 import { TraceIndexer } from '../../../src/store/index/trace-indexer.ts';
+import { isDeep } from '../../support/depth.ts';
 import { exportOf, traceIdOf } from '../exports.ts';
 import { Machine } from '../machine.ts';
 import { entryAfter } from '../support.ts';
@@ -360,7 +361,7 @@ describe('a log that begins later (invariant X11)', () => {
   });
 
   test('a digest under way while the index begins anew is none, and no reason to make the index once more', async () => {
-    for (let events = 0; events < 80; events += 1) {
+    for (let events = 0; events < 80; events += isDeep ? 1 : 7) {
       const log = new Trimmed(30);
       const indexer = await log.open();
       log.apply(indexer, 20);

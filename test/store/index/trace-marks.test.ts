@@ -65,7 +65,7 @@ async function rested(node: CountedNode): Promise<void> {
   }
 }
 
-test('after restarts, trims and further spans', { timeout: 600_000 }, async () => {
+test('after restarts, trims and further spans', async () => {
   for (let seed = 1; seed <= (isDeep ? 20 : 1); seed += 1) {
     const node = new CountedNode(seed, small);
     await node.start();

@@ -1,0 +1,82 @@
+/**
+ * Global setup of the `unit` project: bundles the `quorate` command into a temporary directory. The CLI tests start it over a hundred
+ * times, and from the sources about half of each start goes into loading modules. The stories and the deep tier run the sources.
+ */
+import { cpSync, mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { dirname, join } from 'node:path';
+import { pathToFileURL } from 'node:url';
+import { type Plugin, rolldown } from 'rolldown';
+import type { TestProject } from 'vitest/node';
+
+declare module 'vitest' {
+  interface ProvidedContext {
+    /** The path of the bundled command. */
+    bundledCli?: string;
+  }
+}
+
+const root = join(import.meta.dirname, '../..');
+
+/** Keeps `import.meta` pointing at the source file, so that the bundle finds workers and assets in the checkout. */
+const sourceLocations: Plugin = {
+  name: 'source-locations',
+  transform: {
+    filter: { code: 'import.meta.' },
+    handler: (code, id) =>
+      code
+        .replaceAll('import.meta.url', JSON.stringify(pathToFileURL(id).href))
+        .replaceAll('import.meta.dirname', JSON.stringify(dirname(id))),
+  },
+};
+
+/** How long the command waits for optional parts of its output, by source file. A busy machine would exceed these times. */
+const optionalWaits: Readonly<Record<string, string>> = {
+  [join(root, 'src/cli/trace-search.ts')]: 'histogramMs',
+  [join(root, 'src/cli/slowness.ts')]: 'patienceMs',
+};
+
+const longerWaits: Plugin = {
+  name: 'longer-waits',
+  transform: {
+    filter: { id: Object.keys(optionalWaits) },
+    handler(code, id) {
+      const declaration = `const ${optionalWaits[id]} = `;
+      if (!code.includes(declaration)) throw new Error(`${id} does not declare ${optionalWaits[id]}`);
+      return code.replace(declaration, `${declaration}20 * `);
+    },
+  },
+};
+
+async function writeBundle(directory: string): Promise<void> {
+  const bundle = await rolldown({
+    cwd: root,
+    input: { quorate: 'src/cli/quorate.ts' },
+    platform: 'node',
+    plugins: [sourceLocations, longerWaits],
+    // These libraries load native code or worker scripts from their own directories.
+    external: ['level', 'classic-level', 'msgpackr', 'pino', 'pino-pretty', 'ws'],
+    logLevel: 'warn',
+  });
+  await bundle.write({ dir: join(directory, 'lib'), format: 'esm' });
+  await bundle.close();
+}
+
+export async function setup(project: TestProject): Promise<() => void> {
+  // The layout of a package, which bin/quorate recognizes.
+  const directory = mkdtempSync(join(tmpdir(), 'quorate-cli-'));
+  for (const folder of ['bin', 'lib']) mkdirSync(join(directory, folder));
+  cpSync(join(root, 'package.json'), join(directory, 'package.json'));
+  // The compile cache is keyed by path, so a shared one would grow with every run.
+  const launcher = readFileSync(join(root, 'bin/quorate'), 'utf8').replace(
+    '\n',
+    `\nexport NODE_COMPILE_CACHE='${join(directory, 'cache')}'\n`,
+  );
+  writeFileSync(join(directory, 'bin/quorate'), launcher, { mode: 0o755 });
+  symlinkSync(join(root, 'node_modules'), join(directory, 'node_modules'));
+  symlinkSync(process.execPath, join(directory, 'lib/node'));
+  await writeBundle(directory);
+  project.onTestsRerun(() => writeBundle(directory));
+  project.provide('bundledCli', join(directory, 'bin/quorate'));
+  return () => rmSync(directory, { recursive: true, force: true });
+}

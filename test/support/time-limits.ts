@@ -1,0 +1,32 @@
+/**
+ * Extends the product's time limits in this process. A node that times out on a busy machine behaves correctly, but would fail a
+ * test that expects a complete response. The limits themselves are tested in simulated time.
+ */
+import { type Limits, limits } from '../../src/limits.ts';
+
+const factor = 20;
+const defaults: Limits = { ...limits };
+
+function extend(names: readonly (keyof Limits)[]): void {
+  for (const name of names) Object.assign(limits, { [name]: factor * defaults[name] });
+}
+
+/** Extends the time after which a search or a sample returns a partial result. */
+export function extendSearchBudgets(): void {
+  extend(['searchWorkMs', 'searchStreamMs', 'listingWorkMs', 'sampleWorkMs', 'sampleMs', 'tailWorkMs']);
+}
+
+/**
+ * Extends the deadlines after which a node or a gateway fails a request, if EXTEND_DEADLINES is set. Call it before starting a
+ * server on the real clock. The slower suites do not set the variable, because some of their tests wait for a deadline.
+ */
+export function extendRequestDeadlines(): void {
+  if (process.env['EXTEND_DEADLINES'] !== '1') return;
+  extend(['writeDeadlineMs', 'readDeadlineMs', 'leaderlessMs', 'queueWaitMsMax', 'archiveReadMs', 'archiveSearchMs']);
+  extend(['memberAnswerMs', 'cellPatienceMs']);
+}
+
+/** Restores every limit to its default, including those that a test changed itself. */
+export function restoreLimits(): void {
+  Object.assign(limits, defaults);
+}
