@@ -79,6 +79,14 @@ export class OwnLog {
     this.#log = log;
     this.#index = index;
     this.#trimming = new LogTrimming({ ...options, clock: options.platform.clock, log });
+    log.onWriteFailure((error) => this.#fail(error));
+  }
+
+  /** Nothing is written after a failed write (rule A5). */
+  #fail(error: unknown): void {
+    if (this.#stopped) return;
+    this.#stopped = true;
+    this.#options.fatal(errorOf(error));
   }
 
   /** Opens the own log, and creates it when it is absent. Then brings its index up to date. */
@@ -155,12 +163,7 @@ export class OwnLog {
 
   #flush(): void {
     this.#flushing ??= this.#writeStaged()
-      .catch((error: unknown) => {
-        if (this.#stopped) return;
-        // Nothing is written after a failed write (rule A5).
-        this.#stopped = true;
-        this.#options.fatal(errorOf(error));
-      })
+      .catch((error: unknown) => this.#fail(error))
       .finally(() => {
         this.#flushing = null;
         // An entry may have been staged while the last write was ending.

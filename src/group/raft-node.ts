@@ -74,6 +74,7 @@ export class RaftNode {
     const { platform, logger, node, transport } = options;
     const { clock, random } = platform;
     const fatal = (error: Error): void => this.#fatal(error);
+    log.onWriteFailure(fatal);
     const link = new PeerLink(transport);
     const addresses = new MemberAddresses({ ...options, log, hardState });
     const peers = new Peers({ node, clock, logger, addresses });

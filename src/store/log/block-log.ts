@@ -10,6 +10,7 @@
  * - A write error is final: every later call fails, nothing is tried again (rule A5).
  * - A missing or damaged entry inside the log is a `DamagedEntryError`, never an empty answer; `repair` puts it back.
  */
+import { QuorateError } from '../../errors.ts';
 import { limits } from '../../limits.ts';
 import { DiskError } from '../../platform/disk-error.ts';
 import type { KeyValue, KeyValueOperation } from '../../platform/key-value.ts';
@@ -120,6 +121,7 @@ export class BlockLog {
   /** Grows with every truncation. A disk read during which it changed is repeated. */
   #truncations = 0;
   #failure: Error | null = null;
+  #onWriteFailure: (error: Error) => void = () => undefined;
 
   private constructor(options: Options) {
     this.#keyValue = options.keyValue;
@@ -411,9 +413,25 @@ export class BlockLog {
     try {
       await this.#keyValue.batch(operations, { sync: true });
     } catch (error) {
-      this.#failure = writeFailure('the log', error);
-      throw this.#failure;
+      throw this.#failWrite(error);
     }
+  }
+
+  /**
+   * Registers the listener for the first failed write. Background jobs write too, and they retry on errors, so without
+   * it the node would keep running with an unusable log (rule A5).
+   */
+  onWriteFailure(listener: (error: Error) => void): void {
+    this.#onWriteFailure = listener;
+  }
+
+  /** Makes the log unusable, and returns the error that every later call rejects with. */
+  #failWrite(cause: unknown): Error {
+    if (this.#failure === null) {
+      this.#failure = writeFailure('the log', cause);
+      this.#onWriteFailure(this.#failure);
+    }
+    return this.#failure;
   }
 
   /** The entries [first, last] if all of them are in memory, otherwise null. */
@@ -647,7 +665,10 @@ export class BlockLog {
 
   /** Closes the store. No call may be under way. */
   async close(): Promise<void> {
-    this.#failure ??= new Error('the log is closed');
+    this.#failure ??= new QuorateError(
+      'not-ready',
+      'the log is closed because this node is stopping: use another node',
+    );
     await this.#keyValue.close();
   }
 
@@ -700,8 +721,7 @@ export class BlockLog {
     try {
       await deleteStep(this.#keyValue, step);
     } catch (error) {
-      this.#failure ??= writeFailure('the log', error);
-      throw this.#failure;
+      throw this.#failWrite(error);
     }
     return step.length;
   }
@@ -738,8 +758,7 @@ export class BlockLog {
     try {
       await this.#keyValue.compact(keys);
     } catch (error) {
-      this.#failure ??= writeFailure('the log', error);
-      throw this.#failure;
+      throw this.#failWrite(error);
     }
   }
 

@@ -1,15 +1,21 @@
-/** The error with which a node stops after a failed write: nothing is tried again (rule A5). */
+/**
+ * The error with which a node stops after a failed write: nothing is tried again (rule A5). Requests that are still in
+ * flight fail with the same error, so it is retryable: another node can serve them.
+ */
+import { QuorateError } from '../../errors.ts';
 import { DiskError } from '../../platform/disk-error.ts';
 
 /** @param what could not be written: `the log`, `the hard state` */
-export function writeFailure(what: string, cause: unknown): Error {
+export function writeFailure(what: string, cause: unknown): QuorateError {
   const isFull = cause instanceof DiskError && cause.code === 'full';
-  return new Error(
+  const error = new QuorateError(
+    'unavailable',
     isFull
       ? `${what} could not be written, because the disk is full: restart the node. It deletes its ballast file to have room, and takes exports again once disk space is free`
       : `${what} could not be written (${reasonOf(cause)}): check the disk, then restart the node`,
-    { cause },
   );
+  error.cause = cause;
+  return error;
 }
 
 /** What the operating system or LevelDB said: it names the file. */

@@ -1,0 +1,79 @@
+/** Every way in which a write to the log can fail stops the node and gives clients a retryable error (rule A5, invariant L6). */
+import { expect, test } from 'vitest';
+import { votersOnly } from '../../../src/raft/configuration.ts';
+import { asIndex, asReplicaId, type Entry } from '../../../src/raft/types.ts';
+import { BlockLog } from '../../../src/store/log/block-log.ts';
+import { positionOf } from '../../../src/store/log/entry.ts';
+import { traceIdOf } from '../exports.ts';
+import { Machine } from '../machine.ts';
+import { chain } from '../support.ts';
+import { readyStage } from '../../traces/store-cluster.ts';
+
+const configuration = votersOnly([asReplicaId('n1#a')]);
+const [first, second, third] = chain(3) as [Entry, Entry, Entry];
+
+/** The log starts after `first`, which is still on disk, and its journal has one entry. */
+async function openTrimmedLog(machine: Machine): Promise<BlockLog> {
+  const log = await BlockLog.open({ keyValue: await machine.platform.disk.openKeyValue('log') });
+  await log.found({ clusterId: 'c1', configuration, formatLevel: 1 });
+  log.stage({ sequence: 1, truncateFrom: null, entries: [first, second] });
+  await log.flush();
+  const base = {
+    position: positionOf(first),
+    timeMs: 0,
+    configuration,
+    configurationIndex: asIndex(0),
+    formatLevel: 1,
+  };
+  log.stage({ sequence: 2, truncateFrom: null, entries: [], base });
+  await log.flush();
+  await log.keepInJournal(first);
+  return log;
+}
+
+const writes: Record<string, (log: BlockLog) => Promise<unknown>> = {
+  flush: (log) => {
+    log.stage({ sequence: 3, truncateFrom: null, entries: [third] });
+    return log.flush();
+  },
+  repair: (log) => log.repair(second),
+  keepInJournal: (log) => log.keepInJournal(second),
+  forgetInJournal: (log) => log.forgetInJournal(asIndex(0), asIndex(9), new Set()),
+  deleteTrimmed: (log) => log.deleteTrimmed(),
+  noteCleaning: (log) => log.noteCleaning({ cleanTo: asIndex(0), sinceMs: 0, blocks: [] }),
+  // LevelDB may report a failed compaction only at the next write.
+  forgetBefore: async (log) => {
+    await log.forgetBefore(second.index, second.index);
+    await log.forgetBefore(second.index, second.index);
+    await log.keepInJournal(second);
+  },
+};
+
+test.each(
+  Object.entries(writes).flatMap(([name, write]) => (['io', 'full'] as const).map((how) => ({ name, how, write }))),
+)('$name on a disk that fails with $how reports the failure once, and later reads are retryable', ({ how, write }) =>
+  new Machine(1).tell(async (machine) => {
+    const log = await openTrimmedLog(machine);
+    const reported: Error[] = [];
+    log.onWriteFailure((error) => reported.push(error));
+    machine.disk.fail('log', how);
+    await expect(write(log)).rejects.toMatchObject({ code: 'unavailable' });
+    await expect(log.read(second.index)).rejects.toMatchObject({ code: 'unavailable' });
+    expect(reported).toHaveLength(1);
+  }),
+);
+
+test('a node stops when a background cleanup fails to write, without waiting for the next append', async () => {
+  const { cluster, leader, followers } = await readyStage(1_000);
+  const [follower] = followers;
+  await cluster.write(leader, [1]);
+  await cluster.scheduler.complete(
+    leader.opened.deletions.erase({ traceIds: traceIdOf(1), spans: 1, ticket: null, by: null }),
+  );
+  const { last } = leader.opened.cluster.replicaStatus ?? {};
+  await cluster.until(() => follower.opened.cluster.replicaStatus?.applied === last);
+  follower.disk.fail('log', 'io');
+  await cluster.runFor(30_000);
+  expect(leader.opened.cluster.replicaStatus?.last).toBe(last);
+  expect(follower.failure?.message).toContain('the log could not be written');
+});
