@@ -5,7 +5,7 @@
 import type { Entry, LogIndex } from '../raft/types.ts';
 import type { ArchivedFile, KeepRule } from '../store/log/archive-record.ts';
 import type { RangeInName } from './file-name.ts';
-import type { SweepTask } from './left-files.ts';
+import type { SweepTask } from './sweep.ts';
 
 /** The files of one range of the log. */
 export interface WriteTask {
@@ -52,7 +52,7 @@ export interface ArchiveWorker {
    * has none of them. The same task gives the same bytes.
    */
   clean(task: CleanTask): Promise<readonly ArchivedFile[]>;
-  /** Deletes what late uploads and dead writers left (left-files.ts). */
+  /** Deletes what late uploads and dead writers left (sweep.ts). */
   sweep(task: SweepTask): Promise<void>;
   /** Copies these traces out of a file, each into a file of its own. A trace that is not there gets none. A repeated call changes nothing. */
   copyTraces(file: ArchivedFile, traceIds: readonly string[]): Promise<readonly ArchivedFile[]>;

@@ -4,7 +4,7 @@
  * - A deletion is done in the archive once an entry says that all files respect it. That entry follows the newest one (rule J2), so no file
  *   came in between. A file that was being written when the deletion came says in its record what it respects.
  * - A file that is written again gets a new name, with a higher number (rule J4). So files never change while others read them.
- * - What the log does not name is deleted before that, an hour later and every day, because an upload may end late (left-files.ts).
+ * - What the log does not name is deleted before that, an hour later and every day, because an upload may end late (sweep.ts).
  */
 import { errorOf } from '../errors.ts';
 import type { LogGroup } from '../group/log-group.ts';
@@ -122,7 +122,7 @@ export class Cleaner {
     unclean: readonly UncleanFile[],
     erasedTo: LogIndex,
   ): Promise<{ readonly names: readonly string[]; readonly files: readonly ArchivedFile[] }> {
-    // Later than the newest `archive` entry: see `isLeft`. And taken before the deletions are read, which then have all up to here.
+    // Later than the newest `archive` entry: see sweep.ts. And taken before the deletions are read, which then have all up to here.
     const cleanTo = group.replica.status.applied;
     const parts = await this.#deletions(group);
     const names: string[] = [];

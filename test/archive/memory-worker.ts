@@ -1,7 +1,7 @@
 /** An archive in memory, for tests: a file is a list of the entries that it has. */
 import type { ArchiveWorker, CleanTask, WriteTask } from '../../src/archive/archive-worker.ts';
-import { nameOfClean, nameOfFile, nameOfHeld, type RangeInName, rangeInName } from '../../src/archive/file-name.ts';
-import { isLeft, type SweepTask } from '../../src/archive/left-files.ts';
+import { nameOfClean, nameOfFile, nameOfHeld, type RangeInName } from '../../src/archive/file-name.ts';
+import { removeRanges, sweep, type SweepTask } from '../../src/archive/sweep.ts';
 import type { Entry } from '../../src/raft/types.ts';
 import { BlockReader } from '../../src/store/blocks/block-reader.ts';
 import { fingerprintOf } from '../../src/store/blocks/fingerprint.ts';
@@ -9,6 +9,7 @@ import { withoutTraces } from '../../src/store/blocks/without-traces.ts';
 import { traceSetOf } from '../../src/store/erased-traces.ts';
 import type { ArchivedFile } from '../../src/store/log/archive-record.ts';
 import { simCodec } from '../sim/platform/codec.ts';
+import { createMemoryStore } from './memory-store.ts';
 
 /** Whether a block has spans of this trace. */
 export function hasTrace(payload: Uint8Array, traceId: string): boolean {
@@ -26,6 +27,12 @@ export class MemoryWorker implements ArchiveWorker {
   writes = 0;
   /** How long a file takes. */
   delay = (): Promise<void> => Promise.resolve();
+  readonly #store = createMemoryStore({
+    names: () => this.files.keys(),
+    payloads: (name) => this.files.get(name)?.map(({ payload }) => payload),
+    remove: (name) => void this.files.delete(name),
+    delay: () => Promise.resolve(),
+  });
 
   async write({ epoch, first, last, keep, cleanTo, blocks, around }: WriteTask): Promise<readonly ArchivedFile[]> {
     if (this.fault !== null) throw new Error(this.fault);
@@ -69,8 +76,7 @@ export class MemoryWorker implements ArchiveWorker {
   }
 
   sweep(task: SweepTask): Promise<void> {
-    for (const name of this.files.keys()) if (isLeft(name, task)) this.files.delete(name);
-    return Promise.resolve();
+    return sweep(this.#store, task);
   }
 
   copyTraces(file: ArchivedFile, traceIds: readonly string[]): Promise<readonly ArchivedFile[]> {
@@ -98,11 +104,7 @@ export class MemoryWorker implements ArchiveWorker {
   }
 
   removeRanges(ranges: readonly RangeInName[]): Promise<void> {
-    for (const name of this.files.keys()) {
-      const range = rangeInName(name);
-      if (ranges.some((one) => one.first === range?.first && one.last === range.last)) this.files.delete(name);
-    }
-    return Promise.resolve();
+    return removeRanges(this.#store, ranges);
   }
 
   close(): Promise<void> {

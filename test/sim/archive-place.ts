@@ -5,7 +5,7 @@
 import type { ArchiveOptions } from '../../src/archive/archivist.ts';
 import type { CleanTask, WriteTask } from '../../src/archive/archive-worker.ts';
 import { nameOfClean, nameOfFile, nameOfHeld, traceInName } from '../../src/archive/file-name.ts';
-import { isLeft } from '../../src/archive/left-files.ts';
+import { removeRanges, sweep } from '../../src/archive/sweep.ts';
 import type { Entry, LogIndex } from '../../src/raft/types.ts';
 import { BlockReader } from '../../src/store/blocks/block-reader.ts';
 import { traceSetOf } from '../../src/store/erased-traces.ts';
@@ -13,6 +13,7 @@ import { withoutTraces } from '../../src/store/blocks/without-traces.ts';
 import { type ArchivedFile, type ArchiveRecord, decodeArchive, type Hold } from '../../src/store/log/archive-record.ts';
 import { holdsOf } from '../../src/store/log/hold-list.ts';
 import { decodeTrim } from '../../src/store/log/trim-record.ts';
+import { createMemoryStore } from '../archive/memory-store.ts';
 import { hasTrace } from '../archive/memory-worker.ts';
 import { DeletedTraces } from './deleted-traces.ts';
 import type { BrokenInvariant } from './invariants.ts';
@@ -123,6 +124,13 @@ export class ArchivePlace {
       if (fate !== 'stored') throw new Error(`the upload was ${fate}`);
       return written.map(({ file }) => file);
     };
+    const latency = random.fork('latency');
+    const bucket = createMemoryStore({
+      names: () => [...this.#files.keys(), ...this.#copies.keys()],
+      payloads: (name) => this.#files.get(name)?.payloads,
+      remove: (name) => this.#delete(name),
+      delay: () => pause(latency.between(5, 100)),
+    });
     return {
       place: 'simulated',
       settings: { everyMs: 1_000 * (2 + random.below(7)), keep: this.#hasRules ? [{ service: '*', days: 1 }] : [] },
@@ -139,11 +147,7 @@ export class ArchivePlace {
           const written = cleaned(task, stored);
           return written === null ? [task.file] : upload(written);
         },
-        sweep: async (task) => {
-          await pause(random.between(10, 400));
-          if (!process.alive) return;
-          for (const name of this.#files.keys()) if (isLeft(name, task)) this.#delete(name);
-        },
+        sweep: (task) => sweep(bucket, task),
         has: (files) => Promise.resolve(files.every(({ name }) => this.#files.has(name))),
         copyTraces: async (file, traceIds) => {
           await pause(random.between(10, 400));
@@ -155,7 +159,7 @@ export class ArchivePlace {
             if (!this.#expired.has(name)) this.#options.broken(`V2: ${name} is deleted, and the log does not say so`);
           return Promise.resolve();
         },
-        removeRanges: () => Promise.resolve(),
+        removeRanges: (ranges) => removeRanges(bucket, ranges),
         close: () => Promise.resolve(),
       },
     };
@@ -196,6 +200,7 @@ export class ArchivePlace {
   #delete(name: string): void {
     if (this.#named.has(name)) this.#options.broken(`V1: ${name} is deleted, and the log names it`);
     this.#files.delete(name);
+    this.#copies.delete(name);
     this.#clean = null;
   }
 
@@ -236,6 +241,7 @@ export class ArchivePlace {
     const record = decodeArchive(payload);
     if (record.what === 'files' || record.what === 'clean')
       for (const { name, cleanTo } of record.files) this.#named.set(name, cleanTo);
+    if (record.what === 'expire') for (const { name, cleanTo } of record.held) this.#named.set(name, cleanTo);
     if (record.what === 'expire' || record.what === 'clean') for (const name of record.names) this.#named.delete(name);
     // Such an entry speaks of all files that the log names by then.
     if (record.what === 'clean')

@@ -66,23 +66,6 @@ export async function removeStrays(
       for (const key of [spansKey(name), filterKey(name)]) await place.remove(key);
 }
 
-/**
- * Whether one of these files may have the trace of this copy. A file without its filter may: the next leader has let it expire, and named
- * the copy. Throws `DamagedError`.
- */
-export async function mayComeFrom(place: ArchivePlace, copy: string, sources: readonly string[]): Promise<boolean> {
-  const trace = fingerprintOf(Buffer.from(traceInName(copy) ?? '', 'hex'));
-  for (const source of sources) {
-    const filter = await place.read(filterKey(source), 0, filterBytesMax);
-    if (filter === null || new FilterReader(filter, `the filter ${source}`).groupsWithTrace(trace).length > 0)
-      return true;
-  }
-  return false;
-}
-
-/** More than any filter has. */
-const filterBytesMax = 2 ** 30;
-
 const readerOf = (place: ArchivePlace): FileReader => new FileReader({ place, duckdb: null, scratch: '' });
 
 const tracesIn = async (

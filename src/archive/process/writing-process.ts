@@ -9,7 +9,7 @@ import type { Entry } from '../../raft/types.ts';
 import type { ArchivedFile } from '../../store/log/archive-record.ts';
 import type { ArchiveWorker, CleanTask, WriteTask } from '../archive-worker.ts';
 import type { RangeInName } from '../file-name.ts';
-import type { SweepTask } from '../left-files.ts';
+import type { SweepTask } from '../sweep.ts';
 import type { BlockEntry } from './range-writer.ts';
 
 export type Task = Omit<WriteTask, 'blocks' | 'around'>;

@@ -4,10 +4,10 @@ import { readdirSync } from 'node:fs';
 import { setPriority } from 'node:os';
 import { realCodec } from '../../platform/real/codec.ts';
 import type { ArchivedFile } from '../../store/log/archive-record.ts';
-import { filterKey, type RangeInName, rangeInName, spansKey, traceInName } from '../file-name.ts';
-import { sourcesOf, type SweepTask } from '../left-files.ts';
+import { filterKey, spansKey, traceInName } from '../file-name.ts';
+import { removeRanges, sweep } from '../sweep.ts';
 import { cleanFile } from './clean-file.ts';
-import { copyTraces, mayComeFrom, removeStrays } from './held-copies.ts';
+import { copyTraces, removeStrays } from './held-copies.ts';
 import { claimPlace, placeAt } from './open-place.ts';
 import { type BlockEntry, writeFiles } from './range-writer.ts';
 import type { Asked, Task, Told } from './writing-process.ts';
@@ -63,46 +63,6 @@ async function remove(
   return [];
 }
 
-/** Deletes the files that the log will never name. A filter without its Parquet file is one, too. */
-async function sweep(task: SweepTask): Promise<readonly ArchivedFile[]> {
-  await place.removeLeftDrafts(task.endsDeletion ?? false);
-  const isLeft = async (file: string): Promise<boolean> => {
-    const sources = sourcesOf(file, task);
-    return sources !== null && (sources.length === 0 || !(await mayComeFrom(place, file, sources)));
-  };
-  await removeThose(isLeft);
-  const newest = [...task.names].at(-1);
-  const isLeftKey = async (key: string): Promise<boolean> => {
-    const file = fileOf(key);
-    return file !== null && isLeft(file);
-  };
-  await place.removeVersions?.(isLeftKey, newest === undefined ? null : spansKey(newest));
-  return [];
-}
-
-/** The name of the file that a key of spans or filters belongs to. */
-function fileOf(key: string): string | null {
-  const [, spans, filter] = /^(?:spans\/(.+)\.parquet|filters\/(.+)\.filter)$/.exec(key) ?? [];
-  return spans ?? filter ?? null;
-}
-
-const removeRanges = (ranges: readonly RangeInName[]): Promise<readonly ArchivedFile[]> =>
-  removeThose((file) => {
-    const { epoch, first, last } = rangeInName(file) ?? {};
-    return ranges.some((one) => one.epoch === epoch && one.first === first && one.last === last);
-  });
-
-async function removeThose(isMeant: (file: string) => boolean | Promise<boolean>): Promise<readonly ArchivedFile[]> {
-  const keys: string[] = [];
-  for (const folder of ['spans/', 'filters/'])
-    for await (const { key } of place.list(folder)) {
-      const file = fileOf(key);
-      if (file !== null && (await isMeant(file))) keys.push(key);
-    }
-  for (const key of keys) await place.remove(key);
-  return [];
-}
-
 const pieceBytes = 4 * 1024 * 1024;
 
 async function hasFile(key: string, bytes: number, sha256: string): Promise<boolean> {
@@ -129,8 +89,8 @@ async function find(files: readonly ArchivedFile[]): Promise<readonly ArchivedFi
 function run(asked: Exclude<Asked, { readonly kind: 'blocks' }>): Promise<readonly ArchivedFile[]> {
   if (asked.kind === 'write') return write(asked.number, asked.task);
   if (asked.kind === 'clean') return cleanFile(place, asked.task.file, asked.task);
-  if (asked.kind === 'sweep') return sweep(asked.task);
-  if (asked.kind === 'remove-ranges') return removeRanges(asked.ranges);
+  if (asked.kind === 'sweep') return sweep(place, asked.task).then(() => []);
+  if (asked.kind === 'remove-ranges') return removeRanges(place, asked.ranges).then(() => []);
   if (asked.kind === 'copy') return copyTraces(place, realCodec, asked.file, asked.traceIds);
   return asked.kind === 'find' ? find(asked.files) : remove(asked.files, asked.copies);
 }

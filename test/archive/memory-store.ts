@@ -1,0 +1,45 @@
+/** Presents in-memory archive files as an object store, so that tests and the simulator run the production sweep. */
+import { filterKey, spansKey } from '../../src/archive/file-name.ts';
+import { FilterBuilder } from '../../src/archive/filter-file.ts';
+import { parseKey, type SweepStore } from '../../src/archive/sweep.ts';
+import { tracesIn } from '../sim/deleted-traces.ts';
+
+export interface MemoryFiles {
+  names(): Iterable<string>;
+  /** Returns the blocks of a file, or undefined if it does not exist. */
+  payloads(name: string): readonly Uint8Array[] | undefined;
+  remove(name: string): void;
+  /** Awaited before each request takes effect. */
+  delay(): Promise<void>;
+}
+
+/** A file and its filter exist together: removing the Parquet key removes both. */
+export function createMemoryStore(files: MemoryFiles): SweepStore {
+  return {
+    async *list(prefix) {
+      await files.delay();
+      const keys = [...files.names()].flatMap((name) => [spansKey(name), filterKey(name)]);
+      for (const key of keys) if (key.startsWith(prefix)) yield { key };
+    },
+    async read(key, start, end) {
+      await files.delay();
+      const name = parseKey(key);
+      if (name === null || key !== filterKey(name)) throw new Error(`only filters can be read, not ${key}`);
+      const payloads = files.payloads(name);
+      return payloads === undefined ? null : buildFilter(payloads).subarray(start, end);
+    },
+    async remove(key) {
+      const name = parseKey(key);
+      if (name === null || key !== spansKey(name)) return;
+      await files.delay();
+      files.remove(name);
+    },
+    removeLeftDrafts: () => Promise.resolve(),
+  };
+}
+
+function buildFilter(payloads: readonly Uint8Array[]): Uint8Array {
+  const builder = new FilterBuilder();
+  builder.endGroup(payloads.flatMap(tracesIn).map((traceId) => ({ raw: Buffer.from(traceId, 'hex'), traceIdAt: 0 })));
+  return builder.finish();
+}
