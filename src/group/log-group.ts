@@ -348,9 +348,9 @@ export class LogGroup {
   /** As leader: a node need not have heard that it was removed. It must not go on to acknowledge alone (rule H11). */
   #tellRemoved({ node, replica, founded }: Hello): void {
     const { role, configuration, commit } = this.replica.status;
+    if (role !== 'leader' || !founded || this.ownWrites.modeEpoch === 0) return;
     const isRemoved = configuration.index <= commit && !belongs(configuration.configuration, replica);
-    if (role === 'leader' && founded && isRemoved && this.ownWrites.modeEpoch > 0)
-      this.#node.link.send(node, { kind: 'settle' });
+    if (isRemoved) this.#node.link.send(node, { kind: 'settle' });
   }
 
   /** Called several times a second. */

@@ -53,7 +53,9 @@ export class AckTimes {
       this.#counts = new Uint32Array(ackBuckets);
       this.#sinceMs = nowMs;
     }
-    const counts = Array.from(this.#counts, (count, bucket) => count + (this.#earlier[bucket] ?? 0));
+    const counts: number[] = [];
+    for (let bucket = 0; bucket < ackBuckets; bucket += 1)
+      counts.push((this.#counts[bucket] ?? 0) + (this.#earlier[bucket] ?? 0));
     return { overMs: Math.round(nowMs - this.#earlierSinceMs), counts };
   }
 }

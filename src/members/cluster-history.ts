@@ -144,6 +144,7 @@ export class ClusterHistory implements LogConsumer {
   look(facts: readonly Fact[], handOver: HandOver | null): void {
     if (handOver !== null && handOver.term !== this.#handOvers.at(-1)?.term)
       this.#handOvers = [...this.#handOvers, handOver].slice(-recordsMax);
+    if (this.#facts !== null && isSameFacts(this.#facts, facts)) return;
     const now = new Map(facts.map((fact) => [`${fact.about} ${fact.node}`, fact]));
     const before = this.#facts;
     this.#facts = now;
@@ -213,4 +214,15 @@ export class ClusterHistory implements LogConsumer {
   async close(): Promise<void> {
     // There is nothing on disk.
   }
+}
+
+/** Whether the facts are unchanged and in the same order, as they nearly always are. */
+function isSameFacts(known: ReadonlyMap<string, Fact>, facts: readonly Fact[]): boolean {
+  if (known.size !== facts.length) return false;
+  let at = 0;
+  for (const { about, node, is } of known.values()) {
+    const fact = facts[at++];
+    if (fact?.about !== about || fact.node !== node || fact.is !== is) return false;
+  }
+  return true;
 }

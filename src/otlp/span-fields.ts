@@ -74,10 +74,10 @@ export class SpanFields {
 
   /** ns since the Unix epoch. */
   get startNs(): bigint {
-    return (BigInt(this.startHigh) << 32n) | BigInt(this.startLow);
+    return toUint64(this.startHigh, this.startLow);
   }
   get endNs(): bigint {
-    return (BigInt(this.endHigh) << 32n) | BigInt(this.endLow);
+    return toUint64(this.endHigh, this.endLow);
   }
   /** 0 if the span ends before it starts. Exact below 2^53 ns, which is 104 days. */
   get durationNs(): number {
@@ -336,6 +336,15 @@ function findChildren(reader: WireReader, childTag: number, found: AttributeRang
       reader.advance(length);
     } else reader.skip(tag);
   }
+}
+
+const uint64View = new DataView(new ArrayBuffer(8));
+
+/** Allocates one BigInt, where shifting and combining the halves allocates four. */
+function toUint64(high: number, low: number): bigint {
+  uint64View.setUint32(0, high);
+  uint64View.setUint32(4, low);
+  return uint64View.getBigUint64(0);
 }
 
 function uint32At(bytes: Uint8Array, at: number): number {

@@ -15,6 +15,11 @@ export function sha256(bytes: Uint8Array): Uint8Array {
   return hash('sha256', bytes, 'buffer').subarray(0, digestBytes);
 }
 
+/** `sha256` in hex. For short inputs it is much faster than formatting the bytes, because it allocates no buffer. */
+export function sha256Hex(bytes: Uint8Array): string {
+  return hash('sha256', bytes, 'hex').slice(0, 2 * digestBytes);
+}
+
 /** SHA-256 of the parts together, whole: for proofs against those who look for collisions. */
 export function fullSha256(...parts: readonly Uint8Array[]): Buffer {
   const digest = createHash('sha256');

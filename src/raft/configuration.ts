@@ -49,7 +49,7 @@ export const replicasOf = (configuration: Configuration): ReplicaId[] => [
 ];
 
 export const belongs = (configuration: Configuration, replica: ReplicaId): boolean =>
-  replicasOf(configuration).includes(replica);
+  votes(configuration, replica) || configuration.learners.some((learner) => learner.replica === replica);
 
 /**
  * The configuration that follows `active`, which is not joint; or a sentence that says why the change is refused.

@@ -29,7 +29,10 @@ export const isNodeId = (text: string): boolean => /^[A-Za-z0-9][A-Za-z0-9._-]{0
 export const asReplicaId = (value: string): ReplicaId => value as ReplicaId;
 
 export const replicaIdOf = (node: NodeId, incarnation: string): ReplicaId => `${node}#${incarnation}` as ReplicaId;
-export const nodeIdOf = (replica: ReplicaId): NodeId => replica.replace(/#.*/, '') as NodeId;
+export function nodeIdOf(replica: ReplicaId): NodeId {
+  const separator = replica.indexOf('#');
+  return asNodeId(separator < 0 ? replica : replica.slice(0, separator));
+}
 
 /** The `previousHash` of the first entry. */
 export const zeroHash = asHash('0'.repeat(32));

@@ -70,8 +70,8 @@ export class WriteTimes {
     const nowMs = this.#clock.monotonicMs();
     const first = this.#samples.findIndex(({ atMs }) => nowMs - atMs <= windowMs);
     this.#samples = first < 0 ? [] : this.#samples.slice(first);
-    const queue = Float64Array.from(this.#samples, ({ queueMs }) => queueMs).sort();
-    let sync = Float64Array.from(this.#samples, ({ syncMs }) => syncMs).sort();
+    const queue = new Float64Array(this.#samples.map(({ queueMs }) => queueMs)).sort();
+    let sync = new Float64Array(this.#samples.map(({ syncMs }) => syncMs)).sort();
     const ageMs = this.#writingSinceMs === null ? 0 : nowMs - this.#writingSinceMs;
     // A write that has just begun says nothing yet.
     if (ageMs > Math.max(percentile(sync, 50), 1)) sync = Float64Array.of(...sync, Math.max(ageMs, sync.at(-1) ?? 0));

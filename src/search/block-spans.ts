@@ -67,7 +67,8 @@ export function walkingTrace(
   return walking(block.slicesOf(fingerprintOf(traceId), opener), services, (span) => {
     const at = span.fields.traceIdAt;
     // Two traces can share a fingerprint.
-    if (span.bytes.compare(traceId, 0, traceId.length, at, at + traceId.length) === 0) take(span);
+    for (let byte = 0; byte < traceId.length; byte += 1) if (span.bytes[at + byte] !== traceId[byte]) return;
+    take(span);
   });
 }
 

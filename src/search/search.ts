@@ -364,9 +364,11 @@ class Search {
 
   *#searchingBlock(block: OpenBlock, frames: number): Generator<void, void, void> {
     const newest = new Map<string, bigint>();
-    yield* this.#scan.searching(block, frames, (_, bytes, fields) => {
-      const id = Buffer.from(bytes.buffer, bytes.byteOffset + fields.traceIdAt, traceIdBytes).toString('latin1');
-      if (fields.startNs > (newest.get(id) ?? -1n)) newest.set(id, fields.startNs);
+    let id = '';
+    yield* this.#scan.searching(block, frames, (_, bytes, { traceIdAt, startNs }) => {
+      // The spans of a trace are adjacent, so most of them can reuse the previous ID.
+      if (!isTraceIdAt(id, bytes, traceIdAt)) id = bytes.toString('latin1', traceIdAt, traceIdAt + traceIdBytes);
+      if (startNs > (newest.get(id) ?? -1n)) newest.set(id, startNs);
     });
     for (const [id, boundNs] of newest) this.#addTrace(id, boundNs);
   }
@@ -429,4 +431,11 @@ class Search {
     const { after } = this.#request;
     return after === null || rankNs < after.rankNs || (rankNs === after.rankNs && traceId > after.traceId);
   }
+}
+
+/** `id` is a trace ID in latin1. */
+function isTraceIdAt(id: string, bytes: Uint8Array, at: number): boolean {
+  if (id.length !== traceIdBytes) return false;
+  for (let byte = 0; byte < traceIdBytes; byte += 1) if (id.charCodeAt(byte) !== bytes[at + byte]) return false;
+  return true;
 }

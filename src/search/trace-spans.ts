@@ -4,6 +4,7 @@ import type { Services } from '../otlp/services.ts';
 import { SpanFields } from '../otlp/span-fields.ts';
 import { findingSpans, groupingSpans } from '../otlp/trace-merge.ts';
 import type { Scope } from '../store/blocks/scope-table.ts';
+import { getUint32 } from '../store/record.ts';
 import { type StoredSpan, walkingTrace } from './block-spans.ts';
 import type { OpenBlock } from './open-blocks.ts';
 
@@ -17,7 +18,6 @@ export interface FoundSpan {
 
 /** Spans that are read again without a pause. */
 const spansPerStep = 256;
-const spanIdBytes = 8;
 
 /** Those of these services. A job that can pause (Executor.run). `blocks` are all blocks that may hold the trace. */
 export function* spansOfTrace(
@@ -26,9 +26,11 @@ export function* spansOfTrace(
   services: Services,
 ): Generator<void, FoundSpan[], void> {
   const spans: FoundSpan[] = [];
-  const ids = new Set<string>();
+  const ids = new Set<number>();
   const take = ({ scope, bytes, fields: { start, end, spanIdAt } }: StoredSpan): void => {
-    ids.add(bytes.toString('latin1', spanIdAt, spanIdAt + spanIdBytes));
+    // 52 bits of the ID. A collision only costs time: the merge below compares whole IDs.
+    const high = getUint32(bytes, spanIdAt);
+    ids.add(((high >>> 12) ^ (high & 0xfff)) * 2 ** 32 + getUint32(bytes, spanIdAt + 4));
     spans.push({ scope, bytes, start, end });
   };
   for (const block of blocks) yield* walkingTrace(block.reader, { traceId, services }, take, block);

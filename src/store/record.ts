@@ -12,16 +12,31 @@ export function viewOf(bytes: Uint8Array): DataView {
   return new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
 }
 
+/** Reads a big-endian integer without allocating a DataView. The caller checks the bounds. */
+export function getUint32(bytes: Uint8Array, at: number): number {
+  return (
+    (((bytes[at] ?? 0) << 24) | ((bytes[at + 1] ?? 0) << 16) | ((bytes[at + 2] ?? 0) << 8) | (bytes[at + 3] ?? 0)) >>> 0
+  );
+}
+
+/** Writes a big-endian integer without allocating a DataView. The caller checks the bounds. */
+export function setUint32(bytes: Uint8Array, at: number, value: number): void {
+  bytes[at] = value >>> 24;
+  bytes[at + 1] = value >>> 16;
+  bytes[at + 2] = value >>> 8;
+  bytes[at + 3] = value;
+}
+
 /** Fills in the checksum of a record, its first four bytes. `seed` binds the record to a place, such as its key. */
 export function writeChecksum(record: Uint8Array, seed = 0): void {
-  viewOf(record).setUint32(0, crc32(record.subarray(checksumBytes), seed));
+  setUint32(record, 0, crc32(record.subarray(checksumBytes), seed));
 }
 
 /** The bytes after the checksum, as a view. Throws `DamagedError` when the checksum does not match. */
 export function checkedBody(record: Uint8Array, where: string, seed = 0): Uint8Array {
   if (record.length <= checksumBytes) throw new DamagedError(where, `it has only ${record.length} bytes`);
   const body = record.subarray(checksumBytes);
-  if (viewOf(record).getUint32(0) !== crc32(body, seed)) throw new DamagedError(where, 'its checksum does not match');
+  if (getUint32(record, 0) !== crc32(body, seed)) throw new DamagedError(where, 'its checksum does not match');
   return body;
 }
 

@@ -48,23 +48,27 @@ export class ShapeError extends Error {
 /** Nothing else has a short text. */
 const shown = (value: unknown): string => (typeof value === 'string' ? value.slice(0, 64) : typeof value);
 
+const isRecord = (value: unknown): value is Record<string, unknown> =>
+  typeof value === 'object' && value !== null && !Array.isArray(value);
+
 /** A map of msgpack, or an object of JSON. */
 function mapIn(value: unknown): ReadonlyMap<unknown, unknown> {
   if (value instanceof Map) return value;
-  if (typeof value === 'object' && value !== null && !Array.isArray(value)) return new Map(Object.entries(value));
+  if (isRecord(value)) return new Map(Object.entries(value));
   throw new ShapeError('is not a map');
 }
 
 export function shape<Of extends Readers>(readers: Of): Reader<Fields<Of>> {
   const fields = Object.entries(readers).map(([name, read]) => ({ name, read }));
   return (value) => {
-    const map = mapIn(value);
+    const isMap = value instanceof Map;
+    if (!isMap && !isRecord(value)) throw new ShapeError('is not a map');
     const found: Record<string, unknown> = {};
     let at = '';
     try {
       for (const { name, read } of fields) {
         at = name;
-        const field = read(map.get(name));
+        const field = read(isMap ? value.get(name) : Object.hasOwn(value, name) ? value[name] : undefined);
         if (field !== undefined) found[name] = field;
       }
     } catch (error) {

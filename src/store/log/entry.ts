@@ -11,7 +11,7 @@
  * as it is now, and the newest `erase` entry that it respects, u64. The payload must then have that hash, and not the one in the header.
  */
 import { limits } from '../../limits.ts';
-import { digestBytes, sha256 } from '../../platform/digest.ts';
+import { digestBytes, sha256Hex } from '../../platform/digest.ts';
 import {
   asHash,
   asIndex,
@@ -23,7 +23,7 @@ import {
   type LogPosition,
 } from '../../raft/types.ts';
 import { DamagedError, UnsupportedFormatError } from '../damaged.ts';
-import { checkedBody, checksumBytes, getUint64, hexOf, setUint64, viewOf, writeChecksum } from '../record.ts';
+import { checkedBody, checksumBytes, getUint32, getUint64, setUint64, viewOf, writeChecksum } from '../record.ts';
 
 const formatVersion = 1;
 const kindCodes: Record<EntryKind, number> = {
@@ -51,14 +51,15 @@ type Header = Omit<Entry, 'hash' | 'payload' | 'rewritten'>;
 
 /** The hash of a payload alone. */
 export function payloadHashOf(payload: Uint8Array): EntryHash {
-  return asHash(hexOf(sha256(payload)));
+  return asHash(sha256Hex(payload));
 }
+
+const scratchHeader = Buffer.alloc(headerBytes);
 
 /** The hash of an entry: that of its encoded header. */
 export function entryHash(header: Header): EntryHash {
-  const bytes = new Uint8Array(headerBytes);
-  writeHeader(bytes, header);
-  return asHash(hexOf(sha256(bytes)));
+  writeHeader(scratchHeader, header);
+  return asHash(sha256Hex(scratchHeader));
 }
 
 /** Completes a new entry with its hash. */
@@ -125,7 +126,7 @@ export function entryLengthAt(head: Uint8Array): number {
 }
 
 function payloadIn(head: Uint8Array): { readonly payloadBytes: number; readonly isRewritten: boolean } {
-  const length = viewOf(head).getUint32(checksumBytes);
+  const length = getUint32(head, checksumBytes);
   return { payloadBytes: length % rewrittenBit, isRewritten: length >= rewrittenBit };
 }
 
@@ -180,38 +181,31 @@ export function decodeEntry(record: Uint8Array, expectedIndex?: LogIndex): Entry
   const markAt = entryHeadBytes + payloadBytes;
   const payload = record.subarray(entryHeadBytes, markAt);
   const header = record.subarray(headerAt, entryHeadBytes);
-  const [term, index, timeMs] = [8, 16, 24].map((offset) => getUint64(view, headerAt + offset)) as [
-    number,
-    number,
-    number,
-  ];
+  const term = getUint64(view, headerAt + 8);
+  const index = getUint64(view, headerAt + 16);
+  const timeMs = getUint64(view, headerAt + 24);
   const cleanTo = isRewritten ? getUint64(view, markAt + digestBytes) : 0;
   if (![term, index, timeMs, cleanTo].every(Number.isSafeInteger)) {
     throw new DamagedError(where, 'its header holds a number out of range');
   }
   if (expectedIndex !== undefined && index !== expectedIndex)
     throw new DamagedError(where, `it says it is entry ${index}`);
-  return {
+  const bytes = Buffer.from(record.buffer, record.byteOffset, record.length);
+  const readHash = (at: number): EntryHash => asHash(bytes.toString('hex', at, at + digestBytes));
+  const entry: Entry = {
     index: asIndex(index),
     term: asTerm(term),
     kind,
     timeMs,
-    previousHash: asHash(hexOf(header.subarray(32, 32 + digestBytes))),
-    payloadHash: asHash(hexOf(header.subarray(32 + digestBytes))),
+    previousHash: readHash(headerAt + 32),
+    payloadHash: readHash(headerAt + 32 + digestBytes),
     payload,
-    hash: asHash(hexOf(sha256(header))),
-    ...(isRewritten
-      ? {
-          rewritten: {
-            payloadHash: asHash(hexOf(record.subarray(markAt, markAt + digestBytes))),
-            cleanTo: asIndex(cleanTo),
-          },
-        }
-      : {}),
+    hash: asHash(sha256Hex(header)),
   };
+  return isRewritten ? { ...entry, rewritten: { payloadHash: readHash(markAt), cleanTo: asIndex(cleanTo) } } : entry;
 }
 
-function writeHeader(target: Uint8Array, header: Header): void {
+function writeHeader(target: Buffer, header: Header): void {
   if (!Number.isSafeInteger(header.timeMs) || header.timeMs < 0)
     throw new RangeError(`not an entry time: ${header.timeMs}`);
   const view = viewOf(target);
@@ -225,7 +219,7 @@ function writeHeader(target: Uint8Array, header: Header): void {
   writeHash(target, 32 + digestBytes, header.payloadHash);
 }
 
-function writeHash(target: Uint8Array, offset: number, hash: EntryHash): void {
-  const written = Buffer.from(target.buffer, target.byteOffset).write(hash, offset, digestBytes, 'hex');
+function writeHash(target: Buffer, offset: number, hash: EntryHash): void {
+  const written = target.write(hash, offset, digestBytes, 'hex');
   if (written !== digestBytes || hash.length !== 2 * digestBytes) throw new RangeError(`not a hash: ${hash}`);
 }

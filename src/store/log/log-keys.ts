@@ -1,6 +1,6 @@
 /** Keys of the `log` store. Entry keys only grow, so LevelDB moves its files between levels and never merges them. */
 import { asIndex, type Entry, type LogIndex } from '../../raft/types.ts';
-import { getUint64, setUint64, viewOf } from '../record.ts';
+import { getUint32, getUint64, setUint32, setUint64, viewOf } from '../record.ts';
 
 const replacedPrefix = 0x64;
 const entryPrefix = 0x65;
@@ -41,13 +41,14 @@ export const journalKindOf = ({ kind }: Pick<Entry, 'kind'>): JournalKind | null
 function keyOf(prefix: number, index: number): Uint8Array {
   const key = new Uint8Array(9);
   key[0] = prefix;
-  setUint64(viewOf(key), 1, index);
+  setUint32(key, 1, Math.floor(index / 2 ** 32));
+  setUint32(key, 5, index);
   return key;
 }
 
 /** The index in an entry's key; null for a key that no version writes. */
 export function indexOfKey(key: Uint8Array): number | null {
   if (key.length !== 9 || key[0] !== entryPrefix) return null;
-  const index = getUint64(viewOf(key), 1);
+  const index = getUint32(key, 1) * 2 ** 32 + getUint32(key, 5);
   return Number.isSafeInteger(index) ? index : null;
 }
