@@ -3,10 +3,14 @@ import { once } from 'node:events';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { afterAll, beforeAll, expect, onTestFinished, test, vi } from 'vitest';
-import { authorization, isWithheldFrom } from '../../src/cli/node-access.ts';
+import type * as NodeAccess from '../../src/cli/node-access.ts';
 import { keepSession } from '../../src/cli/sessions.ts';
 import { directoryForTest } from '../support/for-test.ts';
 import { run } from './run-quorate.ts';
+
+// The module remembers the first URL that it sees, so this file needs an instance that no other test has used.
+const privateInstance = new URL('../../src/cli/node-access.ts?sessions', import.meta.url);
+const { authorization, isWithheldFrom } = (await import(privateInstance.href)) as typeof NodeAccess;
 
 const session = { session: 'a.b.c.d.e', name: 'ada', until: '2999-01-01T00:00:00Z' };
 const sent = { authorization: 'Bearer a.b.c.d.e' };
