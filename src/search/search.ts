@@ -370,7 +370,7 @@ class Search {
       if (!isTraceIdAt(id, bytes, traceIdAt)) id = bytes.toString('latin1', traceIdAt, traceIdAt + traceIdBytes);
       if (startNs > (newest.get(id) ?? -1n)) newest.set(id, startNs);
     });
-    for (const [id, boundNs] of newest) this.#addTrace(id, boundNs);
+    for (const [traceId, boundNs] of newest) this.#addTrace(traceId, boundNs);
   }
 
   #addTrace(id: string, boundNs: bigint): void {

@@ -152,9 +152,10 @@ interface Texts {
 /** Writes a table as `sectionTags.summary` has it: by columns, because equal things side by side compress better. */
 export function writeTable(source: TableSource): Uint8Array {
   const table = new ByteWriter();
-  const times = new Uint8Array(5 * 8);
+  const times = Buffer.allocUnsafe(5 * 8);
   const ends = [source.blockTimeMs, ...endsOf(source.near), ...endsOf(source.far)];
-  for (const [at, ms] of ends.entries()) setUint64(viewOf(times), 8 * at, ms);
+  const view = viewOf(times);
+  for (const [at, ms] of ends.entries()) setUint64(view, 8 * at, ms);
   table.put(times);
   source.writeSeries(table);
   source.texts.writeTo(table);

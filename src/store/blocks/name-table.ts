@@ -9,16 +9,16 @@ import { none } from './scope-table.ts';
 
 export class NameTable {
   readonly #sizeMax: number;
-  #bytes = new Uint8Array(4_096);
+  #bytes = new Uint8Array(256);
   #size = 0;
   /** Where the name begins. It ends where the next one begins. */
-  #at = new Int32Array(64);
-  #label = new Int32Array(64);
+  #at = new Int32Array(16);
+  #label = new Int32Array(16);
   /**
    * Four numbers a slot: that of the name + 1, or 0 if the slot is free; both halves of the hash; the label. At most half of the
    * slots are taken.
    */
-  #slots = new Int32Array(4 * 128);
+  #slots = new Int32Array(4 * 32);
 
   constructor(sizeMax = Infinity) {
     this.#sizeMax = sizeMax;

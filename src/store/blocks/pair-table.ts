@@ -17,11 +17,17 @@ export class PairTable {
   /** The number of a pair + 1, or 0 if the slot is free. At most half of the slots are taken. */
   #slots: Uint32Array<ArrayBuffer>;
 
-  /** `room`: for so many pairs, a power of two. It grows when it has to. */
-  constructor(room = 256) {
-    this.#first = new Uint32Array(room);
-    this.#second = new Uint32Array(room);
-    this.#slots = new Uint32Array(2 * room);
+  readonly #usualSize: number;
+
+  /**
+   * `usualSize` is a power of two, at least 32. Many tables stay nearly empty, so a table starts small. Growing costs as
+   * much as filling, so its first growth goes straight to the usual size.
+   */
+  constructor(usualSize = 256) {
+    this.#usualSize = usualSize;
+    this.#first = new Uint32Array(usualSize / 32);
+    this.#second = new Uint32Array(usualSize / 32);
+    this.#slots = new Uint32Array(usualSize / 16);
   }
 
   get size(): number {
@@ -55,9 +61,10 @@ export class PairTable {
   }
 
   #grow(): void {
-    this.#first = grown(this.#first);
-    this.#second = grown(this.#second);
-    const slots = new Uint32Array(2 * this.#slots.length);
+    const capacity = Math.max(this.#usualSize, 2 * this.#size);
+    this.#first = grown(this.#first, capacity);
+    this.#second = grown(this.#second, capacity);
+    const slots = new Uint32Array(2 * capacity);
     for (let number = 0; number < this.#size; number += 1) {
       let at = hashOf(this.#first[number] as number, this.#second[number] as number) & (slots.length - 1);
       while (slots[at] !== 0) at = (at + 1) & (slots.length - 1);

@@ -216,13 +216,13 @@ export class Summariser {
     const hashCount = wasm.pairsSize.value + wasm.countFew() / Math.min(2, this.#services.size);
     const shardBytes = filterShardBytes(hashCount, this.#rawBytes * filterShareMax);
     const salt = mixed(wasm.spans.value ^ Math.floor(this.#blockTimeMs)) | 0;
-    const hashes = Uint32Array.from(this.#serviceHashes);
+    const hashBytes = 4 * this.#serviceHashes.length;
     const filterBytes = shardBytes * filterShards;
-    const room = new Uint8Array(hashes.byteLength + filterBytes);
-    room.set(new Uint8Array(hashes.buffer));
+    const room = Buffer.allocUnsafe(hashBytes + filterBytes).fill(0);
+    for (const [service, hash] of this.#serviceHashes.entries()) room.writeUInt32LE(hash >>> 0, 4 * service);
     const at = core.put(room);
-    wasm.fillFilter(at + hashes.byteLength, shardBytes, salt, at);
-    return { salt, bytes: core.bytes(at + hashes.byteLength, filterBytes).slice() };
+    wasm.fillFilter(at + hashBytes, shardBytes, salt, at);
+    return { salt, bytes: core.bytes(at + hashBytes, filterBytes).slice() };
   }
 }
 

@@ -40,7 +40,7 @@ const blockExportsHeadBytes = 20;
 export function encodeBlockExports(blocks: readonly BlockExports[]): Uint8Array {
   return Buffer.concat(
     blocks.flatMap(({ block, timeMs, exportList }) => {
-      const head = new Uint8Array(blockExportsHeadBytes);
+      const head = Buffer.allocUnsafe(blockExportsHeadBytes);
       setUint64(viewOf(head), 0, block);
       setUint64(viewOf(head), 8, timeMs);
       viewOf(head).setUint32(16, exportList.length);

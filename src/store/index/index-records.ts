@@ -22,6 +22,7 @@ import {
   readFields,
   setUint64,
   viewOf,
+  setUint32,
   writeChecksum,
 } from '../record.ts';
 import type { EntryWeight } from '../log/entry.ts';
@@ -37,8 +38,10 @@ export const firstKey: Uint8Array = Uint8Array.of(0);
 export const keysEnd: Uint8Array = Uint8Array.of(255, 255, 255, 255, 255);
 
 function keyOf(window: number, kind: number, ...rest: number[]): Uint8Array {
-  const key = Uint8Array.of(0, 0, 0, 0, kind, ...rest);
-  viewOf(key).setUint32(0, window);
+  const key = new Uint8Array(5 + rest.length);
+  setUint32(key, 0, window);
+  key[4] = kind;
+  for (let at = 0; at < rest.length; at += 1) key[5 + at] = rest[at] as number;
   return key;
 }
 export const windowKey = (window: number): Uint8Array => keyOf(window, kinds.window);

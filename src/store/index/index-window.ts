@@ -49,8 +49,8 @@ export class IndexWindow {
   #unjoined: { readonly index: LogIndex; readonly timeMs: number; readonly summary: BlockSummary | 'unknown' }[] = [];
   readonly #traces = new FingerprintTable();
   // Per trace: the first and the last of its references, plus one, so that zero means none.
-  #head = new Int32Array(64);
-  #tail = new Int32Array(64);
+  #head = new Int32Array(16);
+  #tail = new Int32Array(16);
   // Per reference: its entry as a distance from `first`, and the next one of the trace.
   #entry = new Uint32Array(256);
   #next = new Int32Array(256);

@@ -46,9 +46,9 @@ export class RowSums {
   readonly #operations = new PairTable();
   readonly #series = new PairTable();
   readonly #rows = new PairTable();
-  #longestUs = new Float64Array(256);
+  #longestUs = new Float64Array(8);
   readonly #cells = new PairTable(usualCells);
-  #counts = new Uint32Array(1_024);
+  #counts = new Uint32Array(16);
   #noted: (() => WindowRows) | null = null;
 
   constructor() {
