@@ -4,7 +4,7 @@ SHELL := /bin/bash
 export PATH := $(CURDIR)/node_modules/.bin:$(PATH)
 .DEFAULT_GOAL := help
 wasm := src/store/blocks/wasm/summarise.wasm
-.PHONY: help dev install build dist image tools check format test test-all test-deep test-ui test-packages test-containers interop pictures unit sim fuzz bench bench-size starts profile tail failover demo docs
+.PHONY: help dev install build dist image tools check format test test-all test-deep test-ui test-packages test-containers interop pictures unit sim plant-seeds fuzz bench bench-size starts profile tail failover demo docs
 
 help: ## what can be made
 	@sed -nE 's/^([a-z-]+):.*## (.*)/  make \1\t\2/p' $(MAKEFILE_LIST)
@@ -102,11 +102,15 @@ pictures: install ## every view of the web UI, in both themes and at four widths
 	@test/tooling/debian-tools chromium
 	@node test/tooling/pictures.ts $(call flag,ONLY,--only)
 
-sim: install ## the simulator: SEED=n again, with VERBOSE=1 or TIMELINE=file.json; SEEDS=n or FOR=seconds of fresh ones; MODES=1: in mode ap at times; PLANT=id of a known bug, PLANT= lists them
+sim: install ## run the simulator: SEED=n, with VERBOSE=1 or TIMELINE=file.json; SEEDS=n or FOR=seconds of fresh seeds, with KEEP_GOING=1 to continue after failures; MODES=1 switches between cp and ap; PLANT=id runs a planted bug, PLANT= lists them
 	@node test/sim/main.ts $(call flag,SEED,--seed) $(call flag,SEEDS,--seeds) \
 	  $(call flag,FOR,--seconds) $(call flag,FROM,--from) $(call flag,JOBS,--jobs) $(call flag,NODES,--nodes) \
 	  $(call flag,FAULT_MS,--fault-ms) $(call flag,ONLY,--only) $(call flag,TIMELINE,--timeline) \
-	  $(if $(filter undefined,$(origin PLANT)),,--plant='$(PLANT)') $(if $(MODES),--modes) $(if $(VERBOSE),--verbose)
+	  $(if $(filter undefined,$(origin PLANT)),,--plant='$(PLANT)') $(if $(MODES),--modes) $(if $(VERBOSE),--verbose) \
+	  $(if $(KEEP_GOING),--keep-going)
+
+plant-seeds: install ## find and record a seed that catches each planted bug; ONLY=id,id selects bugs, SEEDS=1000 bounds the search
+	@node test/sim/find-plant-seeds.ts $(call flag,ONLY,--only) $(call flag,SEEDS,--seeds) $(call flag,JOBS,--jobs)
 
 fuzz: install ## decoders against one another for a minute: FOR=seconds or INPUTS=n, SEED=n, TARGET=wire|json|merge|frames
 	@node test/fuzz/main.ts $(call flag,TARGET,--target) $(call flag,SEED,--seed) $(call flag,INPUTS,--inputs) \

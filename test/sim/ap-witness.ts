@@ -72,11 +72,11 @@ export class ApWitness {
     const disk = this.#options.disks.get(node);
     const epoch = disk?.hardState()?.modeEpoch ?? 0;
     const applied = this.#applied.get(this.#options.bootOf(node)) ?? { epoch, step: 0 };
-    demand(epoch % 2 === 1, `N1: ${node} acknowledged alone, but its hard state names epoch ${epoch}`);
+    demand(epoch % 2 === 1, () => `N1: ${node} acknowledged alone, but its hard state names epoch ${epoch}`);
     // The answer may have left in the very step in which the node applied the switch, right before that.
     demand(
       applied.epoch % 2 === 1 || applied.step === this.#options.step(),
-      `N1: ${node} acknowledged alone, but has applied epoch ${applied.epoch}`,
+      () => `N1: ${node} acknowledged alone, but has applied epoch ${applied.epoch}`,
     );
     this.#epoch = Math.max(this.#epoch, epoch);
     this.#events += 1;
@@ -85,7 +85,7 @@ export class ApWitness {
     for (const spanId of spanIds) {
       demand(
         disk?.ownLogHolds(Buffer.from(spanId, 'hex')) === true || this.#options.isCommitted(spanId),
-        `N2: ${node} acknowledged span ${spanId}, which is not on its disk`,
+        () => `N2: ${node} acknowledged span ${spanId}, which is not on its disk`,
       );
       if (!acked.has(spanId)) acked.set(spanId, { node, event: this.#events, byMember: this.#options.isMember(node) });
       this.count += 1;
@@ -95,7 +95,7 @@ export class ApWitness {
   /** What a node says of its mode must outlive a crash (rule H6). */
   says(node: string, epoch: number): void {
     const kept = this.#options.disks.get(node)?.hardState()?.modeEpoch ?? 0;
-    demand(epoch <= kept, `N8: ${node} says that it is in epoch ${epoch}, but its hard state names ${kept}`);
+    demand(epoch <= kept, () => `N8: ${node} says that it is in epoch ${epoch}, but its hard state names ${kept}`);
   }
 
   /** A run of a process applies an entry. */
@@ -117,17 +117,19 @@ export class ApWitness {
     const isLinearizable = consistency === 'linearizable';
     demand(
       !isLinearizable || epoch > start.epoch || epoch === 0,
-      `N4: ${node} calls a read linearizable in epoch ${epoch}, after a node acknowledged alone in epoch ${start.epoch}`,
+      () =>
+        `N4: ${node} calls a read linearizable in epoch ${epoch}, after a node acknowledged alone in epoch ${start.epoch}`,
     );
     for (const [spanId, span] of this.#acked.get(trace) ?? []) {
       if (span.event > start.event || spanIds.has(spanId)) continue;
       demand(
         span.node !== node || span.isLostAtHome === true || this.#options.isHurt(node),
-        `N3: ${node} does not show span ${spanId}, which it acknowledged alone`,
+        () => `N3: ${node} does not show span ${spanId}, which it acknowledged alone`,
       );
       demand(
         !isLinearizable || !span.byMember || unsettled.has(span.node) || span.node === node,
-        `N5: a linearizable read on ${node} lacks span ${spanId}, and does not name ${span.node}, which acknowledged it alone`,
+        () =>
+          `N5: a linearizable read on ${node} lacks span ${spanId}, and does not name ${span.node}, which acknowledged it alone`,
       );
     }
   }
@@ -137,7 +139,7 @@ export class ApWitness {
     for (const [spanId, span] of this.#acked.get(trace) ?? [])
       demand(
         !span.byMember || spanIds.has(spanId),
-        `N7: span ${spanId}, which ${span.node} acknowledged alone, is not on ${node}`,
+        () => `N7: span ${spanId}, which ${span.node} acknowledged alone, is not on ${node}`,
       );
   }
 
@@ -159,7 +161,8 @@ export class ApWitness {
     const newest = this.#newest.get(origin);
     demand(
       newest === undefined || !isUpTo(block, newest),
-      `N6: entry ${index} is own block ${start}/${number} of ${origin}, but ${newest?.start}/${newest?.number} is in the log already`,
+      () =>
+        `N6: entry ${index} is own block ${start}/${number} of ${origin}, but ${newest?.start}/${newest?.number} is in the log already`,
     );
     this.#newest.set(origin, { start, number });
   }

@@ -1,6 +1,5 @@
 /**
- * Many seeds, one after another or on several processes at a time, and what came of them in sum. Stops handing out seeds at
- * the first failure.
+ * Runs many seeds, in this process or in several workers, and aggregates the results.
  */
 import { type ChildProcess, fork } from 'node:child_process';
 import { once } from 'node:events';
@@ -24,10 +23,19 @@ export interface CampaignOptions {
   readonly jobs: number;
   /** What is not drawn from the seed. */
   readonly fixed: Pick<SimulationOptions, 'nodes' | 'modes' | 'faultMs'>;
+  /** No seed is started after a failure that this accepts. By default, every failure ends the campaign. */
+  readonly stopsAt?: (failure: SeedFailure) => boolean;
   /** Aborted: no further seed is begun. */
   readonly stop?: AbortSignal;
   /** Told now and then how far it is. */
   readonly progress: (totals: CampaignTotals) => void;
+}
+
+export interface SeedFailure {
+  readonly seed: number;
+  /** The violated invariant, such as `L6`, or the start of the error message if no invariant is named. */
+  readonly invariant: string;
+  readonly message: string;
 }
 
 /** What a worker tells of one seed. */
@@ -41,7 +49,7 @@ export type SeedOutcome =
       readonly marks: readonly CoverageMark[];
       readonly faults: readonly (readonly [name: string, count: number])[];
     }
-  | { readonly ok: false; readonly seed: number; readonly message: string };
+  | ({ readonly ok: false } & SeedFailure);
 
 export interface CampaignTotals {
   seeds: number;
@@ -52,7 +60,7 @@ export interface CampaignTotals {
   /** Seeds that reached each mark. */
   readonly marks: Map<CoverageMark, number>;
   readonly faults: Map<string, number>;
-  readonly failures: { readonly seed: number; readonly message: string }[];
+  readonly failures: SeedFailure[];
 }
 
 /** Share of seeds that must reach each mark, or the faults went blunt. */
@@ -63,7 +71,7 @@ export async function runSeed(seed: number, fixed: CampaignOptions['fixed']): Pr
     return outcomeOf(await simulate({ seed, ...fixed }));
   } catch (error) {
     if (!(error instanceof SimulationFailure)) throw error;
-    return { ok: false, seed, message: error.message };
+    return { ok: false, seed, invariant: error.invariant, message: error.message };
   }
 }
 
@@ -87,7 +95,7 @@ export async function runCampaign(options: CampaignOptions): Promise<CampaignTot
   const take = (): number | null => {
     totals.wallMs = performance.now() - startMs;
     const enough = next >= options.from + options.seeds || totals.wallMs >= options.forMs;
-    const over = enough || totals.failures.length > 0 || options.stop?.aborted === true;
+    const over = enough || totals.failures.some(options.stopsAt ?? (() => true)) || options.stop?.aborted === true;
     return over ? null : next++;
   };
   const took = (outcome: SeedOutcome): void => {
@@ -144,6 +152,21 @@ async function runWorker(
 /** Marks that too few seeds reached; only a few dozen seeds say something about that. */
 export function bluntMarks({ seeds, marks }: CampaignTotals): CoverageMark[] {
   return seeds < 100 ? [] : coverageMarks.filter((mark) => (marks.get(mark) ?? 0) < seeds * markShareMin);
+}
+
+/** One paragraph per violated invariant, the most frequent first: its seeds, and the verdict of the lowest one. */
+export function formatFailures(failures: readonly SeedFailure[]): string {
+  const groups = Map.groupBy(
+    failures.toSorted((left, right) => left.seed - right.seed),
+    ({ invariant }) => invariant,
+  );
+  return [...groups]
+    .toSorted(([, left], [, right]) => right.length - left.length)
+    .map(([invariant, group]) => {
+      const example = group[0]?.message.split('\n', 1)[0];
+      return `${invariant}: ${group.length} failed: ${group.map(({ seed }) => seed).join(', ')}\n  ${example}`;
+    })
+    .join('\n');
 }
 
 export function describeTotals(totals: CampaignTotals, from: number): string {

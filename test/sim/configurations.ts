@@ -23,6 +23,8 @@ export class Configurations {
   readonly #founders: readonly NodeId[];
   /** What operators asked for, which may still get into a log. */
   readonly #asked = new Set<(configuration: Configuration) => ConfigurationChange | null>();
+  /** The cached result of `possibleHalves()`; null when it is outdated. */
+  #halves: NodeId[][] | null = null;
   sawJoint = false;
   sawPromotion = false;
   sawReplacement = false;
@@ -33,12 +35,15 @@ export class Configurations {
 
   /** The configuration of the founding, as a replica has it. */
   founded(configuration: Configuration): void {
-    if (this.#committed.length === 0) this.#committed.push({ index: 0 as ConfigurationAt['index'], configuration });
+    if (this.#committed.length > 0) return;
+    this.#committed.push({ index: 0 as ConfigurationAt['index'], configuration });
+    this.#halves = null;
   }
 
   /** An entry is on some disk. */
   written(entry: EntryOnDisk): void {
     if (entry.configuration === null) return;
+    this.#halves = null;
     this.#written.set(`${entry.index} ${entry.hash}`, { index: entry.index, configuration: entry.configuration });
   }
 
@@ -46,6 +51,7 @@ export class Configurations {
   committed(entry: Entry): void {
     if (entry.kind !== 'configuration') return;
     const { configuration } = decodeConfiguration(entry.payload);
+    this.#halves = null;
     const before = this.newest;
     if (before !== null) this.#note(before, configuration);
     this.#committed.push({ index: entry.index, configuration });
@@ -99,6 +105,12 @@ export class Configurations {
    * configurations, and the promotion of learners.
    */
   possibleHalves(alsoAsked: ((configuration: Configuration) => ConfigurationChange | null) | null = null): NodeId[][] {
+    // A requested change depends on the current state of a disk, so its result cannot be cached.
+    if (alsoAsked !== null || this.#asked.size > 0) return this.#computeHalves(alsoAsked);
+    return (this.#halves ??= this.#computeHalves(null));
+  }
+
+  #computeHalves(alsoAsked: ((configuration: Configuration) => ConfigurationChange | null) | null): NodeId[][] {
     const { newest } = this;
     if (newest === null) return [[...this.#founders]];
     const asked = [...this.#asked, ...(alsoAsked === null ? [] : [alsoAsked])];

@@ -33,11 +33,20 @@ export interface EntryOnDisk {
 
 type Newest = { readonly state: HardState; readonly counter: number };
 
+const baseByteKey = keyOf(baseKey);
+const emptySlots: readonly Uint8Array[] = Array.from({ length: hardStateSlots.slotCount }, () => new Uint8Array(0));
+
 export class DiskView {
   readonly #disk: SimDiskState;
   readonly #written: (entry: EntryOnDisk) => void;
   /** The newest durable hard state, of this version of its file. */
   #hardState: { readonly file: object; readonly version: number; readonly newest: Newest | null } | null = null;
+  /** The record last decoded from each half of the hard-state file. */
+  readonly #slotRecords: { readonly record: string; readonly newest: Newest | null }[] = [];
+  /** By stored value, as of `#inPlaceChanges`. */
+  readonly #decoded = new Map<Uint8Array, EntryOnDisk>();
+  #inPlaceChanges = 0;
+  #version = 0;
   /** The log's durable entries as they were put; null: to be read again. */
   #entries: Map<LogIndex, EntryOnDisk> | null = null;
   #base: BaseRecord | null = null;
@@ -66,18 +75,37 @@ export class DiskView {
     const known = this.#hardState;
     if (known?.file === file && known.version === file.version) return known.newest;
     const { slotBytes, slotCount } = hardStateSlots;
-    const slots = Array.from({ length: slotCount }, (_, slot) =>
-      file.bytes.subarray(slot * slotBytes, (slot + 1) * slotBytes),
-    );
-    const { newest } = readHardState(slots, Infinity);
+    const bytes = Buffer.from(file.bytes.buffer, file.bytes.byteOffset, file.bytes.length);
+    let newest: Newest | null = null;
+    for (let slot = 0; slot < slotCount; slot += 1) {
+      const found = this.#readSlot(slot, bytes.subarray(slot * slotBytes, (slot + 1) * slotBytes));
+      if (found !== null && found.counter > (newest?.counter ?? 0)) newest = found;
+    }
     this.#hardState = { file, version: file.version, newest };
+    return newest;
+  }
+
+  /** Decodes each record once: a write leaves half of the slots unchanged, and puts equal copies into the others. */
+  #readSlot(position: number, slot: Buffer): Newest | null {
+    const record = slot.toString('latin1', 0, 4 + slot.readUint32BE(0));
+    const half = position < hardStateSlots.slotCount / 2 ? 0 : 1;
+    const known = this.#slotRecords[half];
+    if (known?.record === record) return known.newest;
+    const { newest } = readHardState(emptySlots.with(position, slot), Infinity);
+    this.#slotRecords[half] = { record, newest };
     return newest;
   }
 
   /** A durable entry above the base; null when there is none, or it is damaged. */
   entry(index: LogIndex): EntryOnDisk | null {
     const entry = this.#current().get(index) ?? null;
-    return index > this.base ? entry : null;
+    return index > (this.#base?.position.index ?? 0) ? entry : null;
+  }
+
+  /** Increases whenever the log on this disk changes. */
+  get logVersion(): number {
+    this.#current();
+    return this.#version;
   }
 
   /** The durable base record; null when there is none, or it is damaged. */
@@ -128,6 +156,7 @@ export class DiskView {
     const log = this.#disk.keyValue('log');
     if (this.#log !== log) {
       this.#log = log;
+      this.#version += 1;
       this.#entries = null;
       log.onChange = (batch) => this.#changed(batch);
     }
@@ -135,35 +164,46 @@ export class DiskView {
   }
 
   #changed(batch: Readonly<Batch> | null): void {
+    this.#version += 1;
     if (batch?.durable !== true || this.#entries === null) {
       this.#entries = null;
       return;
     }
     const base = this.#base?.position.index ?? 0;
     for (const { key, value } of batch.writes) {
-      if (key === keyOf(baseKey)) this.#base = baseIn(value);
+      if (key === baseByteKey) this.#base = baseIn(value);
       const index = indexOf(key);
       if (index === null) continue;
       if (index <= base && value !== undefined) this.#writtenBelow = index;
       this.#entries.delete(index);
-      const entry = value === undefined ? null : decoded(index, value);
+      const entry = value === undefined ? null : this.#decode(index, value);
       if (entry === null) continue;
       this.#entries.set(index, entry);
       this.#written(entry);
     }
   }
 
+  #decode(index: LogIndex, record: Uint8Array): EntryOnDisk | null {
+    const known = this.#decoded.get(record);
+    if (known?.index === index) return known;
+    const entry = decoded(index, record);
+    if (entry !== null) this.#decoded.set(record, entry);
+    return entry;
+  }
+
   #readAll(log: KeyValueState): Map<LogIndex, EntryOnDisk> {
     const pending = new Set(
       log.history.filter(({ durable }) => !durable).flatMap(({ writes }) => writes.map(({ key }) => key)),
     );
+    if (this.#inPlaceChanges !== log.inPlaceChanges) this.#decoded.clear();
+    this.#inPlaceChanges = log.inPlaceChanges;
     const entries = new Map<LogIndex, EntryOnDisk>();
-    this.#base = baseIn(log.contents.get(keyOf(baseKey)));
+    this.#base = baseIn(log.contents.get(baseByteKey));
     for (const key of log.contents.keys(keyOf(entryKey(0)), keyOf(entriesEnd))) {
       const index = indexOf(key);
       const value = log.contents.get(key);
       if (index === null || value === undefined || pending.has(key)) continue;
-      const entry = decoded(index, value);
+      const entry = this.#decode(index, value);
       if (entry !== null) entries.set(index, entry);
     }
     return entries;

@@ -19,7 +19,7 @@ export class FaultAtlas {
   /** Committed entries of long ago that a disk lost while its node promised and held all that matters, as `node index`. */
   readonly holes = new Set<string>();
   /** The incarnations of nodes that must not be seen again. */
-  readonly goneReplicas = new Set<string>();
+  readonly goneIncarnations = new Set<string>();
   /** Nodes whose wall clock is wrong. */
   readonly skewed = new Set<NodeId>();
   readonly #nodes: readonly SimNode[];
@@ -59,7 +59,7 @@ export class FaultAtlas {
   /** `node` is no longer the voter that it was. */
   lose(node: SimNode): void {
     const incarnation = node.view.hardState()?.incarnation;
-    if (incarnation !== undefined) this.goneReplicas.add(replicaIdOf(node.id, incarnation));
+    if (incarnation !== undefined) this.goneIncarnations.add(incarnation);
     if (this.counts(node)) this.lost.add(node.id);
   }
 

@@ -21,14 +21,17 @@ export const oldFormats: readonly FormatRange[] = [1, 2, 3].map((less) => ({
 export function checkWritten(node: SimNode, { index, kind, level }: EntryOnDisk, members: readonly SimNode[]): void {
   demand(
     node.formats.newest >= level,
-    `U4: entry ${index}, ${kind}, is on the disk of ${node.id}, whose binary does not read it`,
+    () => `U4: entry ${index}, ${kind}, is on the disk of ${node.id}, whose binary does not read it`,
   );
   const marked = node.view.hardState()?.formatLevelWritten ?? 0;
-  demand(marked >= level, `U3: entry ${index}, ${kind}, is on the disk of ${node.id} before its hard state says so`);
+  demand(
+    marked >= level,
+    () => `U3: entry ${index}, ${kind}, is on the disk of ${node.id} before its hard state says so`,
+  );
   const old = kind === 'format-level' ? members.filter(({ formats }) => formats.newest < level) : [];
   demand(
     old.length === 0,
-    `U1: entry ${index} raises the level, which ${old.map(({ id }) => id).join(', ')} cannot read`,
+    () => `U1: entry ${index} raises the level, which ${old.map(({ id }) => id).join(', ')} cannot read`,
   );
 }
 
@@ -36,6 +39,6 @@ export function checkWritten(node: SimNode, { index, kind, level }: EntryOnDisk,
 export function checkReceived(node: SimNode, message: PeerMessage): void {
   demand(
     levelOfMessage(message) <= node.formats.newest,
-    `U4: a message (${message.kind}) reached ${node.id}, whose binary does not read it`,
+    () => `U4: a message (${message.kind}) reached ${node.id}, whose binary does not read it`,
   );
 }

@@ -36,8 +36,10 @@ export interface SimLinks {
 }
 
 export interface Watch {
+  /** Whether `delivered` needs send times. Tracking them is expensive, and only timelines use them. */
+  readonly needsSendTimes?: boolean;
   /** A message is about to leave its node; throws when it must not. */
-  leaving(from: Hello, to: NodeId, message: PeerMessage): void;
+  leaving(from: NodeId, to: NodeId, message: PeerMessage): void;
   /** @param sentMs null where the message that arrives is another object than the one that was sent */
   delivered(from: NodeId, to: NodeId, message: PeerMessage, sentMs: number | null): void;
 }
@@ -48,7 +50,7 @@ export class WatchedTransport implements Transport {
   readonly #inner: Transport;
   readonly #process: SimProcess;
   readonly #watch: Watch;
-  #hello: (() => Hello) | null = null;
+  #node: NodeId | null = null;
 
   constructor(inner: Transport, process: SimProcess, watch: Watch) {
     this.#inner = inner;
@@ -57,22 +59,24 @@ export class WatchedTransport implements Transport {
   }
 
   start(hello: () => Hello, handlers: TransportHandlers): Promise<void> {
-    this.#hello = hello;
+    const { node } = hello();
+    this.#node = node;
     return this.#inner.start(hello, {
       ...handlers,
       onMessage: (from, message) => {
-        this.#watch.delivered(from.node, hello().node, message, WatchedTransport.#sentMs.get(message) ?? null);
+        const sentMs = this.#watch.needsSendTimes === true ? WatchedTransport.#sentMs.get(message) : undefined;
+        this.#watch.delivered(from.node, node, message, sentMs ?? null);
         handlers.onMessage(from, message);
       },
     });
   }
 
   send(to: NodeId, channel: Channel, message: PeerMessage): boolean {
-    if (this.#hello === null) return false;
+    if (this.#node === null) return false;
     this.#process.boundary('before a message');
     if (!this.#process.alive) return false;
-    this.#watch.leaving(this.#hello(), to, message);
-    WatchedTransport.#sentMs.set(message, this.#process.scheduler.nowMs);
+    this.#watch.leaving(this.#node, to, message);
+    if (this.#watch.needsSendTimes === true) WatchedTransport.#sentMs.set(message, this.#process.scheduler.nowMs);
     const sent = this.#inner.send(to, channel, message);
     this.#process.boundary('after a message');
     return sent;

@@ -1,12 +1,18 @@
 /**
- * `make sim SEED=n` runs one seed again; `SEEDS=n` or `FOR=seconds` runs many fresh ones; `PLANT=id` puts a known bug back,
- * and `PLANT=` lists them. Exit code 1 at a violation, which is then made small, when a coverage mark was hardly reached, or a
- * bug not noticed.
+ * `make sim`: runs one seed (`SEED=n`), many fresh ones (`SEEDS=n` or `FOR=seconds`), or a planted bug (`PLANT=id`).
+ * Exits with 1 if an invariant is violated, too few seeds reach a coverage mark, or the planted bug is not caught.
  */
 import { writeFileSync } from 'node:fs';
 import { availableParallelism } from 'node:os';
 import { parseArgs } from 'node:util';
-import { bluntMarks, type CampaignTotals, describeTotals, markShareMin, runCampaign } from './campaign.ts';
+import {
+  bluntMarks,
+  type CampaignTotals,
+  describeTotals,
+  formatFailures,
+  markShareMin,
+  runCampaign,
+} from './campaign.ts';
 import { plantedBugs } from './plants.ts';
 import { replant } from './replant.ts';
 import { commandOf, shrink } from './shrink.ts';
@@ -27,6 +33,9 @@ const { values } = parseArgs({
     timeline: { type: 'string' },
     plant: { type: 'string' },
     verbose: { type: 'boolean', default: false },
+    'keep-going': { type: 'boolean', default: false },
+    // Continues after failures, except those of these invariants. Used to find the seed that catches a planted bug.
+    until: { type: 'string' },
     'no-shrink': { type: 'boolean', default: false },
   },
 });
@@ -110,6 +119,7 @@ async function many(): Promise<boolean> {
         `${(simulatedMs / 3_600_000).toFixed(2)} simulated hours, ${failures.length} failed\n`,
     );
   };
+  const until = values['keep-going'] ? [] : values.until?.split(',');
   const stop = new AbortController();
   process.once('SIGINT', () => {
     process.stderr.write('finishing the seeds under way; Ctrl-C again ends at once\n');
@@ -117,6 +127,7 @@ async function many(): Promise<boolean> {
   });
   const totals = await runCampaign({
     from,
+    ...(until !== undefined && { stopsAt: ({ invariant }) => until.includes(invariant) }),
     stop: stop.signal,
     seeds,
     jobs,
@@ -127,7 +138,8 @@ async function many(): Promise<boolean> {
   print(describeTotals(totals, from));
   const [failed] = totals.failures;
   if (failed !== undefined) {
-    await one(failed.seed);
+    if (until === undefined) await one(failed.seed);
+    else print(formatFailures(totals.failures));
     return false;
   }
   const blunt = bluntMarks(totals);
@@ -144,7 +156,11 @@ async function plant(id: string): Promise<boolean> {
     throw new Error(`${id === '' ? '' : `There is no planted bug "${id}". `}Choose one: make sim PLANT=id\n${list}`);
   }
   const { caught, verdict, output } = await replant(bug);
-  print(caught ? `${bug.name}: caught\n${verdict}` : `${bug.name}: NOT caught within ${bug.seeds} seeds\n${output}`);
+  print(
+    caught
+      ? `${bug.name}: caught\n${verdict}`
+      : `${bug.name}: NOT caught: run \`make plant-seeds ONLY=${bug.id}\`\n${output}`,
+  );
   return caught;
 }
 

@@ -36,8 +36,8 @@ export class MessageLinks implements SimLinks {
   readonly #random: SimRandom;
   readonly #note: (event: string) => void;
   readonly #transports = new Map<NodeId, MessageTransport>();
-  /** What does not get through, by `from>to`. */
-  readonly #cuts = new Map<string, Set<Cut>>();
+  /** What does not get through, by sender and receiver. */
+  readonly #cuts = new Map<NodeId, Map<NodeId, Set<Cut>>>();
 
   constructor(options: { scheduler: SimScheduler; random: SimRandom; note: (event: string) => void }) {
     this.#scheduler = options.scheduler;
@@ -45,13 +45,13 @@ export class MessageLinks implements SimLinks {
     this.#note = options.note;
   }
 
-  transport(_node: NodeId, process: SimProcess): MessageTransport {
-    return new MessageTransport(this, process);
+  transport(node: NodeId, process: SimProcess): MessageTransport {
+    return new MessageTransport(node, this, process);
   }
 
   cut(from: NodeId, to: NodeId, what: Cut = 'all'): void {
-    const link = `${from}>${to}`;
-    this.#cuts.set(link, (this.#cuts.get(link) ?? new Set()).add(what));
+    const cuts = this.#cuts.get(from) ?? new Map<NodeId, Set<Cut>>();
+    this.#cuts.set(from, cuts.set(to, (cuts.get(to) ?? new Set()).add(what)));
   }
 
   heal(): void {
@@ -67,13 +67,13 @@ export class MessageLinks implements SimLinks {
 
   isCut(from: NodeId, to: NodeId, channel: Channel, bytes = 0): boolean {
     if (this.#cuts.size === 0) return false;
-    const cuts = this.#cuts.get(`${from}>${to}`);
+    const cuts = this.#cuts.get(from)?.get(to);
     if (cuts === undefined) return false;
     return cuts.has('all') || cuts.has(channel) || (cuts.has('large') && bytes > largeBytes);
   }
 
   attach(transport: MessageTransport): void {
-    this.#transports.set(transport.hello.node, transport);
+    this.#transports.set(transport.node, transport);
     this.#scheduleConnect(transport);
   }
 
@@ -90,34 +90,34 @@ export class MessageLinks implements SimLinks {
     });
   }
 
+  #isBlocked(from: NodeId, to: NodeId): boolean {
+    return this.isCut(from, to, 'control') || this.isCut(from, to, 'bulk');
+  }
+
   #connect(left: MessageTransport, right: MessageTransport): void {
-    const blocked = (['control', 'bulk'] as const).some(
-      (channel) =>
-        this.isCut(left.hello.node, right.hello.node, channel) ||
-        this.isCut(right.hello.node, left.hello.node, channel),
-    );
+    const blocked = this.#isBlocked(left.node, right.node) || this.#isBlocked(right.node, left.node);
     const connected = left.connectedTo(right);
     if (connected && blocked) {
       left.silentSince ??= new Map();
-      const since = left.silentSince.get(right.hello.node) ?? this.#scheduler.nowMs;
-      left.silentSince.set(right.hello.node, since);
+      const since = left.silentSince.get(right.node) ?? this.#scheduler.nowMs;
+      left.silentSince.set(right.node, since);
       if (this.#scheduler.nowMs - since > silenceMs) {
         left.lost(right);
         right.lost(left);
       }
       return;
     }
-    left.silentSince?.delete(right.hello.node);
+    left.silentSince?.delete(right.node);
     if (connected || blocked || !left.running || !right.running) return;
     const ofRight = left.refusal(right.hello);
     const ofLeft = right.refusal(left.hello);
     const refusal = ofRight ?? ofLeft;
     if (refusal !== null) {
-      left.refused(right.hello.node, ofLeft ?? refusal);
-      right.refused(left.hello.node, ofRight ?? refusal);
+      left.refused(right.node, ofLeft ?? refusal);
+      right.refused(left.node, ofRight ?? refusal);
       return;
     }
-    this.#note(`up ${left.hello.node} ${right.hello.node}`);
+    this.#note(`up ${left.node} ${right.node}`);
     left.up(right);
     right.up(left);
   }
@@ -161,21 +161,24 @@ export class MessageLinks implements SimLinks {
     const delayMs = (this.#random.below(1_000) / 1_000) * this.#faults.delayMaxMs * slow;
     const sender = from.hello;
     this.#scheduler.after(delayMs, () => {
-      if (!to.open || this.isCut(sender.node, to.hello.node, channel, payloadBytesOf(message))) return;
+      if (!to.open || this.isCut(sender.node, to.node, channel, payloadBytesOf(message))) return;
       to.deliver(sender, message);
     });
   }
 }
 
 export class MessageTransport implements Transport {
+  readonly node: NodeId;
   silentSince: Map<NodeId, number> | undefined;
   readonly #network: MessageLinks;
   readonly #host: SimProcess;
   readonly #peers = new Map<NodeId, MessageTransport>();
   #hello: (() => Hello) | null = null;
+  #newestFormat = 0;
   #handlers: TransportHandlers | null = null;
 
-  constructor(network: MessageLinks, host: SimProcess) {
+  constructor(node: NodeId, network: MessageLinks, host: SimProcess) {
+    this.node = node;
     this.#network = network;
     this.#host = host;
   }
@@ -183,6 +186,7 @@ export class MessageTransport implements Transport {
   async start(hello: () => Hello, handlers: TransportHandlers): Promise<void> {
     this.#handlers = handlers;
     this.#hello = hello;
+    this.#newestFormat = hello().formats.newest;
     this.#network.attach(this);
   }
 
@@ -200,7 +204,7 @@ export class MessageTransport implements Transport {
   }
 
   connectedTo(other: MessageTransport): boolean {
-    return this.#peers.get(other.hello.node) === other;
+    return this.#peers.get(other.node) === other;
   }
 
   refusal(hello: Hello): Refusal | null {
@@ -214,21 +218,21 @@ export class MessageTransport implements Transport {
   }
 
   up(other: MessageTransport): void {
-    this.#peers.set(other.hello.node, other);
+    this.#peers.set(other.node, other);
     const { hello } = other;
     this.#host.whenRunning(() => this.#handlers?.onUp(hello));
   }
 
   lost(other: MessageTransport): void {
     if (!this.connectedTo(other)) return;
-    this.#peers.delete(other.hello.node);
-    this.#host.whenRunning(() => this.#handlers?.onDown(other.hello.node));
+    this.#peers.delete(other.node);
+    this.#host.whenRunning(() => this.#handlers?.onDown(other.node));
   }
 
   send(to: NodeId, channel: Channel, message: PeerMessage): boolean {
     if (!this.open) return false;
     const peer = this.#peers.get(to);
-    if (peer === undefined || levelOfMessage(message) > peer.hello.formats.newest) return false;
+    if (peer === undefined || levelOfMessage(message) > peer.#newestFormat) return false;
     this.#network.send(this, peer, channel, message);
     return true;
   }

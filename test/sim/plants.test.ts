@@ -1,13 +1,25 @@
-/** The simulator is worth what it catches: every planted bug must be found, by the check that is there for it. */
+/** Planted bugs test the simulator itself: an expected invariant must catch each of them. */
 import { describe, expect, test } from 'vitest';
 import { isDeep } from '../support/depth.ts';
-import { replant } from './replant.ts';
 import { plantedBugs } from './plants.ts';
+import { readPlantSeeds, replant } from './replant.ts';
+
+/** Set by CI. A bug is rerun only if its target file or the simulator has changed. */
+const changed = process.env['CHANGED_FILES']?.split('\n');
+const selected =
+  changed === undefined || changed.some((path) => path.startsWith('test/sim/'))
+    ? plantedBugs
+    : plantedBugs.filter(({ file }) => changed.includes(file));
+
+test('every planted bug has a recorded seed', () => {
+  expect(Object.keys(readPlantSeeds()), 'run `make plant-seeds`').toEqual(plantedBugs.map(({ id }) => id));
+});
 
 describe('planted bugs are caught', { concurrent: true }, () => {
-  // In `make test` those that the first seeds catch.
-  test.each(plantedBugs.filter(({ seeds }) => isDeep || seeds <= 3))('$id: $name', async (bug) => {
+  // The quick tier runs one bug, to show that the simulator can fail.
+  const bugs = plantedBugs.filter((bug) => bug.id === 'ack-before-sync' || (isDeep && selected.includes(bug)));
+  test.each(bugs)('$id: $name', async (bug) => {
     const { caught, verdict, output } = await replant(bug);
-    expect(caught, verdict || output.slice(-2_000)).toBe(true);
+    expect(caught, `run \`make plant-seeds ONLY=${bug.id}\`: ${verdict || output.slice(-2_000)}`).toBe(true);
   });
 });

@@ -1,4 +1,4 @@
-/** Known bugs, put back one at a time (rule I5): each must be caught within its number of seeds. */
+/** Known bugs, put back one at a time (rule I5): the seed recorded for each in plant-seeds.json must catch it. */
 import type { Plant } from '../support/plant.ts';
 import type { InvariantName } from './invariants.ts';
 
@@ -14,10 +14,6 @@ export interface PlantedBug extends Plant {
   readonly modes?: true;
   /** How long faults go on; absent: a minute. Later faults can hide what the bug did. */
   readonly faultMs?: number;
-  /** The first seed; absent: 1. A bug that few seeds show begins near one that does, or each run would take minutes. */
-  readonly first?: number;
-  /** How many seeds it has to be noticed. */
-  readonly seeds: number;
 }
 
 const core = 'src/raft/raft.ts';
@@ -35,8 +31,6 @@ export const plantedBugs: readonly PlantedBug[] = [
     find: 'settingsAt(journal.entries, first) ?? this.#options.settings',
     replace: 'first < 0 ? settingsAt(journal.entries, first) : this.#options.settings',
     caughtBy: ['V1'],
-    first: 12,
-    seeds: 1,
   },
   {
     id: 'archive-repeated',
@@ -46,8 +40,6 @@ export const plantedBugs: readonly PlantedBug[] = [
     find: 'if (after !== newest || this.#isSettling) return',
     replace: 'if (newest < 0) return',
     caughtBy: ['V1'],
-    first: 11,
-    seeds: 1,
   },
   {
     id: 'archive-not-awaited',
@@ -57,8 +49,6 @@ export const plantedBugs: readonly PlantedBug[] = [
     find: 'return archive?.holdsBack === true ? archive.to :',
     replace: 'return archive?.newest.index === -1 ? archive.to :',
     caughtBy: ['V1'],
-    first: 12,
-    seeds: 1,
   },
   {
     id: 'deletions-forgotten',
@@ -68,8 +58,6 @@ export const plantedBugs: readonly PlantedBug[] = [
     find: 'this.#now = mergeFacts(this.#now, facts);',
     replace: 'this.#now = mergeFacts(this.#now, facts && { ...facts, erased: undefined });',
     caughtBy: ['Y1'],
-    first: 36,
-    seeds: 1,
   },
   {
     id: 'bucket-not-swept',
@@ -79,8 +67,6 @@ export const plantedBugs: readonly PlantedBug[] = [
     find: 'await this.#sweep(archive, !isDone);',
     replace: '',
     caughtBy: ['V3'],
-    first: 32,
-    seeds: 1,
   },
   {
     id: 'only-files-found-at-first',
@@ -90,8 +76,6 @@ export const plantedBugs: readonly PlantedBug[] = [
     find: 'uncleanFiles(entries, erasedTo);',
     replace: "uncleanFiles(entries.filter(({ index, what }) => index < erasedTo || what !== 'files'), erasedTo);",
     caughtBy: ['V4'],
-    first: 90,
-    seeds: 1,
   },
   {
     id: 'upload-counts-as-clean',
@@ -102,8 +86,6 @@ export const plantedBugs: readonly PlantedBug[] = [
     replace:
       "{ what: 'files', first: range.first, to: range.last, files: files.map((file) => ({ ...file, cleanTo: group.erased.newest })) }",
     caughtBy: ['V4'],
-    first: 90,
-    seeds: 1,
   },
   {
     id: 'cleaned-file-keeps-name',
@@ -113,8 +95,6 @@ export const plantedBugs: readonly PlantedBug[] = [
     find: 'name.replace(/(?:-c\\d+)?$/, cleanPart(cleanTo));',
     replace: 'name;',
     caughtBy: ['V4'],
-    first: 90,
-    seeds: 1,
   },
   {
     id: 'retry-keeps-name',
@@ -124,8 +104,6 @@ export const plantedBugs: readonly PlantedBug[] = [
     find: '${digits(last)}${cleanPart(cleanTo)}',
     replace: '${digits(last)}',
     caughtBy: ['V4'],
-    first: 79,
-    seeds: 1,
   },
   {
     id: 'repair-brings-trace-back',
@@ -135,8 +113,6 @@ export const plantedBugs: readonly PlantedBug[] = [
     find: 'const written = await cleaned(entry);',
     replace: 'const written = entry;',
     caughtBy: ['Y2'],
-    first: 43,
-    seeds: 1,
   },
   {
     id: 'late-block-not-cleaned',
@@ -146,8 +122,6 @@ export const plantedBugs: readonly PlantedBug[] = [
     find: 'platform.codec)) this.#blocks.add(index);',
     replace: 'platform.codec)) return;',
     caughtBy: ['Y2'],
-    first: 17,
-    seeds: 1,
   },
   {
     id: 'clean-after-restart',
@@ -157,8 +131,6 @@ export const plantedBugs: readonly PlantedBug[] = [
     find: 'await this.#lookFor(erased.asOf(await cleanTo()), emptyLog.index);',
     replace: '',
     caughtBy: ['Y2'],
-    first: 234,
-    seeds: 1,
   },
   {
     id: 'mark-not-checked',
@@ -168,8 +140,6 @@ export const plantedBugs: readonly PlantedBug[] = [
     find: 'if (payloadHashOf(entry.payload) !== (rewritten?.payloadHash ?? payloadHash))',
     replace: 'if (rewritten === undefined && payloadHashOf(entry.payload) !== payloadHash)',
     caughtBy: ['X7'],
-    first: 26,
-    seeds: 1,
   },
   {
     id: 'rewritten-entry-refused',
@@ -179,8 +149,6 @@ export const plantedBugs: readonly PlantedBug[] = [
     find: '    verifyEntry(entry);',
     replace: '    verifyEntry({ ...entry, rewritten: undefined });',
     caughtBy: ['L1'],
-    first: 87,
-    seeds: 1,
   },
   {
     id: 'rewritten-copy-refused',
@@ -190,8 +158,6 @@ export const plantedBugs: readonly PlantedBug[] = [
     find: 'const fault = faultOf(entry) ?? (known',
     replace: 'const fault = faultOf({ ...entry, rewritten: undefined }) ?? (known',
     caughtBy: ['X7'],
-    first: 17,
-    seeds: 1,
   },
   {
     id: 'trim-forgets-deletions',
@@ -201,8 +167,6 @@ export const plantedBugs: readonly PlantedBug[] = [
     find: 'facts: factsToStore(facts.now) });',
     replace: 'facts: factsToStore({ ...facts.now, erased: undefined }) });',
     caughtBy: ['Y3'],
-    first: 17,
-    seeds: 1,
   },
   {
     id: 'erase-journal-not-given',
@@ -212,8 +176,6 @@ export const plantedBugs: readonly PlantedBug[] = [
     find: "const entry = await log.readJournal(index, 'erase');",
     replace: 'const entry = null;',
     caughtBy: ['L1'],
-    first: 13,
-    seeds: 1,
   },
   {
     id: 'hold-overlooked',
@@ -223,8 +185,6 @@ export const plantedBugs: readonly PlantedBug[] = [
     find: '!this.#propose(group, archive, {',
     replace: '!this.#propose(group, archiveOf(group.facts.now, this.#node.parts.log.clusterId), {',
     caughtBy: ['V2'],
-    first: 18,
-    seeds: 1,
   },
   {
     id: 'archive-looks-back',
@@ -234,8 +194,6 @@ export const plantedBugs: readonly PlantedBug[] = [
     find: 'if (follow === false) return end;',
     replace: 'if (follow !== undefined) return end;',
     caughtBy: ['V1'],
-    first: 15,
-    seeds: 1,
   },
   {
     id: 'ack-before-sync',
@@ -245,7 +203,6 @@ export const plantedBugs: readonly PlantedBug[] = [
     find: 'const match = asIndex(Math.min(this.#matched, this.#log.durable));',
     replace: 'const match = this.#matched;',
     caughtBy: ['P2'],
-    seeds: 3,
   },
   {
     id: 'vote-not-persisted',
@@ -255,7 +212,6 @@ export const plantedBugs: readonly PlantedBug[] = [
     find: 'vote: this.#core.vote,',
     replace: 'vote: null,',
     caughtBy: ['P1'],
-    seeds: 3,
   },
   {
     id: 'vote-before-ballot',
@@ -265,7 +221,6 @@ export const plantedBugs: readonly PlantedBug[] = [
     find: 'this.#held.findIndex(({ ballot }) => ballot > this.#ballotDurable)',
     replace: '-1',
     caughtBy: ['P1'],
-    seeds: 3,
   },
   {
     id: 'older-term-counted',
@@ -275,7 +230,6 @@ export const plantedBugs: readonly PlantedBug[] = [
     find: 'if (reached <= log.commit || log.termAt(reached) !== term) return;',
     replace: 'if (reached <= log.commit) return;',
     caughtBy: ['O4', 'O5', 'O6', 'O7', 'L5'],
-    seeds: 40,
   },
   {
     id: 'leader-counts-unsynced',
@@ -285,7 +239,6 @@ export const plantedBugs: readonly PlantedBug[] = [
     find: 'voter === self ? log.durable :',
     replace: 'voter === self ? log.last.index :',
     caughtBy: ['O4', 'O5', 'O7'],
-    seeds: 10,
   },
   {
     id: 'read-without-round',
@@ -295,7 +248,6 @@ export const plantedBugs: readonly PlantedBug[] = [
     find: 'if (!this.#reads.add(requestId, from, committedInTerm ? log.commit : null))',
     replace: 'if (committedInTerm) this.#context.answer({ requestId, from }, log.commit); else',
     caughtBy: ['R7', 'Q4', 'Q6'],
-    seeds: 60,
   },
   {
     id: 'round-kept-by-peer',
@@ -305,7 +257,6 @@ export const plantedBugs: readonly PlantedBug[] = [
     find: 'round: message.round,',
     replace: 'round: (this.roundMax = Math.max(this.roundMax ?? 0, message.round)),',
     caughtBy: ['R1'],
-    seeds: 20,
   },
   {
     id: 'promise-overwritten',
@@ -315,7 +266,6 @@ export const plantedBugs: readonly PlantedBug[] = [
     find: 'return lostPromise === null || RaftLog.upToDate(this.#durableTail, lostPromise) ? this.#durableTail : lostPromise;',
     replace: 'return this.#durableTail;',
     caughtBy: ['P3'],
-    seeds: 20,
   },
   {
     id: 'found-batch-unpromised',
@@ -325,7 +275,6 @@ export const plantedBugs: readonly PlantedBug[] = [
     find: 'await replica.#writeHardState();',
     replace: '',
     caughtBy: ['P2'],
-    seeds: 40,
   },
   {
     id: 'persisted-commit-ahead',
@@ -335,7 +284,6 @@ export const plantedBugs: readonly PlantedBug[] = [
     find: 'Math.min(this.#core.commit, this.#core.durable)',
     replace: 'Math.min(this.#core.commit, this.#durableTail.index)',
     caughtBy: ['P8', 'O4', 'L5'],
-    seeds: 120,
   },
   {
     id: 'truncate-without-conflict',
@@ -345,7 +293,6 @@ export const plantedBugs: readonly PlantedBug[] = [
     find: 'const firstNew = entries.findIndex((entry) => this.termAt(entry.index) !== entry.term);',
     replace: 'const firstNew = entries.length > 0 ? 0 : -1;',
     caughtBy: ['L5', 'O1', 'O2', 'O3', 'O4', 'O5', 'O6', 'O7', 'P1', 'P2', 'P3'],
-    seeds: 20,
   },
   {
     id: 'fallen-back-log-believed',
@@ -355,7 +302,6 @@ export const plantedBugs: readonly PlantedBug[] = [
     find: 'commit: kept ? asIndex(Math.max(applied, Math.min(state.commit, log.last.index))) : applied,',
     replace: 'commit: asIndex(Math.max(applied, Math.min(state.commit, log.last.index))),',
     caughtBy: ['O4', 'L5'],
-    seeds: 120,
   },
   {
     id: 'founding-unfinished',
@@ -365,7 +311,6 @@ export const plantedBugs: readonly PlantedBug[] = [
     find: '    await this.#finishFounding();',
     replace: '',
     caughtBy: ['L1'],
-    seeds: 40,
   },
   {
     id: 'vote-by-what-is-left',
@@ -375,8 +320,6 @@ export const plantedBugs: readonly PlantedBug[] = [
     find: 'return this.#lostPromise ?? this.#log.last;',
     replace: 'return this.#log.last;',
     caughtBy: ['P4', 'O5', 'O6'],
-    first: 47,
-    seeds: 80,
   },
   {
     id: 'recovering-candidate',
@@ -386,7 +329,6 @@ export const plantedBugs: readonly PlantedBug[] = [
     find: 'return this.#lostPromise === null && (votes(',
     replace: 'return (votes(',
     caughtBy: ['P4'],
-    seeds: 20,
   },
   {
     id: 'transfer-not-caught-up',
@@ -396,7 +338,6 @@ export const plantedBugs: readonly PlantedBug[] = [
     find: 'if (this.#progress.get(target)?.match !== lastIndex) return;',
     replace: '',
     caughtBy: ['T1'],
-    seeds: 30,
   },
   {
     id: 'transfer-marked-always',
@@ -406,7 +347,6 @@ export const plantedBugs: readonly PlantedBug[] = [
     find: 'this.#becomeCandidate({ transfer: false })',
     replace: 'this.#becomeCandidate({ transfer: true })',
     caughtBy: ['T2'],
-    seeds: 3,
   },
   {
     id: 'transfer-takes-proposals',
@@ -416,7 +356,6 @@ export const plantedBugs: readonly PlantedBug[] = [
     find: "if (this.transferTarget !== null) return 'busy';",
     replace: '',
     caughtBy: ['T3'],
-    seeds: 30,
   },
   {
     id: 'transfer-never-given-up',
@@ -426,7 +365,6 @@ export const plantedBugs: readonly PlantedBug[] = [
     find: 'if (this.#transfer.ticksLeft <= 0) this.#transfer = null;\n    else this.#handOver();',
     replace: 'this.#handOver();',
     caughtBy: ['T3'],
-    seeds: 120,
   },
   {
     id: 'vote-forgotten',
@@ -436,7 +374,6 @@ export const plantedBugs: readonly PlantedBug[] = [
     find: 'if (term > this.#term) this.#setBallot(term, null);',
     replace: 'if (term > this.#term) this.#setBallot(term, null);\n    else this.#vote = null;',
     caughtBy: ['L5', 'O2', 'P1', 'P5'],
-    seeds: 120,
   },
   {
     id: 'no-election-restriction',
@@ -446,7 +383,6 @@ export const plantedBugs: readonly PlantedBug[] = [
     find: 'return candidate.term > tail.term || (candidate.term === tail.term && candidate.index >= tail.index);',
     replace: 'return true;',
     caughtBy: ['P4', 'O4', 'O5', 'O6', 'P3'],
-    seeds: 10,
   },
   {
     id: 'read-before-first-commit',
@@ -456,7 +392,6 @@ export const plantedBugs: readonly PlantedBug[] = [
     find: 'committedInTerm ? log.commit : null',
     replace: 'log.commit',
     caughtBy: ['R7', 'R5'],
-    seeds: 60,
   },
   {
     id: 'read-before-apply',
@@ -466,7 +401,6 @@ export const plantedBugs: readonly PlantedBug[] = [
     find: 'this.#waiting[0].index <= applied',
     replace: 'this.#waiting[0].index <= Infinity',
     caughtBy: ['R7', 'R5'],
-    seeds: 20,
   },
   {
     id: 'ready-before-caught-up',
@@ -476,7 +410,6 @@ export const plantedBugs: readonly PlantedBug[] = [
     find: 'if (!caughtUp) return behind;',
     replace: '',
     caughtBy: ['R5'],
-    seeds: 10,
   },
   {
     id: 'commit-beyond-match',
@@ -486,7 +419,6 @@ export const plantedBugs: readonly PlantedBug[] = [
     find: 'const index = Math.min(Math.max(commit, this.#readIndex), this.#matched);',
     replace: 'const index = Math.min(Math.max(commit, this.#readIndex), this.#log.last.index);',
     caughtBy: ['O4', 'O5', 'O6', 'O7', 'P8', 'L5'],
-    seeds: 100,
   },
   {
     id: 'lost-voter-returns',
@@ -497,7 +429,6 @@ export const plantedBugs: readonly PlantedBug[] = [
     replace:
       "      incarnation:\n        log.configuration?.voters.find((voter) => nodeIdOf(voter) === node)?.split('#')[1] ??\n        Buffer.from(random.bytes(16)).toString('hex'),",
     caughtBy: ['W3'],
-    seeds: 20,
   },
   {
     id: 'wiped-voter-returns',
@@ -507,7 +438,6 @@ export const plantedBugs: readonly PlantedBug[] = [
     find: "      incarnation: Buffer.from(random.bytes(16)).toString('hex'),",
     replace: "      incarnation: node.padEnd(32, '0'),",
     caughtBy: ['W3'],
-    seeds: 20,
   },
   {
     id: 'rolled-back-admitted',
@@ -517,7 +447,6 @@ export const plantedBugs: readonly PlantedBug[] = [
     find: 'if (seen !== undefined && seen.boot !== hello.boot && hello.hardStateCounter < seen.counter) {',
     replace: 'if (false as boolean) {',
     caughtBy: ['W4'],
-    seeds: 60,
   },
   {
     id: 'hello-counts-own-writes',
@@ -527,7 +456,6 @@ export const plantedBugs: readonly PlantedBug[] = [
     find: 'hardStateCounter: hardState.counterFound,',
     replace: 'hardStateCounter: hardState.counter,',
     caughtBy: ['W4'],
-    seeds: 60,
   },
   {
     id: 'one-copy-of-hard-state',
@@ -537,7 +465,6 @@ export const plantedBugs: readonly PlantedBug[] = [
     find: 'for (let copy = 1; copy < copies; copy += 1) this.#copies.copyWithin(copy * slotBytes, 0, slotBytes);',
     replace: '',
     caughtBy: ['L5', 'P3', 'P5', 'O2', 'L1'],
-    seeds: 60,
   },
   {
     id: 'recovered-too-early',
@@ -547,7 +474,6 @@ export const plantedBugs: readonly PlantedBug[] = [
     find: 'matched >= this.#lostPromise.index) this.#lostPromise = null;',
     replace: 'matched > 0) this.#lostPromise = null;',
     caughtBy: ['P3', 'O5', 'O6'],
-    seeds: 60,
   },
   {
     id: 'partial-ack',
@@ -557,7 +483,6 @@ export const plantedBugs: readonly PlantedBug[] = [
     find: 'if (waiting.pendingBlocks > 0 || waiting.taken < waiting.walked.spanCount) return;',
     replace: '',
     caughtBy: ['R12', 'R7'],
-    seeds: 10,
   },
   {
     id: 'deadline-acks',
@@ -567,7 +492,6 @@ export const plantedBugs: readonly PlantedBug[] = [
     find: "waiting.answer('unknown');",
     replace: "waiting.answer('committed');",
     caughtBy: ['R12', 'R7'],
-    seeds: 40,
   },
   {
     id: 'committed-when-appended',
@@ -578,7 +502,6 @@ export const plantedBugs: readonly PlantedBug[] = [
     replace:
       "for (const write of ready.writes) {\n      this.#options.log.stage(write);\n      if ('entries' in write) for (const entry of write.entries)\n        if (entry.kind === 'block') this.proposals.applied(0 as Term, blockIdsOf(entry.payload));\n    }",
     caughtBy: ['R12', 'R7'],
-    seeds: 10,
   },
   {
     id: 'index-believed',
@@ -588,7 +511,6 @@ export const plantedBugs: readonly PlantedBug[] = [
     find: "return position?.hash === flushed.hash ? null : 'it was made from another log';",
     replace: 'return null;',
     caughtBy: ['O1', 'L5', 'R7', 'O3'],
-    seeds: 30,
   },
   {
     id: 'failed-flush-forgotten',
@@ -600,7 +522,6 @@ export const plantedBugs: readonly PlantedBug[] = [
       '      this.#full = this.#full.slice(windows.length);\n      throw error;\n    }\n    this.#windows.push(...stored);',
     // Pages of one search come from several nodes.
     caughtBy: ['R7', 'L5', 'Q3', 'Q6'],
-    seeds: 20,
   },
   {
     id: 'configuration-not-rolled-back',
@@ -610,7 +531,6 @@ export const plantedBugs: readonly PlantedBug[] = [
     find: 'while (this.#configurations.length > 1 && this.configuration.index >= from) this.#configurations.pop();',
     replace: '',
     caughtBy: ['M1', 'O2', 'O5', 'O6', 'L1'],
-    seeds: 60,
   },
   {
     id: 'one-half-decides',
@@ -620,7 +540,6 @@ export const plantedBugs: readonly PlantedBug[] = [
     find: 'return Math.min(...halves.map((voters)',
     replace: 'return Math.max(...halves.map((voters)',
     caughtBy: ['O5', 'O6', 'O4', 'R7'],
-    seeds: 40,
   },
   {
     id: 'promoted-too-early',
@@ -630,7 +549,6 @@ export const plantedBugs: readonly PlantedBug[] = [
     find: "return progress?.state === 'replicate' && progress.match >= Math.max(this.#commitBefore, index);",
     replace: 'return progress !== undefined;',
     caughtBy: ['M2'],
-    seeds: 20,
   },
   {
     id: 'failed-log-write-ignored',
@@ -640,7 +558,6 @@ export const plantedBugs: readonly PlantedBug[] = [
     find: 'this.#flushing ??= this.#flush()\n        .catch(this.#fatal)',
     replace: 'this.#flushing ??= this.#flush()\n        .catch(() => undefined)',
     caughtBy: ['L5', 'L6', 'L1', 'L2'],
-    seeds: 20,
   },
   {
     id: 'frame-unchecked',
@@ -650,8 +567,6 @@ export const plantedBugs: readonly PlantedBug[] = [
     find: "if (view.getUint32(8) !== checksumOf(joined.subarray(0, 8), header))\n      throw new FrameError('a checksum does not match');",
     replace: '',
     caughtBy: ['R1', 'R5', 'P1', 'P2', 'O2', 'L5', 'O4', 'O5'],
-    first: 16,
-    seeds: 240,
   },
   {
     id: 'scrub-passes-over-damage',
@@ -661,7 +576,6 @@ export const plantedBugs: readonly PlantedBug[] = [
     find: 'const entry = await this.#options.log.readStored(index);',
     replace: 'const entry = await this.#options.log.readStored(index).catch(() => null);',
     caughtBy: ['X7'],
-    seeds: 10,
   },
   {
     id: 'read-without-deadline',
@@ -671,8 +585,6 @@ export const plantedBugs: readonly PlantedBug[] = [
     find: 'await inTime(look({ group, consistency, applied, untilMs }), untilMs, platform.clock, dropped)',
     replace: 'await look({ group, consistency, applied, untilMs })',
     caughtBy: ['L2'],
-    first: 19,
-    seeds: 40,
   },
   {
     id: 'level-raised-by-those-present',
@@ -682,8 +594,6 @@ export const plantedBugs: readonly PlantedBug[] = [
     find: 'member?.formats.newest ?? 0',
     replace: 'member?.formats.newest ?? level + 1',
     caughtBy: ['U1', 'U4'],
-    first: 62,
-    seeds: 200,
   },
   {
     id: 'level-not-marked',
@@ -693,7 +603,6 @@ export const plantedBugs: readonly PlantedBug[] = [
     find: 'if (!this.#isFormatMarked) {',
     replace: 'if (Number.isNaN(this.#formatLevelSeen)) {',
     caughtBy: ['U3'],
-    seeds: 60,
   },
   {
     id: 'rows-before-level',
@@ -703,8 +612,6 @@ export const plantedBugs: readonly PlantedBug[] = [
     find: 'const format = summaryFormatAt(formatLevel());',
     replace: 'const format = 2;',
     caughtBy: ['U3', 'U4'],
-    first: 7,
-    seeds: 1,
   },
   {
     id: 'time-goes-back',
@@ -714,7 +621,6 @@ export const plantedBugs: readonly PlantedBug[] = [
     find: 'this.#lastEntryTimeMs = Math.max(this.#lastEntryTimeMs, this.#options.nowMs());',
     replace: 'this.#lastEntryTimeMs = this.#options.nowMs();',
     caughtBy: ['O9'],
-    seeds: 10,
   },
   {
     id: 'base-of-now',
@@ -724,7 +630,6 @@ export const plantedBugs: readonly PlantedBug[] = [
     find: '  const inForce = await configurationAt(index, options);',
     replace: '  const inForce = options.configuration;',
     caughtBy: ['K6'],
-    seeds: 40,
   },
   {
     id: 'jumped-clock-expires',
@@ -734,8 +639,6 @@ export const plantedBugs: readonly PlantedBug[] = [
     find: 'const judgedMs = isSure ? Math.min(now.wallMs, bounds.lower) : null;',
     replace: 'const judgedMs = now.wallMs;',
     caughtBy: ['K5'],
-    first: 24,
-    seeds: 60,
   },
   {
     id: 'repair-below-base',
@@ -745,8 +648,6 @@ export const plantedBugs: readonly PlantedBug[] = [
     find: 'const isTrimmed = (): boolean => index <= this.#assertFounded().position.index;',
     replace: 'const isTrimmed = (): boolean => false;',
     caughtBy: ['K3', 'X7', 'L5'],
-    first: 85,
-    seeds: 240,
   },
   {
     id: 'expired-unfiltered',
@@ -756,7 +657,6 @@ export const plantedBugs: readonly PlantedBug[] = [
     find: '  const blocks = wanted.filter(({ index }) => index > base);',
     replace: '  const blocks = wanted;',
     caughtBy: ['R7', 'L6', 'L1'],
-    seeds: 20,
   },
   {
     id: 'snapshot-below-commit',
@@ -766,7 +666,6 @@ export const plantedBugs: readonly PlantedBug[] = [
     find: '    this.#durable = asIndex(0);\n    this.#truncations.push({ sequence: this.#sequence + 1, from: asIndex(1) });',
     replace: '    this.#durable = position.index;',
     caughtBy: ['P2', 'O5'],
-    seeds: 60,
   },
   {
     id: 'expired-waited-for',
@@ -776,7 +675,6 @@ export const plantedBugs: readonly PlantedBug[] = [
     find: '    if (entry === null && base !== null && wanted.index <= base.position.index)',
     replace: '    if (entry === null && base !== null && wanted.index < 0)',
     caughtBy: ['L1'],
-    seeds: 120,
   },
   {
     id: 'index-kept-over-base',
@@ -786,7 +684,6 @@ export const plantedBugs: readonly PlantedBug[] = [
     find: '    if (this.#rebuilding !== null || this.#stopped) return;\n    this.#options.logger.info(',
     replace: '    if (base.index > 0) return;\n    this.#options.logger.info(',
     caughtBy: ['L5', 'L1'],
-    seeds: 60,
   },
   {
     id: 'lone-ack-from-common-log',
@@ -797,7 +694,6 @@ export const plantedBugs: readonly PlantedBug[] = [
     replace: "return group.ownWrites.acksAlone ? (void group.replica.propose(id, payload), Promise.resolve('alone')) :",
     caughtBy: ['N2'],
     modes: true,
-    seeds: 10,
   },
   {
     id: 'lone-ack-before-sync',
@@ -808,7 +704,6 @@ export const plantedBugs: readonly PlantedBug[] = [
     replace: '      this.#writing.push({ entry, synced });\n      synced();',
     caughtBy: ['N2'],
     modes: true,
-    seeds: 10,
   },
   {
     id: 'lone-ack-after-switch',
@@ -819,7 +714,6 @@ export const plantedBugs: readonly PlantedBug[] = [
     replace: "if (this.#own !== null) return 'alone';",
     caughtBy: ['N1'],
     modes: true,
-    seeds: 40,
   },
   {
     id: 'mode-not-durable',
@@ -830,8 +724,6 @@ export const plantedBugs: readonly PlantedBug[] = [
     replace: 'if (hardState.state === null || platform',
     caughtBy: ['N1', 'R5'],
     modes: true,
-    first: 109,
-    seeds: 240,
   },
   {
     id: 'mode-said-too-early',
@@ -842,7 +734,6 @@ export const plantedBugs: readonly PlantedBug[] = [
     replace: 'const { modeEpoch: epoch } = group?.facts.now ?? { modeEpoch: 0 };',
     caughtBy: ['N8'],
     modes: true,
-    seeds: 10,
   },
   {
     id: 'own-block-gap',
@@ -853,7 +744,6 @@ export const plantedBugs: readonly PlantedBug[] = [
     replace: 'if (false as boolean) {',
     caughtBy: ['N7', 'N3', 'N5'],
     modes: true,
-    seeds: 10,
   },
   {
     id: 'block-twice',
@@ -863,7 +753,6 @@ export const plantedBugs: readonly PlantedBug[] = [
     find: 'if (this.#ids.has(id)) return false;',
     replace: '',
     caughtBy: ['R3'],
-    seeds: 20,
   },
   {
     id: 'joined-block-unnamed',
@@ -873,8 +762,6 @@ export const plantedBugs: readonly PlantedBug[] = [
     find: 'encodeIds(payloads.slice(1))',
     replace: 'encodeIds([])',
     caughtBy: ['R7', 'L1', 'L5', 'R3', 'R12'],
-    first: 11,
-    seeds: 20,
   },
   {
     id: 'own-block-twice',
@@ -885,7 +772,6 @@ export const plantedBugs: readonly PlantedBug[] = [
     replace: '',
     caughtBy: ['R3', 'N6'],
     modes: true,
-    seeds: 10,
   },
   {
     id: 'own-block-before-own-term',
@@ -896,7 +782,6 @@ export const plantedBugs: readonly PlantedBug[] = [
     replace: 'return this.#admitsOwn(',
     caughtBy: ['R3', 'N6'],
     modes: true,
-    seeds: 40,
   },
   {
     id: 'own-names-forgotten',
@@ -907,7 +792,6 @@ export const plantedBugs: readonly PlantedBug[] = [
     replace: '',
     caughtBy: ['R3', 'N6', 'N4', 'L5', 'L1', 'Q6'],
     modes: true,
-    seeds: 20,
   },
   {
     id: 'own-names-without-start',
@@ -918,7 +802,6 @@ export const plantedBugs: readonly PlantedBug[] = [
     replace: 'start: 0,',
     caughtBy: ['N7', 'N3', 'N5', 'N6'],
     modes: true,
-    seeds: 40,
   },
   {
     id: 'own-copy-deleted-when-applied',
@@ -930,8 +813,6 @@ export const plantedBugs: readonly PlantedBug[] = [
       "else if (entry.kind === 'block' && ownBlockNameOf(entry.payload) !== null) {\n      drain.applied();\n      void this.#own?.trimTo(drain.copied);\n    }",
     caughtBy: ['N3'],
     modes: true,
-    first: 7,
-    seeds: 10,
   },
   {
     id: 'own-log-not-waited-for',
@@ -942,8 +823,6 @@ export const plantedBugs: readonly PlantedBug[] = [
     replace: '',
     caughtBy: ['N3', 'N4'],
     modes: true,
-    first: 5,
-    seeds: 40,
   },
   {
     id: 'own-log-dropped-at-switch',
@@ -955,7 +834,6 @@ export const plantedBugs: readonly PlantedBug[] = [
       "if (entry.kind === 'mode') {\n      this.#openLater();\n      void this.#own?.trimTo(this.#own.end.index);\n    }",
     caughtBy: ['L5', 'N7', 'N3', 'N5', 'L1'],
     modes: true,
-    seeds: 40,
   },
   {
     id: 'search-without-open-window',
@@ -965,7 +843,6 @@ export const plantedBugs: readonly PlantedBug[] = [
     find: '...inMemory.map((window)',
     replace: '...inMemory.slice(0, -1).map((window)',
     caughtBy: ['Q3', 'Q4', 'Q6'],
-    seeds: 3,
   },
   {
     id: 'search-by-another-filter',
@@ -975,7 +852,6 @@ export const plantedBugs: readonly PlantedBug[] = [
     find: 'summaries.filterShard(window, shard, inTurn)',
     replace: 'summaries.filterShard(windows[windows.indexOf(window) - 1] ?? window, shard, inTurn)',
     caughtBy: ['Q4'],
-    seeds: 10,
   },
   {
     id: 'search-ends-too-early',
@@ -986,7 +862,6 @@ export const plantedBugs: readonly PlantedBug[] = [
     replace: 'BigInt(max - 200) * nsPerMs',
     // Statistics choose their windows by the same times.
     caughtBy: ['Q3', 'Q4', 'Q6'],
-    seeds: 10,
   },
   {
     id: 'search-ranks-by-found-spans',
@@ -996,7 +871,6 @@ export const plantedBugs: readonly PlantedBug[] = [
     find: 'const boundNs = checker.rank;',
     replace: 'const boundNs = checker.rank === null ? null : driverNs;',
     caughtBy: ['Q3'],
-    seeds: 10,
   },
   {
     id: 'search-sees-later-entries',
@@ -1006,7 +880,6 @@ export const plantedBugs: readonly PlantedBug[] = [
     find: 'const upTo = after?.upTo ?? raftLog.upTo;',
     replace: 'const { upTo } = raftLog;',
     caughtBy: ['Q3'],
-    seeds: 10,
   },
   {
     id: 'search-without-own-log',
@@ -1017,8 +890,6 @@ export const plantedBugs: readonly PlantedBug[] = [
     replace: '[]',
     caughtBy: ['N3'],
     modes: true,
-    first: 5,
-    seeds: 20,
   },
   {
     id: 'rows-by-arrival',
@@ -1028,7 +899,6 @@ export const plantedBugs: readonly PlantedBug[] = [
     find: 'table.varints(minute.map((one) => (one <= blockMinute ? 2 * (blockMinute - one) : 2 * (one - blockMinute) - 1)));',
     replace: 'table.varints(minute.map(() => 0));',
     caughtBy: ['Q6'],
-    seeds: 3,
   },
   {
     id: 'late-window-skipped',
@@ -1039,7 +909,6 @@ export const plantedBugs: readonly PlantedBug[] = [
     replace:
       'return enteredIn({ fromMs: Number(time.fromNs / 1_000_000n), toMs: Number(time.toNs / 1_000_000n) }, windows);',
     caughtBy: ['Q6'],
-    seeds: 3,
   },
   {
     id: 'open-window-forgotten',
@@ -1050,7 +919,6 @@ export const plantedBugs: readonly PlantedBug[] = [
     replace:
       '...inMemory.map((window) => ({ ...searchableInMemory(window, ask), rows: async () => new RowSums().note()() }))',
     caughtBy: ['Q6'],
-    seeds: 3,
   },
   {
     id: 'rows-not-in-batch',
@@ -1064,7 +932,6 @@ export const plantedBugs: readonly PlantedBug[] = [
       await store.batch([...operations, ...empty], { sync: true });
       await store.batch(counted.map(({ number, window }) => rowsRecord(number, window.noteRows()(), codec)), { sync: false });`,
     caughtBy: ['Q6'],
-    seeds: 20,
   },
   {
     id: 'expired-rows-kept',
@@ -1074,7 +941,6 @@ export const plantedBugs: readonly PlantedBug[] = [
     find: 'const isWhole = window.first > end;',
     replace: 'const isWhole = true;',
     caughtBy: ['Q6'],
-    seeds: 10,
   },
   {
     id: 'moved-block-twice',
@@ -1085,7 +951,6 @@ export const plantedBugs: readonly PlantedBug[] = [
     replace: 'const { own, origin } = shelf;\n  const copied = emptyLog.index;',
     caughtBy: ['Q6'],
     modes: true,
-    seeds: 10,
   },
   {
     id: 'rebuilt-on-top',
@@ -1105,7 +970,6 @@ export const plantedBugs: readonly PlantedBug[] = [
     }`,
     caughtBy: ['Q6'],
     faultMs: 9_000,
-    seeds: 20,
   },
   {
     id: 'joined-block-first-only',
@@ -1116,7 +980,6 @@ export const plantedBugs: readonly PlantedBug[] = [
     replace:
       "if (summary !== 'unknown' && summary.rows !== null && index === this.#unjoined[0].index) this.#rows.add(summary.rows);",
     caughtBy: ['Q6'],
-    seeds: 3,
   },
   {
     id: 'told-again',
@@ -1126,8 +989,6 @@ export const plantedBugs: readonly PlantedBug[] = [
     find: 'for (let { place } = watched; place < now;) {',
     replace: 'for (let { place } = watched; place < 0;) {',
     caughtBy: ['Q7'],
-    first: 26,
-    seeds: 4,
   },
   {
     id: 'others-without-service',
@@ -1137,7 +998,6 @@ export const plantedBugs: readonly PlantedBug[] = [
     find: 'const service = textOf(placeService, number);',
     replace: "const service = ((flags >>> labelBits.others) & 1) === 1 ? '' : textOf(placeService, number);",
     caughtBy: ['Q6'],
-    seeds: 10,
   },
   {
     id: 'minute-limit',
@@ -1148,6 +1008,5 @@ export const plantedBugs: readonly PlantedBug[] = [
     find: 'Number(fields.startNs / nsPerMinute)',
     replace: 'Number((fields.startNs - 1n) / nsPerMinute)',
     caughtBy: ['Q6'],
-    seeds: 10,
   },
 ];

@@ -1,34 +1,37 @@
-/** The seeds of a known bug with the bug put back, and whether the right rule noticed. */
+/** Runs the simulator with a planted bug, and checks that an expected invariant catches it. */
+import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
 import { runPlanted } from '../support/planted-process.ts';
 import type { PlantedBug } from './plants.ts';
 
 export interface Replanted {
-  /** A rule broke, and it is one of those that may notice this bug. */
+  /** An invariant was violated, and it is one of those expected to catch this bug. */
   readonly caught: boolean;
-  /** The line that names the seed and the rule that broke; empty when none did, or the bug could not be put back. */
+  /** The line that names the seed and the violated invariant; empty if there is none. */
   readonly verdict: string;
   readonly output: string;
 }
 
-/** @param how what to run instead of its seeds, and whether a failing one is made small */
+/** Written by `make plant-seeds`. */
+export const plantSeedsPath = join(import.meta.dirname, 'plant-seeds.json');
+
+/** Returns the seed that catches each planted bug, by ID. */
+export function readPlantSeeds(): Record<string, number> {
+  return JSON.parse(readFileSync(plantSeedsPath, 'utf8')) as Record<string, number>;
+}
+
+/** Runs the recorded seed of the bug, unless `how.options` selects other seeds. */
 export async function replant(
   bug: PlantedBug,
   how: { readonly options?: readonly string[]; readonly shrinks?: boolean } = {},
 ): Promise<Replanted> {
   const { code, output } = await runPlanted(bug, 'test/sim/main.ts', [
-    ...(how.options ?? [
-      '--from',
-      String(bug.first ?? 1),
-      '--seeds',
-      String(bug.seeds),
-      '--jobs',
-      '1',
-      ...(bug.modes === true ? ['--modes'] : []),
-      ...(bug.faultMs === undefined ? [] : ['--fault-ms', String(bug.faultMs)]),
-    ]),
+    ...(bug.modes === true ? ['--modes'] : []),
+    ...(bug.faultMs === undefined ? [] : ['--fault-ms', String(bug.faultMs)]),
+    ...(how.options ?? ['--seed', String(readPlantSeeds()[bug.id] ?? 1)]),
     ...(how.shrinks === true ? [] : ['--no-shrink']),
   ]);
-  const verdict = output.split('\n').find((line) => line.startsWith('seed ')) ?? '';
-  const rule = /^seed \d+: ([A-Z]\d+):/.exec(verdict)?.[1];
-  return { caught: code === 1 && bug.caughtBy.some((name) => name === rule), verdict, output };
+  const verdicts = [...output.matchAll(/^ *(seed \d+: ([A-Z]\d+):.*)/gm)];
+  const expected = verdicts.find((match) => bug.caughtBy.some((name) => name === match[2]));
+  return { caught: code === 1 && expected !== undefined, verdict: (expected ?? verdicts[0])?.[1] ?? '', output };
 }

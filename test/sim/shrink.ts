@@ -16,9 +16,6 @@ export interface ShrinkLimits {
   readonly wallMsMax: number;
 }
 
-/** The rule that broke: the letter and number its sentence begins with. */
-const ruleOf = ({ verdict }: SimulationFailure): string => /^[A-Z]\d+/.exec(verdict)?.[0] ?? verdict.slice(0, 40);
-
 export async function shrink(
   options: SimulationOptions,
   failure: SimulationFailure,
@@ -35,7 +32,7 @@ export async function shrink(
       await simulate(smaller);
       return false;
     } catch (error) {
-      if (!(error instanceof SimulationFailure) || ruleOf(error) !== ruleOf(failure)) return false;
+      if (!(error instanceof SimulationFailure) || error.invariant !== failure.invariant) return false;
       best = { options: smaller, failure: error };
       return true;
     }

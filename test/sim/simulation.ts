@@ -109,6 +109,8 @@ export class SimulationFailure extends Error {
   override readonly name = 'SimulationFailure';
   /** The rule alone, in one line. */
   readonly verdict: string;
+  /** The violated invariant, such as `L6`, or the start of the verdict if it names none. */
+  readonly invariant: string;
   /** Numbers of the faults that came, and when it was over, virtual ms: where to begin making the seed smaller. */
   readonly faultNumbers: readonly string[];
   readonly timeMs: number;
@@ -126,6 +128,7 @@ export class SimulationFailure extends Error {
     const lines = options.lastLines.map((line) => `  ${line}`).join('\n');
     super(`seed ${options.seed}: ${options.verdict}\nlast events:\n${lines}`, { cause: options.cause });
     this.verdict = options.verdict;
+    this.invariant = /^[A-Z]\d+/.exec(options.verdict)?.[0] ?? options.verdict.slice(0, 40);
     this.faultNumbers = options.faultNumbers;
     this.timeMs = options.timeMs;
     this.events = options.events;
@@ -352,10 +355,11 @@ class Simulation {
       archive: (process, random) => this.#archive.for(process, random),
       logger: this.#logger(id),
       watch: {
+        needsSendTimes: this.#options.keepEvents === true,
         leaving: (from, _to, message) =>
           this.#guard(() => {
             this.#witness.message(from, message);
-            this.#cleanWitness.message(from.node, message);
+            this.#cleanWitness.message(from, message);
           }),
         delivered: (from, to, message, sentMs) => {
           this.#heard(from, to, message);
@@ -413,7 +417,7 @@ class Simulation {
       await this.#until(
         scrubbedWithinMs,
         'every disk of a member holds every committed entry, and nothing that was trimmed',
-        () => this.#areDisksWhole(this.#members),
+        this.#whenLogsChange(() => this.#areDisksWhole(this.#members)),
         'X7',
       );
       this.#checkHistory();
@@ -566,6 +570,17 @@ class Simulation {
     return this.#members.some((node) => node.id === id);
   }
 
+  /** Evaluates an expensive condition only after a log on some disk has changed, or an entry was committed. */
+  #whenLogsChange(isMet: () => boolean): () => boolean {
+    let checkedVersion = -1;
+    return () => {
+      const version = this.#nodes.reduce((sum, { view }) => sum + view.logVersion, this.#witness.highestCommitted);
+      if (version === checkedVersion) return false;
+      checkedVersion = version;
+      return isMet();
+    };
+  }
+
   /** Each committed entry stands on the disk of each of these nodes, whole and the same: the scrub has seen to it. */
   #areDisksWhole(nodes: readonly SimNode[]): boolean {
     const [one, ...others] = nodes;
@@ -655,9 +670,9 @@ class Simulation {
       this.#journal.add({ kind: 'state', node: id, state, term: status?.term ?? 0 });
     }
     if (boot == null || status == null) return;
-    const replica = replicaIdOf(id, node.view.hardState()?.incarnation ?? '');
-    if (this.#atlas.goneReplicas.has(replica))
-      throw violation(`W3: ${id} lost all that it had promised, and takes part again as ${replica}`);
+    const incarnation = node.view.hardState()?.incarnation ?? '';
+    if (this.#atlas.goneIncarnations.has(incarnation))
+      throw violation(`W3: ${id} lost all that it had promised, and takes part again as ${id}#${incarnation}`);
     this.#witness.status(id, boot.name, status, boot.process);
     const mode = boot.store?.cluster.mode;
     if (mode !== undefined) this.#apWitness?.says(id, mode.epoch);

@@ -13,7 +13,6 @@ import {
   type NodeId,
   nodeIdOf,
   type ReplicaId,
-  replicaIdOf,
 } from '../../src/raft/types.ts';
 import { limits } from '../../src/limits.ts';
 import type { ReplicaStatus } from '../../src/replica/replica.ts';
@@ -22,7 +21,7 @@ import { blockIdsOf } from '../../src/store/blocks/join-blocks.ts';
 import type { BaseRecord } from '../../src/store/log/base-record.ts';
 import type { HardState } from '../../src/store/log/hard-state.ts';
 import { decodeTrim } from '../../src/store/log/trim-record.ts';
-import type { Hello, PeerMessage } from '../../src/transport/transport.ts';
+import type { PeerMessage } from '../../src/transport/transport.ts';
 import type { Configurations } from './configurations.ts';
 import type { DiskView, EntryOnDisk } from './disk-view.ts';
 import type { BrokenInvariant } from './invariants.ts';
@@ -33,6 +32,17 @@ export class Violation extends Error {
 }
 
 export const violation = (what: BrokenInvariant): Violation => new Violation(what);
+
+const spanIdBytes = 8;
+const spanIdPrefix = Buffer.of(0x12, spanIdBytes);
+
+/** What one disk has promised under one incarnation. */
+interface Persisted {
+  /** The hard state last checked by `#neverBack`. */
+  hardState: HardState | null;
+  /** The commit index last checked by `#persistedCommit`. */
+  commit: LogIndex | null;
+}
 
 export class Witness {
   readonly #disks: ReadonlyMap<NodeId, DiskView>;
@@ -53,8 +63,8 @@ export class Witness {
   readonly #committed = new Map<LogIndex, { readonly hash: string; readonly term: number; readonly since: number }>();
   readonly #applied = new Map<string, LogIndex>();
   readonly #terms = new Map<string, number>();
-  readonly #persistedCommits = new Map<ReplicaId, LogIndex>();
-  readonly #persisted = new Map<ReplicaId, HardState>();
+  /** By incarnation. */
+  readonly #persisted = new Map<string, Persisted>();
   /** Hash and predecessor of every entry that was ever durable, by index and term. */
   readonly #written = new Map<string, EntryOnDisk>();
   /** The end of the log that a candidate asked for votes with. */
@@ -65,8 +75,8 @@ export class Witness {
   readonly #handingOver = new Map<string, { readonly status: ReplicaStatus; readonly sinceMs: number }>();
   /** Committed blocks, oldest first. */
   readonly #blockIds = new Set<string>();
-  readonly #blocks: { readonly index: LogIndex; readonly hash: string; readonly payload: Buffer }[] = [];
-  /** By span, of those that were looked for. */
+  readonly #blocks: { readonly index: LogIndex; readonly hash: string }[] = [];
+  /** The first committed block that holds each span. */
   readonly #firstBlocks = new Map<string, LogIndex>();
   /** Positions that the log was trimmed up to, by entries that are committed, and when each entry was seen first. */
   readonly #trims = new Map<number, LogBase>();
@@ -81,11 +91,12 @@ export class Witness {
   reproposed = false;
   /** A node's log was replaced by a base, and it went on from there. */
   installedBase = false;
-  readonly #leaderCommits = new Map<string, LogIndex>();
+  /** By boot: the commit index last seen while it led. */
+  readonly #leaderCommits = new Map<string, { readonly term: number; readonly commit: LogIndex }>();
   /** Highest read round sent, by leader, term and receiver. */
-  readonly #rounds = new Map<string, number>();
+  readonly #rounds = new Map<ReplicaId, Map<ReplicaId, number>[]>();
   /** Whom each boot follows, and how far all was committed when it met that leader. */
-  readonly #met = new Map<string, { readonly whom: string; readonly committed: number }>();
+  readonly #met = new Map<string, Pick<ReplicaStatus, 'leader' | 'term'> & { readonly committed: number }>();
   #highest = 0;
 
   constructor(options: {
@@ -127,7 +138,7 @@ export class Witness {
     }
     demand(
       known === undefined || (known.hash === entry.hash && known.previousHash === entry.previousHash),
-      `O8: two disks hold different entries ${position}`,
+      () => `O8: two disks hold different entries ${position}`,
     );
     if (known === undefined && entry.configuration !== null) this.#promotion(entry, entry.configuration);
   }
@@ -139,7 +150,7 @@ export class Witness {
       const node = nodeIdOf(voter);
       demand(
         this.#damaged.has(node) || this.#reaches(node, previousConfiguration),
-        `M2: entry ${index} makes ${voter} a voter, which does not even hold entry ${previousConfiguration}`,
+        () => `M2: entry ${index} makes ${voter} a voter, which does not even hold entry ${previousConfiguration}`,
       );
     }
   }
@@ -152,24 +163,27 @@ export class Witness {
 
   /** What a replica takes for the configuration in force stands in its log, or was committed (rule G4). */
   #configurationInForce(id: NodeId, { term, configuration: { index, configuration } }: ReplicaStatus): void {
+    if (this.#configurations.isCommitted(index)) return;
     const held = this.#disks.get(id)?.entry(index);
     // One of an earlier term may be about to be replaced by what is in force: the write is on its way.
-    if (held?.term !== term || this.#configurations.isCommitted(index)) return;
+    if (held?.term !== term) return;
     demand(
       JSON.stringify(held.configuration?.voters) === JSON.stringify(configuration.voters),
-      `M1: ${id} goes by the configuration of entry ${index}, but another entry stands there`,
+      () => `M1: ${id} goes by the configuration of entry ${index}, but another entry stands there`,
     );
   }
 
   /** A client was told that all of these spans are stored: each must be in a committed block, so on a majority of disks. */
   acknowledged(spanIds: readonly string[], node: string): void {
     for (const spanId of spanIds)
-      demand(this.isCommitted(spanId), `R12: ${node} acknowledged span ${spanId}, which is in no committed block`);
+      demand(
+        this.isCommitted(spanId),
+        () => `R12: ${node} acknowledged span ${spanId}, which is in no committed block`,
+      );
   }
 
   isCommitted(spanId: string): boolean {
-    const bytes = Buffer.from(spanId, 'hex');
-    return this.#blocks.findLast(({ payload }) => payload.includes(bytes)) !== undefined;
+    return this.#firstBlocks.has(spanId);
   }
 
   /**
@@ -177,64 +191,76 @@ export class Witness {
    * Without `base`, as of the newest trim.
    */
   expired(spanIds: readonly string[], base = asIndex(Math.max(0, ...this.#trims.keys()))): readonly string[] {
-    return spanIds.filter((spanId) => (this.#firstBlockOf(spanId) ?? Infinity) <= base);
+    return spanIds.filter((spanId) => (this.#firstBlocks.get(spanId) ?? Infinity) <= base);
   }
 
-  /** The first committed block that holds the span. */
-  #firstBlockOf(spanId: string): LogIndex | undefined {
-    const known = this.#firstBlocks.get(spanId);
-    if (known !== undefined) return known;
-    const bytes = Buffer.from(spanId, 'hex');
-    const first = this.#blocks.find(({ payload }) => payload.includes(bytes))?.index;
-    if (first !== undefined) this.#firstBlocks.set(spanId, first);
-    return first;
+  /** Finds span IDs by their protobuf tag and length, independently of the product's parser. Simulated frames are not compressed. */
+  #indexSpans({ index, payload }: Entry): void {
+    const bytes = Buffer.from(payload.buffer, payload.byteOffset, payload.length);
+    for (let at = bytes.indexOf(spanIdPrefix); at >= 0; at = bytes.indexOf(spanIdPrefix, at + 1)) {
+      const start = at + spanIdPrefix.length;
+      const spanId = bytes.toString('hex', start, start + spanIdBytes);
+      if (!this.#firstBlocks.has(spanId)) this.#firstBlocks.set(spanId, index);
+    }
   }
 
   /** A message leaves `from`: what it depends on must be durable (rules A1, C7). */
-  message(from: Hello, message: PeerMessage): void {
+  message(from: NodeId, message: PeerMessage): void {
     if (message.kind === 'forward') this.#forward(message.term, message.payload);
     if (message.kind !== 'raft') return;
-    const disk = this.#disks.get(from.node);
+    const disk = this.#disks.get(from);
     const hardState = disk?.hardState();
-    if (disk === undefined || hardState == null) throw violation(`W2: ${from.node} speaks without a hard state`);
+    if (disk === undefined || hardState == null) throw violation(`W2: ${from} speaks without a hard state`);
     const raft = message.message;
     if (raft.type === 'append') for (const { hash } of raft.entries) this.#see(hash);
-    const who = `${raft.type} of ${from.node} in term ${raft.term}`;
-    demand(hardState.term >= raft.term, `P1: ${who} left before the term was durable (${hardState.term})`);
+    const who = (): string => `${raft.type} of ${from} in term ${raft.term}`;
+    demand(hardState.term >= raft.term, () => `P1: ${who()} left before the term was durable (${hardState.term})`);
     if (raft.type === 'heartbeat') {
-      const link = `${raft.from} ${raft.term} ${raft.to}`;
-      this.#rounds.set(link, Math.max(raft.round, this.#rounds.get(link) ?? 0));
+      const rounds = this.#roundsSent(raft.from, raft.term);
+      rounds.set(raft.to, Math.max(raft.round, rounds.get(raft.to) ?? 0));
     }
     if (raft.type === 'vote')
       this.#candidates.set(`${raft.from} ${raft.term}`, { index: raft.lastIndex, term: raft.lastTerm });
-    if (raft.type === 'timeout-now') this.#handsOver(who, raft);
+    if (raft.type === 'timeout-now') this.#handsOver(who(), raft);
     if (raft.type === 'vote' && raft.transfer) {
       demand(
         this.#told.has(`${raft.from} ${raft.term - 1} ${raft.lastIndex}`),
-        `T2: ${who} says that the leader before asked for it, with a log up to ${raft.lastIndex}, but it did not`,
+        () =>
+          `T2: ${who()} says that the leader before asked for it, with a log up to ${raft.lastIndex}, but it did not`,
       );
     }
     if (raft.type === 'heartbeat-reply') {
-      const sent = this.#rounds.get(`${raft.to} ${raft.term} ${raft.from}`) ?? 0;
-      demand(raft.round <= sent, `R1: ${who} echoes read round ${raft.round}, but ${raft.to} has only sent ${sent}`);
+      const sent = this.#roundsSent(raft.to, raft.term).get(raft.from) ?? 0;
+      demand(
+        raft.round <= sent,
+        () => `R1: ${who()} echoes read round ${raft.round}, but ${raft.to} has only sent ${sent}`,
+      );
     }
     if (hardState.term > raft.term) return;
-    if (raft.type === 'vote') demand(hardState.vote === raft.from, `P1: ${who} left before its own vote was durable`);
+    if (raft.type === 'vote')
+      demand(hardState.vote === raft.from, () => `P1: ${who()} left before its own vote was durable`);
     if (raft.type === 'vote-reply' && raft.granted) {
-      demand(hardState.vote === raft.to, `P1: ${who} left before the vote was durable`);
-      this.#judgedByPromise(who, `${raft.to} ${raft.term}`, raft.term, hardState.promised);
+      demand(hardState.vote === raft.to, () => `P1: ${who()} left before the vote was durable`);
+      this.#judgedByPromise(who(), `${raft.to} ${raft.term}`, raft.term, hardState.promised);
     }
     if (raft.type === 'append-reply' && raft.result.accepted && raft.result.match > 0) {
       const { match } = raft.result;
       demand(
-        this.#damaged.has(from.node) || this.#reaches(from.node, match),
-        `P2: ${who} acknowledged entry ${match}, which is not on its disk`,
+        this.#damaged.has(from) || this.#reaches(from, match),
+        () => `P2: ${who()} acknowledged entry ${match}, which is not on its disk`,
       );
       demand(
         hardState.promised.index >= match || hardState.promised.term > (disk.entry(match)?.term ?? 0),
-        `P2: ${who} acknowledged entry ${match}, which it had not promised`,
+        () => `P2: ${who()} acknowledged entry ${match}, which it had not promised`,
       );
     }
+  }
+
+  /** The highest read round that this leader sent to each replica in this term. */
+  #roundsSent(leader: ReplicaId, term: number): Map<ReplicaId, number> {
+    let terms = this.#rounds.get(leader);
+    if (terms === undefined) this.#rounds.set(leader, (terms = []));
+    return (terms[term] ??= new Map<ReplicaId, number>());
   }
 
   /** A leader tells a replica to campaign only when that has on disk all that the leader has in its log. */
@@ -245,7 +271,7 @@ export class Witness {
       this.#damaged.has(target) ||
         this.#disks.get(target)?.base === lastIndex ||
         this.#disks.get(target)?.entry(lastIndex)?.term === term,
-      `T1: ${who} hands over to ${target}, which does not have entry ${lastIndex} on its disk`,
+      () => `T1: ${who} hands over to ${target}, which does not have entry ${lastIndex} on its disk`,
     );
   }
 
@@ -254,6 +280,7 @@ export class Witness {
    * than the shortest election timeout, twice which is allowed here for clocks that run too slow.
    */
   #handOver(id: NodeId, boot: string, status: ReplicaStatus, process: SimProcess): void {
+    if (status.transferTarget === null && this.#handingOver.size === 0) return;
     const before = this.#handingOver.get(boot);
     this.#handingOver.delete(boot);
     const { transferTarget, term, last } = status;
@@ -263,9 +290,9 @@ export class Witness {
     const sinceMs = goesOn ? before.sinceMs : nowMs;
     this.#handingOver.set(boot, { status, sinceMs });
     if (!goesOn) return;
-    demand(before.status.last === last, `T3: ${id} hands over to ${transferTarget} and appends entry ${last}`);
+    demand(before.status.last === last, () => `T3: ${id} hands over to ${transferTarget} and appends entry ${last}`);
     const lastsTooLong = nowMs - sinceMs > 2 * limits.electionTicksMin * limits.tickMs && process.ranSince(sinceMs);
-    demand(!lastsTooLong, `T3: ${id} has been handing over to ${transferTarget} since ${Math.round(sinceMs)} ms`);
+    demand(!lastsTooLong, () => `T3: ${id} has been handing over to ${transferTarget} since ${Math.round(sinceMs)} ms`);
   }
 
   /** A vote goes only to a log that holds what the voter promised in earlier terms, whatever its disk has left (rule A2). */
@@ -274,7 +301,8 @@ export class Witness {
     if (last === undefined || promised.term >= term) return;
     demand(
       last.term > promised.term || (last.term === promised.term && last.index >= promised.index),
-      `P4: ${who} is for a log that ends at ${last.index}@${last.term}, below its promise ${promised.index}@${promised.term}`,
+      () =>
+        `P4: ${who} is for a log that ends at ${last.index}@${last.term}, below its promise ${promised.index}@${promised.term}`,
     );
   }
 
@@ -290,33 +318,38 @@ export class Witness {
     const { index, hash, term } = entry;
     const before = this.#applied.get(boot);
     const goesOn = before === undefined || index === before + 1 || (index > before && this.#trims.has(index - 1));
-    demand(goesOn, `O3: ${node} applied entry ${index} after entry ${before}`);
+    demand(goesOn, () => `O3: ${node} applied entry ${index} after entry ${before}`);
     if (before !== undefined && index !== before + 1) this.installedBase = true;
     this.#applied.set(boot, index);
     const known = this.#committed.get(index);
     if (known !== undefined) {
-      demand(known.hash === hash, `O4: ${node} applied another entry ${index} than somebody before`);
+      demand(known.hash === hash, () => `O4: ${node} applied another entry ${index} than somebody before`);
       return;
     }
-    demand(index === this.#highest + 1, `O3: entry ${index} is applied first, before entry ${this.#highest + 1}`);
+    demand(index === this.#highest + 1, () => `O3: entry ${index} is applied first, before entry ${this.#highest + 1}`);
     this.#highest = index;
     this.#committed.set(index, { hash, term, since: Math.max(0, ...this.#leaders.keys()) });
     this.#see(hash);
     if (entry.kind === 'block') {
-      this.#blocks.push({ index, hash, payload: Buffer.from(entry.payload) });
+      this.#blocks.push({ index, hash });
+      this.#indexSpans(entry);
       for (const id of blockIdsOf(entry.payload)) {
-        demand(!this.#blockIds.has(id), `R3: entry ${index} holds block ${id}, which is in the log already`);
+        demand(!this.#blockIds.has(id), () => `R3: entry ${index} holds block ${id}, which is in the log already`);
         this.#blockIds.add(id);
       }
     }
     this.#firstApplied(entry);
-    demand(entry.timeMs >= this.#lastTimeMs, `O9: the time of entry ${index} is before that of the entry before it`);
+    demand(
+      entry.timeMs >= this.#lastTimeMs,
+      () => `O9: the time of entry ${index} is before that of the entry before it`,
+    );
     this.#lastTimeMs = entry.timeMs;
     this.#configurations.committed(entry);
     if (entry.kind === 'trim') this.#trimmed(entry);
     demand(
       this.#heldByQuorum(index, hash),
-      `O5: entry ${index} is committed, but only ${this.#holdersOf(index, hash).join(', ') || 'nobody'} has it on disk`,
+      () =>
+        `O5: entry ${index} is committed, but only ${this.#holdersOf(index, hash).join(', ') || 'nobody'} has it on disk`,
     );
   }
 
@@ -349,12 +382,15 @@ export class Witness {
   status(id: NodeId, boot: string, replica: ReplicaStatus, process: SimProcess): void {
     const { role, term, commit, applied, last } = replica;
     this.#configurations.founded(replica.configuration.configuration);
-    demand(applied <= commit && commit <= last, `O1: ${id} has applied ${applied}, commit ${commit}, last ${last}`);
-    demand(term >= (this.#terms.get(boot) ?? 0), `O1: the term of ${id} went back to ${term}`);
+    demand(
+      applied <= commit && commit <= last,
+      () => `O1: ${id} has applied ${applied}, commit ${commit}, last ${last}`,
+    );
+    demand(term >= (this.#terms.get(boot) ?? 0), () => `O1: the term of ${id} went back to ${term}`);
     this.#terms.set(boot, term);
     demand(
       replica.lostPromise === null || role === 'follower',
-      `P4: ${id} is a ${role} while it lacks what it promised`,
+      () => `P4: ${id} is a ${role} while it lacks what it promised`,
     );
     this.#configurationInForce(id, replica);
     this.#promise(id, replica);
@@ -367,7 +403,7 @@ export class Witness {
     const known = this.#leaders.get(term);
     demand(
       known === undefined || known === replica.leader,
-      `O2: ${known} and ${replica.leader} both lead term ${term}`,
+      () => `O2: ${known} and ${replica.leader} both lead term ${term}`,
     );
     if (known !== undefined) return;
     this.#leaders.set(term, replica.leader);
@@ -375,13 +411,13 @@ export class Witness {
     const committedBefore = [...this.#committed].findLast(([, entry]) => entry.since < term)?.[0] ?? 0;
     demand(
       last > committedBefore,
-      `O6: ${id} leads term ${term} with a log up to ${last}, without committed entry ${committedBefore}`,
+      () => `O6: ${id} leads term ${term} with a log up to ${last}, without committed entry ${committedBefore}`,
     );
     // What it leads with may still be on its way to its disk; what is there must be what was committed.
     const held = this.#disks.get(id)?.entry(asIndex(committedBefore));
     demand(
       held == null || held.hash === this.#committed.get(asIndex(committedBefore))?.hash,
-      `O6: ${id} leads term ${term} with another entry ${committedBefore} than was committed`,
+      () => `O6: ${id} leads term ${term} with another entry ${committedBefore} than was committed`,
     );
   }
 
@@ -392,7 +428,7 @@ export class Witness {
       const candidates = [...new Set(hashes)].filter((hash) => hash !== undefined);
       demand(
         [...candidates, ''].some((hash) => this.#heldByQuorum(asIndex(index), hash)),
-        `O5: ${id} takes entry ${index} for committed, but no majority of disks agrees on it`,
+        () => `O5: ${id} takes entry ${index} for committed, but no majority of disks agrees on it`,
       );
       this.#highestCommitSeen = index;
     }
@@ -407,10 +443,10 @@ export class Witness {
   #trimmed(entry: Entry): void {
     const base = decodeTrim(entry.payload);
     const { index, hash } = base.position;
-    demand(index < entry.index, `K3: entry ${entry.index} trims the log up to ${index}`);
+    demand(index < entry.index, () => `K3: entry ${entry.index} trims the log up to ${index}`);
     demand(
       this.#committed.get(index)?.hash === hash,
-      `K3: the log is trimmed up to ${index}, which was never committed`,
+      () => `K3: the log is trimmed up to ${index}, which was never committed`,
     );
     this.#checkAsOf(base, `the trim of entry ${entry.index}`);
     this.#trims.set(index, base);
@@ -419,14 +455,15 @@ export class Witness {
     const ageMs = this.#nowMs() - (this.#seenSinceMs.get(youngest.hash) ?? this.#nowMs());
     demand(
       ageMs >= this.#ageMsMin,
-      `K5: entry ${youngest.index} is trimmed ${Math.round(ageMs)} ms after it was seen first, and is to be kept for ${this.#ageMsMin} ms`,
+      () =>
+        `K5: entry ${youngest.index} is trimmed ${Math.round(ageMs)} ms after it was seen first, and is to be kept for ${this.#ageMsMin} ms`,
     );
   }
 
   /** A base on a disk is one that the cluster agreed on, and says nothing newer than its position (rule E1, bug m8). */
   #base(id: NodeId): void {
     const disk = this.#disks.get(id);
-    demand(disk?.writtenBelow == null, `K3: ${id} wrote entry ${disk?.writtenBelow} below the base of its log`);
+    demand(disk?.writtenBelow == null, () => `K3: ${id} wrote entry ${disk?.writtenBelow} below the base of its log`);
     const base = disk?.baseRecord;
     if (base == null || base === this.#bases.get(id)) return;
     this.#bases.set(id, base);
@@ -434,7 +471,7 @@ export class Witness {
     if (index === 0) return;
     demand(
       this.#trims.get(index)?.position.hash === hash,
-      `K3: the log of ${id} begins after ${index}, up to which nobody trimmed it`,
+      () => `K3: the log of ${id} begins after ${index}, up to which nobody trimmed it`,
     );
     this.#checkAsOf(base, `the base of ${id}`);
   }
@@ -445,19 +482,20 @@ export class Witness {
       inForce === null ||
         (inForce.index === configurationIndex &&
           JSON.stringify(inForce.configuration.voters) === JSON.stringify(configuration.voters)),
-      `K6: ${what} at ${index} has the configuration of entry ${configurationIndex}, but that of ${inForce?.index} was in force`,
+      () =>
+        `K6: ${what} at ${index} has the configuration of entry ${configurationIndex}, but that of ${inForce?.index} was in force`,
     );
   }
 
   /** Whoever calls itself ready has applied what was committed when it met its leader, or became that itself (bug d8). */
   ready(id: NodeId, boot: string, { leader, term, applied }: ReplicaStatus, isReady: boolean): void {
-    const whom = `${leader} in term ${term}`;
     const before = this.#met.get(boot);
-    const met = before?.whom === whom ? before : { whom, committed: this.#highest };
-    this.#met.set(boot, met);
+    const met = before?.leader === leader && before.term === term ? before : { leader, term, committed: this.#highest };
+    if (met !== before) this.#met.set(boot, met);
     demand(
       !isReady || applied >= met.committed,
-      `R5: ${id} is ready with ${applied} applied, but ${met.committed} was committed when it met ${whom}`,
+      () =>
+        `R5: ${id} is ready with ${applied} applied, but ${met.committed} was committed when it met ${leader} in term ${term}`,
     );
   }
 
@@ -470,7 +508,8 @@ export class Witness {
       (kept.term > lostPromise.term || (kept.term === lostPromise.term && kept.index >= lostPromise.index));
     demand(
       still,
-      `P3: ${id} is recovering entry ${lostPromise.index} of term ${lostPromise.term}, but its hard state promises only ${kept?.index}`,
+      () =>
+        `P3: ${id} is recovering entry ${lostPromise.index} of term ${lostPromise.term}, but its hard state promises only ${kept?.index}`,
     );
   }
 
@@ -480,11 +519,15 @@ export class Witness {
     const hardState = disk?.hardState();
     const commit = hardState?.commit;
     if (disk === undefined || hardState == null || commit === undefined) return;
-    const replica = replicaIdOf(id, hardState.incarnation);
-    if (!this.#lost.has(id)) this.#neverBack(replica, hardState);
-    const isDamaged = this.#damaged.has(id) || this.#damagedOutside.has(id);
-    if (this.#persistedCommits.get(replica) === commit || isDamaged) return;
-    this.#persistedCommits.set(replica, commit);
+    let persisted = this.#persisted.get(hardState.incarnation);
+    if (persisted === undefined)
+      this.#persisted.set(hardState.incarnation, (persisted = { hardState: null, commit: null }));
+    if (persisted.hardState !== hardState && !this.#lost.has(id)) {
+      if (persisted.hardState !== null) this.#neverBack(id, persisted.hardState, hardState);
+      persisted.hardState = hardState;
+    }
+    if (persisted.commit === commit || this.#damaged.has(id) || this.#damagedOutside.has(id)) return;
+    persisted.commit = commit;
     const known = this.#committed.get(commit);
     if (known === undefined) return;
     const { baseRecord: base } = disk;
@@ -493,7 +536,8 @@ export class Witness {
     if (held === null && this.#holes.has(`${id} ${commit}`)) return;
     demand(
       held?.hash === known.hash,
-      `P8: the hard state of ${id} says that ${commit} is committed, but its disk holds ${held === null ? 'no' : 'another'} entry there`,
+      () =>
+        `P8: the hard state of ${id} says that ${commit} is committed, but its disk holds ${held === null ? 'no' : 'another'} entry there`,
     );
   }
 
@@ -501,34 +545,31 @@ export class Witness {
    * What a hard state says never goes back, whatever the log lost. A promise may name an entry of an older term only further
    * on: a leader has replaced what was promised, and more (rule A2).
    */
-  #neverBack(id: ReplicaId, hardState: HardState): void {
-    const before = this.#persisted.get(id);
-    this.#persisted.set(id, hardState);
-    if (before === undefined || before === hardState) return;
+  #neverBack(id: NodeId, before: HardState, hardState: HardState): void {
     demand(
       hardState.term >= before.term,
-      `P5: the hard state of ${id} went back from term ${before.term} to ${hardState.term}`,
+      () => `P5: the hard state of ${id} went back from term ${before.term} to ${hardState.term}`,
     );
     const [was, is] = [before.promised, hardState.promised];
     demand(
       is.term > was.term || is.index >= was.index,
-      `P3: ${id} had promised ${was.index}@${was.term}, and now only ${is.index}@${is.term}`,
+      () => `P3: ${id} had promised ${was.index}@${was.term}, and now only ${is.index}@${is.term}`,
     );
   }
 
   /** A leader counts copies only of entries of its own term (thesis 3.6.2). */
   #commitRule(id: NodeId, boot: string, { role, term, commit }: ReplicaStatus): void {
-    const key = `${boot} ${term}`;
     if (role !== 'leader') return;
-    const before = this.#leaderCommits.get(key);
-    this.#leaderCommits.set(key, commit);
-    if (before === undefined || commit === before) return;
+    const before = this.#leaderCommits.get(boot);
+    if (before?.term === term && before.commit === commit) return;
+    this.#leaderCommits.set(boot, { term, commit });
+    if (before?.term !== term) return;
     const entry =
       this.#disks.get(id)?.entry(commit) ??
       [...this.#disks.values()].map((disk) => disk.entry(commit)).find((held) => held?.term === term);
     demand(
       entry?.term === term,
-      `O7: ${id} leads term ${term} and committed entry ${commit} of term ${entry?.term} by counting`,
+      () => `O7: ${id} leads term ${term} and committed entry ${commit} of term ${entry?.term} by counting`,
     );
   }
 
@@ -542,6 +583,7 @@ export class Witness {
   }
 }
 
-export function demand(holds: boolean, what: BrokenInvariant): void {
-  if (!holds) throw violation(what);
+/** The message is built lazily because checks run after every event. */
+export function demand(holds: boolean, describe: () => BrokenInvariant): void {
+  if (!holds) throw violation(describe());
 }

@@ -74,7 +74,7 @@ export class ClusterNode {
       platform,
       transport: new WatchedTransport(connect(this, platform), platform.process, {
         leaving: (from, to, message) => {
-          this.#cluster.sent.push(`${from.node}>${to} ${message.kind}`);
+          this.#cluster.sent.push(`${from}>${to} ${message.kind}`);
           if (message.kind === 'raft' && message.message.type === 'append' && message.message.entries.length > 0)
             this.#cluster.appends.push({ to, entries: message.message.entries.length });
         },

@@ -153,6 +153,7 @@ export class SimDiskState {
     const value = contents.get(key);
     // In place: the history holds the same bytes, so no later loss heals them.
     if (value !== undefined) this.#random.flipBit(value);
+    this.keyValue(name).inPlaceChanges += 1;
     this.keyValue(name).onChange(null);
     return { store: name, keys: [bytesOf(key)] };
   }
@@ -239,8 +240,10 @@ export class SimDiskState {
 
   /** Called by the disk handle: a slot write is done. */
   writeSlots(file: SlotState, offset: number, bytes: Uint8Array): void {
-    file.before.push({ first: offset, bytes: file.bytes.slice(offset, offset + bytes.length) });
-    if (file.before.length > slotHistoryMax) file.before.shift();
+    const oldest = file.before.length === slotHistoryMax ? file.before.shift()?.bytes : undefined;
+    const before = oldest?.length === bytes.length ? oldest : new Uint8Array(bytes.length);
+    before.set(file.bytes.subarray(offset, offset + bytes.length));
+    file.before.push({ first: offset, bytes: before });
     file.bytes.set(bytes, offset);
     file.isHurt = false;
     file.version += 1;

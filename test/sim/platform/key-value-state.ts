@@ -4,6 +4,7 @@
  *
  * Must always hold: undoing the history from its end gives the contents before it; redoing it gives the contents again.
  */
+import { copyBytes } from './copy-bytes.ts';
 import { keyOf, OrderedBytes, type ByteKey } from './ordered-bytes.ts';
 import type { DiskErrorCode } from '../../../src/platform/disk-error.ts';
 import type { KeyValueOperation } from '../../../src/platform/key-value.ts';
@@ -47,7 +48,7 @@ export interface ReadFault {
 export function writesOf(operations: readonly KeyValueOperation[]): BatchWrite[] {
   return operations.map((operation) => ({
     key: keyOf(operation.key),
-    value: operation.type === 'put' ? Uint8Array.prototype.slice.call(operation.value) : undefined,
+    value: operation.type === 'put' ? copyBytes(operation.value) : undefined,
   }));
 }
 
@@ -58,6 +59,8 @@ export class KeyValueState {
   readonly misplaced = new Map<ByteKey, ByteKey>();
   /** What opening rejects with; null when it opens. */
   refusal: Extract<DiskErrorCode, 'damaged' | 'io'> | null = null;
+  /** Increases when a stored value is modified in place, which invalidates whatever was decoded from it. */
+  inPlaceChanges = 0;
   #history: Batch[] = [];
   #historyBytes = 0;
   #nextNumber = 1;

@@ -4,6 +4,7 @@
  */
 import { DiskError } from '../../../src/platform/disk-error.ts';
 import type { KeyValue, KeyValueOperation, KeyValueRange } from '../../../src/platform/key-value.ts';
+import { copyBytes } from './copy-bytes.ts';
 import type { CrashKind, DiskIo } from './disk-io.ts';
 import { writesOf, type BatchWrite, type KeyValueState, type ReadFault } from './key-value-state.ts';
 import { bytesOf, keyOf, type ByteKey } from './ordered-bytes.ts';
@@ -49,7 +50,7 @@ export class SimKeyValue implements KeyValue {
 
   range(options: KeyValueRange): Promise<[key: Uint8Array, value: Uint8Array][]> {
     const found = this.#finder(options);
-    return this.#read(() => found().map(([key, value]) => [bytesOf(key), copyOf(value)]));
+    return this.#read(() => found().map(([key, value]) => [bytesOf(key), copyBytes(value)]));
   }
 
   keys(options: KeyValueRange): Promise<Uint8Array[]> {
@@ -165,7 +166,7 @@ export class SimKeyValue implements KeyValue {
     const faults = this.#state.readFaults.filter(({ view }) => view === 'get');
     const value = seenThrough(this.#state, faults, key);
     if (value === 'unreadable') throw unreadable(this.#name);
-    return value === undefined ? undefined : copyOf(value);
+    return value === undefined ? undefined : copyBytes(value);
   }
 }
 
@@ -180,6 +181,7 @@ function seenThrough(
   faults: readonly ReadFault[],
   key: ByteKey,
 ): Uint8Array | undefined | 'unreadable' {
+  if (faults.length === 0) return state.contents.get(key);
   const misses = faults.filter(({ gte, lt }) => gte <= key && key < lt).map((fault) => fault.misses);
   if (misses.includes('unreadable')) return 'unreadable';
   const shown = misses.find((each) => each instanceof Uint8Array);
@@ -190,11 +192,6 @@ function seenThrough(
 
 function placeOf(key: ByteKey, misplaced: ReadonlyMap<ByteKey, ByteKey>): ByteKey {
   return misplaced.get(key) ?? key;
-}
-
-/** Not value.slice(): of a Buffer that is a view, and damage to the disk would reach into the memory of nodes. */
-function copyOf(value: Uint8Array): Uint8Array {
-  return new Uint8Array(value);
 }
 
 /** Looks now; what was seen, an error too, is told when the result is called. */

@@ -3,11 +3,22 @@
  * Keys mostly arrive ascending, so a sorted array with an append path is all it takes.
  */
 
+import { allocateBytes } from './copy-bytes.ts';
+
 export type ByteKey = string;
 
-export const keyOf = (key: Uint8Array): ByteKey =>
-  Buffer.from(key.buffer, key.byteOffset, key.length).toString('latin1');
-export const bytesOf = (key: ByteKey): Uint8Array => new Uint8Array(Buffer.from(key, 'latin1'));
+/** Avoids `key.buffer`, which makes V8 move a small typed array off the heap. */
+export function keyOf(key: Uint8Array): ByteKey {
+  const codes: number[] = [];
+  for (let at = 0; at < key.length; at++) codes.push(key[at] ?? 0);
+  return String.fromCharCode(...codes);
+}
+
+export function bytesOf(key: ByteKey): Uint8Array {
+  const bytes = allocateBytes(key.length);
+  for (let at = 0; at < key.length; at++) bytes[at] = key.charCodeAt(at);
+  return bytes;
+}
 
 export class OrderedBytes {
   readonly #values = new Map<ByteKey, Uint8Array>();

@@ -30,9 +30,7 @@ async function microtasksDrained(): Promise<void> {
   return new Promise((resolve) => process.nextTick(resolve));
 }
 
-function turnOfTheLoop(): Promise<void> {
-  return new Promise((resolve) => setImmediate(resolve));
-}
+const resolved = Promise.resolve();
 
 export class SimScheduler {
   #nowMs = 0;
@@ -88,21 +86,34 @@ export class SimScheduler {
   async run(options: RunOptions = {}): Promise<void> {
     if (this.#running) throw new Error('the scheduler is running already');
     this.#running = true;
-    const untilMs = options.untilMs ?? Infinity;
-    const { atRest } = options;
     try {
-      await microtasksDrained();
-      for (let n = 1; ; n++) {
-        const event = this.#next(untilMs);
-        if (event === undefined) break;
-        this.#fire(event);
-        await (n % eventsPerTurn === 0 ? turnOfTheLoop() : microtasksDrained());
-        if (atRest?.() === true) return;
-      }
-      if (untilMs !== Infinity) this.#nowMs = Math.max(this.#nowMs, untilMs);
+      await new Promise<void>((resolve, reject) => this.#loop(options, resolve, reject));
     } finally {
       this.#running = false;
     }
+  }
+
+  /** Drains microtasks like `microtasksDrained`, but with callbacks: three promises per event are a measurable cost. */
+  #loop({ untilMs = Infinity, atRest }: RunOptions, resolve: () => void, reject: (error: unknown) => void): void {
+    let fired = 0;
+    const stepOnNextTick = (): void => process.nextTick(step);
+    const step = (): void => {
+      try {
+        if (fired > 0 && atRest?.() === true) return resolve();
+        const event = this.#next(untilMs);
+        if (event === undefined) {
+          if (untilMs !== Infinity) this.#nowMs = Math.max(this.#nowMs, untilMs);
+          return resolve();
+        }
+        this.#fire(event);
+        fired += 1;
+        if (fired % eventsPerTurn === 0) setImmediate(step);
+        else void resolved.then(stepOnNextTick);
+      } catch (error) {
+        reject(error);
+      }
+    };
+    void resolved.then(stepOnNextTick);
   }
 
   /**
@@ -173,10 +184,10 @@ export class SimScheduler {
       const left = heap[leftAt];
       if (left === undefined) break;
       const right = heap[leftAt + 1];
-      const [childAt, child] = right !== undefined && before(right, left) ? [leftAt + 1, right] : [leftAt, left];
+      const child = right !== undefined && before(right, left) ? right : left;
       if (before(last, child)) break;
       heap[at] = child;
-      at = childAt;
+      at = child === left ? leftAt : leftAt + 1;
     }
     heap[at] = last;
     return top;

@@ -18,12 +18,15 @@ export class SimSlotFile implements SlotFile {
   readonly slotCount: number;
   readonly #options: Options;
   #writing: { readonly offset: number; readonly bytes: Uint8Array } | null = null;
+  /** Holds the bytes of the write in flight. */
+  readonly #buffer: Uint8Array;
   #failure: DiskError | null = null;
 
   constructor(options: Options) {
     this.slotBytes = options.slotBytes;
     this.slotCount = options.slotCount;
     this.#options = options;
+    this.#buffer = new Uint8Array(options.slotBytes * options.slotCount);
   }
 
   read(): Promise<Uint8Array[]> {
@@ -44,7 +47,8 @@ export class SimSlotFile implements SlotFile {
     if (this.#failure !== null) throw this.#failure;
     const { name, file, disk, io } = this.#options;
     io.boundary(`before a write of ${name}`);
-    const write = { offset: first * this.slotBytes, bytes: Uint8Array.prototype.slice.call(bytes) };
+    const write = { offset: first * this.slotBytes, bytes: this.#buffer.subarray(0, bytes.length) };
+    write.bytes.set(bytes);
     this.#writing = write;
     // A dead process goes no further than this line.
     await io.after('syncMs', () => {
