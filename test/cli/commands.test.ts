@@ -159,7 +159,7 @@ describe('quorate trace get', () => {
       ['names the page it just gave', `/api/v1/traces/${traceId}?after=7`],
       ['has no next page, for what expired', undefined, 'page, expired'],
     ]),
-  )('a node that %s is not followed for ever, nor believed', async (_, next, partial = 'page') => {
+  )('a node that %s is not followed for ever, nor believed', async (_, next, partial: string = 'page') => {
     const { url } = await nodeAnswering(page([1], next, partial));
     const { code, stdout, stderr } = await run(['trace', 'get', traceId, '--url', url]);
     expect({ code, stdout }).toEqual({ code: 1, stdout: '' });

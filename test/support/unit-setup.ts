@@ -3,6 +3,8 @@
  * once. It restores the global state that a file may have changed; Vitest restores spies itself.
  */
 import { afterAll, vi } from 'vitest';
+// oxlint-disable-next-line import/no-unassigned-import -- it registers an equality tester
+import './compare-bytes.ts';
 import { restoreLimits } from './time-limits.ts';
 // oxlint-disable-next-line import/no-unassigned-import -- it registers module hooks
 import './ui-loader.ts';

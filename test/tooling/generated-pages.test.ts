@@ -1,15 +1,12 @@
 import { globSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { expect, it, vi } from 'vitest';
+import { expect, it } from 'vitest';
 import { gatewaySettings } from '../../src/config/gateway-flags.ts';
 import { flagGroups, startSettings } from '../../src/config/node-flags.ts';
 import { limits, settableLimits, shownLimits } from '../../src/limits.ts';
+import { explainedLimits, generatedPages } from './generated-pages.ts';
 
 const root = join(import.meta.dirname, '../..');
-
-// Tests run with longer times for searches (test/support/patient-searches.ts). The pages have those of a node.
-vi.resetModules();
-const { explainedLimits, generatedPages } = await import('./generated-pages.ts');
 
 for (const { path, text } of generatedPages()) {
   it(`${path} says what the code says (else: make docs)`, () => {
