@@ -1,10 +1,11 @@
 /** Every route of the HTTP servers in this process, and what its handler looks for in a request, as fastify tells it. */
-import { subscribe } from 'node:diagnostics_channel';
+import { subscribe, unsubscribe } from 'node:diagnostics_channel';
 import type { FastifyInstance, FastifyRequest } from 'fastify';
+import { onTestFinished } from 'vitest';
 
-/** Adds lines such as `GET /api/v1/traces ?limit` for servers that are made from now on. `whose` stands before them. */
+/** Adds lines such as `GET /api/v1/traces ?limit` for servers created during the current test. `whose` stands before them. */
 export function followServers(lines: Set<string>, whose: () => string): void {
-  subscribe('fastify.initialization', (message) => {
+  const instrument = (message: unknown): void => {
     const { fastify: server } = message as { fastify: FastifyInstance };
     const owner = whose();
     const routes: string[] = [];
@@ -32,5 +33,8 @@ export function followServers(lines: Set<string>, whose: () => string): void {
     });
     // Afterwards the audit looks at every name.
     server.addHook('onSend', async (request) => void answered.add(request));
-  });
+  };
+  subscribe('fastify.initialization', instrument);
+  // Later test files share this process, and their servers must get the real request bodies.
+  onTestFinished(() => void unsubscribe('fastify.initialization', instrument));
 }
