@@ -1,12 +1,12 @@
 /**
  * `make test` runs three projects: `unit`, `sim` (the simulator) and `stories` (real processes). `make test-deep` runs `deep`:
- * test/system, and the files that import test/support/depth.ts, with all their inputs. `make test-ui` runs `browser`,
+ * the files that test/tooling/deep-files.ts selects, with all their inputs. `make test-ui` runs `browser`,
  * `make test-packages` runs `packages`, `make test-containers` runs `containers`, and `make interop` runs `interop`.
  */
 import { join } from 'node:path';
 import { defineConfig } from 'vitest/config';
 import { hangTimeoutMs } from './test/support/timeouts.ts';
-import { deepFiles } from './test/tooling/deep-files.ts';
+import { deepFiles, deepOnlyFiles } from './test/tooling/deep-files.ts';
 
 /** These only detect hangs. No test may come close to them, even on a slow, busy machine. */
 const timeouts = { testTimeout: 600_000, hookTimeout: 600_000, expect: { poll: { timeout: hangTimeoutMs } } };
@@ -32,9 +32,12 @@ export default defineConfig({
         test: {
           name: 'unit',
           include: ['test/**/*.test.ts'],
-          exclude: ['sim', 'stories', 'system', 'browser', 'containers', 'interop', 'packages'].map(
-            (folder) => `test/${folder}/**`,
-          ),
+          exclude: [
+            ...['sim', 'stories', 'system', 'browser', 'containers', 'interop', 'packages'].map(
+              (folder) => `test/${folder}/**`,
+            ),
+            ...deepOnlyFiles,
+          ],
           // Importing the product once per worker instead of once per file saves much CPU time.
           isolate: false,
           experimental: nativeImports,
@@ -53,6 +56,9 @@ export default defineConfig({
         test: {
           name: 'sim',
           include: ['test/sim/**/*.test.ts'],
+          isolate: false,
+          experimental: nativeImports,
+          env: compileCache,
           setupFiles: ['test/support/seed-fast-check.ts'],
           ...timeouts,
         },
@@ -62,6 +68,7 @@ export default defineConfig({
         test: {
           name: 'stories',
           include: ['test/stories/**/*.test.ts'],
+          exclude: [...deepOnlyFiles],
           isolate: false,
           experimental: nativeImports,
           env: compileCache,
@@ -120,7 +127,7 @@ export default defineConfig({
         test: {
           name: 'deep',
           include: [...deepFiles()],
-          env: { DEEP: '1' },
+          env: { ...compileCache, DEEP: '1' },
           setupFiles: ['test/support/seed-fast-check.ts', 'test/support/patient-searches.ts'],
           ...timeouts,
           maxWorkers: 1,

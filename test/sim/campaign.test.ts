@@ -7,7 +7,7 @@ import { bluntMarks, describeTotals, formatFailures, runCampaign } from './campa
 import { plantedBugs } from './plants.ts';
 import { readPlantSeeds, replant } from './replant.ts';
 
-const seedCount = Number(process.env['SIM_SEEDS'] ?? (isDeep ? 150 : 8));
+const seedCount = Number(process.env['SIM_SEEDS'] ?? (isDeep ? 150 : 4));
 
 test(`${seedCount} seeds from ${freshSeed} violate no invariant`, async () => {
   const totals = await runCampaign({

@@ -4,10 +4,29 @@ import { dirname, join } from 'node:path';
 
 const root = join(import.meta.dirname, '../..');
 
-/** Returns all tests in test/system, and every test that imports test/support/depth.ts. */
+/** Files that are too slow for `make test` as a whole. Quicker tests or the simulator cover the same features there. */
+export const deepOnlyFiles: readonly string[] = [
+  'test/api/bad-clients.test.ts',
+  'test/api/deletion/former-archive.test.ts',
+  'test/api/sign-in/live-streams.test.ts',
+  'test/cli/backup-deletions.test.ts',
+  'test/cli/login.test.ts',
+  'test/platform/damage-differential.test.ts',
+  'test/stories/members.test.ts',
+  'test/stories/mode-ap.test.ts',
+  'test/stories/retention.test.ts',
+  'test/stories/wiped-disk.test.ts',
+];
+
+/** Returns all tests in test/system, the deep-only files, and every test that imports test/support/depth.ts. */
 export function deepFiles(): readonly string[] {
   return globSync('test/**/*.test.ts', { cwd: root })
-    .filter((file) => file.startsWith('test/system/') || listImports(file).includes('test/support/depth.ts'))
+    .filter(
+      (file) =>
+        file.startsWith('test/system/') ||
+        deepOnlyFiles.includes(file) ||
+        listImports(file).includes('test/support/depth.ts'),
+    )
     .toSorted();
 }
 
