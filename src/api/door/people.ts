@@ -42,11 +42,41 @@ export function rightsOf(person: Person, people: readonly PeopleEntry[]): Rights
 
 const endsAccess = ({ roles }: PeopleEntry): boolean => roles.size === 0;
 
-function fits(person: Person, { issuer, names, groups, claims }: PeopleEntry): boolean {
-  if (issuer === null ? !person.isOfFirstIssuer : issuer !== person.issuer) return false;
+/** Claims by which an operator may know a user. A revocation matches any of them, and sessions always keep them. */
+const identityClaims = ['sub', 'oid', 'email', 'preferred_username', 'upn'];
+
+const foldSpelling = (value: string): string => value.normalize('NFKC').trim().toLowerCase();
+
+/** Providers send the flag as a boolean, a string or a number. Without it, the address counts as verified. */
+export function isEmailUnverified(claims: Claims): boolean {
+  const values = textsIn(claims['email_verified']);
+  return values !== null && !['true', '1'].includes(foldSpelling(values.join()));
+}
+
+function fits(person: Person, entry: PeopleEntry): boolean {
+  if (entry.issuer === null ? !person.isOfFirstIssuer : entry.issuer !== person.issuer) return false;
+  return endsAccess(entry) ? matchesRevocation(person, entry) : matchesGrant(person, entry);
+}
+
+/** A grant needs the exact spelling, and never follows from an unverified address. */
+function matchesGrant(person: Person, { names, groups, claims }: PeopleEntry): boolean {
   if (names !== null && !names.has(person.name)) return false;
   if (groups !== null && person.groups?.some((group) => groups.has(group)) !== true) return false;
+  if (claims.has('email') && isEmailUnverified(person.claims)) return false;
   return [...claims].every(([name, values]) => textsIn(claimAt(person.claims, name))?.some((one) => values.has(one)));
+}
+
+/** A revocation fails closed: it matches any spelling of any identity claim, whether verified or not. */
+function matchesRevocation(person: Person, { names, groups, claims }: PeopleEntry): boolean {
+  const identities = [person.name, ...identityClaims.flatMap((name) => textsIn(person.claims[name]) ?? [])];
+  if (names !== null && !hasAnySpelling(names, identities)) return false;
+  if (groups !== null && !hasAnySpelling(groups, person.groups)) return false;
+  return [...claims].every(([name, values]) => hasAnySpelling(values, textsIn(claimAt(person.claims, name))));
+}
+
+function hasAnySpelling(listed: ReadonlySet<string>, actual: readonly string[] | null): boolean {
+  const folded = new Set(actual?.map(foldSpelling));
+  return [...listed].some((value) => folded.has(foldSpelling(value)));
 }
 
 /** Why nothing lets a person in: the end of a sentence. */
@@ -64,7 +94,7 @@ export function whyNoRole(person: Person, people: readonly PeopleEntry[]): strin
   return `"people" in the file of --auth does not name ${name}${has}: add one of them`;
 }
 
-/** The person with only those groups and claims that some entry asks for: a cookie has little room. */
+/** Keeps the identity claims, and only those groups and other claims that an entry refers to: a cookie is small. */
 export function shortened(person: Person, people: readonly PeopleEntry[]): Person {
   const groups = new Set(people.flatMap((entry) => [...(entry.groups ?? [])]));
   const names = new Set(people.flatMap(({ claims }) => [...claims.keys()]));
@@ -73,10 +103,17 @@ export function shortened(person: Person, people: readonly PeopleEntry[]): Perso
     const kept = textsIn(claimAt(person.claims, name))?.filter((one) => wanted.has(one)) ?? [];
     return kept.length === 0 ? [] : [[name, kept] as const];
   });
+  const identity = identityClaims.flatMap((name) => {
+    const values = textsIn(person.claims[name]);
+    return values === null ? [] : [[name, values] as const];
+  });
   return {
     ...person,
     groups: person.groups?.filter((group) => groups.has(group)) ?? null,
-    claims: Object.fromEntries(claims),
+    claims: {
+      ...Object.fromEntries([...claims, ...identity]),
+      ...(isEmailUnverified(person.claims) && { email_verified: false }),
+    },
   };
 }
 

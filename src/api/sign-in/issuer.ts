@@ -18,7 +18,7 @@ import type { IssuerConfig, SignInConfig } from '../../config/oidc-file.ts';
 import { errorOf, QuorateError } from '../../errors.ts';
 import type { Logger } from '../../logger.ts';
 import type { Clock } from '../../platform/clock.ts';
-import { type Claims, claimAt, type Person, textsIn } from '../door/people.ts';
+import { type Claims, claimAt, isEmailUnverified, type Person, textsIn } from '../door/people.ts';
 import { dateOf } from './sealed.ts';
 
 export interface IssuerOptions {
@@ -125,7 +125,7 @@ export class Issuer {
     const { issuer, nameClaim, groupsClaim } = this.config;
     const [named] = textsIn(claimAt(claims, nameClaim)) ?? [];
     // Some issuers let people write any address there, also that of a colleague.
-    const isProven = nameClaim !== 'email' || claims['email_verified'] !== false;
+    const isProven = nameClaim !== 'email' || !isEmailUnverified(claims);
     return {
       name: named !== undefined && named !== '' && isProven ? named : String(claims.sub),
       issuer,
