@@ -9,6 +9,7 @@ import { open, readdir, readFile, stat, type FileHandle } from 'node:fs/promises
 import { join } from 'node:path';
 import { maskedCrc32c } from '../crc32c.ts';
 import { snappyDecompress } from '../snappy.ts';
+import { logBlockBytes, logHeaderBytes, parseLiveTables } from './level-manifest.ts';
 import { ignoreAbsent, orDiskError } from './system-error.ts';
 
 export interface FileFault {
@@ -26,23 +27,35 @@ const footerBytes = 48;
 const magic = Uint8Array.of(0x57, 0xfb, 0x80, 0x8b, 0x24, 0x75, 0x47, 0xdb);
 /** Every block of a table is followed by its compression type and checksum. */
 const trailerBytes = 5;
-const logBlockBytes = 32 * 1024;
-const logHeaderBytes = 7;
 const readBytes = 4 * 1024 * 1024;
 
-/** The faults of every file of the store in `path`; none for a store that is not there. Rejects with a `DiskError`. */
+/**
+ * Returns the faults of the store in `path`, or none if it does not exist. What a crash leaves behind is not a fault.
+ * Rejects with a `DiskError`.
+ */
 export function checkLevelFiles(path: string, progress: Progress = {}): Promise<FileFault[]> {
   return orDiskError(path, async () => {
     const files = (await readdir(path).catch(ignoreAbsent)) ?? [];
     const faults: FileFault[] = [];
+    const liveTables = await readLiveTables(path, files);
     for (const file of files.toSorted()) {
+      const table = /^(\d+)\.(?:ldb|sst)$/.exec(file)?.[1];
+      if (table !== undefined && liveTables?.has(Number(table)) === false) continue;
       const what = await checkFile(join(path, file), file, new Set(files), progress);
       faults.push(...what.map((each) => ({ file, what: each })));
     }
-    const isStore = files.some((file) => /\.(log|ldb|sst)$|^MANIFEST-/.test(file));
+    // LevelDB creates a store by writing MANIFEST-000001 and then CURRENT, so a crash can leave the former alone.
+    const isStore = files.some((file) => /\.(log|ldb|sst)$|^MANIFEST-/.test(file) && file !== 'MANIFEST-000001');
     if (isStore && !files.includes('CURRENT')) faults.push({ file: 'CURRENT', what: 'it is missing' });
     return faults;
   });
+}
+
+/** Returns null if the MANIFEST is missing or damaged. Every table is checked then. */
+async function readLiveTables(path: string, files: readonly string[]): Promise<ReadonlySet<number> | null> {
+  if (!files.includes('CURRENT')) return null;
+  const manifest = (await readFile(join(path, 'CURRENT'), 'latin1')).trim();
+  return files.includes(manifest) ? parseLiveTables(await readFile(join(path, manifest))) : null;
 }
 
 /** The size of all files of the store. `checkLevelFiles` reads nearly all of it. */

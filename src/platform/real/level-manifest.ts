@@ -1,0 +1,80 @@
+/**
+ * Finds the tables that a LevelDB store uses, by replaying the version edits in its MANIFEST. A table that is not listed
+ * is the unfinished or obsolete output of a compaction: LevelDB never reads it, and deletes it when it opens the store.
+ *
+ * Formats: https://github.com/google/leveldb/blob/1.20/doc/log_format.md and db/version_edit.cc.
+ */
+import { maskedCrc32c } from '../crc32c.ts';
+
+export const logBlockBytes = 32 * 1024;
+export const logHeaderBytes = 7;
+
+const fragmentTypes = { full: 1, first: 2, middle: 3, last: 4 };
+const deletedFileTag = 6;
+const newFileTag = 7;
+/** The fields that follow each tag of a version edit: `n` is a varint, and `s` is a length-prefixed string. */
+const editFields: Readonly<Record<number, string>> = {
+  1: 's',
+  2: 'n',
+  3: 'n',
+  4: 'n',
+  5: 'ns',
+  6: 'nn',
+  7: 'nnnss',
+  9: 'n',
+};
+
+/** Returns the numbers of the tables in use, or null if the MANIFEST is damaged and any table may be in use. */
+export function parseLiveTables(manifest: Buffer): ReadonlySet<number> | null {
+  const edits = splitRecords(manifest);
+  if (edits === null || edits.length === 0) return null;
+  const live = new Set<number>();
+  for (const edit of edits) if (!applyEdit(edit, live)) return null;
+  return live;
+}
+
+/** Reassembles the records. Like LevelDB, it ignores a last record that a crash cut short. */
+function splitRecords(log: Buffer): Buffer[] | null {
+  const records: Buffer[] = [];
+  let fragments: Buffer[] = [];
+  for (let start = 0; start < log.length; start += logBlockBytes) {
+    const block = log.subarray(start, start + logBlockBytes);
+    for (let at = 0; at + logHeaderBytes <= block.length;) {
+      const end = at + logHeaderBytes + block.readUInt16LE(at + 4);
+      if (end > block.length) return block.length < logBlockBytes ? records : null;
+      if (block.readUInt32LE(at) !== maskedCrc32c(block.subarray(at + 6, end))) return null;
+      const type = block[at + 6];
+      if (type === fragmentTypes.full || type === fragmentTypes.first) fragments = [];
+      fragments.push(block.subarray(at + logHeaderBytes, end));
+      if (type === fragmentTypes.full || type === fragmentTypes.last) records.push(Buffer.concat(fragments));
+      at = end;
+    }
+  }
+  return records;
+}
+
+/** Returns false if the edit is malformed. Deletions precede additions, so a table that changes its level stays live. */
+function applyEdit(edit: Buffer, live: Set<number>): boolean {
+  let at = 0;
+  const readVarint = (): number => {
+    let value = 0;
+    for (let scale = 1; ; scale *= 128) {
+      const byte = edit[at++] ?? 0;
+      value += (byte & 127) * scale;
+      if (byte < 128) return value;
+    }
+  };
+  while (at < edit.length) {
+    const tag = readVarint();
+    const fields = editFields[tag];
+    if (fields === undefined) return false;
+    const [, table = 0] = Array.from(fields, (field) => {
+      const value = readVarint();
+      if (field === 's') at += value;
+      return value;
+    });
+    if (tag === deletedFileTag) live.delete(table);
+    if (tag === newFileTag) live.add(table);
+  }
+  return at === edit.length;
+}
