@@ -69,6 +69,15 @@ export const plantedBugs: readonly PlantedBug[] = [
     caughtBy: ['V3'],
   },
   {
+    id: 'sweep-deletes-named-file',
+    name: 'the sweep deletes a file that the log still names',
+    from: 'rule J4',
+    file: 'src/archive/sweep.ts',
+    find: 'if (!isOld || names.has(name)) return false;',
+    replace: 'if (!isOld) return false;',
+    caughtBy: ['V1'],
+  },
+  {
     id: 'only-files-found-at-first',
     name: 'a deletion cleans only the files that the log named when it came',
     from: 'invariant V4',
