@@ -110,7 +110,11 @@ async function many(): Promise<boolean> {
   const seeds = numberOf('seeds') ?? Infinity;
   const jobs = numberOf('jobs') ?? Math.min(availableParallelism(), seeds);
   let toldMs = 0;
+  let reportedFailures = 0;
   const progress = ({ seeds: done, simulatedMs, wallMs, failures }: CampaignTotals): void => {
+    // A long campaign may be interrupted, so each failure is also reported as it happens.
+    for (const { message } of failures.slice(reportedFailures)) process.stderr.write(`${message.split('\n', 1)[0]}\n`);
+    reportedFailures = failures.length;
     if (wallMs - toldMs < progressEveryMs) return;
     toldMs = wallMs;
     const aim = Number.isFinite(seeds) ? `/${seeds}` : '';

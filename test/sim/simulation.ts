@@ -643,7 +643,7 @@ class Simulation {
     return this.#nodes
       .map(
         ({ id, store }) =>
-          `\n  ${id}: ${store?.cluster.status.waiting ?? 'down'} ${JSON.stringify(store?.cluster.replicaStatus)}`,
+          `\n  ${id}: ${store === null ? 'down' : (store.cluster.status.waiting ?? 'ready')} ${JSON.stringify(store?.cluster.replicaStatus)}`,
       )
       .join('');
   }
