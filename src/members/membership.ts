@@ -73,9 +73,12 @@ export class Membership {
     const { index, configuration } = replica.configuration;
     // A founded node may be an applicant, too: a change of leader may have undone the entry that added it.
     for (const { node, replica: returned } of this.applicants) {
-      const lost = configuration.voters.find((voter) => nodeIdOf(voter) === node);
+      const voter = configuration.voters.find((member) => nodeIdOf(member) === node);
+      // A learner can lose its disk too. Its new incarnation then waits for the same place.
+      const learner = configuration.learners.find((member) => nodeIdOf(member.replica) === node);
+      const lost = voter ?? learner?.replica;
       if (lost === undefined) continue;
-      const result = replica.changeConfiguration(this.#adding(returned, lost), index);
+      const result = replica.changeConfiguration(this.#adding(returned, voter ?? learner?.replaces ?? null), index);
       if (result.outcome === 'appended') {
         logger.info(
           { node, lost, returned },

@@ -152,6 +152,28 @@ describe('a node that is new', () => {
     });
     expect(await stage.ask(stage.leader, 'remove', 'n4')).toBe('n1 n2 n3');
   });
+
+  test.each(['joins', 'replaces a voter'])(
+    'that loses its disk while it %s is added again automatically',
+    async (how) => {
+      const stage = await founded();
+      const { cluster, followers } = stage;
+      const replaces = how === 'joins' ? null : followers[0].id;
+      const newcomer = await stage.waiting('n4');
+      for (const node of cluster.nodes) cluster.network.cut(node.id, newcomer.id, 'bulk');
+      expect(await stage.ask(stage.leader, 'add', 'n4', { replaces })).toBe('n1 n2 n3');
+
+      newcomer.crash();
+      newcomer.disk.wipe();
+      cluster.network.heal();
+      await cluster.start(newcomer);
+      await cluster.runFor(10_000);
+      const { voters, learners } = stage.leader.opened.cluster.replicaStatus?.configuration.configuration ?? {};
+      expect(learners).toEqual([]);
+      expect(voters?.map(nodeIdOf)).toEqual(['n1', 'n2', 'n3', 'n4'].filter((id) => id !== replaces));
+      expect(await cluster.textsOf(newcomer, 1)).toEqual(['span of 1']);
+    },
+  );
 });
 
 describe('a member that is removed', () => {
