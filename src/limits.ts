@@ -148,6 +148,10 @@ export const limits = {
   stopLagMs: 1_000,
   /** Body of a request that changes the cluster. */
   adminBodyBytesMax: 16 * KiB,
+  /** Any JSON body except an export, and any body on a route without a limit of its own. */
+  jsonBodyBytesMax: 1 * MiB,
+  /** Nesting of arrays and objects in any JSON body except an export. */
+  jsonBodyDepthMax: 64,
   /** Traces in one deletion. */
   deletionTracesMax: 1024 * 1024,
   /** Body of a request of an agent. Its client can send an icon of itself. */
@@ -497,6 +501,8 @@ export const shownLimits = [
   'queueWaitMsMax',
   'spaceLowPercent',
   'translatedBytesMax',
+  'jsonBodyBytesMax',
+  'jsonBodyDepthMax',
 
   'readDeadlineMs',
   'largeLookupsAtOnce',

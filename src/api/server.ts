@@ -5,6 +5,7 @@ import Fastify from 'fastify';
 import type { ConnectionError, FastifyInstance } from 'fastify';
 import { limits as fixedLimits } from '../limits.ts';
 import type { Address } from '../platform/pipe.ts';
+import { limitJsonBodies } from './json-body.ts';
 import { isProbe } from './admin/health-routes.ts';
 import type { ServerOptions } from './api-options.ts';
 import { sendError } from './answers.ts';
@@ -52,8 +53,8 @@ export async function createHttpServer(
       // Zipkin's UI asks below /zipkin/ by itself.
       return url.startsWith(`${prefix}/`) ? url : prefix + url;
     },
-    // Exports are read after admission, with limits of their own.
-    bodyLimit: Number.MAX_SAFE_INTEGER,
+    // For routes that set none. Exports bypass it: they are streamed after admission, with limits of their own.
+    bodyLimit: fixedLimits.jsonBodyBytesMax,
     requestTimeout: limits.requestTimeoutMs,
     keepAliveTimeout: fixedLimits.idleTimeoutMs,
     connectionTimeout: fixedLimits.idleTimeoutMs,
@@ -91,6 +92,7 @@ export async function createHttpServer(
   server.setErrorHandler((error, { is404, headers }, reply) =>
     is404 && isExport(headers) ? sendOtlpError(reply, error, options) : sendError(reply, error, logger),
   );
+  limitJsonBodies(server);
   const pages = new WebPages(options);
   // A route only gets the hooks that were added before it.
   server.addHook('onRoute', checkRole);

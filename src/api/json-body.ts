@@ -1,0 +1,34 @@
+/**
+ * Bounds the size and nesting of JSON request bodies before they are parsed. JSON.parse runs on the main thread, and
+ * deeply nested input takes about 50 times its size in memory. Exports are streamed, and have limits of their own.
+ */
+import type { FastifyInstance } from 'fastify';
+import { badRequest, QuorateError } from '../errors.ts';
+import { limits } from '../limits.ts';
+
+/** Replaces Fastify's JSON parser. The size limit also holds on routes that allow larger bodies of other types. */
+export function limitJsonBodies(server: FastifyInstance): void {
+  const parse = server.getDefaultJsonParser('error', 'error');
+  server.addContentTypeParser<string>('application/json', { parseAs: 'string' }, (request, body, done) => {
+    if (Buffer.byteLength(body) > limits.jsonBodyBytesMax) {
+      const message = `the JSON body is larger than ${limits.jsonBodyBytesMax} bytes`;
+      done(new QuorateError('too-large', message, { limit: 'jsonBodyBytesMax' }));
+    } else if (isNestedDeeperThan(body, limits.jsonBodyDepthMax)) {
+      const message = `the JSON body is nested more than ${limits.jsonBodyDepthMax} levels deep`;
+      done(badRequest(message, { limit: 'jsonBodyDepthMax' }));
+    } else void parse(request, body, done);
+  });
+}
+
+function isNestedDeeperThan(json: string, depthMax: number): boolean {
+  let depth = 0;
+  let isInString = false;
+  for (let at = 0; at < json.length && depth <= depthMax; at += 1) {
+    const character = json[at];
+    if (character === '"') isInString = !isInString;
+    else if (isInString) at += character === '\\' ? 1 : 0;
+    else if (character === '[' || character === '{') depth += 1;
+    else if (character === ']' || character === '}') depth -= 1;
+  }
+  return depth > depthMax;
+}
