@@ -17,7 +17,7 @@ import { mcpRoutes } from './mcp/mcp-routes.ts';
 import { changeRoutes } from './query/change-routes.ts';
 import { differenceRoutes } from './query/difference-routes.ts';
 import { eventRoutes } from './query/event-routes.ts';
-import { refuseUnknownParameters } from './query/known-parameters.ts';
+import { checkQueryParameters } from './query/known-parameters.ts';
 import { SpanReaders } from './query/read-spans.ts';
 import { searchRoutes } from './query/search-routes.ts';
 import { statisticsRoutes } from './query/statistics-routes.ts';
@@ -64,7 +64,7 @@ export async function readingRoutes(
   server: FastifyInstance,
   options: Pick<ApiOptions, 'clock' | 'executor' | 'json' | 'logger' | 'meters' | 'prices'> & Queried,
 ): Promise<void> {
-  refuseUnknownParameters(server);
+  checkQueryParameters(server);
   const readers = new SpanReaders(options);
   await server.register(traceRoutes, options);
   await server.register(searchRoutes, options);

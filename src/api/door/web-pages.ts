@@ -19,6 +19,7 @@ const exposedHeaders = [
   'link',
   'quorate-applied-index',
   'quorate-consistency',
+  'quorate-ignored-parameters',
   'quorate-mode',
   'quorate-node',
   'quorate-partial',

@@ -1,6 +1,6 @@
 /**
- * Refuses parameters that a route of /api/v1 does not know. Otherwise `?query=error` would answer with every trace, as if all
- * had failed.
+ * Checks the query parameters of the read routes in /api/v1. An unknown parameter is ignored and listed in a response
+ * header, unless it is clearly meant as a real one: ignoring `?query=error` would return every trace as if all had failed.
  */
 import type { FastifyInstance } from 'fastify';
 import { badRequest } from '../../errors.ts';
@@ -80,26 +80,38 @@ const conditions: Readonly<Record<string, string>> = {
 
 const plain = (name: string): string => name.toLowerCase().replaceAll(/[^a-z\d]/g, '');
 
-/** For all routes that are registered afterwards. */
-export function refuseUnknownParameters(server: FastifyInstance): void {
-  server.addHook('preHandler', async ({ method, query, routeOptions: { url = '' } }) => {
+/** Shorter names are within one typo of too many others, such as the cache buster `t` of `to`. */
+const misspelledLengthMin = 3;
+const listedNamesMax = 16;
+
+/** Applies to all routes that are registered afterwards. */
+export function checkQueryParameters(server: FastifyInstance): void {
+  server.addHook('preHandler', async ({ method, query, routeOptions: { url = '' } }, reply) => {
     const names = method === 'GET' || method === 'HEAD' ? known[url] : undefined;
     if (names === undefined) return;
-    const unknown = Object.keys(query as object).find((name) => !names.includes(name) && !ignored.test(name));
-    if (unknown !== undefined) throw badRequest(refusal(url, unknown, names));
+    const unknown = Object.keys(query as object)
+      .filter((name) => !names.includes(name) && !ignored.test(name))
+      .map((name) => name.slice(0, 64).toWellFormed());
+    for (const name of unknown) {
+      const correction = suggestCorrection(plain(name), names);
+      if (correction !== null) throw badRequest(`${url} has no parameter ${JSON.stringify(name)}: ${correction}`);
+    }
+    if (unknown.length > 0)
+      void reply.header(
+        'quorate-ignored-parameters',
+        unknown.slice(0, listedNamesMax).map(encodeURIComponent).join(', '),
+      );
   });
 }
 
-function refusal(url: string, name: string, names: readonly string[]): string {
-  const sentence = `${url} has no parameter ${JSON.stringify(name.slice(0, 64))}`;
-  const word = plain(name);
+/** Returns null if `word` resembles none of the route's parameters. */
+function suggestCorrection(word: string, names: readonly string[]): string | null {
   const meant =
     names.find((one) => plain(one) === word) ?? names.find((one) => otherNames[one]?.includes(word) === true);
-  if (meant !== undefined) return `${sentence}: write ${meant}`;
+  if (meant !== undefined) return `write ${meant}`;
   const condition = names.includes('q') && Object.hasOwn(conditions, word) ? conditions[word] : undefined;
   if (condition !== undefined)
-    return `${sentence}: write it into the query, as in q=${condition}${condition.endsWith(':') ? '...' : ''}`;
-  const near = misspeltName(word, names.map(plain));
-  const hint = near === undefined ? 'leave it out' : `write ${names.find((one) => plain(one) === near)}`;
-  return `${sentence}: ${hint}. It takes ${names.join(', ')}`;
+    return `write it into the query, as in q=${condition}${condition.endsWith(':') ? '...' : ''}`;
+  const near = word.length < misspelledLengthMin ? undefined : misspeltName(word, names.map(plain));
+  return near === undefined ? null : `write ${names.find((one) => plain(one) === near)}. It takes ${names.join(', ')}`;
 }

@@ -197,7 +197,7 @@ test('mistakes are answered with what to write instead', async () => {
     ['usage?q={error}+{root}', 'span by span'],
     ['prices', 'the parameter model is missing'],
     ['turns?after=1000', 'ask with a later from'],
-    ['turns?limit=9', 'has no parameter'],
+    ['turns?query=error', 'has no parameter'],
     ['traces?turns=all', 'turns must be true or false'],
   ] as const) {
     const answer = await fetch(`${node.url}/api/v1/${path}`);

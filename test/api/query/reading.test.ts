@@ -84,16 +84,26 @@ test('a list of values says that it lacks long ones and maps', async () => {
 });
 
 test.each([
+  [`/api/v1/traces/${ids.now}?requestId=7`, 'requestId'],
+  ['/api/v1/traces?q=error&t=1&utm_source=mail', 't, utm_source'],
+  ['/api/v1/services?a%0D%0Ab%E2%82%AC=1', 'a%0D%0Ab%E2%82%AC'],
+  ['/api/v1/cluster/history?since=5', 'since'],
+  ['/api/v1/services?consistency=stale', null],
+])('%s succeeds, and lists the ignored parameters', async (path, listed) => {
+  const response = await fetch(`${node.url}${path}`);
+  expect([response.status, response.headers.get('quorate-ignored-parameters')]).toEqual([200, listed]);
+});
+
+test.each([
   ['/api/v1/traces?query=error', 'no parameter "query": write q'],
   ['/api/v1/traces?q=error&Limit=3', 'no parameter "Limit": write limit'],
   ['/api/v1/traces?start=now-1h', 'no parameter "start": write from'],
   ['/api/v1/traces?service=checkout', 'write it into the query, as in q=service:...'],
   ['/api/v1/traces?up_to=5', 'write upTo'],
-  ['/api/v1/services?limti=5', 'leave it out. It takes by, consistency, from, to, step'],
+  ['/api/v1/traces?requestId=7&limti=5', 'write limit'],
   ['/api/v1/services/checkout/red?group=service', 'no parameter "group"'],
   [`/api/v1/traces/${'a1'.repeat(16)}?asof=5`, 'write asOf'],
   ['/api/v1/events?error=true', 'write errors'],
-  ['/api/v1/cluster/history?since=5', 'no parameter "since"'],
 ])('%s is refused', async (path, sentence) => {
   const { error } = await ask(path);
   expect(error).toMatchObject({ code: 'bad-request' });

@@ -148,7 +148,7 @@ test.each(['newest', 'oldest', 'longest'])('spans outside of the time are not am
 
 test.each([
   ['usual', { at: 'noon' }, 'at "noon" is not a time'],
-  ['usual', { of: 'Order' }, 'has no parameter "of"'],
+  ['usual', { query: 'Order' }, 'has no parameter "query"'],
   ['traces', { order: 'shortest' }, 'order must be newest, oldest or longest'],
   ['traces', { order: 'longest', after: 'x' }, 'the longest traces are one page'],
   ['traces', { order: 'oldest', after: 'x' }, 'the oldest traces are one page'],
