@@ -262,7 +262,7 @@ const storage = {
     placeholder: 'AGE',
     description: 'How long spans are kept, for example 7d or 90m, on all nodes alike.',
     parse: parseAge,
-    default: '<for ever>',
+    default: '<forever>',
   },
   'retention-bytes': {
     placeholder: 'BYTES',
@@ -289,7 +289,7 @@ const storage = {
     description:
       'How long the archive keeps traces, by service and in whole days, for example payment=400d,*=30d. `*` matches all other services. A trace is kept for the longest period that applies to any of its services. Changes apply only to new files.',
     parse: parseKeepRules,
-    default: '<for ever>',
+    default: '<forever>',
   },
   'archive-proofs': {
     placeholder: '',
