@@ -3,11 +3,15 @@
  * one clock jumps eight days ahead, entries must not get that time, and no spans may expire by it. Must always hold:
  *
  *   lower bound <= median of all voters' clocks <= upper bound
- *   time of an entry      within `toleranceMs` of these bounds, once a majority was heard
+ *   time of an entry      within `toleranceMs` of these bounds, once a majority was heard and can agree
  *   time that age goes by <= own clock,  <= lower bound,  and grows by at most `expiryPaceMax` a second
  *
  * The median is that of *all* voters, not only of those heard. Of five voters, two may have a wrong clock and two may
  * be down: the median of the remaining three would be a wrong clock.
+ *
+ * The median is right only if a majority of the readings is. A reading outlives the fault that it reports: a node goes
+ * down with a wrong clock, and a second clock jumps while that reading still counts. Right clocks agree with each
+ * other, so if no majority can agree, the median is not trusted and nothing expires by age.
  *
  * How it is wired, with `now` = `readClock(platform.clock)`:
  * - `nowMs` of the Raft core is `() => guard.entryTimeMs(now, time of the last entry)`;
@@ -58,6 +62,13 @@ export function medianBounds(heard: readonly number[], votersCount: number): Med
   return lower === undefined || upper === undefined ? null : { lower, upper };
 }
 
+/** Whether a majority of `votersCount` clocks can lie within `spreadMs` of each other. Unheard clocks may show any time. */
+function canMajorityAgree(heard: readonly number[], votersCount: number, spreadMs: number): boolean {
+  const needed = Math.floor(votersCount / 2) + 1 - (votersCount - heard.length);
+  const countFrom = (fromMs: number): number => heard.filter((ms) => ms >= fromMs && ms <= fromMs + spreadMs).length;
+  return needed <= 1 || heard.some((fromMs) => countFrom(fromMs) >= needed);
+}
+
 /** How far a time is outside the bounds: above 0 when it is later, below 0 when it is earlier. */
 function beyond(timeMs: number, { lower, upper }: MedianBounds): number {
   return timeMs < lower ? timeMs - lower : Math.max(0, timeMs - upper);
@@ -65,6 +76,9 @@ function beyond(timeMs: number, { lower, upper }: MedianBounds): number {
 
 const noMajority =
   'this leader has not heard the clocks of a majority of the voters for a minute, so no spans expire by age: start the missing nodes, or check the network';
+
+const noAgreement =
+  'no majority of the voters agrees on the time, so no spans expire by age: synchronize their clocks (NTP)';
 
 export class ClockGuard {
   readonly #options: ClockGuardOptions;
@@ -108,14 +122,16 @@ export class ClockGuard {
     const { toleranceMs } = this.#options;
     const ownMs = Math.round(Math.min(Math.max(now.wallMs, lower - toleranceMs), upper + toleranceMs));
     if (ownMs >= logMs) return ownMs;
-    const others = this.#heardOf(this.#voters, now).filter((clockMs) => clockMs >= logMs && clockMs <= upper);
+    // A median that has no majority behind it and is far older than the log is a wrong clock, so it bounds nothing.
+    const latestMs = logMs > upper + toleranceMs && !this.#hasAgreement(now) ? Infinity : upper;
+    const others = this.#heardOf(this.#voters, now).filter((clockMs) => clockMs >= logMs && clockMs <= latestMs);
     return others.length === 0 ? ownMs : Math.round(Math.min(...others));
   }
 
-  /** A time that no minority of wrong clocks can bring forward; null: this node does not know the clocks of a majority. */
+  /** A time that no minority of wrong clocks can bring forward; null: this node knows of no majority that agrees. */
   safeTimeMs(now: ClockReading): number | null {
     const bounds = this.#boundsAt(now);
-    return bounds === null ? null : Math.min(now.wallMs, bounds.lower);
+    return bounds === null || !this.#hasAgreement(now) ? null : Math.min(now.wallMs, bounds.lower);
   }
 
   /** Looks at the clocks. `leading` is null while this node does not lead. */
@@ -151,6 +167,7 @@ export class ClockGuard {
       // A new leader may not have heard the other voters yet.
       return judges && sinceMs > limits.clockReportMs ? noMajority : null;
     }
+    if (!this.#hasAgreement(now)) return noAgreement;
     const offMs = beyond(now.wallMs, bounds);
     if (Math.abs(offMs) > this.#options.toleranceMs)
       return `the clock of this node is ${seconds(offMs)} ${offMs > 0 ? 'ahead of' : 'behind'} the clocks of the voters: set it right (NTP). Until then no spans expire by age while this node is the leader`;
@@ -187,6 +204,14 @@ export class ClockGuard {
       lower: Math.min(...known.map(({ lower }) => lower)),
       upper: Math.max(...known.map(({ upper }) => upper)),
     };
+  }
+
+  /** Two clocks that are each within the tolerance of the median agree. In a joint configuration, both halves must. */
+  #hasAgreement(now: ClockReading): boolean {
+    const configuration = this.#options.configuration();
+    const spreadMs = 2 * this.#options.toleranceMs;
+    const halves = configuration === null ? [] : halvesOf(configuration);
+    return halves.every((voters) => canMajorityAgree(this.#heardOf(voters, now), voters.length, spreadMs));
   }
 
   /** What the clocks of these voters show now: their last readings, plus the time since. */

@@ -272,6 +272,35 @@ describe('the time that age goes by (invariant K2)', () => {
   });
 });
 
+describe('a clock jumps while the last report of a stopped voter is still wrong', () => {
+  function jumpAfterStaleReport(staleOffMs: number, ownOffMs: number): Stage {
+    const stage = new Stage();
+    stage.runFor(second);
+    stage.hear(n2, staleOffMs);
+    stage.runFor(10 * second, [n3]);
+    stage.offMs = ownOffMs;
+    return stage;
+  }
+
+  test('both are behind: entries take the time of the right clock', () => {
+    const { guard, now, trueMs } = jumpAfterStaleReport(-day, -6 * day);
+    expect(guard.entryTimeMs(now, trueMs - 3_600 * second)).toBe(trueMs);
+  });
+
+  test.each([
+    ['behind', -day, -6 * day],
+    ['ahead', 6 * day, day],
+  ])('both are %s: nothing expires, and an alarm is raised until a majority agrees', (_, staleOffMs, ownOffMs) => {
+    const stage = jumpAfterStaleReport(staleOffMs, ownOffMs);
+    expect(stage.runFor(second, [n3])).toBeNull();
+    expect(stage.guard.safeTimeMs(stage.now)).toBeNull();
+    expect(stage.guard.alarm).toMatch(/no majority/);
+    stage.offMs = 0;
+    expect(stage.runFor(second, [n3])).toBe(stage.trueMs);
+    expect(stage.guard.alarm).toBeNull();
+  });
+});
+
 describe('the alarm', () => {
   test('of a clock that jumps, at the next look, until it is right again; it is logged once', () => {
     const stage = new Stage();
