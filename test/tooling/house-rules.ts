@@ -144,13 +144,17 @@ const houses: Readonly<Record<string, House>> = {
     ],
     packages: ['*'],
   },
-  'src/gateway': { ours: ['src/api', 'src/otlp', 'src/config/cells-file.ts', ...seams, ...common], packages: ['*'] },
+  'src/gateway': {
+    ours: ['src/api', 'src/otlp', 'src/config/cells-file.ts', 'src/store/blocks/fingerprint.ts', ...seams, ...common],
+    packages: ['*'],
+  },
   // It puts traces together from those of several clusters, and judges them as a node does.
   'src/gateway/join': {
     ours: [
       'src/gateway',
       ...['src/api', 'src/traces', 'src/search', 'src/otlp', 'src/sent-events.ts'],
       ...['src/raft/types.ts', 'src/store/log/disk-reads.ts'],
+      ...['src/store/log/deletion-list.ts', 'src/store/log/erase-record.ts', 'src/store/erased-traces.ts'],
       ...seams,
       ...common,
     ],
