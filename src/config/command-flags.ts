@@ -326,6 +326,25 @@ export const archiveChangeSettings = table({
   ...nodeAccess,
 });
 
+/** Settings of `quorate archive take-over`. */
+export const takeOverSettings = table({
+  'accept-loss': {
+    placeholder: '',
+    description:
+      'Takes over a location that has no quorate-archive.json and lacks archived files, such as a new, empty one. The missing files are dropped from the archive.',
+    parse: parseBare('accept-loss'),
+    default: 'false',
+  },
+  'in-place': {
+    placeholder: '',
+    description:
+      'Does not rename the files of a previous cluster that ran 0.6.0 or older. Use it only if that cluster can never run again, because it could still delete them.',
+    parse: parseBare('in-place'),
+    default: 'false',
+  },
+  ...archiveChangeSettings,
+});
+
 const ticketSetting = {
   placeholder: 'TICKET',
   parse: (text: string) => (text.trim() === '' ? new Refusal('is empty. Give for example "case 12"') : text.trim()),
@@ -429,6 +448,12 @@ export const restoreSettings = table({
       'Traces that were deleted after the backup, from `quorate deletions --export FILE`. They are not restored.',
     parse: parseFile,
     default: '<those that the backup knows>',
+  },
+  'accept-loss': {
+    placeholder: '',
+    description: 'Restores although the backup lacks the list of legal holds. The holds must then be placed again.',
+    parse: parseBare('accept-loss'),
+    default: 'false',
   },
 });
 
