@@ -264,8 +264,50 @@ export interface ChangesAnswer {
   readonly share: number;
 }
 
+/** docs/deletion.md explains each reason. Clients must accept reasons that they do not know. */
+export type DeletionGapReason =
+  | 'hashed-attribute'
+  | 'hash-key'
+  | 'removed-attribute'
+  | 'masked-value'
+  | 'pattern-limit'
+  | 'uncopied-spans'
+  | 'stale-read'
+  | 'node-behind'
+  | 'node-down'
+  | 'archive-unreadable'
+  | 'archive-stopped'
+  | 'time-range'
+  | 'expired'
+  | 'backups'
+  | 'old-version'
+  | 'cell';
+
+/** A place that a deletion does not reach, or a reason why it may miss a match. */
+export interface DeletionGap {
+  readonly reason: DeletionGapReason;
+  /** Whether a match may remain readable in the cluster or its archive. */
+  readonly mayRemainReadable: boolean;
+  /** The nodes, archive files or attributes concerned. */
+  readonly names: readonly string[];
+  /** The cause and the remedy, in complete sentences. It never contains a value from the condition. */
+  readonly message: string;
+  /** Set only by a gateway with several cells. */
+  readonly cell?: string;
+}
+
+/** Releases before 0.7.0 omit both fields. */
+export interface DeletionCoverage {
+  /** True if no gap has `mayRemainReadable`. */
+  readonly complete: boolean;
+  readonly gaps: readonly DeletionGap[];
+}
+
+/** The response to `POST /api/v1/deletions`. */
+export interface DeletionResult extends Deletion, Partial<DeletionCoverage> {}
+
 /** What a deletion would delete. */
-export interface DeletableTraces {
+export interface DeletableTraces extends Partial<DeletionCoverage> {
   readonly traces: number;
   /** All spans of these traces. */
   readonly spans: number;
@@ -273,6 +315,13 @@ export interface DeletableTraces {
   readonly matching: number;
   /** Nodes with spans that no other node has yet (mode ap). What only they have was not searched. */
   readonly uncopied: readonly string[];
+  /** Set by a gateway if some cells have not recorded an earlier deletion. The next deletion completes it. */
+  readonly unfinished?: {
+    readonly traces: number;
+    readonly cells: readonly string[];
+    /** The number that the interrupted request confirmed: its traces plus the current matches. */
+    readonly confirm: number;
+  };
 }
 
 /**

@@ -44,7 +44,9 @@ export const deletions = command({
 
 function listText(all: readonly Deletion[]): string {
   if (all.length === 0) return 'Nothing was deleted.';
+  const hasCells = all.some(({ cell }) => cell !== undefined);
   const rows = all.map((one) => [
+    ...(hasCells ? [clean(one.cell ?? '')] : []),
     String(one.deletion),
     localTime(one.atMs).slice(0, 16),
     String(one.traces),
@@ -53,7 +55,10 @@ function listText(all: readonly Deletion[]): string {
     clean(one.ticket ?? ''),
     leftText(one),
   ]);
-  return formatTable(['NUMBER', 'TIME', 'TRACES', 'SPANS', 'BY', 'TICKET', 'STILL ON DISK'], rows);
+  return formatTable(
+    [...(hasCells ? ['CELL'] : []), 'NUMBER', 'TIME', 'TRACES', 'SPANS', 'BY', 'TICKET', 'STILL ON DISK'],
+    rows,
+  );
 }
 
 /** The places that still have the traces. */

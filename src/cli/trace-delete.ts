@@ -1,10 +1,11 @@
 /**
  * `quorate trace delete`: deletes one trace, or all that match a condition. For a condition, it first says what it found, and deletes exactly
- * that once the user has typed the number.
+ * that once the user has typed the number. It prints every coverage gap, and exits with code 1 if a match may remain readable.
  */
+import { readGaps, summarizeGaps } from '../api/deletion/gaps.ts';
 import { deleteSettings, type Given } from '../config/command-flags.ts';
 import { ConfigError } from '../config/settings.ts';
-import type { DeletablePart, DeletableTraces, Deletion } from '../http-answers.ts';
+import type { DeletablePart, DeletableTraces, DeletionGap, DeletionResult } from '../http-answers.ts';
 import { limits } from '../limits.ts';
 import { notATraceId, traceIdIn } from '../otlp/trace-id.ts';
 import { TraceIdList } from '../traces/trace-id-list.ts';
@@ -15,6 +16,7 @@ import { brokenOff, fetchJson, fetchLines, patienceMs } from './fetch-json.ts';
 import { shortTime } from './local-time.ts';
 import { ProgressBar } from './progress-bar.ts';
 import { tellMistake } from './query-mistake.ts';
+import { clean } from './terminal-text.ts';
 import { queryString } from './trace-pages.ts';
 
 type DeleteSettings = Given<typeof deleteSettings>;
@@ -47,9 +49,18 @@ export const traceDelete = command({
     if (traceId === null)
       throw new CommandError(`${JSON.stringify(given)} ${notATraceId}. For a condition, use --where.`);
     const { url, ticket } = settings;
+    // Only a server older than 0.7.0 responds with 404.
     const notFound = `No span of trace ${traceId} was found. Check the trace id; the trace may also have expired.`;
     const body = { traceId, ...(ticket === null ? {} : { ticket }) };
-    tellDone((await fetchJson(url, path, { body, notFound, silenceMs })) as Deletion);
+    const result = (await fetchJson(url, path, { body, notFound, silenceMs })) as DeletionResult;
+    const { complete } = summarizeGaps(readGaps(result));
+    if (result.spans > 0) printResult(result, complete);
+    else
+      process.stdout.write(
+        `No span of trace ${traceId} was found. Its ID was recorded as deletion ${result.deletion}, so backups drop the trace and new spans of it are rejected. If you expected it to be stored, check the ID.\n`,
+      );
+    printGaps(readGaps(result));
+    requireComplete(readGaps(result));
   },
 });
 
@@ -57,20 +68,29 @@ async function deleteWhere(where: string, settings: DeleteSettings): Promise<voi
   const traceIds = new TraceIdList();
   const found = await find(where, settings, traceIds).catch((error: unknown) => tellMistake(where, error));
   if (found === undefined) return;
-  const { traces, spans } = found;
-  if (traces === 0 && settings.confirm === null) {
-    process.stdout.write('No trace matches, so there is nothing to delete.\n');
+  const { traces, spans, unfinished } = found;
+  const { url, ticket, confirm } = settings;
+  const searchGaps = readGaps(found);
+  const isEmpty = traces === 0 && unfinished === undefined;
+  if (confirm !== null && confirm !== traces && confirm !== unfinished?.confirm) {
+    printGaps(searchGaps);
+    throw new CommandError(
+      `${tracesText(traces)} match, not ${confirm}, so nothing was deleted. Look at them, then confirm their number.`,
+    );
+  }
+  process.stdout.write(`${isEmpty ? formatNoMatch(searchGaps) : formatFound(found)}\n`);
+  printGaps(searchGaps);
+  if (isEmpty || (confirm === null && !(await isConfirmed(traces === 0 ? (unfinished?.confirm ?? 0) : traces)))) {
+    requireComplete(searchGaps);
     return;
   }
-  if (settings.confirm !== null && settings.confirm !== traces)
-    throw new CommandError(
-      `${tracesText(traces)} match, not ${settings.confirm}, so nothing was deleted. Look at them, then confirm their number.`,
-    );
-  process.stdout.write(`${foundText(found)}\n`);
-  if (settings.confirm === null && !(await isConfirmed(traces))) return;
-  const { url, ticket } = settings;
   const order = `${path}${queryString({ ticket, spans: String(spans) })}`;
-  tellDone((await fetchJson(url, order, { body: traceIds.bytes, silenceMs })) as Deletion);
+  const result = (await fetchJson(url, order, { body: traceIds.bytes, silenceMs })) as DeletionResult;
+  const { complete, gaps } = summarizeGaps([...searchGaps, ...readGaps(result)]);
+  printResult(result, complete);
+  const printed = new Set(searchGaps.map(formatGap));
+  printGaps(gaps.filter((gap) => !printed.has(formatGap(gap))));
+  requireComplete(gaps);
 }
 
 async function isConfirmed(traces: number): Promise<boolean> {
@@ -105,19 +125,54 @@ async function find(where: string, { url, from, to }: DeleteSettings, traceIds: 
   throw brokenOff(url);
 }
 
-function foundText({ traces, spans, matching, uncopied }: DeletableTraces): string {
-  const missing =
-    uncopied.length === 0
-      ? ''
-      : `\n${uncopied.join(', ')} may have more: some spans are only there until they are copied. Run this command again later.`;
-  const matches = `${counted(matching, 'span')} in ${tracesText(traces)} ${matching === 1 ? 'matches' : 'match'}.`;
-  const all = spans === 1 ? 'It' : `All ${counted(spans, 'span')} of ${traces === 1 ? 'this trace' : 'these traces'}`;
-  return `${matches} ${all} will be deleted.${missing}`;
+function formatNoMatch(gaps: readonly DeletionGap[]): string {
+  if (!summarizeGaps(gaps).complete) return 'No matching trace was found, but the search was incomplete.';
+  if (gaps.some(({ reason }) => reason === 'time-range')) return 'No trace matches in this time range.';
+  if (gaps.some(({ reason }) => reason === 'hash-key')) return 'No trace matches the value or its current hash.';
+  return 'No trace matches, so there is nothing to delete.';
 }
 
-function tellDone({ deletion, traces, spans }: Deletion): void {
+function formatFound({ traces, spans, matching, unfinished }: DeletableTraces): string {
+  const lines: string[] = [];
+  if (traces > 0) {
+    const matches = `${counted(matching, 'span')} in ${tracesText(traces)} ${matching === 1 ? 'matches' : 'match'}.`;
+    const all = spans === 1 ? 'It' : `All ${counted(spans, 'span')} of ${traces === 1 ? 'this trace' : 'these traces'}`;
+    lines.push(`${matches} ${all} will be deleted.`);
+  }
+  if (unfinished !== undefined) {
+    const cells = `${unfinished.cells.length === 1 ? 'cell' : 'cells'} ${clean(unfinished.cells.join(', '))}`;
+    lines.push(
+      `An earlier deletion of ${tracesText(unfinished.traces)} is unfinished in ${cells}, and will be completed.`,
+    );
+  }
+  return lines.join('\n');
+}
+
+function printResult({ deletion, cell, traces, spans }: DeletionResult, isComplete: boolean): void {
   const they = traces === 1 ? 'it' : 'them';
+  const hidden = isComplete ? ` Nobody can read ${they} any more.` : '';
+  // Each cell numbers its own deletions, so a number is ambiguous at a gateway.
+  const status = `quorate deletions${cell === undefined ? ` ${deletion}` : ''}`;
   process.stdout.write(
-    `${tracesText(traces, spans)} ${traces === 1 ? 'was' : 'were'} deleted. Nobody can read ${they} any more. \`quorate deletions ${deletion}\` says which disks still have ${they}.\n`,
+    `${tracesText(traces, spans)} ${traces === 1 ? 'was' : 'were'} deleted.${hidden} \`${status}\` says which disks still have ${they}.\n`,
   );
+}
+
+function formatGap({ mayRemainReadable, cell, message }: DeletionGap): string {
+  return clean(
+    `${mayRemainReadable ? 'Incomplete' : 'Note'}${cell === undefined ? '' : ` (cell ${cell})`}: ${message}`,
+  );
+}
+
+function printGaps(gaps: readonly DeletionGap[]): void {
+  for (const gap of gaps) process.stdout.write(`${formatGap(gap)}\n`);
+}
+
+/** Throws if a match may remain readable, so that the command exits with code 1. */
+function requireComplete(gaps: readonly DeletionGap[]): void {
+  const reasons = new Set(gaps.filter((gap) => gap.mayRemainReadable).map(({ reason }) => reason));
+  if (reasons.size > 0)
+    throw new CommandError(
+      `Matching spans may remain readable in the cluster or its archive (${clean([...reasons].join(', '))}).`,
+    );
 }

@@ -3,7 +3,7 @@ import { createServer, type IncomingMessage, type Server, type ServerResponse } 
 import type { AddressInfo } from 'node:net';
 import { buffer } from 'node:stream/consumers';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import type { Deletion } from '../../src/http-answers.ts';
+import type { Deletion, DeletionResult } from '../../src/http-answers.ts';
 import { type Outcome, run } from './run-quorate.ts';
 
 const ids = ['4bf92f3577b34da6a3ce929d0e0e4736', '4bf92f3577b34da6a3ce929d0e0e4737'];
@@ -22,10 +22,12 @@ let server: Server;
 let url: string;
 let asked: [request: string, body: string][];
 let found: object[];
+let result: DeletionResult;
 
 beforeEach(async () => {
   asked = [];
-  const sums = { traces: 2, spans: 4_870, matching: 3, uncopied: [] };
+  result = { ...deletion, gaps: [] };
+  const sums = { traces: 2, spans: 4_870, matching: 3, uncopied: [], gaps: [] };
   found = [{ ...sums, traceIds: ids, searchedTo: null }, sums];
   server = createServer((request, response) => void answer(request, response));
   await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
@@ -44,7 +46,7 @@ async function answer(request: IncomingMessage, response: ServerResponse): Promi
   response.writeHead(200, { 'content-type': isSearch ? 'application/x-ndjson' : 'application/json' });
   if (isSearch) response.end(found.map((line) => `${JSON.stringify(line)}\n`).join(''));
   else
-    response.end(JSON.stringify(request.method === 'GET' && path.endsWith('s') ? { deletions: [deletion] } : deletion));
+    response.end(JSON.stringify(request.method === 'GET' && path.endsWith('s') ? { deletions: [deletion] } : result));
 }
 
 const quorate = (...args: string[]): Promise<Outcome> => run(args, { QUORATE_URL: url, TZ: 'UTC' });

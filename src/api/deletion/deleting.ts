@@ -1,10 +1,11 @@
 /** What the routes of deletions need. A node does it itself, and a gateway asks its clusters. */
 import type { DeletionOrder } from '../../deletion/deletions.ts';
-import type { DeletableTraces, Deletion } from '../../http-answers.ts';
+import type { DeletableTraces, Deletion, DeletionResult } from '../../http-answers.ts';
 import type { ToDelete, TracesToDelete } from '../../traces/traces-to-delete.ts';
 import type { Principal } from '../door/door.ts';
 
-export type FoundToDelete = TracesToDelete & Pick<DeletableTraces, 'uncopied'>;
+/** `uncopied`, `gaps` and `unfinished` are cumulative: those of the last part apply to the whole search. */
+export type FoundToDelete = TracesToDelete & Pick<DeletableTraces, 'uncopied' | 'gaps' | 'unfinished'>;
 
 export interface Deleting {
   /** `signal` ends the search. */
@@ -13,8 +14,8 @@ export interface Deleting {
     client: Principal,
     signal: AbortSignal,
   ) => AsyncGenerator<FoundToDelete, void, void>;
-  /** Resolves once nobody can read the traces. */
-  readonly erase: (order: DeletionOrder, client: Principal) => Promise<Deletion>;
+  /** Resolves once the traces are hidden. The result names the places that may still have them. */
+  readonly erase: (order: DeletionOrder, client: Principal) => Promise<DeletionResult>;
   /** The newest first. */
   readonly all: (client: Principal) => Promise<readonly Deletion[]>;
 }

@@ -1,7 +1,14 @@
 /** What a request wants to delete. */
 import type { DeletionOrder } from '../../deletion/deletions.ts';
+import { readGaps, summarizeGaps } from './gaps.ts';
 import { badRequest, QuorateError } from '../../errors.ts';
-import type { DeletablePart, DeletableTraces } from '../../http-answers.ts';
+import type {
+  DeletablePart,
+  DeletableTraces,
+  DeletionCoverage,
+  DeletionGap,
+  DeletionGapReason,
+} from '../../http-answers.ts';
 import { limits } from '../../limits.ts';
 import type { ToDelete } from '../../traces/traces-to-delete.ts';
 import { TraceIdList } from '../../traces/trace-id-list.ts';
@@ -24,26 +31,50 @@ export function toDeleteIn(body: unknown, nowMs: number, shape = conditionShape)
   return { query, time };
 }
 
+/** What to delete, and the gaps of the search that found it. */
+export interface ResolvedOrder extends Omit<DeletionOrder, 'by'> {
+  readonly gaps: readonly DeletionGap[];
+}
+
+type Find = (wanted: ToDelete) => AsyncGenerator<FoundToDelete, void, void>;
+
+/** A tombstone applies to a trace wherever its spans are, so these gaps of a search do not affect a deletion by ID. */
+const coveredByTombstone: ReadonlySet<DeletionGapReason> = new Set(['uncopied-spans', 'stale-read', 'expired']);
+
 /** Finds what the order names. Rejects with `conflict` if these are not as many traces as were confirmed. */
-export async function orderIn(
-  body: unknown,
-  nowMs: number,
-  find: (wanted: ToDelete) => AsyncGenerator<FoundToDelete, void, void>,
-): Promise<Omit<DeletionOrder, 'by'>> {
+export async function orderIn(body: unknown, nowMs: number, find: Find): Promise<ResolvedOrder> {
   const { traceId, confirm, ticket, ...condition } = fieldsIn(body, orderShape);
   const isOne = typeof traceId === 'string' && condition['where'] === undefined;
   if (!isOne && (traceId !== undefined || confirm === undefined)) throw badRequest(orderShape);
   if (confirm !== undefined && !Number.isSafeInteger(confirm)) throw badRequest(orderShape);
-  const where = isOne ? { ...condition, where: `trace:${parseTraceId(traceId)}` } : condition;
+  const id = isOne ? parseTraceId(traceId) : null;
+  const where = id === null ? condition : { ...condition, where: `trace:${id}` };
   const reason = ticketIn(ticket ?? null);
   const traceIds = new TraceIdList();
-  const { traces, spans } = await lastOf(deletableParts(find(toDeleteIn(where, nowMs, orderShape)), traceIds));
-  if (traces === 0)
-    throw new QuorateError('not-found', 'no trace matches, so nothing was deleted: check the condition');
-  if (confirm === undefined || confirm === traces) return { traceIds: traceIds.bytes, spans, ticket: reason };
+  const found = await lastOf(deletableParts(find(toDeleteIn(where, nowMs, orderShape)), traceIds));
+  // A trace that has expired from the cluster can still be in backups, which only its tombstone removes it from.
+  if (id !== null && traceIds.size === 0) traceIds.add([id]);
+  const coverage = summarizeGaps(readGaps(found).filter((gap) => id === null || !coveredByTombstone.has(gap.reason)));
+  if (traceIds.size === 0 && found.unfinished === undefined) throw noMatchError(coverage);
+  if (confirm === undefined || confirm === traceIds.size || confirm === found.unfinished?.confirm)
+    return { traceIds: traceIds.bytes, spans: found.spans, ticket: reason, gaps: coverage.gaps };
   throw new QuorateError(
     'conflict',
-    `${Number(confirm)} traces were confirmed, but ${traces} match, so nothing was deleted: look at them again`,
+    `${Number(confirm)} traces were confirmed, but ${traceIds.size} match, so nothing was deleted: look at them again`,
+    { details: { ...coverage } },
+  );
+}
+
+/** Only a complete search may report that nothing matches: clients treat `not-found` as "already deleted". */
+function noMatchError(coverage: DeletionCoverage): QuorateError {
+  const details = { ...coverage };
+  if (coverage.complete)
+    return new QuorateError('not-found', 'no trace matches, so nothing was deleted: check the condition', { details });
+  const reasons = new Set(coverage.gaps.filter((gap) => gap.mayRemainReadable).map(({ reason }) => reason));
+  return new QuorateError(
+    'conflict',
+    `nothing was deleted, but matching traces may exist because the search was incomplete (${[...reasons].join(', ')}): see "gaps"`,
+    { details },
   );
 }
 
@@ -70,7 +101,7 @@ export async function* deletableParts(
     spans += part.spans;
     matching += part.matching;
     const searchedTo = part.searchedToNs === null ? null : String(part.searchedToNs);
-    yield { traceIds: part.traceIds, traces, spans, matching, uncopied: part.uncopied, searchedTo };
+    yield { traceIds: part.traceIds, ...sumsOf({ ...part, traces, spans, matching }), searchedTo };
     if (traces > limits.deletionTracesMax)
       throw new QuorateError(
         'too-large',
@@ -87,6 +118,7 @@ export async function lastOf(parts: AsyncGenerator<DeletablePart, void, void>): 
   return last;
 }
 
-export const sumsOf = ({ traces, spans, matching, uncopied }: DeletableTraces): DeletableTraces => ({
-  ...{ traces, spans, matching, uncopied },
-});
+export function sumsOf(found: DeletableTraces): DeletableTraces {
+  const { traces, spans, matching, uncopied, unfinished } = found;
+  return { traces, spans, matching, uncopied, ...(unfinished && { unfinished }), ...summarizeGaps(readGaps(found)) };
+}

@@ -4,9 +4,9 @@
  */
 import type { FastifyInstance, FastifyReply } from 'fastify';
 import { anybody } from '../../config/auth-file.ts';
-import type { DeletionOrder } from '../../deletion/deletions.ts';
+import { readGaps, summarizeGaps } from './gaps.ts';
 import { badRequest, QuorateError } from '../../errors.ts';
-import type { DeletablePart, DeletableTraces, Deletion } from '../../http-answers.ts';
+import type { DeletablePart, DeletableTraces, DeletionResult } from '../../http-answers.ts';
 import { limits } from '../../limits.ts';
 import type { ApiOptions } from '../api-options.ts';
 import type { Principal } from '../door/door.ts';
@@ -50,20 +50,26 @@ export async function deletionRoutes(
   server.post<{ Querystring: Parameters }>(
     '/api/v1/deletions',
     { config: { role: 'admin' }, bodyLimit: limits.deletionTracesMax * traceIdBytes },
-    async (request, reply): Promise<Deletion> => {
+    async (request, reply): Promise<DeletionResult> => {
       const { body, query, principal } = request;
       const by = principal.name === anybody ? null : principal.name;
-      const order: Omit<DeletionOrder, 'by'> =
+      const { gaps, ...order } =
         body instanceof Uint8Array
-          ? { traceIds: body, spans: integerIn(query, 'spans') ?? 0, ticket: ticketIn(textIn(query, 'ticket')) }
+          ? {
+              traceIds: body,
+              spans: integerIn(query, 'spans') ?? 0,
+              ticket: ticketIn(textIn(query, 'ticket')),
+              gaps: [],
+            }
           : await orderIn(body, clock.nowMs(), (wanted) => deleting.find(wanted, principal, cancelledWith(reply)));
       const traces = order.traceIds.length / traceIdBytes;
-      if (traces === 0 || !Number.isInteger(traces)) throw badRequest('the body must be trace ids of 16 bytes each');
+      // A node rejects an empty list. A gateway takes it as a request to complete an unfinished deletion.
+      if (!Number.isInteger(traces)) throw badRequest('the body must be trace ids of 16 bytes each');
       if (order.spans < 0) throw badRequest('spans must be the number of spans in these traces, so at least 0');
       request.outcome = { traces, spans: order.spans };
       const deletion = await deleting.erase({ ...order, by }, principal);
       request.outcome = { deletion: deletion.deletion, traces, spans: order.spans };
-      return deletion;
+      return { ...deletion, ...summarizeGaps([...gaps, ...readGaps(deletion)]) };
     },
   );
 

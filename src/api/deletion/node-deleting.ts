@@ -32,13 +32,14 @@ export function nodeDeleting({ archive, cluster, store, deletions }: Options): D
           'conflict',
           'this node cannot read the archive, which may have such traces, too: ask a node that runs with --archive',
         );
-      for await (const part of tracesToDelete(searches, wanted, signal)) yield { ...part, uncopied: uncopied() };
+      for await (const part of tracesToDelete(searches, wanted, signal))
+        yield { ...part, uncopied: uncopied(), gaps: [] };
     },
     erase: async (order) => {
       const number = await deletions.erase(order);
       const found = all().find(({ deletion }) => deletion === number);
       if (found === undefined) throw bug(`deletion ${number} is not in the log`);
-      return found;
+      return { ...found, gaps: [] };
     },
     all: async () => all(),
   };

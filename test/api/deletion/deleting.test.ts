@@ -44,7 +44,7 @@ test('traces are found, deleted and listed', async () => {
   const ids = ['1', '2', '3'].map((id) => id.padStart(32, '0'));
   for (const id of ids) await send(id, id.slice(16));
   const where = `user.id=${person}`;
-  expect((await ask('ada', '/api/v1/deletions/found', { where })).body).toEqual({
+  expect((await ask('ada', '/api/v1/deletions/found', { where })).body).toMatchObject({
     ...{ traces: 3, spans: 3, matching: 3, uncopied: [] },
   });
   expect((await ask('ada', '/api/v1/deletions', { where, confirm: 2 })).status).toBe(409);

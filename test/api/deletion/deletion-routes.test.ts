@@ -52,8 +52,10 @@ beforeEach(async () => {
           ended.push(signal.reason);
           throw signal.reason;
         }
+        if (asked.at(-1) === 'user.id=0')
+          yield { traceIds: [], spans: 0, matching: 0, searchedToNs: null, uncopied: [], gaps: [] };
         for (const id of asked.at(-1) === 'user.id=0' ? [] : ids)
-          yield { traceIds: [id], spans: 5, matching: 2, searchedToNs: null, uncopied: ['n2'] };
+          yield { traceIds: [id], spans: 5, matching: 2, searchedToNs: null, uncopied: ['n2'], gaps: [] };
       },
       erase: async (order) => {
         orders.push(order);
@@ -89,7 +91,10 @@ async function post(path: string, body: unknown, headers: Record<string, string>
 describe('what would be deleted', () => {
   it('is counted', async () => {
     const { status, text } = await post('/found', { where: 'user.id=4711' });
-    expect([status, JSON.parse(text)]).toEqual([200, { traces: 2, spans: 10, matching: 4, uncopied: ['n2'] }]);
+    expect([status, JSON.parse(text)]).toEqual([
+      200,
+      { traces: 2, spans: 10, matching: 4, uncopied: ['n2'], complete: true, gaps: [] },
+    ]);
     expect(asked).toEqual(['user.id=4711']);
     expect(orders).toEqual([]);
   });
@@ -174,7 +179,6 @@ describe('a deletion', () => {
     [{ traceId: ids[0], ticket: 'two\nlines' }],
     [{ traceId: ids[0], ticket: 7 }],
     [Buffer.alloc(15)],
-    [Buffer.alloc(0)],
   ])('is refused for %j', async (body) => {
     expect((await post('', body)).status).toBe(400);
     expect(orders).toEqual([]);

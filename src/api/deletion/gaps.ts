@@ -1,0 +1,44 @@
+/**
+ * Coverage gaps of a deletion: the places that it did not reach and the reasons why it may have missed a match. docs/deletion.md lists them.
+ *
+ * A response without `gaps` comes from a release that does not report them, so it never counts as complete.
+ */
+import type { DeletionCoverage, DeletionGap, DeletionGapReason } from '../../http-answers.ts';
+
+/** Whether a gap can leave a match readable in the cluster or its archive. */
+const mayRemainReadable: Readonly<Record<DeletionGapReason, boolean>> = {
+  'hashed-attribute': true,
+  'removed-attribute': true,
+  'masked-value': true,
+  'pattern-limit': true,
+  'uncopied-spans': true,
+  'stale-read': true,
+  'node-behind': true,
+  'archive-unreadable': true,
+  'archive-stopped': true,
+  'old-version': true,
+  cell: true,
+  'hash-key': false,
+  'node-down': false,
+  'time-range': false,
+  expired: false,
+  backups: false,
+};
+
+export function createGap(reason: DeletionGapReason, names: readonly string[], message: string): DeletionGap {
+  return { reason, mayRemainReadable: mayRemainReadable[reason], names, message };
+}
+
+/** Returns the gaps of a response, or an `old-version` gap if the server did not report any. */
+export function readGaps({ gaps }: Partial<Pick<DeletionCoverage, 'gaps'>>): readonly DeletionGap[] {
+  const message =
+    'The server is older than Quorate 0.7.0 and does not report what a deletion misses. Upgrade it, then repeat the deletion.';
+  return gaps ?? [createGap('old-version', [], message)];
+}
+
+/** Removes duplicates, and puts the gaps that make a deletion incomplete first. */
+export function summarizeGaps(all: readonly DeletionGap[]): DeletionCoverage {
+  const distinct = new Map(all.map((gap) => [JSON.stringify([gap.cell, gap.reason, gap.message]), gap]));
+  const gaps = [...distinct.values()].toSorted((a, b) => Number(b.mayRemainReadable) - Number(a.mayRemainReadable));
+  return { complete: !gaps.some((gap) => gap.mayRemainReadable), gaps };
+}
