@@ -13,11 +13,20 @@ export function limitJsonBodies(server: FastifyInstance): void {
     if (Buffer.byteLength(body) > limits.jsonBodyBytesMax) {
       const message = `the JSON body is larger than ${limits.jsonBodyBytesMax} bytes`;
       done(new QuorateError('too-large', message, { limit: 'jsonBodyBytesMax' }));
-    } else if (isNestedDeeperThan(body, limits.jsonBodyDepthMax)) {
-      const message = `the JSON body is nested more than ${limits.jsonBodyDepthMax} levels deep`;
-      done(badRequest(message, { limit: 'jsonBodyDepthMax' }));
-    } else void parse(request, body, done);
+      return;
+    }
+    const error = findNestingError(body);
+    if (error === null) void parse(request, body, done);
+    else done(error);
   });
+}
+
+/** Returns the error for a body that is nested too deeply to be parsed, or null. */
+export function findNestingError(json: string): QuorateError | null {
+  const depthMax = limits.jsonBodyDepthMax;
+  return isNestedDeeperThan(json, depthMax)
+    ? badRequest(`the JSON body is nested more than ${depthMax} levels deep`, { limit: 'jsonBodyDepthMax' })
+    : null;
 }
 
 function isNestedDeeperThan(json: string, depthMax: number): boolean {

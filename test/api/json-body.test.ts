@@ -1,26 +1,18 @@
 /** Every route that can receive a body bounds its size and nesting before parsing it. */
-import { subscribe, unsubscribe } from 'node:diagnostics_channel';
-import type { FastifyInstance } from 'fastify';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { limits } from '../../src/limits.ts';
+import { type BodyRoute, recordBodyRoutes } from '../support/route-table.ts';
 import { OneNode } from './one-node.ts';
 
-/** These stream their bodies, within the limits for exports (test/system/bombs.test.ts). */
-const streamedRoutes = /^\/v1\/|\/api\/v2\/spans$/;
-const routes: { readonly method: string; readonly path: string }[] = [];
+/** These stream their bodies, within the limits for exports (test/system/body-limits.test.ts). */
+const exportRoutes = /^\/v1\/|\/api\/v2\/spans$/;
+let routes: readonly BodyRoute[];
 let node: OneNode;
 
-function collectRoutes(message: unknown): void {
-  (message as { readonly fastify: FastifyInstance }).fastify.addHook('onRoute', ({ method: methods, url }) => {
-    for (const method of [methods].flat())
-      if (!['GET', 'HEAD'].includes(method) && !streamedRoutes.test(url))
-        routes.push({ method, path: url.replaceAll(/:\w+/g, 'a1'.repeat(16)) });
-  });
-}
-
 beforeAll(async () => {
-  subscribe('fastify.initialization', collectRoutes);
-  node = await OneNode.start().finally(() => unsubscribe('fastify.initialization', collectRoutes));
+  const recorded = await recordBodyRoutes(() => OneNode.start());
+  node = recorded.started;
+  routes = recorded.routes.filter(({ path }) => !exportRoutes.test(path));
 });
 afterAll(() => node.stop());
 
@@ -33,7 +25,7 @@ async function send(method: string, path: string, body: string): Promise<{ statu
 
 test('every route rejects deeply nested JSON', async () => {
   expect(routes.length).toBeGreaterThan(10);
-  for (const { method, path } of routes) {
+  for (const { method, path } of [...routes, { method: 'POST', path: '/zipkin/api/v2/spans' }]) {
     const { status, text } = await send(method, path, nest(limits.jsonBodyDepthMax + 1));
     expect.soft([status, text], `${method} ${path}`).toEqual([400, expect.stringContaining('nested')]);
   }

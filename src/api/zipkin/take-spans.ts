@@ -10,6 +10,7 @@ import { type JsonObject, type JsonValue, messageTag, nestedRanges, readObject }
 import type { WalkedExport } from '../../otlp/walk.ts';
 import { WireError, WireReader } from '../../otlp/wire.ts';
 import { writeObject } from '../../otlp/write-object.ts';
+import { findNestingError } from '../json-body.ts';
 import { isObject, listOf, objectOf, textOf } from '../json-fields.ts';
 import { zipkinSpan } from './messages.ts';
 
@@ -95,10 +96,14 @@ function spanIn(message: WireReader): JsonObject | null {
 function fromJson(body: Uint8Array): unknown[] {
   // Reporters that have nothing to send may send nothing.
   if (body.length === 0) return [];
+  // The decoder drops a byte order mark.
+  const json = new TextDecoder().decode(body);
+  const nestingError = findNestingError(json);
+  if (nestingError !== null) throw nestingError;
   let list: unknown;
   try {
-    // Some reporters send null for what a span does not have. The decoder drops a byte order mark.
-    list = JSON.parse(new TextDecoder().decode(body), (_, value: unknown) => value ?? undefined);
+    // Some reporters send null for what a span does not have.
+    list = JSON.parse(json, (_, value: unknown) => value ?? undefined);
   } catch {
     list = null;
   }
