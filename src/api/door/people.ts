@@ -74,9 +74,13 @@ function matchesRevocation(person: Person, { names, groups, claims }: PeopleEntr
   return [...claims].every(([name, values]) => hasAnySpelling(values, textsIn(claimAt(person.claims, name))));
 }
 
+/** The folded values of each list in the `--auth` file, computed once per version of the file. */
+const foldedLists = new WeakMap<ReadonlySet<string>, ReadonlySet<string>>();
+
 function hasAnySpelling(listed: ReadonlySet<string>, actual: readonly string[] | null): boolean {
-  const folded = new Set(actual?.map(foldSpelling));
-  return [...listed].some((value) => folded.has(foldSpelling(value)));
+  const folded = foldedLists.get(listed) ?? new Set([...listed].map(foldSpelling));
+  foldedLists.set(listed, folded);
+  return actual?.some((value) => folded.has(foldSpelling(value))) === true;
 }
 
 /** Why nothing lets a person in: the end of a sentence. */
