@@ -6,28 +6,20 @@
  * keep their bytes. The same export always gives the same bytes, on every node with the same rules. So a repeated export
  * is still recognised as a duplicate.
  */
-import { hmacSha256 } from '../platform/digest.ts';
-import { promptEvents, promptNames } from './agents/prompt-names.ts';
+import { AttributeNames } from './attribute-names.ts';
 import { mayHoldCard, withoutCards } from './card-numbers.ts';
+import { readFields, readValues } from './encoded-fields.ts';
+import { isGenAiScope } from './genai-detection.ts';
+import { GenAiFilter } from './genai-filter.ts';
+import { hashValue, type RedactionRules } from './redaction-rules.ts';
 import { keyValue, type MessageSchema, resourceSpans, scopeSpans, span as spanSchema } from './schema.ts';
 import { SpanFields } from './span-fields.ts';
 import type { SpanTable } from './span-table.ts';
 import { isPlainKeyValue } from './structure.ts';
 import type { Scope, WalkedExport } from './walk.ts';
-import { putBytes, putTagged, taggedSize, WireReader, wireTypes } from './wire.ts';
+import { bytesField, putBytes, tagOf, WireReader, wireTypes } from './wire.ts';
 
-export interface RedactionRules {
-  /** Names of attributes that are removed. `user.*` means all names that begin with `user.`. */
-  readonly remove: readonly string[];
-  /** Names of attributes whose values are replaced by a keyed hash. */
-  readonly hash: readonly string[];
-  /** All nodes need the same key, so that a value has the same hash on each of them. */
-  readonly hashKey: Uint8Array;
-  /** Whether the digits of card numbers are masked, in every text. */
-  readonly cards: boolean;
-  /** Whether the texts of AI agents are removed (agents/prompt-names.ts). */
-  readonly prompts: boolean;
-}
+export type { RedactionRules };
 
 /** An export, and the result of walking it. */
 export interface ExportWithSpans {
@@ -53,7 +45,6 @@ interface KnownField {
 
 /** Bytes that are redacted in one step. */
 const pauseEveryBytes = 16 * 1024;
-const hashDigits = 16;
 /** Hashes that are kept, because the same few users and customers occur again and again. */
 const hashesKept = 10_000;
 /** Longer values are hashed anew each time. */
@@ -64,8 +55,6 @@ const dot = Buffer.from('.');
 const keyField = 1;
 const valueField = 2;
 const elementField = 1;
-const eventNameField = 2;
-const eventSchema = spanSchema.fields.find(({ name }) => name === 'events')?.message;
 const valueFields = { text: 1, bool: 2, integer: 3, double: 4, array: 5, bytes: 7 } as const;
 
 export class Redactor {
@@ -75,19 +64,21 @@ export class Redactor {
   readonly #hash: AttributeNames;
   readonly #hashKey: Uint8Array;
   readonly #cards: boolean;
-  readonly #prompts: boolean;
+  /** null without `--redact-prompts`. It runs first, and the other rules apply to what it keeps. */
+  readonly #genAi: GenAiFilter | null;
   /** No rule looks at more bytes of a name than these. */
   readonly #tellingBytes: number;
   readonly #hashes = new Map<string, Uint8Array>();
   readonly #known = new Map<MessageSchema, readonly (KnownField | undefined)[]>();
   readonly #fields = new SpanFields();
 
-  constructor({ remove, hash, hashKey, cards, prompts }: RedactionRules) {
-    this.#remove = new AttributeNames(prompts ? [...remove, ...promptNames] : remove);
+  constructor(rules: RedactionRules) {
+    const { remove, hash, hashKey, cards, prompts } = rules;
+    this.#remove = new AttributeNames(remove);
     this.#hash = new AttributeNames(hash);
     this.#hashKey = hashKey;
     this.#cards = cards;
-    this.#prompts = prompts;
+    this.#genAi = prompts ? new GenAiFilter(rules, this.counts) : null;
     this.#tellingBytes = 1 + Math.max(this.#remove.longest, this.#hash.longest);
   }
 
@@ -96,12 +87,19 @@ export class Redactor {
     const { spanCount, spans } = walked;
     const resources = new Map<Uint8Array, Uint8Array>();
     const scopes: Scope[] = [];
+    const genAi = this.#genAi;
+    const genAiScopes: boolean[] = [];
     let sincePause = 0;
     for (const { resourceBytes, scopeBytes } of walked.scopes) {
       // All scopes of a resource share its object.
-      const resource = resources.get(resourceBytes) ?? this.#redacted(resourceSpans, resourceBytes);
+      const resource =
+        resources.get(resourceBytes) ??
+        this.#redacted(resourceSpans, genAi?.filterResource(resourceBytes) ?? resourceBytes);
       resources.set(resourceBytes, resource);
-      scopes.push({ resourceBytes: resource, scopeBytes: this.#redacted(scopeSpans, scopeBytes) });
+      const isGenAi = genAi !== null && isGenAiScope(scopeBytes);
+      genAiScopes.push(isGenAi);
+      const scope = this.#redacted(scopeSpans, genAi?.filterScope(scopeBytes, isGenAi) ?? scopeBytes);
+      scopes.push({ resourceBytes: resource, scopeBytes: scope });
       sincePause += resourceBytes.length + scopeBytes.length;
       if (sincePause < pauseEveryBytes) continue;
       sincePause = 0;
@@ -116,7 +114,11 @@ export class Redactor {
         sincePause = 0;
         yield;
       }
-      const redacted = this.#message(spanSchema, request, { start, end, path: noBytes });
+      const filtered = genAi?.filterSpan(request, start, end, genAiScopes[spans.scope[row] as number] === true) ?? null;
+      const redacted =
+        filtered === null
+          ? this.#message(spanSchema, request, { start, end, path: noBytes })
+          : this.#redacted(spanSchema, filtered);
       if (redacted !== null) changed.set(row, redacted);
       bytes += redacted?.length ?? end - start;
     }
@@ -180,24 +182,15 @@ export class Redactor {
         const range = { start: reader.at, end: reader.at + length, path };
         reader.advance(length);
         if (field.message === keyValue) replacement = this.#attribute(bytes, range, hasCards);
-        else if (field.message !== null) {
-          const inner = field.message === eventSchema ? { ...range, path: this.#eventPath(bytes, range) } : range;
-          replacement = this.#message(field.message, bytes, inner) ?? undefined;
-        } else if (field.isText && hasCards) replacement = this.#text(bytes.subarray(range.start, range.end));
+        else if (field.message !== null) replacement = this.#message(field.message, bytes, range) ?? undefined;
+        else if (field.isText && hasCards) replacement = this.#text(bytes.subarray(range.start, range.end));
       } else reader.skip(tag);
       if (replacement === undefined) continue;
       pieces.push(bytes.subarray(keptFrom, fieldAt));
-      if (replacement !== null) pieces.push(fieldOf(tag >>> 3, replacement));
+      if (replacement !== null) pieces.push(bytesField(tag >>> 3, replacement));
       keptFrom = reader.at;
     }
     return keptFrom === start ? null : Buffer.concat([...pieces, bytes.subarray(keptFrom, end)]);
-  }
-
-  /** What stands before the names of its attributes, if prompts can be in them. */
-  #eventPath(bytes: Uint8Array, { start, end }: Range): Uint8Array {
-    if (!this.#prompts) return noBytes;
-    const name = lastOf(bytes.subarray(start, end), eventNameField);
-    return promptEvents.has(Buffer.from(name).toString('latin1')) ? name : noBytes;
   }
 
   #text(text: Uint8Array): Uint8Array | undefined {
@@ -222,8 +215,8 @@ export class Redactor {
       this.counts.hashed += 1;
       const hashed = this.#hashed(lastOf(bytes.subarray(start, end), valueField));
       return Buffer.concat([
-        fieldOf(keyField, (hasCards ? this.#text(key) : undefined) ?? key),
-        fieldOf(valueField, hashed),
+        bytesField(keyField, (hasCards ? this.#text(key) : undefined) ?? key),
+        bytesField(valueField, hashed),
       ]);
     }
     if (isPlain && !hasCards) return undefined;
@@ -240,14 +233,15 @@ export class Redactor {
   #hashed(value: Uint8Array): Uint8Array {
     let hashed: Uint8Array = noBytes;
     // Of several values, the last one counts.
-    for (const { field, bytes } of fieldsIn(value)) {
+    for (const { tag, value: bytes } of readFields(value)) {
+      const field = tag >>> 3;
       if (field === valueFields.array) {
-        const elements = [...fieldsIn(bytes)].filter((element) => element.field === elementField);
-        hashed = fieldOf(
+        const elements = readValues(bytes, tagOf(elementField, wireTypes.bytes));
+        hashed = bytesField(
           field,
-          Buffer.concat(elements.map((element) => fieldOf(elementField, this.#hashed(element.bytes)))),
+          Buffer.concat(elements.map((element) => bytesField(elementField, this.#hashed(element)))),
         );
-      } else if (field <= valueFields.bytes) hashed = fieldOf(valueFields.text, this.#hashOf(textOf(field, bytes)));
+      } else if (field <= valueFields.bytes) hashed = bytesField(valueFields.text, this.#hashOf(textOf(field, bytes)));
     }
     return hashed;
   }
@@ -256,7 +250,7 @@ export class Redactor {
     const name = Buffer.from(text).toString('latin1');
     const known = this.#hashes.get(name);
     if (known !== undefined) return known;
-    const hash = Buffer.from(Buffer.from(hmacSha256(this.#hashKey, text)).toString('hex').slice(0, hashDigits));
+    const hash = Buffer.from(hashValue(this.#hashKey, text));
     if (text.length > hashedBytesKept) return hash;
     if (this.#hashes.size >= hashesKept) this.#hashes.clear();
     this.#hashes.set(name, hash);
@@ -274,60 +268,9 @@ export class Redactor {
   }
 }
 
-/** Names of attributes, and beginnings of names that end in `*`. */
-class AttributeNames {
-  /** By the first byte, which tells most other names apart. */
-  readonly #byFirst: (readonly { readonly name: Buffer; readonly isPrefix: boolean }[] | undefined)[] = Array.from({
-    length: 256,
-  });
-  readonly isEmpty: boolean;
-  /** Bytes of the longest name. */
-  readonly longest: number;
-
-  constructor(names: readonly string[]) {
-    this.isEmpty = names.length === 0;
-    this.longest = Math.max(0, ...names.map((name) => Buffer.byteLength(name)));
-    for (const given of names) {
-      const isPrefix = given.endsWith('*');
-      const name = Buffer.from(isPrefix ? given.slice(0, -1) : given);
-      const first = name[0] ?? 0;
-      this.#byFirst[first] = [...(this.#byFirst[first] ?? []), { name, isPrefix }];
-    }
-  }
-
-  /** Whether the name in bytes[at, at + length) is one of them. */
-  has(bytes: Uint8Array, at: number, length: number): boolean {
-    const near = this.#byFirst[length === 0 ? 0 : (bytes[at] as number)];
-    if (near === undefined) return false;
-    for (const { name, isPrefix } of near)
-      if (isPrefix ? length >= name.length : length === name.length) {
-        let same = 1;
-        while (same < name.length && bytes[at + same] === name[same]) same += 1;
-        if (same >= name.length) return true;
-      }
-    return false;
-  }
-}
-
-/** The fields of a small message. `bytes` has the value, without its length. */
-function* fieldsIn(message: Uint8Array): Generator<{ readonly field: number; readonly bytes: Uint8Array }, void, void> {
-  const reader = new WireReader(message);
-  while (reader.at < message.length) {
-    const tag = reader.readTag();
-    const length = (tag & 7) === wireTypes.bytes ? reader.readLength() : null;
-    const start = reader.at;
-    if (length === null) reader.skip(tag);
-    else reader.advance(length);
-    yield { field: tag >>> 3, bytes: message.subarray(start, reader.at) };
-  }
-}
-
 /** The value of a field. If it occurs several times, the last one counts. */
-function lastOf(message: Uint8Array, wanted: number): Uint8Array {
-  let last: Uint8Array = noBytes;
-  for (const { field, bytes } of fieldsIn(message)) if (field === wanted) last = bytes;
-  return last;
-}
+const lastOf = (message: Uint8Array, field: number): Uint8Array =>
+  readValues(message, tagOf(field, wireTypes.bytes)).at(-1) ?? noBytes;
 
 /** A value as text, so that 42 has the same hash as "42". A map is taken as it was encoded. */
 function textOf(field: number, bytes: Uint8Array): Uint8Array {
@@ -343,11 +286,4 @@ function textOf(field: number, bytes: Uint8Array): Uint8Array {
     default:
       return bytes;
   }
-}
-
-/** A field with a value of this length. */
-function fieldOf(number: number, value: Uint8Array): Uint8Array {
-  const field = new Uint8Array(taggedSize(number, value.length));
-  putBytes(field, putTagged(field, 0, number, value.length), value);
-  return field;
 }

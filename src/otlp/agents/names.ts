@@ -1,7 +1,7 @@
 /**
  * What the instrumentations of AI agents call each fact, the best name first. Reading, searching and counting use this table. The
- * texts are in call.ts, and prompt-names.ts lists all of them. Names change every few months: test/support/agents/forms.ts has a
- * trace in each form.
+ * texts are in call.ts, and `--redact-prompts` keeps these facts (../genai-names.ts).
+ * Names change every few months: test/support/agents/forms.ts has a trace in each form.
  */
 export const factNames = {
   agent: ['gen_ai.agent.name', 'agent.name', 'ai.telemetry.functionId', 'graph.node.id', 'agent_id'],

@@ -1,0 +1,33 @@
+/** Reads fields of messages that have passed the structure check (structure.ts), for redaction. */
+import { WireReader, wireTypes } from './wire.ts';
+
+export interface EncodedField {
+  readonly tag: number;
+  /** The value, without its tag and length. */
+  readonly value: Uint8Array;
+}
+
+/** Returns all fields in wire order, including repeated occurrences of a singular field. */
+export function readFields(message: Uint8Array): EncodedField[] {
+  const fields: EncodedField[] = [];
+  const reader = new WireReader(message);
+  while (reader.at < message.length) {
+    const tag = reader.readTag();
+    const length = (tag & 7) === wireTypes.bytes ? reader.readLength() : null;
+    const start = reader.at;
+    if (length === null) reader.skip(tag);
+    else reader.advance(length);
+    fields.push({ tag, value: message.subarray(start, reader.at) });
+  }
+  return fields;
+}
+
+/** Returns the value of every field with this tag. */
+export const readValues = (message: Uint8Array, tag: number): Uint8Array[] =>
+  readFields(message)
+    .filter((field) => field.tag === tag)
+    .map(({ value }) => value);
+
+/** Decodes one character per byte, which is enough to match ASCII patterns and cannot fail. */
+export const decodeLatin1 = (bytes: Uint8Array): string =>
+  Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).toString('latin1');
