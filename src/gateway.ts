@@ -23,6 +23,7 @@ import { Cells } from './gateway/cells.ts';
 import { credentialsOf, gatewayDoor } from './gateway/credentials.ts';
 import { endWithRights } from './gateway/end-with-rights.ts';
 import { ExportSender } from './gateway/export-sender.ts';
+import { createAdminOverrides } from './gateway/join/joined-admin.ts';
 import { joinedDeleting } from './gateway/join/joined-deletions.ts';
 import { joinedLookups } from './gateway/join/joined-lookups.ts';
 import { boundedReads, JoinedReads } from './gateway/join/joined-reads.ts';
@@ -32,6 +33,7 @@ import { ownRoutes } from './gateway/own-routes.ts';
 import { OtherSignals } from './gateway/other-signals.ts';
 import { passOnRoutes } from './gateway/pass-on.ts';
 import { SentExports } from './gateway/sent-exports.ts';
+import { TraceRouter } from './gateway/trace-router.ts';
 import { limits as fixedLimits } from './limits.ts';
 import type { Logger } from './logger.ts';
 import { openCertificates } from './node-certificates.ts';
@@ -75,7 +77,9 @@ export async function startGateway(config: GatewayConfig, logger: Logger): Promi
   const token = auth.door === null ? null : access.token;
   const store = new ExportSender({
     ...{ clock, token, cells },
-    ...(config.cells === null ? {} : { sent: new SentExports(clock) }),
+    ...(config.cells === null
+      ? {}
+      : { sent: new SentExports(clock), router: new TraceRouter({ clock, executor, meters, limits, cells }) }),
   });
   const reading = boundedReads({
     ...{ clock, codec, executor },
@@ -116,7 +120,7 @@ export async function startGateway(config: GatewayConfig, logger: Logger): Promi
     };
     if (hasSeveral) {
       await server.register(joinedRoutes, joined);
-      const deleting = joinedDeleting({ clock, token, cells: () => cells.all });
+      const deleting = joinedDeleting({ cells, clock, executor, token });
       await server.register(deletionRoutes, { ...options, deleting });
     } else await server.register(joinedLookups, joined);
     await server.register(passOnRoutes, {
@@ -124,6 +128,7 @@ export async function startGateway(config: GatewayConfig, logger: Logger): Promi
       token,
       passesOn: (route) => !hasSeveral || isAboutCluster(route),
       ask: (request) => askOneCell(cells.all, request),
+      ...(hasSeveral && { overrides: createAdminOverrides(cells, token) }),
       cellForSocket: () => cells.all[0] as Cell,
     });
     await server.register(ownRoutes, { ...options, cells });

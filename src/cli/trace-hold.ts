@@ -5,9 +5,15 @@ import { notATraceId, traceIdIn } from '../otlp/trace-id.ts';
 import { command, CommandError } from './command.ts';
 import { fetchJson, type FetchOptions } from './fetch-json.ts';
 import { shortTime } from './local-time.ts';
+import { getPartialResult } from './partial-result.ts';
 import { printAll } from './print.ts';
 import { formatTable } from './table.ts';
 import { clean } from './terminal-text.ts';
+
+interface HoldsResponse {
+  /** Only a gateway with --cells reports `cells`. */
+  readonly holds: readonly (Hold & { readonly cells?: readonly string[] })[];
+}
 
 const path = '/api/v1/cluster/holds';
 const args = { 'trace-id': 'As any tool shows it: hex digits, a UUID, or a whole traceparent' };
@@ -50,24 +56,31 @@ export const traceHolds = command({
   describe: 'List the traces that are held',
   settings: holdsSettings,
   run: async ({ url, json }) => {
-    const holds = await askHolds(url, path, {});
-    if (json) {
-      await printAll(holds.map((hold) => `${JSON.stringify(hold)}\n`));
-      return;
-    }
-    if (holds.length === 0) {
-      process.stdout.write('No trace is held.\n');
-      return;
-    }
-    const rows = holds.map(({ traceId, sinceMs, by, ticket }) => [
-      traceId,
-      shortTime(sinceMs),
-      clean(by),
-      clean(ticket),
-    ]);
-    await printAll([`${formatTable(['TRACE', 'SINCE', 'BY', 'TICKET'], rows)}\n`]);
+    const holds = await askHolds(url, path, {}).catch(async (error: unknown) => {
+      await printHolds(getPartialResult<HoldsResponse>(error).holds ?? [], json);
+      throw error;
+    });
+    if (holds.length === 0 && !json) process.stdout.write('No trace is held.\n');
+    await printHolds(holds, json);
   },
 });
+
+async function printHolds(holds: HoldsResponse['holds'], json: boolean): Promise<void> {
+  if (holds.length === 0) return;
+  if (json) {
+    await printAll(holds.map((hold) => `${JSON.stringify(hold)}\n`));
+    return;
+  }
+  const hasCells = holds.some(({ cells }) => cells !== undefined);
+  const rows = holds.map(({ traceId, sinceMs, by, ticket, cells = [] }) => [
+    traceId,
+    shortTime(sinceMs),
+    clean(by),
+    clean(ticket),
+    ...(hasCells ? [clean(cells.join(', '))] : []),
+  ]);
+  await printAll([`${formatTable(['TRACE', 'SINCE', 'BY', 'TICKET', ...(hasCells ? ['CELLS'] : [])], rows)}\n`]);
+}
 
 function traceIdOf(argv: Readonly<Record<string, unknown>>): string {
   const given = String(argv['trace-id']);
@@ -76,8 +89,8 @@ function traceIdOf(argv: Readonly<Record<string, unknown>>): string {
   return traceId;
 }
 
-const askHolds = async (url: string, at: string, options: FetchOptions): Promise<readonly Hold[]> =>
-  ((await fetchJson(url, at, options)) as { readonly holds: readonly Hold[] }).holds;
+const askHolds = async (url: string, at: string, options: FetchOptions): Promise<HoldsResponse['holds']> =>
+  ((await fetchJson(url, at, options)) as HoldsResponse).holds;
 
 const ticketsOf = (holds: readonly Hold[]): string =>
   new Intl.ListFormat('en-GB').format(holds.map(({ ticket }) => JSON.stringify(clean(ticket))));

@@ -1,6 +1,5 @@
 /**
- * The file of `quorate gateway --cells`: the clusters behind a gateway. An export goes whole to one of them, and lookups ask all
- * (docs/cells.md).
+ * The file of `quorate gateway --cells`: the clusters behind a gateway (docs/cells.md).
  */
 import { parseUrl } from './flag-values.ts';
 import { listOf, objectOf, readParts } from './json-file.ts';
@@ -15,10 +14,13 @@ export interface CellConfig {
   readonly state: CellState;
   /** HTTP addresses of nodes. */
   readonly urls: readonly string[];
+  /** Relative share of the traces when spans are routed by trace ID. Defaults to 1. */
+  readonly weight?: number;
 }
 
 /** The header Quorate-Partial has these words, and the names of cells that did not answer. */
 const partialWords = ['page', 'expired', 'search', 'time'];
+const weightRange = { least: 0.001, most: 1_000_000 };
 const example = '{"cells": [{"name": "a", "state": "write", "urls": ["http://10.0.0.1:4318"]}]}';
 
 /** Throws ConfigError, with one sentence that does not name the file. */
@@ -40,7 +42,7 @@ function cellsIn(value: unknown): readonly CellConfig[] {
 }
 
 function cellIn(value: unknown, at: string): CellConfig {
-  const { name, state, urls } = objectOf(value, at, ['name', 'state', 'urls']);
+  const { name, state, urls, weight } = objectOf(value, at, ['name', 'state', 'urls', 'weight']);
   if (typeof name !== 'string' || !/^[\w.-]{1,63}$/.test(name) || partialWords.includes(name))
     throw new ConfigError(
       `${at}.name must be 1 to 63 letters, digits, dots, dashes or underscores, and none of ${partialWords.join(', ')}`,
@@ -51,5 +53,10 @@ function cellIn(value: unknown, at: string): CellConfig {
   const found = addresses.filter((url) => typeof url === 'string');
   if (found.length === 0 || found.length < addresses.length)
     throw new ConfigError(`${at}.urls must be HTTP addresses of nodes, such as ["http://10.0.0.1:4318"]`);
-  return { name, state: known, urls: found };
+  if (weight === undefined) return { name, state: known, urls: found };
+  if (typeof weight !== 'number' || !(weight >= weightRange.least && weight <= weightRange.most))
+    throw new ConfigError(
+      `${at}.weight must be a number from ${weightRange.least} to ${weightRange.most}: to stop exports to a cell, set its state to "read"`,
+    );
+  return { name, state: known, urls: found, weight };
 }

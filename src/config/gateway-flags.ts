@@ -132,6 +132,11 @@ export const gatewaySettings = {
   'headers-timeout-ms': nodeSettings['headers-timeout-ms'],
   'request-timeout-ms': nodeSettings['request-timeout-ms'],
   'connections-per-source-max': nodeSettings['connections-per-source-max'],
+  'spans-per-request-max': {
+    ...nodeSettings['spans-per-request-max'],
+    description:
+      'Spans of one request while spans are routed to cells by trace ID. Further spans are rejected. Use the same value as on the nodes.',
+  },
 } as const satisfies Record<string, Setting<unknown>>;
 
 /** The configuration of a gateway. Throws ConfigError. */

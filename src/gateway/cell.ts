@@ -43,15 +43,19 @@ const hasFailed = ({ status, headers }: MemberAnswer): boolean =>
 export class Cell {
   readonly name: string;
   state: CellState;
+  /** Its share of the traces, relative to other cells, when spans are routed by trace ID. */
+  weight: number;
   readonly #options: CellOptions;
   readonly #secondTries = new SecondTries();
   /** By URL. */
   readonly #members = new Map<string, Member>();
+  #mayKeepByService = true;
 
   constructor(options: CellOptions) {
     this.#options = options;
     this.name = options.name;
     this.state = options.state;
+    this.weight = options.weight ?? 1;
     for (const url of options.urls) this.#add(url);
   }
 
@@ -86,6 +90,11 @@ export class Cell {
   /** Whether an export has a chance here. */
   get takesSpans(): boolean {
     return this.state === 'write' && this.members.some((member) => member.takesSpans);
+  }
+
+  /** Whether --archive-keep has per-service rules on any member. True until a member has reported its settings. */
+  get mayKeepByService(): boolean {
+    return this.#mayKeepByService;
   }
 
   /**
@@ -180,7 +189,10 @@ export class Cell {
       ...this.#options,
       isConfigured: this.#options.urls.includes(url),
       hasOther: (asking) => this.members.some((other) => other !== asking && !other.isOut),
-      onStatus: (one) => this.#follow(one),
+      onStatus: (one) => {
+        this.#follow(one);
+        this.#updateKeepRules();
+      },
     });
     this.#members.set(url, member);
     member.look();
@@ -196,6 +208,17 @@ export class Cell {
       this.#members.delete(url);
       void member.close();
     }
+  }
+
+  /** Keeps the previous value if no member knows the rules, for example while all of them restart. */
+  #updateKeepRules(): void {
+    const reports = this.members.flatMap(({ status }) => {
+      const rules = status?.archive?.settings?.keep;
+      if (rules !== undefined) return [rules.some(({ service }) => service !== '*')];
+      // A node without --archive does not know the rules of an archive that other members write.
+      return status?.ready === true && status.archive?.holdsBack !== true ? [false] : [];
+    });
+    if (reports.length > 0) this.#mayKeepByService = reports.includes(true);
   }
 
   #unavailable(): QuorateError {

@@ -1,6 +1,7 @@
 /**
  * The clusters behind a gateway. With `--members` there is one. With `--cells` there are several: an export goes whole to one of
- * them, the less busy of two that are drawn at random, and lookups ask all (docs/cells.md).
+ * them, the less busy of two that are drawn at random, and lookups ask all (docs/cells.md). If traces must stay whole,
+ * trace-router.ts selects the cells instead.
  *
  * A cell that fails, is full or is slow costs no export: another one gets it, too. If both store it, its spans are shown once.
  */
@@ -24,6 +25,8 @@ interface Try {
 export class Cells {
   readonly #options: Omit<CellOptions, keyof CellConfig>;
   #cells: ReadonlyMap<string, Cell> = new Map();
+  #writable: readonly Cell[] = [];
+  #gone: readonly string[] = [];
 
   constructor(configs: readonly CellConfig[], options: Omit<CellOptions, keyof CellConfig>) {
     this.#options = options;
@@ -39,15 +42,28 @@ export class Cells {
       if (known === undefined || String(known.urls) !== String(config.urls))
         return [config.name, new Cell({ ...this.#options, ...config })];
       known.state = config.state;
+      known.weight = config.weight ?? 1;
       return [config.name, known];
     });
     this.#cells = new Map(cells);
+    this.#writable = this.all.filter(({ state }) => state === 'write');
+    this.#gone = configs.filter(({ state }) => state === 'gone').map(({ name }) => name);
     for (const cell of before.values()) if (!this.all.includes(cell)) void cell.close();
   }
 
   /** Those that answer lookups. */
   get all(): readonly Cell[] {
     return [...this.#cells.values()];
+  }
+
+  /** The cells in the state `write`. */
+  get writable(): readonly Cell[] {
+    return this.#writable;
+  }
+
+  /** Names of the cells in the state `gone`. They are never contacted, but may still have data. */
+  get gone(): readonly string[] {
+    return this.#gone;
   }
 
   /** Sends an export. Resolves and rejects as `Cell.request` does. */

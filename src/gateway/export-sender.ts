@@ -14,22 +14,28 @@ import { credentialsOf } from './credentials.ts';
 import { ExportJoiner } from './export-joiner.ts';
 import { refusalIn } from './refusal.ts';
 import type { SentExports } from './sent-exports.ts';
+import type { TraceRouter } from './trace-router.ts';
+
+/** One cell, or any of them. */
+type Destination = Pick<Cells, 'request'>;
 
 export interface ExportSenderOptions {
   readonly clock: Clock;
   /** The token of this gateway; null: it has none. The door of the gateway has let the client in. */
   readonly token: string | null;
-  readonly cells: Pick<Cells, 'request'>;
+  readonly cells: Destination;
   /** Absent: there is one cell, which notices by itself what comes again. */
   readonly sent?: SentExports;
+  /** Absent: there is one cell. */
+  readonly router?: Pick<TraceRouter, 'isRequired' | 'write'>;
 }
 
 export class ExportSender {
   /** The gateway refuses nothing by itself: the next member may take it. */
   readonly refusal = null;
   readonly #options: ExportSenderOptions;
-  /** By the Authorization header of the clients, and apart for exports that come again. */
-  readonly #joiners = new Map<string, ExportJoiner>();
+  /** By destination, then by the Authorization header of the clients, and apart for exports that come again. */
+  readonly #joiners = new WeakMap<Destination, Map<string, ExportJoiner>>();
 
   constructor(options: ExportSenderOptions) {
     this.#options = options;
@@ -37,11 +43,18 @@ export class ExportSender {
 
   /** Resolves with the acknowledgement of a member. */
   async write(request: Uint8Array, { authorization }: ExportingClient): Promise<Acknowledgement> {
-    const { clock, sent } = this.#options;
+    const { cells, clock, router, sent } = this.#options;
     const noted = sent?.note(request);
+    const isAgain = noted?.isAgain === true;
+    if (router?.isRequired === true) {
+      const acknowledgement = await router.write(request, (part, cell, isSecondTry) =>
+        this.#joinerFor(cell, authorization, isAgain || isSecondTry).write(part),
+      );
+      if (acknowledgement !== null) return acknowledgement;
+    }
     const sinceMs = clock.monotonicMs();
     try {
-      return await this.#joinerFor(authorization, noted?.isAgain === true).write(request);
+      return await this.#joinerFor(cells, authorization, isAgain).write(request);
     } catch (error) {
       // Refused at once, so no cell has it.
       const isRefused = error instanceof QuorateError && error.code === 'overloaded';
@@ -50,27 +63,36 @@ export class ExportSender {
     }
   }
 
-  #joinerFor(authorization: string | undefined, isAgain: boolean): ExportJoiner {
+  #joinerFor(destination: Destination, authorization: string | undefined, isAgain: boolean): ExportJoiner {
     const key = JSON.stringify([authorization, isAgain]);
-    let joiner = this.#joiners.get(key);
+    const joiners = this.#joiners.get(destination) ?? new Map<string, ExportJoiner>();
+    let joiner = joiners.get(key);
     if (joiner === undefined) {
       // What those before have begun goes on. Their next exports just do not wait for one another.
-      if (this.#joiners.size >= limits.joinersMax) this.#joiners.clear();
-      joiner = new ExportJoiner({ clock: this.#options.clock, send: (one) => this.#send(one, authorization, isAgain) });
-      this.#joiners.set(key, joiner);
+      if (joiners.size >= limits.joinersMax) joiners.clear();
+      joiner = new ExportJoiner({
+        clock: this.#options.clock,
+        send: (one) => this.#send(destination, one, authorization, isAgain),
+      });
+      this.#joiners.set(destination, joiners.set(key, joiner));
     }
     return joiner;
   }
 
-  async #send(request: Uint8Array, authorization: string | undefined, isAgain: boolean): Promise<Acknowledgement> {
-    const { clock, cells, token } = this.#options;
+  async #send(
+    destination: Destination,
+    request: Uint8Array,
+    authorization: string | undefined,
+    isAgain: boolean,
+  ): Promise<Acknowledgement> {
+    const { clock, token } = this.#options;
     const control = new AbortController();
     // A member answers in this time. The gateway adds what a network may take.
     const cancel = clock.after(limits.writeDeadlineMs + limits.answerMarginMs, () => control.abort(late()));
     // What the client may read does not matter here.
     const credentials = credentialsOf(authorization === undefined ? {} : { authorization }, token);
     try {
-      const answer = await cells.request({
+      const answer = await destination.request({
         kind: 'export',
         method: 'POST',
         path: '/v1/traces',

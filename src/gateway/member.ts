@@ -44,6 +44,12 @@ interface MemberStatus {
   readonly ready: boolean;
   readonly disk: { readonly level: string } | null;
   readonly members: readonly { readonly id: string; readonly http: string | null }[];
+  /** Absent before 0.5.0. Null without an archive, and while the node has not joined its cluster. */
+  readonly archive?: {
+    readonly holdsBack: boolean;
+    /** Null if this node runs without --archive. */
+    readonly settings: { readonly keep: readonly { readonly service: string }[] } | null;
+  } | null;
 }
 
 export interface MemberRequest {

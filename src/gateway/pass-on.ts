@@ -14,6 +14,9 @@ import type { MemberAnswer } from './member.ts';
 import { clientSignal } from './client-signal.ts';
 import { credentialsOf } from './credentials.ts';
 
+/** Returns the response if the gateway handles the request itself, or null to pass it on. */
+export type RouteOverrides = (request: FastifyRequest, reply: FastifyReply) => Promise<object> | null;
+
 export interface PassOnOptions extends ServerOptions {
   /** The token of this gateway; null: it has none. */
   readonly token: string | null;
@@ -21,6 +24,7 @@ export interface PassOnOptions extends ServerOptions {
   readonly ask: (request: CellRequest, route: string) => Promise<MemberAnswer>;
   /** Whether it passes on this route of the nodes. */
   readonly passesOn: (route: string) => boolean;
+  readonly overrides?: RouteOverrides;
   /** The cell for a WebSocket. */
   readonly cellForSocket: () => Cell;
 }
@@ -49,6 +53,8 @@ export async function passOnRoutes(server: FastifyInstance, options: PassOnOptio
   );
   const handler = async (request: FastifyRequest, reply: FastifyReply): Promise<FastifyReply | void> => {
     const { raw, method, body, url, routeOptions } = request;
+    const overridden = options.overrides?.(request, reply) ?? null;
+    if (overridden !== null) return reply.send(await overridden);
     const headers = { ...withoutOwn(request.headers), ...credentialsOf(request.principal, options.token) };
     if (isUpgrade(raw)) {
       const asked = { method, path: url, headers, body: null };

@@ -222,6 +222,16 @@ export class ClusterAdmin {
     }
   }
 
+  /** Resolves once this node has applied every entry that was committed before the call. Rejects without a quorum. */
+  async linearize(): Promise<void> {
+    await this.#node.requireGroup().replica.linearize();
+  }
+
+  /** Whether this node has applied a deletion of the trace. */
+  isDeleted(traceId: Uint8Array): boolean {
+    return this.#node.requireGroup().erased.has(traceId);
+  }
+
   /** All deletions that this node has applied, with their traces. */
   async copyDeletions(): Promise<DeletionList> {
     const { eraseJournal, log, platform } = this.#node.parts;

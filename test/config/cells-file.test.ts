@@ -6,7 +6,7 @@ const a = { name: 'a', state: 'write', urls: ['http://10.0.0.1:4318', 'http://10
 const parse = (...cells: unknown[]) => parseCellsFile(JSON.stringify({ cells }));
 
 test('each cell has a name, a state and addresses', () => {
-  const b = { name: 'old.eu-1', state: 'gone', urls: ['https://quorate.example'] };
+  const b = { name: 'old.eu-1', state: 'gone', urls: ['https://quorate.example'], weight: 2.5 };
   expect(parse(a, b)).toEqual([{ ...a, urls: ['http://10.0.0.1:4318', 'http://10.0.0.2:4318'] }, b]);
 });
 
@@ -15,6 +15,8 @@ test.each([
   [[{ ...a, state: 'read' }], 'no cell takes exports'],
   [[{ ...a, state: 'full' }], 'cells[0].state must be one of write, read, gone'],
   [[{ ...a, name: 'expired' }], 'cells[0].name must be 1 to 63 letters, digits, dots, dashes or underscores, and none'],
+  [[{ ...a, weight: 0 }], 'cells[0].weight must be a number'],
+  [[{ ...a, weight: '2' }], 'cells[0].weight must be a number'],
   [[{ ...a, name: 'a b' }], 'cells[0].name must be'],
   [[{ ...a, urls: [] }], 'cells[0].urls must be HTTP addresses of nodes'],
   [[{ ...a, urls: ['10.0.0.1'] }], 'cells[0].urls must be HTTP addresses of nodes'],

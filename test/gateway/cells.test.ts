@@ -23,6 +23,7 @@ beforeAll(async () => {
   nodes = await Promise.all([OneNode.start(), OneNode.start(), OneNode.start()]);
   write('write', 'write', 'read');
   gateway = await OneGateway.start({ cells: file });
+  await eventually('random routing', async () => (await metric(gateway.url, 'quorate_gateway_trace_routing')) === 0);
 });
 afterAll(async () => {
   await gateway.stop();
@@ -103,11 +104,6 @@ test('requests about one cluster name it', async () => {
   expect([await idOf('/api/v1/cluster'), await idOf('/api/v1/cluster?cell=c3')]).toEqual([direct[0], direct[2]]);
   const unnamed = await fetch(`${gateway.url}/api/v1/cluster/leader`, { method: 'POST' });
   expect([unnamed.status, await unnamed.text()]).toEqual([400, expect.stringContaining('one of c1, c2, c3')]);
-  // A list of the first one would look like that of all.
-  const holds = await Promise.all(
-    ['', '?cell=c2'].map((query) => fetch(`${gateway.url}/api/v1/cluster/holds${query}`)),
-  );
-  expect(holds.map(({ status }) => status)).toEqual([400, 200]);
 });
 
 test('an export does not fail with its cell', async () => {

@@ -25,11 +25,16 @@ export async function logRoute(server: FastifyInstance, { cluster }: ApiOptions)
       return sendText(reply, piece);
     },
   );
-  server.get('/api/v1/deletions/traces', { config: { role: 'admin' } }, async ({ principal }, reply) => {
-    refuseLimited(principal);
-    const record = encodeDeletions(await cluster.copyDeletions());
-    return reply.type('application/octet-stream').send(Buffer.from(record.buffer, record.byteOffset, record.length));
-  });
+  server.get<{ Querystring: { consistency?: unknown } }>(
+    '/api/v1/deletions/traces',
+    { config: { role: 'admin' } },
+    async ({ principal, query }, reply) => {
+      refuseLimited(principal);
+      if (query.consistency === 'linearizable') await cluster.linearize();
+      const record = encodeDeletions(await cluster.copyDeletions());
+      return reply.type('application/octet-stream').send(Buffer.from(record.buffer, record.byteOffset, record.length));
+    },
+  );
 }
 
 function refuseLimited({ name, services }: Principal): void {

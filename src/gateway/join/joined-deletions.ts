@@ -1,79 +1,55 @@
 /**
- * Deletes traces in several cells. The spans of a trace can lie in all of them, so each cell deletes all traces that any cell has found.
+ * Deletes traces in several cells. The spans of a trace can be in any of them, so every cell deletes all traces that any cell has found.
  *
- * A cell only knows its own spans. So a condition must be about single spans: otherwise a trace could match in a cell that does not match as a
- * whole.
+ * Nothing is deleted until every cell has confirmed that it holds none of the traces. There is no transaction across cells, so a cell can
+ * still fail afterwards. The next deletion then completes the work from the IDs that the other cells recorded (deletion-plan.ts).
+ *
+ * A cell knows only its own spans, so a condition must be about single spans. Otherwise a trace could match in one cell but not as a whole.
  */
 import type { Readable } from 'node:stream';
-import { text } from 'node:stream/consumers';
-import type { Deleting } from '../../api/deletion/deleting.ts';
+import type { Deleting, FoundToDelete } from '../../api/deletion/deleting.ts';
+import { createGap, readGaps } from '../../api/deletion/gaps.ts';
 import type { Principal } from '../../api/door/door.ts';
-import { badRequest, errorCodes, errorOf, QuorateError } from '../../errors.ts';
-import type { DeletablePart, DeletableTraces, Deletion } from '../../http-answers.ts';
+import { badRequest, errorCodes, QuorateError } from '../../errors.ts';
+import type {
+  CleanedFiles,
+  DeletablePart,
+  DeletableTraces,
+  Deletion,
+  DeletionGap,
+  DeletionResult,
+} from '../../http-answers.ts';
 import { limits } from '../../limits.ts';
 import type { Clock } from '../../platform/clock.ts';
+import type { Executor } from '../../platform/executor.ts';
 import { Pause } from '../../platform/pause.ts';
 import { isOnlyAboutSpans } from '../../search/counted-spans.ts';
 import { formatQuery } from '../../search/format-query.ts';
-import type { Cell } from '../cell.ts';
 import { credentialsOf } from '../credentials.ts';
-import type { MemberAnswer } from '../member.ts';
-import { errorIn } from './asked-cells.ts';
+import {
+  type AdminCell,
+  CellAdmin,
+  type CellDirectory,
+  createCellsError,
+  formatCells,
+  toCellFailure,
+} from './cell-admin.ts';
+import { type CellOrder, DeletionPlan } from './deletion-plan.ts';
 
 export interface JoinedDeletingOptions {
-  readonly cells: () => readonly Pick<Cell, 'name' | 'request'>[];
+  readonly cells: CellDirectory;
   readonly clock: Clock;
+  readonly executor: Pick<Executor, 'run'>;
   /** That of the gateway; null: it has none. */
   readonly token: string | null;
 }
 
 const path = '/api/v1/deletions';
-const json = 'application/json';
 /** Times have 17 digits or more. */
 const timeText = (ns: bigint): string => String(ns).padStart(17, '0');
 
-interface Asked {
-  readonly method?: 'POST';
-  readonly path: string;
-  readonly type?: string;
-  readonly accept?: string;
-  readonly body?: Uint8Array;
-  readonly signal?: AbortSignal;
-}
-
-export function joinedDeleting({ cells, clock, token }: JoinedDeletingOptions): Deleting {
-  /** Rejects with the error of the cell. */
-  async function ask(
-    cell: Pick<Cell, 'name' | 'request'>,
-    client: Principal,
-    { method, type = json, accept = json, body, signal, ...asked }: Asked,
-  ): Promise<MemberAnswer> {
-    const answer = await cell.request({
-      ...asked,
-      kind: method === undefined ? 'read' : 'change',
-      method: method ?? 'GET',
-      headers: { ...credentialsOf(client, token), accept, ...(body === undefined ? {} : { 'content-type': type }) },
-      body: body ?? null,
-      ...(signal === undefined ? {} : { signal }),
-    });
-    if (answer.status === 200) return answer;
-    throw errorIn(cell.name, answer.status, await text(answer.body));
-  }
-
-  /** Tries again for a while: what one cell has deleted must not stay in the others. */
-  async function erase(cell: Pick<Cell, 'name' | 'request'>, client: Principal, asked: Asked): Promise<Deletion> {
-    const untilMs = clock.monotonicMs() + limits.writeDeadlineMs;
-    for (;;) {
-      try {
-        return JSON.parse(await text((await ask(cell, client, asked)).body)) as Deletion;
-      } catch (thrown) {
-        const error = errorOf(thrown);
-        const isLasting = error instanceof QuorateError && !errorCodes[error.code].retryable;
-        if (isLasting || clock.monotonicMs() >= untilMs) throw error;
-        await new Pause(clock).for(limits.memberLookMsMin);
-      }
-    }
-  }
+export function joinedDeleting({ cells, clock, executor, token }: JoinedDeletingOptions): Deleting {
+  const connect = (client: Principal): CellAdmin => new CellAdmin(cells, credentialsOf(client, token));
 
   return {
     async *find({ query, time }, client, signal) {
@@ -81,83 +57,172 @@ export function joinedDeleting({ cells, clock, token }: JoinedDeletingOptions): 
         throw badRequest(
           'this gateway has several clusters, and each would judge this condition by its own spans: use one that a single span can meet, such as user.id=4711',
         );
+      const admin = connect(client);
+      const plan = await DeletionPlan.load(admin, executor);
       const where = formatQuery({ traces: query.traces, lastMs: null });
-      const body = Buffer.from(JSON.stringify({ where, from: timeText(time.fromNs), to: timeText(time.toNs) }));
+      const body = { where, from: timeText(time.fromNs), to: timeText(time.toNs) };
       const found = new Set<string>();
       const uncopied = new Set<string>();
-      for (const cell of cells()) {
-        const asked = { method: 'POST', path: `${path}/found`, accept: 'application/x-ndjson', body, signal } as const;
-        let [spans, matching, isWhole] = [0, 0, false];
-        for await (const line of linesIn((await ask(cell, client, asked)).body)) {
-          const part = line as DeletablePart | DeletableTraces;
-          for (const id of part.uncopied) uncopied.add(`${cell.name}/${id}`);
-          isWhole = !('traceIds' in part);
-          if (!('traceIds' in part)) continue;
-          const traceIds = part.traceIds.filter((id) => !found.has(id));
+      const isById = /^trace:[\da-f]{32}$/.test(where);
+      const gaps = [...listGoneGaps(admin), ...(isById ? [] : plan.findHeldRemainders())];
+      const createPart = (added: Pick<FoundToDelete, 'traceIds' | 'spans' | 'matching'>): FoundToDelete => ({
+        ...added,
+        searchedToNs: null,
+        uncopied: [...uncopied],
+        gaps: [...gaps],
+      });
+      let previous = { spans: 0, matching: 0 };
+      for await (const { cell, line } of searchCells(admin, body, signal)) {
+        for (const id of line.uncopied) uncopied.add(`${cell}/${id}`);
+        if ('traceIds' in line) {
+          const traceIds = line.traceIds.filter((id) => !found.has(id));
           for (const id of traceIds) found.add(id);
-          yield {
-            ...{ traceIds, spans: part.spans - spans, matching: part.matching - matching, searchedToNs: null },
-            uncopied: [...uncopied],
-          };
-          ({ spans, matching } = part);
+          yield createPart({
+            traceIds,
+            spans: line.spans - previous.spans,
+            matching: line.matching - previous.matching,
+          });
+          previous = line;
+        } else {
+          gaps.push(...readCellGaps(cell, line));
+          previous = { spans: 0, matching: 0 };
         }
-        if (!isWhole) throw new QuorateError('unavailable', `the answer of cell ${cell.name} broke off: retry`);
       }
+      yield { ...createPart({ traceIds: [], spans: 0, matching: 0 }), ...plan.describeUnfinished(found) };
     },
-    async erase({ traceIds, spans, ticket }, client) {
-      const query = new URLSearchParams({ spans: String(spans), ...(ticket === null ? {} : { ticket }) }).toString();
-      const asked: Asked = {
-        method: 'POST',
-        path: `${path}?${query}`,
-        type: 'application/octet-stream',
-        body: traceIds,
-      };
-      const done: Deletion[] = [];
-      for (const cell of cells()) {
-        const deletion = await erase(cell, client, asked).catch((error: unknown) => {
-          throw inPart(done, cell.name, errorOf(error));
-        });
-        done.push(inCell(cell.name, deletion));
+
+    async erase(requested, client) {
+      const admin = connect(client);
+      const plan = await DeletionPlan.load(admin, executor);
+      const order = plan.resolveOrder(requested);
+      const results: DeletionResult[] = [];
+      // One cell at a time: if one reports a hold that was placed after the check, the remaining cells keep their spans.
+      for (const cell of admin.cells) {
+        try {
+          for (const earlier of plan.listCatchUpOrders(cell.name, order)) await eraseInCell(cell, earlier, clock);
+          const result = await eraseInCell(cell, order, clock);
+          results.push({ ...qualify(cell.name, result), gaps: readCellGaps(cell.name, result) });
+        } catch (error) {
+          throw createPartialError(admin.cells.slice(0, results.length), cell, error);
+        }
       }
-      const [first] = done;
+      const [first] = results;
       if (first === undefined) throw new QuorateError('unavailable', 'this gateway has no cells now: retry later');
-      return { ...first, nodes: done.flatMap(({ nodes }) => nodes) };
+      return {
+        ...first,
+        nodes: results.flatMap(({ nodes }) => nodes),
+        archive: mergeCleanedFiles(results),
+        gaps: [...listGoneGaps(admin), ...results.flatMap(readGaps)],
+      };
     },
+
     async all(client) {
-      const lists = await Promise.all(
-        cells().map(async (cell) => {
-          const answer = await text((await ask(cell, client, { path })).body);
-          const { deletions } = JSON.parse(answer) as { readonly deletions: readonly Deletion[] };
-          return deletions.map((deletion) => inCell(cell.name, deletion));
-        }),
+      const lists = await connect(client).require('the list of deletions is incomplete', (cell) =>
+        cell.json<{ readonly deletions: readonly Deletion[] }>({ path }),
       );
-      return lists.flat().toSorted((one, other) => other.atMs - one.atMs);
+      return lists
+        .flatMap(({ cell, value }) => value.deletions.map((deletion) => qualify(cell.name, deletion)))
+        .toSorted((one, other) => other.atMs - one.atMs);
     },
   };
 }
 
-const inCell = (cell: string, deletion: Deletion): Deletion => ({
+/** Yields the lines of each cell in turn. A cell's last line has its totals, and no `traceIds`. */
+async function* searchCells(
+  admin: CellAdmin,
+  body: object,
+  signal: AbortSignal,
+): AsyncGenerator<{ readonly cell: string; readonly line: DeletablePart | DeletableTraces }, void, void> {
+  const summary = 'nothing was deleted, because the search failed';
+  // All searches start first: once the response to the client streams, it can no longer report why a cell failed.
+  const { results, failures } = await admin.settle((cell) =>
+    cell.open({ method: 'POST', path: `${path}/found`, accept: 'application/x-ndjson', body, signal }),
+  );
+  try {
+    if (failures.length > 0) throw createCellsError(summary, failures);
+    for (const { cell, value } of results) {
+      try {
+        let isComplete = false;
+        for await (const line of readJsonLines<DeletablePart | DeletableTraces>(value)) {
+          isComplete = !('traceIds' in line);
+          yield { cell: cell.name, line };
+        }
+        if (!isComplete) throw new Error('the response was truncated');
+      } catch (error) {
+        throw createCellsError(summary, [toCellFailure(cell, error)]);
+      }
+    }
+  } finally {
+    for (const { value } of results) value.destroy();
+  }
+}
+
+/** Retries for a while, so that a leader election does not leave the deletion unfinished. */
+async function eraseInCell(
+  cell: AdminCell,
+  { traceIds, spans, ticket }: CellOrder,
+  clock: Clock,
+): Promise<DeletionResult> {
+  const query = new URLSearchParams({ spans: String(spans), ...(ticket !== null && { ticket }) }).toString();
+  const untilMs = clock.monotonicMs() + limits.writeDeadlineMs;
+  for (;;) {
+    try {
+      return await cell.json<DeletionResult>({ method: 'POST', path: `${path}?${query}`, body: traceIds });
+    } catch (error) {
+      const isPermanent = error instanceof QuorateError && !errorCodes[error.code].retryable;
+      if (isPermanent || clock.monotonicMs() >= untilMs) throw error;
+      await new Pause(clock).for(limits.memberLookMsMin);
+    }
+  }
+}
+
+function createPartialError(done: readonly AdminCell[], failed: AdminCell, error: unknown): QuorateError {
+  const deletedIn = done.map(({ name }) => name);
+  const summary =
+    done.length === 0
+      ? 'no cell has confirmed the deletion'
+      : `the traces were deleted only in ${formatCells(deletedIn)}: resolve the cause, then repeat the same request to complete the deletion`;
+  return createCellsError(summary, [toCellFailure(failed, error)], { deletedIn });
+}
+
+const readCellGaps = (cell: string, response: Pick<DeletionResult, 'gaps'>): DeletionGap[] =>
+  readGaps(response).map((gap) => ({ ...gap, cell }));
+
+const listGoneGaps = ({ gone }: CellAdmin): DeletionGap[] =>
+  gone.map(({ cell }) => ({
+    ...createGap(
+      'cell',
+      [cell],
+      'The state of this cell is "gone", so it was skipped. Set it to "read" and repeat the deletion, or remove it from the cells file if its disks and archive no longer exist.',
+    ),
+    cell,
+  }));
+
+/** Adds the name of the cell, because deletion numbers and node IDs are unique only within it. */
+const qualify = (cell: string, deletion: Deletion): Deletion => ({
   ...deletion,
   cell,
   nodes: deletion.nodes.map((node) => ({ ...node, id: `${cell}/${node.id}` })),
 });
 
-function inPart(done: readonly Deletion[], failed: string, error: Error): Error {
-  if (done.length === 0) return error;
-  const names = done.map(({ cell }) => cell).join(', ');
-  const code = error instanceof QuorateError ? error.code : 'unavailable';
-  return new QuorateError(
-    code,
-    `the traces were deleted in ${names}, but ${failed} may still have them: send the same request again (${error.message})`,
-  );
+function mergeCleanedFiles(deletions: readonly Deletion[]): CleanedFiles | null {
+  const archives = deletions.flatMap(({ cell, archive }) => (archive === null ? [] : [{ ...archive, cell }]));
+  if (archives.length === 0) return null;
+  const times = archives.map(({ sinceMs }) => sinceMs);
+  const failures = archives.flatMap(({ cell, failure }) => (failure === null ? [] : [`cell ${cell}: ${failure}`]));
+  return {
+    files: archives.reduce((sum, { files }) => sum + files, 0),
+    left: archives.reduce((sum, { left }) => sum + left, 0),
+    sinceMs: times.every((time) => time !== null) ? Math.max(...times) : null,
+    failure: failures.length === 0 ? null : failures.join('; '),
+  };
 }
 
-/** The JSON of each line. */
-async function* linesIn(body: Readable): AsyncGenerator<unknown, void, void> {
+async function* readJsonLines<Line>(body: Readable): AsyncGenerator<Line, void, void> {
   let rest = '';
   for await (const piece of body.setEncoding('utf8') as AsyncIterable<string>) {
     const lines = (rest + piece).split('\n');
     rest = lines.pop() ?? '';
-    for (const line of lines) yield JSON.parse(line) as unknown;
+    for (const line of lines) yield JSON.parse(line) as Line;
   }
 }

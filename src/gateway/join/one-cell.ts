@@ -4,15 +4,12 @@ import type { Cell, CellRequest } from '../cell.ts';
 import type { MemberAnswer } from '../member.ts';
 
 /** Whether a route of the nodes is about one cluster. */
-export const isAboutCluster = (route: string): boolean => /^\/api\/v1\/(cluster|log)\b/.test(route);
+export const isAboutCluster = (route: string): boolean => /^\/api\/v1\/(cluster|log|deletions\/traces)\b/.test(route);
 
-/** Each cell has its own: those of the first one would look like all. */
-const isList = (path: string): boolean => path.startsWith('/api/v1/cluster/holds');
-
-/** Without a name, the first cell answers. A change needs a name if there are several, and so does a list. */
+/** Without a name, the first cell answers. A change needs a name if there are several. */
 export async function askOneCell(cells: readonly Cell[], request: CellRequest): Promise<MemberAnswer> {
   const name = new URL(request.path, 'http://gateway').searchParams.get('cell');
-  const isAny = name === null && (cells.length === 1 || (request.kind === 'read' && !isList(request.path)));
+  const isAny = name === null && (cells.length === 1 || request.kind === 'read');
   const cell = isAny ? cells[0] : cells.find((one) => one.name === name);
   if (cell !== undefined)
     return cell.request({ ...request, isForLeader: isAboutCluster(new URL(request.path, 'http://gateway').pathname) });

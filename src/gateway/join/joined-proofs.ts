@@ -1,0 +1,71 @@
+/**
+ * Checkpoints and proofs across cells. Each cell has its own hash chain, so a checkpoint has one line per cell, and a proof is the
+ * concatenation of the proofs of all cells that store the trace.
+ */
+import { QuorateError } from '../../errors.ts';
+import { type CellAdmin, type CellFailure, createCellsError } from './cell-admin.ts';
+
+interface JoinedCheckpoint {
+  /** One line per cell, without a final newline. */
+  readonly checkpoint: string;
+  /** Cells that have no archive file with proofs, and therefore no line. */
+  readonly cellsWithoutProofs: readonly string[];
+}
+
+interface Proof {
+  readonly proof: string | null;
+  /** Stored spans of the trace that the proof does not include. */
+  readonly unproven: number;
+  /** When those become provable; null if they never will. */
+  readonly provableFromMs: number | null;
+}
+
+interface JoinedProof extends Proof {
+  /** The cells that store the trace. */
+  readonly cells: readonly (Omit<Proof, 'proof'> & { readonly cell: string })[];
+}
+
+const isNotFound = ({ error }: CellFailure): boolean => error.code === 'not-found';
+
+export async function createCheckpoint(admin: CellAdmin): Promise<JoinedCheckpoint> {
+  const { results, failures } = await admin.settle((cell) =>
+    cell.json<Pick<JoinedCheckpoint, 'checkpoint'>>({ path: '/api/v1/cluster/checkpoint' }),
+  );
+  const checkpoint = results.map(({ value }) => value.checkpoint).join('\n');
+  const missed = [...failures.filter((failure) => !isNotFound(failure)), ...admin.gone];
+  // The lines of the other cells are valid, and an auditor should not lose them.
+  if (missed.length > 0) throw createCellsError('the checkpoint is incomplete', missed, { checkpoint });
+  if (results.length === 0)
+    throw new QuorateError(
+      'not-found',
+      'no cell has an archive file with proofs yet: start all nodes with --archive and --archive-proofs, and wait for the next file',
+    );
+  return { checkpoint, cellsWithoutProofs: failures.map(({ cell }) => cell) };
+}
+
+export async function proveTrace(admin: CellAdmin, traceId: string, signal: AbortSignal): Promise<JoinedProof> {
+  const { results, failures } = await admin.settle((cell) =>
+    cell.json<Proof>({ path: `/api/v1/cluster/proofs/${traceId}`, signal }),
+  );
+  const missed = [...failures.filter((failure) => !isNotFound(failure)), ...admin.gone];
+  if (missed.length > 0) throw createCellsError(`a proof of trace ${traceId} could omit spans`, missed);
+  if (results.length === 0)
+    throw new QuorateError(
+      'not-found',
+      `no cell stores a span of trace ${traceId}: check the trace ID; the trace may also have expired`,
+    );
+  const proofs = results.flatMap(({ value }) => value.proof ?? []);
+  const cells = results.map(({ cell, value: { unproven, provableFromMs } }) => ({
+    cell: cell.name,
+    unproven,
+    provableFromMs,
+  }));
+  const pending = cells.filter(({ unproven }) => unproven > 0);
+  const times = (pending.length > 0 ? pending : cells).map(({ provableFromMs }) => provableFromMs);
+  return {
+    proof: proofs.length === 0 ? null : proofs.join(''),
+    unproven: pending.reduce((sum, { unproven }) => sum + unproven, 0),
+    provableFromMs: times.every((time) => time !== null) ? Math.max(...times) : null,
+    cells,
+  };
+}

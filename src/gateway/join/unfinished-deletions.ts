@@ -1,0 +1,66 @@
+/**
+ * Finds deletions that some cells have recorded and others have not. The cells keep the IDs of deleted traces forever, so a stateless gateway
+ * can complete a deletion even when the spans that matched its condition are gone.
+ */
+import { ErasedTraceTable } from '../../store/erased-traces.ts';
+import type { DeletionList } from '../../store/log/deletion-list.ts';
+import { finishedDeletions, traceIdBytes } from '../../store/log/erase-record.ts';
+
+export interface UnfinishedDeletion {
+  /** All traces of the deletion, in hex. */
+  readonly traceIds: readonly string[];
+  readonly spans: number;
+  readonly ticket: string | null;
+  /** By cell name: the traces that it has not deleted. A trace is listed only under the newest deletion that has it. */
+  readonly missing: ReadonlyMap<string, readonly string[]>;
+}
+
+/** Returns the newest deletion first. `lists` is keyed by cell name. A job that can pause (Executor.run). */
+export function* findUnfinishedDeletions(
+  lists: ReadonlyMap<string, Pick<DeletionList, 'parts'>>,
+): Generator<void, UnfinishedDeletion[], void> {
+  const tables: { readonly cell: string; readonly table: ErasedTraceTable }[] = [];
+  for (const [cell, { parts }] of lists) {
+    const table = new ErasedTraceTable();
+    tables.push({ cell, table });
+    for (const part of parts) {
+      table.take(part);
+      yield;
+    }
+  }
+  const deletions = [...lists.values()]
+    .flatMap(({ parts }) => finishedDeletions(parts))
+    .toSorted((a, b) => (b[0]?.atMs ?? 0) - (a[0]?.atMs ?? 0));
+  const listed = new Set<string>();
+  const unfinished: UnfinishedDeletion[] = [];
+  for (const parts of deletions) {
+    const missing = new Map<string, string[]>();
+    for (const { traceIds } of parts) {
+      for (let at = 0; at < traceIds.length; at += traceIdBytes) {
+        const lagging = tables.filter(({ table }) => !table.has(traceIds, at));
+        if (lagging.length === 0) continue;
+        const traceId = formatTraceId(traceIds, at);
+        if (listed.has(traceId)) continue;
+        listed.add(traceId);
+        for (const { cell } of lagging) {
+          const own = missing.get(cell) ?? [];
+          own.push(traceId);
+          missing.set(cell, own);
+        }
+      }
+      yield;
+    }
+    const [first] = parts;
+    if (first === undefined || missing.size === 0) continue;
+    const traceIds = parts.flatMap((part) => formatTraceIds(part.traceIds));
+    unfinished.push({ traceIds, spans: first.spans, ticket: first.ticket, missing });
+  }
+  return unfinished;
+}
+
+const formatTraceId = (bytes: Uint8Array, at: number): string =>
+  Buffer.from(bytes.buffer, bytes.byteOffset + at, traceIdBytes).toString('hex');
+
+/** Converts concatenated binary IDs to hex. */
+export const formatTraceIds = (bytes: Uint8Array): string[] =>
+  Array.from({ length: bytes.length / traceIdBytes }, (_, index) => formatTraceId(bytes, index * traceIdBytes));

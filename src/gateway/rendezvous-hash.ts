@@ -1,0 +1,33 @@
+/**
+ * Assigns traces to cells by weighted rendezvous hashing. Adding or removing a cell reassigns only the traces that it gains or loses.
+ *
+ * The result depends only on the trace ID and on the names and weights of the cells. Gateways of different versions must agree on it,
+ * so the hash function must never change.
+ */
+import { crc32 } from '../platform/digest.ts';
+import { type Fingerprint, mixed } from '../store/blocks/fingerprint.ts';
+
+export interface WeightedCell {
+  readonly name: string;
+  readonly weight: number;
+}
+
+/** Returns a function that selects the cell for a trace. `cells` must not be empty. */
+export function createCellSelector<Cell extends WeightedCell>(cells: readonly Cell[]): (trace: Fingerprint) => Cell {
+  // The order of the cells file must not break ties.
+  const candidates = cells
+    .toSorted((a, b) => (a.name < b.name ? -1 : 1))
+    .map((cell) => ({ cell, weight: cell.weight, seed: crc32(Buffer.from(cell.name)) }));
+  return (trace) => {
+    let selected = cells[0] as Cell;
+    let highest = 0;
+    for (const { cell, weight, seed } of candidates) {
+      const uniform = (mixed(mixed(seed) ^ trace) + 0.5) / 2 ** 32;
+      const score = -weight / Math.log(uniform);
+      if (score <= highest) continue;
+      selected = cell;
+      highest = score;
+    }
+    return selected;
+  };
+}

@@ -1,0 +1,63 @@
+/** Splits an export into smaller ones. Spans, scopes and resources keep their bytes and order, so no part is larger than the export. */
+import type { Scope, WalkedExport } from '../otlp/walk.ts';
+import { putBytes, putTagged, taggedSize } from '../otlp/wire.ts';
+
+const resourceSpansField = 1;
+/** `scope_spans` in ResourceSpans, and `spans` in ScopeSpans. */
+const childField = 2;
+const spansPerPause = 4_096;
+
+/** A message under construction: its own fields, its children, and the encoded size of both. */
+interface Message<Child> {
+  readonly fields: Uint8Array;
+  readonly children: Child[];
+  size: number;
+}
+
+/** Encodes an export with the spans at `rows` of `walked`, in ascending order. A job that can pause (Executor.run). */
+export function* extractSpans(
+  request: Uint8Array,
+  walked: WalkedExport,
+  rows: readonly number[],
+): Generator<void, Uint8Array, void> {
+  const { start, end } = walked.spans;
+  const resources = groupRows(walked, rows);
+  const part = Buffer.allocUnsafe(resources.reduce((sum, { size }) => sum + taggedSize(resourceSpansField, size), 0));
+  let at = 0;
+  let written = 0;
+  for (const resource of resources) {
+    at = putBytes(part, putTagged(part, at, resourceSpansField, resource.size), resource.fields);
+    for (const scope of resource.children) {
+      at = putBytes(part, putTagged(part, at, childField, scope.size), scope.fields);
+      for (const row of scope.children) {
+        const span = request.subarray(start[row], end[row]);
+        at = putBytes(part, putTagged(part, at, childField, span.length), span);
+        written += 1;
+        if (written % spansPerPause === 0) yield;
+      }
+    }
+  }
+  return part;
+}
+
+function groupRows({ scopes, spans }: WalkedExport, rows: readonly number[]): Message<Message<number>>[] {
+  const resources: Message<Message<number>>[] = [];
+  for (let next = 0; next < rows.length;) {
+    const scopeIndex = spans.scope[rows[next] as number] as number;
+    const { resourceBytes, scopeBytes } = scopes[scopeIndex] as Scope;
+    const scope: Message<number> = { fields: scopeBytes, children: [], size: scopeBytes.length };
+    for (let row = rows[next]; row !== undefined && spans.scope[row] === scopeIndex; row = rows[(next += 1)]) {
+      scope.children.push(row);
+      scope.size += taggedSize(childField, (spans.end[row] as number) - (spans.start[row] as number));
+    }
+    let resource = resources.at(-1);
+    // All scopes of a resource share one `resourceBytes` object.
+    if (resource?.fields !== resourceBytes) {
+      resource = { fields: resourceBytes, children: [], size: resourceBytes.length };
+      resources.push(resource);
+    }
+    resource.children.push(scope);
+    resource.size += taggedSize(childField, scope.size);
+  }
+  return resources;
+}

@@ -1,0 +1,180 @@
+/**
+ * Routes spans to cells by trace ID. A cell applies per-service --archive-keep rules only to its own spans, so a trace is kept whole only
+ * if one cell has all of it.
+ *
+ * Availability comes first: if the owner of a trace is down, full or slow, its spans fail over to the next cell in the trace's rendezvous
+ * order, and are counted. An export is acknowledged only after all its parts are.
+ */
+import type { Acknowledgement } from '../api/otlp/intake.ts';
+import type { Meters } from '../api/meters.ts';
+import { errorCodes, QuorateError } from '../errors.ts';
+import { type ClientLimits, limits } from '../limits.ts';
+import { noSpanLimits, type SpanLimits } from '../otlp/span-fault.ts';
+import { type WalkedExport, walkingExport } from '../otlp/walk.ts';
+import { WireError } from '../otlp/wire.ts';
+import type { Clock } from '../platform/clock.ts';
+import { type Executor, finish } from '../platform/executor.ts';
+import { Pause } from '../platform/pause.ts';
+import { fingerprintAt } from '../store/blocks/fingerprint.ts';
+import type { Cell } from './cell.ts';
+import { createCellSelector } from './rendezvous-hash.ts';
+import { extractSpans } from './split-export.ts';
+
+export type RoutedCell = Pick<Cell, 'name' | 'weight' | 'takesSpans' | 'mayKeepByService' | 'request'>;
+
+/** Sends an export to one cell. `isSecondTry`: another cell may have stored these spans. */
+export type SendPart = (part: Uint8Array, cell: RoutedCell, isSecondTry: boolean) => Promise<Acknowledgement>;
+
+export interface TraceRouterOptions {
+  readonly clock: Clock;
+  readonly executor: Pick<Executor, 'run'>;
+  readonly meters: Pick<Meters, 'counters' | 'gauge' | 'spans'>;
+  readonly limits: Pick<ClientLimits, 'spansPerRequestMax'>;
+  readonly cells: { readonly writable: readonly RoutedCell[] };
+}
+
+/** One export on its way to the cells. */
+interface Delivery {
+  readonly request: Uint8Array;
+  readonly walked: WalkedExport;
+  /** The cells that accepted exports when it arrived. */
+  readonly cells: readonly RoutedCell[];
+  readonly send: SendPart;
+}
+
+const spansPerPause = 4_096;
+
+export class TraceRouter {
+  readonly #options: TraceRouterOptions;
+  readonly #spanLimits: SpanLimits;
+  /** By the name of the cell that owns the spans. */
+  readonly #failoverSpans = new Map<string, number>();
+
+  constructor(options: TraceRouterOptions) {
+    const { cells, meters } = options;
+    this.#options = options;
+    // Nodes enforce their own limits. These two bound the memory of the walk, and no node accepts larger spans.
+    const { spansPerRequestMax } = options.limits;
+    this.#spanLimits = { ...noSpanLimits, spanBytesMax: limits.spanBytesMax, spansPerRequestMax };
+    meters.gauge(
+      'quorate_gateway_trace_routing',
+      '1 while this gateway routes spans by trace ID, because a cell has per-service --archive-keep rules or has not reported its rules yet.',
+      () => Number(this.isRequired),
+    );
+    meters.counters(
+      'cell',
+      'quorate_gateway_failover_spans_total',
+      'Spans that belong in this cell by trace ID, but were sent to another one because it was down, full or slow.',
+      () => Object.fromEntries([...cells.writable.map(({ name }) => [name, 0] as const), ...this.#failoverSpans]),
+    );
+  }
+
+  /** Whether exports must be routed by trace ID. */
+  get isRequired(): boolean {
+    const { writable } = this.#options.cells;
+    return writable.length > 1 && writable.some((cell) => cell.mayKeepByService);
+  }
+
+  /** Resolves with null, without sending anything, if the export is malformed or has no valid span. Any node can explain why. */
+  async write(request: Uint8Array, send: SendPart): Promise<Acknowledgement | null> {
+    const walked = await this.#run(request, walkingExport(request, this.#spanLimits)).catch((error: unknown) => {
+      if (error instanceof WireError) return null;
+      throw error;
+    });
+    if (walked === null || walked.spanCount === 0) return null;
+    const delivery = { request, walked, send, cells: this.#options.cells.writable };
+    const rows = Array.from({ length: walked.spanCount }, (_, row) => row);
+    const owners = await this.#run(request, assignRows(delivery, rows, delivery.cells));
+    const stored = await mergeAcknowledgements([...owners].map(([owner, own]) => this.#deliver(delivery, owner, own)));
+    const { count, firstReason, byFault } = walked.rejected;
+    if (firstReason === null) return stored;
+    this.#options.meters.spans(0, byFault);
+    return { ...stored, rejectedSpans: stored.rejectedSpans + count, message: firstReason };
+  }
+
+  async #deliver(delivery: Delivery, owner: RoutedCell, rows: readonly number[]): Promise<Acknowledgement> {
+    const others = delivery.cells.filter((cell) => cell !== owner);
+    const findAvailable = (): readonly RoutedCell[] => others.filter((cell) => cell.takesSpans);
+    const failOver = async (cells: readonly RoutedCell[], isSecondTry: boolean): Promise<Acknowledgement> => {
+      this.#failoverSpans.set(owner.name, (this.#failoverSpans.get(owner.name) ?? 0) + rows.length);
+      const parts = await this.#run(delivery.request, assignRows(delivery, rows, cells));
+      return mergeAcknowledgements([...parts].map(([cell, own]) => this.#send(delivery, cell, own, isSecondTry)));
+    };
+    if (!owner.takesSpans && findAvailable().length > 0) return failOver(findAvailable(), false);
+
+    const first = this.#send(delivery, owner, rows, false);
+    if (others.length === 0) return first;
+    const patience = new Pause(this.#options.clock);
+    try {
+      const acknowledgement = await Promise.race([first, patience.for(limits.cellPatienceMs)]);
+      if (acknowledgement !== undefined) return acknowledgement;
+    } catch (error) {
+      // A client that exceeds its allowance gets no second one in another cell.
+      if (!isRetryable(error) || error.client !== null) throw error;
+    } finally {
+      patience.end();
+    }
+    // The first request is not cancelled: if a slow owner stores the spans after all, the trace stays whole.
+    const second = failOver(findAvailable().length > 0 ? findAvailable() : others, true);
+    return Promise.any([first, second]).catch(() => second);
+  }
+
+  async #send(
+    { request, walked, send }: Delivery,
+    cell: RoutedCell,
+    rows: readonly number[],
+    isSecondTry: boolean,
+  ): Promise<Acknowledgement> {
+    if (rows.length === walked.spanCount && walked.rejected.count === 0) return send(request, cell, isSecondTry);
+    const acknowledgement = await send(
+      await this.#run(request, extractSpans(request, walked, rows)),
+      cell,
+      isSecondTry,
+    );
+    // The node numbers the spans of its part, but the client knows only their positions in the export.
+    const message = acknowledgement.message.replace(
+      /^span (\d+):/,
+      (_, position: string) => `span ${rows[Number(position)] ?? position}:`,
+    );
+    return { ...acknowledgement, message };
+  }
+
+  async #run<Result>(request: Uint8Array, job: Iterator<void, Result, void>): Promise<Result> {
+    return request.length < limits.smallBytes ? finish(job) : this.#options.executor.run(job);
+  }
+}
+
+/** Groups the rows by the cell that ranks highest for their trace. */
+function* assignRows(
+  { request, walked }: Delivery,
+  rows: readonly number[],
+  cells: readonly RoutedCell[],
+): Generator<void, Map<RoutedCell, number[]>, void> {
+  const selectCell = createCellSelector(cells);
+  const view = new DataView(request.buffer, request.byteOffset, request.byteLength);
+  const groups = new Map<RoutedCell, number[]>();
+  for (const [at, row] of rows.entries()) {
+    const cell = selectCell(fingerprintAt(view, walked.spans.traceIdAt[row] as number));
+    const group = groups.get(cell);
+    if (group === undefined) groups.set(cell, [row]);
+    else group.push(row);
+    if ((at + 1) % spansPerPause === 0) yield;
+  }
+  return groups;
+}
+
+const isRetryable = (error: unknown): error is QuorateError =>
+  error instanceof QuorateError && errorCodes[error.code].retryable;
+
+/** Rejects if any part failed. A retryable error takes precedence, because any other makes the client drop all its spans. */
+async function mergeAcknowledgements(parts: readonly Promise<Acknowledgement>[]): Promise<Acknowledgement> {
+  const results = await Promise.allSettled(parts);
+  const errors = results.flatMap((result): unknown[] => (result.status === 'rejected' ? [result.reason] : []));
+  if (errors.length > 0) throw errors.find(isRetryable) ?? errors[0];
+  const all = await Promise.all(parts);
+  return {
+    mode: all.some(({ mode }) => mode === 'ap') ? 'ap' : 'cp',
+    rejectedSpans: all.reduce((sum, { rejectedSpans }) => sum + rejectedSpans, 0),
+    message: all.find(({ message }) => message !== '')?.message ?? '',
+  };
+}

@@ -1,0 +1,139 @@
+/** Legal holds through a gateway cover every cell, or name the cells that they missed. */
+import { afterAll, afterEach, beforeAll, expect, test } from 'vitest';
+import { run } from '../../cli/run-quorate.ts';
+import {
+  call,
+  createTraceId,
+  failedIn,
+  type Fault,
+  noSuchPath,
+  type ProxiedCell,
+  ProxiedCells,
+} from '../proxied-cells.ts';
+
+const path = '/api/v1/cluster/holds';
+let setup: ProxiedCells<'a' | 'b' | 'plain'>;
+let a: ProxiedCell;
+let b: ProxiedCell;
+let url: string;
+
+beforeAll(async () => {
+  setup = await ProxiedCells.start({ a: {}, b: {}, plain: null });
+  ({ a, b } = setup.cells);
+  ({ url } = await setup.startGateway({ a: 'write', b: 'write' }));
+});
+afterEach(() => setup.clearFaults());
+afterAll(() => setup.stop());
+
+async function storeIn(...cells: readonly ProxiedCell[]): Promise<string> {
+  const traceId = createTraceId();
+  for (const cell of cells) await cell.store(traceId);
+  return traceId;
+}
+
+/** The tickets of a trace in cells a and b. */
+const listTickets = (traceId: string): Promise<string[][]> =>
+  Promise.all(
+    [a, b].map(async (cell) => {
+      const holds = (await cell.call('GET', path)).body['holds'] as { traceId: string; ticket: string }[];
+      return holds.filter((hold) => hold.traceId === traceId).map(({ ticket }) => ticket);
+    }),
+  );
+
+test.each([
+  ['both cells', () => [a, b]],
+  ['the first cell', () => [a]],
+  ['the second cell', () => [b]],
+])('a trace stored in %s is held, listed once and released in every cell', async (_, getCells) => {
+  const traceId = await storeIn(...getCells());
+  const hold = expect.objectContaining({ traceId, ticket: 'case 1&2', cells: ['a', 'b'] }) as unknown;
+  expect(await call(url, 'POST', path, { traceId, ticket: 'case 1&2' })).toEqual({
+    status: 200,
+    body: { holds: [hold] },
+  });
+  expect(await listTickets(traceId)).toEqual([['case 1&2'], ['case 1&2']]);
+  const listed = (await call(url, 'GET', path)).body['holds'] as { traceId: string }[];
+  expect(listed.filter((one) => one.traceId === traceId)).toEqual([hold]);
+  expect(await call(url, 'DELETE', `${path}/${traceId}`)).toEqual({ status: 200, body: { holds: [] } });
+  expect(await listTickets(traceId)).toEqual([[], []]);
+  expect((await call(url, 'DELETE', `${path}/${traceId}`)).status).toBe(404);
+});
+
+test('an unknown trace or a malformed request is rejected, and holds nothing', async () => {
+  const traceId = createTraceId();
+  expect((await call(url, 'POST', path, { traceId, ticket: 'x' })).status).toBe(404);
+  expect((await call(url, 'POST', path, { traceId })).status).toBe(400);
+  expect((await call(url, 'POST', `${path}?cell=z`, { traceId, ticket: 'x' })).status).toBe(400);
+  expect(await listTickets(traceId)).toEqual([[], []]);
+});
+
+test('the cell parameter selects one cell, and a release needs a ticket if the cells have different ones', async () => {
+  const traceId = await storeIn(a, b);
+  await call(url, 'POST', `${path}?cell=a`, { traceId, ticket: 'one' });
+  await call(url, 'POST', `${path}?cell=b`, { traceId, ticket: 'two' });
+  for (const query of ['', '?ticket=three'])
+    expect((await call(url, 'DELETE', `${path}/${traceId}${query}`)).status).toBe(409);
+  expect(await listTickets(traceId)).toEqual([['one'], ['two']]);
+  expect((await call(url, 'DELETE', `${path}/${traceId}?ticket=two`)).body).toMatchObject({
+    holds: [{ ticket: 'one' }],
+  });
+  expect(await listTickets(traceId)).toEqual([['one'], []]);
+});
+
+test.each<[string, Fault, number]>([
+  ['is down', () => 'drop', 503],
+  ['predates holds', () => noSuchPath, 409],
+])('a cell that %s is named, and repeating the hold completes it', async (_, fault, status) => {
+  const traceId = await storeIn(a, b);
+  const hold = { traceId, ticket: 'x' };
+  b.fault = fault;
+  expect(await call(url, 'POST', path, hold)).toMatchObject(failedIn(status, ['b'], { holds: [{ cells: ['a'] }] }));
+  expect(await call(url, 'POST', path, { ...hold, traceId: createTraceId() })).toMatchObject(failedIn(status, ['b']));
+  expect(await call(url, 'GET', path)).toMatchObject(failedIn(status, ['b']));
+  expect(await call(url, 'DELETE', `${path}/${traceId}`)).toMatchObject(failedIn(status, ['b']));
+  expect(await listTickets(traceId)).toEqual([['x'], []]);
+  b.fault = null;
+  expect((await call(url, 'POST', path, hold)).status).toBe(200);
+  expect(await listTickets(traceId)).toEqual([['x'], ['x']]);
+});
+
+test('a release that fails in one cell can be repeated', async () => {
+  const traceId = await storeIn(a);
+  await call(url, 'POST', path, { traceId, ticket: 'x' });
+  b.fault = ({ method }) => (method === 'DELETE' ? 'drop' : null);
+  expect(await call(url, 'DELETE', `${path}/${traceId}`)).toMatchObject(failedIn(503, ['b']));
+  b.fault = null;
+  expect((await call(url, 'DELETE', `${path}/${traceId}`)).status).toBe(200);
+  expect(await listTickets(traceId)).toEqual([[], []]);
+});
+
+test('a gone cell is named, and the other cells are still held, listed and released', async () => {
+  const gateway = await setup.startGateway({ a: 'write', b: 'gone' });
+  const traceId = await storeIn(a, b);
+  expect(await call(gateway.url, 'POST', path, { traceId, ticket: 'x' })).toMatchObject(failedIn(409, ['b']));
+  const listed = await run(['trace', 'holds', '--url', gateway.url]);
+  expect(listed).toEqual({
+    code: 1,
+    stdout: expect.stringContaining(traceId),
+    stderr: expect.stringContaining('cell b'),
+  });
+  expect(await call(gateway.url, 'DELETE', `${path}/${traceId}`)).toMatchObject(failedIn(409, ['b']));
+  expect(await listTickets(traceId)).toEqual([[], []]);
+});
+
+test('a cell without an archive fails a hold only if it has spans of the trace or may get some', async () => {
+  const { plain } = setup.cells;
+  const writing = await setup.startGateway({ a: 'write', plain: 'write' });
+  const draining = await setup.startGateway({ a: 'write', plain: 'read' });
+  const hold = (at: string, traceId: string) => call(at, 'POST', path, { traceId, ticket: 'x' });
+  expect(await hold(writing.url, await storeIn(a))).toMatchObject(failedIn(409, ['plain']));
+  expect(await hold(draining.url, await storeIn(a, plain))).toMatchObject(failedIn(409, ['plain']));
+  expect((await hold(draining.url, await storeIn(a))).status).toBe(200);
+});
+
+test('a cell that has deleted the trace does not record a hold', async () => {
+  const traceId = await storeIn(a, b);
+  expect((await a.call('POST', '/api/v1/deletions', { traceId })).status).toBe(200);
+  expect(await call(url, 'POST', path, { traceId, ticket: 'x' })).toMatchObject(failedIn(409, ['a']));
+  expect(await listTickets(traceId)).toEqual([[], ['x']]);
+});

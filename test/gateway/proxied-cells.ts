@@ -1,0 +1,172 @@
+/** Real single-node cells behind a real gateway, with a proxy in front of each cell that injects faults. */
+import { once } from 'node:events';
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { createServer, type IncomingMessage, request as forward, type Server, type ServerResponse } from 'node:http';
+import type { AddressInfo } from 'node:net';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { pipeline } from 'node:stream';
+import { expect } from 'vitest';
+import type { ArchiveConfig } from '../../src/config/archive-flags.ts';
+import type { CellState } from '../../src/config/cells-file.ts';
+import { OneNode } from '../api/one-node.ts';
+import { eventually } from '../support/quorate-client.ts';
+import { OneGateway } from './one-gateway.ts';
+
+export interface JsonResponse {
+  readonly status: number;
+  readonly body: Readonly<Record<string, unknown>>;
+}
+
+/** Returns a response to send in place of the node's, `drop` to close the connection, or null to forward the request. */
+export type Fault = (request: IncomingMessage) => Promise<JsonResponse | 'drop' | null> | JsonResponse | 'drop' | null;
+
+export async function call(url: string, method: string, path: string, body?: object): Promise<JsonResponse> {
+  const content = body && { headers: { 'content-type': 'application/json' }, body: JSON.stringify(body) };
+  const response = await fetch(url + path, { method, ...content });
+  return { status: response.status, body: (await response.json()) as JsonResponse['body'] };
+}
+
+let lastId = 0;
+export const createTraceId = (): string => (lastId += 1).toString(16).padStart(32, '0');
+
+/** An OTLP/JSON export with one span for each trace. */
+export function createExport(traceIds: readonly string[], attributes: Readonly<Record<string, string>> = {}): object {
+  const time = `${Date.now()}000000`;
+  const spans = traceIds.map((traceId) => ({
+    traceId,
+    spanId: createTraceId().slice(16),
+    name: 'GET /cart',
+    startTimeUnixNano: time,
+    endTimeUnixNano: time,
+    attributes: Object.entries(attributes).map(([key, stringValue]) => ({ key, value: { stringValue } })),
+  }));
+  return { resourceSpans: [{ scopeSpans: [{ spans }] }] };
+}
+
+export class ProxiedCell {
+  readonly name: string;
+  readonly node: OneNode;
+  fault: Fault | null = null;
+  readonly #proxy: Server;
+
+  private constructor(name: string, node: OneNode) {
+    this.name = name;
+    this.node = node;
+    this.#proxy = createServer((request, response) => void this.#handle(request, response));
+  }
+
+  static async start(name: string, archive: ArchiveConfig | null): Promise<ProxiedCell> {
+    const cell = new ProxiedCell(name, await OneNode.start({ archive }));
+    await once(cell.#proxy.listen(0, '127.0.0.1'), 'listening');
+    if (archive !== null)
+      await eventually('the archive to begin', async () =>
+        JSON.stringify(await cell.call('GET', '/api/v1/cluster')).includes('"holdsBack":true'),
+      );
+    return cell;
+  }
+
+  get proxyUrl(): string {
+    return `http://127.0.0.1:${(this.#proxy.address() as AddressInfo).port}`;
+  }
+
+  /** Bypasses the gateway and the proxy, like the methods below. */
+  call(method: string, path: string, body?: object): Promise<JsonResponse> {
+    return call(this.node.url, method, path, body);
+  }
+
+  async store(traceId: string, attributes: Readonly<Record<string, string>> = {}): Promise<void> {
+    expect((await this.call('POST', '/v1/traces', createExport([traceId], attributes))).status).toBe(200);
+  }
+
+  async has(traceId: string): Promise<boolean> {
+    const { status } = await this.call('GET', `/api/v1/traces/${traceId}`);
+    expect([200, 404]).toContain(status);
+    return status === 200;
+  }
+
+  async #handle(request: IncomingMessage, response: ServerResponse): Promise<void> {
+    // Health checks always pass, so that the gateway does not back off from a cell that the next test needs.
+    const injected = request.url === '/api/v1/cluster' ? null : ((await this.fault?.(request)) ?? null);
+    if (injected === 'drop') return void response.destroy();
+    if (injected !== null) {
+      request.resume();
+      return void response.writeHead(injected.status).end(`${JSON.stringify(injected.body)}\n`);
+    }
+    const { method, headers, url } = request;
+    const upstream = forward(`${this.node.url}${url}`, { method, headers, agent: false }, (reply) =>
+      pipeline(reply, response.writeHead(reply.statusCode ?? 502, reply.headers), () => undefined),
+    );
+    pipeline(request, upstream, (error) => error && response.destroy());
+  }
+
+  async stop(): Promise<void> {
+    this.#proxy.closeAllConnections();
+    this.#proxy.close();
+    await this.node.stop();
+  }
+}
+
+type ArchiveOverrides = Partial<Omit<ArchiveConfig, 'place'>> | null;
+
+export class ProxiedCells<Name extends string> {
+  readonly directory: string;
+  readonly cells: Readonly<Record<Name, ProxiedCell>>;
+  readonly #gateways: OneGateway[] = [];
+
+  private constructor(directory: string, cells: Readonly<Record<Name, ProxiedCell>>) {
+    this.directory = directory;
+    this.cells = cells;
+  }
+
+  /** `archives`: by cell name; null for a cell without an archive. */
+  static async start<Name extends string>(archives: Record<Name, ArchiveOverrides>): Promise<ProxiedCells<Name>> {
+    const directory = mkdtempSync(join(tmpdir(), 'quorate-proxied-cells-'));
+    const cells = await Promise.all(
+      Object.entries<ArchiveOverrides>(archives).map(async ([name, overrides]) => {
+        const defaults = { place: join(directory, name), everyMs: 3_600_000, keep: [], duckdb: null };
+        return [name, await ProxiedCell.start(name, overrides && { ...defaults, ...overrides })];
+      }),
+    );
+    return new ProxiedCells(directory, Object.fromEntries(cells) as Record<Name, ProxiedCell>);
+  }
+
+  /** Starts a gateway whose cells file has these cells, and resolves with it. */
+  async startGateway(states: Partial<Record<Name, CellState>>): Promise<OneGateway> {
+    const file = join(this.directory, `cells-${this.#gateways.length}.json`);
+    const cells = Object.entries(states).map(([name, state]) => ({
+      name,
+      state,
+      urls: [this.cells[name as Name].proxyUrl],
+    }));
+    writeFileSync(file, JSON.stringify({ cells }));
+    const gateway = await OneGateway.start({ cells: file });
+    this.#gateways.push(gateway);
+    return gateway;
+  }
+
+  clearFaults(): void {
+    for (const cell of Object.values<ProxiedCell>(this.cells)) cell.fault = null;
+  }
+
+  async stop(): Promise<void> {
+    await Promise.all(this.#gateways.map((gateway) => gateway.stop()));
+    await Promise.all(Object.values<ProxiedCell>(this.cells).map((cell) => cell.stop()));
+    rmSync(this.directory, { recursive: true, force: true });
+  }
+}
+
+/** What a release that lacks the route responds. */
+export const noSuchPath: JsonResponse = { status: 404, body: { error: { code: 'no-such-path', message: 'no route' } } };
+
+/** Matches an error response that names exactly these cells. */
+export const failedIn = (status: number, cells: readonly string[], details: object = {}): object => ({
+  status,
+  body: {
+    error: {
+      message: expect.stringContaining(cells.join(', ')) as string,
+      cells: cells.map((cell) => ({ cell })),
+      ...details,
+    },
+  },
+});

@@ -1,0 +1,172 @@
+/** How a gateway splits exports by trace ID, and what it does when a cell fails. */
+import { setImmediate as nextTurn } from 'node:timers/promises';
+import { expect, test } from 'vitest';
+import { Meters } from '../../src/api/meters.ts';
+import type { Acknowledgement } from '../../src/api/otlp/intake.ts';
+import { QuorateError } from '../../src/errors.ts';
+import { createCellSelector, type WeightedCell } from '../../src/gateway/rendezvous-hash.ts';
+import { TraceRouter } from '../../src/gateway/trace-router.ts';
+import { limits } from '../../src/limits.ts';
+import { walkExport } from '../../src/otlp/walk.ts';
+import { finish } from '../../src/platform/executor.ts';
+import { fingerprintOf } from '../../src/store/blocks/fingerprint.ts';
+import { ManualClock } from '../support/manual-clock.ts';
+import { bytesField, messageField } from '../support/protobuf-writer.ts';
+
+const stored: Acknowledgement = { mode: 'cp', rejectedSpans: 0, message: '' };
+const unavailable = new QuorateError('unavailable', 'no quorum');
+
+const toTraceId = (number: number): Buffer => Buffer.from(number.toString(16).padStart(32, '0'), 'hex');
+const createNumbers = (count: number): number[] => Array.from({ length: count }, (_, at) => at + 1);
+
+function assign(weights: Readonly<Record<string, number>>, traces: readonly number[]): string[] {
+  const select = createCellSelector<WeightedCell>(Object.entries(weights).map(([name, weight]) => ({ name, weight })));
+  return traces.map((trace) => select(fingerprintOf(toTraceId(trace))).name);
+}
+
+/** Two resources with two scopes each, and a span of every trace in each scope. Trace 0 is invalid. */
+function createExport(traces: readonly number[]): Buffer {
+  const spans = traces.map((trace) =>
+    messageField(2, [bytesField(1, toTraceId(trace)), bytesField(2, '12345678'), bytesField(99, 'unknown')]),
+  );
+  const scopes = ['x', 'y'].map((schema) => messageField(2, [...spans, bytesField(3, schema)]));
+  return Buffer.concat(['p', 'q'].map((schema) => messageField(1, [...scopes, bytesField(3, schema)])));
+}
+
+/** Each valid span with its resource and scope. */
+function listSpans(request: Uint8Array): { trace: number; bytes: string }[] {
+  const { spanCount, scopes, spans } = walkExport(request, limits);
+  return Array.from({ length: spanCount }, (_, row) => {
+    const { resourceBytes, scopeBytes } = scopes[spans.scope[row] ?? 0] ?? expect.unreachable();
+    const bytes = Buffer.concat([resourceBytes, scopeBytes, request.subarray(spans.start[row], spans.end[row])]);
+    return { trace: Buffer.from(request).readUInt32BE((spans.traceIdAt[row] ?? 0) + 12), bytes: bytes.toString('hex') };
+  });
+}
+
+function createRouter(respond: Readonly<Record<string, () => Promise<Acknowledgement>>> = {}, down = '') {
+  const [clock, meters] = [new ManualClock(), new Meters()];
+  const writable = ['a', 'b', 'c'].map((name) => ({
+    name,
+    weight: 1,
+    takesSpans: name !== down,
+    mayKeepByService: true,
+    request: () => expect.unreachable(),
+  }));
+  const router = new TraceRouter({
+    clock,
+    meters,
+    limits,
+    cells: { writable },
+    executor: { run: async (job) => finish(job) },
+  });
+  const sent: { cell: string; part: Uint8Array; isSecondTry: boolean }[] = [];
+  return {
+    clock,
+    sent,
+    write: (request: Uint8Array) =>
+      router.write(request, async (part, { name }, isSecondTry) => {
+        sent.push({ cell: name, part, isSecondTry });
+        return respond[name]?.() ?? stored;
+      }),
+    /** The cells other than `skipped` that got each trace. */
+    locate: (traces: readonly number[], skipped = ''): string[] =>
+      traces.map((trace) =>
+        sent
+          .filter(({ cell, part }) => cell !== skipped && listSpans(part).some((span) => span.trace === trace))
+          .map(({ cell }) => cell)
+          .join(''),
+      ),
+    countFailovers: async (): Promise<number> =>
+      Number(/failover_spans_total\{cell="b"\} (\d+)/.exec(await meters.registry.metrics())?.[1]),
+  };
+}
+
+const traces = createNumbers(30);
+const owners = assign({ a: 1, b: 1, c: 1 }, traces);
+
+test('the assignment is fixed, because gateways of different versions must agree on it', () => {
+  expect(owners.join('')).toBe('accbbbaacbabcacccbbbacababbbba');
+  expect(assign({ c: 1, a: 1, b: 1 }, traces)).toEqual(owners);
+});
+
+test('cells get traces in proportion to their weights, and an added cell takes only its own share', () => {
+  const many = createNumbers(20_000);
+  const [before, after] = [assign({ a: 1, b: 3 }, many), assign({ a: 1, b: 3, c: 4 }, many)];
+  const shares = ['a', 'b', 'c'].map((name) => after.filter((one) => one === name).length / many.length);
+  expect(shares).toEqual([0.125, 0.375, 0.5].map((share) => expect.closeTo(share, 1.5) as number));
+  expect(after.filter((name, at) => name !== 'c' && name !== before[at])).toEqual([]);
+});
+
+test('each cell gets the spans of its traces once, byte for byte, under their resource and scope', async () => {
+  const { write, sent, locate, countFailovers } = createRouter();
+  const request = createExport(traces);
+  expect(await write(request)).toEqual(stored);
+  expect(locate(traces)).toEqual(owners);
+  const sort = (spans: ReturnType<typeof listSpans>): string[] => spans.map(({ bytes }) => bytes).toSorted();
+  expect(sort(sent.flatMap(({ part }) => listSpans(part)))).toEqual(sort(listSpans(request)));
+  expect(await countFailovers()).toBe(0);
+});
+
+test('an export for one cell is not copied', async () => {
+  const { write, sent } = createRouter();
+  const request = createExport([1]);
+  await write(request);
+  expect(sent[0]?.part).toBe(request);
+});
+
+test.each([
+  ['is empty', Buffer.alloc(0)],
+  ['is truncated', createExport(traces).subarray(0, -1)],
+  ['has only invalid spans', createExport([0])],
+])('an export that %s is left to a node', async (_, request) => {
+  const { write, sent } = createRouter();
+  expect([await write(request), sent]).toEqual([null, []]);
+});
+
+test('rejections of the gateway and the cells are summed, and name positions in the original export', async () => {
+  const { write } = createRouter({ b: async () => ({ mode: 'ap', rejectedSpans: 2, message: 'span 1: too large' }) });
+  const second = owners.indexOf('b', owners.indexOf('b') + 1);
+  expect(await write(createExport(traces))).toEqual({
+    mode: 'ap',
+    rejectedSpans: 2,
+    message: `span ${second}: too large`,
+  });
+  expect(await write(createExport([...traces, 0]))).toMatchObject({
+    rejectedSpans: 2 + 4,
+    message: expect.stringContaining(`span ${traces.length}: trace id`),
+  });
+});
+
+test.each([
+  ['is known to be down or full', () => createRouter({}, 'b'), false],
+  ['fails', () => createRouter({ b: () => Promise.reject(unavailable) }), true],
+  ['is overloaded', () => createRouter({ b: () => Promise.reject(new QuorateError('overloaded', 'busy')) }), true],
+  ['hangs', () => createRouter({ b: () => new Promise(() => undefined) }), true],
+])(
+  'when the owner %s, each of its traces fails over to one fixed cell and is counted',
+  async (_, create, isSecondTry) => {
+    const { write, clock, sent, locate, countFailovers } = create();
+    const writing = write(createExport(traces));
+    await nextTurn();
+    clock.pass(limits.cellPatienceMs);
+    expect(await writing).toEqual(stored);
+    expect(locate(traces, 'b')).toEqual(assign({ a: 1, c: 1 }, traces));
+    expect(sent.some((one) => one.isSecondTry)).toBe(isSecondTry);
+    expect(await countFailovers()).toBe(4 * owners.filter((name) => name === 'b').length);
+  },
+);
+
+test.each([
+  new QuorateError('forbidden', 'wrong role'),
+  new QuorateError('overloaded', 'over its allowance', { client: 'shop' }),
+])('an error of the client ($message) fails the export without a failover', async (rejection) => {
+  const { write, countFailovers } = createRouter({ b: () => Promise.reject(rejection) });
+  await expect(write(createExport(traces))).rejects.toBe(rejection);
+  expect(await countFailovers()).toBe(0);
+});
+
+test('an export is not acknowledged if one part is stored nowhere, and the client is told to retry', async () => {
+  const fail = (): Promise<never> => Promise.reject(unavailable);
+  const { write } = createRouter({ b: fail, c: fail });
+  await expect(write(createExport(traces))).rejects.toBe(unavailable);
+});
