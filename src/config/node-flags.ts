@@ -92,13 +92,14 @@ export interface NodeConfig extends AsGiven<typeof access>, AsGiven<typeof telem
   readonly limits: ClientLimits;
 }
 
-/** See `RedactionRules` in src/otlp/redactor.ts. */
+/** See `RedactionRules` in src/otlp/redaction-rules.ts. */
 export interface Redaction {
   readonly remove: readonly string[];
   readonly hash: readonly string[];
   readonly hashKey: Uint8Array;
   readonly cards: boolean;
   readonly prompts: boolean;
+  readonly keep?: readonly string[];
 }
 
 export const logLevels = ['trace', 'debug', 'info', 'warn', 'error', 'silent'] as const;
@@ -251,9 +252,15 @@ const sensitive = {
   'redact-prompts': {
     placeholder: '',
     description:
-      'Removes prompts, model responses, and tool arguments and results from the spans of supported AI SDKs before they are stored. Use --redact for custom attributes. See agents.md.',
+      'Removes all text from GenAI spans before they are stored, including error messages and custom attributes. Numbers and the names of models, agents, tools, users and conversations are kept. See agents.md.',
     parse: parseBare('redact-prompts'),
     default: 'false',
+  },
+  'redact-keep': {
+    placeholder: 'KEY,...',
+    description: 'Additional attributes that --redact-prompts keeps on GenAI spans, for example tenant.id,app.*.',
+    parse: parseAttributeNames,
+    default: '<none>',
   },
 } as const satisfies Settings;
 
@@ -551,11 +558,15 @@ export const connectionAgeOf = (values: { readonly 'max-connection-age'?: number
 const hashKeyCharactersMin = 32;
 
 function redactionOf(values: Values<typeof nodeSettings>, readFile: SettingSources['readFile']): Redaction | null {
-  const { redact: remove = [], 'redact-hash': hash = [] } = values;
+  const { redact: remove = [], 'redact-hash': hash = [], 'redact-keep': keep = [] } = values;
   const { 'redact-cards': cards = false, 'redact-prompts': prompts = false } = values;
   const file = values['redact-key-file'];
+  if (keep.length > 0 && !prompts)
+    throw new ConfigError(
+      '--redact-keep requires --redact-prompts: it lists attributes that this flag does not remove.',
+    );
   if (remove.length + hash.length === 0 && !cards && !prompts) return null;
-  if (hash.length === 0) return { remove, hash, hashKey: new Uint8Array(0), cards, prompts };
+  if (hash.length === 0) return { remove, hash, hashKey: new Uint8Array(0), cards, prompts, keep };
   if (file === undefined)
     throw new ConfigError(
       '--redact-key-file is missing. --redact-hash needs a secret key: give --redact-key-file FILE, the same key on all nodes.',
@@ -572,7 +583,7 @@ function redactionOf(values: Values<typeof nodeSettings>, readFile: SettingSourc
     throw new ConfigError(
       `--redact-key-file: the file ${file} does not hold ${hashKeyCharactersMin} characters of text or more. Make a key, for example with \`openssl rand -hex 32\`.`,
     );
-  return { remove, hash, hashKey: new TextEncoder().encode(key), cards, prompts };
+  return { remove, hash, hashKey: new TextEncoder().encode(key), cards, prompts, keep };
 }
 
 /** The addresses that a node tells others. `own` is its address in --cluster or, if it joins, its --peer. */

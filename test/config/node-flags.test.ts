@@ -398,6 +398,12 @@ describe('what is taken out of spans', () => {
     expect(config({ flags }).redaction).toMatchObject({ remove: [], cards: false, prompts: true });
   });
 
+  it('--redact-keep lists attributes, and requires --redact-prompts', () => {
+    const flags = { ...complete, 'redact-keep': 'tenant.id,app.*' };
+    expect(config({ flags: { ...flags, 'redact-prompts': '' } }).redaction?.keep).toEqual(['tenant.id', 'app.*']);
+    expect(mistake({ flags })).toMatch(/^--redact-keep requires --redact-prompts/);
+  });
+
   it('the key is the text of its file', () => {
     const { redaction } = config({ flags: hashing, file: `${'k'.repeat(32)}\n` });
     expect(redaction).toMatchObject({ hash: ['tenant'], hashKey: new TextEncoder().encode('k'.repeat(32)) });
