@@ -4,7 +4,7 @@ SHELL := /bin/bash
 export PATH := $(CURDIR)/node_modules/.bin:$(PATH)
 .DEFAULT_GOAL := help
 wasm := src/store/blocks/wasm/summarise.wasm
-.PHONY: help dev install build dist image tools check format test test-all test-deep test-ui test-packages test-containers interop pictures unit sim plant-seeds fuzz bench bench-size starts profile tail failover demo docs
+.PHONY: help dev install build dist image tools check format test test-all test-deep test-ui test-packages test-containers interop pictures unit sim plant-seeds model fuzz bench bench-size starts profile tail failover demo docs
 
 help: ## what can be made
 	@sed -nE 's/^([a-z-]+):.*## (.*)/  make \1\t\2/p' $(MAKEFILE_LIST)
@@ -111,6 +111,10 @@ sim: install ## run the simulator: SEED=n, with VERBOSE=1 or TIMELINE=file.json;
 
 plant-seeds: install ## find and record a seed that catches each planted bug; ONLY=id,id selects bugs, SEEDS=1000 bounds the search
 	@node test/sim/find-plant-seeds.ts $(call flag,ONLY,--only) $(call flag,SEEDS,--seeds) $(call flag,JOBS,--jobs)
+
+model: build ## the model-based system test: SEED=n replays one sequence; SEEDS=n runs many, with FROM=first seed, JOBS=n, KEEP_GOING=1; WITHOUT=operation,... omits operations; PROGRAM=path tests another build
+	@node test/model/main.ts $(call flag,SEED,--seed) $(call flag,SEEDS,--seeds) $(call flag,FROM,--from) \
+	  $(call flag,JOBS,--jobs) $(call flag,WITHOUT,--without) $(if $(KEEP_GOING),--keep-going)
 
 fuzz: install ## decoders against one another for a minute: FOR=seconds or INPUTS=n, SEED=n, TARGET=wire|json|merge|frames
 	@node test/fuzz/main.ts $(call flag,TARGET,--target) $(call flag,SEED,--seed) $(call flag,INPUTS,--inputs) \
