@@ -1,5 +1,6 @@
-/** What operators change about the archive: to give up what cannot be archived, to hold a trace, and to release it. The leader does it. */
+/** What operators change about the archive: to give up what cannot be archived, to hold a trace, to release it, and to take over the archive. The leader does it. */
 import type { RaftNode } from '../group/raft-node.ts';
+import { formatLevelOfTakeOver } from '../raft/format-level.ts';
 import { asIndex } from '../raft/types.ts';
 import { archiveOf } from '../store/log/log-facts.ts';
 import type { ArchiveChange, ArchiveChangeResult } from '../transport/transport.ts';
@@ -26,6 +27,16 @@ export async function beginChange(
   const { journal, log, logger } = parts;
   if (group?.replica.status.role !== 'leader') return noLeader;
   const archive = archiveOf(group.facts.now, log.clusterId);
+  const isTakeOver = change.what === 'take-over';
+  if (isTakeOver && archivist === null)
+    return refused('conflict', 'the leader runs without --archive: start all nodes with the same --archive');
+  if (isTakeOver && group.replica.status.formatLevel < formatLevelOfTakeOver)
+    return refused(
+      'conflict',
+      'some members run an older version, which cannot take over an archive: upgrade them first',
+    );
+  // The leader is about to begin the archive.
+  if (isTakeOver && archive?.holdsBack !== true) return waits;
   const isHold = change.what === 'hold' || change.what === 'release';
   // A hold can end after the archive.
   if (archive === null && change.what === 'release') return isNotHeld(change);
@@ -51,6 +62,8 @@ export async function beginChange(
     const { isWhole, ...changes } = holds;
     if (isWhole) links = { previous: links.previous };
     step = { what: 'holds', to, holdsBack, ...changes };
+  } else if (isTakeOver) {
+    step = { ...change, to, atMs: Math.round(parts.platform.clock.nowMs()) };
   } else {
     if (to !== change.expected) return refused('conflict', `the archive has gone on in the meantime: ${notKnown}`);
     const given = givenUp(change.what, archivist);
@@ -65,7 +78,7 @@ export async function beginChange(
   // All that was found out above is right only if the journal has not gone on (rule J2).
   const result = group.replica.proposeArchive({ ...step, ...links, epoch, settings }, newest.index);
   if (result !== 'appended') return waits;
-  if (!isHold) logger.warn({ ...step }, 'an operator gives up a part of the archive');
+  if (!isHold && !isTakeOver) logger.warn({ ...step }, 'an operator gives up a part of the archive');
   archivist?.wake();
   return { outcome: 'begun', index: group.replica.status.last };
 }

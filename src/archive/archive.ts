@@ -14,10 +14,25 @@ import { abandonedWork, alarmOf, type ArchiveStatus, type ArchiveWork, fullInMs,
 import { type CleanedArchive, cleanedFor, keptFiles } from './kept-files.ts';
 import { encodeFiles } from './writing-followers.ts';
 import { type ArchiveOptions, Archivist } from './archivist.ts';
+import { type Ownership, ownershipOf } from './ownership.ts';
 import { Prover } from './prover.ts';
+import { Succession } from './succession.ts';
+
+export interface OwnershipStatus {
+  readonly ownership: Ownership;
+  /** The cluster reads the files that its log names, but cannot change them, and does not know of newer ones. */
+  readonly awaitsTakeOver: boolean;
+  /** The number of files that the last take-over could not adopt. Lookups, searches and deletions do not cover them. */
+  readonly unadoptedFiles: number;
+}
+
+const notTakenOver =
+  'this cluster was restored or recovered, and has not taken over its archive: run `quorate archive take-over`';
+const inheritedAlarm = `${notTakenOver}. Until then, nothing is archived, unarchived spans do not expire, and deleted traces stay in the archive's files`;
 
 export class Archive {
   readonly proofs: Prover;
+  readonly succession: Succession;
   readonly #node: RaftNode;
   readonly #archivist: Archivist | null;
   readonly #place: string | null;
@@ -37,6 +52,7 @@ export class Archive {
     this.#rest = new Pause(node.parts.platform.clock);
     this.proofs = new Prover(node, () => this.whole(), options?.reader ?? null);
     this.#archivist = options === null ? null : new Archivist(node, options);
+    this.succession = new Succession(node, options?.worker.control ?? null, (change) => this.change(change));
     const { link } = node.parts;
     link.answer({
       'write-archive': ({ first, last, seenTo }, { node: leader }) =>
@@ -78,12 +94,15 @@ export class Archive {
   }
 
   /** null: there never was an archive, and this node runs without --archive. Cheap. */
-  get status(): ArchiveStatus | null {
+  get status(): (ArchiveStatus & OwnershipStatus) | null {
     const { group, parts } = this.#node;
     const archive = group === null ? null : archiveOf(group.facts.now, parts.log.clusterId);
     if (group === null || (archive === null && this.#place === null)) return null;
     const { files } = this;
     const work = this.#workOf(group, archive);
+    const { entries } = parts.journal;
+    const ownership = ownershipOf(entries);
+    const isBlocked = ownership === 'inherited' && this.#archivist !== null;
     const sum = (of: (file: ArchivedFile) => number): number => files.reduce((total, file) => total + of(file), 0);
     return {
       place: this.#place,
@@ -92,11 +111,15 @@ export class Archive {
       files: files.length,
       bytes: sum(({ bytes, filterBytes }) => bytes + filterBytes),
       spans: sum(({ spans }) => spans),
-      sinceMs: files[0]?.firstMs ?? null,
+      sinceMs: files.length === 0 ? null : files.reduce((least, { firstMs }) => Math.min(least, firstMs), Infinity),
       archivedTo: archive?.to ?? (0 as LogIndex),
-      archivedToMs: files.at(-1)?.lastMs ?? null,
+      archivedToMs: files.length === 0 ? null : files.reduce((most, { lastMs }) => Math.max(most, lastMs), 0),
       ...work,
-      alarm: alarmOf(work, this.#diskFullMs(group)),
+      ...(isBlocked ? { failure: notTakenOver } : {}),
+      alarm: isBlocked ? inheritedAlarm : alarmOf(work, this.#diskFullMs(group)),
+      ownership,
+      awaitsTakeOver: ownership !== 'owned',
+      unadoptedFiles: entries.findLast((entry) => entry.what === 'taken-over')?.skipped.length ?? 0,
     };
   }
 
@@ -105,9 +128,9 @@ export class Archive {
     // While the archive is written, it may have a file that the log does not name yet.
     const unswept = this.status?.holdsBack === true ? { files: 0, left: 0, sinceMs: null } : null;
     const cleaned = cleanedFor(this.#node.parts.journal.entries, erasedTo) ?? unswept;
-    return (
-      cleaned && { ...cleaned, failure: cleaned.sinceMs === null ? (this.#archivist?.cleaningFailure ?? null) : null }
-    );
+    const isInherited = ownershipOf(this.#node.parts.journal.entries) === 'inherited';
+    const failure = isInherited ? notTakenOver : (this.#archivist?.cleaningFailure ?? null);
+    return cleaned && { ...cleaned, failure: cleaned.sinceMs === null ? failure : null };
   }
 
   #workOf({ expiry, index, replica }: LogGroup, archive: ArchiveFact | null): ArchiveWork {

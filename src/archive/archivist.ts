@@ -9,6 +9,8 @@
  *
  * Deleted traces are not archived, and they vanish from the files that have them (cleaner.ts).
  *
+ * A cluster that has inherited the archive changes nothing in it until it has taken it over (rule J8, take-over.ts).
+ *
  * When more than one file is due, followers write some of them (writing-followers.ts).
  *
  * Writes and reads never wait for the place of the archive: while it is away, the log grows.
@@ -44,7 +46,11 @@ import { Cleaner, type CleanStep } from './cleaner.ts';
 import { ExpiryPace } from './expiry-pace.ts';
 import { traceInName } from './file-name.ts';
 import { copiesIn, expiredFiles, filesToDelete, keptFiles, skippedRanges } from './kept-files.ts';
+import type { LocationControl } from './location-control.ts';
 import { type FileRange, NextFiles } from './next-files.ts';
+import { buildClaim, hasNamedFiles, ownershipOf } from './ownership.ts';
+import { StatePublisher } from './state-publisher.ts';
+import { TakeOver } from './take-over.ts';
 import { blocksAround } from './traces-around.ts';
 import { WritingFollowers } from './writing-followers.ts';
 
@@ -52,7 +58,8 @@ export interface ArchiveOptions {
   /** As in --archive, for people. */
   readonly place: string;
   readonly settings: ArchiveSettings;
-  readonly worker: ArchiveWorker;
+  /** Without `control`, the location has no owner, and cannot be taken over. */
+  readonly worker: ArchiveWorker & { readonly control?: LocationControl };
   /** Knows which files may have a trace; absent: each file is looked into. */
   readonly reader?: ProofReader | null;
 }
@@ -68,6 +75,14 @@ export type ArchiveStep =
     }
   | ({ readonly what: 'holds'; readonly to: LogIndex; readonly holdsBack: boolean } & HoldChange)
   | { readonly what: 'skip'; readonly first: LogIndex; readonly to: LogIndex }
+  | {
+      readonly what: 'take-over';
+      readonly to: LogIndex;
+      readonly from: string | null;
+      readonly inPlace: boolean;
+      readonly by: string;
+      readonly atMs: number;
+    }
   | CleanStep
   | {
       readonly what: 'files';
@@ -99,6 +114,8 @@ export class Archivist {
   #expiryPace = new ExpiryPace();
   /** While this node leads. */
   #cleaner: Cleaner | null = null;
+  /** While this node leads. */
+  #publisher: StatePublisher | null = null;
   /** Files that are due and those with deleted traces take turns. */
   #hasCleaned = false;
   #failure: Error | null = null;
@@ -118,6 +135,8 @@ export class Archivist {
       worker: options.worker,
       written: (range, files, by, tookMs) => this.#keep(range, files, by, tookMs),
     });
+    const { journal, log } = node.parts;
+    options.worker.control?.guard(() => buildClaim(journal.entries, log.clusterId ?? ''));
   }
 
   /** Called once the node runs. */
@@ -160,7 +179,7 @@ export class Archivist {
     return {
       nextMs: this.#next?.periodEndMs ?? null,
       lagMs: Math.max(0, Math.round(lagMs)),
-      failure: this.#failure?.message ?? null,
+      failure: this.#failure?.message ?? this.#publisher?.failure ?? null,
       spansPerHour: this.#spansPerHour,
     };
   }
@@ -228,6 +247,7 @@ export class Archivist {
       this.#expiredTo = null;
       this.#expiryPace = new ExpiryPace();
       this.#cleaner = null;
+      this.#publisher = null;
       return;
     }
     const archive = archiveOf(group.facts.now, this.#node.parts.log.clusterId);
@@ -236,7 +256,12 @@ export class Archivist {
       this.#begin(group, archive);
       return;
     }
+    const ownership = ownershipOf(await this.#node.parts.journal.upTo(archive));
+    if (ownership === 'taking-over') return this.#takeOver();
+    if (ownership === 'owned') await this.#publish(group);
     const next = await this.#findNext(group, archive);
+    // The journal may have advanced in the meantime.
+    if (ownershipOf(this.#node.parts.journal.entries) !== 'owned') return;
     const [range] = next.ended;
     const dueTo = range?.last ?? asIndex(next.next - 1);
     this.#hasCleaned = (range === undefined || !this.#hasCleaned) && (await this.#clean(group, archive, dueTo));
@@ -252,6 +277,24 @@ export class Archivist {
     // Another leader may have brought the same range into the log meanwhile.
     if (files !== undefined)
       this.#propose(group, archive, { what: 'files', first: range.first, to: range.last, files });
+  }
+
+  async #takeOver(): Promise<void> {
+    const { settings, worker } = this.#options;
+    const request = this.#node.parts.journal.entries.findLast((entry) => entry.what === 'take-over');
+    if (request === undefined || worker.control === undefined) throw new Error('this archive cannot be taken over');
+    // Their backoff and what they know of the location are from before the take-over.
+    this.#cleaner = null;
+    this.#publisher = null;
+    const isStopped = (): boolean => this.#stopped;
+    await new TakeOver({ node: this.#node, control: worker.control, settings, isStopped }).run(request);
+  }
+
+  async #publish(group: LogGroup): Promise<void> {
+    const { control } = this.#options.worker;
+    if (control === undefined) return;
+    this.#publisher ??= new StatePublisher(this.#node, control);
+    await this.#publisher.publish(group);
   }
 
   /** Returns whether the log says something new now. */
@@ -300,7 +343,7 @@ export class Archivist {
     if (archive === null || group === null || group.replica.status.applied < seenTo || archive.to >= first) return null;
     const settings = settingsAt(await parts.journal.upTo(archive).catch(() => []), first);
     const isFree = !this.#stopped && this.#writing === null && this.#leading === null;
-    if (settings === null || !isFree || this.#isNew) return null;
+    if (settings === null || !isFree || this.#isNew || ownershipOf(parts.journal.entries) !== 'owned') return null;
     return this.#write({ first, last, seenTo, settings }, true).catch(() => null);
   }
 
@@ -414,7 +457,7 @@ export class Archivist {
 
   /** The log names no file yet. */
   get #isNew(): boolean {
-    return !this.#node.parts.journal.entries.some((entry) => entry.what === 'files' && entry.files.length > 0);
+    return !hasNamedFiles(this.#node.parts.journal.entries);
   }
 
   #write(range: Omit<FileRange, 'dueMs'>, isUrgent: boolean): Promise<readonly ArchivedFile[]> {

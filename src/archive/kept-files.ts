@@ -7,9 +7,9 @@ import { type RangeInName, traceInName } from './file-name.ts';
 const dayMs = 86_400_000;
 
 /** The files that an entry adds. */
-function filesOf(entry: JournalEntry): readonly ArchivedFile[] {
+export function filesOf(entry: JournalEntry): readonly ArchivedFile[] {
   if (entry.what === 'expire') return entry.held;
-  return entry.what === 'files' || entry.what === 'clean' ? entry.files : [];
+  return 'files' in entry ? entry.files : [];
 }
 
 /** The names of files that an entry takes out: they have expired, or were written again without deleted traces. */
@@ -18,10 +18,13 @@ const namesEnded = (entry: JournalEntry): readonly string[] =>
 
 /** All files that there are, the oldest first. */
 export function keptFiles(entries: readonly JournalEntry[]): readonly ArchivedFile[] {
-  const ended = new Set(entries.flatMap(namesEnded));
-  return entries
-    .flatMap((entry) => filesOf(entry).filter(({ name }) => !ended.has(name)))
-    .toSorted((a, b) => a.first - b.first);
+  // In the order of the journal: a name that has ended can be added again.
+  const kept = new Map<string, ArchivedFile>();
+  for (const entry of entries) {
+    for (const name of 'names' in entry ? entry.names : []) kept.delete(name);
+    for (const file of filesOf(entry)) kept.set(file.name, file);
+  }
+  return [...kept.values()].toSorted((a, b) => a.first - b.first);
 }
 
 export interface UncleanFile {
@@ -36,7 +39,7 @@ export const cleanToOf = (entries: readonly JournalEntry[]): LogIndex =>
 
 /** The files that may still have traces that were deleted up to `erasedTo`. */
 export function uncleanFiles(entries: readonly JournalEntry[], erasedTo: LogIndex): readonly UncleanFile[] {
-  const ended = new Set(entries.flatMap(namesEnded));
+  const kept = new Set(keptFiles(entries));
   const found: UncleanFile[] = [];
   // What a later entry says of all files counts for those before it.
   let said = asIndex(0);
@@ -45,7 +48,7 @@ export function uncleanFiles(entries: readonly JournalEntry[], erasedTo: LogInde
     if (said >= erasedTo) break;
     for (const file of filesOf(entry)) {
       const cleanTo = asIndex(Math.max(said, file.cleanTo));
-      if (cleanTo < erasedTo && !ended.has(file.name)) found.push({ file, cleanTo });
+      if (cleanTo < erasedTo && kept.has(file)) found.push({ file, cleanTo });
     }
   }
   return found;
@@ -124,5 +127,6 @@ export function filesToDelete(entries: readonly JournalEntry[], after: LogIndex 
       .filter(({ index }) => index > (after ?? 0))
       .flatMap(namesEnded),
   );
+  if (names.size > 0) for (const { name } of keptFiles(entries)) names.delete(name);
   return entries.flatMap((entry) => filesOf(entry).filter(({ name }) => names.has(name)));
 }

@@ -5,10 +5,21 @@
  *
  * The leader sweeps. It may itself be the node that was paused, so it deletes only what no later entry can name (rule
  * J4): a file of an already archived range gets its name from an entry applied after the newest `archive` entry.
+ *
+ * Files of other clusters are swept only if they are obsolete revisions or copies of a file that this cluster has adopted.
  */
 import type { LogIndex } from '../raft/types.ts';
 import { fingerprintOf } from '../store/blocks/fingerprint.ts';
-import { filterKey, type RangeInName, rangeInName, spansKey, traceInName } from './file-name.ts';
+import {
+  filterKey,
+  isRenamed,
+  type RangeInName,
+  rangeInName,
+  revisionOf,
+  spansKey,
+  stemOf,
+  traceInName,
+} from './file-name.ts';
 import { FilterReader } from './filter-file.ts';
 
 export interface SweepTask {
@@ -21,6 +32,15 @@ export interface SweepTask {
   readonly names: ReadonlySet<string>;
   /** The archive counts as clean afterwards, so even recent temporary files must go: their writer may be dead. */
   readonly endsDeletion?: boolean;
+  readonly adopted?: AdoptedFiles;
+}
+
+/** The files that this cluster has inherited or adopted, by stem. */
+export interface AdoptedFiles {
+  /** The name that the log has for each stem, or null if the file has expired or lost all its traces. */
+  readonly current: ReadonlyMap<string, string | null>;
+  /** Stems that are never swept: their files were missing or unreadable, and a later take-over can adopt them. */
+  readonly spared: ReadonlySet<string>;
 }
 
 /** The operations of an `ArchivePlace` that a sweep needs. */
@@ -55,8 +75,14 @@ export function removeRanges(store: SweepStore, ranges: readonly RangeInName[]):
   });
 }
 
-async function isOrphan(store: SweepStore, name: string, { epoch, to, newest, names }: SweepTask): Promise<boolean> {
+async function isOrphan(store: SweepStore, name: string, task: SweepTask): Promise<boolean> {
+  const { epoch, to, newest, names, adopted } = task;
   const range = rangeInName(name);
+  if (adopted !== undefined && range !== null && !names.has(name)) {
+    if (adopted.spared.has(stemOf(name))) return false;
+    if (range.epoch !== epoch || adopted.current.has(stemOf(name)))
+      return isAdoptedOrphan(store, name, adopted, newest);
+  }
   const isOld = range?.epoch === epoch && range.last <= to && range.cleanTo < newest;
   if (!isOld || names.has(name)) return false;
   const traceId = traceInName(name);
@@ -66,6 +92,26 @@ async function isOrphan(store: SweepStore, name: string, { epoch, to, newest, na
   const suffix = name.slice(name.indexOf('/'), -traceId.length - 1);
   for (const source of names) if (source.endsWith(suffix) && (await mayHaveTrace(store, source, traceId))) return false;
   return true;
+}
+
+/** `name` is not in the log. A later entry can name only a revision above both the current one and `newest`. */
+async function isAdoptedOrphan(
+  store: SweepStore,
+  name: string,
+  { current }: AdoptedFiles,
+  newest: LogIndex,
+): Promise<boolean> {
+  const stem = stemOf(name);
+  const traceId = traceInName(name);
+  if (traceId === null) {
+    const named = current.get(stem);
+    if (named == null) return named === null;
+    return (isRenamed(named) && !isRenamed(name)) || revisionOf(name) < Math.max(newest, revisionOf(named));
+  }
+  const suffix = stem.slice(stem.indexOf('/'), -traceId.length - 1);
+  const sources = [...current].filter(([other]) => other.endsWith(suffix));
+  for (const [, source] of sources) if (source !== null && (await mayHaveTrace(store, source, traceId))) return false;
+  return sources.length > 0 || current.has(stem);
 }
 
 /** A file without a filter may have the trace: a later leader has expired that file and named the copy. */

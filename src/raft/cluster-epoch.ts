@@ -17,6 +17,9 @@ function epochOf(clusterId: string): number {
 
 const rootOf = (clusterId: string): string => clusterId.split('.')[0] ?? clusterId;
 
+/** Whether both clusters descend from the same founding, through any number of recoveries and restores. */
+export const isSameLineage = (one: string, other: string): boolean => rootOf(one) === rootOf(other);
+
 interface Member {
   readonly node: string;
   readonly clusterId: string | null;
@@ -31,7 +34,7 @@ export interface OtherCluster {
 /** Why `one` and `other` must not talk, in a sentence for both. Null when they share a cluster, or one has none yet. */
 export function otherCluster(one: Member, other: Member): OtherCluster | null {
   if (one.clusterId === null || other.clusterId === null || one.clusterId === other.clusterId) return null;
-  if (rootOf(one.clusterId) !== rootOf(other.clusterId))
+  if (!isSameLineage(one.clusterId, other.clusterId))
     return {
       code: 'other-cluster',
       sentence: `${other.node} belongs to cluster ${other.clusterId}, but ${one.node} to ${one.clusterId}: correct --cluster or --data of the wrong node`,

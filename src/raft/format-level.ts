@@ -18,7 +18,7 @@ export interface FormatRange {
 }
 
 /** The levels that this version reads. */
-export const formatRange: FormatRange = { oldest: 1, newest: 5 };
+export const formatRange: FormatRange = { oldest: 1, newest: 6 };
 
 /** The first release that reads a level, by level (docs/upgrade.md). */
 export const formatReleases: Readonly<Record<number, string>> = {
@@ -27,6 +27,7 @@ export const formatReleases: Readonly<Record<number, string>> = {
   3: '0.4.0',
   4: '0.5.0',
   5: '0.6.0',
+  6: '0.7.0',
 };
 
 /** From this level on, a cluster can be in mode AP. */
@@ -49,6 +50,9 @@ export const formatLevelOfDeletion = 5;
 
 /** From this level on, files of the archive can have a hash tree. */
 export const formatLevelOfProofs = 5;
+
+/** From this level on, a cluster can inherit and take over an archive, and every member respects the archive's fence. */
+export const formatLevelOfTakeOver = 6;
 
 /** The least level at which an entry of this kind may be written. */
 const levelOfKind: Readonly<Record<EntryKind, number>> = {

@@ -3,7 +3,7 @@
  * connection. So transports drop a message that the peer cannot read, as they do when a queue is full, and a sender
  * that waits for an answer asks another node. A kind of message that comes with a newer level gets its case here.
  */
-import { formatRange, levelOfEntry } from '../raft/format-level.ts';
+import { formatLevelOfTakeOver, formatRange, levelOfEntry } from '../raft/format-level.ts';
 import type { PeerMessage } from './transport.ts';
 
 const fromLevel2: ReadonlySet<PeerMessage['kind']> = new Set([
@@ -26,6 +26,7 @@ const fromLevel4: ReadonlySet<PeerMessage['kind']> = new Set([
 const fromLevel5: ReadonlySet<PeerMessage['kind']> = new Set(['erase-traces', 'traces-erased']);
 
 export function levelOfMessage(message: PeerMessage): number {
+  if (message.kind === 'change-archive' && message.change.what === 'take-over') return formatLevelOfTakeOver;
   if (fromLevel5.has(message.kind)) return 5;
   if (fromLevel4.has(message.kind)) return 4;
   if (fromLevel2.has(message.kind)) return 2;

@@ -127,6 +127,8 @@ const archiveChange = variants('what', {
   stop: { expected: logIndex },
   hold: { traceId: shortText, ticket: longText, by: longText, seen: logIndex },
   release: { traceId: shortText, ticket: nullable(longText) },
+  /** See the `take-over` record in src/store/log/archive-record.ts. */
+  'take-over': { from: nullable(shortText), inPlace: yesOrNo, by: longText },
 });
 
 /** `begun`: the entry that says so. `waits`: another change is not applied yet. Ask again soon. */

@@ -5,6 +5,7 @@ import { Shop } from '../../demo/shop.ts';
 import { methodRoles } from '../../src/api/otlp/grpc-server.ts';
 import { errorCodes } from '../../src/errors.ts';
 import { OtherSignals } from '../../src/gateway/other-signals.ts';
+import { formatRange } from '../../src/raft/format-level.ts';
 import { freePort } from '../../cluster/local-ports.ts';
 import { Talk } from '../support/agents/talk.ts';
 import { eventually } from '../support/quorate-client.ts';
@@ -62,7 +63,7 @@ export async function httpApi(isComplete: (lines: ReadonlySet<string>) => boolea
   await send('/v1/traces', { resourceSpans: [{ scopeSpans: [{ spans: [{ name: 'without ids' }] }] }] });
   await send('/v1/traces', []);
 
-  await until('"formatLevel":5');
+  await until(`"formatLevel":${formatRange.newest}`);
   await until('"holdsBack":true');
   await send('/api/v1/deletions/found', { where: 'service:payment', from: '0', to: 'now' });
   const deleted = orders.find(({ traceId }) => !ids.includes(traceId))?.traceId;

@@ -8,6 +8,7 @@ import { parseJson, readFields } from '../record.ts';
 import {
   list,
   logIndex,
+  nullable,
   optional,
   type Read,
   type Reader,
@@ -27,7 +28,10 @@ export interface ArchivedFile {
    * holds the epoch of the cluster, as ids of events do, and `first`.
    */
   readonly name: string;
-  /** The file has the spans of the entries [first, last], all of them or those with one rule of --archive-keep. */
+  /**
+   * The file has the spans of the entries [first, last], all of them or those with one rule of --archive-keep. Both are 0 for a file that
+   * was adopted from the log of another cluster.
+   */
   readonly first: LogIndex;
   readonly last: LogIndex;
   /** The entry times there. */
@@ -109,6 +113,14 @@ export interface Hold {
 }
 const hold = { traceId: text, ticket: text };
 
+export const storedHold: Reader<Hold> = shape({ ...hold, sinceMs: wholeNumber, by: text } satisfies ReadersOf<Hold>);
+
+/** A file in the archive's location that a take-over could not adopt. */
+export interface SkippedFile {
+  readonly name: string;
+  readonly reason: string;
+}
+
 const named = shape({ index: logIndex, hash: storedHash });
 
 const common = {
@@ -142,7 +154,7 @@ const archiveRecord = variants(
     expire: { names: list(text), held: list(archivedFile) },
     /** Changes of the holds before. `holdsBack`: as before, because a hold can end after the archive. */
     holds: {
-      added: list(shape({ ...hold, sinceMs: wholeNumber, by: text } satisfies ReadersOf<Hold>)),
+      added: list(storedHold),
       ended: list(shape(hold)),
       holdsBack: yesOrNo,
     },
@@ -150,6 +162,23 @@ const archiveRecord = variants(
     skip: { first: logIndex },
     /** Nothing more is archived, and the log expires as if there were no archive. */
     stop: {},
+    /**
+     * Written by a recovery or a restore (format level 6, like the records below). The new cluster reads the files that the journal names,
+     * but writes nothing to the archive until it has taken it over (rule J8). `cluster` is the previous cluster.
+     */
+    inherit: { cluster: text, atMs: wholeNumber, holdsBack: yesOrNo },
+    /**
+     * An operator requested a take-over, which the leader carries out. `from` is the cluster that the archive's marker named then, or null
+     * without a marker. With `inPlace`, no file is renamed.
+     */
+    'take-over': { from: nullable(text), inPlace: yesOrNo, by: text, atMs: wholeNumber },
+    /** The archive has `files`, and no longer has the files `names`. Unlike the names of other records, these are never deleted. */
+    adopt: { names: list(text), files: list(archivedFile), holdsBack: yesOrNo },
+    /** The take-over is complete, except for what is listed here. */
+    'taken-over': {
+      skipped: list(shape({ name: text, reason: text } satisfies ReadersOf<SkippedFile>)),
+      warnings: list(text),
+    },
   },
   common,
 );
@@ -169,5 +198,5 @@ export function decodeArchive(payload: Uint8Array): ArchiveRecord {
 export function archiveFactOf({ index, hash, payload }: Pick<Entry, 'index' | 'hash' | 'payload'>): ArchiveFact {
   const record = decodeArchive(payload);
   const { epoch, to, what } = record;
-  return { epoch, newest: { index, hash }, to, holdsBack: what === 'holds' ? record.holdsBack : what !== 'stop' };
+  return { epoch, newest: { index, hash }, to, holdsBack: 'holdsBack' in record ? record.holdsBack : what !== 'stop' };
 }

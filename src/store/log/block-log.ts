@@ -648,6 +648,18 @@ export class BlockLog {
     return keys.map(indexOfJournalKey);
   }
 
+  /** The index of the newest copy of an `archive` entry before `end`, or null if there is none. It may have been truncated. */
+  async newestInJournal(end: LogIndex): Promise<LogIndex | null> {
+    this.#assertUsable();
+    const keys = await this.#keyValue.keys({
+      gte: journalKey(asIndex(0)),
+      lt: journalKey(end),
+      reverse: true,
+      limit: 1,
+    });
+    return keys.map(indexOfJournalKey)[0] ?? null;
+  }
+
   /** Keeps a copy that came from another node. */
   async keepInJournal(entry: Entry): Promise<void> {
     this.#assertUsable();

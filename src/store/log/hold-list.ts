@@ -24,6 +24,12 @@ export function holdsOf(changes: readonly HoldChange[]): readonly Hold[] {
   return [...held.values()];
 }
 
+/** The holds of `others` that `known` lacks, each once. */
+export function holdsMissingFrom(known: readonly Hold[], others: readonly Hold[]): readonly Hold[] {
+  const keys = new Set(known.map(keyOf));
+  return holdsOf([{ added: others.filter((one) => !keys.has(keyOf(one))), ended: [] }]);
+}
+
 /** The next `holds` entry after these; `isWhole`: it has all holds, so the ones before are not needed any more. */
 export function nextHolds(
   entries: readonly HoldsEntry[],

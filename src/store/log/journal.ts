@@ -3,6 +3,7 @@ import { type ArchiveFact, emptyLog, type Entry, type LogIndex, type NamedEntry 
 import { type ArchiveRecord, type ArchiveSettings, decodeArchive, type Hold } from './archive-record.ts';
 import { EntryCopies, type EntryCopiesOptions } from './entry-copies.ts';
 import { holdsOf, type HoldsEntry } from './hold-list.ts';
+import { type JournalChain, readJournalChain } from './journal-chain.ts';
 
 export type JournalEntry = ArchiveRecord & { readonly index: LogIndex };
 
@@ -77,7 +78,7 @@ export class Journal {
     return { ...decodeArchive((await this.#copies.find(at)).payload), index: at.index };
   }
 
-  /** The entries from the beginning of a chain up to `last`. The journal of a restored cluster begins anew, as do lists of all holds. */
+  /** The entries from the beginning of a chain up to `last`. A list of all holds begins a new chain, as does a journal that could not be inherited. */
   async #follow<One extends JournalEntry>(
     last: NamedEntry | undefined,
     known: readonly One[],
@@ -112,6 +113,26 @@ export class Journal {
       at = decodeArchive(payload).previous;
     }
     return found.toReversed();
+  }
+
+  /** The stored entries of the journal up to this fact, including those of holds. Rejects as `upTo` does. */
+  async chain(fact: ArchiveFact): Promise<JournalChain> {
+    await this.upTo(fact);
+    // A newer list of holds deletes the copies of older ones, so use the newest entry that was read.
+    return readJournalChain(await this.#copies.find(this.#newest ?? fact.newest), (named) => this.#copies.find(named));
+  }
+
+  /**
+   * The journal of a previous cluster that this disk still has and that the current journal does not continue, as after a recovery by
+   * Quorate 0.6.0 or older. Returns null if there is none.
+   */
+  async abandoned(): Promise<JournalChain | null> {
+    const [first] = this.#entries;
+    if (first?.what !== 'begin' || this.#entries.some(({ what }) => what === 'taken-over')) return null;
+    const index = await this.#log.newestInJournal(first.index);
+    const newest = index === null ? null : await this.#log.readJournal(index);
+    if (newest === null || decodeArchive(newest.payload).epoch === first.epoch) return null;
+    return readJournalChain(newest, (named) => this.#log.readJournal(named.index));
   }
 
   /** An entry from another node. */

@@ -165,7 +165,7 @@ const newerOf = <Fact extends Pick<ArchiveFact, 'newest'>>(
   other: Fact | undefined,
 ): Fact | undefined => ((one?.newest.index ?? -1) >= (other?.newest.index ?? -1) ? one : other);
 
-/** What this cluster says of its archive; null: nothing yet. A restored cluster does not go on with the archive of the old one. */
+/** What this cluster says of its archive; null: nothing yet. The archive of a previous cluster counts from the `inherit` entry on. */
 export function archiveOf({ archive }: LogFacts, clusterId: string | null): ArchiveFact | null {
   return archive !== undefined && archive.epoch === epochOf(clusterId ?? '') ? archive : null;
 }

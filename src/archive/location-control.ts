@@ -1,0 +1,84 @@
+/**
+ * The operations on an archive's location that establish who owns it (rule J8). The writing process implements them
+ * (process/control-location.ts).
+ */
+import type { ArchivedFile, Hold, SkippedFile } from '../store/log/archive-record.ts';
+
+/** Identifies the cluster on whose behalf the writing process changes the location. */
+export interface OwnerClaim {
+  readonly cluster: string;
+  /** The log has never named a file, so the location may be new. */
+  readonly isNew: boolean;
+  /** The name of the newest file. If it exists, the location is the right one even without a marker. */
+  readonly newest: string | null;
+  /** The epochs of all clusters whose files the log names, and that of this cluster. */
+  readonly epochs: readonly string[];
+}
+
+/** State that the owner mirrors into the location, so that a cluster restored from an older backup can catch up. */
+export type PublishedState =
+  | { readonly kind: 'holds'; readonly holds: readonly Hold[] }
+  | { readonly kind: 'files'; readonly files: readonly ArchivedFile[] }
+  /** `list` is in the format of deletion-list.ts. */
+  | { readonly kind: 'deletions'; readonly list: Uint8Array };
+
+export interface LocationSurvey {
+  /** Null if the location has no marker. */
+  readonly owner: { readonly cluster: string; readonly writer: 'nodes' | 'command' } | null;
+  /** The names of the Parquet files that have a filter. */
+  readonly names: readonly string[];
+  readonly namesWithoutFilter: readonly string[];
+  /** Whether any cluster has published state here. Only clusters that respect the fence do. */
+  readonly hasState: boolean;
+  /** The state that other clusters have published. */
+  readonly published: readonly PublishedState[];
+  readonly unreadableState: readonly SkippedFile[];
+}
+
+/** The part of a file's record that can be derived from its bytes. */
+export type FileContents = Omit<ArchivedFile, 'name' | 'first' | 'last' | 'firstMs' | 'lastMs' | 'cleanTo'>;
+
+/** Requests and their results. */
+export interface LocationOperations {
+  /** Read-only. */
+  readonly survey: (request: { readonly epoch: string }) => Promise<LocationSurvey>;
+  /**
+   * Makes `cluster` the owner, and records that the clusters with these epochs no longer are. Rejects unless the marker names `from` or
+   * `cluster`, so a repeated call cannot undo a later take-over.
+   */
+  readonly fence: (request: {
+    readonly cluster: string;
+    readonly from: string | null;
+    readonly epochs: readonly string[];
+  }) => Promise<void>;
+  /** Read-only. Rejects if the file or its filter cannot be parsed. */
+  readonly inspect: (request: { readonly name: string }) => Promise<FileContents>;
+  /** Copies a file and its filter byte for byte, and then removes the originals. */
+  readonly rename: (request: { readonly from: string; readonly to: string }) => Promise<void>;
+  /** Replaces all published state of this kind. */
+  readonly publish: (request: { readonly epoch: string; readonly state: PublishedState }) => Promise<void>;
+}
+
+export type LocationRequest<Operation extends keyof LocationOperations = keyof LocationOperations> = {
+  readonly [Name in Operation]: { readonly operation: Name } & Parameters<LocationOperations[Name]>[0];
+}[Operation];
+
+export interface LocationControl extends LocationOperations {
+  /** From now on, every write and removal of the worker first checks that this cluster owns the location. */
+  readonly guard: (claim: () => OwnerClaim) => void;
+}
+
+/** Builds the operations on a function that sends a request to the writing process and resolves with its result. */
+export function createLocationControl(
+  send: (request: LocationRequest) => Promise<unknown>,
+  guard: LocationControl['guard'],
+): LocationControl {
+  return {
+    guard,
+    survey: (request) => send({ operation: 'survey', ...request }) as Promise<LocationSurvey>,
+    inspect: (request) => send({ operation: 'inspect', ...request }) as Promise<FileContents>,
+    fence: async (request) => void (await send({ operation: 'fence', ...request })),
+    rename: async (request) => void (await send({ operation: 'rename', ...request })),
+    publish: async (request) => void (await send({ operation: 'publish', ...request })),
+  };
+}

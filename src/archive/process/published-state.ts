@@ -1,0 +1,66 @@
+/**
+ * Stores the owner's holds, deletions and file records below `state/` in the archive's location. An object is named
+ * `EPOCH-KIND-CHECKSUM`, so it is written only when its content changes, and is verified when it is read. New objects are written before
+ * old ones are removed. File records are split by day, so a new file rewrites only one small object.
+ */
+import { errorOf } from '../../errors.ts';
+import { sha256Hex } from '../../platform/digest.ts';
+import { archivedFile, type SkippedFile, storedHold } from '../../store/log/archive-record.ts';
+import { list } from '../../store/shape.ts';
+import type { LocationSurvey, PublishedState } from '../location-control.ts';
+import type { ArchivePlace } from './place.ts';
+
+const folder = 'state/';
+const keyPattern = /^state\/([\da-f]{8})-(holds|files|deletions)-([\da-f]{32})$/;
+const dayMs = 86_400_000;
+
+const encodeJson = (value: unknown): Uint8Array => Buffer.from(JSON.stringify(value));
+
+function encodeState(state: PublishedState): readonly Uint8Array[] {
+  if (state.kind === 'holds') return [encodeJson(state.holds)];
+  if (state.kind === 'deletions') return [state.list];
+  return [...Map.groupBy(state.files, ({ firstMs }) => Math.floor(firstMs / dayMs)).values()].map(encodeJson);
+}
+
+function decodeState(kind: string, bytes: Uint8Array): PublishedState {
+  if (kind === 'deletions') return { kind, list: bytes };
+  const value: unknown = JSON.parse(Buffer.from(bytes).toString());
+  return kind === 'holds'
+    ? { kind, holds: list(storedHold)(value) }
+    : { kind: 'files', files: list(archivedFile)(value) };
+}
+
+export async function publishState(place: ArchivePlace, epoch: string, state: PublishedState): Promise<void> {
+  const obsolete = new Set<string>();
+  for await (const { key } of place.list(folder)) if (keyPattern.exec(key)?.[2] === state.kind) obsolete.add(key);
+  for (const bytes of encodeState(state)) {
+    const key = `${folder}${epoch}-${state.kind}-${sha256Hex(bytes)}`;
+    if (!obsolete.delete(key)) await place.putBytes(key, bytes);
+  }
+  for (const key of obsolete) await place.remove(key);
+}
+
+/** Reads the state of all clusters but the one with this epoch. Rejects if the location cannot be read. */
+export async function readPublishedState(
+  place: ArchivePlace,
+  ownEpoch: string,
+): Promise<Pick<LocationSurvey, 'hasState' | 'published' | 'unreadableState'>> {
+  const published: PublishedState[] = [];
+  const unreadableState: SkippedFile[] = [];
+  let hasState = false;
+  for await (const { key, bytes } of place.list(folder)) {
+    const [, epoch, kind = '', checksum] = keyPattern.exec(key) ?? [];
+    hasState ||= epoch !== undefined;
+    if (epoch === undefined || epoch === ownEpoch) continue;
+    const content = await place.read(key, 0, bytes + 1);
+    // An owner that is not fenced yet has just replaced it.
+    if (content === null) continue;
+    try {
+      if (sha256Hex(content) !== checksum) throw new Error('its checksum does not match');
+      published.push(decodeState(kind, content));
+    } catch (error) {
+      unreadableState.push({ name: key, reason: errorOf(error).message });
+    }
+  }
+  return { hasState, published, unreadableState };
+}

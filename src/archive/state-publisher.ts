@@ -1,0 +1,77 @@
+/**
+ * Mirrors the holds, the deletions and the file records into the archive's location whenever they change. A cluster that is restored from
+ * an older backup learns them there when it takes over the archive. A failure delays no other work.
+ */
+import { errorOf } from '../errors.ts';
+import type { LogGroup } from '../group/log-group.ts';
+import type { RaftNode } from '../group/raft-node.ts';
+import { limits } from '../limits.ts';
+import { formatLevelOfTakeOver } from '../raft/format-level.ts';
+import { epochOf } from '../store/epoch.ts';
+import { encodeDeletions } from '../store/log/deletion-list.ts';
+import { finishedDeletions } from '../store/log/erase-record.ts';
+import { keptFiles } from './kept-files.ts';
+import type { LocationControl, PublishedState } from './location-control.ts';
+import { hasNamedFiles } from './ownership.ts';
+
+/** While this node leads. */
+export class StatePublisher {
+  readonly #node: RaftNode;
+  readonly #control: LocationControl;
+  /** The log index of the state that was last published. */
+  readonly #published = new Map<PublishedState['kind'], number>();
+  #retryAtMs = 0;
+  #retryMs: number = limits.archiveRetryMs;
+  #failure: string | null = null;
+
+  constructor(node: RaftNode, control: LocationControl) {
+    this.#node = node;
+    this.#control = control;
+  }
+
+  /** Why the last attempt failed, or null. */
+  get failure(): string | null {
+    return this.#failure;
+  }
+
+  /** Call this only while the cluster owns the archive, and once the journal is read. Never rejects. */
+  async publish(group: LogGroup): Promise<void> {
+    const { logger, platform } = this.#node.parts;
+    // Published state also tells a take-over that every member respects the fence.
+    if (group.replica.status.formatLevel < formatLevelOfTakeOver || group.erasures.rebuilding) return;
+    if (platform.clock.monotonicMs() < this.#retryAtMs) return;
+    try {
+      await this.#publishChanges(group);
+      this.#failure = null;
+      this.#retryMs = limits.archiveRetryMs;
+    } catch (error) {
+      const { message } = errorOf(error);
+      if (message !== this.#failure) logger.warn({ error: message }, 'failed to publish state to the archive');
+      this.#failure = message;
+      this.#retryAtMs = platform.clock.monotonicMs() + this.#retryMs;
+      this.#retryMs = Math.min(limits.archiveRetryMsMax, 2 * this.#retryMs);
+    }
+  }
+
+  async #publishChanges({ erased, facts }: LogGroup): Promise<void> {
+    const { eraseJournal, journal, log } = this.#node.parts;
+    const { entries, holds, holdsEntries } = journal;
+    const clusterId = log.clusterId ?? '';
+    // A new location stays untouched until there is something to store.
+    if (holdsEntries.length === 0 && erased.isEmpty && !hasNamedFiles(entries)) return;
+    const publish = async (kind: PublishedState['kind'], index: number, build: () => PublishedState): Promise<void> => {
+      if (this.#published.get(kind) === index) return;
+      await this.#control.publish({ epoch: epochOf(clusterId), state: build() });
+      this.#published.set(kind, index);
+    };
+    await publish('holds', holdsEntries.at(-1)?.index ?? 0, () => ({ kind: 'holds', holds }));
+    if (facts.now.erased !== undefined) {
+      const all = await eraseJournal.upTo(facts.now.erased);
+      await publish('deletions', all.at(-1)?.index ?? 0, () => ({
+        kind: 'deletions',
+        list: encodeDeletions({ clusterId, atMs: all.at(-1)?.atMs ?? 0, parts: finishedDeletions(all).flat() }),
+      }));
+    }
+    await publish('files', entries.at(-1)?.index ?? 0, () => ({ kind: 'files', files: keptFiles(entries) }));
+  }
+}

@@ -1,0 +1,52 @@
+/** The requests through which an archive passes to a restored or recovered cluster: a copy of the journal for backups, and the take-over. */
+import { errorOf, QuorateError } from '../errors.ts';
+import type { RaftNode } from '../group/raft-node.ts';
+import { epochOf } from '../store/epoch.ts';
+import { encodeJournal } from '../store/log/journal-chain.ts';
+import { archiveOf } from '../store/log/log-facts.ts';
+import type { ArchiveChange } from '../transport/transport.ts';
+import type { LocationControl } from './location-control.ts';
+import { previewTakeOver, type TakeOverOptions, type TakeOverPreview } from './take-over-plan.ts';
+
+export class Succession {
+  readonly #node: RaftNode;
+  readonly #control: LocationControl | null;
+  readonly #change: (change: ArchiveChange) => Promise<void>;
+
+  /** `control` is null without --archive. */
+  constructor(node: RaftNode, control: LocationControl | null, change: (change: ArchiveChange) => Promise<void>) {
+    this.#node = node;
+    this.#control = control;
+    this.#change = change;
+  }
+
+  /** Returns the journal and the holds in the format of journal-chain.ts. It is empty if there never was an archive. */
+  async copyJournal(): Promise<Uint8Array> {
+    const { journal, log } = this.#node.parts;
+    const archive = archiveOf(this.#node.requireGroup().facts.now, log.clusterId);
+    return encodeJournal(archive && (await journal.chain(archive)));
+  }
+
+  /** Rejects with `conflict` without --archive, and with `unavailable` if the location cannot be read. */
+  async preview(options: TakeOverOptions): Promise<TakeOverPreview> {
+    if (this.#control === null)
+      throw new QuorateError(
+        'conflict',
+        'this node runs without --archive: start all nodes with the location to take over',
+      );
+    await this.#node.requireGroup().replica.linearize();
+    const survey = await this.#control
+      .survey({ epoch: epochOf(this.#node.parts.log.clusterId ?? '') })
+      .catch((error: unknown) => {
+        throw new QuorateError('unavailable', errorOf(error).message);
+      });
+    return previewTakeOver(this.#node, survey, options);
+  }
+
+  /** Resolves once the request is in the log. The leader then carries it out, and the ownership becomes `owned`. */
+  async takeOver(options: TakeOverOptions & { readonly by: string }): Promise<void> {
+    const { refusal, owner } = await this.preview(options);
+    if (refusal !== null) throw new QuorateError('conflict', refusal);
+    await this.#change({ what: 'take-over', from: owner, inPlace: options.inPlace, by: options.by });
+  }
+}

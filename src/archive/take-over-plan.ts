@@ -1,0 +1,151 @@
+/** Surveys the archive's location, and reports what a take-over would do. Any node can do this, and it changes nothing. */
+import { QuorateError } from '../errors.ts';
+import type { RaftNode } from '../group/raft-node.ts';
+import { isSameLineage } from '../raft/cluster-epoch.ts';
+import { formatLevelOfTakeOver, formatReleases } from '../raft/format-level.ts';
+import { epochOf } from '../store/epoch.ts';
+import { decodeArchive, type Hold, type SkippedFile } from '../store/log/archive-record.ts';
+import { traceIdBytes } from '../store/log/erase-record.ts';
+import { archiveOf } from '../store/log/log-facts.ts';
+import { type AdoptionPlan, planAdoption } from './adoption-plan.ts';
+import { type CompliancePlan, planCompliance } from './compliance-plan.ts';
+import { revisionOf } from './file-name.ts';
+import { filesOf, keptFiles } from './kept-files.ts';
+import type { LocationSurvey } from './location-control.ts';
+
+export interface TakeOverPlan extends AdoptionPlan, CompliancePlan {
+  /** What the take-over cannot do, apart from the skipped files. */
+  readonly warnings: readonly string[];
+}
+
+/** `from` and `inPlace` are as in the `take-over` record. Rejects with `unavailable` while this node lacks a part of either journal. */
+export async function planTakeOver(
+  node: RaftNode,
+  survey: LocationSurvey,
+  { from, inPlace }: { readonly from: string | null; readonly inPlace: boolean },
+): Promise<TakeOverPlan> {
+  const { journal, log, platform } = node.parts;
+  const group = node.requireGroup();
+  const cluster = log.clusterId ?? '';
+  const archive = archiveOf(group.facts.now, cluster);
+  if (archive !== null) await journal.upTo(archive);
+  const abandoned = await journal.abandoned();
+  if (group.erasures.rebuilding)
+    throw new QuorateError('unavailable', 'this node is still loading the list of deleted traces: retry');
+  const { entries, holds } = journal;
+  const nowMs = platform.clock.nowMs();
+  const files = planAdoption({
+    entries,
+    survey,
+    otherRecords: (abandoned?.entries ?? []).flatMap(({ index, payload }) =>
+      filesOf({ ...decodeArchive(payload), index }),
+    ),
+    epoch: epochOf(cluster),
+    isFromOther: from !== cluster,
+    renames: !inPlace && !survey.hasState,
+    nowMs,
+  });
+  const compliance = planCompliance({
+    published: survey.published,
+    holds,
+    otherHolds: abandoned?.holds ?? [],
+    newNames: files.adoptions.filter(({ replaces }) => replaces === null).map(({ name }) => name),
+    erased: group.erased,
+    inheritedAtMs: entries.findLast((entry) => entry.what === 'inherit')?.atMs ?? 0,
+    nowMs,
+  });
+  const warnings = [
+    ...compliance.conflicts.map(
+      ({ traceId, ticket }) =>
+        `the previous cluster deleted trace ${traceId}, but this cluster holds it for ${JSON.stringify(ticket)}, so it is not deleted here`,
+    ),
+    ...survey.unreadableState.map(
+      ({ name, reason }) => `${name} is corrupt (${reason}), so the holds, deletions or checksums in it are lost`,
+    ),
+  ];
+  return { ...files, ...compliance, warnings };
+}
+
+/** The response of `GET /api/v1/cluster/archive/take-over`. */
+export interface TakeOverPreview {
+  /** The cluster that owns the location now, or null if it has no marker. */
+  readonly owner: string | null;
+  readonly isOwner: boolean;
+  /** Why a take-over would be rejected, or null. */
+  readonly refusal: string | null;
+  /** False if no cluster has published its holds and deletions in the location, as with Quorate 0.6.0 and older. */
+  readonly hasState: boolean;
+  readonly newFiles: readonly string[];
+  readonly rewrittenFiles: readonly string[];
+  /** New or rewritten files without a recorded checksum. */
+  readonly unverifiedFiles: number;
+  readonly renamedFiles: number;
+  readonly removedFiles: readonly string[];
+  readonly missingFiles: readonly string[];
+  readonly skippedFiles: readonly SkippedFile[];
+  readonly addedHolds: readonly Hold[];
+  readonly endedHolds: readonly Hold[];
+  readonly deletedTraces: number;
+  readonly warnings: readonly string[];
+  /** What the last completed take-over could not do, or null if there was none. */
+  readonly last: { readonly skippedFiles: readonly SkippedFile[]; readonly warnings: readonly string[] } | null;
+}
+
+export interface TakeOverOptions {
+  readonly inPlace: boolean;
+  readonly acceptLoss: boolean;
+}
+
+export async function previewTakeOver(
+  node: RaftNode,
+  survey: LocationSurvey,
+  { inPlace, acceptLoss }: TakeOverOptions,
+): Promise<TakeOverPreview> {
+  const { journal, log } = node.parts;
+  const owner = survey.owner?.cluster ?? null;
+  const plan = await planTakeOver(node, survey, { from: owner, inPlace });
+  const { adoptions, addedHolds, endedHolds, warnings } = plan;
+  const namesOf = (files: readonly { readonly name: string }[]): readonly string[] => files.map(({ name }) => name);
+  const last = journal.entries.findLast((entry) => entry.what === 'taken-over');
+  return {
+    owner,
+    isOwner: owner === log.clusterId,
+    refusal: findRefusal(node, survey, plan, acceptLoss),
+    hasState: survey.hasState,
+    newFiles: namesOf(adoptions.filter(({ replaces }) => replaces === null)),
+    rewrittenFiles: namesOf(
+      adoptions.filter(({ name, replaces }) => replaces !== null && revisionOf(replaces.name) !== revisionOf(name)),
+    ),
+    unverifiedFiles: adoptions.filter(({ record }) => record === null).length,
+    renamedFiles: adoptions.filter(({ renameTo }) => renameTo !== null).length,
+    removedFiles: namesOf(plan.removed),
+    missingFiles: namesOf(plan.missing),
+    skippedFiles: plan.skipped,
+    addedHolds,
+    endedHolds,
+    deletedTraces: plan.deletions.reduce((sum, { traceIds }) => sum + traceIds.length / traceIdBytes, 0),
+    warnings,
+    last: last === undefined ? null : { skippedFiles: last.skipped, warnings: last.warnings },
+  };
+}
+
+function findRefusal(
+  node: RaftNode,
+  { owner, names }: LocationSurvey,
+  plan: TakeOverPlan,
+  acceptLoss: boolean,
+): string | null {
+  const { journal, log } = node.parts;
+  if (node.requireGroup().replica.status.formatLevel < formatLevelOfTakeOver)
+    return `a take-over needs Quorate ${formatReleases[formatLevelOfTakeOver]} or newer on every member: upgrade them first`;
+  if (owner?.writer === 'command')
+    return 'this location was written by `quorate archive write`, and cannot be taken over: choose another one for --archive';
+  if (owner !== null && !isSameLineage(owner.cluster, log.clusterId ?? ''))
+    return `the archive belongs to the unrelated cluster ${owner.cluster}: correct --archive`;
+  if (owner !== null || acceptLoss) return null;
+  if (plan.missing.length > 0)
+    return `the location has no quorate-archive.json and lacks ${plan.missing.length} of the archived files: mount its disk or correct --archive, or drop these files with --accept-loss`;
+  if (names.length > 0 && keptFiles(journal.entries).length === 0)
+    return "the location has no quorate-archive.json, so its files may be an unrelated cluster's: check --archive, and add --accept-loss to adopt them";
+  return null;
+}

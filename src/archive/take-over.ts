@@ -1,0 +1,233 @@
+/**
+ * Carries out a requested take-over of the archive on the leader (rule J8), in this order:
+ *
+ *   1. fence the previous owner, so that the location stops changing
+ *   2. add its later holds, and then its later deletions, so that no adopted file expires or exposes a deleted trace
+ *   3. adopt files, and drop absent ones from the journal
+ *
+ * Every step is derived from the journal and the location, so after a failure or a change of leader the take-over simply runs again.
+ */
+import { errorOf } from '../errors.ts';
+import type { LogGroup } from '../group/log-group.ts';
+import type { RaftNode } from '../group/raft-node.ts';
+import { limits } from '../limits.ts';
+import { waitUntil } from '../platform/pause.ts';
+import { type ArchiveFact, asIndex, emptyLog, type LogIndex } from '../raft/types.ts';
+import { epochOf } from '../store/epoch.ts';
+import { traceSetOf } from '../store/erased-traces.ts';
+import type { ArchivedFile, ArchiveRecord, ArchiveSettings, SkippedFile } from '../store/log/archive-record.ts';
+import { encodeErase } from '../store/log/erase-record.ts';
+import { nextHolds } from '../store/log/hold-list.ts';
+import type { JournalEntry } from '../store/log/journal.ts';
+import { archiveOf } from '../store/log/log-facts.ts';
+import { type Adoption, buildAdoptedFile } from './adoption-plan.ts';
+import type { CarriedDeletion } from './compliance-plan.ts';
+import { traceInName } from './file-name.ts';
+import type { LocationControl } from './location-control.ts';
+import { epochsIn } from './ownership.ts';
+import { planTakeOver, type TakeOverPlan } from './take-over-plan.ts';
+
+/** `to` defaults to the current value. `isWhole` marks a list of all holds. */
+type Step<Record = ArchiveRecord> = Record extends ArchiveRecord
+  ? Omit<Record, 'epoch' | 'previous' | 'settings' | 'to'> & { readonly to?: LogIndex; readonly isWhole?: boolean }
+  : never;
+
+export interface TakeOverParts {
+  readonly node: RaftNode;
+  readonly control: LocationControl;
+  readonly settings: ArchiveSettings;
+  readonly isStopped: () => boolean;
+}
+
+/** Files per `adopt` entry, if their records are known. */
+const recordsPerEntry = 500;
+/** Files per `adopt` entry that have to be read. A renamed file cannot be found until its entry is applied. */
+const readsPerEntry = 4;
+const pollMs = 20;
+
+export class TakeOver {
+  readonly #parts: TakeOverParts;
+  readonly #group: LogGroup;
+  readonly #term: number;
+  readonly #epoch: string;
+  readonly #skipped: SkippedFile[] = [];
+  readonly #warnings: string[] = [];
+
+  /** For one attempt, within one term of this leader. */
+  constructor(parts: TakeOverParts) {
+    this.#parts = parts;
+    this.#group = parts.node.requireGroup();
+    this.#term = this.#group.replica.status.term;
+    this.#epoch = epochOf(parts.node.parts.log.clusterId ?? '');
+  }
+
+  async run(request: JournalEntry & { readonly what: 'take-over' }): Promise<void> {
+    const { node, control } = this.#parts;
+    const { journal, log, logger } = node.parts;
+    const epoch = this.#epoch;
+    const previous = journal.entries.flatMap((entry) => (entry.what === 'inherit' ? [epochOf(entry.cluster)] : []));
+    const epochs = [...previous, ...epochsIn((await control.survey({ epoch })).names)];
+    await control.fence({ cluster: log.clusterId ?? '', from: request.from, epochs });
+
+    const plan = await planTakeOver(node, await control.survey({ epoch }), request);
+    await this.#changeHolds(plan);
+    for (const deletion of plan.deletions) await this.#erase(deletion);
+    await this.#adoptAll(plan.adoptions);
+    await this.#dropAbsent(plan);
+
+    const skipped = [...plan.skipped, ...this.#skipped];
+    const warnings = [...plan.warnings, ...this.#warnings];
+    await this.#commit(() => {
+      if (journal.entries.findLast(({ what }) => what === 'take-over')?.index !== request.index)
+        throw new Error('the take-over was requested again, so it starts over');
+      return { what: 'taken-over', skipped, warnings };
+    });
+    const counts = { adopted: plan.adoptions.length - this.#skipped.length, missing: plan.missing.length };
+    logger.warn(
+      { from: request.from, by: request.by, ...counts, skipped: skipped.length, warnings },
+      'took over the archive',
+    );
+  }
+
+  async #changeHolds({ addedHolds: added, endedHolds: ended }: TakeOverPlan): Promise<void> {
+    if (added.length === 0 && ended.length === 0) return;
+    const { journal } = this.#parts.node.parts;
+    await this.#commit(() => ({
+      what: 'holds',
+      holdsBack: true,
+      ...nextHolds(journal.holdsEntries, { added, ended }),
+    }));
+  }
+
+  async #erase(deletion: CarriedDeletion): Promise<void> {
+    const { eraseJournal, journal } = this.#parts.node.parts;
+    const { facts, replica } = this.#group;
+    const traces = traceSetOf(deletion.traceIds);
+    await this.#append(async () => {
+      const { erased } = facts.now;
+      const newest = erased === undefined ? undefined : (await eraseJournal.upTo(erased)).at(-1);
+      await this.#readJournal();
+      if (journal.holds.some(({ traceId }) => traces.has(Buffer.from(traceId, 'hex'))))
+        throw new Error('a hold was placed during the take-over, so it starts over');
+      const { index, hash } = newest ?? emptyLog;
+      const record = { ...deletion, previous: { index, hash }, deletion: (newest?.deletion ?? 0) + 1, isLast: true };
+      return replica.proposeErase(encodeErase(record)) === 'appended';
+    });
+  }
+
+  async #adoptAll(adoptions: readonly Adoption[]): Promise<void> {
+    let [names, files, reads] = [[] as string[], [] as ArchivedFile[], 0];
+    for (const [at, adoption] of adoptions.entries()) {
+      this.#assertLeading();
+      const file = await this.#adopt(adoption);
+      if (file !== null) files.push(file);
+      if (file !== null && adoption.replaces !== null) names.push(adoption.replaces.name);
+      if (adoption.record === null || adoption.renameTo !== null) reads += 1;
+      const isDue = files.length >= recordsPerEntry || reads >= readsPerEntry || at === adoptions.length - 1;
+      if (!isDue || files.length === 0) continue;
+      const step = { what: 'adopt', names, files, holdsBack: true } as const;
+      await this.#commit(() => step);
+      [names, files, reads] = [[], [], 0];
+    }
+  }
+
+  /** Returns null if the file cannot be read. One such file does not keep the others from being adopted. */
+  async #adopt(adoption: Adoption): Promise<ArchivedFile | null> {
+    const { node, control, settings } = this.#parts;
+    const { record, renameTo } = adoption;
+    let { name } = adoption;
+    const contents =
+      record ??
+      (await control.inspect({ name }).catch((error: unknown) => {
+        this.#skipped.push({ name, reason: errorOf(error).message });
+        return null;
+      }));
+    if (contents === null) return null;
+    if (renameTo !== null)
+      try {
+        await control.rename({ from: name, to: renameTo });
+        name = renameTo;
+      } catch (error) {
+        // If only the removal failed, the Parquet file may no longer have its old name.
+        if ((await control.survey({ epoch: this.#epoch })).names.includes(renameTo)) name = renameTo;
+        this.#warnings.push(
+          `renaming ${adoption.name} failed, so the previous cluster may still be able to change it: ${errorOf(error).message}`,
+        );
+      }
+    const everyMs = Math.max(settings.everyMs, node.parts.journal.entries.at(-1)?.settings.everyMs ?? 0);
+    return buildAdoptedFile(adoption, {
+      name,
+      contents,
+      everyMs,
+      nowMs: Math.round(node.parts.platform.clock.nowMs()),
+    });
+  }
+
+  async #dropAbsent({ removed, missing }: TakeOverPlan): Promise<void> {
+    const names = [...removed, ...missing].map(({ name }) => name);
+    if (names.length === 0) return;
+    await this.#commit(({ to }) => ({
+      what: 'adopt',
+      names,
+      files: [],
+      holdsBack: true,
+      to: this.#rewind(to, missing),
+    }));
+  }
+
+  /** Returns the entry after which archiving continues, so that spans of missing files that the log still has are archived again. */
+  #rewind(to: LogIndex, missing: readonly ArchivedFile[]): LogIndex {
+    const { entries } = this.#parts.node.parts.journal;
+    // This cluster's own files would get the same names again.
+    if (entries.some(({ what, epoch }) => what === 'files' && epoch === this.#epoch)) return to;
+    const base = this.#group.replica.base.position.index;
+    const inLog = missing.filter(({ name, last }) => last > base && traceInName(name) === null);
+    return asIndex(inLog.reduce((least: number, { first }) => Math.min(least, Math.max(base, first - 1)), to));
+  }
+
+  /** Appends an `archive` entry, which `build` derives from the current journal (rule J2). */
+  #commit(build: (archive: ArchiveFact) => Step): Promise<void> {
+    const { journal } = this.#parts.node.parts;
+    return this.#append(async () => {
+      const archive = await this.#readJournal();
+      const settings = journal.entries.at(-1)?.settings ?? this.#parts.settings;
+      const { isWhole = false, ...step } = build(archive);
+      const links = isWhole ? { previous: journal.links.previous } : journal.links;
+      const record = { ...links, epoch: this.#epoch, settings, to: archive.to, ...step };
+      return this.#group.replica.proposeArchive(record, archive.newest.index) === 'appended';
+    });
+  }
+
+  /** Repeats `propose` while the replica is busy, and resolves once the entry is applied. */
+  async #append(propose: () => Promise<boolean>): Promise<void> {
+    const { clock } = this.#parts.node.parts.platform;
+    const { replica } = this.#group;
+    const untilMs = clock.monotonicMs() + limits.writeDeadlineMs;
+    for (let isAppended = false; !isAppended;) {
+      this.#assertLeading();
+      isAppended = await propose();
+      const { last } = replica.status;
+      const notBeforeMs = isAppended ? 0 : clock.monotonicMs() + pollMs;
+      const isSettled = (): boolean => replica.status.applied >= last && clock.monotonicMs() >= notBeforeMs;
+      if (!(await waitUntil(clock, isSettled, { untilMs, everyMs: pollMs })))
+        throw new Error('a step of the take-over was not committed in time');
+    }
+    this.#assertLeading();
+  }
+
+  async #readJournal(): Promise<ArchiveFact> {
+    const { journal, log } = this.#parts.node.parts;
+    for (;;) {
+      const archive = archiveOf(this.#group.facts.now, log.clusterId);
+      if (archive === null) throw new Error('the log has no archive');
+      if (journal.has(archive)) return archive;
+      await journal.upTo(archive);
+    }
+  }
+
+  #assertLeading(): void {
+    const { role, term } = this.#group.replica.status;
+    if (this.#parts.isStopped() || role !== 'leader' || term !== this.#term)
+      throw new Error('this node stopped leading during the take-over');
+  }
+}
