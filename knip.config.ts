@@ -23,6 +23,7 @@ const config: KnipConfig = {
     'bench/tail.ts',
     'demo/{main,mode-ap}.ts',
     'test/fuzz/main.ts',
+    'test/model/main.ts',
     'test/sim/find-plant-seeds.ts',
     'test/sim/main.ts',
     'test/tooling/*.ts',

@@ -30,19 +30,20 @@ const sourceLocations: Plugin = {
   },
 };
 
-/** How long the command waits for optional parts of its output, by source file. A busy machine would exceed these times. */
-const optionalWaits: Readonly<Record<string, string>> = {
+/** How long the command waits for a node or for optional output, by source file. A busy machine would exceed these times. */
+const waits: Readonly<Record<string, string>> = {
   [join(root, 'src/cli/trace-search.ts')]: 'histogramMs',
+  [join(root, 'src/cli/fetch-json.ts')]: 'patienceMs',
   [join(root, 'src/cli/slowness.ts')]: 'patienceMs',
 };
 
 const longerWaits: Plugin = {
   name: 'longer-waits',
   transform: {
-    filter: { id: Object.keys(optionalWaits) },
+    filter: { id: Object.keys(waits) },
     handler(code, id) {
-      const declaration = `const ${optionalWaits[id]} = `;
-      if (!code.includes(declaration)) throw new Error(`${id} does not declare ${optionalWaits[id]}`);
+      const declaration = `const ${waits[id]} = `;
+      if (!code.includes(declaration)) throw new Error(`${id} does not declare ${waits[id]}`);
       return code.replace(declaration, `${declaration}20 * `);
     },
   },

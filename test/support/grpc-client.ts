@@ -38,6 +38,8 @@ export class GrpcClient {
     this.#client = new Client(address, channel, {
       'grpc.default_compression_algorithm': gzip ? 2 : 0,
       'grpc.max_send_message_length': -1,
+      // Node.js warns if the TLS server name is an IP address.
+      ...(own !== null && { 'grpc.ssl_target_name_override': 'localhost' }),
       // Each client has a connection of its own.
       'grpc.use_local_subchannel_pool': 1,
     });

@@ -3,6 +3,7 @@ import { spawnSync } from 'node:child_process';
 import { existsSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { reportFileVariable } from './json-reporter.ts';
 import { detailsFileVariable, type RunDetails } from './run-reporter.ts';
 import { countFailure, parseReport, sumCounts, type FileDuration, type TestCounts } from './test-report.ts';
 
@@ -40,23 +41,18 @@ function runOnce(projects: readonly string[], filters: readonly string[]): Attem
   const reportFile = join(directory, 'report.json');
   const detailsFile = join(directory, 'details.json');
   const selection = [...projects.flatMap((name) => ['--project', name]), ...filters];
-  const reporters = ['minimal', 'json', './test/tooling/run-reporter.ts'].map((name) => `--reporter=${name}`);
+  const reporters = ['minimal', './test/tooling/json-reporter.ts', './test/tooling/run-reporter.ts'].map(
+    (name) => `--reporter=${name}`,
+  );
   const color = process.stdout.isTTY ? [] : ['--no-color'];
   try {
     const { status, signal } = spawnSync(
       process.execPath,
-      [
-        'node_modules/vitest/vitest.mjs',
-        'run',
-        ...selection,
-        ...reporters,
-        ...color,
-        `--outputFile.json=${reportFile}`,
-      ],
+      ['node_modules/vitest/vitest.mjs', 'run', ...selection, ...reporters, ...color],
       {
         stdio: ['ignore', 'inherit', 'inherit'],
         timeout: hangTimeoutMs,
-        env: { ...process.env, [detailsFileVariable]: detailsFile },
+        env: { ...process.env, [reportFileVariable]: reportFile, [detailsFileVariable]: detailsFile },
       },
     );
     const report = parseReport(existsSync(reportFile) ? readFileSync(reportFile, 'utf8') : '{"testResults":[]}');

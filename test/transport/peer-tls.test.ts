@@ -5,7 +5,7 @@ import { connect, type Socket } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { connect as connectTls } from 'node:tls';
-import { afterAll, afterEach, expect, test, vi } from 'vitest';
+import { afterAll, afterEach, beforeEach, expect, test, vi } from 'vitest';
 import type { KeyPair } from '../../src/cli/certificate-authority.ts';
 import { limits } from '../../src/limits.ts';
 import { silentLogger } from '../../src/logger.ts';
@@ -21,6 +21,7 @@ import { expired, TestAuthority, writeCertificates } from '../support/certificat
 import { hangTimeoutMs } from '../support/timeouts.ts';
 import { founded, Party, transportContract, until } from './contract.ts';
 import { helloOf, n1, n2, n3 } from './samples.ts';
+import { extendTransportTimeouts } from './extend-timeouts.ts';
 import { openReal } from './tcp-subjects.ts';
 
 const authority = await TestAuthority.create();
@@ -93,8 +94,13 @@ const lead = (from: Node, to: Node, as: NodeId = to.hello.node): void =>
 const logged = (node: Node, text: string): Promise<unknown> =>
   vi.waitFor(() => expect(node.log.join('\n')).toContain(text), { timeout: hangTimeoutMs });
 
+const handshakeTimeoutTest = 'a connection that never finishes the TLS handshake is closed';
 const networks = new Map<NodeId, RealPipeNetwork>();
 for (const id of [n1, n2, n3]) networks.set(id, await networkOf(id, await authority.node(id)));
+beforeEach(({ task }) => {
+  if (task.name !== handshakeTimeoutTest) extendTransportTimeouts();
+});
+
 transportContract('TLS on the loopback', () => openReal(networks));
 
 test('nodes with certificates of their own speak to one another', async () => {
@@ -170,7 +176,7 @@ test('strangers at the port of a node are refused, and the log says why', async 
   for (const socket of [without, web, old]) socket.destroy();
 });
 
-test('a stranger that never finishes the TLS handshake is given up', async () => {
+test(handshakeTimeoutTest, async () => {
   const node = await start('n1', await authority.node('n1'));
   const socket = connect(node.address.port, '127.0.0.1').resume();
   socket.write(Buffer.from([0x16, 3, 1, 2, 0, 1]));

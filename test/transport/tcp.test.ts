@@ -12,9 +12,13 @@ import { encodeSignal } from '../../src/transport/handshake.ts';
 import { founded, forward, Party, pause, transportContract, until } from './contract.ts';
 import { TcpTransport } from '../../src/transport/tcp.ts';
 import { chain, helloOf, n1, n2, n3 } from './samples.ts';
+import { extendTransportTimeouts } from './extend-timeouts.ts';
 import { openReal, openSim, type SimSubject } from './tcp-subjects.ts';
 
-transportContract('TCP on the loopback', () => openReal());
+transportContract('TCP on the loopback', () => {
+  extendTransportTimeouts();
+  return openReal();
+});
 transportContract('TCP on simulated pipes', openSim);
 
 const party = (subject: { make: SimSubject['make'] }, node: string, peers?: Parameters<SimSubject['make']>[1]): Party =>
@@ -225,7 +229,7 @@ describe('what strangers send', () => {
     const home = new Party(subject.make(n1), helloOf('n1'));
     await home.start();
     const address = subject.addresses.get(n1) ?? { host: '', port: 0 };
-    const pipe = await subject.network.connect(address, { timeoutMs: 1000 });
+    const pipe = await subject.network.connect(address, { timeoutMs: limits.connectTimeoutMs });
     let closed = false;
     pipe.onClose = () => (closed = true);
     pipe.write(pieces);

@@ -32,8 +32,11 @@ afterAll(async () => {
   rmSync(directory, { recursive: true });
 });
 
+/** Node.js warns if the TLS server name is an IP address. */
+const byName = (address: string): string => address.replace('127.0.0.1', 'localhost');
+
 test.each(senderKinds)('an exporter that knows the authority sends spans by %s', async (kind) => {
-  const sender = new SdkSender({ kind, http: node.url, grpc: node.grpcAddress });
+  const sender = new SdkSender({ kind, http: node.url, grpc: byName(node.grpcAddress) });
   expect(await sender.exportBatch()).toBe('success');
   const [traceId = ''] = sender.acked.keys();
   expect((await fetch(`${node.url}/api/v1/traces/${traceId}`)).status).toBe(200);
@@ -103,7 +106,7 @@ test('all connections are counted, and forgotten', async () => {
 test('with --tls-mode prefer, clients with and without TLS get in', async () => {
   const both = await OneNode.start({ tls: { directory: good, mode: 'prefer', clientCertificates: 'none' } });
   for (const url of [both.url, both.url.replace('https:', 'http:')]) {
-    const grpc = new SdkSender({ kind: 'grpc', http: url, grpc: both.grpcAddress });
+    const grpc = new SdkSender({ kind: 'grpc', http: url, grpc: byName(both.grpcAddress) });
     expect(await grpc.exportBatch()).toBe('success');
     await grpc.stop();
     expect((await fetch(`${url}/readyz`)).status).toBe(200);
