@@ -239,6 +239,17 @@ export const maintenanceSettings = table({
   json: jsonSetting,
 });
 
+/** Settings of `quorate verify`. */
+export const verifySettings = table({
+  ...maintenanceSettings,
+  'skip-archive': {
+    placeholder: '',
+    description: 'With --url, only compares the nodes. Otherwise every archive file is downloaded and verified.',
+    parse: parseBare('skip-archive'),
+    default: 'false',
+  },
+});
+
 /** Settings of `quorate reindex`. */
 export const reindexSettings = table({
   data: { ...maintenanceSettings.data, needed: 'DIR, the data directory of a stopped node' },
@@ -349,6 +360,22 @@ const ticketSetting = {
   placeholder: 'TICKET',
   parse: (text: string) => (text.trim() === '' ? new Refusal('is empty. Give for example "case 12"') : text.trim()),
 };
+
+/** Settings of `quorate archive accept`. */
+export const archiveAcceptSettings = table({
+  ticket: {
+    ...ticketSetting,
+    description: 'Why the file is accepted, for example "case 12". It is written to the audit log.',
+    needed: 'TICKET, why the file is accepted',
+  },
+  lost: {
+    placeholder: '',
+    description: 'Accepts that the file is permanently lost, and removes it from the archive.',
+    parse: parseBare('lost'),
+    default: 'false',
+  },
+  ...archiveChangeSettings,
+});
 
 /** Settings of `quorate trace hold`. */
 export const holdSettings = table({

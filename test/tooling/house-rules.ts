@@ -23,7 +23,7 @@ const pureModules = ['node:assert', 'node:buffer', 'node:util'];
 const common = [
   ...['limits', 'errors', 'logger', 'version', 'own-files'],
   ...['nearest-name', 'http-answers', 'returning-senders', 'duration-buckets', 'duration-quantile'],
-  ...['group-orders', 'change-text', 'counted-text', 'dollar-text'],
+  ...['group-orders', 'change-text', 'counted-text', 'dollar-text', 'archive-faults'],
 ].map((name) => `src/${name}.ts`);
 const seams = ['src/platform', '!src/platform/real'];
 

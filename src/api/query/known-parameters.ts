@@ -48,6 +48,7 @@ const known: Readonly<Record<string, readonly string[]>> = {
   '/api/v1/cluster': ['consistency', 'cell'],
   '/api/v1/cluster/history': ['consistency', 'cell'],
   '/api/v1/cluster/digest': ['index', 'consistency', 'cell'],
+  '/api/v1/cluster/archive/verification': ['after', 'consistency', 'cell'],
   '/api/v1/deletions': ['consistency'],
   '/api/v1/deletions/allowed': ['consistency'],
   '/api/v1/deletions/traces': ['consistency', 'cell'],
