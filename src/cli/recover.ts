@@ -10,10 +10,12 @@ import { withDirectoryCopy } from '../platform/real/directory-copy.ts';
 import { RealPipeNetwork } from '../platform/real/pipe.ts';
 import { openRealPlatform } from '../platform/real/platform.ts';
 import { asNodeId, type LogPosition, nodeIdOf } from '../raft/types.ts';
+import { type CarryOver, planCarryOver } from '../offline/compliance-state.ts';
 import { recoverDirectory } from '../offline/recover-directory.ts';
 import { planRecovery, type RecoveryPlan } from '../offline/recovery-plan.ts';
 import { readRecoverySource, type RecoverySource } from '../offline/recovery-source.ts';
 import { command, CommandError } from './command.ts';
+import { describeKeptState, takeOverSteps } from './inherited-state.ts';
 import { formatTable } from './table.ts';
 import { manualPage } from '../own-files.ts';
 
@@ -21,6 +23,7 @@ import { manualPage } from '../own-files.ts';
 const answerMs = 3_000;
 
 type RecoverSettings = Given<typeof recoverSettings>;
+type Source = Awaited<ReturnType<typeof readRecoverySource>>;
 
 export const recover = command({
   command: 'recover',
@@ -34,13 +37,14 @@ export const recover = command({
     const { keep, 'accept-loss': acceptLoss } = settings;
     if (acceptLoss && keep === null)
       throw new ConfigError('--keep is missing. With --accept-loss, give --keep ID, the node whose data is kept.');
-    const sources: RecoverySource[] = [];
+    const sources: Source[] = [];
     for (const directory of settings.data) sources.push(await readCopy(directory));
     const plan = planRecovery(sources, { keep: keep === null ? null : asNodeId(keep), acceptLoss });
-    process.stdout.write(`${report(sources, plan)}\n\n`);
+    const carried = planCarryOver(sources, plan.chosen);
+    process.stdout.write(`${report(sources, plan, carried)}\n\n`);
     if (plan.refusal !== null) throw new CommandError(`Nothing was changed: ${plan.refusal}.`);
     if (plan.chosen.unfinished === null) await assertNobodyAnswers(plan, settings);
-    if (settings.yes) await carryOut(plan.chosen);
+    if (settings.yes) await carryOut(plan.chosen, carried);
     else
       process.stdout.write(
         `Nothing was changed yet. To recover the cluster with the data of ${nameOf(plan.chosen)}, run:\n\n  ${commandOf(settings)} --yes\n`,
@@ -49,7 +53,7 @@ export const recover = command({
 });
 
 /** Reads a copy, because opening a damaged log changes it. A directory in use is refused. */
-function readCopy(directory: string): Promise<RecoverySource> {
+function readCopy(directory: string): Promise<Source> {
   return withDirectoryCopy(directory, async (path) => {
     const { disk } = await openRealPlatform({ dataDir: path });
     return readRecoverySource(disk, directory);
@@ -59,7 +63,11 @@ function readCopy(directory: string): Promise<RecoverySource> {
 const positionText = ({ term, index }: LogPosition): string => `${term}/${index}`;
 const nameOf = ({ replica }: RecoverySource): string => (replica === null ? '?' : nodeIdOf(replica));
 
-function report(sources: readonly RecoverySource[], { chosen, longest, voters, losses }: RecoveryPlan): string {
+function report(
+  sources: readonly RecoverySource[],
+  { chosen, longest, voters, losses }: RecoveryPlan,
+  carried: CarryOver,
+): string {
   const rows = sources.map((source) => {
     const { state, end, endTimeMs, holdsPromise, where } = source;
     const missing = state === null ? 'its hard state' : holdsPromise ? '-' : `up to ${positionText(state.promised)}`;
@@ -85,13 +93,21 @@ function report(sources: readonly RecoverySource[], { chosen, longest, voters, l
     '',
     `voters: ${members.join(', ')}`,
     `longest log: ${nameOf(longest)}, ${positionText(longest.end)}${chosen === longest ? '' : `; kept: ${nameOf(chosen)}`}`,
-    ...losses.map((loss) => `may be lost: ${loss}`),
+    ...describeKeptState(carried.archive, carried.deletionCount),
+    ...[...losses, ...(losses.length === 0 ? [] : [describeLaterChanges(carried)]), ...carried.losses].map(
+      (loss) => `may be lost: ${loss}`,
+    ),
     ...(chosen.unfinished === null
       ? []
       : [`${nameOf(chosen)}: an earlier recovery of this directory was interrupted, and will be completed`]),
   ];
   return lines.join('\n');
 }
+
+const describeLaterChanges = ({ archive }: CarryOver): string =>
+  archive === null
+    ? 'deletions that no given directory has: repeat them after the recovery'
+    : 'deletions and legal holds that no given directory has: `quorate archive take-over` adds those that are recorded in the archive';
 
 /**
  * Checks every voter, even one whose directory was given, because that may be a copy. Any accepted connection counts as
@@ -121,13 +137,14 @@ async function assertNobodyAnswers(plan: RecoveryPlan, { cluster }: RecoverSetti
   );
 }
 
-async function carryOut(chosen: RecoverySource): Promise<void> {
+async function carryOut(chosen: RecoverySource, carried: CarryOver): Promise<void> {
   const platform = await openRealPlatform({ dataDir: chosen.where });
-  const { clusterId, replica, kept } = await recoverDirectory(platform, chosen);
+  const { clusterId, replica, kept } = await recoverDirectory(platform, chosen, carried);
   const node = nodeIdOf(replica);
   process.stdout.write(
     `${node} is now the only node of cluster ${clusterId}. It has every log entry up to ${kept.index}. ${nextSteps(node, chosen.where)}`,
   );
+  if (carried.archive !== null) process.stdout.write(takeOverSteps);
 }
 
 /** What to do with the only node of a new cluster. */

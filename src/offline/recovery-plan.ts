@@ -8,9 +8,9 @@ import { countHalves, majority } from '../raft/quorum.ts';
 import { type LogPosition, type NodeId, nodeIdOf, type ReplicaId } from '../raft/types.ts';
 import type { RecoverySource } from './recovery-source.ts';
 
-export interface RecoveryPlan {
+export interface RecoveryPlan<Source extends RecoverySource = RecoverySource> {
   /** The directory with whose log the new cluster begins. */
-  readonly chosen: RecoverySource;
+  readonly chosen: Source;
   /** The directory with the longest log in Raft's order: last term, then last index. */
   readonly longest: RecoverySource;
   /** Every voter that any of the directories knows of in its newest configuration. */
@@ -34,7 +34,10 @@ const nameOf = ({ replica, where }: RecoverySource): string => (replica === null
 const entryText = ({ index, term }: LogPosition): string => `entry ${index} of term ${term}`;
 
 /** Throws a sentence when the directories belong to different clusters, or when `keep` is none of them. */
-export function planRecovery(given: readonly RecoverySource[], { keep, acceptLoss }: RecoveryWish): RecoveryPlan {
+export function planRecovery<Source extends RecoverySource>(
+  given: readonly Source[],
+  { keep, acceptLoss }: RecoveryWish,
+): RecoveryPlan<Source> {
   // An interrupted recovery must be completed, so only its directories count.
   const cutShort = given.filter(({ unfinished }) => unfinished !== null);
   const sources = cutShort.length > 0 ? cutShort : given;

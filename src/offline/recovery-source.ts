@@ -11,6 +11,7 @@ import { BlockLog } from '../store/log/block-log.ts';
 import { decodeConfiguration, type RecoveryMark } from '../store/log/configuration-record.ts';
 import type { HardState } from '../store/log/hard-state.ts';
 import type { Hole } from '../store/log/verified-tail.ts';
+import { type ComplianceState, readComplianceState } from './compliance-state.ts';
 import { storedState } from './stored-state.ts';
 
 export interface RecoverySource {
@@ -38,13 +39,17 @@ export interface RecoverySource {
 }
 
 /** Reads the whole log. Rejects with a sentence when there is none. */
-export async function readRecoverySource(disk: Disk, where: string): Promise<RecoverySource> {
+export async function readRecoverySource(
+  disk: Disk,
+  where: string,
+): Promise<RecoverySource & { readonly compliance: ComplianceState }> {
   const keyValue = await disk.openKeyValue('log');
   try {
     const state = await storedState(disk);
     const log = await openWholeLog(keyValue, state);
     const ownBlocks = state?.own == null ? 0 : await countOwnBlocks(disk);
-    return await sourceOf(log, { state, where, ownBlocks });
+    const source = await sourceOf(log, { state, where, ownBlocks });
+    return { ...source, compliance: await readComplianceState(keyValue, requireBase(log)) };
   } finally {
     await keyValue.close();
   }
@@ -57,6 +62,11 @@ export function openWholeLog(
 ): Promise<BlockLog> {
   const promise = state && { tail: state.promised, commit: state.commit };
   return BlockLog.open({ keyValue, promise, verifyBytes: Infinity });
+}
+
+export function requireBase({ base }: BlockLog): NonNullable<BlockLog['base']> {
+  if (base === null) throw new Error('there is no log to recover');
+  return base;
 }
 
 async function countOwnBlocks(disk: Disk): Promise<number> {

@@ -8,24 +8,17 @@ import type { KeyValueOperation } from '../platform/key-value.ts';
 import type { Platform } from '../platform/platform.ts';
 import { votersOnly } from '../raft/configuration.ts';
 import { formatLevelOfDeletion, levelOfEntry } from '../raft/format-level.ts';
-import {
-  asIndex,
-  emptyLog,
-  type Entry,
-  type LogIndex,
-  type NamedEntry,
-  type NodeId,
-  replicaIdOf,
-} from '../raft/types.ts';
+import { type Entry, type LogIndex, type NodeId, replicaIdOf } from '../raft/types.ts';
 import { type BaseRecord, encodeBaseRecord } from '../store/log/base-record.ts';
-import { type DeletionList, withLaterDeletions } from '../store/log/deletion-list.ts';
-import { encodeEntry, payloadHashOf, positionOf, sealEntry } from '../store/log/entry.ts';
-import { decodeErase, encodeErase, type ErasePart } from '../store/log/erase-record.ts';
+import type { DeletionList } from '../store/log/deletion-list.ts';
+import { encodeEntry, positionOf } from '../store/log/entry.ts';
 import { HardStateFile, hardStateSlots } from '../store/log/hard-state.ts';
 import { FactsOfLog } from '../store/log/log-facts.ts';
-import { baseKey, entryKey, journalKey } from '../store/log/log-keys.ts';
+import { baseKey, entryKey, journalKey, journalKindOf } from '../store/log/log-keys.ts';
 import { decodeTrim } from '../store/log/trim-record.ts';
 import { type BackupFile, openFile } from './backup-file.ts';
+import { BackupState } from './backup-state.ts';
+import type { CarriedState } from './compliance-state.ts';
 import { type Recovered, recoverDirectory } from './recover-directory.ts';
 
 /** The last entry that is restored: its index, or the time until which it was written. null: the last of the backup. */
@@ -39,23 +32,38 @@ export interface RestoreOptions {
   readonly until: Until;
   /** Traces that were deleted, maybe after `until`: they are not restored. Null: nobody knows of any. */
   readonly deletions?: DeletionList | null;
+  /** The entries in the backup's file `archive`. */
+  readonly journal?: readonly Entry[];
+  /** Restores even if legal holds may be missing. */
+  readonly acceptLoss?: boolean;
   /** Called after each write. */
   readonly progress?: (index: LogIndex, last: LogIndex) => void;
 }
 
-export interface Restored extends Recovered {
+export interface Restored extends Recovered, CarriedState {
+  /** What could not be preserved, in sentences. */
+  readonly losses: readonly string[];
   /** The first entry that was restored. Those before it had expired. */
   readonly first: LogIndex;
   /** When the last entry was written. */
   readonly endTimeMs: number;
 }
 
+const missingHolds = 'the backup lacks the list of legal holds, so held traces could expire or be deleted';
+
 /** Rejects with a sentence when the backup does not reach `until`, and with `DamagedError` at the first wrong byte. */
 export async function restoreBackup(options: RestoreOptions): Promise<Restored> {
-  const { platform, node } = options;
+  const { platform, node, files, journal = [], deletions = null, acceptLoss = false } = options;
   const range = await findRange(options);
   const { base, end } = range;
-  const { level, modeEpoch, last } = await writeLog(options, range);
+  const state = new BackupState({ files, base, end: end.index, journal, deletions });
+  const { level, modeEpoch } = await writeLog(options, range, state);
+  const carried = await state.finish();
+  const lacksHolds = carried.archive?.hasAllHolds === false;
+  if (lacksHolds && !acceptLoss)
+    throw new Error(
+      `${missingHolds}: put the backup's file \`archive\` back if it had one, or restore with --accept-loss and place the holds again`,
+    );
   const incarnation = Buffer.from(platform.random.bytes(16)).toString('hex');
   const hardState = await HardStateFile.open(await platform.disk.openSlotFile('hard-state', hardStateSlots));
   await hardState.write({
@@ -63,8 +71,8 @@ export async function restoreBackup(options: RestoreOptions): Promise<Restored> 
     incarnation,
     term: end.term,
     vote: null,
-    promised: positionOf(last),
-    commit: last.index,
+    promised: positionOf(end),
+    commit: end.index,
     modeEpoch,
     own: null,
     configuration: { index: base.configurationIndex, configuration: votersOnly([replicaIdOf(node, incarnation)]) },
@@ -73,13 +81,10 @@ export async function restoreBackup(options: RestoreOptions): Promise<Restored> 
   });
   await hardState.close();
   // This reads the whole log once more.
-  const recovered = await recoverDirectory(platform, {
-    where: 'the restored directory',
-    end: positionOf(last),
-    clusterId: base.clusterId,
-    ownBlocks: 0,
-  });
-  return { ...recovered, first: (base.position.index + 1) as LogIndex, endTimeMs: end.timeMs };
+  const expected = { where: 'the restored directory', end: positionOf(end), clusterId: base.clusterId, ownBlocks: 0 };
+  const recovered = await recoverDirectory(platform, expected, carried);
+  const losses = [...(lacksHolds ? [missingHolds] : []), ...carried.losses];
+  return { ...recovered, ...carried, losses, first: (base.position.index + 1) as LogIndex, endTimeMs: end.timeMs };
 }
 
 interface Range {
@@ -128,10 +133,10 @@ async function findRange({ files, until }: RestoreOptions): Promise<Range> {
 async function writeLog(
   { platform: { disk }, files, progress, deletions = null }: RestoreOptions,
   { base: found, end }: Range,
-): Promise<{ level: number; modeEpoch: number; last: Entry }> {
+  state: BackupState,
+): Promise<{ level: number; modeEpoch: number }> {
   const isListed = deletions !== null && deletions.parts.length > 0;
   const base = baseOf(found, isListed);
-  const inFiles: ErasePart[] = [];
   const keyValue = await disk.openKeyValue('log');
   const facts = new FactsOfLog();
   facts.merge(base.facts);
@@ -146,7 +151,8 @@ async function writeLog(
     const value = encodeEntry(entry);
     batch.push({ type: 'put', key: entryKey(entry.index), value });
     // By this copy, the node hides the traces from its start on, and not only once it has read its log up to here.
-    if (entry.kind === 'erase') batch.push({ type: 'put', key: journalKey(entry.index, 'erase'), value });
+    const kind = journalKindOf(entry);
+    if (kind !== null) batch.push({ type: 'put', key: journalKey(entry.index, kind), value });
     bytes += value.length;
   };
   try {
@@ -157,44 +163,19 @@ async function writeLog(
         if (entry.index > end.index) break;
         facts.take(entry);
         level = Math.max(level, levelOfEntry(entry));
-        if (entry.kind === 'erase')
-          inFiles.push({ ...decodeErase(entry.payload), index: entry.index, hash: entry.hash });
+        state.take(entry);
         put(entry);
         if (bytes < limits.logBatchBytesMax) continue;
         await write();
         progress?.(entry.index, end.index);
       }
     }
-    const erasures = isListed ? erasuresAfter(end, withLaterDeletions(deletions, inFiles)) : [];
-    for (const entry of erasures) put(entry);
     batch.push({ type: 'put', key: baseKey, value: encodeBaseRecord(base) });
     await write();
-    return { level, modeEpoch: facts.now.modeEpoch, last: erasures.at(-1) ?? end };
+    return { level, modeEpoch: facts.now.modeEpoch };
   } finally {
     await keyValue.close();
   }
-}
-
-/**
- * Entries behind the restored ones that delete all these traces again. So the new cluster knows of each deletion, also if the backup ends
- * before it, or begins after it.
- */
-function erasuresAfter(end: Entry, deletions: DeletionList): readonly Entry[] {
-  const entries: Entry[] = [];
-  let before = end;
-  let previous: NamedEntry = emptyLog;
-  for (const part of deletions.parts) {
-    const payload = encodeErase({ ...part, previous });
-    const { index, hash, term, timeMs } = before;
-    const entry = sealEntry({
-      ...{ index: asIndex(index + 1), term, timeMs, kind: 'erase', previousHash: hash },
-      ...{ payload, payloadHash: payloadHashOf(payload) },
-    });
-    entries.push(entry);
-    previous = { index: entry.index, hash: entry.hash };
-    before = entry;
-  }
-  return entries;
 }
 
 /** The `erase` entries that the old cluster had trimmed are not in the backup, but in its list of deletions. */

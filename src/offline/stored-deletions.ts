@@ -1,6 +1,6 @@
 /** The deleted traces that a stopped node knows of: it keeps every `erase` entry for ever, also when the log is trimmed. */
 import type { KeyValue } from '../platform/key-value.ts';
-import { asIndex, emptyLog, type Entry, type NamedEntry } from '../raft/types.ts';
+import { asIndex, emptyLog, type Entry, type LogIndex, type NamedEntry } from '../raft/types.ts';
 import { DamagedError } from '../store/damaged.ts';
 import { ErasedTraceTable } from '../store/erased-traces.ts';
 import type { Finding } from '../store/finding.ts';
@@ -15,20 +15,28 @@ export async function storedDeletions(
   base: BaseRecord,
   found: (finding: Finding) => void,
 ): Promise<ErasedTraceTable> {
+  const { parts, missing } = await readStoredErasures(log, base);
+  if (missing !== null)
+    found({ part: 'log', where: `erase entry ${missing}`, what: 'it is missing from the list of deleted traces' });
+  const table = new ErasedTraceTable();
+  for (const part of parts) table.take(part);
+  return table;
+}
+
+/** Returns the `erase` entries in log order. If `missing` is not null, that entry and all before it are absent. */
+export async function readStoredErasures(
+  log: KeyValue,
+  base: BaseRecord,
+): Promise<{ readonly parts: readonly ErasePart[]; readonly missing: LogIndex | null }> {
   const parts: ErasePart[] = [];
   for (let at = await newestErase(log, base); at.index > 0;) {
-    const entry = await entryAt(log, journalKey(at.index, 'erase'));
-    if (entry?.hash !== at.hash) {
-      found({ part: 'log', where: `erase entry ${at.index}`, what: 'it is missing from the list of deleted traces' });
-      break;
-    }
+    const entry = await readStoredEntry(log, journalKey(at.index, 'erase'));
+    if (entry?.hash !== at.hash) return { parts: parts.toReversed(), missing: at.index };
     const part: ErasePart = { ...decodeErase(entry.payload), index: at.index, hash: at.hash };
     parts.push(part);
     at = part.previous;
   }
-  const table = new ErasedTraceTable();
-  for (const part of parts.toReversed()) table.take(part);
-  return table;
+  return { parts: parts.toReversed(), missing: null };
 }
 
 /** That of the log, or else the newest one that was trimmed. A copy of an entry that was truncated may still be there, too. */
@@ -39,13 +47,14 @@ async function newestErase(log: KeyValue, base: BaseRecord): Promise<NamedEntry>
     reverse: true,
   });
   for (const key of keys) {
-    const copy = await entryAt(log, key);
-    if (copy?.kind === 'erase' && (await entryAt(log, entryKey(copy.index)))?.hash === copy.hash) return copy;
+    const copy = await readStoredEntry(log, key);
+    if (copy?.kind === 'erase' && (await readStoredEntry(log, entryKey(copy.index)))?.hash === copy.hash) return copy;
   }
   return base.facts?.erased?.newest ?? emptyLog;
 }
 
-async function entryAt(log: KeyValue, key: Uint8Array): Promise<Entry | null> {
+/** Returns null if the entry is absent or damaged. */
+export async function readStoredEntry(log: KeyValue, key: Uint8Array): Promise<Entry | null> {
   const record = await log.get(key);
   try {
     return record === undefined ? null : decodeEntry(record);
