@@ -4,6 +4,7 @@
  */
 import { QuorateError } from '../errors.ts';
 import type { ArchivedFile } from '../store/log/archive-record.ts';
+import { type ArchiveListener, type FileFault, skippedFilesOf } from '../archive-faults.ts';
 
 /** A file that may have spans of a trace, and its row groups that may. */
 export interface TracePlace {
@@ -17,10 +18,14 @@ export class UnknownFilesError extends QuorateError {
   readonly places: readonly TracePlace[];
   readonly unknown: readonly ArchivedFile[];
 
+  /** One for each unknown file. Empty if the cause is an outage, or a table that is still being built. */
+  readonly faults: readonly FileFault[];
+
   constructor(reason: Error, places: readonly TracePlace[], unknown: readonly ArchivedFile[]) {
     super('unavailable', reason.message);
     this.places = places;
     this.unknown = unknown;
+    this.faults = skippedFilesOf(reason);
   }
 }
 
@@ -32,6 +37,20 @@ export interface ProposedTrace {
   readonly newestNs: bigint;
 }
 
+export interface Proposal {
+  readonly traces: readonly ProposedTrace[];
+  /** Files that could not be searched. */
+  readonly skipped: readonly FileFault[];
+}
+
+/** A Parquet file as it is stored now, whatever the log records. */
+export interface StoredContents {
+  readonly bytes: number;
+  readonly sha256: string;
+  /** null if it is not a valid Parquet file. */
+  readonly spans: number | null;
+}
+
 export interface ProposalTask {
   readonly files: readonly ArchivedFile[];
   /** A condition on a row (span-sql.ts). */
@@ -41,7 +60,10 @@ export interface ProposalTask {
   readonly signal: AbortSignal;
 }
 
-/** All calls reject with an error that says why the archive cannot be read, and what to do. */
+/**
+ * Files are verified against the hashes in the log before they are used. Calls reject with `ArchiveFileError` for a fault of
+ * a file that they need, and with another error if the archive as a whole cannot be read.
+ */
 export interface ArchiveReader {
   /**
    * Where the trace may be. The node has a table of all traces on its own disk, so a miss asks nobody. Rejects with `UnknownFilesError` if the
@@ -50,10 +72,16 @@ export interface ArchiveReader {
   placesOf(traceId: Uint8Array, files: readonly ArchivedFile[]): Promise<readonly TracePlace[]>;
   /** The spans of the trace there, as TracesData messages. */
   readTrace(traceId: Uint8Array, places: readonly TracePlace[]): Promise<readonly Uint8Array[]>;
-  /** The leaves of the file's hash tree; null: it has none, or they are damaged. */
+  /** The leaves of the file's hash tree; null: it has none. */
   leavesOf(file: ArchivedFile): Promise<Uint8Array | null>;
   /** Traces with a span that the SQL passes, newest first. */
-  propose(task: ProposalTask): Promise<readonly ProposedTrace[]>;
+  propose(task: ProposalTask): Promise<Proposal>;
+  /** Downloads a file and its filter, and returns their faults. */
+  verify(file: ArchivedFile): Promise<readonly FileFault[]>;
+  /** Returns null if the Parquet file does not exist. */
+  inspect(file: ArchivedFile): Promise<StoredContents | null>;
+  /** Sets the listener for the outcome of every verification, whichever call caused it. */
+  watch(listener: ArchiveListener): void;
   close(): Promise<void>;
 }
 

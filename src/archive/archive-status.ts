@@ -4,6 +4,7 @@ import { limits } from '../limits.ts';
 import type { LogIndex } from '../raft/types.ts';
 import type { ArchiveSettings } from '../store/log/archive-record.ts';
 import type { WindowSeen } from '../store/index/trace-index.ts';
+import type { FileFault } from '../archive-faults.ts';
 
 /** What only the leader knows. */
 export interface ArchiveWork {
@@ -17,7 +18,17 @@ export interface ArchiveWork {
   readonly spansPerHour: number | null;
 }
 
-export interface ArchiveStatus extends ArchiveWork {
+/** What this node has found since it started. Nodes before version 0.7.0 leave it out. */
+export interface IntegrityStatus {
+  /** Parquet files and filters that failed verification. */
+  readonly faultyFiles: number;
+  /** The first few of them. */
+  readonly faults: readonly FileFault[];
+  /** Why old versions of the files that were deleted last may remain in the bucket, or null. */
+  readonly versionsWarning: string | null;
+}
+
+export interface ArchiveStatus extends ArchiveWork, Partial<IntegrityStatus> {
   /** --archive of this node; null: it runs without. */
   readonly place: string | null;
   /** --archive-every and --archive-keep of this node; null: it runs without --archive. */

@@ -4,6 +4,7 @@
  */
 import type { Entry, LogIndex } from '../raft/types.ts';
 import type { ArchivedFile, KeepRule } from '../store/log/archive-record.ts';
+import type { ArchiveListener } from '../archive-faults.ts';
 import type { RangeInName } from './file-name.ts';
 import type { SweepTask } from './sweep.ts';
 
@@ -37,6 +38,15 @@ export interface CleanTask {
   /** 16 bytes each: all that were deleted since the file was clean, up to `cleanTo`. */
   readonly traceIds: Uint8Array;
   readonly cleanTo: LogIndex;
+  /** Present if an operator accepts contents that differ from the record in the log. */
+  readonly accepted?: AcceptedContents;
+}
+
+export interface AcceptedContents {
+  /** Null accepts that the file is missing. */
+  readonly sha256: string | null;
+  /** The task fails if the file has lost one of these traces. */
+  readonly heldTraceIds: readonly string[];
 }
 
 export interface ArchiveWorker {
@@ -49,19 +59,22 @@ export interface ArchiveWorker {
   has(files: readonly ArchivedFile[]): Promise<boolean>;
   /**
    * Writes a file again without some traces, under a new name, and leaves the old one. Returns none if it has no others, and `file` itself if it
-   * has none of them. The same task gives the same bytes.
+   * has none of them. An accepted file is always written again. The same task gives the same bytes. Rejects with `ArchiveFileError` if the
+   * file has a fault.
    */
   clean(task: CleanTask): Promise<readonly ArchivedFile[]>;
-  /** Deletes what late uploads and dead writers left (sweep.ts). */
-  sweep(task: SweepTask): Promise<void>;
+  /** Deletes what late uploads and dead writers left (sweep.ts). It trusts only the filters of `files`. */
+  sweep(task: SweepTask, files?: readonly ArchivedFile[]): Promise<void>;
   /** Copies these traces out of a file, each into a file of its own. A trace that is not there gets none. A repeated call changes nothing. */
   copyTraces(file: ArchivedFile, traceIds: readonly string[]): Promise<readonly ArchivedFile[]>;
   /**
    * Deletes files that have expired, and copies out of them that the log does not name. `copies`: those that it names; null: there never were
-   * any. A file that is not there is no error.
+   * any. A file that is not there is no error. Old versions in a bucket are deleted too; if that is not allowed, the listener gets a warning.
    */
   remove(files: readonly ArchivedFile[], copies: readonly string[] | null): Promise<void>;
   /** Deletes all files that have exactly one of these ranges in their names. */
   removeRanges(ranges: readonly RangeInName[]): Promise<void>;
+  /** Sets the listener for verifications and removals, whichever call caused them. */
+  watch?(listener: ArchiveListener): void;
   close(): Promise<void>;
 }

@@ -5,6 +5,7 @@
  *   came in between. A file that was being written when the deletion came says in its record what it respects.
  * - A file that is written again gets a new name, with a higher number (rule J4). So files never change while others read them.
  * - What the log does not name is deleted before that, an hour later and every day, because an upload may end late (sweep.ts).
+ * - A file with a fault is never rewritten unless an operator accepts it. It keeps the deletion unfinished, but all other files are cleaned.
  */
 import { errorOf } from '../errors.ts';
 import type { LogGroup } from '../group/log-group.ts';
@@ -13,8 +14,10 @@ import { limits } from '../limits.ts';
 import { type ArchiveFact, emptyLog, type LogIndex } from '../raft/types.ts';
 import type { ArchivedFile } from '../store/log/archive-record.ts';
 import { type ErasePart, idsDeleted } from '../store/log/erase-record.ts';
-import type { ArchiveReader } from './archive-reader.ts';
+import { type ArchiveReader, UnknownFilesError } from './archive-reader.ts';
 import type { ArchiveWorker } from './archive-worker.ts';
+import type { FileAcceptance } from './file-acceptance.ts';
+import { ArchiveFileError, type FileFault, skippedFilesOf } from '../archive-faults.ts';
 import { cleanToOf, keptFiles, type UncleanFile, uncleanFiles } from './kept-files.ts';
 
 export interface CleanStep {
@@ -31,10 +34,13 @@ export interface CleanerOptions {
   readonly worker: ArchiveWorker;
   /** See `ArchiveOptions`. */
   readonly reader?: Pick<ArchiveReader, 'placesOf'> | null;
+  readonly acceptance?: Pick<FileAcceptance, 'pending'>;
 }
 
 /** Files that one entry replaces. */
 const filesAtOnce = 8;
+/** Files with a known fault that one attempt tries again. New files wait meanwhile, and thousands can be in cold storage. */
+const faultyAtOnce = 8;
 const idBytes = 16;
 
 /** While this node leads. */
@@ -43,6 +49,10 @@ export class Cleaner {
   /** By name: whether a file may have traces that were deleted up to `#lookedTo`. */
   readonly #looked = new Map<string, boolean>();
   #lookedTo: LogIndex | null = null;
+  /** By name, the one that was tried longest ago first. */
+  readonly #faulty = new Map<string, readonly FileFault[]>();
+  /** The newest deletion and the newest `archive` entry at the last sweep during which a file had a fault. */
+  #sweptDespiteFaults: string | null = null;
   #sweepAtMs: number;
   /** The log was archived up to here at the last sweep. */
   #sweptTo: LogIndex | null = null;
@@ -72,7 +82,12 @@ export class Cleaner {
    * next new file ends with this entry, or later.
    */
   async work(group: LogGroup, archive: ArchiveFact, dueTo: LogIndex): Promise<CleanStep | null> {
-    if (group.erased.isEmpty || group.erasures.rebuilding || this.#nowMs < this.#retryAtMs) return null;
+    if (group.erasures.rebuilding) return null;
+    const accepted = await this.#accept(group, archive);
+    if (accepted !== null || group.erased.isEmpty) return accepted;
+    // A new deletion does not wait for the backoff that a faulty file has caused.
+    const isNewDeletion = this.#faulty.size > 0 && this.#lookedTo !== group.erased.newest;
+    if (this.#nowMs < this.#retryAtMs && !isNewDeletion) return null;
     try {
       const step = await this.#next(group, archive, dueTo);
       this.#failure = null;
@@ -80,6 +95,7 @@ export class Cleaner {
       return step;
     } catch (error) {
       const { message } = errorOf(error);
+      if (error instanceof ArchiveFileError) await this.#sweepDespiteFaults(group, archive);
       if (message !== this.#failure)
         this.#options.node.parts.logger.warn(
           { error: message },
@@ -89,6 +105,39 @@ export class Cleaner {
       this.#retryAtMs = this.#nowMs + this.#retryMs;
       this.#retryMs = Math.min(limits.archiveRetryMsMax, 2 * this.#retryMs);
       return null;
+    }
+  }
+
+  /** Rewrites the file that an operator has accepted, if there is one. */
+  async #accept(group: LogGroup, archive: ArchiveFact): Promise<CleanStep | null> {
+    const { acceptance, node, worker } = this.#options;
+    const pending = acceptance?.pending ?? null;
+    if (pending === null) return null;
+    const { file, sha256 } = pending;
+    const cleanTo = group.replica.status.applied;
+    try {
+      // All deletions, because the contents may come from an old copy.
+      const traceIds = idsDeleted(await this.#deletions(group), { after: emptyLog.index, upTo: cleanTo });
+      const heldTraceIds = node.parts.journal.holds.map(({ traceId }) => traceId);
+      const files = await worker.clean({ file, traceIds, cleanTo, accepted: { sha256, heldTraceIds } });
+      this.#retryAtMs = 0;
+      const atMs = node.parts.platform.clock.nowMs();
+      return { what: 'clean', to: archive.to, names: [file.name], files, cleanTo: emptyLog.index, atMs };
+    } catch (error) {
+      pending.fail(errorOf(error));
+      return null;
+    }
+  }
+
+  /** Unnamed files and old versions can have deleted traces too, and need not wait for a file that cannot be cleaned. */
+  async #sweepDespiteFaults(group: LogGroup, archive: ArchiveFact): Promise<void> {
+    const state = `${group.erased.newest} ${archive.newest.index}`;
+    if (this.#sweptDespiteFaults === state) return;
+    try {
+      await this.#sweep(archive, false);
+      this.#sweptDespiteFaults = state;
+    } catch {
+      // The next attempt repeats it, and the fault is the failure to report.
     }
   }
 
@@ -129,8 +178,8 @@ export class Cleaner {
     const files: ArchivedFile[] = [];
     let failure: Error | null = null;
     await this.#look(unclean, parts, erasedTo);
-    for (const { file, cleanTo: before } of unclean) {
-      if (this.#looked.get(file.name) !== true) continue;
+    for (const { file, cleanTo: before } of this.#candidates(unclean)) {
+      this.#faulty.delete(file.name);
       const traceIds = idsDeleted(parts, { after: before, upTo: cleanTo });
       try {
         const written = await this.#options.worker.clean({ file, traceIds, cleanTo });
@@ -143,12 +192,29 @@ export class Cleaner {
         files.push(...written);
       } catch (error) {
         // One file does not keep the others from being cleaned.
-        failure = errorOf(error);
+        if (error instanceof ArchiveFileError) this.#faulty.set(file.name, skippedFilesOf(error));
+        else failure = errorOf(error);
       }
       if (names.length === filesAtOnce) break;
     }
     if (failure !== null && names.length === 0) throw failure;
+    if (this.#faulty.size > 0 && names.length === 0)
+      throw new ArchiveFileError(
+        [...this.#faulty.values()].flat().sort((a, b) => a.name.localeCompare(b.name)),
+        'deleted traces remain until these files are restored or accepted: ',
+      );
     return { names, files };
+  }
+
+  /** The files that may have deleted traces: first those without a known fault, then a few of the others in rotation. */
+  #candidates(unclean: readonly UncleanFile[]): readonly UncleanFile[] {
+    const suspects = unclean.filter(({ file }) => this.#looked.get(file.name) === true);
+    const byName = new Map(suspects.map((one) => [one.file.name, one]));
+    for (const name of this.#faulty.keys()) if (!byName.has(name)) this.#faulty.delete(name);
+    return [
+      ...suspects.filter(({ file }) => !this.#faulty.has(file.name)),
+      ...[...this.#faulty.keys()].slice(0, faultyAtOnce).flatMap((name) => byName.get(name) ?? []),
+    ];
   }
 
   /** Finds out which files may have such traces. The table of archived traces on this node knows it. */
@@ -163,9 +229,18 @@ export class Cleaner {
     const oldest = unknown.reduce((least, { cleanTo }) => (cleanTo < least ? cleanTo : least), erasedTo);
     const traceIds = reader === null ? new Uint8Array(0) : idsDeleted(parts, { after: oldest, upTo: erasedTo });
     for (let at = 0; at < traceIds.length && found.size < files.length; at += idBytes)
-      for (const { file } of (await reader?.placesOf(traceIds.subarray(at, at + idBytes), files)) ?? [])
-        found.add(file.name);
+      for (const { name } of await this.#filesWith(traceIds.subarray(at, at + idBytes), files)) found.add(name);
     for (const { name } of files) this.#looked.set(name, found.has(name));
+  }
+
+  /** A file whose traces cannot be listed because of a fault may have any trace. */
+  async #filesWith(traceId: Uint8Array, files: readonly ArchivedFile[]): Promise<readonly ArchivedFile[]> {
+    try {
+      return ((await this.#options.reader?.placesOf(traceId, files)) ?? []).map(({ file }) => file);
+    } catch (error) {
+      if (!(error instanceof UnknownFilesError) || error.faults.length === 0) throw error;
+      return [...error.places.map(({ file }) => file), ...error.unknown];
+    }
   }
 
   async #deletions({ facts }: LogGroup): Promise<readonly ErasePart[]> {
@@ -174,7 +249,8 @@ export class Cleaner {
   }
 
   async #sweep({ epoch, to, newest }: ArchiveFact, endsDeletion: boolean): Promise<void> {
-    const names = new Set(keptFiles(this.#options.node.parts.journal.entries).map(({ name }) => name));
-    await this.#options.worker.sweep({ epoch, to, newest: newest.index, names, endsDeletion });
+    const files = keptFiles(this.#options.node.parts.journal.entries);
+    const names = new Set(files.map(({ name }) => name));
+    await this.#options.worker.sweep({ epoch, to, newest: newest.index, names, endsDeletion }, files);
   }
 }

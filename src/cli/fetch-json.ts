@@ -9,6 +9,10 @@ import { clean } from './terminal-text.ts';
 /** Longer than a node takes to give up, so that the node's own error message arrives. */
 export const patienceMs = limits.readDeadlineMs + 5_000;
 
+/** What to do about archive files that failed verification. */
+export const repairAdvice =
+  'Restore each such file from a copy or from cold storage. If it was rewritten on purpose, run `quorate archive accept FILE`.';
+
 /** A node answered, but not with 200. */
 export class RefusalError extends CommandError {
   /** The `error` of the answer's body, as far as it has one. */
@@ -25,6 +29,8 @@ interface ErrorBody {
   readonly position?: unknown;
   readonly length?: unknown;
   readonly suggestion?: unknown;
+  /** The archive files whose faults caused the error. */
+  readonly skippedFiles?: unknown;
 }
 
 export interface FetchOptions {
@@ -158,6 +164,9 @@ function refusalOf(url: string, path: string, { response, body, notFound }: Refu
       said,
     );
   }
+  // Retrying does not repair a file.
+  if (said.skippedFiles !== undefined)
+    return new RefusalError(`The request to ${url} failed (${response.status}): ${message}. ${repairAdvice}`, said);
   if (response.status === 503) {
     const after = response.headers.get('retry-after');
     const when = after === null ? 'later' : `in ${after} s`;

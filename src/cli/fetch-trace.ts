@@ -3,6 +3,7 @@
  * span that was sent twice and is on two pages appears once. The result is complete or an error, except for spans that
  * have expired, or that the archive did not give: `missing` says it.
  */
+import { type FileFault, parseSkippedHeader } from '../archive-faults.ts';
 import { mergeTrace } from '../otlp/trace-merge.ts';
 import { WireError } from '../otlp/wire.ts';
 import { CommandError } from './command.ts';
@@ -18,6 +19,8 @@ export interface FetchedTrace {
   readonly trace: Uint8Array;
   /** Why `trace` is only a part; null: it is whole. */
   readonly missing: 'expired' | 'archive' | null;
+  /** The archive files that could not be read, if they are the reason. */
+  readonly skippedFiles: readonly FileFault[];
 }
 
 /** Throws CommandError. `notFound` is the error message for an unknown trace. */
@@ -31,6 +34,7 @@ export async function fetchTrace(
 ): Promise<FetchedTrace> {
   let missing: FetchedTrace['missing'] = null;
   const pages: Uint8Array[] = [];
+  const skippedFiles: FileFault[] = [];
   const asked = new Set<string>();
   let path: string | null = `/api/v1/traces/${traceId}${consistency === null ? '' : `?consistency=${consistency}`}`;
   while (path !== null) {
@@ -38,6 +42,7 @@ export async function fetchTrace(
     const { headers, body } = await fetchAnswer(url, path, { accept: protobuf, notFound, silenceMs });
     if (headers.get('content-type')?.startsWith(protobuf) !== true) throw notANode(url, 'a trace');
     pages.push(body);
+    skippedFiles.push(...parseSkippedHeader(headers.get('quorate-skipped-files')));
     path = nextPage(headers);
     const partial = headers.get('quorate-partial')?.split(/\s*,\s*/) ?? [];
     missing = partial.includes('archive') ? 'archive' : partial.includes('expired') ? (missing ?? 'expired') : missing;
@@ -50,7 +55,7 @@ export async function fetchTrace(
   try {
     const trace = mergeTrace(pages, Buffer.from(traceId, 'hex'));
     if (trace.length === 0) throw new CommandError(notFound);
-    return { trace, missing };
+    return { trace, missing, skippedFiles };
   } catch (error) {
     if (error instanceof WireError) throw notANode(url, 'a trace');
     throw error;

@@ -1,8 +1,10 @@
 /** `quorate trace get`: one trace as a tree to read, or as OTLP JSON. */
+import { describeFaults } from '../archive-faults.ts';
 import { clientSettings } from '../config/command-flags.ts';
 import { encodingJson } from '../otlp/json-encode.ts';
 import { notATraceId, traceIdIn } from '../otlp/trace-id.ts';
 import { command, CommandError } from './command.ts';
+import { repairAdvice } from './fetch-json.ts';
 import { fetchTrace } from './fetch-trace.ts';
 import { printAll } from './print.ts';
 import { slownessSentence } from './slowness.ts';
@@ -35,9 +37,9 @@ export interface ShownTrace {
   readonly format: 'tree' | 'json';
 }
 
-/** Fetches a trace and prints it. Throws CommandError. */
+/** Fetches a trace and prints it. Sets the exit code 1 if a part of the archive could not be read. Throws CommandError. */
 export async function showTrace(url: string, { traceId, consistency, format }: ShownTrace): Promise<void> {
-  const { trace, missing } = await fetchTrace(url, {
+  const { trace, missing, skippedFiles } = await fetchTrace(url, {
     traceId,
     consistency,
     notFound:
@@ -45,7 +47,11 @@ export async function showTrace(url: string, { traceId, consistency, format }: S
         ? `The node at ${url} has no span of trace ${traceId}. Other nodes may have some: ask without --consistency stale.`
         : `No span of trace ${traceId} was found. Check the trace id; the trace may also have expired. In mode ap, another node may have it already.`,
   });
-  const sentence = missing && missingSentences[missing];
+  const sentence =
+    skippedFiles.length > 0
+      ? `A part of this trace may be missing: ${describeFaults(skippedFiles)}. ${repairAdvice}`
+      : missing && missingSentences[missing];
+  if (missing === 'archive') process.exitCode = 1;
   if (format === 'json') {
     if (await printAll(encodingJson(trace))) await printAll(['\n']);
     // This goes to stderr, because programs read stdout.

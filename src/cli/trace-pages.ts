@@ -2,6 +2,7 @@
  * The traces that match a query, newest first, from as many requests as it takes: a node ends an answer at its time
  * limit, and says where to go on.
  */
+import { type FileFault, uniqueFaults } from '../archive-faults.ts';
 import { CommandError } from './command.ts';
 import type { ArchiveReach, FoundTrace } from '../http-answers.ts';
 import { limits } from '../limits.ts';
@@ -13,6 +14,7 @@ interface PageEnd {
   readonly next: string | null;
   readonly patternBytes?: number;
   readonly expired?: true;
+  readonly skippedFiles?: readonly FileFault[];
 }
 
 /** What to search: the parameters of the request that stay the same on all pages. */
@@ -31,6 +33,8 @@ export class TracePages {
   patternBytes: number | null = null;
   /** What became of a part of the time that the search could not cover; null: there is none. */
   older: 'expired' | 'archived' | null = null;
+  /** The archive files that any page so far could not read. */
+  skippedFiles: readonly FileFault[] = [];
 
   constructor(url: string, parameters: SearchParameters) {
     this.#url = url;
@@ -75,6 +79,7 @@ export class TracePages {
       this.#next = end.next;
       this.#searchedToNs = end.searchedTo;
       this.patternBytes = end.patternBytes ?? null;
+      this.skippedFiles = uniqueFaults([...this.skippedFiles, ...(end.skippedFiles ?? [])]);
       if (end.expired === true) this.older = (await this.#isArchived()) ? 'archived' : 'expired';
       if (left <= 0 || end.next === null) return;
       onWait();

@@ -1,10 +1,11 @@
 /** `quorate trace search`: the traces that match a query, as a table that fills while they are found. */
+import { describeFaults } from '../archive-faults.ts';
 import type { FoundTrace } from '../http-answers.ts';
 import { type Given, searchSettings } from '../config/command-flags.ts';
 import { ConfigError } from '../config/settings.ts';
 import { ask } from './ask-user.ts';
 import { command, CommandError, wordsOf } from './command.ts';
-import { fetchJson } from './fetch-json.ts';
+import { fetchJson, repairAdvice } from './fetch-json.ts';
 import { shortTime } from './local-time.ts';
 import { printAll } from './print.ts';
 import { ProgressBar } from './progress-bar.ts';
@@ -63,6 +64,8 @@ export const traceSearch = command({
       progress.clear();
       tellMistake(query, error);
     }
+    if (pages.skippedFiles.length > 0)
+      throw new CommandError(`The result is incomplete: ${describeFaults(pages.skippedFiles)}. ${repairAdvice}`);
   },
 });
 
@@ -130,7 +133,10 @@ async function browse(pages: TracePages, { settings, parameters, progress }: Bro
       found.push(trace);
       yield `${table.row(found.length, trace)}\n`;
     }
-    const result = found.length === 0 ? nothingFound(parameters) : `\n${count(found.length, 'trace')}.`;
+    const result =
+      found.length === 0 && pages.skippedFiles.length === 0
+        ? nothingFound(parameters)
+        : `\n${count(found.length, 'trace')}.`;
     yield `${result} ${reachOf(pages)}${pages.hasMore && !canAsk ? moreHint : ''}\n`;
   };
 
@@ -160,8 +166,9 @@ async function browse(pages: TracePages, { settings, parameters, progress }: Bro
 }
 
 /** How far back was searched. */
-function reachOf({ searchedToMs, hasMore, patternBytes, older }: TracePages): string {
+function reachOf({ searchedToMs, hasMore, patternBytes, older, skippedFiles }: TracePages): string {
   const values = patternBytes === null ? '' : ` The pattern saw only the first ${patternBytes} bytes of each value.`;
+  if (skippedFiles.length > 0) return `The search skipped ${count(skippedFiles.length, 'archive file')}.${values}`;
   if (searchedToMs !== null) return `Everything after ${shortTime(searchedToMs)} was searched.${values}`;
   if (older !== null) return `${olderTexts[older]}${values}`;
   return `${hasMore ? 'There are more.' : 'The whole time range was searched.'}${values}`;

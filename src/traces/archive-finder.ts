@@ -6,6 +6,8 @@
  * of each file until every file had to be read for the newest trace, so their times are asked for on their own.
  */
 import type { ArchiveReader } from '../archive/archive-reader.ts';
+import type { FileFault } from '../archive-faults.ts';
+import { spansKey } from '../archive/file-name.ts';
 import { spanSql } from '../archive/span-sql.ts';
 import type { ArchiveReach } from '../http-answers.ts';
 import type { SpanCondition } from '../search/query.ts';
@@ -34,6 +36,8 @@ const proposalsUsual = 1_000;
 export interface SearchedArchive {
   readonly files: readonly ArchivedFile[];
   readonly reader: Pick<ArchiveReader, 'propose'>;
+  /** Receives the files that could not be searched, by name. They are not tried again. */
+  readonly skipped: Map<string, FileFault>;
 }
 
 export const finderIn =
@@ -49,7 +53,7 @@ interface Wanted {
 }
 
 async function* finding(
-  { files, reader }: SearchedArchive,
+  { files, reader, skipped }: SearchedArchive,
   { spans, time, signal, most: usual }: Wanted,
 ): AsyncGenerator<FoundIds, void, void> {
   const parts = partsIn(files, time);
@@ -60,11 +64,14 @@ async function* finding(
     at += batch.length;
     const nextNs = parts[at]?.toNs ?? null;
     const fromNs = batch.reduce((least, part) => (part.fromNs < least ? part.fromNs : least), time.toNs);
-    const asked = [...new Set(batch.map(({ file }) => file))];
+    const batchFiles = [...new Set(batch.map(({ file }) => file))];
     let most = usual;
     let toNs = batch[0]?.toNs ?? null;
     while (toNs !== null) {
-      const found = await reader.propose({ files: asked, where: spanSql(spans, { fromNs, toNs }), most, signal });
+      const asked = batchFiles.filter(({ name }) => !skipped.has(spansKey(name)));
+      const proposal = await reader.propose({ files: asked, where: spanSql(spans, { fromNs, toNs }), most, signal });
+      for (const fault of proposal.skipped) skipped.set(fault.name, fault);
+      const found = proposal.traces;
       const leftNs: bigint | null = found.length < most ? null : (found.at(-1)?.newestNs ?? null);
       if (leftNs !== null && leftNs >= toNs) {
         // All of them have their newest span in the same microsecond.

@@ -4,9 +4,11 @@
  * its spans come first, and then those of the log, each once.
  *
  * If the archive does not answer, the client gets what the log has, and learns that a part is missing. It never learns that there is no
- * such trace.
+ * such trace. The same holds for a file with a fault, which is skipped and named.
  */
 import { type ReadableArchive, type TracePlace, UnknownFilesError } from '../archive/archive-reader.ts';
+import { ArchiveFileError, type FileFault, maskHeldTrace, skippedFilesOf, uniqueFaults } from '../archive-faults.ts';
+import { spansKey } from '../archive/file-name.ts';
 import { errorOf, QuorateError } from '../errors.ts';
 import { limits } from '../limits.ts';
 import type { Services } from '../otlp/services.ts';
@@ -71,9 +73,9 @@ export async function withArchive<Page extends TracePage>(
     );
     unknown = filesFor(files, page, lookup);
     const found = await inTime(knownPlaces(archive.reader.placesOf(traceId, unknown)), clock);
-    const { places, unknown: silent } = found;
-    if (places.length === 0 && page.trace === null && found.error !== null) throw found.error;
-    if (places.length === 0 && after === null) return { ...page, expired, ...lacking(page.trace, silent) };
+    const { places } = found;
+    if (places.length === 0 && after === null)
+      return { ...page, expired, ...describeGaps(page.trace, { found, skipped: [], services }) };
     unknown = null;
     const read = await inTime(readPage(lookup, places, { archive, clock, executor }), clock);
     const slices = [...read.slices, ...(read.next === null ? [page.trace ?? []].flat() : [])];
@@ -84,12 +86,13 @@ export async function withArchive<Page extends TracePage>(
     }
     const trace = await executor.run(mergingTrace(slices, traceId, services));
     const next = read.next ?? page.next;
+    const shown = trace.length === 0 && next === null && after === null ? null : trace;
     return {
       ...page,
-      trace: trace.length === 0 && next === null && after === null ? null : trace,
+      trace: shown,
       next,
       isArchived: read.slices.length > 0,
-      ...lacking(trace, silent),
+      ...describeGaps(shown, { found, skipped: read.skipped, services }),
       expired,
       release: () => {
         leave();
@@ -99,8 +102,15 @@ export async function withArchive<Page extends TracePage>(
   } catch (error) {
     leave();
     if (page.trace !== null && after === null)
-      return { ...page, ...(unknown === null ? { lacksArchive: true } : lacking(page.trace, unknown)) };
+      return unknown === null || filesThatMayHaveMore(page.trace, unknown).length > 0
+        ? { ...page, lacksArchive: true }
+        : page;
     page.release();
+    if (error instanceof ArchiveFileError)
+      throw new ArchiveFileError(
+        visibleTo(services, skippedFilesOf(error)),
+        'this trace may be in a part of the archive that cannot be read: ',
+      );
     throw new QuorateError(
       'unavailable',
       `the log no longer has this trace, but the archive may, and it cannot be read now: retry later (${errorOf(error).message})`,
@@ -111,7 +121,7 @@ export async function withArchive<Page extends TracePage>(
 interface KnownPlaces {
   readonly places: readonly TracePlace[];
   readonly unknown: readonly ArchivedFile[];
-  readonly error: Error | null;
+  readonly error: UnknownFilesError | null;
 }
 
 async function knownPlaces(found: Promise<readonly TracePlace[]>): Promise<KnownPlaces> {
@@ -123,24 +133,51 @@ async function knownPlaces(found: Promise<readonly TracePlace[]>): Promise<Known
   }
 }
 
+interface Gaps {
+  readonly found: KnownPlaces;
+  /** Files that have the trace according to their filters, but could not be read. */
+  readonly skipped: readonly FileFault[];
+  readonly services: Services;
+}
+
+/** Marks a page that may lack spans. Throws if `trace` is null, because "not found" might then be wrong. */
+function describeGaps(
+  trace: Uint8Array | null,
+  { found: { unknown, error }, skipped, services }: Gaps,
+): Pick<TracePage, 'lacksArchive' | 'skippedFiles'> {
+  const relevant = new Set(filesThatMayHaveMore(trace, unknown).map(({ name }) => spansKey(name)));
+  if (error !== null && relevant.size > 0 && error.faults.length === 0) {
+    if (trace === null) throw error;
+    return { lacksArchive: true };
+  }
+  const faults = uniqueFaults([...skipped, ...(error?.faults ?? []).filter(({ name }) => relevant.has(name))]);
+  if (faults.length === 0) return {};
+  if (trace === null) throw new ArchiveFileError(faults);
+  return { lacksArchive: true, skippedFiles: visibleTo(services, faults) };
+}
+
+const visibleTo = (services: Services, faults: readonly FileFault[]): readonly FileFault[] =>
+  services === null ? faults : faults.map(maskHeldTrace);
+
 /** Clocks of clients and nodes differ by less than this. */
 const clockDifferenceMs = 3_600_000;
 
 /**
- * Whether files of which nothing is known may have more of the trace. The root span of a trace begins first, and spans are stored after they
- * have ended. So a file with earlier entries has none of it.
+ * Of files of which nothing is known, those that may have more of the trace. The root span of a trace begins first, and spans are stored
+ * after they have ended. So a file with earlier entries has none of it.
  */
-function lacking(trace: Uint8Array | null, unknown: readonly ArchivedFile[]): Pick<TracePage, 'lacksArchive'> {
-  if (unknown.length === 0) return {};
+function filesThatMayHaveMore(trace: Uint8Array | null, unknown: readonly ArchivedFile[]): readonly ArchivedFile[] {
+  if (unknown.length === 0) return unknown;
   const roots = readTrace(trace ?? new Uint8Array(0)).filter(({ parentSpanId }) => parentSpanId === '');
   const beginsMs = roots.length === 1 ? Number((roots[0]?.startTimeUnixNano ?? 0n) / 1_000_000n) : 0;
-  return unknown.some(({ lastMs }) => lastMs >= beginsMs - clockDifferenceMs) ? { lacksArchive: true } : {};
+  return unknown.filter(({ lastMs }) => lastMs >= beginsMs - clockDifferenceMs);
 }
 
 interface ArchivePage {
   readonly slices: readonly Uint8Array[];
   /** null: nothing is left in the archive. */
   readonly next: PageEnd | null;
+  readonly skipped: readonly FileFault[];
 }
 
 /** Reads row groups in the order of the log, until a page is full. */
@@ -158,24 +195,45 @@ async function readPage(
     .filter(({ at }) => !isInArchive(after) || at > (after?.index ?? 0))
     .toSorted((a, b) => a.at - b.at);
   const slices: Uint8Array[] = [];
+  const skipped: FileFault[] = [];
   let bytes = 0;
   for (let read = 0; read < left.length;) {
     // Files with other rules can have the same number, and belong to the same page.
     const last = left[Math.min(read + atOnce, left.length) - 1]?.at ?? asIndex(0);
     const some = left.slice(read).filter(({ at }) => at <= last);
-    const found = await reader.readTrace(
-      traceId,
-      some.map(({ file, group }): TracePlace => ({ file, groups: [group] })),
-    );
+    const wanted = some.map(({ file, group }): TracePlace => ({ file, groups: [group] }));
+    // Some clients learn only from the first page that a trace is partial.
+    const found = await (after === null
+      ? readIntact(reader, traceId, wanted, skipped)
+      : reader.readTrace(traceId, wanted));
     // Spans that the client may not read use up no budget, or an empty page would tell of them.
     const seen = services === null ? found : [await executor.run(mergingTrace(found, traceId, services))];
     slices.push(...seen.filter(({ length }) => length > 0));
     bytes += seen.reduce((sum, { length }) => sum + length, 0);
     read += some.length;
     const isFull = bytes >= limits.lookupBytesMax || (bytes > 0 && clock.monotonicMs() >= untilMs);
-    if (isFull && read < left.length) return { slices, next: { origin, index: last } };
+    if (isFull && read < left.length) return { slices, next: { origin, index: last }, skipped };
   }
-  return { slices, next: null };
+  return { slices, next: null, skipped };
+}
+
+/** Reads the places whose files have no fault, and appends new faults to `skipped`. */
+async function readIntact(
+  reader: ReadableArchive['reader'],
+  traceId: Uint8Array,
+  places: readonly TracePlace[],
+  skipped: FileFault[],
+): Promise<readonly Uint8Array[]> {
+  const intact = places.filter(({ file }) => !skipped.some(({ name }) => name === spansKey(file.name)));
+  if (intact.length === 0) return [];
+  try {
+    return await reader.readTrace(traceId, intact);
+  } catch (error) {
+    const faults = skippedFilesOf(error).filter(({ name }) => intact.some(({ file }) => spansKey(file.name) === name));
+    if (faults.length === 0) throw error;
+    skipped.push(...faults);
+    return readIntact(reader, traceId, intact, skipped);
+  }
 }
 
 const numberOf = ({ first }: { readonly first: LogIndex }, group: number): LogIndex =>

@@ -13,6 +13,7 @@
  * the page says so. Blocks above it are pinned, so they stay readable until the lookup ends. Only a base that another
  * node sent can remove them: then the lookup starts again.
  */
+import type { FileFault } from '../archive-faults.ts';
 import { QuorateError } from '../errors.ts';
 import { limits } from '../limits.ts';
 import type { Services } from '../otlp/services.ts';
@@ -92,6 +93,8 @@ export interface TracePage {
   readonly isArchived?: boolean;
   /** The archive has a part of the trace, perhaps, but did not answer. */
   readonly lacksArchive?: boolean;
+  /** Present if `lacksArchive` is caused by the faults of these files alone, and the rest of the archive was read. */
+  readonly skippedFiles?: readonly FileFault[];
   /** To be called once `trace` is no longer held. Until then, a large trace keeps other large lookups waiting. */
   readonly release: () => void;
 }

@@ -5,6 +5,7 @@
  * there, so any node can answer the next page, and nothing is kept for a client.
  */
 import type { ReadableArchive } from '../archive/archive-reader.ts';
+import { type FileFault, maskHeldTrace, uniqueFaults } from '../archive-faults.ts';
 import { QuorateError } from '../errors.ts';
 import type { RaftNode } from '../group/raft-node.ts';
 import type { ArchiveReach } from '../http-answers.ts';
@@ -33,6 +34,7 @@ import { formatQuery } from '../search/format-query.ts';
 import { finderIn, reachOf } from './archive-finder.ts';
 import type { ArchivedFile } from '../store/log/archive-record.ts';
 import { type Consistency, type FreshNode, type Freshness, readFresh } from './consistency.ts';
+import { matchesOnPartialTrace } from './partial-match.ts';
 import { readableLogs } from './readable-logs.ts';
 import type { SearchMeans } from './search-means.ts';
 import { TraceTail } from './trace-tail.ts';
@@ -62,6 +64,8 @@ export interface SearchPageEnd {
   readonly isCut: boolean;
   /** A part of the time asked for has expired, and was not searched. */
   readonly hasExpired: boolean;
+  /** Archive files that this page needed but could not read, so it may lack traces. Absent if there are none. */
+  readonly skippedFiles?: readonly FileFault[];
 }
 
 /** The traces of a page as they are found. To end it before its end, call `return`. */
@@ -81,17 +85,32 @@ export interface Continuation {
   readonly position: SearchPosition | null;
 }
 
+/** All readable spans of a trace, from the archive and the log. */
+export interface TraceEverywhere {
+  readonly slices: readonly Uint8Array[];
+  /** Some spans are from the archive. */
+  readonly isArchived: boolean;
+  /** Files that may have more spans. */
+  readonly skippedFiles: readonly FileFault[];
+}
+
+/** What a page has learned from the archive besides traces. */
+interface ArchiveFindings {
+  /** The IDs of traces that have spans there. */
+  readonly archived: Set<string>;
+  readonly skipped: Map<string, FileFault>;
+}
+
 /** What searches of the archive need besides the log. */
 export interface ArchivedTraces {
   /** null: there is no archive. */
   readonly archive: ReadableArchive | null;
-  /** All spans of the trace in the archive and in the log, and whether some are from the archive. */
   readonly readEverywhere: (
     traceId: Uint8Array,
     services: Services,
     /** Later entries of the log do not count. */
     upTo: LogIndex,
-  ) => Promise<{ readonly slices: readonly Uint8Array[]; readonly isArchived: boolean }>;
+  ) => Promise<TraceEverywhere>;
 }
 
 export class Searches {
@@ -222,21 +241,22 @@ export class Searches {
     return { ...(await look({ ...fresh, untilMs })), ...freshness };
   }
 
-  /** The archive as a search sees it. `archived` gets the ids of traces that have spans there. */
+  /** The archive as a search sees it. */
   #remoteFor(
-    signal: AbortSignal | undefined,
+    { archive: signal, query }: SearchRequest,
     files: readonly ArchivedFile[],
-    archived: Set<string>,
+    { archived, skipped }: ArchiveFindings,
     upTo: LogIndex,
   ): Pick<SearchOptions, 'remote'> {
     const { archive, readEverywhere } = this.#archived;
     if (signal === undefined || archive === null) return {};
     const read = async (traceId: Uint8Array): Promise<readonly Uint8Array[]> => {
-      const { slices, isArchived } = await readEverywhere(traceId, this.#services, upTo);
+      const { slices, isArchived, skippedFiles } = await readEverywhere(traceId, this.#services, upTo);
       if (isArchived) archived.add(Buffer.from(traceId).toString('hex'));
-      return slices;
+      for (const fault of skippedFiles) skipped.set(fault.name, fault);
+      return skippedFiles.length === 0 || matchesOnPartialTrace(query.traces) ? slices : [];
     };
-    return { remote: { finders: [finderIn({ files, reader: archive.reader }, signal)], read } };
+    return { remote: { finders: [finderIn({ files, reader: archive.reader, skipped }, signal)], read } };
   }
 
   /** Waits for a turn, then begins the search. Everything is given back when the generator ends. */
@@ -261,7 +281,7 @@ export class Searches {
       const time = after?.time ?? request.time;
       const beginMs = platform.clock.monotonicMs();
       const files = request.archive === undefined ? [] : await this.#expiredFiles();
-      const archived = new Set<string>();
+      const findings: ArchiveFindings = { archived: new Set(), skipped: new Map() };
       const results = search(
         { traces: request.query.traces, time, limit: request.limit, after: after?.position ?? null },
         {
@@ -269,19 +289,22 @@ export class Searches {
           ...this.#scope,
           ...(request.visit === undefined ? {} : { visit: request.visit }),
           logs: [...readable.logs.slice(0, -1), { ...raftLog, upTo }],
-          ...this.#remoteFor(request.archive, files, archived, upTo),
+          ...this.#remoteFor(request, files, findings, upTo),
           inTurn,
           untilMs: Math.min(beginMs + request.workMs, untilMs),
           emptyUntilMs: request.archive === undefined ? Math.min(beginMs + limits.searchStreamMs, untilMs) : untilMs,
         },
       );
       const isDeleted = (traceId: string): boolean => parts.shown.for(Buffer.from(traceId, 'hex')) === null;
-      const { next, ...end } = yield* marking(results, archived, isDeleted);
+      const { next, ...end } = yield* marking(results, findings.archived, isDeleted);
+      const skipped = [...findings.skipped.values()];
+      const skippedFiles = this.#services === null ? skipped : uniqueFaults(skipped.map(maskHeldTrace));
       const hasTrimmed = raftLog.above > emptyLog.index && this.#oldestMs(files) * nsPerMs > Number(time.fromNs);
       return {
         ...end,
         next: next === null ? null : tokenOf(request.query, { upTo, time, position: next }),
         hasExpired: next === null && hasTrimmed,
+        ...(skippedFiles.length === 0 ? {} : { skippedFiles }),
       };
     } finally {
       release();

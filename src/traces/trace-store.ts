@@ -5,6 +5,7 @@
 import { Archive } from '../archive/archive.ts';
 import type { ArchiveReader, ReadableArchive } from '../archive/archive-reader.ts';
 import type { ArchiveOptions } from '../archive/archivist.ts';
+import { type FileFault, skippedFilesOf } from '../archive-faults.ts';
 import { QuorateError } from '../errors.ts';
 import { ClusterAdmin } from '../group/cluster-admin.ts';
 import { RaftNode, type RaftNodeOptions } from '../group/raft-node.ts';
@@ -23,7 +24,7 @@ import { Changes } from './changes.ts';
 import { type Consistency, type FreshNode, type Freshness, readFresh } from './consistency.ts';
 import { EventMeans, Events } from './events.ts';
 import { type SearchMeans, searchMeans } from './search-means.ts';
-import { isBehind, Searches } from './searches.ts';
+import { isBehind, Searches, type TraceEverywhere } from './searches.ts';
 import { Ingest, type WriteResult } from './ingest.ts';
 import { LargeLookups } from './large-lookups.ts';
 import { RecountedWindows } from './recounted-windows.ts';
@@ -211,23 +212,29 @@ export class TraceStore {
     });
   }
 
-  async #readEverywhere(
-    traceId: Uint8Array,
-    services: Services,
-    upTo: LogIndex,
-  ): Promise<{ readonly slices: readonly Uint8Array[]; readonly isArchived: boolean }> {
+  async #readEverywhere(traceId: Uint8Array, services: Services, upTo: LogIndex): Promise<TraceEverywhere> {
     const slices: Uint8Array[] = [];
+    const skippedFiles: FileFault[] = [];
     let isArchived = false;
     let after: PageEnd | null = null;
     do {
-      const page: TraceRead = await this.read(traceId, 'stale', { after, services, upTo });
+      const page: TraceRead | null = await this.read(traceId, 'stale', { after, services, upTo }).catch(
+        (error: unknown) => {
+          if (skippedFilesOf(error).length === 0) throw error;
+          skippedFiles.push(...skippedFilesOf(error));
+          return null;
+        },
+      );
+      if (page === null) break;
       page.release();
-      if (page.lacksArchive === true) throw new QuorateError('unavailable', 'the archive does not answer: retry later');
+      if (page.lacksArchive === true && page.skippedFiles === undefined)
+        throw new QuorateError('unavailable', 'the archive does not answer: retry later');
       if (page.trace !== null) slices.push(page.trace);
+      skippedFiles.push(...(page.skippedFiles ?? []));
       isArchived ||= page.isArchived === true;
       after = page.next;
     } while (after !== null);
-    return { slices, isArchived };
+    return { slices, isArchived, skippedFiles };
   }
 
   /** The reads of a client that may only see spans of these services: every answer is as if there were no others. */

@@ -1,11 +1,13 @@
 /** An archive for tests: its files are ranges of a log, and SQL proposes every trace with a span in the time that it asks for. */
 import type {
   ArchiveReader,
+  Proposal,
   ProposalTask,
-  ProposedTrace,
   ReadableArchive,
   TracePlace,
 } from '../../src/archive/archive-reader.ts';
+import { ArchiveFileError, type FileFault } from '../../src/archive-faults.ts';
+import { spansKey } from '../../src/archive/file-name.ts';
 import { tracesToJson } from '../../src/otlp/json-encode.ts';
 import { asIndex } from '../../src/raft/types.ts';
 import type { ArchivedFile } from '../../src/store/log/archive-record.ts';
@@ -29,6 +31,8 @@ export class ArchivedRanges implements ArchiveReader, ReadableArchive {
   /** What the archive was asked for. */
   readonly asked: string[] = [];
   isAway = false;
+  /** The names of files that fail verification. */
+  readonly corrupt = new Set<string>();
   readonly #ranges: ReadonlyMap<string, FileRange & { readonly spans: readonly NaiveSpan[] }>;
 
   constructor(ranges: readonly FileRange[]) {
@@ -54,6 +58,16 @@ export class ArchivedRanges implements ArchiveReader, ReadableArchive {
 
   readonly leavesOf = async (): Promise<null> => null;
 
+  readonly inspect = async (): Promise<null> => null;
+
+  readonly verify = async (file: ArchivedFile): Promise<readonly FileFault[]> => this.#faultsOf(file);
+
+  watch(): void {}
+
+  #faultsOf({ name }: ArchivedFile): readonly FileFault[] {
+    return this.corrupt.has(name) ? [{ name: spansKey(name), problem: 'corrupt', reason: '' }] : [];
+  }
+
   /** Each file has one row group. */
   async placesOf(traceId: Uint8Array, files: readonly ArchivedFile[]): Promise<readonly TracePlace[]> {
     const id = Buffer.from(traceId).toString('hex');
@@ -63,20 +77,25 @@ export class ArchivedRanges implements ArchiveReader, ReadableArchive {
 
   async readTrace(_traceId: Uint8Array, places: readonly TracePlace[]): Promise<readonly Uint8Array[]> {
     this.#note(places.map(({ file }) => file));
+    const faults = places.flatMap(({ file }) => this.#faultsOf(file));
+    if (faults.length > 0) throw new ArchiveFileError(faults.slice(0, 1));
     return places.flatMap(({ file }) => this.#ranges.get(file.name)?.stored ?? []);
   }
 
-  async propose({ files, where, most }: ProposalTask): Promise<readonly ProposedTrace[]> {
+  async propose({ files, where, most }: ProposalTask): Promise<Proposal> {
     this.#note(files);
     const [from = 0n, to = 0n] = [...where.matchAll(/TIMESTAMPTZ '([^']+)'/g)].map(([, text = '']) => microsOf(text));
     const newest = new Map<string, bigint>();
-    for (const { name } of files)
+    for (const { name } of files.filter((file) => !this.corrupt.has(file.name)))
       for (const span of this.#ranges.get(name)?.spans ?? []) {
         const us = startOf(span) / 1_000n;
         if (us >= from && us <= to && us > (newest.get(span.traceId) ?? -1n)) newest.set(span.traceId, us);
       }
     const traces = [...newest].map(([traceId, us]) => ({ traceId, newestNs: us * 1_000n + 999n }));
-    return traces.toSorted((a, b) => (a.newestNs > b.newestNs ? -1 : 1)).slice(0, most);
+    return {
+      traces: traces.toSorted((a, b) => (a.newestNs > b.newestNs ? -1 : 1)).slice(0, most),
+      skipped: files.flatMap((file) => this.#faultsOf(file)),
+    };
   }
 
   async close(): Promise<void> {}

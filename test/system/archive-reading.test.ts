@@ -63,15 +63,16 @@ test('a trace comes back as it was sent, and a filter that the node has answers 
   });
 });
 
-test('a trace is found in a file that was written again without another one', async () => {
+test('a file that was replaced by another valid one is rejected by name', async () => {
   const others = Array.from({ length: 20 }, () => smallExport(random, { spans: 5 }).body);
   const file = await archived([...others, body]);
   const [found] = await reader.placesOf(id, [file]);
   const fewer = await archived([body]);
   renameSync(join(place, spansKey(fewer.name)), join(place, spansKey(file.name)));
-  expect(mergeTrace(await reader.readTrace(id, found === undefined ? [] : [found]), id)).toEqual(
-    mergeTrace([body], id),
-  );
+  await expect(reader.readTrace(id, found === undefined ? [] : [found])).rejects.toMatchObject({
+    code: 'damaged',
+    details: { skippedFiles: [{ name: spansKey(file.name), problem: 'truncated' }] },
+  });
 });
 
 test('16 lookups at once are answered by one process, which takes no memory for each', async () => {

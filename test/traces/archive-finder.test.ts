@@ -44,7 +44,7 @@ test('a search of the archive finds what a full scan finds, in order and in page
         const readable = stored.map((trace) => trace.filter((span) => isAmong(services, naiveService(span))));
         const expected = naiveSearch(readable.flat(), { traces });
         const finder = finderIn(
-          { files: archive.all, reader: archive },
+          { files: archive.all, reader: archive, skipped: new Map() },
           new AbortController().signal,
           1 + random.below(8),
         );

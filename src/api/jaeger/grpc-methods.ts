@@ -65,7 +65,7 @@ export const jaegerMethods: ReadonlyMap<string, JaegerMethod> = new Map(
     [`${query}/GetTrace`]: async function* (request, reads, means) {
       const asked = read(requests.queryTrace, request);
       const traceId = parseTraceId(textOf(asked, 'traceId'));
-      const trace = await WholeTrace.open(reads, traceId, null);
+      const trace = await WholeTrace.openComplete(reads, traceId, null);
       if (trace === null) throw new QuorateError('not-found', 'trace not found');
       yield* sendTraces([{ traceId, trace }], asked['rawTraces'] === true, means);
     },

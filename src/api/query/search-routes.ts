@@ -71,6 +71,7 @@ export async function searchRoutes(
       }
       const { traces, end, ...freshness } = await searches.page(search, asked);
       void reply.headers(freshnessHeaders(store.id, freshness));
+      if ((end.skippedFiles ?? []).length > 0) void reply.header('quorate-partial', 'archive');
       return { traces: traces.map(bodyOf), ...endBody(end, search) };
     },
   );
@@ -146,7 +147,7 @@ export function traceBody({ traceId, startNs, durationNs, root, spans, errors, s
 }
 
 function endBody(
-  { next, searchedToNs, isCut, hasExpired }: SearchPageEnd,
+  { next, searchedToNs, isCut, hasExpired, skippedFiles = [] }: SearchPageEnd,
   { query: { patternBytes } }: SearchRequest,
 ): object {
   return {
@@ -154,6 +155,7 @@ function endBody(
     next,
     truncated: isCut,
     ...(hasExpired ? { expired: true } : {}),
+    ...(skippedFiles.length === 0 ? {} : { skippedFiles }),
     ...(patternBytes === undefined ? {} : { patternBytes }),
   };
 }

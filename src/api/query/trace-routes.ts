@@ -4,6 +4,7 @@
  * links to the next one (rule D4). When a part of the trace has expired, the answer says so (rule D3).
  */
 import type { FastifyInstance } from 'fastify';
+import { formatSkippedHeader } from '../../archive-faults.ts';
 import { badRequest, QuorateError } from '../../errors.ts';
 import { DurationCounts } from '../../platform/duration-counts.ts';
 import { asIndex } from '../../raft/types.ts';
@@ -47,7 +48,7 @@ export async function traceRoutes(
       .readsFor(request.principal.services)
       .read(Buffer.from(traceId, 'hex'), asked, { after, upTo });
     durations.add(clock.monotonicMs() - sinceMs);
-    const { trace, next, expired, lacksArchive, consistency, release } = found;
+    const { trace, next, expired, lacksArchive, skippedFiles = [], consistency, release } = found;
     // A large lookup keeps its turn until the answer is sent.
     whenGone(reply, release);
     void reply.headers(freshnessHeaders(store.id, found));
@@ -70,6 +71,7 @@ export async function traceRoutes(
       ...(lacksArchive === true ? ['archive'] : []),
     ];
     if (partial.length > 0) void reply.header('quorate-partial', partial.join(', '));
+    if (skippedFiles.length > 0) void reply.header('quorate-skipped-files', formatSkippedHeader(skippedFiles));
     void reply.type(wantsJson ? 'application/json' : protobuf);
     return typeof body === 'string' || body instanceof Uint8Array ? reply.send(body) : sendText(reply, body);
   });

@@ -1,4 +1,5 @@
 /** A trace for clients whose protocol has no pages: all pages of a lookup, one after the other. */
+import { ArchiveFileError, describeFaults, type FileFault } from '../../archive-faults.ts';
 import type { Consistency, Freshness } from '../../traces/consistency.ts';
 import type { TraceRead, TraceReads } from '../../traces/trace-store.ts';
 
@@ -12,6 +13,7 @@ export class WholeTrace {
   hasExpired: boolean;
   /** The archive may have more of it, but did not answer. */
   readonly lacksArchive: boolean;
+  readonly #skippedFiles: readonly FileFault[];
 
   private constructor(reads: Pick<TraceReads, 'read'>, traceId: Uint8Array, first: TraceRead) {
     this.#reads = reads;
@@ -19,6 +21,7 @@ export class WholeTrace {
     this.#page = first;
     this.hasExpired = first.expired;
     this.lacksArchive = first.lacksArchive === true;
+    this.#skippedFiles = first.skippedFiles ?? [];
   }
 
   /** Reads the first page. null: no span of the trace is stored. Rejects like `TraceStore.read`. */
@@ -32,6 +35,18 @@ export class WholeTrace {
     return first.trace === null ? null : new WholeTrace(reads, id, first);
   }
 
+  /** Like `open`, for protocols that cannot mark a trace as partial: rejects if an archive file was skipped. */
+  static async openComplete(
+    reads: Pick<TraceReads, 'read'>,
+    traceId: string,
+    asked: Consistency | null,
+  ): Promise<WholeTrace | null> {
+    const trace = await WholeTrace.open(reads, traceId, asked);
+    if (trace === null || trace.#skippedFiles.length === 0) return trace;
+    trace.release();
+    throw new ArchiveFileError(trace.#skippedFiles, 'a part of this trace may be missing: ');
+  }
+
   /** The page that comes next is the last one. */
   get isLastPage(): boolean {
     return this.#page.next === null;
@@ -39,6 +54,8 @@ export class WholeTrace {
 
   /** A sentence that says what is missing; null: nothing is. */
   get missing(): string | null {
+    if (this.#skippedFiles.length > 0)
+      return `A part of this trace may be missing: ${describeFaults(this.#skippedFiles)}.`;
     if (this.lacksArchive) return archiveSilent;
     return this.hasExpired ? 'A part of this trace has expired.' : null;
   }
@@ -80,9 +97,10 @@ export async function* openingTraces(
   reads: Pick<TraceReads, 'read'>,
   ids: readonly string[],
   asked: Consistency | null,
+  open: 'open' | 'openComplete' = 'openComplete',
 ): AsyncGenerator<NamedTrace, void, void> {
   for (const traceId of ids) {
-    const trace = await WholeTrace.open(reads, traceId, asked);
+    const trace = await WholeTrace[open](reads, traceId, asked);
     try {
       yield { traceId, trace };
     } finally {
@@ -91,7 +109,7 @@ export async function* openingTraces(
   }
 }
 
-/** The traces that a search has found. This node has all of them, so it need not ask the leader again. */
+/** The traces that a search has found. This node has all of them, so it need not ask the leader again, and one archive file does not fail the whole list. */
 export const openingFound = (
   reads: Pick<TraceReads, 'read'>,
   { traces }: { readonly traces: readonly { readonly traceId: string }[] },
@@ -100,4 +118,5 @@ export const openingFound = (
     reads,
     traces.map(({ traceId }) => traceId),
     'stale',
+    'open',
   );

@@ -73,7 +73,7 @@ export async function zipkinRoutes(
 
   server.get<Asked>('/api/v2/trace/:traceId', read, async ({ params, principal }, reply) => {
     const traceId = parseTraceId(params.traceId);
-    const trace = await WholeTrace.open(store.readsFor(principal.services), traceId, null);
+    const trace = await WholeTrace.openComplete(store.readsFor(principal.services), traceId, null);
     if (trace === null) throw new QuorateError('not-found', `${params.traceId} not found`);
     return sendJson(reply, writingTrace(trace), () => trace.release());
   });

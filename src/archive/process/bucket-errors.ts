@@ -1,5 +1,5 @@
 /** What an S3-compatible store answers when it refuses something, as a sentence that says what to do. */
-import { PlaceError } from './place.ts';
+import { ColdStorageError, PlaceError } from './place.ts';
 
 interface Refusal {
   /** As the operator gave the place. */
@@ -15,6 +15,11 @@ const valueIn = (xml: string, name: string): string | undefined =>
 
 export function refusalOf({ place, bucket, region, status, body }: Refusal): PlaceError {
   const code = valueIn(body, 'Code') ?? '';
+  // Glacier, or an archive tier of Intelligent-Tiering.
+  if (code === 'InvalidObjectState')
+    return new ColdStorageError(
+      `${place} has moved this object to cold storage (${status}, ${code}): restore it, and exclude the archive from that lifecycle rule.`,
+    );
   const right = valueIn(body, 'Region') ?? valueIn(body, 'BucketRegion');
   const sentence = {
     InvalidAccessKeyId: 'the store does not know the key in AWS_ACCESS_KEY_ID: correct it',

@@ -9,9 +9,18 @@ import { tmpdir } from 'node:os';
 import { AwsClient } from 'aws4fetch';
 import { orDiskError } from '../../platform/real/system-error.ts';
 import { refusalOf } from './bucket-errors.ts';
+import { listAllPages, type ObjectVersion, parseObjectPage, parseVersionPage } from './bucket-listing.ts';
 import { type BucketSettings, bucketSettings } from './bucket-settings.ts';
 import { Drafts } from './drafts.ts';
-import { type ArchivePlace, type LocalFile, PlaceError, type StoredFile } from './place.ts';
+import {
+  type ArchivePlace,
+  ColdStorageError,
+  type LocalFile,
+  markerKey,
+  PlaceError,
+  type StoredFile,
+  UnreachableError,
+} from './place.ts';
 
 const uploadMs = 600_000;
 const answerMs = 30_000;
@@ -28,9 +37,11 @@ interface Request {
   readonly signal?: AbortSignal | undefined;
 }
 
-interface Version {
-  readonly key: string;
-  readonly id: string;
+interface VersionSearch {
+  readonly prefix: string;
+  readonly isMeant: (key: string) => Promise<boolean>;
+  /** Called if the store rejects the listing with this status. */
+  readonly mayHaveVersions: (status: number) => Promise<boolean>;
 }
 
 export class BucketPlace implements ArchivePlace {
@@ -92,65 +103,101 @@ export class BucketPlace implements ArchivePlace {
     return response.status === 200 ? body.subarray(start, end) : body;
   }
 
+  async checkAvailable(): Promise<void> {
+    // A lifecycle rule may have deleted the marker, or moved it to cold storage.
+    await this.read(markerKey, 0, 1).catch((error: unknown) => {
+      if (!(error instanceof ColdStorageError)) throw error;
+    });
+  }
+
   async *list(prefix: string): AsyncGenerator<StoredFile, void, undefined> {
-    let token = '';
-    do {
-      const query = new URLSearchParams({ 'list-type': '2', prefix: this.#prefix + prefix });
-      if (token !== '') query.set('continuation-token', token);
+    const files = listAllPages(this.name, async (after) => {
+      const query = new URLSearchParams({ 'list-type': '2', prefix: this.#prefix + prefix, ...after });
       const response = await this.#ask('', { query: `?${String(query)}` });
-      const xml = Buffer.from(await this.#bodyOf(response)).toString();
-      for (const [, content = ''] of xml.matchAll(/<Contents>(.*?)<\/Contents>/gs)) {
-        const key = textIn(content, 'Key').slice(this.#prefix.length);
-        yield { key, bytes: Number(textIn(content, 'Size')) };
-      }
-      token = textIn(xml, 'NextContinuationToken');
-    } while (token !== '');
+      return parseObjectPage(Buffer.from(await this.#bodyOf(response)).toString(), this.name);
+    });
+    for await (const { key, bytes } of files) yield { key: key.slice(this.#prefix.length), bytes };
   }
 
   async remove(key: string): Promise<void> {
     await this.#ask(key, { method: 'DELETE' }, [404]);
   }
 
-  async removeVersions(isMeant: (key: string) => Promise<boolean>, newest: string | null): Promise<void> {
-    const meant: Version[] = [];
-    for await (const version of this.#versions(newest)) if (await isMeant(version.key)) meant.push(version);
-    let locked = 0;
-    for (const { key, id } of meant) {
-      const query = `?versionId=${encodeURIComponent(id)}`;
-      const response = await this.#ask(key, { method: 'DELETE', query }, [400, 403, 404]);
-      await this.#bodyOf(response);
-      if (!response.ok && response.status !== 404) locked += 1;
+  removeVersions(isMeant: (key: string) => Promise<boolean>, newest: string | null): Promise<void> {
+    return this.#removeVersions({
+      prefix: '',
+      isMeant,
+      mayHaveVersions: async () => newest !== null && (await this.#hasVersion(newest)),
+    });
+  }
+
+  removeVersionsOf(key: string): Promise<void> {
+    return this.#removeVersions({
+      prefix: key,
+      isMeant: async (found) => found === key,
+      // The other statuses mean that the store has no versioning.
+      mayHaveVersions: async (status) => status === 403,
+    });
+  }
+
+  async #removeVersions(search: VersionSearch): Promise<void> {
+    const versions = await this.#findVersions(search);
+    const remaining: ObjectVersion[] = [];
+    let hasDoubts = false;
+    for (const version of versions.filter(({ isDeleteMarker }) => !isDeleteMarker)) {
+      const status = await this.#deleteVersion(version);
+      if (status === 404) hasDoubts = true;
+      else if (status === null || status >= 400) remaining.push(version);
     }
-    if (locked > 0)
+    // A store that does not understand the version parameter also returns 404.
+    const left = hasDoubts ? (await this.#findVersions(search)).filter((one) => !one.isDeleteMarker) : remaining;
+    // Without its delete marker, a remaining version would become the current file again.
+    const keys = new Set(left.map(({ key }) => key));
+    for (const version of versions)
+      if (version.isDeleteMarker && !keys.has(version.key)) await this.#deleteVersion(version);
+    if (left.some(({ selector }) => selector === null))
       throw new PlaceError(
-        `${this.name} refuses to delete ${locked} old ${locked === 1 ? 'version of a file' : 'versions of files'}. Allow s3:DeleteObjectVersion. With Object Lock, they stay until their lock ends.`,
+        `${this.name} lists old versions of files without a version ID, so they cannot be deleted. Delete them with the store's own tools.`,
+      );
+    if (left.length > 0)
+      throw new PlaceError(
+        `${this.name} refuses to delete ${left.length} old ${left.length === 1 ? 'version of a file' : 'versions of files'}. Allow s3:DeleteObjectVersion. With Object Lock, they stay until their lock ends.`,
       );
   }
 
-  async *#versions(newest: string | null): AsyncGenerator<Version, void, undefined> {
-    for (let after: Record<string, string> | null = {}; after !== null;) {
-      const query = `?${String(new URLSearchParams({ versions: '', prefix: this.#prefix, ...after }))}`;
+  /** Returns the HTTP status, or null for a version without an ID: that request would delete no version. */
+  async #deleteVersion({ key, selector }: ObjectVersion): Promise<number | null> {
+    if (selector === null) return null;
+    const query = `?${String(new URLSearchParams(selector))}`;
+    const response = await this.#ask(key, { method: 'DELETE', query }, [400, 403, 404, 405, 409, 501]);
+    await this.#bodyOf(response);
+    return response.status;
+  }
+
+  async #findVersions({ prefix, isMeant, mayHaveVersions }: VersionSearch): Promise<readonly ObjectVersion[]> {
+    const versions = listAllPages(this.name, async (after) => {
+      const query = `?${String(new URLSearchParams({ versions: '', prefix: this.#prefix + prefix, ...after }))}`;
       // Some stores know no versions, and some credentials may not list them.
       const response = await this.#ask('', { query }, [400, 403, 405, 501]);
       const xml = Buffer.from(await this.#bodyOf(response)).toString();
-      if (!response.ok) {
-        if (newest === null || !(await this.#hasVersion(newest))) return;
-        throw new PlaceError(
-          `${this.name} keeps old versions of files, and refuses to list them (${response.status}). Allow s3:ListBucketVersions and s3:DeleteObjectVersion.`,
-        );
-      }
-      for (const [, content = ''] of xml.matchAll(/<Version>(.*?)<\/Version>/gs))
-        yield { key: textIn(content, 'Key').slice(this.#prefix.length), id: textIn(content, 'VersionId') };
-      after =
-        textIn(xml, 'IsTruncated') === 'true' && textIn(xml, 'NextKeyMarker') !== ''
-          ? { 'key-marker': textIn(xml, 'NextKeyMarker'), 'version-id-marker': textIn(xml, 'NextVersionIdMarker') }
-          : null;
+      if (response.ok) return parseVersionPage(xml, this.name);
+      if (Object.keys(after).length === 0 && !(await mayHaveVersions(response.status))) return null;
+      throw new PlaceError(
+        `${this.name} refuses to list old versions of files (${response.status}). Allow s3:ListBucketVersions and s3:DeleteObjectVersion.`,
+      );
+    });
+    const found: ObjectVersion[] = [];
+    for await (const version of versions) {
+      const key = version.key.slice(this.#prefix.length);
+      if (await isMeant(key)) found.push({ ...version, key });
     }
+    return found;
   }
 
   async #hasVersion(key: string): Promise<boolean> {
     const { headers } = await this.#ask(key, { method: 'HEAD' }, [404]);
-    return (headers.get('x-amz-version-id') ?? 'null') !== 'null';
+    // Cloud Storage gives every object a generation, so its buckets may always be versioned.
+    return (headers.get('x-amz-version-id') ?? 'null') !== 'null' || headers.has('x-goog-generation');
   }
 
   async #upload(key: string, body: Blob, file: Omit<LocalFile, 'path'>): Promise<void> {
@@ -223,7 +270,7 @@ export class BucketPlace implements ArchivePlace {
         : cause instanceof Error
           ? cause.message
           : String(error);
-      return new PlaceError(
+      return new UnreachableError(
         `${this.name} cannot be reached at ${new URL(settings.base).origin} (${reason}). Check the network, and AWS_ENDPOINT_URL.`,
       );
     }
@@ -249,12 +296,3 @@ const clientOptions = ({ accessKeyId, secretAccessKey, sessionToken, region }: B
   region,
   ...(sessionToken === undefined ? {} : { sessionToken }),
 });
-
-/** The text of the first element with this name; empty without one. Keys of the archive have no other special characters, but continuation tokens may. */
-const textIn = (xml: string, name: string): string =>
-  (new RegExp(`<${name}>([^<]*)<`).exec(xml)?.[1] ?? '')
-    .replaceAll('&lt;', '<')
-    .replaceAll('&gt;', '>')
-    .replaceAll('&quot;', '"')
-    .replaceAll(/&(?:#39|apos);/g, "'")
-    .replaceAll('&amp;', '&');

@@ -1,81 +1,101 @@
 /**
  * Writes a file of the archive again without deleted traces, under a new name. The old file stays until the log names the new one. All other
  * spans keep their bytes.
+ *
+ * The new file gets a valid hash, so its source must be trusted: it has the hash in the log, or the one that an operator accepted.
  */
-import { createHash } from 'node:crypto';
 import { openAsBlob } from 'node:fs';
 import { open, rm } from 'node:fs/promises';
-import type { LogIndex } from '../../raft/types.ts';
+import { errorOf } from '../../errors.ts';
+import { fingerprintOf } from '../../store/blocks/fingerprint.ts';
 import { traceSetOf } from '../../store/erased-traces.ts';
 import type { ArchivedFile } from '../../store/log/archive-record.ts';
-import { nameOfClean, spansKey } from '../file-name.ts';
+import type { AcceptedContents, CleanTask } from '../archive-worker.ts';
+import { skippedFilesOf } from '../../archive-faults.ts';
+import { nameOfClean, spansKey, traceInName } from '../file-name.ts';
+import { FilterReader } from '../filter-file.ts';
 import { leavesOf } from './file-leaves.ts';
-import { writeFile } from './file-writer.ts';
-import { type ArchivePlace, PlaceError } from './place.ts';
+import { writeFile, type WrittenFile } from './file-writer.ts';
 import { storeFile } from './range-writer.ts';
 import { storedSpans } from './stored-spans.ts';
+import { filterObject, spansObject, type VerifiedFiles } from './verified-files.ts';
 
-export interface Deleted {
-  /** 16 bytes each. */
-  readonly traceIds: Uint8Array;
-  /** They are those that were deleted up to this entry, and that the file may have. */
-  readonly cleanTo: LogIndex;
-}
-
-/** Returns no file if it has no other traces, and `file` itself if it has none of these. The same file and traces give the same bytes. */
-export async function cleanFile(
-  place: ArchivePlace,
-  file: ArchivedFile,
-  { traceIds, cleanTo }: Deleted,
-): Promise<readonly ArchivedFile[]> {
-  const copy = await place.draft();
+/** See `ArchiveWorker.clean`. The same file and traces give the same bytes. */
+export async function cleanFile(files: VerifiedFiles, task: CleanTask): Promise<readonly ArchivedFile[]> {
+  const { file, traceIds, cleanTo, accepted } = task;
+  const { place } = files;
+  const [source, path] = [await place.draft(), await place.draft()];
   try {
-    await copyOf(place, file, copy);
-    const path = await place.draft();
-    const spans = storedSpans(await openAsBlob(copy), traceSetOf(traceIds));
-    const written = await writeFile(path, spans);
+    const exists = await downloadSource(files, task, source);
+    const written = !exists
+      ? null
+      : await writeFile(path, storedSpans(await openAsBlob(source), traceSetOf(traceIds))).catch((error: unknown) => {
+          throw new Error(`archive file ${spansKey(file.name)} could not be rewritten: ${errorOf(error).message}`);
+        });
+    if (accepted !== undefined) await requireHeldTraces(files, file, accepted, written);
     if (written === null) return [];
-    if (written.spans === file.spans) {
-      await rm(path, { force: true });
-      return [file];
-    }
-    // Damage does not stop a deletion. The file has no proofs then.
-    const leaves = await leavesOf(place, file);
-    const clean = { ...file, name: nameOfClean(file.name, cleanTo), cleanTo };
+    if (written.spans === file.spans && accepted === undefined) return [file];
+    // The old tree is kept, so a span that was altered in an accepted file can never be proven.
+    const leaves = await leavesOf(files, file).catch(nullIfLost);
+    const clean = { ...file, name: nextName(task), cleanTo };
     return [await storeFile(place, clean, { path, written: { ...written, leaves } })];
   } finally {
-    await rm(copy, { force: true });
+    for (const draft of [source, path]) await rm(draft, { force: true });
   }
 }
 
-const pieceBytes = 4 * 1024 * 1024;
-
-/**
- * Other bytes than the log names are no source, because what is damaged would come into the new file. But somebody can have written it again
- * without a trace, as version 0.5.0 advised: then it has another length, and can be read to its end. A missing file may come back, so the log
- * goes on to name it.
- */
-async function copyOf(place: ArchivePlace, { name, bytes, sha256 }: ArchivedFile, path: string): Promise<void> {
-  const hash = createHash('sha256');
+/** Returns false if the file does not exist and its loss was accepted. */
+async function downloadSource(files: VerifiedFiles, { file, accepted }: CleanTask, path: string): Promise<boolean> {
+  const object = spansObject(file);
   const copy = await open(path, 'wx');
-  let at = 0;
+  const append = (piece: Uint8Array): Promise<void> => copy.writeFile(piece);
   try {
-    for (let isWhole = false; !isWhole;) {
-      const piece = await place.read(spansKey(name), at, at + pieceBytes);
-      if (piece === null)
-        throw new PlaceError(
-          `${spansKey(name)} in ${place.name} is missing, so deleted traces cannot be taken out of it: put it back from a copy`,
-        );
-      hash.update(piece);
-      await copy.writeFile(piece);
-      at += piece.length;
-      isWhole = piece.length < pieceBytes;
+    if (accepted === undefined) {
+      await files.copy(object, append);
+      return true;
     }
+    const found = await files.download(object.key, append);
+    if ((found?.sha256 ?? null) !== accepted.sha256)
+      throw new Error(`archive file ${object.key} has changed since it was inspected: inspect it again`);
+    return found !== null;
   } finally {
     await copy.close();
   }
-  if (at === bytes && hash.digest('hex') !== sha256)
-    throw new PlaceError(
-      `${spansKey(name)} in ${place.name} is damaged, so deleted traces cannot be taken out of it. Put it back from a copy.`,
+}
+
+/** The trace ID stays at the end of the name of a held copy. */
+function nextName({ file: { name }, cleanTo }: CleanTask): string {
+  const traceId = traceInName(name);
+  return traceId === null
+    ? nameOfClean(name, cleanTo)
+    : `${nameOfClean(name.slice(0, -traceId.length - 1), cleanTo)}-${traceId}`;
+}
+
+/** A filter that is lost for good does not stop a deletion. One that is in cold storage or unreadable can come back. */
+function nullIfLost(error: unknown): null {
+  const [fault] = skippedFilesOf(error);
+  if (fault === undefined || fault.problem === 'cold' || fault.problem === 'unreadable') throw error;
+  return null;
+}
+
+/** Rejects if a held trace was in the original file, as far as its filter or its name shows, and is not in the new one. */
+async function requireHeldTraces(
+  files: VerifiedFiles,
+  file: ArchivedFile,
+  { heldTraceIds }: AcceptedContents,
+  written: WrittenFile | null,
+): Promise<void> {
+  if (heldTraceIds.length === 0) return;
+  const tracesIn = (filter: Uint8Array | null | undefined): ReadonlySet<unknown> =>
+    new Set(filter == null ? [] : Array.from(new FilterReader(filter, 'a filter').traces(), ([trace]) => trace));
+  const before = tracesIn(await files.readWhole(filterObject(file)).catch(nullIfLost));
+  const after = tracesIn(written?.filter);
+  const lost = heldTraceIds.find((traceId) => {
+    const trace = fingerprintOf(Buffer.from(traceId, 'hex'));
+    return (before.has(trace) || traceInName(file.name) === traceId) && !after.has(trace);
+  });
+  if (lost !== undefined)
+    throw new Error(
+      `held trace ${lost} is no longer in archive file ${spansKey(file.name)}: restore the file from a copy, or release the hold first`,
     );
 }

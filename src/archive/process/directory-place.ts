@@ -6,7 +6,7 @@ import { dirname, join } from 'node:path';
 import { syncDirectory } from '../../platform/real/slot-file.ts';
 import { diskErrorOf, ignoreAbsent } from '../../platform/real/system-error.ts';
 import { Drafts } from './drafts.ts';
-import type { ArchivePlace, LocalFile, StoredFile } from './place.ts';
+import { type ArchivePlace, type LocalFile, markerKey, PlaceError, type StoredFile } from './place.ts';
 
 /** The folder of files that are still being written. */
 export const unfinished = 'unfinished';
@@ -76,6 +76,12 @@ export class DirectoryPlace implements ArchivePlace {
         await file.close();
       }
     });
+  }
+
+  async checkAvailable(): Promise<void> {
+    const names = (await this.#tried(async () => readdir(this.name).catch(ignoreAbsent))) ?? [];
+    if (!names.includes(markerKey) && !names.includes('spans'))
+      throw new PlaceError(`${this.name} contains no archive. Mount its disk, or correct --archive.`);
   }
 
   async *list(prefix: string): AsyncGenerator<StoredFile, void, undefined> {

@@ -1,31 +1,30 @@
-/** What the reading process does: filters, traces by their id, and searches with DuckDB. */
+/** The work of the reading process: filters, lookups by trace ID, and searches with DuckDB. All of it reads verified bytes. */
 import { mkdir, mkdtemp, rm } from 'node:fs/promises';
-import { dirname, join } from 'node:path';
+import { join } from 'node:path';
 import { parquetMetadataAsync } from 'hyparquet';
-import { DamagedError } from '../../store/damaged.ts';
 import type { ArchivedFile } from '../../store/log/archive-record.ts';
-import type { ArchiveReader, ProposalTask, ProposedTrace, TracePlace } from '../archive-reader.ts';
-import { filterKey, spansKey } from '../file-name.ts';
+import type { ArchiveReader, Proposal, ProposalTask, StoredContents, TracePlace } from '../archive-reader.ts';
+import { ArchiveFileError, type FileFault, skippedFilesOf } from '../../archive-faults.ts';
 import { FilterReader } from '../filter-file.ts';
 import { leavesOf } from './file-leaves.ts';
 import { askDuckDb, findDuckDb } from './duckdb.ts';
-import type { ArchivePlace } from './place.ts';
-import { type FileBytes, readTrace } from './read-trace.ts';
+import { buildTraceFilter, type FileBytes, readTrace } from './read-trace.ts';
 import { copySparsely } from './sparse-copy.ts';
+import { filterObject, type RecordedObject, spansObject, type VerifiedFiles } from './verified-files.ts';
 
 /** Row groups that were read last. Many traces of a search lie in the same one. */
 const keptBytesMax = 48 * 1024 * 1024;
 const nsPerUs = 1_000n;
 
 export interface FileReaderOptions {
-  readonly place: ArchivePlace;
+  readonly files: VerifiedFiles;
   /** The program; null: it is on the PATH. */
   readonly duckdb: string | null;
   /** A directory for copies of files while they are searched. */
   readonly scratch: string;
 }
 
-export class FileReader implements Omit<ArchiveReader, 'placesOf' | 'close'> {
+export class FileReader implements Pick<ArchiveReader, 'readTrace' | 'leavesOf' | 'propose' | 'inspect'> {
   readonly #options: FileReaderOptions;
   readonly #kept = new Map<string, Promise<Uint8Array>>();
   #keptBytes = 0;
@@ -35,106 +34,98 @@ export class FileReader implements Omit<ArchiveReader, 'placesOf' | 'close'> {
     this.#options = options;
   }
 
-  /** The part of the filter that nodes take into their tables: which row groups may have a trace. */
-  async filter({ name, filterBytes }: ArchivedFile): Promise<Uint8Array> {
-    const file = await this.#read(filterKey(name), 0, filterBytes);
-    return file.subarray(0, new FilterReader(file, `the filter ${name}`).bytes);
+  /**
+   * The part of the filter that nodes take into their tables: which row groups may have a trace. If the stored filter has
+   * a fault, this part is derived from the Parquet file.
+   */
+  async filter(file: ArchivedFile): Promise<Uint8Array> {
+    const filter = await this.#options.files.readWhole(filterObject(file)).catch((error: unknown) => {
+      if (!(error instanceof ArchiveFileError)) throw error;
+      return buildTraceFilter(this.#bytesOf(file, false));
+    });
+    return filter.subarray(0, new FilterReader(filter, `the filter ${file.name}`).bytes);
   }
 
   /** One trace after the other: the rows of a few row groups would fill the memory. */
-  readTrace(traceId: Uint8Array, places: readonly TracePlace[]): Promise<readonly Uint8Array[]> {
-    const found = this.#reading.then(() => this.#readTrace(traceId, places));
-    this.#reading = found.catch(() => undefined);
-    return found;
-  }
-
-  async #readTrace(traceId: Uint8Array, places: readonly TracePlace[]): Promise<readonly Uint8Array[]> {
-    const found = await Promise.all(
-      places.map(({ file, groups }) =>
-        readTrace(this.#bytesOf(file, true), traceId, groups).catch(async (error: unknown) => {
-          // Its row groups are others now.
-          const bytes = this.#bytesOf(await this.#rewritten(file, error), true);
-          const { row_groups: all } = await parquetMetadataAsync(bytes);
-          return readTrace(bytes, traceId, [...all.keys()]);
-        }),
-      ),
+  async readTrace(traceId: Uint8Array, places: readonly TracePlace[]): Promise<readonly Uint8Array[]> {
+    // Before it is this lookup's turn, so that other lookups do not wait for the download of a large file.
+    await Promise.all(places.map(({ file }) => this.#options.files.prepare(spansObject(file))));
+    const found = this.#reading.then(() =>
+      Promise.all(places.map(({ file, groups }) => readTrace(this.#bytesOf(file, true), traceId, groups))),
     );
-    return found.filter((message) => message !== null);
-  }
-
-  /** The file as it is now, if somebody has written it again, for example without a trace. Otherwise throws `error`. */
-  async #rewritten(file: ArchivedFile, error: unknown): Promise<ArchivedFile> {
-    const key = spansKey(file.name);
-    for await (const { key: found, bytes } of this.#options.place.list(`${dirname(key)}/`))
-      if (found === key && bytes !== file.bytes) return { ...file, bytes };
-    throw error;
+    this.#reading = found.catch(() => undefined);
+    return (await found).filter((message) => message !== null);
   }
 
   leavesOf(file: ArchivedFile): Promise<Uint8Array | null> {
-    return leavesOf(this.#options.place, file);
+    return leavesOf(this.#options.files, file);
   }
 
-  async propose({ files, where, most, signal }: ProposalTask): Promise<readonly ProposedTrace[]> {
+  /** The only call that reads unverified bytes. It returns nothing of their spans but the number. */
+  async inspect(file: ArchivedFile): Promise<StoredContents | null> {
+    const { files } = this.#options;
+    const { key } = spansObject(file);
+    const found = await files.download(key, () => undefined);
+    if (found === null) return null;
+    const slice = async (start: number, end = found.bytes): Promise<ArrayBuffer> =>
+      new Uint8Array((await files.place.read(key, start, end)) ?? []).buffer;
+    const metadata = await parquetMetadataAsync({ byteLength: found.bytes, slice }).catch(() => null);
+    return { ...found, spans: metadata && Number(metadata.num_rows) };
+  }
+
+  /** DuckDB reads copies of the columns that the condition needs, also for a directory, because it cannot verify a file. */
+  async propose({ files, where, most, signal }: ProposalTask): Promise<Proposal> {
     const program = await findDuckDb(this.#options.duckdb);
     const { scratch } = this.#options;
     await mkdir(scratch, { recursive: true });
     const directory = await mkdtemp(join(scratch, 'search-'));
     try {
       const paths: string[] = [];
-      for (const file of files) paths.push(await this.#pathOf(file, { where, directory, signal }));
+      const skipped: FileFault[] = [];
+      const isNeeded = (column: string): boolean => isUsed(column, where);
+      for (const file of files) {
+        signal.throwIfAborted();
+        const path = join(directory, `${file.name.replaceAll('/', ' ')}.parquet`);
+        try {
+          await copySparsely(this.#bytesOf(file, false), path, { isNeeded, signal });
+          paths.push(path);
+        } catch (error) {
+          if (!(error instanceof ArchiveFileError)) throw error;
+          skipped.push(...skippedFilesOf(error));
+        }
+      }
+      if (paths.length === 0) return { traces: [], skipped };
       const list = paths.map((path) => `'${path.replaceAll("'", "''")}'`).join(', ');
       const sql = `SELECT TraceId, max(epoch_us(Timestamp)) AS newest
         FROM read_parquet([${list}], hive_partitioning = false) WHERE ${where}
         GROUP BY TraceId ORDER BY newest DESC, TraceId LIMIT ${most}`;
       const rows = await askDuckDb({ program, sql, directory, signal });
-      return rows.map(([traceId = '', us = '0']) => ({ traceId, newestNs: BigInt(us) * nsPerUs + nsPerUs - 1n }));
+      const traces = rows.map(([traceId = '', us = '0']) => ({
+        traceId,
+        newestNs: BigInt(us) * nsPerUs + nsPerUs - 1n,
+      }));
+      return { traces, skipped };
     } finally {
       await rm(directory, { recursive: true, force: true });
     }
   }
 
-  /** A file that DuckDB can open: that of the archive, or a copy of the columns that the condition needs. */
-  async #pathOf(
-    file: ArchivedFile,
-    { where, directory, signal }: { readonly where: string; readonly directory: string; readonly signal: AbortSignal },
-  ): Promise<string> {
-    const { place } = this.#options;
-    if (!place.name.startsWith('s3://')) return join(place.name, spansKey(file.name));
-    const path = join(directory, `${file.name.replaceAll('/', ' ')}.parquet`);
-    const options = { isNeeded: (column: string) => isUsed(column, where), signal };
-    await copySparsely(this.#bytesOf(file, false), path, options).catch(async (error: unknown) => {
-      signal.throwIfAborted();
-      const now = await this.#rewritten(file, error);
-      await rm(path, { force: true });
-      await copySparsely(this.#bytesOf(now, false), path, options);
-    });
-    return path;
-  }
-
-  #bytesOf({ name, bytes }: ArchivedFile, isKept: boolean): FileBytes {
-    const read = (start: number, end: number): Promise<Uint8Array> =>
-      isKept ? this.#keep(spansKey(name), start, end) : this.#read(spansKey(name), start, end);
+  #bytesOf(file: ArchivedFile, isKept: boolean): FileBytes {
+    const object = spansObject(file);
     return {
-      byteLength: bytes,
-      slice: async (start, end = bytes) => {
-        const found = await read(start, end);
+      byteLength: file.bytes,
+      slice: async (start, end = file.bytes) => {
+        const found = await (isKept ? this.#keep(object, start, end) : this.#options.files.read(object, start, end));
         return found.buffer.slice(found.byteOffset, found.byteOffset + found.length) as ArrayBuffer;
       },
     };
   }
 
-  async #read(key: string, start: number, end: number): Promise<Uint8Array> {
-    const { place } = this.#options;
-    const bytes = await place.read(key, start, end);
-    if (bytes === null) throw new DamagedError(`${place.name}/${key}`, 'the file is missing');
-    if (bytes.length < end - start) throw new DamagedError(`${place.name}/${key}`, 'it is cut');
-    return bytes;
-  }
-
-  #keep(key: string, start: number, end: number): Promise<Uint8Array> {
-    const name = `${key} ${start} ${end}`;
+  #keep(object: RecordedObject, start: number, end: number): Promise<Uint8Array> {
+    const name = `${object.sha256} ${start} ${end}`;
     const known = this.#kept.get(name);
-    const bytes = known ?? this.#read(key, start, end);
+    // A copy, because a view would retain the whole blocks around a short range.
+    const bytes = known ?? this.#options.files.read(object, start, end).then((view) => new Uint8Array(view));
     // The last one that was used is the last one in the map.
     this.#kept.delete(name);
     this.#kept.set(name, bytes);

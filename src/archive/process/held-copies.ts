@@ -10,18 +10,19 @@ import { filterKey, nameOfHeld, spansKey, traceInName } from '../file-name.ts';
 import { FilterReader } from '../filter-file.ts';
 import { FileReader } from './file-reader.ts';
 import { writeFile } from './file-writer.ts';
-import type { ArchivePlace } from './place.ts';
 import { storeFile } from './range-writer.ts';
 import { spansOfBlocks } from './row-groups.ts';
+import type { VerifiedFiles } from './verified-files.ts';
 
 /** A trace that the file does not have gives no copy. The same file gives the same bytes. */
 export async function copyTraces(
-  place: ArchivePlace,
+  files: VerifiedFiles,
   codec: Codec,
   file: ArchivedFile,
   traceIds: readonly string[],
 ): Promise<readonly ArchivedFile[]> {
-  const reader = readerOf(place);
+  const { place } = files;
+  const reader = readerOf(files);
   const groups = new Map<Fingerprint, number[]>(
     traceIds.map((traceId) => [fingerprintOf(Buffer.from(traceId, 'hex')), []]),
   );
@@ -44,29 +45,32 @@ export async function copyTraces(
 
 /**
  * Deletes copies out of a file that has expired, if the log does not name them: while they were made, the leader died, or the trace was
- * released. `copies`: those that it names.
+ * released. `copies`: those that it names. Returns the keys that it deleted.
  */
 export async function removeStrays(
-  place: ArchivePlace,
+  files: VerifiedFiles,
   file: ArchivedFile,
   copies: ReadonlySet<string>,
-): Promise<void> {
+): Promise<readonly string[]> {
+  const { place } = files;
   const beginning = nameOfHeld(file.name, '');
   const strays: string[] = [];
   for await (const { key } of place.list(`${dirname(filterKey(beginning))}/`)) {
     const name = key.replace(/^filters\/|\.filter$/g, '');
     if (name.startsWith(beginning) && !copies.has(name)) strays.push(name);
   }
-  if (strays.length === 0) return;
+  if (strays.length === 0) return [];
   // A file with another rule can have the same range, and its copies may be about to get into the log.
   const own = new Set<Fingerprint>();
-  for (const [trace] of await tracesIn(readerOf(place), file).catch(() => [])) own.add(trace);
-  for (const name of strays)
-    if (own.has(fingerprintOf(Buffer.from(traceInName(name) ?? '', 'hex'))))
-      for (const key of [spansKey(name), filterKey(name)]) await place.remove(key);
+  for (const [trace] of await tracesIn(readerOf(files), file).catch(() => [])) own.add(trace);
+  const keys = strays
+    .filter((name) => own.has(fingerprintOf(Buffer.from(traceInName(name) ?? '', 'hex'))))
+    .flatMap((name) => [spansKey(name), filterKey(name)]);
+  for (const key of keys) await place.remove(key);
+  return keys;
 }
 
-const readerOf = (place: ArchivePlace): FileReader => new FileReader({ place, duckdb: null, scratch: '' });
+const readerOf = (files: VerifiedFiles): FileReader => new FileReader({ files, duckdb: null, scratch: '' });
 
 const tracesIn = async (
   reader: FileReader,

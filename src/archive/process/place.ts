@@ -1,5 +1,8 @@
 /** Where the files of the archive are: a directory, or a bucket of an S3-compatible store. */
 
+/** The object that records which cluster writes to an archive. */
+export const markerKey = 'quorate-archive.json';
+
 /** A file on this machine that is to be archived. */
 export interface LocalFile {
   readonly path: string;
@@ -28,6 +31,8 @@ export interface ArchivePlace {
   putBytes(key: string, bytes: Uint8Array): Promise<void>;
   /** Bytes [start, end) of a file; null: there is no such file. Fewer come back if it ends earlier. */
   read(key: string, start: number, end: number, signal?: AbortSignal): Promise<Uint8Array | null>;
+  /** Rejects if the store as a whole is unavailable. This distinguishes an outage from a fault of one file. */
+  checkAvailable(): Promise<void>;
   /** The files whose keys begin with `prefix`, which ends with a slash. */
   list(prefix: string): AsyncIterable<StoredFile>;
   /** A file that is not there is no error. */
@@ -37,9 +42,17 @@ export interface ArchivePlace {
    * recent file, which shows whether the bucket keeps versions if it refuses to list them; null: there is none.
    */
   removeVersions?(isMeant: (key: string) => Promise<boolean>, newest: string | null): Promise<void>;
+  /** Deletes all versions of one removed file. Rejects if some may remain. */
+  removeVersionsOf?(key: string): Promise<void>;
 }
 
 /** One sentence that says what is wrong with the place, and what to do. */
 export class PlaceError extends Error {
   override readonly name = 'PlaceError';
 }
+
+/** The store sent no response. */
+export class UnreachableError extends PlaceError {}
+
+/** The object must be restored from an archival storage class before it can be read. */
+export class ColdStorageError extends PlaceError {}

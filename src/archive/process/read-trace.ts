@@ -5,6 +5,7 @@
 import { zstdDecompressSync } from 'node:zlib';
 import { type FileMetaData, parquetMetadataAsync, parquetReadObjects } from 'hyparquet';
 import { resourceSpansWith } from '../../otlp/regroup-spans.ts';
+import { FilterBuilder } from '../filter-file.ts';
 import { SpanColumns } from './span-columns.ts';
 import { SpanRebuilder } from './span-form.ts';
 import type { TextColumn } from './text-column.ts';
@@ -76,6 +77,20 @@ export async function readTrace(
     for (const row of await parquetReadObjects({ ...options, ...range, columns })) spans.add(row as unknown as SpanRow);
   }
   return spans.finish();
+}
+
+/** Builds a filter that lists the traces of each row group, but no attributes. */
+export async function buildTraceFilter(file: FileBytes): Promise<Uint8Array> {
+  const metadata = await parquetMetadataAsync(file);
+  const filter = new FilterBuilder();
+  let rowStart = 0;
+  for (const { num_rows: rows } of metadata.row_groups) {
+    const rowEnd = rowStart + Number(rows);
+    const ids = await parquetReadObjects({ file, metadata, compressors, columns: ['TraceId'], rowStart, rowEnd });
+    filter.endGroup(ids.map(({ TraceId: id }) => ({ raw: Buffer.from(String(id), 'hex'), traceIdAt: 0 })));
+    rowStart = rowEnd;
+  }
+  return filter.finish();
 }
 
 class SpansOfScopes {

@@ -7,11 +7,12 @@ import { join } from 'node:path';
 import { type ErrorCode, QuorateError } from '../../errors.ts';
 import { archiveReader } from '../../own-files.ts';
 import type { ArchivedFile } from '../../store/log/archive-record.ts';
-import type { ArchiveReader, ProposalTask, ProposedTrace, TracePlace } from '../archive-reader.ts';
+import type { ArchiveReader, Proposal, ProposalTask, StoredContents, TracePlace } from '../archive-reader.ts';
+import { type ArchiveEvent, ArchiveFileError, type ArchiveListener, type FileFault } from '../../archive-faults.ts';
 import { TraceFilters } from './trace-filters.ts';
 
 type Call =
-  | { readonly kind: 'filter' | 'leaves'; readonly file: ArchivedFile }
+  | { readonly kind: 'filter' | 'leaves' | 'verify' | 'inspect'; readonly file: ArchivedFile }
   | { readonly kind: 'trace'; readonly traceId: Uint8Array; readonly places: readonly TracePlace[] }
   | ({ readonly kind: 'propose' } & Omit<ProposalTask, 'signal'>);
 
@@ -23,7 +24,15 @@ export interface Asked {
 
 export type Told =
   | { readonly number: number; readonly result: unknown }
-  | { readonly number: number; readonly error: { readonly message: string; readonly code: ErrorCode } };
+  | { readonly number: number; readonly error: Failure }
+  | { readonly event: ArchiveEvent };
+
+interface Failure {
+  readonly message: string;
+  readonly code: ErrorCode;
+  /** Empty unless the faults of these files are the cause. */
+  readonly faults: readonly FileFault[];
+}
 
 interface Waiting {
   readonly resolve: (result: never) => void;
@@ -44,6 +53,9 @@ export interface ReadingProcessOptions {
   readonly directory: string;
 }
 
+const toError = ({ code, message, faults }: Failure): QuorateError =>
+  faults.length > 0 ? new ArchiveFileError(faults) : new QuorateError(code, message);
+
 export class ReadingProcess implements ArchiveReader {
   readonly #options: ReadingProcessOptions;
   readonly #filters: TraceFilters;
@@ -51,6 +63,8 @@ export class ReadingProcess implements ArchiveReader {
   #child: ChildProcess | null = null;
   #idle: NodeJS.Timeout | undefined;
   #asked = 0;
+  #listener: ArchiveListener | null = null;
+  #isClosed = false;
 
   constructor(options: ReadingProcessOptions) {
     this.#options = options;
@@ -69,11 +83,27 @@ export class ReadingProcess implements ArchiveReader {
     return this.#ask({ kind: 'leaves', file });
   }
 
-  propose({ signal, ...task }: ProposalTask): Promise<readonly ProposedTrace[]> {
+  propose({ signal, ...task }: ProposalTask): Promise<Proposal> {
     return this.#ask({ kind: 'propose', ...task }, signal);
   }
 
+  async verify(file: ArchivedFile): Promise<readonly FileFault[]> {
+    const faults = await this.#ask<readonly FileFault[]>({ kind: 'verify', file });
+    // Either object is enough to list the file's traces.
+    if (faults.length < 2) this.#filters.retry(file);
+    return faults;
+  }
+
+  inspect(file: ArchivedFile): Promise<StoredContents | null> {
+    return this.#ask({ kind: 'inspect', file });
+  }
+
+  watch(listener: ArchiveListener): void {
+    this.#listener = listener;
+  }
+
   async close(): Promise<void> {
+    this.#isClosed = true;
     // First, or it would start the process again for the next filter.
     const closed = this.#filters.close();
     this.#end();
@@ -82,6 +112,8 @@ export class ReadingProcess implements ArchiveReader {
 
   #ask<Result>(call: Call, signal?: AbortSignal): Promise<Result> {
     signal?.throwIfAborted();
+    if (this.#isClosed)
+      return Promise.reject(new QuorateError('unavailable', 'this node is stopping: ask another one'));
     this.#asked += 1;
     const number = this.#asked;
     const child = (this.#child ??= this.#start());
@@ -97,7 +129,8 @@ export class ReadingProcess implements ArchiveReader {
 
   #start(): ChildProcess {
     const { place, duckdb, directory } = this.#options;
-    const child = fork(archiveReader, [place, join(directory, searchesFolder), duckdb ?? ''], {
+    const args = [place, join(directory, searchesFolder), duckdb ?? '', join(directory, 'digests')];
+    const child = fork(archiveReader, args, {
       serialization: 'advanced',
       execArgv: [`--max-old-space-size=${heapMb}`],
     });
@@ -109,9 +142,13 @@ export class ReadingProcess implements ArchiveReader {
   }
 
   #receive(told: Told): void {
+    if ('event' in told) {
+      this.#listener?.(told.event);
+      return;
+    }
     const waiting = this.#waiting.get(told.number);
     this.#waiting.delete(told.number);
-    if ('error' in told) waiting?.reject(new QuorateError(told.error.code, told.error.message));
+    if ('error' in told) waiting?.reject(toError(told.error));
     else waiting?.resolve(told.result as never);
     if (this.#waiting.size === 0) this.#idle = setTimeout(() => this.#end(), idleMs).unref();
   }

@@ -4,12 +4,20 @@
 import { rmSync } from 'node:fs';
 import { constants, setPriority } from 'node:os';
 import { errorOf, QuorateError } from '../../errors.ts';
+import { skippedFilesOf } from '../../archive-faults.ts';
 import { FileReader } from './file-reader.ts';
 import { placeAt } from './open-place.ts';
 import type { Asked, Told } from './reading-process.ts';
+import { VerifiedFiles } from './verified-files.ts';
 
-const [, , place = '', scratch = '', duckdb = ''] = process.argv;
-const reader = new FileReader({ place: placeAt(place, scratch), scratch, duckdb: duckdb === '' ? null : duckdb });
+const [, , place = '', scratch = '', duckdb = '', digestDirectory = ''] = process.argv;
+const closing = new AbortController();
+const files = new VerifiedFiles(placeAt(place, scratch), {
+  digestDirectory,
+  listener: (event) => send({ event }),
+  signal: closing.signal,
+});
+const reader = new FileReader({ files, scratch, duckdb: duckdb === '' ? null : duckdb });
 const running = new Map<number, AbortController>();
 
 try {
@@ -23,6 +31,7 @@ process.on('message', (asked: Asked) => void answer(asked));
 // Ctrl+C and systemd signal all processes. This one ends with its node, after it has ended DuckDB and deleted its files.
 for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP']) process.on(signal, () => undefined);
 process.once('disconnect', () => {
+  closing.abort();
   for (const one of running.values()) one.abort();
 });
 
@@ -37,10 +46,15 @@ async function answer({ number, call }: Asked): Promise<void> {
     (result): Told => ({ number, result }),
     (error: unknown): Told => {
       const { message } = errorOf(error);
-      return { number, error: { message, code: error instanceof QuorateError ? error.code : 'unavailable' } };
+      const code = error instanceof QuorateError ? error.code : 'unavailable';
+      return { number, error: { message, code, faults: skippedFilesOf(error) } };
     },
   );
   running.delete(number);
+  send(told);
+}
+
+function send(told: Told): void {
   // The node may end at this moment.
   if (process.connected) process.send?.(told, undefined, undefined, () => undefined);
 }
@@ -51,6 +65,10 @@ function run(call: NonNullable<Asked['call']>, signal: AbortSignal): Promise<unk
       return reader.filter(call.file);
     case 'leaves':
       return reader.leavesOf(call.file);
+    case 'verify':
+      return files.verify(call.file);
+    case 'inspect':
+      return reader.inspect(call.file);
     case 'trace':
       return reader.readTrace(call.traceId, call.places);
     default:

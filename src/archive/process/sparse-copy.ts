@@ -5,12 +5,13 @@
 import { open } from 'node:fs/promises';
 import { parquetMetadataAsync } from 'hyparquet';
 import { orDiskError } from '../../platform/real/system-error.ts';
+import { blockBytes } from './block-digests.ts';
 import type { FileBytes } from './read-trace.ts';
 
 type Range = readonly [start: number, end: number];
 
 /** Ranges with less between them are read as one, because each read takes long. */
-const gapMax = 64 * 1024;
+const gapMax = blockBytes;
 const readBytesMax = 8 * 1024 * 1024;
 /** Parquet files begin with these bytes. */
 const magic: Range = [0, 4];
@@ -36,20 +37,22 @@ export async function copySparsely(
   );
   const dataEnd = Math.max(...chunks.map(({ range: [, end] }) => end));
   const needed = chunks.filter(({ column }) => isNeeded(column)).map(({ range }) => range);
-  await orDiskError(path, async () => {
-    const file = await open(path, 'wx');
-    try {
-      await file.truncate(source.byteLength);
-      for (const [from, to] of joined([magic, ...needed, [dataEnd, source.byteLength]]))
-        for (let at = from; at < to; at += readBytesMax) {
-          signal.throwIfAborted();
-          const bytes = new Uint8Array(await source.slice(at, Math.min(to, at + readBytesMax)));
-          await file.write(bytes, 0, bytes.length, at);
-        }
-    } finally {
-      await file.close();
-    }
-  });
+  // Errors of the source are not errors of this node's disk.
+  const file = await orDiskError(path, () => open(path, 'wx'));
+  try {
+    await orDiskError(path, () => file.truncate(source.byteLength));
+    for (const [from, to] of joined([magic, ...needed, [dataEnd, source.byteLength]]))
+      for (let at = from; at < to; at += readBytesMax) {
+        signal.throwIfAborted();
+        const bytes = new Uint8Array(await source.slice(at, Math.min(to, at + readBytesMax)));
+        await orDiskError(path, async () => {
+          for (let done = 0; done < bytes.length;)
+            done += (await file.write(bytes, done, bytes.length - done, at + done)).bytesWritten;
+        });
+      }
+  } finally {
+    await file.close();
+  }
 }
 
 function joined(ranges: readonly Range[]): Range[] {

@@ -7,6 +7,8 @@
  *
  * The file `table` names the runs, and is replaced as a whole. So a node that is killed keeps the table that it had. A table that is damaged
  * or lost begins anew, with the filters in the archive.
+ *
+ * A file whose traces cannot be listed stays out of the table, and every lookup reports it as unknown. It is retried in the background.
  */
 import { mkdir, readdir, readFile, rename, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -17,6 +19,7 @@ import { DamagedError } from '../../store/damaged.ts';
 import type { ArchivedFile } from '../../store/log/archive-record.ts';
 import { decodeJsonRecord, encodeJsonRecord } from '../../store/record.ts';
 import { type TracePlace, UnknownFilesError } from '../archive-reader.ts';
+import { ArchiveFileError, type FileFault, skippedFilesOf } from '../../archive-faults.ts';
 import { FilterReader } from '../filter-file.ts';
 import { entriesOf, groupsIn, lengthOf, openRun, type Run, writeRun } from './trace-run.ts';
 
@@ -38,6 +41,11 @@ interface Table {
   readonly runs: readonly Run[];
 }
 
+interface FaultyFile {
+  readonly fault: FileFault;
+  readonly retryAtMs: number;
+}
+
 const empty: Table = { names: [], numbers: new Map(), runs: [] };
 
 export class TraceFilters {
@@ -51,7 +59,10 @@ export class TraceFilters {
   #changes: Promise<unknown> = Promise.resolve();
   #adding: { readonly sinceMs: number; readonly done: Promise<void> } | null = null;
   #failure: { readonly error: unknown; readonly untilMs: number } | null = null;
-  /** The table has all of these. */
+  /** By name. Replaced on every removal, so that a lookup can keep the one that matches its table. */
+  #faulty = new Map<string, FaultyFile>();
+  #isRetrying = false;
+  /** Each of these is in the table or in `#faulty`. */
   #known: readonly ArchivedFile[] = [];
 
   /** `fetch` resolves with the traces in the filter of a file, from the archive. */
@@ -67,9 +78,9 @@ export class TraceFilters {
 
   async placesOf(traceId: Uint8Array, files: readonly ArchivedFile[]): Promise<readonly TracePlace[]> {
     for (let isAgain = false; ; isAgain = true) {
-      const { names, numbers, runs, failure } = await this.#complete(files).then(
+      const { names, numbers, runs, faulty, failure } = await this.#complete(files).then(
         (table) => ({ ...table, failure: null }),
-        (error: unknown) => ({ ...this.#table, failure: errorOf(error) }),
+        (error: unknown) => ({ ...this.#table, faulty: this.#faulty, failure: errorOf(error) }),
       );
       this.#ending.signal.throwIfAborted();
       try {
@@ -78,9 +89,13 @@ export class TraceFilters {
           const file = files.find(({ name }) => name === names[number]);
           return file === undefined ? [] : [{ file, groups }];
         });
-        if (failure === null) return places;
+        if (failure === null && faulty.size === 0) return places;
         const unknown = files.filter(({ name }) => !numbers.has(name));
-        throw new UnknownFilesError(failure, places, unknown);
+        if (failure !== null) throw new UnknownFilesError(failure, places, unknown);
+        if (unknown.length === 0) return places;
+        void this.#retrySome(unknown);
+        const faults = unknown.flatMap(({ name }) => faulty.get(name)?.fault ?? []);
+        throw new UnknownFilesError(new ArchiveFileError(faults), places, unknown);
       } catch (error) {
         if (error instanceof UnknownFilesError) throw error;
         const isReplaced = this.#table.runs !== runs;
@@ -91,8 +106,36 @@ export class TraceFilters {
     }
   }
 
-  /** Resolves with a table that has all these files. */
-  async #complete(files: readonly ArchivedFile[]): Promise<Table> {
+  /** Makes the next lookup fetch the filter of a file that had a fault. */
+  retry({ name }: ArchivedFile): void {
+    if (!this.#faulty.has(name)) return;
+    this.#faulty = new Map(this.#faulty);
+    this.#faulty.delete(name);
+    this.#known = [];
+  }
+
+  /** Tries the files that have waited longest. Only a few, because thousands can be in cold storage. */
+  async #retrySome(files: readonly ArchivedFile[]): Promise<void> {
+    if (this.#isRetrying) return;
+    this.#isRetrying = true;
+    const dueMs = ({ name }: ArchivedFile): number => this.#faulty.get(name)?.retryAtMs ?? Infinity;
+    const due = files.filter((file) => dueMs(file) <= this.#nowMs()).sort((a, b) => dueMs(a) - dueMs(b));
+    for (const file of due.slice(0, fetchesAtOnce))
+      await this.#fetch(file).then(
+        () => this.retry(file),
+        (error: unknown) => this.#noteFault(file, skippedFilesOf(error)[0] ?? this.#faulty.get(file.name)?.fault),
+      );
+    this.#isRetrying = false;
+  }
+
+  #noteFault({ name }: ArchivedFile, fault: FileFault | undefined): void {
+    if (fault !== undefined) this.#faulty.set(name, { fault, retryAtMs: this.#nowMs() + retryMs });
+  }
+
+  /** Resolves with a table that has all these files, except those in `faulty`. */
+  async #complete(
+    files: readonly ArchivedFile[],
+  ): Promise<Table & { readonly faulty: ReadonlyMap<string, FaultyFile> }> {
     this.#ending.signal.throwIfAborted();
     this.#opening ??= this.#change(() => this.#open());
     await this.#opening;
@@ -106,14 +149,14 @@ export class TraceFilters {
       }
       await done;
     }
-    return this.#table;
+    return { ...this.#table, faulty: this.#faulty };
   }
 
   /** Nearly always, these are the files of the lookup before. */
   #missing(files: readonly ArchivedFile[]): readonly ArchivedFile[] {
     let same = 0;
     while (same < files.length && files[same] === this.#known[same]) same += 1;
-    const missing = files.slice(same).filter(({ name }) => !this.#table.numbers.has(name));
+    const missing = files.slice(same).filter(({ name }) => !this.#table.numbers.has(name) && !this.#faulty.has(name));
     if (missing.length === 0 && same < files.length) this.#known = files;
     return missing;
   }
@@ -142,7 +185,13 @@ export class TraceFilters {
       this.#ending.signal.throwIfAborted();
       const some = missing.slice(at, at + fetchesAtOnce);
       const read = async (file: ArchivedFile): Promise<void> => {
-        const filter = new FilterReader(await this.#fetch(file), `the filter ${file.name}`);
+        const fetched = await this.#fetch(file).catch((error: unknown) => {
+          if (!(error instanceof ArchiveFileError)) throw error;
+          this.#noteFault(file, skippedFilesOf(error)[0]);
+          return null;
+        });
+        if (fetched === null) return;
+        const filter = new FilterReader(fetched, `the filter ${file.name}`);
         filters.set(file.name, filter);
         bytes += filter.bytes;
       };
@@ -150,6 +199,7 @@ export class TraceFilters {
       // Otherwise each file would be tried while the archive is away.
       if (failed !== undefined && filters.size === 0) throw errorOf(failed.reason);
     }
+    if (filters.size === 0) return;
     const { names, runs } = this.#table;
     const added = await this.#write([await entriesOf([...filters.values()], names.length)], null);
     await this.#replace([...names, ...filters.keys()], [...runs, added]);

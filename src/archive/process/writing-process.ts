@@ -8,6 +8,7 @@ import { archiveWriter } from '../../own-files.ts';
 import type { Entry } from '../../raft/types.ts';
 import type { ArchivedFile } from '../../store/log/archive-record.ts';
 import type { ArchiveWorker, CleanTask, WriteTask } from '../archive-worker.ts';
+import { type ArchiveEvent, ArchiveFileError, type ArchiveListener, type FileFault } from '../../archive-faults.ts';
 import type { RangeInName } from '../file-name.ts';
 import type { SweepTask } from '../sweep.ts';
 import type { BlockEntry } from './range-writer.ts';
@@ -18,7 +19,12 @@ export type Task = Omit<WriteTask, 'blocks' | 'around'>;
 export type Asked =
   | { readonly kind: 'write'; readonly number: number; readonly task: Task }
   | { readonly kind: 'clean'; readonly number: number; readonly task: CleanTask }
-  | { readonly kind: 'sweep'; readonly number: number; readonly task: SweepTask }
+  | {
+      readonly kind: 'sweep';
+      readonly number: number;
+      readonly task: SweepTask;
+      readonly files: readonly ArchivedFile[];
+    }
   | {
       readonly kind: 'copy';
       readonly number: number;
@@ -42,7 +48,13 @@ export type Told =
   /** It wants the next blocks of a task; `begin`: the first ones of the file, or of the minutes around it. */
   | { readonly kind: 'more'; readonly number: number; readonly begin: 'blocks' | 'around' | null }
   | { readonly kind: 'done'; readonly number: number; readonly files: readonly ArchivedFile[] }
-  | { readonly kind: 'failed'; readonly number: number; readonly sentence: string };
+  | {
+      readonly kind: 'failed';
+      readonly number: number;
+      readonly sentence: string;
+      readonly faults: readonly FileFault[];
+    }
+  | { readonly kind: 'event'; readonly event: ArchiveEvent };
 
 interface Waiting {
   readonly task: WriteTask | null;
@@ -72,6 +84,7 @@ class WritingProcess implements ArchiveWorker {
   #isUrgent = false;
   #idle: NodeJS.Timeout | undefined;
   #asked = 0;
+  #listener: ArchiveListener | null = null;
 
   constructor(options: ArchiveProcessOptions) {
     this.#options = options;
@@ -92,8 +105,8 @@ class WritingProcess implements ArchiveWorker {
     return this.#ask((number) => ({ kind: 'clean', number, task }), null);
   }
 
-  async sweep(task: SweepTask): Promise<void> {
-    await this.#ask((number) => ({ kind: 'sweep', number, task }), null);
+  async sweep(task: SweepTask, files: readonly ArchivedFile[] = []): Promise<void> {
+    await this.#ask((number) => ({ kind: 'sweep', number, task, files }), null);
   }
 
   copyTraces(file: ArchivedFile, traceIds: readonly string[]): Promise<readonly ArchivedFile[]> {
@@ -110,6 +123,10 @@ class WritingProcess implements ArchiveWorker {
 
   async has(files: readonly ArchivedFile[]): Promise<boolean> {
     return (await this.#ask((number) => ({ kind: 'find', number, files }), null)).length === files.length;
+  }
+
+  watch(listener: ArchiveListener): void {
+    this.#listener = listener;
   }
 
   async close(): Promise<void> {
@@ -148,6 +165,10 @@ class WritingProcess implements ArchiveWorker {
   }
 
   async #receive(child: ChildProcess, told: Told): Promise<void> {
+    if (told.kind === 'event') {
+      this.#listener?.(told.event);
+      return;
+    }
     const waiting = this.#waiting.get(told.number);
     if (waiting === undefined) return;
     if (told.kind === 'more') {
@@ -164,7 +185,7 @@ class WritingProcess implements ArchiveWorker {
     }
     this.#end(told.number);
     if (told.kind === 'done') waiting.resolve(told.files);
-    else waiting.reject(new Error(told.sentence));
+    else waiting.reject(told.faults.length > 0 ? new ArchiveFileError(told.faults) : new Error(told.sentence));
   }
 
   async #next(waiting: Waiting, begin: 'blocks' | 'around' | null): Promise<readonly BlockEntry[] | null> {

@@ -1,15 +1,18 @@
 /** The process that writes the files of the archive. It ends with the node that started it. */
-import { createHash } from 'node:crypto';
 import { readdirSync } from 'node:fs';
 import { setPriority } from 'node:os';
 import { realCodec } from '../../platform/real/codec.ts';
 import type { ArchivedFile } from '../../store/log/archive-record.ts';
-import { filterKey, spansKey, traceInName } from '../file-name.ts';
-import { removeRanges, sweep } from '../sweep.ts';
+import { ArchiveFileError, skippedFilesOf } from '../../archive-faults.ts';
+import { filterKey } from '../file-name.ts';
+import { removeRanges, sweep, type SweepStore } from '../sweep.ts';
 import { cleanFile } from './clean-file.ts';
-import { copyTraces, removeStrays } from './held-copies.ts';
+import { FileReader } from './file-reader.ts';
+import { copyTraces } from './held-copies.ts';
 import { claimPlace, placeAt } from './open-place.ts';
 import { type BlockEntry, writeFiles } from './range-writer.ts';
+import { removeFiles } from './remove-files.ts';
+import { VerifiedFiles } from './verified-files.ts';
 import type { Asked, Task, Told } from './writing-process.ts';
 
 const niceness = 10;
@@ -51,47 +54,54 @@ async function write(number: number, task: Task): Promise<readonly ArchivedFile[
   });
 }
 
+/** One for each task, so that a task never relies on what an earlier one found. */
+const verifiedFiles = (): VerifiedFiles =>
+  new VerifiedFiles(place, { listener: (event) => tell({ kind: 'event', event }) });
+
 async function remove(
   files: readonly ArchivedFile[],
   copies: readonly string[] | null,
 ): Promise<readonly ArchivedFile[]> {
-  const named = copies && new Set(copies);
-  for (const file of files) {
-    if (named !== null && traceInName(file.name) === null) await removeStrays(place, file, named);
-    for (const key of [spansKey(file.name), filterKey(file.name)]) await place.remove(key);
-  }
+  const warning = await removeFiles(verifiedFiles(), files, copies);
+  tell({ kind: 'event', event: { kind: 'removed', warning } });
   return [];
-}
-
-const pieceBytes = 4 * 1024 * 1024;
-
-async function hasFile(key: string, bytes: number, sha256: string): Promise<boolean> {
-  const hash = createHash('sha256');
-  // One byte more, in case the file is longer.
-  for (let at = 0; at <= bytes; at += pieceBytes) {
-    const piece = await place.read(key, at, Math.min(bytes + 1, at + pieceBytes));
-    if (piece === null) return false;
-    hash.update(piece);
-  }
-  return hash.digest('hex') === sha256;
 }
 
 async function find(files: readonly ArchivedFile[]): Promise<readonly ArchivedFile[]> {
   const found: ArchivedFile[] = [];
-  for (const file of files) {
-    const { name: of, bytes, sha256, filterBytes, filterSha256 } = file;
-    if ((await hasFile(spansKey(of), bytes, sha256)) && (await hasFile(filterKey(of), filterBytes, filterSha256)))
-      found.push(file);
-  }
+  for (const file of files) if ((await verifiedFiles().verify(file)).length === 0) found.push(file);
   return found;
+}
+
+/** The store as a sweep sees it. A filter that can be neither verified nor derived counts as absent, so the sweep keeps what depends on it. */
+function sweepStore(files: readonly ArchivedFile[]): SweepStore {
+  return {
+    list: (prefix) => place.list(prefix),
+    remove: (key) => place.remove(key),
+    removeLeftDrafts: (isAll) => place.removeLeftDrafts(isAll),
+    removeVersions: async (isMeant, newest) => place.removeVersions?.(isMeant, newest),
+    async read(key, start, end) {
+      const file = files.find((one) => filterKey(one.name) === key);
+      if (file === undefined) return null;
+      try {
+        return (await new FileReader({ files: verifiedFiles(), duckdb: null, scratch }).filter(file)).subarray(
+          start,
+          end,
+        );
+      } catch (error) {
+        if (error instanceof ArchiveFileError) return null;
+        throw error;
+      }
+    },
+  };
 }
 
 function run(asked: Exclude<Asked, { readonly kind: 'blocks' }>): Promise<readonly ArchivedFile[]> {
   if (asked.kind === 'write') return write(asked.number, asked.task);
-  if (asked.kind === 'clean') return cleanFile(place, asked.task.file, asked.task);
-  if (asked.kind === 'sweep') return sweep(place, asked.task).then(() => []);
+  if (asked.kind === 'clean') return cleanFile(verifiedFiles(), asked.task);
+  if (asked.kind === 'sweep') return sweep(sweepStore(asked.files), asked.task).then(() => []);
   if (asked.kind === 'remove-ranges') return removeRanges(place, asked.ranges).then(() => []);
-  if (asked.kind === 'copy') return copyTraces(place, realCodec, asked.file, asked.traceIds);
+  if (asked.kind === 'copy') return copyTraces(verifiedFiles(), realCodec, asked.file, asked.traceIds);
   return asked.kind === 'find' ? find(asked.files) : remove(asked.files, asked.copies);
 }
 
@@ -104,7 +114,12 @@ process.on('message', (asked: Asked) => {
   void run(asked).then(
     (files) => tell({ kind: 'done', number, files }),
     (error: unknown) =>
-      tell({ kind: 'failed', number, sentence: error instanceof Error ? error.message : String(error) }),
+      tell({
+        kind: 'failed',
+        number,
+        sentence: error instanceof Error ? error.message : String(error),
+        faults: skippedFilesOf(error),
+      }),
   );
 });
 // Ctrl+C and systemd signal all processes. This one ends with its node, and deletes its drafts.

@@ -68,21 +68,27 @@ test('a damaged file is no source for a new one', async () => {
   bytes[60] = (bytes[60] ?? 0) ^ 1;
   writeFileSync(path, bytes);
   await expect(worker.clean({ file, traceIds: idOf(1), cleanTo: asIndex(20) })).rejects.toThrow(
-    'is damaged, so deleted traces cannot be taken out of it',
+    `${file.name}.parquet is corrupt`,
   );
   expect(existsSync(path)).toBe(true);
   rmSync(path);
   await expect(worker.clean({ file, traceIds: idOf(1), cleanTo: asIndex(20) })).rejects.toThrow('is missing');
 });
 
-test('a file that somebody has written again by hand is cleaned, too', async () => {
+test('a file that was rewritten by hand is cleaned only once its exact contents are accepted', async () => {
   const [file] = await write(entryWith(1, 2, 3), 14);
   // Another file under the same name: without trace 2, and longer.
-  await write(entryWith(1, 3, 4, 5, 6), 14);
-  if (file === undefined) throw new Error('the block has spans');
-  const [clean] = await worker.clean({ file, traceIds: Buffer.concat([idOf(1), idOf(2)]), cleanTo: asIndex(20) });
+  const [other] = await write(entryWith(1, 3, 4, 5, 6), 14);
+  if (file === undefined || other === undefined) throw new Error('the blocks have spans');
+  const task = { file, traceIds: Buffer.concat([idOf(1), idOf(2)]), cleanTo: asIndex(20) };
+  await expect(worker.clean(task)).rejects.toThrow(`${file.name}.parquet is corrupt`);
+  for (const sha256 of [file.sha256, null])
+    await expect(worker.clean({ ...task, accepted: { sha256, heldTraceIds: [] } })).rejects.toThrow('has changed');
+
+  const [clean] = await worker.clean({ ...task, accepted: { sha256: other.sha256, heldTraceIds: [] } });
   expect(clean).toMatchObject({ name: file.name.replace('-c000000000014', '-c000000000020'), spans: 4 });
   expect(bytesOf(`spans/${clean?.name}.parquet`)).not.toContain('user1');
+  expect(readdirSync(join(place, 'unfinished'))).toEqual([]);
 });
 
 test('the sweep deletes a late copy of a held trace, unless a file that the log names has the trace', async () => {
@@ -103,13 +109,13 @@ test('the sweep deletes a late copy of a held trace, unless a file that the log 
   const before = copies();
   expect(before).toHaveLength(4);
   const sweep = { epoch: range.epoch, to: range.last, newest: asIndex(50), names: new Set([kept.name]) };
-  await worker.sweep(sweep);
+  await worker.sweep(sweep, [kept]);
   const second = before.filter((name) => name.includes(idOf(2).toString('hex')));
   expect(copies()).toEqual(second);
 
   // This leader was paused. The next one has named the copy, and deleted the file.
   await worker.remove([kept], null);
-  await worker.sweep(sweep);
+  await worker.sweep(sweep, [kept]);
   expect(copies()).toEqual(second);
 });
 

@@ -7,6 +7,7 @@ import { copyTraces, removeStrays } from '../../../src/archive/process/held-copi
 import { placeAt } from '../../../src/archive/process/open-place.ts';
 import { type BlockEntry, writeFiles } from '../../../src/archive/process/range-writer.ts';
 import { readTrace } from '../../../src/archive/process/read-trace.ts';
+import { VerifiedFiles } from '../../../src/archive/process/verified-files.ts';
 import { mergeTrace } from '../../../src/otlp/trace-merge.ts';
 import { realCodec } from '../../../src/platform/real/codec.ts';
 import { asIndex } from '../../../src/raft/types.ts';
@@ -18,6 +19,7 @@ import { blockOf, streamOf } from './made-blocks.ts';
 
 const directory = directoryForTest('held-copies', afterAll);
 const place = placeAt(directory);
+const verified = new VerifiedFiles(place);
 const random = new SeededRandom(3);
 
 test('each held trace gets a file of its own with the very spans that it had', async () => {
@@ -35,7 +37,7 @@ test('each held trace gets a file of its own with the very spans that it had', a
   const [file] = (await writeFiles(place, realCodec, { ...range, entries: () => streamOf(entries) })) as [ArchivedFile];
 
   const unknown = 'f'.repeat(32);
-  const copies = await copyTraces(place, realCodec, file, [first.traceId, unknown, other.traceId]);
+  const copies = await copyTraces(verified, realCodec, file, [first.traceId, unknown, other.traceId]);
   expect(copies.map(({ name, spans }) => [traceInName(name), spans])).toEqual([
     [first.traceId, 43],
     [other.traceId, 2],
@@ -51,20 +53,20 @@ test('each held trace gets a file of its own with the very spans that it had', a
     expect(mergeTrace([(await readTrace(bytes, id, [0])) ?? new Uint8Array(0)], id)).toEqual(mergeTrace(sent, id));
   }
   // After a leader has died, the next one does it again.
-  expect(await copyTraces(place, realCodec, file, [first.traceId, other.traceId])).toEqual(copies);
+  expect(await copyTraces(verified, realCodec, file, [first.traceId, other.traceId])).toEqual(copies);
 
   // One of them did not get into the log. Another file with the same entries has a copy that is about to.
   const others = { ...range, keep: [{ service: '*', days: 400 }], entries: () => streamOf([entryWith(last.body, 3)]) };
   const [beside] = (await writeFiles(place, realCodec, others)) as [ArchivedFile];
-  const [besides] = await copyTraces(place, realCodec, beside, [last.traceId]);
+  const [besides] = await copyTraces(verified, realCodec, beside, [last.traceId]);
   const names = (): string[] => globSync('*/keep=hold/**/*.*', { cwd: directory }).toSorted();
   const before = names();
   const [kept, stray] = copies.map(({ name }) => name) as [string, string];
-  await removeStrays(place, file, new Set([kept]));
+  await removeStrays(verified, file, new Set([kept]));
   expect(before).toHaveLength(6);
   expect(names()).toEqual([kept, besides?.name ?? ''].flatMap((name) => [filterKey(name), spansKey(name)]).toSorted());
   expect(before).toContain(spansKey(stray));
 
   rmSync(join(directory, spansKey(file.name)));
-  await expect(copyTraces(place, realCodec, file, [first.traceId])).rejects.toThrow('the file is missing');
+  await expect(copyTraces(verified, realCodec, file, [first.traceId])).rejects.toThrow('is missing');
 });

@@ -7,6 +7,7 @@ import { cleanFile } from '../../../src/archive/process/clean-file.ts';
 import { FileReader } from '../../../src/archive/process/file-reader.ts';
 import { placeAt } from '../../../src/archive/process/open-place.ts';
 import { writeFiles } from '../../../src/archive/process/range-writer.ts';
+import { VerifiedFiles } from '../../../src/archive/process/verified-files.ts';
 import { chainBegin, chainHash, checkpointLine, checkpointsIn } from '../../../src/archive/proofs/checkpoint.ts';
 import { makeProof } from '../../../src/archive/proofs/make-proof.ts';
 import { decodeProof, encodeProof, type TraceProof, verifyProof } from '../../../src/archive/proofs/trace-proof.ts';
@@ -20,7 +21,7 @@ import { SeededRandom } from '../../support/seeded-random.ts';
 import { blockOf, streamOf } from '../process/made-blocks.ts';
 
 const place = placeAt(directoryForTest('trace-proofs', afterAll));
-const files = new FileReader({ place, duckdb: null, scratch: '' });
+const files = new FileReader({ files: new VerifiedFiles(place), duckdb: null, scratch: '' });
 const reader: Pick<ArchiveReader, 'placesOf' | 'readTrace' | 'leavesOf'> = {
   placesOf: async (traceId, all) => {
     const places = all.map(async (file) => {
@@ -153,7 +154,7 @@ test('who also corrects the checksum is noticed by the checkpoint', async () => 
 test('a deletion leaves the leaf, so that all other traces have the same proof', async () => {
   const before = await prove(2);
   const whole = early as ArchivedFile;
-  const [clean] = await cleanFile(place, whole, { traceIds: idOf(5), cleanTo: asIndex(30) });
+  const [clean] = await cleanFile(new VerifiedFiles(place), { file: whole, traceIds: idOf(5), cleanTo: asIndex(30) });
   expect(clean?.spans).toBe(whole.spans - 6);
   expect(clean?.tree).toEqual(whole.tree);
   early = clean;

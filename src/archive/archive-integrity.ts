@@ -1,0 +1,193 @@
+/**
+ * Tracks the archive files that this node has found faulty, and verifies the archive on request.
+ *
+ * A fault is known from the moment any operation meets it until the file passes verification or leaves the archive.
+ * Faulty files are rechecked with backoff, so the alert ends without a restart after a file has been restored.
+ */
+import { QuorateError } from '../errors.ts';
+import type { RaftNode } from '../group/raft-node.ts';
+import type { ArchivedFile } from '../store/log/archive-record.ts';
+import type { ArchiveReader, StoredContents } from './archive-reader.ts';
+import type { IntegrityStatus } from './archive-status.ts';
+import type { ArchiveWorker } from './archive-worker.ts';
+import { FileAcceptance } from './file-acceptance.ts';
+import { type ArchiveEvent, type FileFault, maskHeldTrace } from '../archive-faults.ts';
+import { filterKey, spansKey } from './file-name.ts';
+
+export interface IntegrityOptions {
+  /** The files that the log names: those known now, and all of them. */
+  readonly archive: { readonly files: readonly ArchivedFile[]; whole(): Promise<readonly ArchivedFile[]> };
+  /** Both are null without --archive. */
+  readonly reader: Pick<ArchiveReader, 'verify' | 'inspect' | 'watch'> | null;
+  readonly worker: Pick<ArchiveWorker, 'watch'> | null;
+}
+
+export interface VerificationPage {
+  /** How many files this page checked, and their recorded size including filters. */
+  readonly files: number;
+  readonly bytes: number;
+  readonly faults: readonly FileFault[];
+  /** The `after` of the next page. Null on the last one. */
+  readonly next: string | null;
+}
+
+export interface FileInspection {
+  readonly file: ArchivedFile;
+  readonly faults: readonly FileFault[];
+  /** Null if the Parquet file is missing. */
+  readonly stored: StoredContents | null;
+}
+
+interface KnownFault {
+  readonly file: ArchivedFile;
+  readonly fault: FileFault;
+  backoffMs: number;
+  recheckAtMs: number;
+}
+
+/** A page of a verification starts no further file after this time. */
+const pageMs = 5_000;
+const recheckMsMin = 10_000;
+/** Each recheck downloads the file. */
+const recheckMsMax = 3_600_000;
+const listedFaultsMax = 20;
+
+export class ArchiveIntegrity {
+  readonly acceptance: FileAcceptance;
+  readonly #node: RaftNode;
+  readonly #options: IntegrityOptions;
+  /** By key. */
+  readonly #faults = new Map<string, KnownFault>();
+  #byKey: { readonly of: readonly ArchivedFile[]; readonly files: ReadonlyMap<string, ArchivedFile> } | null = null;
+  #versionsWarning: string | null = null;
+  /** Null while no recheck is scheduled or running. */
+  #cancelRecheck: (() => void) | null = null;
+  #isClosed = false;
+
+  constructor(node: RaftNode, options: IntegrityOptions) {
+    this.#node = node;
+    this.#options = options;
+    this.acceptance = new FileAcceptance(node);
+    options.reader?.watch((event) => this.#record(event));
+    options.worker?.watch?.((event) => this.#record(event));
+  }
+
+  get faults(): readonly FileFault[] {
+    for (const key of this.#faults.keys()) if (!this.#filesByKey.has(key)) this.#faults.delete(key);
+    return Array.from(this.#faults.values(), ({ fault }) => fault);
+  }
+
+  get status(): IntegrityStatus {
+    const { faults } = this;
+    return {
+      faultyFiles: faults.length,
+      faults: faults.slice(0, listedFaultsMax).map(maskHeldTrace),
+      versionsWarning: this.#versionsWarning,
+    };
+  }
+
+  /** Verifies the files after the position `after`, for a few seconds. Rejects if the store is unavailable. */
+  async verify(after: string | null): Promise<VerificationPage> {
+    const reader = this.#requireReader();
+    const { clock } = this.#node.parts.platform;
+    const untilMs = clock.monotonicMs() + pageMs;
+    // In the order of their hashes, a position stays valid while files are added and removed.
+    const byHash = Map.groupBy(await this.#options.archive.whole(), ({ sha256 }) => sha256);
+    const page = { files: 0, bytes: 0, faults: [] as FileFault[], next: null };
+    for (const hash of [...byHash.keys()].sort()) {
+      if (after !== null && hash <= after) continue;
+      for (const file of byHash.get(hash) ?? []) {
+        const faults = await reader.verify(file);
+        // A file that expired or was rewritten in the meantime is rightly gone.
+        if (faults.length > 0) await this.#options.archive.whole();
+        page.faults.push(...faults.filter(({ name }) => this.#filesByKey.has(name)));
+        page.files += 1;
+        page.bytes += file.bytes + file.filterBytes;
+      }
+      if (clock.monotonicMs() >= untilMs) return { ...page, next: hash };
+    }
+    return page;
+  }
+
+  /** `given` is the key of a file or of its filter, a path or URL that ends with one, or the bare name of the file. */
+  async inspect(given: string): Promise<FileInspection> {
+    const reader = this.#requireReader();
+    await this.#options.archive.whole();
+    const key = /(?:spans|filters)\/keep=.*$/.exec(given)?.[0] ?? spansKey(given);
+    const file = this.#filesByKey.get(key);
+    if (file === undefined)
+      throw new QuorateError(
+        'not-found',
+        `the archive has no file ${JSON.stringify(given)}: give the name as \`quorate verify --url\` prints it`,
+      );
+    const faults = await reader.verify(file);
+    const isIntact = !faults.some(({ name }) => name === spansKey(file.name));
+    const { bytes, sha256, spans } = file;
+    return { file, faults, stored: isIntact ? { bytes, sha256, spans } : await reader.inspect(file) };
+  }
+
+  close(): void {
+    this.#isClosed = true;
+    this.#cancelRecheck?.();
+    this.acceptance.close();
+  }
+
+  #requireReader(): NonNullable<IntegrityOptions['reader']> {
+    const { reader } = this.#options;
+    if (reader !== null) return reader;
+    throw new QuorateError('conflict', 'this node runs without --archive, so it cannot read the archive');
+  }
+
+  get #filesByKey(): ReadonlyMap<string, ArchivedFile> {
+    const { files } = this.#options.archive;
+    if (this.#byKey?.of !== files) {
+      const entries = files.flatMap((file) => [spansKey, filterKey].map((keyOf) => [keyOf(file.name), file] as const));
+      this.#byKey = { of: files, files: new Map(entries) };
+    }
+    return this.#byKey.files;
+  }
+
+  #record(event: ArchiveEvent): void {
+    const { logger, platform } = this.#node.parts;
+    if (event.kind === 'removed') {
+      if (event.warning !== null && event.warning !== this.#versionsWarning)
+        logger.warn({ error: event.warning }, 'old versions of deleted archive files may remain in the bucket');
+      this.#versionsWarning = event.warning;
+      return;
+    }
+    const { name, fault } = event;
+    if (fault === null) {
+      if (this.#faults.delete(name)) logger.info({ file: name }, 'an archive file is intact again');
+      return;
+    }
+    const file = this.#filesByKey.get(name);
+    if (file === undefined || this.#faults.get(name)?.fault.problem === fault.problem) return;
+    const recheckAtMs = platform.clock.monotonicMs() + recheckMsMin;
+    this.#faults.set(name, { file, fault, backoffMs: recheckMsMin, recheckAtMs });
+    logger.error({ file: name, problem: fault.problem, reason: fault.reason }, 'an archive file failed verification');
+    if (this.#cancelRecheck === null) this.#scheduleRecheck();
+  }
+
+  #scheduleRecheck(): void {
+    this.#cancelRecheck =
+      this.#isClosed || this.faults.length === 0
+        ? null
+        : this.#node.parts.platform.clock.after(recheckMsMin, () => void this.#recheck());
+  }
+
+  async #recheck(): Promise<void> {
+    const nowMs = this.#node.parts.platform.clock.monotonicMs();
+    const due = [...this.#faults.values()].filter(({ recheckAtMs }) => recheckAtMs <= nowMs);
+    for (const known of due) {
+      known.backoffMs = Math.min(recheckMsMax, 2 * known.backoffMs);
+      known.recheckAtMs = nowMs + known.backoffMs;
+    }
+    try {
+      // The outcome arrives as an event.
+      for (const file of new Set(due.map((known) => known.file))) await this.#options.reader?.verify(file);
+    } catch {
+      // During an outage, the faults stay as they are.
+    }
+    this.#scheduleRecheck();
+  }
+}

@@ -1,0 +1,105 @@
+/**
+ * Accepting an archive file that differs from its record in the log, because it was rewritten by hand or is lost.
+ *
+ * The leader's cleaner rewrites the accepted contents under a new name with a new filter, and records that in a `clean`
+ * entry, exactly as for a deletion (rule J4). This class hands one request at a time to the cleaner and waits for the entry.
+ */
+import { QuorateError } from '../errors.ts';
+import type { RaftNode } from '../group/raft-node.ts';
+import { waitUntil } from '../platform/pause.ts';
+import { formatLevelOfDeletion } from '../raft/format-level.ts';
+import type { ArchivedFile } from '../store/log/archive-record.ts';
+import type { JournalEntry } from '../store/log/journal.ts';
+import { spansKey } from './file-name.ts';
+
+export interface Acceptance {
+  readonly file: ArchivedFile;
+  /** Of the contents that the operator inspected. Null accepts that the file is lost. */
+  readonly sha256: string | null;
+  readonly ticket: string;
+  readonly by: string;
+}
+
+export interface PendingAcceptance extends Acceptance {
+  readonly fail: (error: Error) => void;
+}
+
+/** Time to rewrite the largest file, and below the five minutes after which HTTP clients commonly give up. */
+export const acceptTimeoutMs = 240_000;
+const pollMs = 100;
+
+export class FileAcceptance {
+  readonly #node: RaftNode;
+  #pending: PendingAcceptance | null = null;
+  #isClosed = false;
+
+  constructor(node: RaftNode) {
+    this.#node = node;
+  }
+
+  /** The request that the cleaner still has to carry out. */
+  get pending(): PendingAcceptance | null {
+    return this.#pending !== null && this.#endingOf(this.#pending.file) === undefined ? this.#pending : null;
+  }
+
+  /** Resolves with the files that replace the accepted one, which are none if it has no spans left. */
+  async accept(acceptance: Acceptance): Promise<readonly ArchivedFile[]> {
+    const { file, sha256, ticket, by } = acceptance;
+    const { logger, platform } = this.#node.parts;
+    this.#requireAble();
+    const failures: Error[] = [];
+    this.#pending = {
+      ...acceptance,
+      fail: (error) => {
+        failures.push(error);
+        this.#pending = null;
+      },
+    };
+    const own = this.#pending;
+    const fields = { file: spansKey(file.name), recordedSha256: file.sha256, sha256, ticket, by };
+    // Logged first, because the entry can be committed after this node has stopped.
+    logger.warn(fields, 'accepting an archive file that differs from the log');
+    const isOver = (): boolean => this.pending !== own || this.#isClosed || !this.#isLeader;
+    await waitUntil(platform.clock, isOver, {
+      untilMs: platform.clock.monotonicMs() + acceptTimeoutMs,
+      everyMs: pollMs,
+    });
+    if (this.#pending === own) this.#pending = null;
+    const ending = this.#endingOf(file);
+    if (ending?.what === 'clean') return ending.files;
+    if (ending !== undefined) throw new QuorateError('conflict', `archive file ${fields.file} has expired`);
+    const [failure] = failures;
+    if (failure === undefined)
+      throw new QuorateError(
+        'unavailable',
+        'the change was not confirmed: inspect the file again, and retry if needed',
+      );
+    logger.warn({ ...fields, error: failure.message }, 'an archive file was not accepted');
+    throw new QuorateError('conflict', failure.message);
+  }
+
+  close(): void {
+    this.#isClosed = true;
+  }
+
+  get #isLeader(): boolean {
+    return this.#node.group?.replica.status.role === 'leader';
+  }
+
+  #requireAble(): void {
+    if (!this.#isLeader)
+      throw new QuorateError(
+        'conflict',
+        'only the leader can accept an archive file: send this request to the leader that `quorate cluster status` shows',
+      );
+    if (this.#node.requireGroup().replica.status.formatLevel < formatLevelOfDeletion)
+      throw new QuorateError('conflict', 'a node runs a version older than 0.6.0: upgrade all nodes first');
+    if (this.#pending !== null)
+      throw new QuorateError('conflict', 'another archive file is being accepted: retry when that has finished');
+  }
+
+  /** The entry that took the file out of the archive. */
+  #endingOf({ name }: ArchivedFile): JournalEntry | undefined {
+    return this.#node.parts.journal.entries.findLast((entry) => 'names' in entry && entry.names.includes(name));
+  }
+}

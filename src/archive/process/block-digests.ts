@@ -1,0 +1,82 @@
+/**
+ * A cache of the SHA-256 of each block of the archive files that this node has verified. The log records one hash for a
+ * whole file, so without these digests every lookup would have to download the whole file.
+ *
+ * Entries are keyed by the file's hash, so they never become stale. They need no checksum either: a damaged digest
+ * matches no block, which causes the whole file to be verified again. A cache that cannot be written only costs time.
+ */
+import { mkdir, readdir, readFile, rm, stat, writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
+
+export const blockBytes = 128 * 1024;
+export const digestBytes = 32;
+
+/** The digests of a 100 MB file take 25 KB. */
+const memoryEntriesMax = 256;
+const diskEntriesMax = 20_000;
+/** Smaller files are verified with a single request, so their digests are not worth a file. */
+const diskBlocksMin = 9;
+
+interface HashedFile {
+  readonly bytes: number;
+  readonly sha256: string;
+}
+
+export class BlockDigests {
+  readonly #directory: string | null;
+  readonly #recent = new Map<string, Buffer>();
+
+  /** Without a directory, digests are kept only in memory. */
+  constructor(directory: string | null) {
+    this.#directory = directory;
+  }
+
+  async get(file: HashedFile): Promise<Buffer | null> {
+    const path = this.#pathOf(file);
+    const digests = this.#recent.get(file.sha256) ?? (path === null ? null : await readFile(path).catch(() => null));
+    if (digests?.length !== digestBytes * Math.ceil(file.bytes / blockBytes)) return null;
+    this.#remember(file, digests);
+    return digests;
+  }
+
+  async set(file: HashedFile, digests: Buffer): Promise<void> {
+    this.#remember(file, digests);
+    const path = this.#pathOf(file);
+    if (path === null || this.#directory === null) return;
+    try {
+      await mkdir(this.#directory, { recursive: true });
+      await writeFile(path, digests);
+      await evictOldest(this.#directory);
+    } catch {
+      // The next process verifies the file again.
+    }
+  }
+
+  async delete(file: HashedFile): Promise<void> {
+    this.#recent.delete(file.sha256);
+    const path = this.#pathOf(file);
+    if (path !== null) await rm(path, { force: true }).catch(() => undefined);
+  }
+
+  #remember({ sha256 }: HashedFile, digests: Buffer): void {
+    this.#recent.delete(sha256);
+    this.#recent.set(sha256, digests);
+    const [oldest = ''] = this.#recent.keys();
+    if (this.#recent.size > memoryEntriesMax) this.#recent.delete(oldest);
+  }
+
+  #pathOf({ bytes, sha256 }: HashedFile): string | null {
+    return this.#directory === null || bytes < diskBlocksMin * blockBytes ? null : join(this.#directory, sha256);
+  }
+}
+
+/** Removes a tenth of a full cache, which includes the entries of files that have long expired. */
+async function evictOldest(directory: string): Promise<void> {
+  const names = await readdir(directory);
+  if (names.length <= diskEntriesMax) return;
+  const entries: { readonly path: string; readonly writtenMs: number }[] = [];
+  for (const path of names.map((name) => join(directory, name)))
+    entries.push({ path, writtenMs: (await stat(path)).mtimeMs });
+  entries.sort((a, b) => a.writtenMs - b.writtenMs);
+  for (const { path } of entries.slice(0, diskEntriesMax / 10)) await rm(path, { force: true });
+}

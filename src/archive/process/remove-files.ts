@@ -1,0 +1,38 @@
+/** Deletes archive files that have expired or were replaced, including their old versions in a versioned bucket. */
+import { errorOf } from '../../errors.ts';
+import type { ArchivedFile } from '../../store/log/archive-record.ts';
+import { filterKey, spansKey, traceInName } from '../file-name.ts';
+import { removeStrays } from './held-copies.ts';
+import { PlaceError, UnreachableError } from './place.ts';
+import type { VerifiedFiles } from './verified-files.ts';
+
+/**
+ * Returns a warning if old versions could not be deleted, or null. If a file cannot be deleted, the others still
+ * are, and then the call rejects. `copies`: see `ArchiveWorker.remove`.
+ */
+export async function removeFiles(
+  archive: VerifiedFiles,
+  files: readonly ArchivedFile[],
+  copies: readonly string[] | null,
+): Promise<string | null> {
+  const { place } = archive;
+  const named = copies && new Set(copies);
+  let warning: string | null = null;
+  let failure: Error | null = null;
+  for (const file of files)
+    try {
+      const strays = named !== null && traceInName(file.name) === null ? await removeStrays(archive, file, named) : [];
+      const keys = [spansKey(file.name), filterKey(file.name)];
+      for (const key of keys) await place.remove(key);
+      for (const key of [...keys, ...strays])
+        await place.removeVersionsOf?.(key).catch((error: unknown) => {
+          if (!(error instanceof PlaceError) || error instanceof UnreachableError) throw error;
+          warning = error.message;
+        });
+    } catch (error) {
+      if (error instanceof UnreachableError) throw error;
+      failure ??= new Error(`archive file ${spansKey(file.name)} could not be deleted: ${errorOf(error).message}`);
+    }
+  if (failure !== null) throw failure;
+  return warning;
+}
