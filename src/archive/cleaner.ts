@@ -19,6 +19,7 @@ import type { ArchiveWorker } from './archive-worker.ts';
 import type { FileAcceptance } from './file-acceptance.ts';
 import { ArchiveFileError, type FileFault, skippedFilesOf } from '../archive-faults.ts';
 import { cleanToOf, keptFiles, type UncleanFile, uncleanFiles } from './kept-files.ts';
+import { findAdoptedFiles } from './ownership.ts';
 
 export interface CleanStep {
   readonly what: 'clean';
@@ -249,8 +250,10 @@ export class Cleaner {
   }
 
   async #sweep({ epoch, to, newest }: ArchiveFact, endsDeletion: boolean): Promise<void> {
-    const files = keptFiles(this.#options.node.parts.journal.entries);
+    const { entries } = this.#options.node.parts.journal;
+    const files = keptFiles(entries);
+    const adopted = findAdoptedFiles(entries, epoch);
     const names = new Set(files.map(({ name }) => name));
-    await this.#options.worker.sweep({ epoch, to, newest: newest.index, names, endsDeletion }, files);
+    await this.#options.worker.sweep({ epoch, to, newest: newest.index, names, endsDeletion, adopted }, files);
   }
 }

@@ -10,6 +10,12 @@ import type { ArchivedFile } from '../../store/log/archive-record.ts';
 import type { ArchiveWorker, CleanTask, WriteTask } from '../archive-worker.ts';
 import { type ArchiveEvent, ArchiveFileError, type ArchiveListener, type FileFault } from '../../archive-faults.ts';
 import type { RangeInName } from '../file-name.ts';
+import {
+  createLocationControl,
+  type LocationControl,
+  type LocationRequest,
+  type OwnerClaim,
+} from '../location-control.ts';
 import type { SweepTask } from '../sweep.ts';
 import type { BlockEntry } from './range-writer.ts';
 
@@ -40,14 +46,18 @@ export type Asked =
   | { readonly kind: 'remove-ranges'; readonly number: number; readonly ranges: readonly RangeInName[] }
   /** `done` has those that the place has, with the right bytes. */
   | { readonly kind: 'find'; readonly number: number; readonly files: readonly ArchivedFile[] }
+  | { readonly kind: 'control'; readonly number: number; readonly request: LocationRequest }
   /** An answer to `more`. null: that was all. */
   | { readonly kind: 'blocks'; readonly number: number; readonly entries: readonly BlockEntry[] | null };
+
+/** A request, with the claim that the process checks before each change of the location. */
+export type Claimed = Asked & { readonly claim?: OwnerClaim | null };
 
 /** What the process sends. */
 export type Told =
   /** It wants the next blocks of a task; `begin`: the first ones of the file, or of the minutes around it. */
   | { readonly kind: 'more'; readonly number: number; readonly begin: 'blocks' | 'around' | null }
-  | { readonly kind: 'done'; readonly number: number; readonly files: readonly ArchivedFile[] }
+  | { readonly kind: 'done'; readonly number: number; readonly result: unknown }
   | {
       readonly kind: 'failed';
       readonly number: number;
@@ -59,7 +69,7 @@ export type Told =
 interface Waiting {
   readonly task: WriteTask | null;
   blocks: AsyncIterator<readonly Entry[]> | null;
-  readonly resolve: (files: readonly ArchivedFile[]) => void;
+  readonly resolve: (result: unknown) => void;
   readonly reject: (error: Error) => void;
 }
 
@@ -74,9 +84,15 @@ export interface ArchiveProcessOptions {
   readonly directory: string;
 }
 
-export const archiveProcess = (options: ArchiveProcessOptions): ArchiveWorker => new WritingProcess(options);
+export const archiveProcess = (options: ArchiveProcessOptions): ArchiveWorker & { readonly control: LocationControl } =>
+  new WritingProcess(options);
 
 class WritingProcess implements ArchiveWorker {
+  readonly control = createLocationControl(
+    (request) => this.#ask<unknown>((number) => ({ kind: 'control', number, request }), null),
+    (claim) => void (this.#claim = claim),
+  );
+  #claim: () => OwnerClaim | null = () => null;
   readonly #options: ArchiveProcessOptions;
   readonly #waiting = new Map<number, Waiting>();
   #child: ChildProcess | null = null;
@@ -139,15 +155,18 @@ class WritingProcess implements ArchiveWorker {
     await ended;
   }
 
-  async #ask(asked: (number: number) => Asked, task: WriteTask | null): Promise<readonly ArchivedFile[]> {
+  async #ask<Result = readonly ArchivedFile[]>(
+    asked: (number: number) => Asked,
+    task: WriteTask | null,
+  ): Promise<Result> {
     await mkdir(this.#options.directory, { recursive: true });
     this.#asked += 1;
     const number = this.#asked;
     const child = (this.#child ??= this.#start());
     clearTimeout(this.#idle);
     return new Promise((resolve, reject) => {
-      this.#waiting.set(number, { task, blocks: null, resolve, reject });
-      child.send(asked(number));
+      this.#waiting.set(number, { task, blocks: null, resolve: (result) => resolve(result as Result), reject });
+      child.send({ ...asked(number), claim: this.#claim() } satisfies Claimed);
     });
   }
 
@@ -184,7 +203,7 @@ class WritingProcess implements ArchiveWorker {
       return;
     }
     this.#end(told.number);
-    if (told.kind === 'done') waiting.resolve(told.files);
+    if (told.kind === 'done') waiting.resolve(told.result);
     else waiting.reject(told.faults.length > 0 ? new ArchiveFileError(told.faults) : new Error(told.sentence));
   }
 

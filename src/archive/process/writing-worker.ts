@@ -5,19 +5,23 @@ import { realCodec } from '../../platform/real/codec.ts';
 import type { ArchivedFile } from '../../store/log/archive-record.ts';
 import { ArchiveFileError, skippedFilesOf } from '../../archive-faults.ts';
 import { filterKey } from '../file-name.ts';
+import type { OwnerClaim } from '../location-control.ts';
 import { removeRanges, sweep, type SweepStore } from '../sweep.ts';
 import { cleanFile } from './clean-file.ts';
+import { controlLocation } from './control-location.ts';
 import { FileReader } from './file-reader.ts';
 import { copyTraces } from './held-copies.ts';
-import { claimPlace, placeAt } from './open-place.ts';
+import { claimPlace, guardPlace, placeAt } from './open-place.ts';
+import type { ArchivePlace } from './place.ts';
 import { type BlockEntry, writeFiles } from './range-writer.ts';
 import { removeFiles } from './remove-files.ts';
 import { VerifiedFiles } from './verified-files.ts';
-import type { Asked, Task, Told } from './writing-process.ts';
+import type { Claimed, Task, Told } from './writing-process.ts';
 
 const niceness = 10;
 const [, , name = '', scratch = '', urgent] = process.argv;
-const place = placeAt(name, scratch);
+/** Change it only through `guardPlace`. */
+const unguarded = placeAt(name, scratch);
 /** Who waits for blocks, by the number of the task. */
 const waiting = new Map<number, (entries: readonly BlockEntry[] | null) => void>();
 
@@ -45,9 +49,9 @@ async function* blocksOf(number: number, which: 'blocks' | 'around'): AsyncGener
   }
 }
 
-async function write(number: number, task: Task): Promise<readonly ArchivedFile[]> {
-  await claimPlace(place, { cluster: task.cluster, isNew: task.isNew, writer: 'nodes' });
-  return writeFiles(place, realCodec, {
+async function write(number: number, task: Task, claim: OwnerClaim | null): Promise<readonly ArchivedFile[]> {
+  await claimPlace(unguarded, { cluster: task.cluster, isNew: task.isNew, ...claim, writer: 'nodes' });
+  return writeFiles(guardPlace(unguarded, claim), realCodec, {
     ...task,
     entries: () => blocksOf(number, 'blocks'),
     around: () => blocksOf(number, 'around'),
@@ -55,26 +59,27 @@ async function write(number: number, task: Task): Promise<readonly ArchivedFile[
 }
 
 /** One for each task, so that a task never relies on what an earlier one found. */
-const verifiedFiles = (): VerifiedFiles =>
+const verifiedFiles = (place: ArchivePlace): VerifiedFiles =>
   new VerifiedFiles(place, { listener: (event) => tell({ kind: 'event', event }) });
 
 async function remove(
+  place: ArchivePlace,
   files: readonly ArchivedFile[],
   copies: readonly string[] | null,
 ): Promise<readonly ArchivedFile[]> {
-  const warning = await removeFiles(verifiedFiles(), files, copies);
+  const warning = await removeFiles(verifiedFiles(place), files, copies);
   tell({ kind: 'event', event: { kind: 'removed', warning } });
   return [];
 }
 
-async function find(files: readonly ArchivedFile[]): Promise<readonly ArchivedFile[]> {
+async function find(place: ArchivePlace, files: readonly ArchivedFile[]): Promise<readonly ArchivedFile[]> {
   const found: ArchivedFile[] = [];
-  for (const file of files) if ((await verifiedFiles().verify(file)).length === 0) found.push(file);
+  for (const file of files) if ((await verifiedFiles(place).verify(file)).length === 0) found.push(file);
   return found;
 }
 
 /** The store as a sweep sees it. A filter that can be neither verified nor derived counts as absent, so the sweep keeps what depends on it. */
-function sweepStore(files: readonly ArchivedFile[]): SweepStore {
+function sweepStore(place: ArchivePlace, files: readonly ArchivedFile[]): SweepStore {
   return {
     list: (prefix) => place.list(prefix),
     remove: (key) => place.remove(key),
@@ -84,7 +89,7 @@ function sweepStore(files: readonly ArchivedFile[]): SweepStore {
       const file = files.find((one) => filterKey(one.name) === key);
       if (file === undefined) return null;
       try {
-        return (await new FileReader({ files: verifiedFiles(), duckdb: null, scratch }).filter(file)).subarray(
+        return (await new FileReader({ files: verifiedFiles(place), duckdb: null, scratch }).filter(file)).subarray(
           start,
           end,
         );
@@ -96,23 +101,26 @@ function sweepStore(files: readonly ArchivedFile[]): SweepStore {
   };
 }
 
-function run(asked: Exclude<Asked, { readonly kind: 'blocks' }>): Promise<readonly ArchivedFile[]> {
-  if (asked.kind === 'write') return write(asked.number, asked.task);
-  if (asked.kind === 'clean') return cleanFile(verifiedFiles(), asked.task);
-  if (asked.kind === 'sweep') return sweep(sweepStore(asked.files), asked.task).then(() => []);
+function run(asked: Exclude<Claimed, { readonly kind: 'blocks' }>): Promise<unknown> {
+  const { claim = null } = asked;
+  const place = guardPlace(unguarded, claim);
+  if (asked.kind === 'control') return controlLocation(unguarded, claim, asked.request);
+  if (asked.kind === 'write') return write(asked.number, asked.task, claim);
+  if (asked.kind === 'clean') return cleanFile(verifiedFiles(place), asked.task);
+  if (asked.kind === 'sweep') return sweep(sweepStore(place, asked.files), asked.task).then(() => []);
   if (asked.kind === 'remove-ranges') return removeRanges(place, asked.ranges).then(() => []);
-  if (asked.kind === 'copy') return copyTraces(verifiedFiles(), realCodec, asked.file, asked.traceIds);
-  return asked.kind === 'find' ? find(asked.files) : remove(asked.files, asked.copies);
+  if (asked.kind === 'copy') return copyTraces(verifiedFiles(place), realCodec, asked.file, asked.traceIds);
+  return asked.kind === 'find' ? find(place, asked.files) : remove(place, asked.files, asked.copies);
 }
 
-process.on('message', (asked: Asked) => {
+process.on('message', (asked: Claimed) => {
   const { number } = asked;
   if (asked.kind === 'blocks') {
     waiting.get(number)?.(asked.entries);
     return;
   }
   void run(asked).then(
-    (files) => tell({ kind: 'done', number, files }),
+    (result) => tell({ kind: 'done', number, result }),
     (error: unknown) =>
       tell({
         kind: 'failed',
@@ -125,6 +133,6 @@ process.on('message', (asked: Asked) => {
 // Ctrl+C and systemd signal all processes. This one ends with its node, and deletes its drafts.
 for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP']) process.on(signal, () => undefined);
 process.once('disconnect', () => {
-  place.abandon();
+  unguarded.abandon();
   process.exit();
 });
