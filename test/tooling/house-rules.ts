@@ -133,7 +133,7 @@ const houses: Readonly<Record<string, House>> = {
     '!src/archive/process',
     'src/deletion',
   ),
-  'src/offline': room(...below, 'src/group', 'src/traces', 'src/search'),
+  'src/offline': room(...below, 'src/group', 'src/traces', 'src/search', 'src/archive/kept-files.ts'),
   'src/api': {
     // The door follows the files of --auth and --oidc.
     ours: [
