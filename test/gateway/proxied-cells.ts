@@ -5,7 +5,6 @@ import { createServer, type IncomingMessage, request as forward, type Server, ty
 import type { AddressInfo } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { pipeline } from 'node:stream';
 import { expect } from 'vitest';
 import type { ArchiveConfig } from '../../src/config/archive-flags.ts';
 import type { CellState } from '../../src/config/cells-file.ts';
@@ -91,13 +90,18 @@ export class ProxiedCell {
     if (injected === 'drop') return void response.destroy();
     if (injected !== null) {
       request.resume();
-      return void response.writeHead(injected.status).end(`${JSON.stringify(injected.body)}\n`);
+      return void response
+        .writeHead(injected.status, { 'quorate-applied-index': 1 })
+        .end(`${JSON.stringify(injected.body)}\n`);
     }
     const { method, headers, url } = request;
-    const upstream = forward(`${this.node.url}${url}`, { method, headers, agent: false }, (reply) =>
-      pipeline(reply, response.writeHead(reply.statusCode ?? 502, reply.headers), () => undefined),
-    );
-    pipeline(request, upstream, (error) => error && response.destroy());
+    const upstream = forward(`${this.node.url}${url}`, { method, headers, agent: false }, (reply) => {
+      reply.on('error', () => response.destroy());
+      reply.pipe(response.writeHead(reply.statusCode ?? 502, reply.headers));
+    });
+    upstream.on('error', () => response.destroy());
+    response.on('close', () => upstream.destroy());
+    request.pipe(upstream);
   }
 
   async stop(): Promise<void> {

@@ -8,6 +8,7 @@ import { createHash } from 'node:crypto';
 import type { IncomingHttpHeaders } from 'node:http';
 import type { Readable } from 'node:stream';
 import { buffer, text } from 'node:stream/consumers';
+import { skippedFilesOf } from '../../archive-faults.ts';
 import { limits } from '../../limits.ts';
 import type { Clock } from '../../platform/clock.ts';
 import type { LargeLookups } from '../../traces/large-lookups.ts';
@@ -218,6 +219,8 @@ export class AskedCells {
       const error = errorOf(thrown);
       if (error instanceof QuorateError && error.code === 'not-found') return null;
       if (error instanceof QuorateError && !errorCodes[error.code].retryable) throw error;
+      // The cell is up, and its error names the files.
+      if (skippedFilesOf(error).length > 0) throw error;
       if (client === undefined || !this.#takesPartial || client.missing.size === this.#cells.length - 1)
         throw silentCell(name, error);
       client.missing.add(name);

@@ -26,15 +26,16 @@ const handlers: Readonly<Record<string, Handler>> = {
     proveTrace(admin, parseTraceId(getTraceId(request)), clientSignal(reply)),
 };
 
+const wholeTraceRoutes = /^\/api\/v1\/(cluster\/(holds|proofs)|deletions\/traces|log)\b/;
+
 /** `token` is that of the gateway, or null if it has none. */
 export function createAdminOverrides(cells: CellDirectory, token: string | null): RouteOverrides {
   return (request, reply) => {
     const { method, principal, query, routeOptions } = request;
     const handler = handlers[`${method === 'HEAD' ? 'GET' : method} ${routeOptions.url}`];
-    if (handler === undefined) return null;
-    // A checkpoint reveals nothing about any service.
-    if (handler !== createCheckpoint) requireAllServices(principal);
-    if (Object.hasOwn(query as object, 'cell')) return null;
+    // The cells check this too, but only if they have --auth.
+    if (wholeTraceRoutes.test(routeOptions.url ?? '')) requireAllServices(principal);
+    if (handler === undefined || Object.hasOwn(query as object, 'cell')) return null;
     return handler(new CellAdmin(cells, credentialsOf(principal, token)), request, reply);
   };
 }

@@ -249,7 +249,7 @@ function checkedTail(
     for (const { traceId } of traces) {
       const id = Buffer.from(traceId, 'hex');
       try {
-        const slices = await readWhole(cells, id, new Map());
+        const { slices } = await readWhole(cells, id, new Map());
         await executor.run(checker.check(await executor.run(spansInSlices(slices, id, null))));
       } finally {
         cells.release();

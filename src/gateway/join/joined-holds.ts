@@ -3,6 +3,7 @@
  * them. Placing and releasing are idempotent per cell, so a request that failed in some cells can be repeated.
  */
 import type { Hold } from '../../api/admin/hold-routes.ts';
+import { skippedFilesOf } from '../../archive-faults.ts';
 import { QuorateError } from '../../errors.ts';
 import {
   type AdminCell,
@@ -42,9 +43,8 @@ export async function placeHold(
   body: Pick<Hold, 'traceId' | 'ticket'>,
 ): Promise<HoldList<JoinedHold>> {
   const first = await admin.settle((cell) => cell.json<HoldList>({ method: 'POST', path, body }));
-  const failed = first.failures.filter((failure) => !hasNoSpans(failure));
   if (first.results.length === 0) {
-    const missed = [...failed, ...admin.gone];
+    const missed = [...first.failures.filter((failure) => !hasNoSpans(failure)), ...admin.gone];
     if (missed.length > 0) throw createCellsError(`no hold on trace ${body.traceId} was confirmed`, missed);
     throw new QuorateError(
       'not-found',
@@ -52,15 +52,23 @@ export async function placeHold(
     );
   }
 
-  const empty = admin.cells.filter(({ name }) => first.failures.some((one) => one.cell === name && hasNoSpans(one)));
-  const second = await admin.settle((cell) => holdWithoutSpans(cell, body), empty);
-  // A cell without spans of the trace that accepts no exports has nothing to protect.
-  const exposed = second.failures.filter(({ cell }) => empty.some((one) => one.name === cell && one.acceptsExports));
+  // The trace exists, so the cells that did not find it can hold it without a lookup.
+  const unfound = first.failures.filter((failure) => hasNoSpans(failure) || skippedFilesOf(failure.error).length > 0);
+  const retried = admin.cells.filter(({ name }) => unfound.some(({ cell }) => cell === name));
+  const second = await admin.settle((cell) => holdWithoutSpans(cell, body), retried);
+  // A cell that has no span of the trace and accepts no exports has nothing to protect.
+  const isUnaffected = (name: string): boolean =>
+    unfound.some((failure) => failure.cell === name && hasNoSpans(failure)) &&
+    retried.some((cell) => cell.name === name && !cell.acceptsExports);
+  const failed = [
+    ...first.failures.filter((failure) => !unfound.includes(failure)),
+    ...second.failures.filter(({ cell }) => !isUnaffected(cell)),
+  ];
   const results = admin.cells.flatMap((cell) =>
     [...first.results, ...second.results].filter((one) => one.cell === cell),
   );
   const holds = mergeHolds(results);
-  const missed = [...failed, ...exposed, ...admin.gone];
+  const missed = [...failed, ...admin.gone];
   if (missed.length === 0) return { holds };
   const held = formatCells(results.map(({ cell }) => cell.name));
   throw createCellsError(`trace ${body.traceId} is held only in ${held}`, missed, { holds });

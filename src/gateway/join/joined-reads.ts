@@ -53,7 +53,7 @@ export class JoinedReads implements TraceReads {
     const cells = new AskedCells({ ...this.#options, cells: this.#options.holders }, asked);
     const release = (): void => cells.release();
     try {
-      const { slices, next, expired, lacksArchive } = await readPage(cells, traceId, placesIn(after));
+      const { slices, next, ...gaps } = await readPage(cells, traceId, placesIn(after));
       const trace = await this.#options.executor.run(mergingTrace(slices, traceId, this.#services));
       const isUnknown = trace.length === 0 && after === null && next.size === 0;
       return {
@@ -61,8 +61,7 @@ export class JoinedReads implements TraceReads {
         trace: isUnknown ? null : trace,
         next: next.size === 0 ? null : pageEnd(next, (after?.index ?? 0) + 1),
         base: asIndex(0),
-        expired,
-        lacksArchive,
+        ...gaps,
         release,
       };
     } catch (error) {

@@ -6,6 +6,7 @@
  * All pages of a search are about the logs as they were at its first page. The token of a page names the last entry of each.
  */
 import { latest } from '../../api/tempo/progress.ts';
+import type { FileFault } from '../../archive-faults.ts';
 import { QuorateError } from '../../errors.ts';
 import type { ArchiveReach, UsageAnswer } from '../../http-answers.ts';
 import { limits } from '../../limits.ts';
@@ -38,9 +39,10 @@ import {
   tokenOf,
 } from '../../traces/searches.ts';
 import type { LargeLookups } from '../../traces/large-lookups.ts';
+import { matchesOnPartialTrace } from '../../traces/partial-match.ts';
 import type { TraceReads } from '../../traces/trace-store.ts';
 import { AskedCells, type AskOptions, type CellAnswer, type Parameters } from './asked-cells.ts';
-import { readWhole } from './read-page.ts';
+import { locateFaults, readWhole } from './read-page.ts';
 
 const everySpan: SpanCondition = { kind: 'and', of: [] };
 /** Traces that a cell is asked for at first. Later pages are larger. */
@@ -58,6 +60,7 @@ interface CellPage {
   readonly searchedTo: string | null;
   readonly next: string | null;
   readonly expired?: boolean;
+  readonly skippedFiles?: readonly FileFault[];
 }
 
 /** What a search has learned from the cells besides traces. */
@@ -67,6 +70,8 @@ interface Findings {
   hasExpired: boolean;
   /** Ids of traces that a cell has in its archive. null: archives are not searched. */
   readonly archived: Set<string> | null;
+  /** Archive files that a cell could not read. */
+  readonly skippedFiles: Map<string, FileFault>;
 }
 
 export interface JoinedSearchOptions extends AskOptions {
@@ -172,7 +177,12 @@ export class JoinedSearches implements NodeSearches {
     const longerMs = Math.max(workMs, limits.searchStreamMs);
     try {
       const found = await look(
-        this.#optionsFor(cells, longerMs, { snapshot: new Map(), hasExpired: false, archived: null }),
+        this.#optionsFor(cells, longerMs, {
+          snapshot: new Map(),
+          hasExpired: false,
+          archived: null,
+          skippedFiles: new Map(),
+        }),
       );
       return { ...found, ...cells.freshness };
     } finally {
@@ -188,6 +198,7 @@ export class JoinedSearches implements NodeSearches {
       snapshot: after?.snapshot ?? new Map<string, LogIndex>(),
       hasExpired: false,
       archived: request.archive === undefined ? null : new Set(),
+      skippedFiles: new Map(),
     };
     const time = after?.time ?? request.time;
     const leave = await turns.enter(clock.monotonicMs() + limits.readDeadlineMs);
@@ -195,11 +206,13 @@ export class JoinedSearches implements NodeSearches {
       const results = search(
         { traces: request.query.traces, time, limit: request.limit, after: after?.position ?? null },
         {
-          ...this.#optionsFor(cells, request.workMs, findings),
+          ...this.#optionsFor(cells, request.workMs, findings, matchesOnPartialTrace(request.query.traces)),
           ...(request.visit === undefined ? {} : { visit: request.visit }),
         },
       );
-      const { next, ...end } = yield* marking(results, findings.archived ?? new Set());
+      const { next, ...pageEnd } = yield* marking(results, findings.archived ?? new Set());
+      const skippedFiles = [...findings.skippedFiles.values()];
+      const end = { ...pageEnd, ...(skippedFiles.length > 0 && { skippedFiles }) };
       if (next === null) return { ...end, next, hasExpired: findings.hasExpired };
       const token = tokenOf(request.query, { upTo: asIndex(0), time, position: next });
       return { ...end, next: textOf(token, findings.snapshot), hasExpired: false };
@@ -209,7 +222,8 @@ export class JoinedSearches implements NodeSearches {
     }
   }
 
-  #optionsFor(cells: AskedCells, workMs: number, findings: Findings): SearchOptions {
+  /** `acceptsPartial`: the query may be evaluated on a trace with unreadable spans. */
+  #optionsFor(cells: AskedCells, workMs: number, findings: Findings, acceptsPartial = false): SearchOptions {
     const { clock, codec, executor } = this.#options;
     const until = (ms: number): number => clock.monotonicMs() + Math.min(ms, limits.readDeadlineMs);
     return {
@@ -221,7 +235,16 @@ export class JoinedSearches implements NodeSearches {
       emptyUntilMs: until(limits.searchStreamMs),
       remote: {
         finders: cells.names.map((cell) => (spans, time) => finding(cell, { spans, time }, cells, findings)),
-        read: (traceId) => readWhole(cells, traceId, findings.snapshot, findings.archived !== null),
+        read: async (traceId) => {
+          const { slices, skippedFiles } = await readWhole(
+            cells,
+            traceId,
+            findings.snapshot,
+            findings.archived !== null,
+          );
+          for (const fault of skippedFiles) findings.skippedFiles.set(fault.name, fault);
+          return skippedFiles.length === 0 || acceptsPartial ? slices : [];
+        },
       },
     };
   }
@@ -244,11 +267,18 @@ async function* finding(
   for (let limit = idsMin; ; limit = Math.min(2 * limit, limits.searchResultsMax)) {
     const answer = await askPage(cell, { ...asked, limit, after }, cells, findings);
     if (answer === null) return;
-    const { traces, searchedTo, next, expired }: CellPage = JSON.parse(answer.body.toString()) as CellPage;
+    const {
+      traces,
+      searchedTo,
+      next,
+      expired,
+      skippedFiles = [],
+    }: CellPage = JSON.parse(answer.body.toString()) as CellPage;
     // The search covered at least these entries. Spans that came later are in no page.
     const applied = asIndex(Number(answer.headers['quorate-applied-index']));
     if (!findings.snapshot.has(cell)) findings.snapshot.set(cell, applied);
     findings.hasExpired ||= expired === true;
+    for (const fault of locateFaults(cell, skippedFiles)) findings.skippedFiles.set(fault.name, fault);
     for (const { traceId, archived } of traces) if (archived === true) findings.archived?.add(traceId);
     yield {
       traces: traces.map(({ traceId, rankNs }) => ({

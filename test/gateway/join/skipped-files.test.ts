@@ -1,0 +1,71 @@
+/** Archive files that one cell cannot read are named in the gateway's response, and do not hide what the other cells have. */
+import { afterAll, afterEach, beforeAll, expect, test } from 'vitest';
+import { call, createTraceId, type JsonResponse, type ProxiedCell, ProxiedCells } from '../proxied-cells.ts';
+
+const fault = { name: 'spans/keep=always/date=2026-01-01/x.parquet', problem: 'corrupt', reason: 'wrong hash' };
+const located = { ...fault, reason: 'in cell b: wrong hash' };
+const damaged: JsonResponse = {
+  status: 503,
+  body: { error: { code: 'damaged', message: 'corrupt', skippedFiles: [fault] } },
+};
+const traceId = createTraceId();
+let setup: ProxiedCells<'a' | 'b'>;
+let b: ProxiedCell;
+let url: string;
+
+beforeAll(async () => {
+  setup = await ProxiedCells.start({ a: {}, b: {} });
+  ({ b } = setup.cells);
+  ({ url } = await setup.startGateway({ a: 'write', b: 'write' }));
+  await setup.cells.a.store(traceId, { 'user.id': 'ada' });
+});
+afterEach(() => setup.clearFaults());
+afterAll(() => setup.stop());
+
+function failLookups(): void {
+  b.fault = (request) => (/^\/api\/v1\/traces\/[\da-f]{32}/.test(request.url ?? '') ? damaged : null);
+}
+
+const search = async (query: string): Promise<JsonResponse['body']> =>
+  (await call(url, 'GET', `/api/v1/traces?archive=true&q=${encodeURIComponent(query)}`)).body;
+
+test('a lookup returns the spans of the other cells, is marked as partial, and names the file', async () => {
+  failLookups();
+  const { status, headers } = await fetch(`${url}/api/v1/traces/${traceId}`);
+  expect([status, headers.get('quorate-partial'), headers.get('quorate-skipped-files')]).toEqual([
+    200,
+    'archive',
+    `${fault.name}; problem=corrupt`,
+  ]);
+  expect((await fetch(`${url}/jaeger/api/v3/traces/${traceId}`)).status).toBe(503);
+});
+
+test.each(['', '?consistency=stale'])('a trace that no other cell has is an error, not a 404 (%s)', async (query) => {
+  failLookups();
+  expect(await call(url, 'GET', `/api/v1/traces/${createTraceId()}${query}`)).toMatchObject({
+    status: 503,
+    body: { error: { code: 'damaged', skippedFiles: [located] } },
+  });
+});
+
+test('a search reports the files that the search of a cell skipped', async () => {
+  const page = { traces: [], searchedTo: null, next: null, skippedFiles: [fault] };
+  b.fault = (request) => (request.url?.startsWith('/api/v1/traces?') === true ? { status: 200, body: page } : null);
+  expect(await search('user.id=nobody')).toMatchObject({ traces: [], skippedFiles: [located] });
+});
+
+test('a partial trace matches a search only if the missing spans cannot change the result', async () => {
+  const excluding = '{user.id=ada} !{error}';
+  expect(await search(excluding)).toMatchObject({ traces: [{ traceId }] });
+  failLookups();
+  expect(await search('user.id=ada')).toMatchObject({ traces: [{ traceId }], skippedFiles: [located] });
+  expect(await search(excluding)).toMatchObject({ traces: [], skippedFiles: [located] });
+});
+
+test('a cell that cannot look up a trace still holds it', async () => {
+  const path = '/api/v1/cluster/holds';
+  b.fault = (request) => (request.url === path ? damaged : null);
+  expect((await call(url, 'POST', path, { traceId, ticket: 'x' })).body).toMatchObject({
+    holds: [{ cells: ['a', 'b'] }],
+  });
+});
