@@ -49,7 +49,10 @@ export interface ServerOptions {
 export interface ApiOptions extends ServerOptions {
   readonly store: TraceService;
   readonly cluster: ClusterAdmin;
-  readonly archive: Pick<Archive, 'status' | 'change' | 'cleaned' | 'holds' | 'newest' | 'proofs' | 'whole'>;
+  readonly archive: Pick<
+    Archive,
+    'status' | 'change' | 'cleaned' | 'holds' | 'newest' | 'proofs' | 'succession' | 'whole'
+  >;
   readonly deletions: Pick<Deletions, 'all' | 'erase' | 'nodesOf'>;
   readonly executor: Executor;
   readonly json: JsonWork;
