@@ -12,6 +12,7 @@ import { BackupCleaner } from '../offline/clean-backup.ts';
 import { realCodec } from '../platform/real/codec.ts';
 import { syncDirectory } from '../platform/real/slot-file.ts';
 import { diskErrorOf, ignoreAbsent } from '../platform/real/system-error.ts';
+import { isSameLineage } from '../raft/cluster-epoch.ts';
 import type { LogIndex } from '../raft/types.ts';
 import { DamagedError } from '../store/damaged.ts';
 import { decodeDeletions, type DeletionList, encodeDeletions, joinDeletions } from '../store/log/deletion-list.ts';
@@ -61,7 +62,7 @@ const writeDeletions = (path: string, list: DeletionList, isClean: boolean): Pro
 async function fetchDeletions(url: string): Promise<DeletionList | null> {
   const accept = 'application/octet-stream';
   const answer = await fetchAnswer(url, '/api/v1/deletions/traces', { accept }).catch((error: unknown) => {
-    if (error instanceof RefusalError && error.said.code === 'not-found') return null;
+    if (error instanceof RefusalError && error.said.code === 'no-such-path') return null;
     throw error;
   });
   return answer && decodeDeletions(answer.body, `the list of deletions from ${url}`);
@@ -102,7 +103,8 @@ export async function cleanEndedBackup(directory: string, cleaning: Cleaning): P
   const [fetched, last] = [await fetchDeletions(cleaning.url), (await filesOf(directory)).at(-1)];
   if (fetched === null || fetched.parts.length === 0 || last === undefined) return 0;
   const { base } = await openFile(last, null);
-  return base.clusterId === fetched.clusterId ? cleanFiles(directory, fetched, cleaning) : 0;
+  // After `recover` or `restore`, the cluster has a new ID, but its deletions still apply to the backups of its predecessors.
+  return isSameLineage(base.clusterId ?? '', fetched.clusterId) ? cleanFiles(directory, fetched, cleaning) : 0;
 }
 
 async function cleanFiles(

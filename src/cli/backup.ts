@@ -20,7 +20,7 @@ const syncBytes = 8 * 1024 * 1024;
 const megabytes = (bytes: number): string => `${(bytes / 1e6).toFixed(1)} MB`;
 const timeText = (ms: number): string => new Date(ms).toISOString();
 
-/** The cluster no longer has the entries that the backup needs next. */
+/** The cluster's log does not continue the backup: the next entries have expired, or the log has diverged. */
 class GapError extends CommandError {}
 
 function tellCleaned(files: number): void {
@@ -150,7 +150,7 @@ async function addPiece(url: string, to: string, progress: (bytes: number) => vo
     check: async (read) => {
       const { base, entries } = await readPiece(read());
       if (before !== null && base.position.hash !== before.hash)
-        throw new CommandError(
+        throw new GapError(
           `The node at ${url} has another entry ${before.last} than the backup in ${to}: it belongs to another cluster, or was restored to an earlier time. Begin another backup with --to EMPTY.`,
         );
       let end = base.position;

@@ -1,7 +1,11 @@
 /** `quorate backup` takes deleted traces out of a backup, also if something is wrong with that backup. */
+import { once } from 'node:events';
 import { cpSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { createServer, get } from 'node:http';
+import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
+import { filesOf } from '../../src/cli/backup-directory.ts';
 import { OneNode } from '../api/one-node.ts';
 import { deepTest } from '../support/depth.ts';
 import { directoryForTest } from '../support/for-test.ts';
@@ -97,6 +101,34 @@ test('a backup that cannot go on, because the deletion has expired, loses the tr
   await store(again, deleted, secret);
   const statusOf = async (id: string): Promise<number> => (await fetch(`${again.url}/api/v1/traces/${id}`)).status;
   expect([await statusOf(deleted), await statusOf(kept)]).toEqual([404, 200]);
+});
+
+test('a cluster that was restored to an earlier entry still removes its deleted traces from the backup', async () => {
+  const [backup, restored] = [oldBackup('diverged'), join(directory, 'earlier')];
+  // The last entry of the first file, which has the trace `kept`.
+  const until = String((await filesOf(backup))[0]?.last);
+  expect((await run(['restore', '--from', backup, '--data', restored, '--until', until])).code).toBe(0);
+  const again = await OneNode.start({}, restored);
+  onTestFinished(async () => again.stop());
+  await store(again, '4'.repeat(32), 'later');
+  await erase(again, kept);
+  expect(await backUp(backup, again)).toMatchObject({ code: 1, stderr: expect.stringContaining('another entry') });
+  expect(await wordsStored(backup, [secret, other])).toEqual([secret]);
+  expect((await run(['restore', '--from', backup, '--data', join(directory, 'earlier-again')])).code).toBe(0);
+});
+
+test('a node of a release without deletions can be backed up', async () => {
+  const proxy = createServer((request, response) => {
+    // Such a node responds to this route as to any other that it does not know.
+    const path = request.url === '/api/v1/deletions/traces' ? '/api/v1/unknown' : request.url;
+    get(node.url + (path ?? ''), { headers: request.headers }, (upstream) =>
+      upstream.pipe(response.writeHead(upstream.statusCode ?? 500, upstream.headers)),
+    );
+  });
+  await once(proxy.listen(0, '127.0.0.1'), 'listening');
+  onTestFinished(() => void proxy.close());
+  const url = `http://127.0.0.1:${(proxy.address() as AddressInfo).port}`;
+  expect(await run(['backup', '--url', url, '--to', join(directory, 'old-release')])).toMatchObject({ code: 0 });
 });
 
 test('the backup of another cluster loses nothing', async () => {
