@@ -10,6 +10,7 @@ import type { JournalEntry } from '../store/log/journal.ts';
 import { archiveOf } from '../store/log/log-facts.ts';
 import type { ArchiveChange, ArchiveChangeResult } from '../transport/transport.ts';
 import { beginChange, isLate, noAnswer, noLeader } from './archive-changes.ts';
+import { ArchiveIntegrity } from './archive-integrity.ts';
 import { abandonedWork, alarmOf, type ArchiveStatus, type ArchiveWork, fullInMs, noWork } from './archive-status.ts';
 import { type CleanedArchive, cleanedFor, keptFiles } from './kept-files.ts';
 import { encodeFiles } from './writing-followers.ts';
@@ -31,6 +32,7 @@ const notTakenOver =
 const inheritedAlarm = `${notTakenOver}. Until then, nothing is archived, unarchived spans do not expire, and deleted traces stay in the archive's files`;
 
 export class Archive {
+  readonly integrity: ArchiveIntegrity;
   readonly proofs: Prover;
   readonly succession: Succession;
   readonly #node: RaftNode;
@@ -51,7 +53,9 @@ export class Archive {
     this.#settings = options?.settings ?? null;
     this.#rest = new Pause(node.parts.platform.clock);
     this.proofs = new Prover(node, () => this.whole(), options?.reader ?? null);
-    this.#archivist = options === null ? null : new Archivist(node, options);
+    const { reader = null, worker = null } = options ?? {};
+    this.integrity = new ArchiveIntegrity(node, { archive: this, reader, worker });
+    this.#archivist = options && new Archivist(node, { ...options, acceptance: this.integrity.acceptance });
     this.succession = new Succession(node, options?.worker.control ?? null, (change) => this.change(change));
     const { link } = node.parts;
     link.answer({
@@ -115,6 +119,7 @@ export class Archive {
       archivedTo: archive?.to ?? (0 as LogIndex),
       archivedToMs: files.length === 0 ? null : files.reduce((most, { lastMs }) => Math.max(most, lastMs), 0),
       ...work,
+      ...this.integrity.status,
       ...(isBlocked ? { failure: notTakenOver } : {}),
       alarm: isBlocked ? inheritedAlarm : alarmOf(work, this.#diskFullMs(group)),
       ownership,
@@ -190,6 +195,7 @@ export class Archive {
   async close(): Promise<void> {
     this.#stopped = true;
     this.#rest.end();
+    this.integrity.close();
     await this.#archivist?.close();
   }
 }

@@ -40,9 +40,9 @@ import type { HoldChange } from '../store/log/hold-list.ts';
 import { settingsAt } from '../store/log/journal.ts';
 import { archiveOf } from '../store/log/log-facts.ts';
 import { type ArchiveWork, noWork } from './archive-status.ts';
-import type { ProofReader } from './proofs/make-proof.ts';
+import type { ArchiveReader } from './archive-reader.ts';
 import type { ArchiveWorker } from './archive-worker.ts';
-import { Cleaner, type CleanStep } from './cleaner.ts';
+import { Cleaner, type CleanerOptions, type CleanStep } from './cleaner.ts';
 import { ExpiryPace } from './expiry-pace.ts';
 import { traceInName } from './file-name.ts';
 import { copiesIn, expiredFiles, filesToDelete, keptFiles, skippedRanges } from './kept-files.ts';
@@ -54,14 +54,14 @@ import { TakeOver } from './take-over.ts';
 import { blocksAround } from './traces-around.ts';
 import { WritingFollowers } from './writing-followers.ts';
 
-export interface ArchiveOptions {
+export interface ArchiveOptions extends Pick<CleanerOptions, 'acceptance'> {
   /** As in --archive, for people. */
   readonly place: string;
   readonly settings: ArchiveSettings;
   /** Without `control`, the location has no owner, and cannot be taken over. */
   readonly worker: ArchiveWorker & { readonly control?: LocationControl };
   /** Knows which files may have a trace; absent: each file is looked into. */
-  readonly reader?: ProofReader | null;
+  readonly reader?: ArchiveReader | null;
 }
 
 /** What an `archive` entry adds to where it stands. */

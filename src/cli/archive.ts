@@ -2,6 +2,7 @@
 import { archiveChangeSettings, nodeAccess } from '../config/command-flags.ts';
 import { manualPage } from '../own-files.ts';
 import { archiveTakeOver } from './archive-take-over.ts';
+import { archiveAccept } from './archive-accept.ts';
 import { archiveWrite } from './archive-write.ts';
 import { archiveText, askArchive } from './archive-status.ts';
 import { command, CommandError } from './command.ts';
@@ -34,7 +35,7 @@ export const archive = command({
   describe: 'Show how far the archive is: Parquet files, which DuckDB, ClickHouse and others read',
   settings: nodeAccess,
   epilogue: `${manualPage('archive')} explains the archive.`,
-  below: [archiveWrite, skip, stop, archiveTakeOver],
+  below: [archiveWrite, archiveAccept, skip, stop, archiveTakeOver],
   run: async ({ url }) => {
     const status = await askArchive(url);
     process.stdout.write(

@@ -16,9 +16,8 @@ import { parseKey } from '../sweep.ts';
 import { BucketPlace } from './bucket-place.ts';
 import { DirectoryPlace, unfinished } from './directory-place.ts';
 import { isDraft } from './drafts.ts';
-import { type ArchivePlace, PlaceError } from './place.ts';
+import { type ArchivePlace, markerKey, PlaceError } from './place.ts';
 
-const markerKey = 'quorate-archive.json';
 const markerBytesMax = 65_536;
 const formatVersion = 1;
 const ownFolders = ['spans', 'filters', 'state', 'fences'];
@@ -119,12 +118,14 @@ export function guardPlace(place: ArchivePlace, claim: OwnerClaim | null): Archi
     abandon: () => place.abandon(),
     read: (...args) => place.read(...args),
     list: (prefix) => place.list(prefix),
+    checkAvailable: async () => place.checkAvailable?.(),
     draft: guarded(place.draft.bind(place)),
     removeLeftDrafts: guarded(place.removeLeftDrafts.bind(place)),
     put: guarded(place.put.bind(place)),
     putBytes: guarded(place.putBytes.bind(place)),
     remove: guarded(place.remove.bind(place)),
     ...(place.removeVersions === undefined ? {} : { removeVersions: guarded(place.removeVersions.bind(place)) }),
+    ...(place.removeVersionsOf === undefined ? {} : { removeVersionsOf: guarded(place.removeVersionsOf.bind(place)) }),
   };
 }
 
