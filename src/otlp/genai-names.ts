@@ -82,6 +82,7 @@ export const labelNames: readonly string[] = [
   ...factNames.callId,
   ...['gen_ai.agent.id', 'gen_ai.workflow.name', 'traceloop.entity.name', 'traceloop.workflow.name'],
   ...['gen_ai.system', 'gen_ai.provider.name', 'openinference.project.name', 'service.name', 'service.version'],
+  ...['langsmith.metadata.session_id', 'langsmith.metadata.user_id', 'traceloop.association.properties.thread_id'],
   ...['gen_ai.evaluation.name', 'gen_ai.evaluation.score.label'],
 ];
 
@@ -92,7 +93,13 @@ export const evaluationLabelPattern = /^evaluations\.\d+\.evaluation\.(?:name|la
 export const identifierNames: readonly string[] = [
   ...kindNames.map(([key]) => key),
   ...['gen_ai.response.id', 'gen_ai.response.finish_reasons', 'gen_ai.output.type', 'gen_ai.tool.type'],
-  ...['gen_ai.agent.version', 'gen_ai.data_source.id', 'gen_ai.prompt.name'],
+  ...[
+    'gen_ai.agent.version',
+    'gen_ai.data_source.id',
+    'gen_ai.prompt.name',
+    'gen_ai.tool.status',
+    'gen_ai.task.status',
+  ],
   ...['request', 'response'].flatMap((of) => [`openai.${of}.service_tier`, `gen_ai.openai.${of}.service_tier`]),
   ...['llm.system', 'llm.provider', 'llm.finish_reason', 'embedding.model_name', 'reranker.model_name'],
   ...['ai.model.provider', 'ai.response.id', 'ai.response.model', 'ai.response.finishReason'],

@@ -10,7 +10,7 @@ import { readTrace } from '../../src/otlp/read-trace.ts';
 import { finish } from '../../src/platform/executor.ts';
 import { OneNode } from '../api/one-node.ts';
 import { stepText } from '../support/agents/step-text.ts';
-import { agentApps } from './agents/agent-apps.ts';
+import { agentApps, appEnvironment } from './agents/agent-apps.ts';
 import { modelName, PlayedModel } from './agents/played-model.ts';
 
 const run = promisify(execFile);
@@ -24,25 +24,12 @@ afterAll(async () => node.stop());
 const json = async (path: string): Promise<Record<string, unknown[]>> =>
   (await (await fetch(node.url + path)).json()) as Record<string, unknown[]>;
 
-/** Nothing of this machine's environment: it can have keys of real models. */
-const environment = (service: string, model: PlayedModel): Record<string, string> => ({
-  PATH: process.env['PATH'] ?? '',
-  MODEL_URL: model.url,
-  CONVERSATION: `about ${service}`,
-  OTEL_SERVICE_NAME: service,
-  OTEL_EXPORTER_OTLP_ENDPOINT: node.url,
-  // What an SDK asks anybody else comes to the test.
-  ...Object.fromEntries(['HTTP_PROXY', 'HTTPS_PROXY', 'http_proxy', 'https_proxy'].map((name) => [name, model.url])),
-  ...{ NO_PROXY: '127.0.0.1', no_proxy: '127.0.0.1', NODE_USE_ENV_PROXY: '1' },
-  ...{ DO_NOT_TRACK: '1', LANGSMITH_TRACING: 'false' },
-});
-
 test.for(agentApps)('$sdk', async ({ sdk, prepare }, { skip }) => {
   const { command, cwd } = await prepare(skip);
   const [program, ...words] = command;
   const model = await PlayedModel.start();
   onTestFinished(() => model.stop());
-  await run(program, words, { cwd, env: environment(sdk, model) });
+  await run(program, words, { cwd, env: appEnvironment({ service: sdk, modelUrl: model.url, otlpUrl: node.url }) });
   expect(model.elsewhere).toEqual([]);
 
   const q = encodeURIComponent(`service:"${sdk}"`);

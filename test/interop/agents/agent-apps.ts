@@ -11,6 +11,23 @@ export interface AgentApp {
   readonly prepare: (skip: Skip) => Promise<{ readonly command: readonly [string, ...string[]]; readonly cwd: string }>;
 }
 
+/** Inherits nothing but PATH, because the environment of this machine can hold keys of real models. */
+export const appEnvironment = (app: {
+  readonly service: string;
+  readonly modelUrl: string;
+  readonly otlpUrl: string;
+}): Record<string, string> => ({
+  PATH: process.env['PATH'] ?? '',
+  MODEL_URL: app.modelUrl,
+  CONVERSATION: `about ${app.service}`,
+  OTEL_SERVICE_NAME: app.service,
+  OTEL_EXPORTER_OTLP_ENDPOINT: app.otlpUrl,
+  // The mock model is also the proxy, so it rejects and records every request to another host.
+  ...Object.fromEntries(['HTTP_PROXY', 'HTTPS_PROXY', 'http_proxy', 'https_proxy'].map((name) => [name, app.modelUrl])),
+  ...{ NO_PROXY: '127.0.0.1', no_proxy: '127.0.0.1', NODE_USE_ENV_PROXY: '1' },
+  ...{ DO_NOT_TRACK: '1', LANGSMITH_TRACING: 'false', AWS_EC2_METADATA_DISABLED: 'true' },
+});
+
 const aiSdk = `
 import { createOpenAI } from '@ai-sdk/openai';
 import { OpenTelemetry } from '@ai-sdk/otel';
@@ -45,7 +62,7 @@ await provider.shutdown();
 `;
 
 /** Sends the spans of a Python program, which ends with \`provider.shutdown()\`. */
-const pythonProvider = `
+export const pythonProvider = `
 import os
 from opentelemetry import trace
 from opentelemetry.exporter.otlp.proto.http.trace_exporter import OTLPSpanExporter
@@ -104,35 +121,47 @@ with using_session(os.environ["CONVERSATION"]):
 provider.shutdown()
 `;
 
-const pythonPackages = [
-  ...['pydantic-ai-slim[openai]==2.82.0', 'langgraph==1.3.6', 'langchain-openai==1.8.11'],
-  'openinference-instrumentation-langchain==0.1.90',
-  // Others do not fit the instrumentation, and then pip tries one version after the other, for minutes.
-  ...['opentelemetry-sdk==1.46.1', 'opentelemetry-exporter-otlp-proto-http==1.46.1'],
-];
+/** A virtual environment. Its name must change whenever its packages do. */
+export interface PythonPackages {
+  readonly name: string;
+  readonly packages: readonly string[];
+}
 
-/** All programs in Python share their packages, which are large. */
-const python =
-  (program: string): AgentApp['prepare'] =>
+/** Most programs share these packages, which are large. */
+const sharedPackages: PythonPackages = {
+  name: 'python-agents-2',
+  packages: [
+    ...['pydantic-ai-slim[openai]==2.82.0', 'langgraph==1.3.6', 'langchain==1.7.1', 'langchain-openai==1.8.11'],
+    ...['openinference-instrumentation-langchain==0.1.90', 'openinference-instrumentation-openai-agents==2.6.0'],
+    ...['opentelemetry-instrumentation-langchain==0.62.4', 'opentelemetry-instrumentation-openai==0.62.4'],
+    'openai-agents==0.28.0',
+    // Others do not fit the instrumentation, and then pip tries one version after the other, for minutes.
+    ...['opentelemetry-sdk==1.46.1', 'opentelemetry-exporter-otlp-proto-http==1.46.1'],
+  ],
+};
+
+export const python =
+  (program: string, { name, packages } = sharedPackages): AgentApp['prepare'] =>
   async (skip) => {
-    const packages = pythonPackages.map((one) => `'${one}'`).join(' ');
-    const args = ['-c', `python3 -m venv . && bin/pip install -q --only-binary :all: ${packages}`];
-    const cwd = await install({ name: 'python-agents-1', command: 'sh', args, timeoutMs: 900_000 }, skip);
+    const quoted = packages.map((one) => `'${one}'`).join(' ');
+    const args = ['-c', `python3 -m venv . && bin/pip install -q --only-binary :all: ${quoted}`];
+    const cwd = await install({ name, command: 'sh', args, timeoutMs: 900_000 }, skip);
     return { command: [join(cwd, 'bin/python'), '-c', program], cwd };
   };
 
+export const withAiSdk =
+  (program: string): AgentApp['prepare'] =>
+  async (skip) => {
+    const ours = ['ai@7.1.5', '@ai-sdk/openai@4.0.133', '@ai-sdk/otel@1.0.185'];
+    const exporter = ['api@1.9.1', 'sdk-trace-base@2.12.1', 'exporter-trace-otlp-proto@0.223.1'];
+    const packages = [...ours, ...exporter.map((one) => `@opentelemetry/${one}`)];
+    const args = ['install', '--prefix', '.', '--no-audit', '--no-fund', '--ignore-scripts', ...packages];
+    const cwd = await install({ name: 'ai-sdk-7', command: 'npm', args }, skip);
+    return { command: [process.execPath, '--input-type=module', '-e', program], cwd };
+  };
+
 export const agentApps: readonly AgentApp[] = [
-  {
-    sdk: 'AI SDK',
-    prepare: async (skip) => {
-      const ours = ['ai@7.1.5', '@ai-sdk/openai@4.0.133', '@ai-sdk/otel@1.0.185'];
-      const exporter = ['api@1.9.1', 'sdk-trace-base@2.12.1', 'exporter-trace-otlp-proto@0.223.1'];
-      const packages = [...ours, ...exporter.map((one) => `@opentelemetry/${one}`)];
-      const args = ['install', '--prefix', '.', '--no-audit', '--no-fund', '--ignore-scripts', ...packages];
-      const cwd = await install({ name: 'ai-sdk-7', command: 'npm', args }, skip);
-      return { command: [process.execPath, '--input-type=module', '-e', aiSdk], cwd };
-    },
-  },
+  { sdk: 'AI SDK', prepare: withAiSdk(aiSdk) },
   { sdk: 'pydantic-ai', prepare: python(pydanticAi) },
   { sdk: 'LangGraph with OpenInference', prepare: python(langGraph) },
 ];
