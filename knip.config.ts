@@ -29,6 +29,7 @@ const config: KnipConfig = {
     'test/tooling/*.ts',
     'test/tooling/pipeline/run-{all,ci}.ts',
     // Loaded by --import.
+    'test/model/preload.ts',
     'test/system/fake-node.ts',
     // Forked.
     'test/sim/worker.ts',

@@ -1,0 +1,101 @@
+/** Reads an archive directory as an external query engine does, using only the layout in docs/archive.md. */
+import { globSync, readFileSync, statSync } from 'node:fs';
+import { join } from 'node:path';
+import { zstdDecompressSync } from 'node:zlib';
+import { parquetMetadata, parquetReadObjects } from 'hyparquet';
+import type { SeededRandom } from '../support/seeded-random.ts';
+
+export interface ArchiveFile {
+  readonly path: string;
+  readonly filterPath: string;
+  /** Identifies the cluster that wrote the file. */
+  readonly epoch: string;
+  /** The index of the last entry of that cluster's log that the file covers. */
+  readonly lastIndex: number;
+  readonly spanIds: readonly string[];
+}
+
+const compressors = { ZSTD: (input: Uint8Array): Uint8Array => zstdDecompressSync(input) };
+
+const readColumn = (bytes: Buffer, column: string): Promise<Record<string, unknown>[]> =>
+  parquetReadObjects({ file: new Uint8Array(bytes).buffer, compressors, columns: [column] });
+
+export class ArchiveDirectory {
+  readonly path: string;
+  /** The epochs of the clusters that wrote here before a restore or a recovery. */
+  readonly inheritedEpochs = new Set<string>();
+  /** Files are immutable. The cache also preserves the original content of a file that the test corrupts. */
+  readonly #cache = new Map<string, ArchiveFile>();
+
+  constructor(path: string) {
+    this.path = path;
+  }
+
+  /** Returns the Parquet files, ordered by retention rule and then by age. */
+  async list(): Promise<ArchiveFile[]> {
+    const names = globSync('spans/**/*.parquet', { cwd: this.path }).toSorted();
+    const files = await Promise.all(names.map(async (name) => this.#cache.get(name) ?? this.#read(name)));
+    return files.filter((file) => file !== null);
+  }
+
+  async markInherited(): Promise<void> {
+    for (const { epoch } of await this.list()) this.inheritedEpochs.add(epoch);
+  }
+
+  /** Returns a text that changes whenever any file is added, removed or written. */
+  listAllFiles(): string {
+    const names = globSync('**', { cwd: this.path }).toSorted();
+    return names.map((name) => `${name} ${statSync(join(this.path, name), { throwIfNoEntry: false })?.mtimeMs}`).join();
+  }
+
+  /** Returns null if the file was removed after it was listed. */
+  async #read(name: string): Promise<ArchiveFile | null> {
+    const path = join(this.path, name);
+    const bytes = readIfExists(path);
+    if (bytes === null) return null;
+    const rows = await readColumn(bytes, 'SpanId');
+    const [, epoch = '', lastIndex] = /\/([\da-f]{8})-\d+-(\d+)/.exec(name) ?? [];
+    const file = {
+      path,
+      filterPath: join(this.path, name.replace(/^spans(.*)\.parquet$/, 'filters$1.filter')),
+      epoch,
+      lastIndex: Number(lastIndex),
+      spanIds: rows.map(({ SpanId: id }) => (id instanceof Uint8Array ? Buffer.from(id).toString() : String(id))),
+    };
+    this.#cache.set(name, file);
+    return file;
+  }
+}
+
+/** Returns a copy with one bit inverted. */
+export function flipBitAt(bytes: Buffer, bit: number): Buffer {
+  const copy = Buffer.from(bytes);
+  copy.writeUInt8(copy.readUInt8(bit >> 3) ^ (1 << (bit % 8)), bit >> 3);
+  return copy;
+}
+
+/** Returns a bit that changes an attribute value but leaves the Parquet file well-formed, or null if none was found. */
+export async function findSilentFlip(bytes: Buffer, random: SeededRandom): Promise<number | null> {
+  const readAttributes = async (file: Buffer): Promise<string> =>
+    JSON.stringify(await readColumn(file, 'SpanAttributes'));
+  const original = await readAttributes(bytes);
+  const values = parquetMetadata(new Uint8Array(bytes).buffer).row_groups[0]?.columns.find(
+    ({ meta_data: column }) => column?.path_in_schema.join() === 'SpanAttributes,entries,value',
+  )?.meta_data;
+  // The dictionary page has the values. Its header is skipped, because a wrong count there could make the reader loop.
+  const [start, end] = [Number(values?.dictionary_page_offset) + 32, Number(values?.data_page_offset)];
+  for (let attempt = 0; attempt < 20 && start < end; attempt += 1) {
+    const bit = random.between(8 * start, 8 * end - 1);
+    if ((await readAttributes(flipBitAt(bytes, bit)).catch(() => original)) !== original) return bit;
+  }
+  return null;
+}
+
+export function readIfExists(path: string): Buffer | null {
+  try {
+    return readFileSync(path);
+  } catch (error) {
+    if ((error as NodeJS.ErrnoException).code === 'ENOENT') return null;
+    throw error;
+  }
+}

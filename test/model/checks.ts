@@ -1,0 +1,207 @@
+/**
+ * Compares the deployment with the model. A safety violation (wrong, lost or deleted data in a successful response) throws at
+ * once. A difference that background work may still resolve is returned as pending, and fails only if it persists.
+ */
+import { existsSync } from 'node:fs';
+import { basename } from 'node:path';
+import { wordsStored } from '../support/stored-bytes.ts';
+import { check, type Context, formatResponse, waitUntil } from './context.ts';
+import { type Cell, isRunning } from './deployment.ts';
+import type { ModelSpan } from './model.ts';
+import { formatTrace, isRedacted, listSecrets } from './workload.ts';
+
+interface OtlpSpan {
+  readonly spanId: string;
+  readonly attributes?: readonly { readonly key: string; readonly value: { readonly stringValue?: string } }[];
+}
+
+interface OtlpTrace {
+  readonly resourceSpans?: readonly { readonly scopeSpans: readonly { readonly spans: readonly OtlpSpan[] }[] }[];
+}
+
+interface ClusterStatus {
+  readonly leader: string | null;
+  readonly lastIndex: number;
+  readonly appliedIndex: number;
+  readonly members: readonly { readonly id: string; readonly uncopied: { readonly spans: number } | null }[];
+  readonly archive: { readonly archivedTo: number } | null;
+}
+
+const formatSpan = ({ traceId, spanId, service, storedHour }: ModelSpan): string =>
+  `span ${spanId} of ${formatTrace(traceId)} (${service}, stored in hour ${storedHour})`;
+
+function checkAttributes({ configuration }: Context, span: ModelSpan, { attributes = [] }: OtlpSpan): void {
+  for (const [key, sent] of Object.entries(span.attributes)) {
+    const served = attributes.find((attribute) => attribute.key === key)?.value.stringValue;
+    if (isRedacted(key, configuration)) check(served !== sent, `${formatSpan(span)}: ${key} is served unredacted`);
+    else
+      check(
+        served === sent,
+        `${formatSpan(span)}: ${key} was sent as ${sent.slice(-40)}, but is served as ${served?.slice(-40)}`,
+      );
+  }
+}
+
+/** With a `service`, reads as a client that is limited to it. */
+async function compareTrace(context: Context, traceId: string, service: 'payment' | null): Promise<string | null> {
+  const { configuration, corruption, deployment, model } = context;
+  const client = service === null ? 'admin' : 'payment-admin';
+  const response = await deployment.request(`/api/v1/traces/${traceId}`, { client });
+  const lookup = `the lookup of ${formatTrace(traceId)} at ${deployment.url}`;
+  const isAffected = corruption?.affects(traceId) === true;
+  if (response.status !== 200 && response.status !== 404) {
+    const namesFile = isAffected && response.text.includes(basename(corruption.path).replace(/\.\w+$/, ''));
+    if (namesFile) context.cover('lookup names a corrupt file');
+    return namesFile ? null : `${lookup} fails with ${formatResponse(response)}`;
+  }
+
+  const { resourceSpans = [] } = JSON.parse(response.text) as OtlpTrace;
+  const served = resourceSpans.flatMap(({ scopeSpans }) => scopeSpans.flatMap(({ spans }) => spans));
+  const spans = model.spans.filter((span) => span.traceId === traceId && span.service === (service ?? span.service));
+  for (const { spanId } of served)
+    check(
+      spans.some((span) => span.spanId === spanId),
+      `${lookup} returns span ${spanId}, which was never sent or is not visible to ${client}`,
+    );
+  const isPartial = response.headers['quorate-partial']?.includes('archive') === true;
+  let pending: string | null = null;
+  for (const span of spans) {
+    const [copy, duplicate] = served.filter(({ spanId }) => spanId === span.spanId);
+    check(duplicate === undefined, `${lookup} returns ${formatSpan(span)} twice`);
+    if (copy !== undefined) {
+      check(span.state !== 'deleted', `${lookup} returns the deleted ${formatSpan(span)}`);
+      checkAttributes(context, span, copy);
+      if (span.state === 'expired' && !isAffected) pending = `${lookup} returns the expired ${formatSpan(span)}`;
+    } else if (span.state === 'stored' && !(isPartial && isAffected && !span.isInLog)) {
+      pending = `${lookup} returns ${response.status} without ${formatSpan(span)}`;
+      // In mode ap, a recent span reaches the other nodes only eventually.
+      check(isPartial || (configuration.mode === 'ap' && span.storedHour === model.hour), pending);
+    }
+  }
+  return pending;
+}
+
+/** Compares a search for all traces, with or without the archive. */
+export async function compareSearch(context: Context, hasArchive: boolean): Promise<string | null> {
+  const { configuration, deployment, model } = context;
+  const found = new Set<string>();
+  const search = `a search ${hasArchive ? 'of the archive' : 'of the log'} at ${deployment.url}`;
+  for (let after: string | null = ''; after !== null;) {
+    const query = `limit=1000${hasArchive ? '&archive=true' : ''}${after && `&after=${encodeURIComponent(after)}`}`;
+    const response = await deployment.request(`/api/v1/traces?${query}`);
+    if (response.status !== 200) return `${search} fails with ${formatResponse(response)}`;
+    const page = JSON.parse(response.text) as { traces: { traceId: string }[]; next: string | null };
+    for (const { traceId } of page.traces) found.add(traceId);
+    after = page.next;
+  }
+  for (const traceId of found)
+    check(!model.deleted.has(traceId), `${search} returns the deleted trace ${formatTrace(traceId)}`);
+  const isAffected = (traceId: string): boolean => context.corruption?.affects(traceId) === true;
+  const missing = model
+    .listTraces((span) => span.state === 'stored' && (hasArchive || span.isInLog))
+    .find((traceId) => !found.has(traceId) && !(hasArchive && isAffected(traceId)));
+  if (missing !== undefined) {
+    const pending = `${search} does not return ${formatTrace(missing)}`;
+    check(configuration.mode === 'ap', pending);
+    return pending;
+  }
+  const allowed = model.listTraces((span) => span.state !== 'expired' && (hasArchive || model.isWithinRetention(span)));
+  const extra = [...found].find((traceId) => !allowed.includes(traceId) && !isAffected(traceId));
+  return extra === undefined ? null : `${search} returns the expired trace ${formatTrace(extra)}`;
+}
+
+/** Returns the IDs of the held traces in the cell, or null if it cannot list them now. */
+export async function listHolds({ deployment }: Context, cell: Cell): Promise<Set<string> | null> {
+  const { status, text } = await deployment.request('/api/v1/cluster/holds', { url: deployment.urlOf(cell) });
+  if (status !== 200) return null;
+  return new Set((JSON.parse(text) as { holds: { traceId: string }[] }).holds.map(({ traceId }) => traceId));
+}
+
+/** A hold must be in force in every cell, because later spans of the trace can reach any of them. */
+async function compareHolds(context: Context): Promise<string | null> {
+  if (!context.configuration.hasArchive) return null;
+  const format = (holds: ReadonlySet<string>): string => `[${[...holds].toSorted().map(formatTrace).join(' ')}]`;
+  const expected = format(context.model.holds);
+  for (const cell of context.deployment.cells) {
+    const holds = await listHolds(context, cell);
+    if (holds === null) return `cell ${cell.name} cannot list its holds`;
+    if (format(holds) !== expected) return `cell ${cell.name} lists the holds ${format(holds)} instead of ${expected}`;
+  }
+  return null;
+}
+
+/** Compares everything that clients can read. */
+export async function compareReads(context: Context): Promise<string | null> {
+  const { configuration, model } = context;
+  const results: (string | null)[] = [];
+  for (const service of configuration.hasAuth ? [null, 'payment' as const] : [null])
+    for (const traceId of model.listTraces()) results.push(await compareTrace(context, traceId, service));
+  results.push(await compareSearch(context, false), await compareHolds(context));
+  return results.find((pending) => pending !== null) ?? null;
+}
+
+async function readStatus({ deployment }: Context, url: string): Promise<ClusterStatus | null> {
+  const { status, text } = await deployment.request('/api/v1/cluster', { url });
+  return status === 200 ? (JSON.parse(text) as ClusterStatus) : null;
+}
+
+/** Waits until the running nodes of each cell have a leader among them, and have all applied the same log. */
+export async function waitForReplication(context: Context): Promise<void> {
+  for (const cell of context.deployment.cells)
+    await waitUntil(context, async () => {
+      const nodes = cell.nodes.filter(isRunning);
+      const statuses = await Promise.all(nodes.map(({ http }) => readStatus(context, http)));
+      const lastIndex = Math.max(...statuses.map((status) => status?.lastIndex ?? 0));
+      const isReplicated = statuses.every(
+        (status, at) =>
+          status?.appliedIndex === lastIndex &&
+          nodes.some(({ id }) => id === status.leader) &&
+          !status.members.some(({ id, uncopied }) => id === nodes[at]?.id && (uncopied?.spans ?? 0) > 0),
+      );
+      return isReplicated ? null : `the nodes of cell ${cell.name} have not applied the same log`;
+    });
+}
+
+/** The Parquet files must contain every span from an earlier hour, and no deleted or expired span. */
+export async function compareArchiveFiles(context: Context): Promise<string | null> {
+  const { configuration, corruption, deployment, model } = context;
+  if (!configuration.hasArchive) return null;
+  const [written, recorded] = [new Set<string>(), new Set<string>()];
+  for (const cell of deployment.cells) {
+    const archivedTo = (await readStatus(context, deployment.urlOf(cell)))?.archive?.archivedTo ?? 0;
+    for (const { spanIds, epoch, lastIndex } of await cell.archive.list())
+      for (const spanId of spanIds) {
+        written.add(spanId);
+        if (lastIndex <= archivedTo || cell.archive.inheritedEpochs.has(epoch)) recorded.add(spanId);
+      }
+  }
+  for (const span of model.spans) {
+    const { archive, spanId, state, traceId } = span;
+    // The log can outlive the archive, and a hold can be placed after the file has expired.
+    const isDue = state === 'stored' && archive !== null && model.hour < archive.keptUntil;
+    if (isDue && !recorded.has(spanId)) return `${formatSpan(span)} is not in the archive`;
+    const mustBeGone = (state === 'deleted' || state === 'expired') && corruption?.affects(traceId) !== true;
+    if (mustBeGone && written.has(spanId)) return `the ${state} ${formatSpan(span)} is in the archive`;
+  }
+  return null;
+}
+
+/** Checks that no file in the directory contains deleted or redacted data. */
+export async function checkDirectory({ configuration, model }: Context, directory: string): Promise<void> {
+  if (!existsSync(directory)) return;
+  const forbidden = new Map<string, string>();
+  for (const span of model.spans) {
+    if (span.state === 'deleted') forbidden.set(span.marker, `the deleted ${formatSpan(span)}`);
+    for (const secret of listSecrets(span, configuration)) forbidden.set(secret, `the redacted value ${secret}`);
+  }
+  const [found] = await wordsStored(directory, [...forbidden.keys()]);
+  check(found === undefined, `${directory} contains ${forbidden.get(found ?? '')}`);
+}
+
+/** Waits until the gateway, if there is one, reaches every cell again. */
+export async function waitForGateway(context: Context): Promise<void> {
+  await waitUntil(context, async () => {
+    const response = await context.deployment.request('/api/v1/traces?limit=1');
+    return response.status === 200 ? null : `a search fails with ${formatResponse(response)}`;
+  });
+}

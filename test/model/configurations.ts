@@ -1,0 +1,119 @@
+/** The configurations of the model-based test. A sequence draws one option from each dimension. */
+import type { SeededRandom } from '../support/seeded-random.ts';
+import { pickWeighted } from './weighted.ts';
+
+export interface Configuration {
+  /** The number of nodes in each cell. Several cells run behind a gateway. */
+  readonly cells: readonly number[];
+  readonly mode: 'cp' | 'ap';
+  readonly hasArchive: boolean;
+  readonly hasProofs: boolean;
+  /** `--retention`. */
+  readonly retentionHours: number;
+  /** `--archive-keep`, by service. */
+  readonly keepDays: Readonly<Record<string, number>>;
+  /** `--redact-hash user.id` and `--redact password`. */
+  readonly redactsAttributes: boolean;
+  readonly redactsPrompts: boolean;
+  readonly hasAuth: boolean;
+}
+
+interface Option {
+  readonly weight: number;
+  readonly set: Partial<Configuration>;
+  /** Receives the result of the earlier dimensions. */
+  readonly requires?: (configuration: Configuration) => boolean;
+}
+
+const defaults: Configuration = {
+  cells: [1],
+  mode: 'cp',
+  hasArchive: false,
+  hasProofs: false,
+  retentionHours: Infinity,
+  keepDays: {},
+  redactsAttributes: false,
+  redactsPrompts: false,
+  hasAuth: false,
+};
+
+const hasArchive = (configuration: Configuration): boolean => configuration.hasArchive;
+
+/** The clock moves in whole hours, and no age that it can produce is close to a retention period (see `stepsHours`). */
+export const dimensions: Readonly<Record<string, Readonly<Record<string, Option>>>> = {
+  topology: {
+    'one-node': { weight: 10, set: {} },
+    'three-nodes': { weight: 4, set: { cells: [3] } },
+    'two-cells': { weight: 5, set: { cells: [1, 1] } },
+    'three-nodes-and-a-cell': { weight: 1, set: { cells: [3, 1] } },
+  },
+  mode: {
+    cp: { weight: 3, set: {} },
+    ap: { weight: 2, set: { mode: 'ap' } },
+  },
+  archive: {
+    none: { weight: 1, set: {} },
+    plain: { weight: 3, set: { hasArchive: true } },
+    proofs: { weight: 2, set: { hasArchive: true, hasProofs: true } },
+  },
+  retention: {
+    forever: { weight: 1, set: {} },
+    '150m': { weight: 6, set: { retentionHours: 2.5 } },
+  },
+  keep: {
+    forever: { weight: 1, set: {} },
+    uniform: { weight: 1, set: { keepDays: { '*': 10 } }, requires: hasArchive },
+    'by-service': { weight: 2, set: { keepDays: { payment: 400, '*': 10 } }, requires: hasArchive },
+  },
+  redaction: {
+    none: { weight: 3, set: {} },
+    attributes: { weight: 2, set: { redactsAttributes: true } },
+    prompts: { weight: 1, set: { redactsPrompts: true } },
+    both: { weight: 1, set: { redactsAttributes: true, redactsPrompts: true } },
+  },
+  auth: {
+    none: { weight: 3, set: {} },
+    tokens: { weight: 2, set: { hasAuth: true } },
+  },
+};
+
+/** Returns a configuration, and its options as `dimension=option`. */
+export function drawConfiguration(random: SeededRandom): { configuration: Configuration; labels: string[] } {
+  let configuration = defaults;
+  const labels: string[] = [];
+  for (const [dimension, options] of Object.entries(dimensions)) {
+    const [name, { set }] = pickWeighted(random, options, ({ weight, requires }) =>
+      requires?.(configuration) === false ? 0 : weight,
+    );
+    configuration = { ...configuration, ...set };
+    labels.push(`${dimension}=${name}`);
+  }
+  return { configuration, labels };
+}
+
+export interface NodePaths {
+  readonly archive: string;
+  readonly duckdb: string;
+  readonly hashKey: string;
+  readonly auth: string;
+}
+
+/** Returns the environment variables that give a node this configuration. */
+export function toEnvironment(configuration: Configuration, paths: NodePaths): Record<string, string> {
+  const { mode, retentionHours, keepDays } = configuration;
+  const keep = Object.entries(keepDays).map(([service, days]) => `${service}=${days}d`);
+  return {
+    QUORATE_MODE: mode,
+    ...(configuration.hasArchive && { QUORATE_ARCHIVE: paths.archive, QUORATE_DUCKDB: paths.duckdb }),
+    ...(configuration.hasProofs && { QUORATE_ARCHIVE_PROOFS: 'true' }),
+    ...(retentionHours < Infinity && { QUORATE_RETENTION: `${retentionHours * 60}m` }),
+    ...(keep.length > 0 && { QUORATE_ARCHIVE_KEEP: keep.join(',') }),
+    ...(configuration.redactsAttributes && {
+      QUORATE_REDACT: 'password',
+      QUORATE_REDACT_HASH: 'user.id',
+      QUORATE_REDACT_KEY_FILE: paths.hashKey,
+    }),
+    ...(configuration.redactsPrompts && { QUORATE_REDACT_PROMPTS: 'true' }),
+    ...(configuration.hasAuth && { QUORATE_AUTH: paths.auth }),
+  };
+}

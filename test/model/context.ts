@@ -1,0 +1,64 @@
+/** What operations and checks share during one sequence. */
+import { setTimeout as delay } from 'node:timers/promises';
+import type { SeededRandom } from '../support/seeded-random.ts';
+import { hangTimeoutMs } from '../support/timeouts.ts';
+import type { Configuration } from './configurations.ts';
+import type { CommandResult, Deployment, HttpResponse } from './deployment.ts';
+import type { Model, Snapshot } from './model.ts';
+
+/** An archive file in which a bit is flipped. */
+export interface Corruption {
+  readonly path: string;
+  readonly original: Buffer;
+  /** Whether the archived spans of the trace may be unreadable until the file is repaired. */
+  readonly affects: (traceId: string) => boolean;
+}
+
+export interface Backup {
+  /** One directory for each cell. */
+  readonly directories: readonly string[];
+  readonly snapshot: Snapshot;
+}
+
+export interface Context {
+  readonly configuration: Configuration;
+  readonly deployment: Deployment;
+  readonly model: Model;
+  /** Each step has its own generator, so a change to one operation does not alter the draws of later steps. */
+  random: SeededRandom;
+  corruption: Corruption | null;
+  backup: Backup | null;
+  /** Adds a detail to the description of the current step. */
+  describe(detail: string): void;
+  /** Counts a situation for the summary, which shows what the sequences really covered. */
+  cover(situation: string): void;
+}
+
+/** The deployment broke a promise. */
+export class Violation extends Error {}
+
+export function check(condition: boolean, message: string): asserts condition {
+  if (!condition) throw new Violation(message);
+}
+
+export const formatResponse = ({ status, text }: HttpResponse): string => `${status} ${text.slice(0, 600)}`;
+
+export function checkStatus(response: HttpResponse, expected: number, what: string): void {
+  check(response.status === expected, `${what}: expected status ${expected}, got ${formatResponse(response)}`);
+}
+
+export function checkSuccess({ code, output }: CommandResult, what: string): void {
+  check(code === 0, `${what} exited with ${code}: ${output}`);
+}
+
+/** Polls until `findPending` returns null. Any other result describes what has not happened yet. */
+export async function waitUntil({ deployment }: Context, findPending: () => Promise<string | null>): Promise<void> {
+  const deadlineMs = performance.now() + hangTimeoutMs;
+  for (let pauseMs = 25; ; pauseMs = Math.min(400, 2 * pauseMs)) {
+    const pending = await findPending();
+    check(deployment.crashes.length === 0, deployment.crashes.join('\n'));
+    if (pending === null) return;
+    check(performance.now() < deadlineMs, `still true after ${hangTimeoutMs / 1_000} s: ${pending}`);
+    await delay(pauseMs);
+  }
+}

@@ -1,0 +1,244 @@
+/** The real processes of one sequence: their clock, their HTTP API and the command line. */
+import { execFile } from 'node:child_process';
+import { once } from 'node:events';
+import { appendFileSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { LocalGateway } from '../../cluster/local-gateway.ts';
+import { LocalNode } from '../../cluster/local-node.ts';
+import { freePort, freePorts } from '../../cluster/local-ports.ts';
+import type { LocalProcess } from '../../cluster/local-process.ts';
+import { type HttpAnswer, HttpClient } from '../support/http.ts';
+import { testHashKey, testToken, tokenEntry, writeAuthFile } from '../support/secrets.ts';
+import { hangTimeoutMs } from '../support/timeouts.ts';
+import { ArchiveDirectory } from './archive-files.ts';
+import { type Configuration, toEnvironment } from './configurations.ts';
+
+export interface Programs {
+  readonly quorate: string;
+  readonly duckdb: string;
+}
+
+export interface Cell {
+  readonly name: string;
+  readonly archive: ArchiveDirectory;
+  nodes: readonly LocalNode[];
+}
+
+const clients = {
+  admin: tokenEntry('admin', ['admin', 'read', 'metrics']),
+  writer: tokenEntry('writer', ['write']),
+  gateway: tokenEntry('gateway', ['write', 'read']),
+  reader: tokenEntry('reader', ['read']),
+  'payment-admin': tokenEntry('payment-admin', ['admin', 'read'], { services: ['payment'] }),
+};
+export type Client = keyof typeof clients | 'anonymous';
+
+export interface HttpRequest {
+  /** The default is `Deployment.url`. */
+  readonly url?: string;
+  readonly method?: 'DELETE';
+  /** Sent as JSON with POST. */
+  readonly body?: object;
+  readonly accept?: string;
+  readonly client?: Client;
+}
+
+/** The status is 0 if the connection failed. */
+export interface HttpResponse extends HttpAnswer {
+  readonly text: string;
+}
+
+export interface CommandResult {
+  readonly code: number;
+  readonly stdout: string;
+  /** Both stdout and stderr. */
+  readonly output: string;
+}
+
+const hourMs = 3_600_000;
+const host = '127.0.0.1';
+const preload = new URL('preload.ts', import.meta.url).href;
+
+export const isRunning = ({ process }: LocalProcess): boolean => process !== null;
+
+export class Deployment {
+  readonly directory: string;
+  readonly cells: Cell[] = [];
+  /** Describes each process that ended although the test did not stop it. */
+  readonly crashes: string[] = [];
+  readonly #configuration: Configuration;
+  readonly #programs: Programs;
+  readonly #startMs = Math.ceil(Date.now() / hourMs) * hourMs;
+  readonly #clients = new Map<string, HttpClient>();
+  #offsetMs = this.#startMs - Date.now();
+  #gateway: LocalGateway | null = null;
+  #turn = 0;
+
+  constructor(directory: string, configuration: Configuration, programs: Programs) {
+    this.directory = directory;
+    this.#configuration = configuration;
+    this.#programs = programs;
+  }
+
+  get nodes(): LocalNode[] {
+    return this.cells.flatMap(({ nodes }) => nodes);
+  }
+
+  /** The address that clients use now: the gateway, or a running node. */
+  get url(): string {
+    return this.#gateway?.http ?? this.#pick(this.nodes);
+  }
+
+  get nowMs(): number {
+    return Date.now() + this.#offsetMs;
+  }
+
+  get #processes(): LocalProcess[] {
+    return [...this.nodes, ...(this.#gateway === null ? [] : [this.#gateway])];
+  }
+
+  /** Returns the address of a running node of the cell. */
+  urlOf(cell: Cell): string {
+    return this.#pick(cell.nodes);
+  }
+
+  #pick(nodes: readonly LocalNode[]): string {
+    const running = nodes.filter(isRunning);
+    return running[this.#turn % running.length]?.http ?? '';
+  }
+
+  /** Sends the following requests to the next node of each cell. */
+  rotate(): void {
+    this.#turn += 1;
+  }
+
+  log(line: string): void {
+    appendFileSync(join(this.directory, 'log'), `${line}\n`);
+  }
+
+  async start(): Promise<void> {
+    const path = (name: string): string => join(this.directory, name);
+    writeFileSync(path('hash.key'), testHashKey);
+    writeAuthFile(path('auth.json'), { tokens: Object.values(clients) });
+    for (const client of ['admin', 'gateway']) writeFileSync(path(`${client}.token`), testToken(client));
+    for (const [index, size] of this.#configuration.cells.entries()) {
+      const name = String.fromCodePoint(97 + index);
+      const archive = new ArchiveDirectory(path(`archive-${name}`));
+      const paths = { duckdb: this.#programs.duckdb, hashKey: path('hash.key'), auth: path('auth.json') };
+      const environment = toEnvironment(this.#configuration, { ...paths, archive: archive.path });
+      const ports = await freePorts(size);
+      const cluster = ports.map(({ peer }, at) => `n${at + 1}=${host}:${peer}`).join(',');
+      const nodes = ports.map(
+        ({ grpc, http, peer }, at) =>
+          new LocalNode({
+            ...this.#observe(`${name}/n${at + 1}`),
+            id: `n${at + 1}`,
+            data: path(`${name}-n${at + 1}`),
+            grpc: `${host}:${grpc}`,
+            http: `${host}:${http}`,
+            peer: `${host}:${peer}`,
+            members: { cluster },
+            environment,
+          }),
+      );
+      this.cells.push({ name, archive, nodes });
+    }
+    await this.launch(this.nodes);
+    if (this.cells.length === 1) return;
+
+    const cells = this.cells.map(({ name, nodes }) => ({ name, state: 'write', urls: nodes.map(({ http }) => http) }));
+    writeFileSync(path('cells.json'), JSON.stringify({ cells }));
+    const auth = ['--auth', path('auth.json'), '--token-file', path('gateway.token')];
+    this.#gateway = new LocalGateway({
+      ...this.#observe('gateway'),
+      id: 'gateway',
+      behind: ['--cells', path('cells.json'), ...(this.#configuration.hasAuth ? auth : [])],
+      http: `${host}:${await freePort()}`,
+      grpc: `${host}:${await freePort()}`,
+    });
+    await this.launch([this.#gateway]);
+  }
+
+  #observe(name: string): {
+    onLine: (id: string, line: string) => void;
+    onDeath: (process: LocalProcess, end: string) => void;
+  } {
+    return {
+      onLine: (_, line) => this.log(`${name}: ${line}`),
+      onDeath: ({ lastLines }, end) => void this.crashes.push(`${name} crashed (${end}):\n${lastLines.join('\n')}`),
+    };
+  }
+
+  get #clockEnvironment(): Record<string, string> {
+    return { NODE_OPTIONS: `--import=${preload}`, CLOCK_OFFSET_MS: String(this.#offsetMs) };
+  }
+
+  /** Starts the processes and waits until they are ready. */
+  async launch(processes: readonly LocalProcess[]): Promise<void> {
+    for (const process of processes) {
+      process.program = this.#programs.quorate;
+      process.environment = { ...process.environment, ...this.#clockEnvironment };
+      process.spawn();
+    }
+    await Promise.all(processes.map((process) => process.waitUntilReady(hangTimeoutMs)));
+  }
+
+  /** Replaces the stopped nodes of a cell with one node that has the ID and addresses of `node`, and the given directory. */
+  async continueAlone(cell: Cell, node: LocalNode, data: string): Promise<void> {
+    cell.nodes = [new LocalNode({ ...node.options, data, members: { cluster: `${node.id}=${node.peer}` } })];
+    await this.launch(cell.nodes);
+  }
+
+  async stop(): Promise<void> {
+    for (const client of this.#clients.values()) client.close();
+    await Promise.all(this.#processes.map((process) => process.kill()));
+  }
+
+  /** Moves every clock forward to this many minutes after the start of the given hour, unless it is later already. */
+  async setClock(hour: number, minutes = 0): Promise<void> {
+    const offsetMs = this.#startMs + hour * hourMs + minutes * 60_000 - Date.now();
+    if (offsetMs <= this.#offsetMs) return;
+    this.#offsetMs = offsetMs;
+    const updates = this.#processes.map(async ({ process, ended }) => {
+      if (process === null) return;
+      process.send(offsetMs);
+      await Promise.race([once(process, 'message'), ended]);
+    });
+    await Promise.all(updates);
+  }
+
+  async request(path: string, request: HttpRequest = {}): Promise<HttpResponse> {
+    const { url = this.url, body, method = body === undefined ? 'GET' : 'POST', accept, client = 'admin' } = request;
+    const headers = {
+      ...(body !== undefined && { 'content-type': 'application/json' }),
+      ...(accept !== undefined && { accept }),
+      ...(this.#configuration.hasAuth && client !== 'anonymous' && { authorization: `Bearer ${testToken(client)}` }),
+    };
+    const http = this.#clients.get(url) ?? new HttpClient(url);
+    this.#clients.set(url, http);
+    const content = body === undefined ? {} : { body: Buffer.from(JSON.stringify(body)) };
+    const response = await http
+      .send({ method, path, headers, ...content, timeoutMs: hangTimeoutMs })
+      .catch((error: unknown) => ({ status: 0, headers: {}, body: Buffer.from(String(error)) }));
+    const text = response.body.toString();
+    if (method !== 'GET') this.log(`${method} ${url}${path}: ${response.status} ${text}`);
+    return { ...response, text };
+  }
+
+  /** Runs `quorate` as the administrator. */
+  run(...args: readonly string[]): Promise<CommandResult> {
+    const inherited = Object.entries(process.env).filter(([name]) => !name.startsWith('QUORATE_'));
+    const env = {
+      ...Object.fromEntries(inherited),
+      ...this.#clockEnvironment,
+      ...(this.#configuration.hasAuth && { QUORATE_TOKEN_FILE: join(this.directory, 'admin.token') }),
+    };
+    return new Promise((resolve) => {
+      execFile(this.#programs.quorate, args, { env, timeout: hangTimeoutMs }, (error, stdout, stderr) => {
+        const result = { code: error === null ? 0 : Number(error.code ?? -1), stdout, output: stdout + stderr };
+        this.log(`quorate ${args.join(' ')}: exit code ${result.code}\n${result.output}`);
+        resolve(result);
+      });
+    });
+  }
+}

@@ -1,0 +1,90 @@
+/** `make model`: runs one sequence of the model-based system test (`SEED=n`) or many (`SEEDS=n`). Exits with 1 if any fails. */
+import { randomInt } from 'node:crypto';
+import { availableParallelism } from 'node:os';
+import { parseArgs } from 'node:util';
+import { dimensions } from './configurations.ts';
+import { operations } from './operations.ts';
+import { installDuckDb, packageBuild } from './programs.ts';
+import { runSequence, type SequenceResult } from './sequence.ts';
+
+const { values } = parseArgs({
+  options: {
+    seed: { type: 'string' },
+    seeds: { type: 'string' },
+    from: { type: 'string' },
+    jobs: { type: 'string' },
+    without: { type: 'string' },
+    'keep-going': { type: 'boolean', default: false },
+  },
+});
+
+function parseCount(name: 'seed' | 'seeds' | 'from' | 'jobs'): number | undefined {
+  const text = values[name];
+  if (text !== undefined && !/^[1-9]\d{0,8}$/.test(text))
+    throw new Error(`--${name} must be a positive integer, got "${text}"`);
+  return text === undefined ? undefined : Number(text);
+}
+
+/** Names in `expected` are listed even if they never occurred. */
+function printCounts(title: string, names: readonly string[], expected: readonly string[]): void {
+  const counts = new Map(expected.map((name) => [name, 0]));
+  for (const name of names.toSorted()) counts.set(name, (counts.get(name) ?? 0) + 1);
+  console.log(`\n${title}`);
+  for (const [name, count] of counts) console.log(`${String(count).padStart(6)}  ${name}`);
+}
+
+function printCoverage(results: readonly SequenceResult[]): void {
+  const options = Object.entries(dimensions).flatMap(([name, of]) => Object.keys(of).map((one) => `${name}=${one}`));
+  const collect = (select: (result: SequenceResult) => Iterable<string>): string[] =>
+    results.flatMap((result) => [...select(result)]);
+  printCounts(
+    'Sequences by configuration',
+    collect(({ labels }) => labels),
+    options,
+  );
+  printCounts(
+    'Completed operations',
+    collect(({ completed }) => completed),
+    Object.keys(operations),
+  );
+  printCounts(
+    'Sequences by situation reached',
+    collect(({ situations }) => situations),
+    [],
+  );
+}
+
+const replayed = parseCount('seed');
+const first = replayed ?? parseCount('from') ?? randomInt(1, 100_000_000);
+const count = replayed === undefined ? (parseCount('seeds') ?? 10) : 1;
+const without = values.without?.split(',') ?? [];
+for (const name of without)
+  if (!(name in operations)) throw new Error(`unknown operation "${name}": use ${Object.keys(operations).join(', ')}`);
+const programs = { quorate: process.env['PROGRAM'] || packageBuild(), duckdb: await installDuckDb() };
+const results: SequenceResult[] = [];
+const failed: number[] = [];
+let next = first;
+
+async function work(): Promise<void> {
+  while (next < first + count && (failed.length === 0 || values['keep-going'])) {
+    const seed = next++;
+    const result = await runSequence(seed, {
+      programs,
+      without,
+      ...(replayed !== undefined && { onStep: console.log }),
+    });
+    results.push(result);
+    if (result.failure !== null) failed.push(seed);
+    console.log(result.failure === null ? `seed ${seed} passed` : `\n${result.failure}\n`);
+  }
+}
+
+await Promise.all(Array.from({ length: parseCount('jobs') ?? availableParallelism() }, work));
+if (replayed === undefined) {
+  printCoverage(results);
+  console.log(
+    `\n${results.length - failed.length} of ${results.length} sequences passed (seeds ${first} to ${next - 1})`,
+  );
+  if (failed.length > 0) console.log(`failed seeds: ${failed.join(' ')}`);
+}
+process.exitCode = failed.length > 0 ? 1 : 0;

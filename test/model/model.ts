@@ -1,0 +1,122 @@
+/**
+ * What a deployment must contain, according to the manual. The model knows nothing about nodes, cells or files: every
+ * configuration makes the same promises. Time is counted in whole hours.
+ */
+import type { Configuration } from './configurations.ts';
+import type { Span } from './workload.ts';
+
+/**
+ * - `stored`: must be readable.
+ * - `unknown`: may be readable. Only a restore produces this state.
+ * - `expired`: must become unreadable.
+ * - `deleted`: must be unreadable now, and must eventually leave every file.
+ */
+type SpanState = 'stored' | 'unknown' | 'expired' | 'deleted';
+
+export interface ModelSpan extends Span {
+  state: SpanState;
+  readonly storedHour: number;
+  /** Whether a search without the archive must find the span. */
+  isInLog: boolean;
+  /** The earliest and the latest hour at which the archive drops the span. Null until it is archived. */
+  archive: { keptUntil: number; goneFrom: number } | null;
+}
+
+/** The part of the model that a backup captures. */
+export interface Snapshot {
+  readonly hour: number;
+  readonly spans: ReadonlySet<ModelSpan>;
+  readonly holds: ReadonlySet<string>;
+  readonly deleted: ReadonlySet<string>;
+}
+
+export class Model {
+  readonly spans: ModelSpan[] = [];
+  readonly deleted = new Set<string>();
+  holds = new Set<string>();
+  hour = 0;
+  readonly #configuration: Configuration;
+
+  constructor(configuration: Configuration) {
+    this.#configuration = configuration;
+  }
+
+  /** Returns the IDs of the traces that have a span that satisfies the predicate. */
+  listTraces(predicate: (span: ModelSpan) => boolean = () => true): string[] {
+    return [...new Set(this.spans.filter(predicate).map(({ traceId }) => traceId))];
+  }
+
+  isWithinRetention({ storedHour }: ModelSpan): boolean {
+    return this.hour - storedHour < this.#configuration.retentionHours;
+  }
+
+  export(spans: readonly Span[]): void {
+    for (const span of spans) {
+      const state = this.deleted.has(span.traceId) ? 'deleted' : 'stored';
+      this.spans.push({ ...span, state, storedHour: this.hour, isInLog: true, archive: null });
+    }
+  }
+
+  /** A deletion removes whole traces, including spans that arrive later. */
+  delete(traceIds: readonly string[]): void {
+    for (const traceId of traceIds) this.deleted.add(traceId);
+    for (const span of this.spans) if (this.deleted.has(span.traceId)) span.state = 'deleted';
+  }
+
+  hold(traceId: string): void {
+    this.holds.add(traceId);
+  }
+
+  release(traceId: string): void {
+    this.holds.delete(traceId);
+    this.#expire();
+  }
+
+  advance(hours: number): void {
+    this.hour += hours;
+    if (this.#configuration.hasArchive)
+      for (const span of this.spans.filter(({ archive }) => archive === null))
+        span.archive = {
+          keptUntil: this.#computeExpiry(span, ({ state }) => state === 'stored'),
+          goneFrom: span.state === 'unknown' ? Infinity : this.#computeExpiry(span, () => true),
+        };
+    this.#expire();
+  }
+
+  snapshot(): Snapshot {
+    return { hour: this.hour, spans: new Set(this.spans), holds: new Set(this.holds), deleted: new Set(this.deleted) };
+  }
+
+  /** Deletions and archived spans survive a restore. `holds` are the holds in force afterward. */
+  restore(backup: Snapshot, holds: ReadonlySet<string>): void {
+    for (const span of this.spans.filter(({ state }) => state !== 'deleted')) {
+      if (span.archive === null && !backup.spans.has(span)) span.state = 'unknown';
+      // A hold that was released after the backup can return. Files that are newer than the backup need not expire.
+      const isHeldAgain = holds.has(span.traceId) && !this.holds.has(span.traceId);
+      const isInNewerFile = span.archive !== null && span.storedHour >= backup.hour;
+      if (span.state === 'expired' && (isHeldAgain || isInNewerFile)) span.state = 'unknown';
+      if (span.archive !== null && isInNewerFile) span.archive.goneFrom = Infinity;
+      if (!backup.spans.has(span)) span.isInLog = false;
+    }
+    this.holds = new Set(holds);
+    this.#expire();
+  }
+
+  /** The spans of a trace that arrive in the same hour are kept for the longest period of any of their services. */
+  #computeExpiry(span: ModelSpan, counts: (other: ModelSpan) => boolean): number {
+    const { keepDays } = this.#configuration;
+    const days = this.spans
+      .filter((other) => other.traceId === span.traceId && other.storedHour === span.storedHour && counts(other))
+      .map(({ service }) => keepDays[service] ?? keepDays['*'] ?? Infinity);
+    return span.storedHour + 24 * Math.max(0, ...days);
+  }
+
+  #expire(): void {
+    for (const span of this.spans) {
+      span.isInLog &&= this.isWithinRetention(span);
+      if (span.state === 'deleted' || this.holds.has(span.traceId) || span.isInLog) continue;
+      if (this.hour >= (span.archive?.goneFrom ?? 0) && !this.isWithinRetention(span)) span.state = 'expired';
+      else if (span.state === 'stored' && this.hour >= (span.archive?.keptUntil ?? 0)) span.state = 'unknown';
+    }
+  }
+}

@@ -1,0 +1,76 @@
+/** The operations of the model-based test. After each one, everything that clients can read is compared with the model. */
+import type { Context } from './context.ts';
+import { isRunning } from './deployment.ts';
+import {
+  deleteByCondition,
+  deleteById,
+  deleteDuringOutage,
+  deleteHeldInOneCell,
+  deleteUnreplicated,
+} from './operations/deletion.ts';
+import { backUp, recover, restore } from './operations/disaster.ts';
+import { crash, flipBit, killNode, repairFile, restartNode } from './operations/faults.ts';
+import {
+  attemptWithoutRights,
+  expire,
+  exportSpans,
+  hold,
+  listHoldable,
+  listProvable,
+  prove,
+  release,
+  searchArchive,
+} from './operations/traces.ts';
+
+export interface Operation {
+  readonly weight: number;
+  /** The operation is drawn only while all of these hold. */
+  readonly requires?: readonly ((context: Context) => boolean)[];
+  /** Acts on the deployment, checks the immediate result, and updates the model. */
+  readonly run: (context: Context) => Promise<void>;
+}
+
+const hasArchive = ({ configuration }: Context): boolean => configuration.hasArchive;
+const hasProofs = ({ configuration }: Context): boolean => configuration.hasProofs;
+const hasAuth = ({ configuration }: Context): boolean => configuration.hasAuth;
+const isAp = ({ configuration }: Context): boolean => configuration.mode === 'ap';
+const hasCells = ({ deployment }: Context): boolean => deployment.cells.length > 1;
+const hasReplicas = ({ deployment }: Context): boolean => deployment.nodes.length > deployment.cells.length;
+const isAllUp = ({ deployment }: Context): boolean => deployment.nodes.every(isRunning);
+const isCorrupt = ({ corruption }: Context): boolean => corruption !== null;
+const hasBackup = ({ backup }: Context): boolean => backup !== null;
+const hasHolds = ({ model }: Context): boolean => model.holds.size > 0;
+const hasArchived = ({ model }: Context): boolean =>
+  model.spans.some((span) => span.state === 'stored' && span.archive);
+const canHold = (context: Context): boolean => hasArchive(context) && listHoldable(context).length > 0;
+const canProve = (context: Context): boolean => hasProofs(context) && listProvable(context).length > 0;
+const not =
+  (predicate: (context: Context) => boolean) =>
+  (context: Context): boolean =>
+    !predicate(context);
+
+export const operations = {
+  export: { weight: 10, run: exportSpans },
+  expire: { weight: 14, run: expire },
+  hold: { weight: 10, requires: [canHold], run: hold },
+  release: { weight: 4, requires: [hasHolds], run: release },
+  'search-archive': { weight: 3, requires: [hasArchived], run: searchArchive },
+  prove: { weight: 4, requires: [canProve, not(isCorrupt)], run: prove },
+  'attempt-without-rights': { weight: 3, requires: [hasAuth], run: attemptWithoutRights },
+
+  'delete-by-id': { weight: 6, run: deleteById },
+  'delete-by-condition': { weight: 8, run: deleteByCondition },
+  'delete-held-in-one-cell': { weight: 4, requires: [hasCells, canHold], run: deleteHeldInOneCell },
+  'delete-during-outage': { weight: 3, requires: [hasCells], run: deleteDuringOutage },
+  'delete-unreplicated': { weight: 6, requires: [isAp, hasReplicas, not(hasCells), isAllUp], run: deleteUnreplicated },
+
+  'back-up': { weight: 6, run: backUp },
+  restore: { weight: 6, requires: [hasBackup, not(isCorrupt)], run: restore },
+  recover: { weight: 4, requires: [hasReplicas, not(isCorrupt)], run: recover },
+
+  crash: { weight: 2.5, run: crash },
+  'kill-node': { weight: 6, requires: [hasReplicas, isAllUp], run: killNode },
+  'restart-node': { weight: 10, requires: [not(isAllUp)], run: restartNode },
+  'flip-bit': { weight: 6, requires: [hasArchived, not(isCorrupt)], run: flipBit },
+  'repair-file': { weight: 10, requires: [isCorrupt], run: repairFile },
+} satisfies Record<string, Operation>;

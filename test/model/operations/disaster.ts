@@ -1,0 +1,112 @@
+/** Backup, restore and recovery. Deletions, holds and the archive must survive them. */
+import { mkdtempSync } from 'node:fs';
+import { join } from 'node:path';
+import type { LocalNode } from '../../../cluster/local-node.ts';
+import { checkDirectory, compareReads, listHolds, waitForGateway, waitForReplication } from '../checks.ts';
+import { check, checkSuccess, type Context, waitUntil } from '../context.ts';
+import { type Cell, isRunning } from '../deployment.ts';
+import { formatTrace } from '../workload.ts';
+import { settle } from './traces.ts';
+
+const createDirectory = ({ deployment }: Context, prefix: string): string =>
+  mkdtempSync(join(deployment.directory, `${prefix}-`));
+
+/** Backs up every cell. Each backup must lose its deleted traces, even if it has a gap and cannot be continued. */
+export async function backUp(context: Context): Promise<void> {
+  const { backup, deployment, model } = context;
+  await waitForReplication(context);
+  const directories: string[] = [];
+  for (const [index, cell] of deployment.cells.entries()) {
+    let directory = backup?.directories[index] ?? createDirectory(context, 'backup');
+    let result = await deployment.run('backup', '--url', deployment.urlOf(cell), '--to', directory);
+    const mayHaveGap = backup !== null && model.hour - backup.snapshot.hour > context.configuration.retentionHours;
+    if (result.code !== 0 && mayHaveGap) {
+      context.cover('backup has a gap');
+      await checkDirectory(context, directory);
+      directory = createDirectory(context, 'backup');
+      result = await deployment.run('backup', '--url', deployment.urlOf(cell), '--to', directory);
+    }
+    checkSuccess(result, 'backup');
+    await checkDirectory(context, directory);
+    directories.push(directory);
+  }
+  context.backup = { directories, snapshot: model.snapshot() };
+}
+
+/** Checks that the holds are in force in the cell, and returns all of its holds. */
+async function checkHoldsKept(context: Context, cell: Cell, required: ReadonlySet<string>): Promise<Set<string>> {
+  if (!context.configuration.hasArchive) return new Set();
+  const holds = await listHolds(context, cell);
+  check(holds !== null, `cell ${cell.name} cannot list its holds`);
+  const lost = [...required].filter((traceId) => !holds.has(traceId));
+  check(lost.length === 0, `cell ${cell.name} has lost the holds on ${lost.map(formatTrace).join(' ')}`);
+  if (required.size > 0) context.cover('holds survive a disaster');
+  return holds;
+}
+
+/** Replaces the cluster of a cell with one stopped node, and takes over the archive. Until then, the archive must not change. */
+async function continueAlone(
+  context: Context,
+  cell: Cell,
+  { node, data, beforeTakeover }: { node: LocalNode; data: string; beforeTakeover: () => Promise<unknown> },
+): Promise<void> {
+  const { configuration, deployment } = context;
+  const listing = cell.archive.listAllFiles();
+  await deployment.continueAlone(cell, node, data);
+  if (!configuration.hasArchive) return;
+  await beforeTakeover();
+  check(cell.archive.listAllFiles() === listing, `cell ${cell.name} changed the archive before it took it over`);
+  await cell.archive.markInherited();
+  const result = await deployment.run('archive', 'take-over', '--yes', '--url', deployment.urlOf(cell));
+  checkSuccess(result, 'archive take-over');
+}
+
+/** Loses every disk, and restores the last backup of each cell. */
+export async function restore(context: Context): Promise<void> {
+  const { backup, deployment, model } = context;
+  check(backup !== null, 'there is no backup');
+  const { directories, snapshot } = backup;
+  context.describe(`the backup of hour ${snapshot.hour}`);
+  const hasLaterDeletions = model.deleted.size > snapshot.deleted.size;
+  if (hasLaterDeletions) context.cover('restore with later deletions');
+  if (model.hour > snapshot.hour) context.cover('restore of a backup from an earlier hour');
+  await waitForReplication(context);
+  const holds = new Set<string>();
+  for (const [index, cell] of deployment.cells.entries()) {
+    const data = createDirectory(context, 'restored');
+    const list = `${data}.deletions`;
+    if (hasLaterDeletions)
+      checkSuccess(await deployment.run('deletions', '--export', list, '--url', deployment.urlOf(cell)), 'deletions');
+    await Promise.all(cell.nodes.map((node) => node.kill()));
+    const [node] = cell.nodes;
+    check(node !== undefined, 'a cell has a node');
+    const args = ['--from', directories[index] ?? '', '--data', data, '--id', node.id];
+    checkSuccess(
+      await deployment.run('restore', ...args, ...(hasLaterDeletions ? ['--deletions', list] : [])),
+      'restore',
+    );
+    const required = snapshot.holds.intersection(model.holds);
+    await continueAlone(context, cell, { node, data, beforeTakeover: () => checkHoldsKept(context, cell, required) });
+    for (const traceId of await checkHoldsKept(context, cell, required)) holds.add(traceId);
+  }
+  model.restore(snapshot, holds);
+  await waitForGateway(context);
+  await settle(context);
+}
+
+/** Loses two disks of three, and continues with the third. Nothing may be lost, because it has the whole log. */
+export async function recover(context: Context): Promise<void> {
+  const { deployment, model, random } = context;
+  const cell = random.pick(deployment.cells.filter(({ nodes }) => nodes.length > 1));
+  const survivor = random.pick(cell.nodes.filter(isRunning));
+  context.describe(`from ${survivor.id}`);
+  await waitForReplication(context);
+  await Promise.all(cell.nodes.map((node) => node.kill()));
+  const cluster = cell.nodes.map(({ id, peer }) => `${id}=${peer}`).join(',');
+  checkSuccess(await deployment.run('recover', '--data', survivor.data, '--cluster', cluster, '--yes'), 'recover');
+  const beforeTakeover = async (): Promise<void> => {
+    await checkHoldsKept(context, cell, model.holds);
+    await waitUntil(context, () => compareReads(context));
+  };
+  await continueAlone(context, cell, { node: survivor, data: survivor.data, beforeTakeover });
+}

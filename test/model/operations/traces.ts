@@ -1,0 +1,153 @@
+/** Exports, searches, holds, proofs and the passage of time. */
+import { writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { compareArchiveFiles, compareReads, compareSearch, waitForReplication } from '../checks.ts';
+import { check, checkStatus, checkSuccess, type Context, formatResponse, waitUntil } from '../context.ts';
+import { drawSpan, drawTraceId, formatTrace, type Span, toExportRequest } from '../workload.ts';
+
+export const holdsPath = '/api/v1/cluster/holds';
+
+/** One archive period, more than `--retention`, and more than the short and the long `--archive-keep` rule. */
+const stepsHours = [1, 1, 3, 3, 3, 3, 12 * 24, 12 * 24, 12 * 24, 500 * 24];
+
+export const drawNewTrace = ({ model, random }: Context, offset = 0): string =>
+  drawTraceId(random, model.listTraces().length + offset + 1);
+
+/** Exports the spans in one request, and retries as an OTLP exporter does. */
+export async function send(context: Context, spans: readonly Span[], url: string): Promise<void> {
+  const { deployment, model } = context;
+  const body = toExportRequest(spans, deployment.nowMs);
+  const deleted = spans.filter(({ traceId }) => model.deleted.has(traceId)).length;
+  await waitUntil(context, async () => {
+    const response = await deployment.request('/v1/traces', { url, body, client: 'writer' });
+    if (response.status === 503 || response.status === 0) return `the export fails with ${formatResponse(response)}`;
+    checkStatus(response, 200, 'export');
+    const { partialSuccess } = JSON.parse(response.text) as { partialSuccess?: { rejectedSpans?: string } };
+    const rejected = Number(partialSuccess?.rejectedSpans ?? 0);
+    check(rejected === deleted, `${deleted} spans belong to deleted traces, but the response is ${response.text}`);
+    return null;
+  });
+  if (deleted > 0) context.cover('export to a deleted trace');
+  model.export(spans);
+}
+
+/** Sends spans of new and existing traces in two requests, so that a trace can be split across cells. */
+export async function exportSpans(context: Context): Promise<void> {
+  const { configuration, deployment, model, random } = context;
+  const known = model.listTraces();
+  const traceIds = Array.from({ length: random.between(2, 3) }, (_, index) => drawNewTrace(context, index));
+  if (known.length > 0) traceIds.push(random.pick(known));
+  // With per-service rules, only the gateway can keep a trace whole. Otherwise the test picks the cells, to be repeatable.
+  const isRouted = deployment.cells.length === 1 || Object.keys(configuration.keepDays).length > 1;
+  for (const isFirst of [true, false]) {
+    const spans = traceIds.filter(() => isFirst || random.below(3) > 0).map((traceId) => drawSpan(random, traceId));
+    const cell = isRouted || random.below(4) === 0 ? null : random.pick(deployment.cells);
+    if (spans.length === 0) continue;
+    const names = spans.map(({ traceId, service }) => `${formatTrace(traceId)}:${service}`);
+    context.describe(`[${names.join(' ')}]${cell === null ? '' : ` to cell ${cell.name}`}`);
+    await send(context, spans, cell === null ? deployment.url : deployment.urlOf(cell));
+  }
+  if (configuration.mode === 'ap') await waitForReplication(context);
+}
+
+/** Moves the clock of the model and the deployment, without waiting for the work that becomes due. */
+export async function skipTime(context: Context, hours = context.random.pick(stepsHours)): Promise<void> {
+  const { deployment, model } = context;
+  context.describe(`+${hours}h`);
+  await waitForReplication(context);
+  model.advance(hours);
+  await deployment.setClock(model.hour);
+}
+
+/** Waits until archiving and expiry have caught up with the clock. */
+export async function settle(context: Context): Promise<void> {
+  const { deployment, model } = context;
+  // Both wait for one more minute of the log. Small steps provide it, and keep every age far from `--retention`.
+  let minutes = 0;
+  await waitUntil(context, async () => {
+    minutes = Math.min(minutes + 1.1, 20);
+    await deployment.setClock(model.hour, minutes);
+    // The cheap comparisons come first.
+    return (await compareArchiveFiles(context)) ?? (await compareSearch(context, false)) ?? compareReads(context);
+  });
+  await deployment.setClock(model.hour, minutes + 1.1);
+  for (const span of model.spans) {
+    if (span.state === 'expired') context.cover('span expired');
+    if (span.state !== 'stored' || span.archive === null || span.isInLog) continue;
+    context.cover(model.hour < span.archive.keptUntil ? 'span only in the archive' : 'span kept only by a hold');
+  }
+}
+
+export async function expire(context: Context): Promise<void> {
+  await skipTime(context);
+  await settle(context);
+}
+
+export async function searchArchive(context: Context): Promise<void> {
+  await waitUntil(context, () => compareSearch(context, true));
+}
+
+/** Returns the stored traces that are not held and not in a corrupt file. */
+export const listHoldable = ({ corruption, model }: Context): string[] =>
+  model
+    .listTraces(({ state }) => state === 'stored')
+    .filter((traceId) => !model.holds.has(traceId) && corruption?.affects(traceId) !== true);
+
+export async function hold(context: Context): Promise<void> {
+  // The oldest traces are the first to need their hold.
+  const traceId = context.random.pickSkewed(listHoldable(context));
+  context.describe(formatTrace(traceId));
+  checkStatus(await context.deployment.request(holdsPath, { body: { traceId, ticket: 'case 1' } }), 200, 'hold');
+  context.model.hold(traceId);
+}
+
+export async function release(context: Context): Promise<void> {
+  const traceId = context.random.pick([...context.model.holds]);
+  context.describe(formatTrace(traceId));
+  checkStatus(await context.deployment.request(`${holdsPath}/${traceId}`, { method: 'DELETE' }), 200, 'release');
+  context.model.release(traceId);
+}
+
+/** Returns the traces whose spans are all stored in archive files that have not expired. */
+export function listProvable({ model }: Context): string[] {
+  const others = model.listTraces(
+    ({ state, archive }) => state !== 'stored' || model.hour >= (archive?.keptUntil ?? 0),
+  );
+  return model.listTraces().filter((traceId) => !others.includes(traceId));
+}
+
+/** A proof must verify, and must contain every span of the trace, whichever cell has it. */
+export async function prove(context: Context): Promise<void> {
+  const { deployment, model, random } = context;
+  const traceId = random.pick(listProvable(context));
+  context.describe(formatTrace(traceId));
+  const save = async (name: string, ...args: string[]): Promise<string> => {
+    const result = await deployment.run(...args, '--url', deployment.url);
+    checkSuccess(result, args.join(' '));
+    writeFileSync(join(deployment.directory, name), result.stdout);
+    return join(deployment.directory, name);
+  };
+  const checkpoint = await save('checkpoint', 'checkpoint');
+  const proof = await save('proof', 'trace', 'prove', traceId);
+  const result = await deployment.run('proof', 'verify', proof, '--checkpoint', checkpoint);
+  checkSuccess(result, 'proof verify');
+  const spans = model.spans.filter((span) => span.traceId === traceId).length;
+  const shown = result.stdout.match(/\bwork\b/g)?.length;
+  check(shown === spans, `the proof shows ${shown} of ${spans} spans: ${result.stdout}`);
+}
+
+/** Clients without full administrator rights cannot delete, hold or release. The model does not change. */
+export async function attemptWithoutRights(context: Context): Promise<void> {
+  const { deployment, model, random } = context;
+  const client = random.pick(['anonymous', 'reader', 'writer', 'payment-admin'] as const);
+  const traceId = random.pick(model.holds.size > 0 ? [...model.holds] : model.listTraces());
+  context.describe(`${client} on ${formatTrace(traceId)}`);
+  const requests = [
+    ['/api/v1/deletions', { body: { traceId } }],
+    ['/api/v1/deletions/found', { body: { where: 'service:cart' } }],
+    [holdsPath, { body: { traceId, ticket: 'case 2' } }],
+    [`${holdsPath}/${traceId}`, { method: 'DELETE' }],
+  ] as const;
+  for (const [path, request] of requests)
+    checkStatus(await deployment.request(path, { ...request, client }), client === 'anonymous' ? 401 : 403, path);
+}

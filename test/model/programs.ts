@@ -1,0 +1,28 @@
+/** Locates the programs that the model-based test runs. */
+import { cpSync, mkdtempSync, rmSync, symlinkSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { duckDb } from '../interop/duckdb.ts';
+
+const root = join(import.meta.dirname, '../..');
+
+/** Returns the path of DuckDB, which a deletion by condition needs to search the archive. It is installed on first use. */
+export const installDuckDb = (): Promise<string> =>
+  duckDb((reason) => {
+    throw new Error(reason);
+  });
+
+/**
+ * Copies the output of `make build` into a temporary package, and returns its command. It starts much faster than the sources,
+ * and changes to the checkout do not affect a run in progress.
+ */
+export function packageBuild(): string {
+  const directory = mkdtempSync(join(tmpdir(), 'quorate-model-build-'));
+  process.on('exit', () => rmSync(directory, { recursive: true, force: true }));
+  for (const name of ['bin/quorate', 'lib', 'package.json'])
+    cpSync(join(root, name), join(directory, name), { recursive: true });
+  symlinkSync(process.execPath, join(directory, 'lib/node'));
+  // The compile cache is keyed by path, so a shared one would grow with every run.
+  process.env['NODE_COMPILE_CACHE'] = join(directory, 'cache');
+  return join(directory, 'bin/quorate');
+}

@@ -1,0 +1,15 @@
+/** Weighted random choice from a table. */
+import type { SeededRandom } from '../support/seeded-random.ts';
+
+/** Returns the name and value of a row, with a probability proportional to its weight. */
+export function pickWeighted<Row>(
+  random: SeededRandom,
+  table: Readonly<Record<string, Row>>,
+  weigh: (row: Row) => number,
+): [string, Row] {
+  const rows = Object.entries(table);
+  let remaining = random.fraction() * rows.reduce((sum, [, row]) => sum + weigh(row), 0);
+  const picked = rows.find(([, row]) => (remaining -= weigh(row)) < 0);
+  if (picked === undefined) throw new RangeError('no row has a positive weight');
+  return picked;
+}

@@ -1,0 +1,103 @@
+/** The spans that the model-based test exports, and the conditions by which it deletes them. */
+import type { SeededRandom } from '../support/seeded-random.ts';
+import type { Configuration } from './configurations.ts';
+
+export interface Span {
+  readonly traceId: string;
+  readonly spanId: string;
+  readonly service: string;
+  readonly attributes: Readonly<Record<string, string>>;
+  /** A random word that occurs in this span only. It identifies the span's data in files. */
+  readonly marker: string;
+}
+
+const services = ['payment', 'cart', 'search'];
+const users = ['user-ada', 'user-bob', 'user-eve'];
+/** `gen_ai.task.input` is written by OpenLLMetry. No SDK uses the last name. */
+const promptKeys = ['gen_ai.input.messages', 'gen_ai.task.input', 'agent.scratchpad'];
+
+const drawHex = (random: SeededRandom, bytes: number): string => random.bytes(bytes).toString('hex');
+/** Uses letters only, so that no redaction rule takes it for a number. */
+const drawWord = (random: SeededRandom): string =>
+  Array.from({ length: 16 }, () => String.fromCodePoint(random.pick([65, 97]) + random.below(26))).join('');
+
+/** Trace IDs start with their number, which is how reports refer to them. */
+export const drawTraceId = (random: SeededRandom, number: number): string =>
+  String(number).padStart(3, '0') + drawHex(random, 15).slice(1);
+export const formatTrace = (traceId: string): string => `t${Number(traceId.slice(0, 3))}`;
+
+export function drawSpan(random: SeededRandom, traceId: string): Span {
+  const marker = drawWord(random);
+  const span = { traceId, spanId: drawHex(random, 8), service: random.pick(services), marker };
+  if (random.below(6) === 0) {
+    const call = { 'gen_ai.operation.name': 'chat', 'gen_ai.request.model': 'model-1' };
+    return { ...span, attributes: { ...call, [random.pick(promptKeys)]: marker } };
+  }
+  const attributes = {
+    invoice: marker,
+    ...(random.below(3) > 0 && { 'user.id': random.pick(users) }),
+    ...(random.below(4) === 0 && { password: drawWord(random) }),
+    // A leaked token, either at the start of a value or beyond the part that a search examines.
+    ...(random.below(6) === 0 && { body: `${'. '.repeat(random.pick([0, 10_000]))}tok_${drawHex(random, 12)}` }),
+  };
+  return { ...span, attributes };
+}
+
+/** Whether the original value of this attribute must never be stored. */
+export function isRedacted(key: string, { redactsAttributes, redactsPrompts }: Configuration): boolean {
+  return (redactsAttributes && ['user.id', 'password'].includes(key)) || (redactsPrompts && promptKeys.includes(key));
+}
+
+/** Returns the values of the span that must never be stored. */
+export const listSecrets = ({ attributes }: Span, configuration: Configuration): string[] =>
+  Object.entries(attributes).flatMap(([key, value]) => (isRedacted(key, configuration) ? [value] : []));
+
+/** Returns an OTLP JSON export request. */
+export function toExportRequest(spans: readonly Span[], nowMs: number): object {
+  const toList = (attributes: Span['attributes']): object[] =>
+    Object.entries(attributes).map(([key, stringValue]) => ({ key, value: { stringValue } }));
+  const times = { startTimeUnixNano: `${nowMs - 10}000000`, endTimeUnixNano: `${nowMs}000000` };
+  return {
+    resourceSpans: spans.map(({ traceId, spanId, service, attributes }) => ({
+      resource: { attributes: toList({ 'service.name': service }) },
+      scopeSpans: [{ spans: [{ traceId, spanId, name: 'work', kind: 2, ...times, attributes: toList(attributes) }] }],
+    })),
+  };
+}
+
+export interface Condition {
+  readonly where: string;
+  /** Receives the span as it was sent, before redaction. */
+  readonly matches: (span: Span) => boolean;
+  /** Redaction may have made the condition impossible to evaluate, so the deletion may report that it is incomplete. */
+  readonly mayBeIncomplete: boolean;
+}
+
+/** Each row builds a condition that is likely to match the given span. */
+export const conditions: Readonly<Record<string, (sample: Span, configuration: Configuration) => Condition>> = {
+  user: ({ attributes: { 'user.id': user = 'user-ada' } }) => ({
+    where: `user.id=${user}`,
+    matches: ({ attributes }) => attributes['user.id'] === user,
+    mayBeIncomplete: false,
+  }),
+  'user-and-service': ({ service, attributes: { 'user.id': user = 'user-bob' } }) => ({
+    where: `{service:${service} user.id=${user}}`,
+    matches: (span) => span.service === service && span.attributes['user.id'] === user,
+    mayBeIncomplete: false,
+  }),
+  'user-pattern': (_, { redactsAttributes }) => ({
+    where: 'user.id=/user-e.*/',
+    matches: ({ attributes }) => attributes['user.id'] === 'user-eve',
+    mayBeIncomplete: redactsAttributes,
+  }),
+  invoice: ({ marker }, { redactsPrompts }) => ({
+    where: `invoice=${marker}`,
+    matches: ({ attributes }) => attributes['invoice'] === marker,
+    mayBeIncomplete: redactsPrompts,
+  }),
+  'leaked-token': (_, { redactsPrompts }) => ({
+    where: 'body=/tok_[0-9a-f]{24}/',
+    matches: ({ attributes }) => 'body' in attributes,
+    mayBeIncomplete: redactsPrompts,
+  }),
+};

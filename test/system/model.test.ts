@@ -1,0 +1,13 @@
+/** A few sequences of the model-based system test (docs/testing.md). `make model` runs any number of them. */
+import { expect, test } from 'vitest';
+import { thisVersion } from '../../cluster/local-process.ts';
+import { installDuckDb } from '../model/programs.ts';
+import { runSequence } from '../model/sequence.ts';
+
+const seeds = [1, 2, 3, 4];
+
+test.each(seeds)('the deployment matches the model throughout sequence %i', async (seed) => {
+  const programs = { quorate: process.env['PROGRAM'] || thisVersion, duckdb: await installDuckDb() };
+  const { failure } = await runSequence(seed, { programs });
+  if (failure !== null) expect.fail(failure);
+});
