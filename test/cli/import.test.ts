@@ -1,7 +1,7 @@
 /** `quorate import` as a user runs it: it is stopped, and goes on; the cluster is away, and comes back. */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { mkdtempSync, readdirSync, statSync, writeFileSync } from 'node:fs';
+import { mkdtempSync, readFileSync, readdirSync, statSync, writeFileSync } from 'node:fs';
 import { createServer, type Server } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
@@ -110,6 +110,18 @@ test('a file that was replaced is sent whole, and one that has grown from where 
   expect(await sent(['a', 'b', 'c', 'd', 'e'])).toEqual(['d', 'e']);
   expect(await sent(['a', 'b'])).toEqual(['a', 'b']);
   expect(await sent(['x', 'y', 'z'])).toEqual(['x', 'y', 'z']);
+});
+
+test('a resumed import fails if the interrupted one skipped something', async () => {
+  vi.stubEnv('XDG_STATE_HOME', state);
+  const { url } = await cluster();
+  const path = write('damaged.json', ['a', 'b']);
+  writeFileSync(path, `{"name":"no trace"}\n${readFileSync(path, 'utf8')}`);
+  const { size: bytes, mtimeMs: changedAtMs } = statSync(path);
+  vi.spyOn(process.stderr, 'write').mockReturnValue(true);
+  await new ImportRun(url, 'c1').files([{ path, bytes, changedAtMs, isFile: true }]);
+  const { code, stdout } = await run(['import', path, '--url', url], { XDG_STATE_HOME: state });
+  expect([code, stdout]).toEqual([1, expect.stringContaining('interrupted import skipped')]);
 });
 
 test('it waits for a busy cluster, and names what is not taken', async () => {

@@ -45,6 +45,9 @@ interface Place {
 }
 const start: Place = { pieces: 0, checksum: 0 };
 
+/** A checkpoint. `hasLosses` lets a resumed import fail for what an interrupted one skipped. */
+type Checkpoint<Position> = Position & { readonly hasLosses?: boolean };
+
 const counted = (number: number | string, what: string): string =>
   `${number} ${what}${String(number) === '1' ? '' : 's'}`;
 
@@ -54,8 +57,13 @@ export class ImportRun {
   readonly #bar = new ProgressBar();
   readonly #sender: SpanSender;
   readonly #others = new Map<string, number>();
+  readonly #warnings = new Map<string, number>();
   readonly #notes: { write(): void; remove(): void }[] = [];
   #faults = 0;
+  /** Pieces that could not be translated. */
+  #unreadable = 0;
+  #source: RunningStore | null = null;
+  #hadLosses = false;
   #goesOn = false;
   /** When a wait for the cluster was told last. */
   #toldAtMs = -Infinity;
@@ -79,10 +87,10 @@ export class ImportRun {
   async #file(file: File, progress: (bytes: number) => void): Promise<void> {
     const { path, bytes, changedAtMs, isFile } = file;
     const name = path === '-' ? 'The standard input' : path;
-    const note = this.#note<Place>(path === '-' ? path : resolve(path));
-    const before = note.read() ?? start;
+    const note = this.#note<Checkpoint<Place>>(path === '-' ? path : resolve(path));
+    const before: Checkpoint<Place> = note.read() ?? start;
     if (isFile && before.bytes === bytes && before.changedAtMs === changedAtMs) {
-      this.#goesOn = true;
+      this.#resume(before);
       return;
     }
     let place = start;
@@ -107,10 +115,10 @@ export class ImportRun {
         }
         const reached: Place = { pieces: place.pieces + 1, checksum: crc32(piece.bytes, place.checksum) };
         place = reached;
-        if (reached.pieces > before.pieces) await pending.add(piece, () => note.reached(reached));
+        if (reached.pieces > before.pieces) await pending.add(piece, () => note.reached(this.#checkpoint(reached)));
         else if (reached.pieces === before.pieces) {
           if (reached.checksum !== before.checksum) break;
-          this.#goesOn = true;
+          this.#resume(before);
         }
       }
     } catch (error) {
@@ -129,23 +137,25 @@ export class ImportRun {
     await pending.flush();
     if (place.pieces === 0 && fault.count === 0) this.#tell(`${name} is empty.`);
     await this.#sender.add([], () => {
-      note.reached({ ...place, ...(isFile ? { bytes, changedAtMs } : {}) });
+      note.reached(this.#checkpoint({ ...place, ...(isFile ? { bytes, changedAtMs } : {}) }));
       note.write();
     });
   }
 
   async store(store: RunningStore, from: string, lastMs: number): Promise<void> {
     const { name } = store;
-    const note = this.#note<Period>(from);
+    const note = this.#note<Checkpoint<Period>>(from);
     const before = note.read();
     const nowMs = Date.now();
     // Some clocks are ahead.
     const whole = { fromMs: nowMs - lastMs, toMs: nowMs + hourMs };
     // Newer traces can still get spans, so the next import asks for them again.
     const sureMs = nowMs - hourMs;
-    this.#goesOn = before !== null;
+    this.#source = store;
+    if (before !== null) this.#resume(before);
     const fault = this.#faultsOf(name);
     const pending = new Together(async (pieces, then) => this.#send(pieces, fault, then));
+    let reportedGaps = 0;
     for (const period of periodsLeft(whole, before)) {
       const isNewer = before !== null && period.toMs === whole.toMs;
       const done = async (downToMs: number): Promise<void> => {
@@ -156,12 +166,26 @@ export class ImportRun {
           whole.toMs - downToMs,
           whole.toMs - whole.fromMs,
         );
-        if (!isNewer) note.reached({ fromMs: downToMs, toMs: sureMs });
-        else if (downToMs === period.fromMs) note.reached({ fromMs: before.fromMs, toMs: sureMs });
+        for (const gap of [...store.gaps].slice(reportedGaps)) fault('', gap);
+        reportedGaps = store.gaps.size;
+        if (!isNewer) note.reached(this.#checkpoint({ fromMs: downToMs, toMs: sureMs }));
+        else if (downToMs === period.fromMs) note.reached(this.#checkpoint({ fromMs: before.fromMs, toMs: sureMs }));
       };
       for await (const piece of store.traces(period, done)) await pending.add(piece, () => undefined);
     }
-    for (const gap of store.gaps) fault('', gap);
+  }
+
+  #resume({ hasLosses = false }: Checkpoint<object>): void {
+    this.#goesOn = true;
+    this.#hadLosses ||= hasLosses;
+  }
+
+  #checkpoint<Position extends object>(position: Position): Checkpoint<Position> {
+    return { ...position, hasLosses: this.#hasLosses };
+  }
+
+  get #hasLosses(): boolean {
+    return this.#hadLosses || this.#faults + this.#sender.rejected.size > 0;
   }
 
   /** Ends the process after a signal. */
@@ -185,13 +209,26 @@ export class ImportRun {
     process.stdout.write(
       spans === 0
         ? `Nothing was sent to ${this.#url}.${rest}\n`
-        : `${counted(spans, 'span')} of ${counted(traces, 'trace')} were sent to ${this.#url}.${rest}\n`,
+        : `${counted(spans, 'span')} of ${counted(traces, 'trace')} ${spans === 1 ? 'was' : 'were'} sent to ${this.#url}.${rest}\n`,
     );
+    if (this.#source !== null) {
+      const { name, counts } = this.#source;
+      const skipped = counts.missing + this.#unreadable;
+      process.stdout.write(
+        `Found ${counted(counts.found, 'trace')} in ${name}: ${counts.found - skipped} imported, ${skipped} skipped.\n`,
+      );
+    }
+    if (this.#hadLosses)
+      process.stdout.write(
+        'The interrupted import skipped some data. Run the command again to retry everything and list what is missing.\n',
+      );
+    for (const [warning, warnedSpans] of this.#warnings)
+      process.stdout.write(`Warning: ${counted(warnedSpans, 'span')} had ${warning}.\n`);
     for (const [reason, rejectedSpans] of rejected)
       process.stdout.write(`Rejected: ${counted(rejectedSpans, 'span')}, because ${clean(reason)}.\n`);
     for (const [signal, exports] of this.#others)
       process.stdout.write(`Left out: ${counted(exports, 'export')} with ${signal}. Quorate stores traces.\n`);
-    if (this.#faults + rejected.size > 0) process.exitCode = 1;
+    if (this.#hasLosses) process.exitCode = 1;
   }
 
   #note<Kept extends object>(source: string): Note<Kept> {
@@ -212,11 +249,15 @@ export class ImportRun {
           translated.push(translate([piece]));
         } catch (reason) {
           if (!(reason instanceof PieceError)) throw reason;
+          this.#unreadable += 1;
           fault(piece.where, reason.message);
         }
       }
     }
-    for (const { rejected, others } of translated) {
+    for (const { rejected, others, warnings, truncated } of translated) {
+      for (const traceId of truncated)
+        fault(`trace ${traceId}`, 'Jaeger truncated this trace, so part of it is missing');
+      for (const [warning, spans] of warnings) count(this.#warnings, warning, spans);
       for (const [reason, spans] of rejected) count(this.#sender.rejected, reason, spans);
       for (const [signal, exports] of others) count(this.#others, signal, exports);
     }

@@ -11,16 +11,20 @@ interface Tag {
   readonly type?: string;
   readonly value?: unknown;
 }
-interface Process {
-  readonly serviceName?: string;
+interface Tagged {
   readonly tags?: readonly Tag[] | null;
+  /** With `--es.tags-as-fields`, Jaeger stores tags here, with `@` in place of each dot. */
+  readonly tag?: Readonly<Record<string, unknown>> | null;
+}
+interface Process extends Tagged {
+  readonly serviceName?: string;
 }
 interface Reference {
   readonly refType?: string;
   readonly traceID: string;
   readonly spanID: string;
 }
-export interface JaegerSpan {
+export interface JaegerSpan extends Tagged {
   readonly traceID: string;
   readonly spanID: string;
   readonly parentSpanID?: string;
@@ -28,7 +32,6 @@ export interface JaegerSpan {
   readonly references?: readonly Reference[] | null;
   readonly startTime: string | number;
   readonly duration?: string | number;
-  readonly tags?: readonly Tag[] | null;
   readonly logs?: readonly { readonly timestamp: string | number; readonly fields?: readonly Tag[] | null }[] | null;
   readonly processID?: string;
   /** In place of `processID`, where spans are stored one by one. */
@@ -63,7 +66,7 @@ export function otlpOfJaeger({ spans, processes }: JaegerTrace): JsonObject[] {
   >();
   for (const span of spans) {
     const process = span.process ?? processes?.[span.processID ?? ''] ?? {};
-    const tags = new Tags(span.tags ?? []);
+    const tags = new Tags(listTags(span));
     const scope = { name: tags.takeText(scopeTags.name), version: tags.takeText(scopeTags.version) };
     const key = JSON.stringify([span.processID ?? process, scope]);
     const group = groups.get(key) ?? { resource: resourceOf(process), scope, spans: new Array<JsonValue>() };
@@ -76,15 +79,25 @@ export function otlpOfJaeger({ spans, processes }: JaegerTrace): JsonObject[] {
   }));
 }
 
-function resourceOf({ serviceName = '', tags }: Process): JsonObject {
-  const service = storedService(serviceName);
+const listTags = ({ tags, tag }: Tagged): Tag[] => [
+  ...(tags ?? []),
+  ...Object.entries(tag ?? {}).map(([key, value]) => ({ key: key.replaceAll('@', '.'), value })),
+];
+
+/** Jaeger puts this warning on one span of a trace that exceeds its `max_trace_size`. */
+export const isMarkedTruncated = ({ warnings }: JaegerSpan): boolean =>
+  warnings?.some((text) => /showing first \d+ spans only/.test(text)) === true;
+
+function resourceOf(process: Process): JsonObject {
+  const service = storedService(process.serviceName ?? '');
   const name = service === '' ? [] : [attributeOf({ key: 'service.name', value: service })];
-  return { attributes: [...name, ...(tags ?? []).map(attributeOf)] };
+  return { attributes: [...name, ...listTags(process).map(attributeOf)] };
 }
 
 function otlpSpan(span: JaegerSpan, tags: Tags): JsonObject {
   const movedNs = clockMoveOf(span.warnings ?? []);
   const startNs = nsOf(span.startTime) - movedNs;
+  const endNs = startNs + parseDurationNs(span.duration ?? 0);
   const traceId = span.traceID.padStart(32, '0');
   const links = (span.references ?? []).map((one) => ({
     isChild: one.refType !== 'FOLLOWS_FROM',
@@ -106,7 +119,7 @@ function otlpSpan(span: JaegerSpan, tags: Tags): JsonObject {
     name: span.operationName ?? '',
     kind: Math.max(kind, 0),
     startTimeUnixNano: String(startNs),
-    endTimeUnixNano: String(startNs + nsOf(span.duration ?? 0)),
+    endTimeUnixNano: String(endNs < 0n ? 0n : endNs),
     status: statusOf(tags),
     attributes: [
       ...tags.left.map(attributeOf),
@@ -181,6 +194,13 @@ function nsOf(us: string | number): bigint {
   const text = String(us);
   if (!/^\d{1,17}$/.test(text)) throw new SyntaxError('a time must be a whole number of microseconds');
   return BigInt(text) * nsPerUs;
+}
+
+/** Jaeger writes the duration of a span that ends before it starts as an unsigned 64-bit integer. */
+function parseDurationNs(us: string | number): bigint {
+  const text = String(us);
+  const signed = /^-?\d{1,20}$/.test(text) ? BigInt.asIntN(64, BigInt(text)) : 0n;
+  return signed < 0n ? signed * nsPerUs : nsOf(us);
 }
 
 /** A number without a type is an integer if it is whole. */

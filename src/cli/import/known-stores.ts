@@ -1,8 +1,10 @@
 /** How the traces of a running Jaeger, Tempo, Zipkin or Quorate are found and read. */
-import { WireError, WireReader } from '../../otlp/wire.ts';
+import { z } from 'zod';
+import { tagOf, WireError, WireReader, wireTypes } from '../../otlp/wire.ts';
 import type { Piece } from './read-pieces.ts';
 import { JsonSplitter } from './split-json.ts';
 import { jsonIn, type StoreClient } from './store-client.ts';
+import { walk } from './to-otlp.ts';
 
 /** ms since 1970. */
 export interface Period {
@@ -35,6 +37,20 @@ const pageTraces = 1_000;
 const protobuf = 'application/protobuf';
 const everything = async (): Promise<readonly null[]> => [null];
 
+const quoratePage = z.object({
+  traces: z.array(z.object({ traceId: z.string() })),
+  next: z.string().nullable(),
+  expired: z.boolean().optional(),
+});
+/** Tempo omits empty fields, so only its strictness tells this from the JSON error of a proxy. */
+const tempoResult = z.union([
+  z.object({ traces: z.array(z.object({ traceID: z.string() })) }),
+  z.strictObject({ metrics: z.unknown().optional(), traces: z.null().optional() }),
+]);
+const zipkinResult = z.array(z.array(z.object({ traceId: z.string() })));
+const jaegerResult = <Item>(item: z.ZodType<Item>) =>
+  z.object({ data: z.array(item).nullable(), errors: z.array(z.never()).nullish() });
+
 /** The program that answers, or null if it is none of the four. Quorate also answers as the others. */
 export async function knownStore(client: StoreClient, onGap: OnGap): Promise<Store | null> {
   for (const probe of [quorate, tempo, zipkin, jaeger]) {
@@ -45,17 +61,21 @@ export async function knownStore(client: StoreClient, onGap: OnGap): Promise<Sto
 }
 
 async function quorate(client: StoreClient, onGap: OnGap): Promise<Store | null> {
-  const status = jsonIn((await client.ask('/api/v1/cluster')).body) as { readonly clusterId?: string } | null;
+  const status = jsonIn((await client.ask('/api/v1/cluster')).body) as {
+    readonly clusterId?: string;
+    readonly archive?: { readonly files: number } | null;
+  } | null;
   if (status?.clusterId === undefined) return null;
+  const hasArchive = (status.archive?.files ?? 0) > 0;
   /** A large trace has several pages. Messages behind one another are one. */
   const read = async (id: string): Promise<Piece | null> => {
     const pages: Buffer[] = [];
     for (let path: string | undefined = `/api/v1/traces/${id}`; path !== undefined;) {
-      const answer = await client.ask(path, 'application/x-protobuf');
-      if (answer.status !== 200) return null;
+      const answer = await client.get(path, 'application/x-protobuf');
+      if (answer === null) return null;
       pages.push(answer.body);
-      if (answer.headers.get('quorate-partial')?.includes('expired') === true)
-        onGap(`has only a part of trace ${id}: the rest has expired`);
+      const missing = (answer.headers.get('quorate-partial')?.split(/\s*,\s*/) ?? []).filter((why) => why !== 'page');
+      if (missing.length > 0) onGap(`returned only part of trace ${id} (${missing.join(', ')})`);
       path = /<([^>]*)>\s*;\s*rel="?next"?/.exec(answer.headers.get('link') ?? '')?.[1];
     }
     return pieceOf(id, 'protobuf', Buffer.concat(pages));
@@ -74,10 +94,8 @@ async function quorate(client: StoreClient, onGap: OnGap): Promise<Store | null>
       };
       for (let after: string | null = ''; after !== null;) {
         const query = new URLSearchParams({ ...range, ...(after === '' ? {} : { after }) });
-        const page = (await client.json(`/api/v1/traces?${String(query)}`)) as {
-          readonly traces: readonly { readonly traceId: string }[];
-          readonly next: string | null;
-        };
+        const { value: page } = await client.list(`/api/v1/traces?${String(query)}`, quoratePage);
+        if (page.expired === true && hasArchive) onGap('has older traces in its archive, which cannot be imported');
         found.push(...page.traces.map(({ traceId: id }) => ({ id, read: () => read(id) })));
         after = page.next;
       }
@@ -90,10 +108,14 @@ async function tempo(client: StoreClient, onGap: OnGap): Promise<Store | null> {
   const { status, body } = await client.ask('/api/echo');
   if (status !== 200 || body.toString().trim() !== 'echo') return null;
   const read = async (id: string): Promise<Piece | null> => {
-    const newer = await client.body(`/api/v2/traces/${id}`, protobuf);
-    if (newer !== null && isPartial(newer)) onGap(`shows only a part of trace ${id}, which is too large for it`);
-    const trace = newer ?? (await client.body(`/api/traces/${id}`, protobuf));
-    return trace === null || trace.length === 0 ? null : pieceOf(id, 'protobuf', trace);
+    const newer = await client.get(`/api/v2/traces/${id}`, protobuf);
+    const response = newer ?? (await client.get(`/api/traces/${id}`, protobuf));
+    if (response === null) return null;
+    const { trace, isPartial } = newer === null ? { trace: response.body, isPartial: false } : unwrapTrace(newer.body);
+    if (isPartial || response.status === 206) onGap(`returned only part of trace ${id}`);
+    // Tempo can list a trace and then return it without spans.
+    const walked = walk(trace);
+    return walked?.spanCount === 0 && walked.rejected.count === 0 ? null : pieceOf(id, 'protobuf', trace);
   };
   return {
     name: 'Tempo',
@@ -103,10 +125,8 @@ async function tempo(client: StoreClient, onGap: OnGap): Promise<Store | null> {
     find: async (_, { fromMs, toMs }, limit) => {
       const period = { start: String(Math.floor(fromMs / 1_000)), end: String(Math.ceil(toMs / 1_000)) };
       const query = new URLSearchParams({ q: '{}', ...period, limit: String(limit), spss: '1' });
-      const answer = (await client.json(`/api/search?${String(query)}`)) as {
-        readonly traces?: readonly { readonly traceID: string }[];
-      } | null;
-      return (answer?.traces ?? []).map(({ traceID: id }) => ({ id, read: () => read(id) }));
+      const { value } = await client.list(`/api/search?${String(query)}`, tempoResult);
+      return (value.traces ?? []).map(({ traceID: id }) => ({ id, read: () => read(id) }));
     },
   };
 }
@@ -119,10 +139,13 @@ async function zipkin(client: StoreClient): Promise<Store | null> {
     hasPages: false,
     leastMs: 1,
     find: async (_, { fromMs, toMs }, limit) => {
-      const traces = await client.json(`/api/v2/traces?endTs=${toMs}&lookback=${toMs - fromMs}&limit=${limit}`);
-      return (traces as readonly (readonly { readonly traceId: string }[])[]).map((spans) =>
-        held(spans[0]?.traceId ?? '', Buffer.from(JSON.stringify(spans))),
+      const { body } = await client.list(
+        `/api/v2/traces?endTs=${toMs}&lookback=${toMs - fromMs}&limit=${limit}`,
+        zipkinResult,
       );
+      // The schema drops the fields that it does not name.
+      const traces = jsonIn(body) as z.infer<typeof zipkinResult>;
+      return traces.map((spans) => held(spans[0]?.traceId ?? '', Buffer.from(JSON.stringify(spans))));
     },
   };
 }
@@ -132,7 +155,7 @@ async function jaeger(client: StoreClient): Promise<Store | null> {
   if (answer === null || typeof answer !== 'object' || !('data' in answer)) return null;
   return {
     name: 'Jaeger',
-    services: async () => ((await client.json('/api/services')) as { readonly data: string[] | null }).data ?? [],
+    services: async () => (await client.list('/api/services', jaegerResult(z.string()))).value.data ?? [],
     hasPages: false,
     leastMs: 1,
     find: async (service, { fromMs, toMs }, limit) => {
@@ -144,11 +167,16 @@ async function jaeger(client: StoreClient): Promise<Store | null> {
         // Otherwise Jaeger moves spans by what it takes for the difference of two clocks.
         raw: 'true',
       });
+      const { body, value } = await client.list(
+        `/api/traces?${String(query)}`,
+        jaegerResult(z.object({ traceID: z.string() })),
+      );
+      // The original text is imported, because parsing rounds 64-bit integers.
       const splitter = new JsonSplitter();
-      const body = (await client.body(`/api/traces?${String(query)}`)) ?? Buffer.alloc(0);
-      return [...splitter.add(body), ...splitter.end()].flatMap(({ text }) => {
-        const id = /"traceID":\s*"(\w+)"/.exec(text.toString('latin1', 0, 4_096))?.[1];
-        return id === undefined ? [] : [held(id, text)];
+      const texts = [...splitter.add(body), ...splitter.end()];
+      return (value.data ?? []).map(({ traceID: id }, at) => {
+        const { text, fault } = texts[at] ?? {};
+        return text === undefined || fault !== null ? { id, read: async () => null } : held(id, text);
       });
     },
   };
@@ -164,17 +192,22 @@ const pieceOf = (id: string, form: Piece['form'], bytes: Buffer): Piece => ({
 /** A trace that came with the list. */
 const held = (id: string, json: Buffer): FoundTrace => ({ id, read: async () => pieceOf(id, 'json', json) });
 
-/** Field 3 of Tempo's answer is 1 if the trace was cut. */
-function isPartial(body: Buffer): boolean {
+/** Reads Tempo's TraceByIDResponse: field 1 is the trace, and field 3 is 1 if it was truncated. */
+function unwrapTrace(body: Buffer): { readonly trace: Buffer; readonly isPartial: boolean } {
+  const result = { trace: body.subarray(0, 0), isPartial: false };
   try {
-    const reader = new WireReader(body);
-    while (reader.at < reader.end) {
+    for (const reader = new WireReader(body); reader.at < reader.end;) {
       const tag = reader.readTag();
-      if (tag === 3 * 8) return reader.readUint32() === 1;
-      reader.skip(tag);
+      if (tag === tagOf(1, wireTypes.bytes)) {
+        const length = reader.readLength();
+        result.trace = body.subarray(reader.at, reader.at + length);
+        reader.at += length;
+      } else if (tag === tagOf(3, wireTypes.varint)) result.isPartial = reader.readUint32() === 1;
+      else reader.skip(tag);
     }
   } catch (error) {
     if (!(error instanceof WireError)) throw error;
+    result.isPartial = true;
   }
-  return false;
+  return result;
 }

@@ -7,7 +7,7 @@
  */
 import { zstdDecompressSync } from 'node:zlib';
 import { bytesField, tagOf, wireTypes } from '../../otlp/wire.ts';
-import { JsonSplitter, pieceBytesMax } from './split-json.ts';
+import { JsonSplitter, pieceBytesMax, truncatedByTempo } from './split-json.ts';
 import { peek, SourceError } from './unpack.ts';
 
 export interface Piece {
@@ -25,6 +25,8 @@ const lengthBytes = 4;
 const messageBytesMax = 128 * 1024 * 1024;
 const zstdMagic = Buffer.from('28b52ffd', 'hex');
 const jsonBegins = /^[\s\0\u001E]*(\{\s*["}]|\[\s*["{}[\]])/;
+/** In Tempo's TraceByIDResponse, 1 means that the trace is truncated. */
+const tempoStatusTag = tagOf(3, wireTypes.varint);
 const pieceTag = tagOf(1, wireTypes.bytes);
 
 export async function* readPieces(chunks: AsyncIterable<Buffer>): AsyncGenerator<Piece, void, undefined> {
@@ -37,6 +39,10 @@ export async function* readPieces(chunks: AsyncIterable<Buffer>): AsyncGenerator
     throw new SourceError('is a web page, perhaps one for the login: save the answer of the API');
   // The first line can be the end of a longer one, as in a file that was split by size.
   else if (/\n\s*[{[]/.test(text) || !/[\n\0]/.test(text.slice(0, -1))) yield* jsonPieces(all);
+  else if (text.includes('{"resource') || text.includes('"scopeSpans"'))
+    throw new SourceError(
+      'is a log with OTLP JSON in its lines: remove the text before each `{`, for example with `grep -o "{.*"`',
+    );
   else throw new SourceError('has no traces in a known form: neither JSON nor protobuf');
 }
 
@@ -98,7 +104,9 @@ async function* fieldsOf(bytes: Bytes): AsyncGenerator<Piece, void, undefined> {
     if (tag === null) return;
     const kind = tag % 8;
     const size = kind === wireTypes.bytes ? await bytes.varint() : { 0: 0, 1: 8, 5: 4 }[kind];
-    if (kind === wireTypes.varint) await bytes.varint();
+    const value = kind === wireTypes.varint ? await bytes.varint() : null;
+    if (tag === tempoStatusTag && value === 1)
+      yield { form: 'protobuf', bytes: Buffer.alloc(0), where, fault: truncatedByTempo };
     if (size == null || size > pieceBytesMax) throw new SourceError(`has no traces in a known form (${where})`);
     const content = await bytes.take(size);
     const fault = content.length < size ? 'the file ends in the middle of a message' : null;

@@ -24,7 +24,16 @@ const exportBegins = Buffer.from('{"resourceSpans"');
 const [quote, backslash, newline] = [0x22, 0x5c, 0x0a];
 const [openBrace, closeBrace, openBracket, closeBracket] = [0x7b, 0x7d, 0x5b, 0x5d];
 /** What may stand between values: spaces, commas, the mark of JSON text sequences, and zeros of a file that was cut while it grew. */
-const between = new Set([0, 0x09, 0x0a, 0x0d, 0x1e, 0x20, 0x2c]);
+const between = [0, 0x09, 0x0a, 0x0d, 0x1e, 0x20, 0x2c];
+const isBetween = Uint8Array.from({ length: 256 }, (_, byte) => Number(between.includes(byte)));
+/** Longer than the name of any list. */
+const nameBytesMax = 64;
+/** How the envelope of a response reports that traces or spans are missing from it. */
+const incompleteMarkers = [
+  [/"status"\s*:\s*"PARTIAL"/, 'Tempo truncated this trace, so part of it is missing'],
+  [/"errors"\s*:\s*\[\s*\{/, 'this response also lists errors, so traces are missing'],
+] as const;
+export const [[, truncatedByTempo]] = incompleteMarkers;
 
 export class JsonSplitter {
   #found: JsonPiece[] = [];
@@ -109,7 +118,7 @@ export class JsonSplitter {
     for (let at = 0; at < bytes.length; at += 1) {
       if (this.#isInString) {
         const end = this.#stringEnd(bytes, at);
-        if (this.#nested === 0) this.#nameParts.push(bytes.subarray(at, end));
+        if (this.#nested === 0) this.#nameParts.push(Buffer.from(bytes.subarray(at, Math.min(end, at + nameBytesMax))));
         if (end === bytes.length) break;
         if (this.#nested === 0) this.#name = Buffer.concat(this.#nameParts).toString();
         this.#isInString = false;
@@ -121,7 +130,10 @@ export class JsonSplitter {
         this.#line += 1;
         this.#isStrange = false;
       } else if (this.#isStrange) {
-        continue;
+        const lineEnd = bytes.indexOf(newline, at);
+        at = (lineEnd === -1 ? bytes.length : lineEnd) - 1;
+      } else if (isBetween[byte] === 1) {
+        while (at + 1 < bytes.length && bytes[at + 1] === byte) at += 1;
       } else if (byte === quote && this.#isOpen) {
         this.#isInString = true;
         this.#nameParts = [];
@@ -131,7 +143,7 @@ export class JsonSplitter {
       } else if (byte === closeBrace || byte === closeBracket) {
         if (this.#nested > 1) this.#nested -= 1;
         else from = this.#close(bytes, at, from);
-      } else if (this.#around.length === 0 && !between.has(byte)) {
+      } else if (this.#around.length === 0) {
         this.#isStrange = true;
         this.#found.push({ text: Buffer.alloc(0), line: this.#line, fault: 'this is no trace in JSON' });
       }
@@ -196,10 +208,18 @@ export class JsonSplitter {
     if (closed === 'object' && outer !== undefined) return from;
     if (outer !== 'list') this.#rest.add(bytes.subarray(closed === 'list' ? at : from, at + 1));
     if (outer !== undefined) return at + 1;
-    if (!this.#hasPieces) this.#found.push(this.#rest.piece);
+    const envelope = this.#rest.piece;
+    const fault = this.#hasPieces ? findIncompleteMarker(envelope.text) : null;
+    if (!this.#hasPieces) this.#found.push(envelope);
+    else if (fault !== null) this.#found.push({ text: Buffer.alloc(0), line: envelope.line, fault });
     this.#rest = new Text();
     return at + 1;
   }
+}
+
+function findIncompleteMarker(envelope: Buffer): string | null {
+  const text = envelope.toString('latin1');
+  return incompleteMarkers.find(([marker]) => marker.test(text))?.[1] ?? null;
 }
 
 class Text {

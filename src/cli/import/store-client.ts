@@ -1,6 +1,7 @@
-/** Asks a running Jaeger, Tempo, Zipkin or Quorate, and again while it is away or busy. */
+/** The HTTP client for the source of an import. It retries while the source is down or overloaded. */
 import { readFileSync } from 'node:fs';
 import { setTimeout as delay } from 'node:timers/promises';
+import type { ZodType } from 'zod';
 import { ConfigError } from '../../config/settings.ts';
 import { textOf } from '../../platform/file-text.ts';
 import { CommandError } from '../command.ts';
@@ -12,7 +13,15 @@ interface StoreAnswer {
   readonly status: number;
   readonly headers: Headers;
   readonly body: Buffer;
+  readonly redirected: boolean;
 }
+
+/** The source rejected one request, typically for exceeding a limit. A smaller request may succeed. */
+export class RequestRejectedError extends CommandError {}
+
+/** Jaeger and Tempo return this gRPC error with status 500, although a retry cannot help. */
+const messageTooLarge = 'larger than max';
+const resumeAdvice = 'Check --from and --from-headers, then run the same command again to resume.';
 
 export class StoreClient {
   /** Without a user and a password. */
@@ -40,11 +49,11 @@ export class StoreClient {
           headers: { ...this.#headers, accept },
           signal: AbortSignal.timeout(patienceMs),
         });
-        const { status, headers } = answer;
+        const { status, headers, redirected } = answer;
         const body = Buffer.from(await answer.arrayBuffer());
-        if (![429, 500, 502, 503, 504].includes(status)) {
+        if (![429, 500, 502, 503, 504].includes(status) || body.includes(messageTooLarge)) {
           this.#isKnown = true;
-          return { status, headers, body };
+          return { status, headers, body, redirected };
         }
         why = `it answered ${status}`;
       } catch (error) {
@@ -59,21 +68,35 @@ export class StoreClient {
     }
   }
 
-  /** The body of a 200, or null if there is no such thing. Throws CommandError. */
-  async body(path: string, accept?: string): Promise<Buffer | null> {
-    const { status, body } = await this.ask(path, accept);
+  /** Returns a successful response, or null for 404. Throws CommandError for anything else, including a login page. */
+  async get(path: string, accept?: string): Promise<StoreAnswer | null> {
+    const response = await this.ask(path, accept);
+    const { status, headers, body, redirected } = response;
     if (status === 404) return null;
-    // 206 is a trace of which a part is missing.
-    if (status === 200 || status === 206) return body;
-    const [said = ''] = /^[^<>\r\n]{1,200}/.exec(body.toString()) ?? [];
-    throw new CommandError(
-      `${this.url}${path.replace(/\?.*/, '')} answered ${status}${said === '' ? '' : ` (${said})`}. Correct --from or --from-headers.`,
-    );
+    if (status === 200 || status === 206) {
+      if (headers.get('content-type')?.startsWith('text/html') !== true) return response;
+      const cause = redirected
+        ? 'redirected to a web page, so the session has probably expired'
+        : 'returned a web page';
+      throw new CommandError(`${this.#describe(path)} ${cause}. ${resumeAdvice}`);
+    }
+    const [detail = ''] = /^[^<>\r\n]{1,200}/.exec(body.toString()) ?? [];
+    const message = `${this.#describe(path)} returned ${status}${detail === '' ? '' : ` (${detail})`}.`;
+    if ([400, 413, 422].includes(status) || status >= 500) throw new RequestRejectedError(message);
+    throw new CommandError(`${message} ${resumeAdvice}`);
   }
 
-  /** null if there is no such thing, or if the answer is not JSON. Throws CommandError. */
-  async json(path: string): Promise<unknown> {
-    return jsonIn((await this.body(path)) ?? Buffer.alloc(0));
+  /** Returns a search result. Throws CommandError if it is absent or malformed, which must never pass for "no traces". */
+  async list<Body>(path: string, schema: ZodType<Body>): Promise<StoreAnswer & { readonly value: Body }> {
+    const response = await this.get(path);
+    const parsed = schema.safeParse(response && jsonIn(response.body));
+    if (response !== null && parsed.success) return { ...response, value: parsed.data };
+    const got = response === null ? '404' : `an unexpected response (${response.body.toString('utf8', 0, 100)})`;
+    throw new CommandError(`${this.#describe(path)} returned ${got} instead of a list. ${resumeAdvice}`);
+  }
+
+  #describe(path: string): string {
+    return this.url + path.replace(/\?.*/, '');
   }
 }
 

@@ -1,16 +1,17 @@
 /** Turns pieces of files into OTLP exports, whichever program wrote them. */
-import { translatingSpans } from '../../api/zipkin/take-spans.ts';
+import { translatingSpans, zipkinKinds } from '../../api/zipkin/take-spans.ts';
 import { QuorateError } from '../../errors.ts';
 import { enumNames, exportFromJson, JsonError } from '../../otlp/json-decode.ts';
-import { type MessageSchema, resourceSpans, scopeSpans, tracesData } from '../../otlp/schema.ts';
+import { type MessageSchema, resourceSpans, scopeSpans, span as spanSchema, tracesData } from '../../otlp/schema.ts';
 import type { JsonObject, JsonValue } from '../../otlp/trace-object.ts';
 import { walkExport, type WalkedExport } from '../../otlp/walk.ts';
 import { noSpanLimits } from '../../otlp/span-fault.ts';
 import { WireError, WireReader } from '../../otlp/wire.ts';
 import { writeObject } from '../../otlp/write-object.ts';
 import { finish } from '../../platform/executor.ts';
-import { type JaegerSpan, type JaegerTrace, otlpOfJaeger } from './jaeger-traces.ts';
+import { isMarkedTruncated, type JaegerSpan, type JaegerTrace, otlpOfJaeger } from './jaeger-traces.ts';
 import type { Piece } from './read-pieces.ts';
+import { describeUnsupported } from './unsupported-formats.ts';
 
 /** One sentence: why a piece holds no spans. */
 export class PieceError extends Error {
@@ -24,9 +25,12 @@ export interface Translated {
   readonly rejected: ReadonlyMap<string, number>;
   /** Exports without traces, by what they hold. */
   readonly others: ReadonlyMap<string, number>;
+  /** Spans that are sent with a changed value, by the change. */
+  readonly warnings: ReadonlyMap<string, number>;
+  /** IDs of traces that their source marked as truncated. */
+  readonly truncated: ReadonlySet<string>;
 }
 
-const none: ReadonlyMap<string, number> = new Map();
 const exportBegins = /^\s*\{\s*"resourceSpans"/;
 /** How an element of `resourceSpans` begins. */
 const resourceBegins = /^\s*\{\s*"(resource|scopeSpans|instrumentationLibrarySpans|schemaUrl)"/;
@@ -34,8 +38,16 @@ const resourceBegins = /^\s*\{\s*"(resource|scopeSpans|instrumentationLibrarySpa
 /** What these pieces hold, which come from one file. Throws PieceError. */
 export function translate(pieces: readonly Piece[]): Translated {
   const [first] = pieces;
-  const sure = (requests: readonly Uint8Array[]): Translated => ({ requests, rejected: none, others: none });
-  if (first?.form === 'protobuf') return sure(pieces.map(({ bytes }) => fromProtobuf(bytes)));
+  const found: Sorted = {
+    otlp: [],
+    zipkin: [],
+    rejected: new Map(),
+    others: new Map(),
+    warnings: new Map(),
+    truncated: new Set(),
+  };
+  const sure = (requests: readonly Uint8Array[]): Translated => ({ ...found, requests });
+  if (first?.form === 'protobuf') return sure(pieces.map(({ bytes }) => fromProtobuf(bytes, found)));
   if (pieces.every(({ bytes }) => exportBegins.test(bytes.toString('latin1', 0, 64)))) {
     const exports = pieces.map(({ bytes }) => fromOtlpJson(bytes)).filter((one) => one !== null);
     if (exports.length === pieces.length) return sure(exports);
@@ -44,7 +56,7 @@ export function translate(pieces: readonly Piece[]): Translated {
   const otlp = resourceBegins.test(text.toString('latin1', 0, 64))
     ? fromOtlpJson(Buffer.concat([Buffer.from('{"resourceSpans":['), text, Buffer.from(']}')]))
     : null;
-  return otlp === null ? fromValues(parse(`[${text.toString()}]`) as JsonValue[]) : sure([otlp]);
+  return sure(otlp === null ? fromValues(parse(`[${text.toString()}]`) as JsonValue[], found) : [otlp]);
 }
 
 /** null if this is not exactly the JSON of OTLP. */
@@ -77,13 +89,13 @@ function parse(text: string): unknown {
 
 const otherSignals = { resourceMetrics: 'metrics', resourceLogs: 'log lines', resourceProfiles: 'profiles' };
 
-function fromValues(values: readonly JsonValue[]): Translated {
-  const found: Sorted = { otlp: [], zipkin: [], rejected: new Map(), others: new Map() };
+function fromValues(values: readonly JsonValue[], found: Sorted): Uint8Array[] {
   for (const value of values) sort(value, found);
   const requests: Uint8Array[] = [];
   if (found.otlp.length > 0) requests.push(write({ resourceSpans: found.otlp }));
   if (found.zipkin.length > 0) requests.push(...fromZipkin(found.zipkin, found.rejected));
-  return { requests, rejected: found.rejected, others: found.others };
+  for (const span of found.zipkin) for (const change of listZipkinChanges(span)) count(found.warnings, change);
+  return requests;
 }
 
 interface Sorted {
@@ -92,6 +104,8 @@ interface Sorted {
   readonly zipkin: JsonObject[];
   readonly rejected: Map<string, number>;
   readonly others: Map<string, number>;
+  readonly warnings: Map<string, number>;
+  readonly truncated: Set<string>;
 }
 
 export const count = (counts: Map<string, number>, name: string, more = 1): unknown =>
@@ -105,14 +119,14 @@ function sort(value: JsonValue | null, found: Sorted): void {
   if (typeof value !== 'object' || value === null) throw new PieceError('this is no trace');
   const list = value['resourceSpans'] ?? value['resource_spans'] ?? value['batches'];
   const around = value['trace'] ?? value['result'] ?? value['data'] ?? value['_source'];
-  if (Array.isArray(list)) found.otlp.push(...list.map((one) => canonical(resourceSpans, one)));
+  if (Array.isArray(list)) found.otlp.push(...list.map((one) => canonical(resourceSpans, one, found)));
   else if (Array.isArray(value['spans']) && ('traceID' in value || 'processes' in value))
     addJaeger(value as unknown as JaegerTrace, found);
   else if ('spanID' in value && 'traceID' in value) addJaeger({ spans: [value as unknown as JaegerSpan] }, found);
   else if (['scopeSpans', 'scope_spans', 'instrumentationLibrarySpans'].some((name) => name in value))
-    found.otlp.push(canonical(resourceSpans, value));
+    found.otlp.push(canonical(resourceSpans, value, found));
   else if ('traceId' in value && 'id' in value) found.zipkin.push(value);
-  else if (typeof around === 'object' && around !== null) sort(around, found);
+  else if (typeof around === 'object' && around !== null && !('schema' in value)) sort(around, found);
   else explain(value, found);
 }
 
@@ -133,18 +147,13 @@ function explain(value: JsonObject, { others }: Sorted): void {
     )
   )
     return;
-  if ('rootServiceName' in value || 'startNs' in value)
-    throw new PieceError('this is a list of traces without their spans: save each trace by its id');
-  if ('context' in value && 'start_time' in value)
-    throw new PieceError(
-      'this is what the console exporter of an SDK prints: send the spans with its OTLP exporter, or by a Collector',
-    );
-  throw new PieceError(`this is no trace of a known form: it has ${names.slice(0, 5).join(', ')}`);
+  throw new PieceError(describeUnsupported(value));
 }
 
 function addJaeger(trace: JaegerTrace, found: Sorted): void {
   try {
     found.otlp.push(...otlpOfJaeger(trace));
+    for (const span of trace.spans) if (isMarkedTruncated(span)) found.truncated.add(span.traceID);
   } catch (error) {
     // One odd span costs only itself.
     if (trace.spans.length === 1) {
@@ -161,6 +170,20 @@ function write(traces: JsonObject): Uint8Array {
   } catch (error) {
     throw new PieceError(`a value is not what OTLP has there (${(error as Error).message})`);
   }
+}
+
+/** What the translation drops or replaces in a Zipkin span. */
+function listZipkinChanges({ kind, timestamp, duration, shared }: JsonObject): string[] {
+  const isNumber = (value: unknown): boolean => ['number', 'string'].includes(typeof value) && Number(value) >= 0;
+  const isKnownKind =
+    typeof kind === 'string' && ['', 'INTERNAL', ...Object.keys(zipkinKinds)].includes(kind.toUpperCase());
+  // A server that shares the span of its client needs no time of its own.
+  const hasTime = timestamp == null ? shared === true : isNumber(timestamp);
+  return [
+    ...(kind == null || isKnownKind ? [] : ['an unrecognized kind, which was dropped']),
+    ...(hasTime ? [] : ['no valid timestamp, so the start time was taken from the trace or set to 0']),
+    ...(duration == null || isNumber(duration) ? [] : ['an invalid duration, which was set to 0']),
+  ];
 }
 
 function fromZipkin(spans: readonly JsonObject[], rejected: Map<string, number>): Uint8Array[] {
@@ -188,7 +211,7 @@ function fromZipkin(spans: readonly JsonObject[], rejected: Map<string, number>)
 }
 
 /** A message of OTLP, Tempo's answer around one, or a list of Zipkin's spans: all have something in field 1. */
-function fromProtobuf(bytes: Buffer): Uint8Array {
+function fromProtobuf(bytes: Buffer, found: Sorted): Uint8Array {
   if (hasSpans(bytes)) return bytes;
   const reader = new WireReader(bytes);
   reader.readTag();
@@ -196,7 +219,10 @@ function fromProtobuf(bytes: Buffer): Uint8Array {
   const inner = bytes.subarray(reader.at, reader.at + length);
   if (hasSpans(inner)) return inner;
   try {
-    return finish(translatingSpans(bytes, true, 0)).request;
+    const { request, rejected } = finish(translatingSpans(bytes, true, 0));
+    if (rejected.firstReason !== null)
+      count(found.rejected, rejected.firstReason.replace(/^span \d+: /, ''), rejected.count);
+    return request;
   } catch (error) {
     if (!(error instanceof QuorateError)) throw error;
     throw new PieceError('this is no message with spans of OTLP, Tempo or Zipkin');
@@ -224,7 +250,7 @@ const oldNames = new Map([
 ]);
 
 /** The JSON of protobuf's own libraries, which Tempo writes, as that of OTLP: ids are base64 there, and enums have names. */
-function canonical(message: MessageSchema, value: JsonValue | null): JsonObject {
+function canonical(message: MessageSchema, value: JsonValue | null, found: Sorted): JsonObject {
   if (typeof value !== 'object' || value === null || Array.isArray(value))
     throw new PieceError(`${message.name} must be an object`);
   const object: JsonObject = {};
@@ -235,13 +261,28 @@ function canonical(message: MessageSchema, value: JsonValue | null): JsonObject 
     const field = message.fields.find((one) => one.name === name);
     if (field === undefined || inner === null) continue;
     const one = (item: JsonValue): JsonValue => {
-      if (field.message !== null) return canonical(field.message, item);
+      if (field.message !== null) return canonical(field.message, item, found);
+      // Grafana's download puts maps and arrays into stringValue.
+      if (field.type === 'string' && typeof item !== 'string') return JSON.stringify(item);
       if (field.type === 'id') return hexId(item as string, name === 'traceId' ? 32 : 16);
       return field.type === 'enum' ? (enumNames.get(item as string) ?? item) : item;
     };
-    object[name] = field.repeated && Array.isArray(inner) ? inner.map(one) : one(inner);
+    if (field.message === spanSchema) object[name] = [inner].flat().flatMap((item) => canonicalSpan(item, found) ?? []);
+    else object[name] = field.repeated && Array.isArray(inner) ? inner.map(one) : one(inner);
   }
   return object;
+}
+
+/** Returns null for a span with an invalid value, so that the value costs no other span. */
+function canonicalSpan(value: JsonValue | null, found: Sorted): JsonObject | null {
+  try {
+    const span = canonical(spanSchema, value, found);
+    writeObject(spanSchema, span);
+    return span;
+  } catch {
+    count(found.rejected, 'a field has a value of the wrong type for OTLP');
+    return null;
+  }
 }
 
 /** Short ids lack zeros in front. */

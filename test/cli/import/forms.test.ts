@@ -76,9 +76,9 @@ async function read(file: Uint8Array | string, chunkBytes = 1_000): Promise<Foun
     for await (const piece of readPieces(unpacked(chunks()))) {
       if (piece.fault === null) {
         try {
-          const { requests, rejected, others } = translate([piece]);
+          const { requests, rejected, others, warnings, truncated } = translate([piece]);
           found.spans.push(...requests.flatMap((request) => [...readingSpans(request)]));
-          found.faults.push(...rejected.keys(), ...others.keys());
+          found.faults.push(...rejected.keys(), ...others.keys(), ...warnings.keys(), ...truncated);
         } catch (error) {
           if (!(error instanceof PieceError)) throw error;
           found.faults.push(`${piece.where}: ${error.message}`);
@@ -142,7 +142,89 @@ const zipkin = ['a1', 'a2', 'a3'].map((id) => ({ traceId: id, id, name: 'sell', 
 const shared = { traceId: 'a1', id: 'a1', kind: 'SERVER', shared: true };
 const elastic = { traceID: 'a1', spanID: 'a1', startTime: 1, process: { serviceName: 'till', tags: [] }, tags: [] };
 
+const mentions = (words: string): string => expect.stringContaining(words) as string;
+const grafana = (...changes: readonly unknown[]): string => {
+  const [span] = exports[0]?.resourceSpans[0]?.scopeSpans[0]?.spans ?? [];
+  const spans = changes.map((change) => (change === null ? null : { ...span, ...(change as object) }));
+  return JSON.stringify({ batches: [{ instrumentationLibrarySpans: [{ spans }] }] });
+};
+
+test('tags that Jaeger stored as Elasticsearch fields are kept', async () => {
+  const toFields = (tags: Record<string, unknown>) => ({
+    tag: Object.fromEntries(Object.entries(tags).map(([key, value]) => [key.replaceAll('.', '@'), value])),
+  });
+  const toList = (tags: Record<string, unknown>) => ({
+    tags: Object.entries(tags).map(([key, value]) => ({ key, value })),
+  });
+  const [asFields, asList] = await Promise.all(
+    [toFields, toList].map((format) => {
+      const process = { serviceName: 'till', ...format({ 'host.name': 'oak' }) };
+      return read(
+        JSON.stringify({
+          _source: { ...elastic, ...format({ error: true, 'span.kind': 'server', 'user.id': 7 }), process },
+        }),
+      );
+    }),
+  );
+  expect(JSON.stringify(asFields, plain)).toMatch(/host\.name/);
+  expect(asFields).toEqual(asList);
+});
+
+test.each(['-616', String(2n ** 64n - 616n)])(
+  'a Jaeger span with the duration %s ends before it starts',
+  async (us) => {
+    const { spans, faults } = await read(
+      JSON.stringify({ ...elastic, startTime: 1_000, duration: 'US' }).replace('"US"', us),
+    );
+    expect(faults).toEqual([]);
+    expect(spans).toMatchObject([{ startTimeUnixNano: 1_000_000n, endTimeUnixNano: 384_000n }]);
+  },
+);
+
 test.each<[string, Uint8Array | string, number, readonly string[]]>([
+  ['a map in stringValue', grafana({}, { attributes: [{ key: 'cart', value: { stringValue: { items: 2 } } }] }), 2, []],
+  ...[null, { startTimeUnixNano: 'now' }, { spanId: 7 }, { attributes: [3] }, { kind: 'odd' }].map(
+    (change): [string, string, number, string[]] => [
+      `a span with ${JSON.stringify(change)}`,
+      grafana({}, change),
+      1,
+      [mentions('wrong type')],
+    ],
+  ),
+  ['JSON that Tempo truncated', JSON.stringify({ trace: exports[0], status: 'PARTIAL' }), 1, [mentions('truncated')]],
+  [
+    'protobuf that Tempo truncated',
+    Buffer.concat([bytesField(1, Buffer.concat(messages)), Buffer.of(0x18, 1)]),
+    3,
+    [mentions('truncated')],
+  ],
+  [
+    'a trace that Jaeger truncated',
+    JSON.stringify({ ...elastic, warnings: ['trace has more than 1 spans, showing first 1 spans only'] }),
+    1,
+    ['a1'],
+  ],
+  [
+    'a Jaeger response with traces and errors',
+    JSON.stringify({ data: [{ traceID: 'a1', spans: [elastic] }], errors: [{ msg: 'trace not found' }] }),
+    1,
+    [mentions('errors')],
+  ],
+  [
+    'Zipkin protobuf with an invalid ID',
+    zipkinProtobuf([...zipkin, { traceId: 'a1', id: '0', timestamp: 1 }]),
+    3,
+    [mentions('hex digits')],
+  ],
+  ['an unknown Zipkin kind', JSON.stringify([{ ...zipkin[0], kind: 'LOCAL' }]), 1, [mentions('kind')]],
+  ['a Zipkin timestamp of n/a', JSON.stringify([{ ...zipkin[0], timestamp: 'n/a' }]), 1, [mentions('timestamp')]],
+  ['a Zipkin timestamp of null', JSON.stringify([{ ...zipkin[0], timestamp: null }]), 1, [mentions('timestamp')]],
+  ['a negative Zipkin duration', JSON.stringify([{ ...zipkin[0], duration: -5 }]), 1, [mentions('duration')]],
+  ['Grafana data frames', '[{"schema":{"fields":[]},"data":{"values":[]}}]', 0, [mentions('Grafana')]],
+  ['an Elasticsearch response', '{"took":3,"hits":{"hits":[]}}', 0, [mentions('jq')]],
+  ['a ClickHouse row', '{"TraceId":"a1","SpanId":"a1"}', 0, [mentions('ClickHouse')]],
+  ['a Docker log', '{"log":"{}\\n","stream":"stdout"}', 0, [mentions('Docker')]],
+  ['a Java log', 'Jan 9 INFO: {"resource":{}}\nJan 9 INFO: {"resource":{}}\n', 0, [mentions('grep')]],
   ['a trace of Zipkin', JSON.stringify([zipkin[0], shared]), 2, []],
   ['traces of Zipkin', JSON.stringify(zipkin.map((span) => [span])), 3, []],
   ['spans of Zipkin in protobuf', zipkinProtobuf(zipkin), 3, []],

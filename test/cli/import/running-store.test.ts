@@ -1,9 +1,12 @@
 /** Everything that a running program has comes once, however few traces it shows at a time. */
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
-import { expect, onTestFinished, test } from 'vitest';
+import { describe, expect, onTestFinished, test } from 'vitest';
+import { CommandError } from '../../../src/cli/command.ts';
 import { periodsLeft, RunningStore } from '../../../src/cli/import/running-store.ts';
 import { StoreClient } from '../../../src/cli/import/store-client.ts';
+import { bytesField } from '../../../src/otlp/wire.ts';
+import { exportOf, spanFields } from '../../otlp/bytes.ts';
 
 const nowMs = 1_797_523_200_000;
 /** 250 traces within 1 s, and one a day for a week. */
@@ -13,6 +16,21 @@ const traces = [
 ];
 const within = (fromMs: number, toMs: number, limit: number): typeof traces =>
   traces.filter(({ atMs }) => atMs >= fromMs && atMs <= toMs).slice(0, limit);
+
+const tempoTrace = Buffer.from(bytesField(1, exportOf(spanFields())));
+
+/** A response other than 200 with JSON. */
+class Reply {
+  readonly status: number;
+  readonly body: string;
+  readonly type: string;
+
+  constructor(status: number, body: string, type = 'text/plain') {
+    this.status = status;
+    this.body = body;
+    this.type = type;
+  }
+}
 
 type Answer = (path: string, query: (name: string) => string, headers: NodeJS.Dict<string | string[]>) => unknown;
 
@@ -36,7 +54,7 @@ const programs: Readonly<Record<string, Answer>> = {
     const id = /^\/api\/v2\/traces\/(.*)/.exec(path)?.[1];
     if (headers['x-scope-orgid'] !== 'shop') return undefined;
     // Of the last one, only a part.
-    if (id !== undefined) return Buffer.from(id === 'ff06' ? '0a001801' : '0a00', 'hex');
+    if (id !== undefined) return Buffer.concat([tempoTrace, Buffer.from(id === 'ff06' ? '1801' : '', 'hex')]);
     return path === '/api/search'
       ? {
           traces: within(1_000 * Number(query('start')), 1_000 * Number(query('end')), Number(query('limit'))).map(
@@ -51,6 +69,8 @@ async function serve(answer: Answer): Promise<string> {
   const server = createServer(({ url = '', headers }, response) => {
     const { pathname, searchParams } = new URL(url, 'http://x');
     const body = answer(pathname, (name) => searchParams.get(name) ?? '', headers);
+    if (body instanceof Reply)
+      return void response.writeHead(body.status, { 'content-type': body.type }).end(body.body);
     response.statusCode = body === undefined ? 404 : 200;
     response.end(typeof body === 'string' || Buffer.isBuffer(body) ? body : JSON.stringify(body));
   });
@@ -74,7 +94,87 @@ test.each(Object.entries(programs))('%s', async (name, answer) => {
   expect(ids[0]).toBe('ff00');
   expect(reached.at(-1)).toBe(period.fromMs);
   expect(reached).toEqual(reached.toSorted((a, b) => b - a));
-  expect(store.gaps).toEqual(name === 'Tempo' ? ['shows only a part of trace ff06, which is too large for it'] : []);
+  expect([...store.gaps]).toEqual(name === 'Tempo' ? [expect.stringContaining('only part of trace ff06')] : []);
+  expect(store.counts).toEqual({ found: traces.length, missing: 0 });
+});
+
+/** Reads a store whose responses `intercept` may replace. */
+async function readAll(name: string, intercept: Answer): Promise<{ ids: string[]; store: RunningStore }> {
+  const url = await serve((...request) => intercept(...request) ?? programs[name]?.(...request));
+  const store = await RunningStore.open(new StoreClient(url, { 'X-Scope-OrgID': 'shop' }, 0));
+  const pieces = store.traces({ fromMs: nowMs - 7 * 86_400_000, toMs: nowMs + 1 }, async () => undefined);
+  return { ids: (await Array.fromAsync(pieces)).map(({ where }) => where.replace('trace ', '')), store };
+}
+
+const isSearch = (path: string): boolean => /^\/api\/(traces|search|v2\/traces)$/.test(path);
+
+describe.each(Object.keys(programs))('a search of %s', (name) => {
+  test.each<[string, unknown]>([
+    ['404', new Reply(404, 'page not found')],
+    ['a login page', new Reply(200, '<html>Sign in</html>', 'text/html')],
+    ['plain text', new Reply(200, 'upstream is starting')],
+    ['an empty body', new Reply(200, '')],
+    ['the JSON error of a proxy', { error: 'session expired' }],
+    ['a result that lists errors', { data: [], errors: [{ code: 500, msg: 'shard failed' }] }],
+    ['401', new Reply(401, 'unauthorized')],
+    ['400 for every period', new Reply(400, 'bad query')],
+  ])('that returns %s fails the import', async (_, response) => {
+    await expect(readAll(name, (path) => (isSearch(path) ? response : undefined))).rejects.toThrow(CommandError);
+  });
+});
+
+test.each<[string, string, Answer]>([
+  [
+    'Tempo',
+    'limits the time range',
+    (path, query) =>
+      isSearch(path) && Number(query('end')) - Number(query('start')) > 10_000
+        ? new Reply(400, 'range specified by start and end exceeds 2h46m40s')
+        : undefined,
+  ],
+  [
+    'Tempo',
+    'rejects a large limit',
+    (path, query) =>
+      isSearch(path) && Number(query('limit')) > 300 ? new Reply(400, 'limit 10000 exceeds max limit 300') : undefined,
+  ],
+  [
+    'Jaeger',
+    'fails on large responses',
+    (path, query) =>
+      isSearch(path) && within(Number(query('start')) / 1_000, Number(query('end')) / 1_000, 999).length > 30
+        ? new Reply(500, 'grpc: received message larger than max (5000000 vs. 4194304)')
+        : undefined,
+  ],
+  [
+    'Zipkin',
+    'silently returns at most 20 traces',
+    (path, query, headers) => programs['Zipkin']?.(path, (name) => (name === 'limit' ? '20' : query(name)), headers),
+  ],
+])('every trace is read from a %s that %s', async (name, _, intercept) => {
+  const { ids, store } = await readAll(name, intercept);
+  expect(ids.toSorted()).toEqual(traces.map(({ id }) => id).toSorted());
+  expect([...store.gaps].filter((gap) => !gap.includes('ff06'))).toEqual([]);
+});
+
+test('a limit that the shortest period exceeds is reported', async () => {
+  const { ids, store } = await readAll('Tempo', (path, query) =>
+    isSearch(path) && Number(query('limit')) > 50 ? new Reply(400, 'limit 100 exceeds max limit 50') : undefined,
+  );
+  expect(ids.length).toBeLessThan(traces.length);
+  expect([...store.gaps]).toContainEqual(expect.stringContaining('only 50 traces'));
+});
+
+test.each<[string, unknown]>([
+  ['404', new Reply(404, '')],
+  ['no spans', Buffer.from('0a00', 'hex')],
+  ['an empty body', Buffer.alloc(0)],
+  ['422', new Reply(422, 'trace exceeds max size')],
+])('a listed trace whose lookup returns %s is counted as missing', async (_, response) => {
+  const { ids, store } = await readAll('Tempo', (path) => (path.endsWith('/ff03') ? response : undefined));
+  expect(ids).toHaveLength(traces.length - 1);
+  expect(store.counts).toEqual({ found: traces.length, missing: 1 });
+  expect([...store.gaps]).toContainEqual(expect.stringContaining('trace ff03'));
 });
 
 test('an import that was stopped leaves what is newer, and what is older', () => {
