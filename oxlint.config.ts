@@ -122,7 +122,7 @@ export default defineConfig({
       rules: { 'no-console': 'off' },
     },
     {
-      files: ['*.config.ts', 'ui/vite.config.ts', 'test/tooling/house-rules.ts', 'test/tooling/run-reporter.ts'],
+      files: ['*.config.ts', 'ui/vite.config.ts', 'test/tooling/house-rules.ts', 'test/tooling/*-reporter.ts'],
       rules: { 'import/no-default-export': 'off' },
     },
   ],

@@ -69,8 +69,10 @@ async function serve(answer: Answer): Promise<string> {
   const server = createServer(({ url = '', headers }, response) => {
     const { pathname, searchParams } = new URL(url, 'http://x');
     const body = answer(pathname, (name) => searchParams.get(name) ?? '', headers);
-    if (body instanceof Reply)
-      return void response.writeHead(body.status, { 'content-type': body.type }).end(body.body);
+    if (body instanceof Reply) {
+      response.writeHead(body.status, { 'content-type': body.type }).end(body.body);
+      return;
+    }
     response.statusCode = body === undefined ? 404 : 200;
     response.end(typeof body === 'string' || Buffer.isBuffer(body) ? body : JSON.stringify(body));
   });
@@ -103,7 +105,9 @@ async function readAll(name: string, intercept: Answer): Promise<{ ids: string[]
   const url = await serve((...request) => intercept(...request) ?? programs[name]?.(...request));
   const store = await RunningStore.open(new StoreClient(url, { 'X-Scope-OrgID': 'shop' }, 0));
   const pieces = store.traces({ fromMs: nowMs - 7 * 86_400_000, toMs: nowMs + 1 }, async () => undefined);
-  return { ids: (await Array.fromAsync(pieces)).map(({ where }) => where.replace('trace ', '')), store };
+  const ids: string[] = [];
+  for await (const { where } of pieces) ids.push(where.replace('trace ', ''));
+  return { ids, store };
 }
 
 const isSearch = (path: string): boolean => /^\/api\/(traces|search|v2\/traces)$/.test(path);
