@@ -8,7 +8,7 @@ import { QuorateError } from '../errors.ts';
 import { type Limits, limits } from '../limits.ts';
 import type { ExportWithSpans, Redactor } from '../otlp/redactor.ts';
 import type { SpanFault, SpanLimits } from '../otlp/span-fault.ts';
-import { type DeletedTraces, walkExport, type WalkedExport, walkingExport } from '../otlp/walk.ts';
+import { walkExport, type WalkedExport, walkingExport } from '../otlp/walk.ts';
 import { WireError } from '../otlp/wire.ts';
 import type { Clock } from '../platform/clock.ts';
 import type { Codec } from '../platform/codec.ts';
@@ -18,7 +18,8 @@ import { ReturningSenders } from '../returning-senders.ts';
 import { BlockBuilder } from '../store/blocks/block-builder.ts';
 import { summaryFormatAt } from '../store/blocks/block-summary.ts';
 import type { ExportOrigin } from '../store/blocks/export-list.ts';
-import type { Mode } from '../raft/types.ts';
+import type { ErasedTraces } from '../store/erased-traces.ts';
+import type { LogIndex, Mode } from '../raft/types.ts';
 
 export interface IngestOptions {
   readonly clock: Clock;
@@ -35,7 +36,9 @@ export interface IngestOptions {
   /** null: spans are stored as they came. */
   readonly redactor: Redactor | null;
   /** null: no trace was ever deleted. */
-  readonly deleted: () => DeletedTraces | null;
+  readonly deleted: () => Pick<ErasedTraces, 'has' | 'newest'> | null;
+  /** Whether this node has applied deletions whose trace IDs it still has to fetch from another node. */
+  readonly lacksTombstones: () => boolean;
   /** The error for a write whose outcome is unknown. */
   readonly unavailable: () => QuorateError;
   /** Called for every export that is stored, with the time that it took. */
@@ -116,6 +119,7 @@ export class Ingest {
    * latest at the write deadline, however long the queue is.
    */
   async write(request: Uint8Array, origin: ExportOrigin = {}): Promise<WriteResult> {
+    const deletedTo = this.#options.deleted()?.newest;
     const walked = await this.#walk(request);
     const { spanCount, rejected } = walked;
     const { redactor, executor } = this.#options;
@@ -123,8 +127,34 @@ export class Ingest {
     const clean = redactor && (await executor.run(redactor.redacting({ request, walked })));
     const outcome = spanCount > 0 ? await this.#store(clean ?? { request, walked }, origin) : 'committed';
     if (outcome === 'unknown') throw this.#options.unavailable();
+    if (spanCount > 0) this.#checkTombstones({ request, walked }, deletedTo, outcome);
     const { count, firstReason, byFault } = rejected;
     return { accepted: spanCount, rejected: count, firstReason, byFault, mode: outcome === 'alone' ? 'ap' : 'cp' };
+  }
+
+  /**
+   * Throws `unavailable` if the export has a span of a trace that was deleted after entry `deletedTo`, the newest deletion that this node
+   * knew when the export arrived. A committed block is applied after every deletion that precedes it, so even a lagging node knows them
+   * by now. The span may also have been readable briefly, which is why the outcome is unknown rather than a rejection. The retry
+   * gets the rejection.
+   */
+  #checkTombstones(
+    { request, walked }: ExportWithSpans,
+    deletedTo: LogIndex | undefined,
+    outcome: ProposalOutcome,
+  ): void {
+    if (outcome === 'committed' && this.#options.lacksTombstones())
+      throw new QuorateError(
+        'unavailable',
+        'this node is still fetching the list of deleted traces: send the spans again',
+      );
+    const deleted = this.#options.deleted();
+    if (deleted === null || deleted.newest === deletedTo) return;
+    if (walked.spans.traceIdAt.subarray(0, walked.spanCount).some((at) => deleted.has(request, at)))
+      throw new QuorateError(
+        'unavailable',
+        'a trace in this export was deleted while the export was being stored: send it again to learn which spans are rejected',
+      );
   }
 
   /**

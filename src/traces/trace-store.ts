@@ -108,6 +108,7 @@ export class TraceStore {
       limits,
       redactor,
       deleted: () => (node.group?.erased.isEmpty === false ? node.group.erased : null),
+      lacksTombstones: () => node.group?.erasures.rebuilding ?? false,
       propose: (id, payload) => {
         const { group } = node;
         if (group === null) return Promise.resolve('unknown');

@@ -54,23 +54,14 @@ const examples: readonly (readonly [name: string, verdict: Verdict, history: str
     'Ok',
     '1-2 export ok a; 3-4 delete unknown; 5-6 lookup ok a; 7-8 lookup ok',
   ],
-  [
-    'a deleted trace rejects spans',
-    'Ok',
-    '1-2 export ok a; 3-4 delete ok; 5-6 export rejected b; 7-8 delete not-found',
-  ],
+  ['a deleted trace rejects spans', 'Ok', '1-2 export ok a; 3-4 delete ok; 5-6 export rejected b; 7-8 delete ok'],
   ['concurrent deletions both succeed', 'Ok', '1-2 export ok a; 3-5 delete ok; 4-6 delete ok'],
-  ['a failed deletion leaves no tombstone', 'Ok', '1-2 delete not-found; 3-4 export ok a; 5-6 lookup ok a'],
-  // The known deviation that checker/model.go describes.
-  [
-    'a span is acknowledged after the deletion and stays hidden',
-    'Ok',
-    '1-2 export ok a; 3-4 delete ok; 5-6 export ok b; 7-8 lookup ok',
-  ],
+  ['a trace without spans is deleted', 'Ok', '1-2 delete ok; 3-4 export rejected a'],
+  ['an export overlaps the deletion', 'Ok', '1-4 export ok a; 2-3 delete ok; 5-6 lookup ok'],
+  ['an export after the deletion is indeterminate', 'Ok', '1-2 delete ok; 3-4 export unknown a; 5-6 lookup ok'],
 
   ['a lookup misses an acknowledged span', 'Illegal', '1-2 export ok a; 3-4 lookup ok'],
   ['a search misses an acknowledged span', 'Illegal', '1-2 export ok a; 3-4 export ok b; 5-6 search ok a'],
-  ['a deletion misses an acknowledged span', 'Illegal', '1-2 export ok a; 3-4 delete not-found'],
   ['a span is returned twice', 'Illegal', '1-2 export ok a; 3-4 export ok a; 5-6 lookup ok a a'],
   ['a span is returned before it is sent', 'Illegal', '1-2 lookup ok a; 3-4 export unknown a'],
   ['a span disappears', 'Illegal', '1-2 export unknown a; 3-4 lookup ok a; 5-6 search ok'],
@@ -83,7 +74,7 @@ const examples: readonly (readonly [name: string, verdict: Verdict, history: str
   [
     'a span sent after the deletion is returned',
     'Illegal',
-    '1-2 export ok a; 3-4 delete ok; 5-6 export ok b; 7-8 lookup ok b',
+    '1-2 export ok a; 3-4 delete ok; 5-6 export unknown b; 7-8 lookup ok b',
   ],
   [
     'an indeterminate deletion is undone',
@@ -91,7 +82,12 @@ const examples: readonly (readonly [name: string, verdict: Verdict, history: str
     '1-2 export ok a; 3-4 delete unknown; 5-6 lookup ok; 7-8 lookup ok a',
   ],
   ['a span is rejected without a deletion', 'Illegal', '1-2 export rejected a'],
-  ['a trace that never existed is deleted', 'Illegal', '1-2 delete ok'],
+  [
+    'a span is acknowledged after the deletion and stays hidden',
+    'Illegal',
+    '1-2 export ok a; 3-4 delete ok; 5-6 export ok b; 7-8 lookup ok',
+  ],
+  ['deleting a trace without spans leaves no tombstone', 'Illegal', '1-2 delete ok; 3-4 export ok a'],
 ];
 
 test('the model accepts legal histories and rejects illegal ones', async ({ skip }) => {
@@ -183,8 +179,7 @@ test('exports, lookups, searches and deletions are linearizable under kills, pau
       }
       await Promise.all([probes, recover()]);
 
-      // The repeated deletion and the export ensure that every run has `not-found` and `rejected` outcomes.
-      await retry(() => client.delete(victim, trace));
+      // The deletion and the export ensure that every run has a `rejected` outcome.
       await retry(() => client.delete(victim, trace));
       await retry(() => client.export(victim, trace, '3'.repeat(16)));
       await waitForProgress(cluster.ids);
@@ -223,7 +218,7 @@ test('exports, lookups, searches and deletions are linearizable under kills, pau
   expect(terms.size, 'leader terms').toBeGreaterThan(faultKinds.length);
   for (const kind of operationKinds)
     expect(operations[`${kind} ok`], kind).toBeGreaterThanOrEqual(faults.length * progressPerNode[kind]);
-  for (const outcome of ['export unknown', 'export rejected', 'delete unknown', 'delete not-found'])
+  for (const outcome of ['export unknown', 'export rejected', 'delete unknown'])
     expect(operations[outcome] ?? 0, outcome).toBeGreaterThan(0);
   const nonEmpty = tally(client.history.filter(({ spans }) => spans.length > 0).map(({ kind }) => kind));
   for (const kind of ['lookup', 'search'])

@@ -27,7 +27,7 @@ function setUp() {
   };
   const proposals: ((outcome: ProposalOutcome) => void)[] = [];
   const payloads: Uint8Array[] = [];
-  const cluster = { formatLevel: formatLevelOfRows };
+  const cluster = { formatLevel: formatLevelOfRows, lacksTombstones: false };
   const ingest = new Ingest({
     clock,
     codec: realCodec,
@@ -35,6 +35,7 @@ function setUp() {
     limits,
     redactor: null,
     deleted: () => null,
+    lacksTombstones: () => cluster.lacksTombstones,
     bootId: '0'.repeat(32),
     propose: async (_, payload) => {
       payloads.push(payload);
@@ -144,4 +145,17 @@ test('blocks have rows from the moment on in which the format level is raised (i
   const summaries = payloads.map((payload) => new BlockReader(payload, realCodec).storedSummary);
   expect(summaries.map((summary) => summary?.format)).toEqual([1, 2]);
   expect(summaries.map((summary) => summary?.rows === null)).toEqual([true, false]);
+});
+
+test('a committed export is not acknowledged while the node still fetches tombstones, but one in mode ap is', async () => {
+  const { ingest, proposals, cluster } = setUp();
+  cluster.lacksTombstones = true;
+  const write = async (outcome: ProposalOutcome): Promise<unknown> => {
+    const result = ingest.write(exportOf(spanFields())).catch((error: unknown) => error);
+    await turns();
+    proposals.at(-1)?.(outcome);
+    return result;
+  };
+  expect(await write('committed')).toMatchObject({ code: 'unavailable' });
+  expect(await write('alone')).toMatchObject({ accepted: 1, mode: 'ap' });
 });

@@ -14,10 +14,9 @@ export type OperationKind = 'export' | 'lookup' | 'search' | 'delete';
 
 /**
  * - `rejected`: an export was rejected because its trace is deleted.
- * - `not-found`: a deletion found no spans.
  * - `unknown`: a write may take effect at any time after its call, or never.
  */
-export type Outcome = 'ok' | 'rejected' | 'not-found' | 'unknown';
+export type Outcome = 'ok' | 'rejected' | 'unknown';
 
 export interface Operation {
   readonly trace: string;

@@ -67,7 +67,6 @@ export class RecordingClient {
     const request = postJson('/api/v1/deletions', { traceId: trace });
     const result = (outcome: Outcome): Result => ({ outcome, spans: [] });
     return this.#record({ node, trace, kind: 'delete' }, request, result('unknown'), (response) => {
-      if (response.status === 404) return result('not-found');
       parseBody(response);
       return result('ok');
     });

@@ -33,11 +33,8 @@ func step(s state, op operation) (bool, state) {
 	switch op.Kind + " " + op.Outcome {
 	case "export ok", "export unknown":
 		if s.deleted {
-			// Known deviation, permitted for now: a node that has not applied
-			// the deletion yet acknowledges the export, although
-			// docs/deletion.md promises a rejection. The spans must stay hidden.
-			// A stricter model would allow only "unknown" here.
-			return true, s
+			// A span of a deleted trace is never acknowledged.
+			return op.Outcome == "unknown", s
 		}
 		return true, state{spans: slices.Compact(sorted(s.spans, op.Spans))}
 	case "export rejected":
@@ -45,14 +42,9 @@ func step(s state, op operation) (bool, state) {
 	case "lookup ok", "search ok":
 		// The result is not compacted, so a duplicate span is illegal.
 		return slices.Equal(s.spans, sorted(op.Spans)), s
-	case "delete ok":
-		// A deletion finds the trace and then commits a tombstone, so two
-		// deletions of the same trace can both succeed.
-		return len(s.spans) > 0 || s.deleted, state{deleted: true}
-	case "delete not-found":
-		return len(s.spans) == 0, s
-	case "delete unknown":
-		return true, state{deleted: len(s.spans) > 0 || s.deleted}
+	case "delete ok", "delete unknown":
+		// A deletion by ID commits a tombstone even if the trace has no spans.
+		return true, state{deleted: true}
 	}
 	panic(fmt.Sprintf("unsupported operation: %+v", op))
 }
