@@ -277,6 +277,7 @@ export type DeletionGapReason =
   | 'node-down'
   | 'archive-unreadable'
   | 'archive-stopped'
+  | 'archive-not-adopted'
   | 'time-range'
   | 'expired'
   | 'backups'

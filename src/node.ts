@@ -206,6 +206,7 @@ async function startOn(
     cluster: store.cluster,
     archive: store.archive,
     deletions: store.deletions,
+    redaction: config.redaction,
     intake,
     json,
     meters,

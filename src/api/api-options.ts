@@ -3,6 +3,7 @@ import type { Deletions } from '../deletion/deletions.ts';
 import type { ClusterAdmin } from '../group/cluster-admin.ts';
 import type { ClientLimits } from '../limits.ts';
 import type { Logger } from '../logger.ts';
+import type { RedactionRules } from '../otlp/redaction-rules.ts';
 import type { Clock } from '../platform/clock.ts';
 import type { Executor } from '../platform/executor.ts';
 import type { QueryService, TraceService } from '../traces/trace-store.ts';
@@ -53,7 +54,9 @@ export interface ApiOptions extends ServerOptions {
     Archive,
     'status' | 'change' | 'cleaned' | 'holds' | 'newest' | 'proofs' | 'succession' | 'whole'
   >;
-  readonly deletions: Pick<Deletions, 'all' | 'erase' | 'nodesOf'>;
+  readonly deletions: Pick<Deletions, 'all' | 'erase' | 'nodesOf' | 'nodesBehind' | 'prepareSearch'>;
+  /** The redaction flags of this node; null if it has none. */
+  readonly redaction: RedactionRules | null;
   readonly executor: Executor;
   readonly json: JsonWork;
   /** What tokens cost. Absent: nobody has said it. */

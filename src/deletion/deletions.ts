@@ -18,6 +18,9 @@ import type { Hold } from '../store/log/archive-record.ts';
 import { decodeErase, encodeErase, type ErasePart, type EraseRecord, traceIdBytes } from '../store/log/erase-record.ts';
 import { archiveOf } from '../store/log/log-facts.ts';
 import type { EraseResult } from '../transport/transport.ts';
+import { awaitSearchBarrier, type SearchBarrier } from './search-barrier.ts';
+
+export type { SearchBarrier };
 
 export interface DeletionOrder {
   /** 16 bytes each, distinct, in any order. */
@@ -204,20 +207,28 @@ export class Deletions {
     const { clock } = this.#node.parts.platform;
     // A node that has just died counts as connected for a while.
     const untilMs = clock.monotonicMs() + limits.controlSilenceMs + limits.writeDeadlineMs;
-    const late = (): readonly NodeId[] => {
-      const { peers, hardState, self } = this.#node.parts;
-      return this.#members(this.#node.requireGroup()).filter((member) => {
-        const peer = peers.get(member);
-        if (member === nodeIdOf(self)) return (hardState.state?.commit ?? 0) < index;
-        return peer?.connected === true && Math.min(peer.report?.applied ?? 0, peer.report?.committed ?? 0) < index;
-      });
-    };
+    const late = (): readonly NodeId[] => this.nodesBehind(index);
     if (await waitUntil(clock, () => late().length === 0, { untilMs, everyMs: lookEveryMs })) return;
     // The traces are deleted all the same, so this is no error for the client.
     this.#node.parts.logger.warn(
       { deletion, nodes: late() },
       'nodes that are behind may show deleted traces in stale reads until they have caught up with the log',
     );
+  }
+
+  /** Connected members that may still show the traces of the deletion that took effect with this entry. */
+  nodesBehind(index: LogIndex): readonly NodeId[] {
+    const { peers, hardState, self } = this.#node.parts;
+    return this.#members(this.#node.requireGroup()).filter((member) => {
+      const peer = peers.get(member);
+      if (member === nodeIdOf(self)) return (hardState.state?.commit ?? 0) < index;
+      return peer?.connected === true && Math.min(peer.report?.applied ?? 0, peer.report?.committed ?? 0) < index;
+    });
+  }
+
+  /** See `awaitSearchBarrier`. */
+  prepareSearch(): Promise<SearchBarrier> {
+    return awaitSearchBarrier(this.#node);
   }
 
   #members({ replica }: LogGroup): readonly NodeId[] {

@@ -77,8 +77,20 @@ export type SpanCheck = (scope: Scope, bytes: Uint8Array, fields: SpanFields) =>
 export type TextTest =
   | { readonly kind: 'equals'; readonly text: string }
   | { readonly kind: 'prefix'; readonly text: string }
-  /** An RE2 pattern, found anywhere in the text. */
-  | { readonly kind: 'pattern'; readonly pattern: string };
+  | PatternTest;
+
+/** An RE2 pattern, found anywhere in the text. */
+export interface PatternTest {
+  readonly kind: 'pattern';
+  readonly pattern: string;
+  /** For callers that must know when a complex pattern did not read a whole text (pattern.ts). */
+  readonly scan?: {
+    /** The pattern reads this many times as much as usual. */
+    readonly workFactor: number;
+    /** Called if the result depends on the unread rest of a text. Returns the result to assume. */
+    readonly onUndecided: () => boolean;
+  };
+}
 
 export type ValueTest =
   | { readonly kind: 'exists' }
@@ -96,4 +108,4 @@ export type ValueTest =
     }
   /** For strings. */
   | { readonly kind: 'prefix'; readonly text: string }
-  | { readonly kind: 'pattern'; readonly pattern: string };
+  | PatternTest;

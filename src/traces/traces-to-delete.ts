@@ -2,6 +2,7 @@
  * Finds all traces that a deletion is about: those that match a query, up to the log entry at which the search began, and in the
  * archive. It goes page by page, so a million traces need no more memory than a few thousand.
  */
+import { type FileFault, uniqueFaults } from '../archive-faults.ts';
 import { limits } from '../limits.ts';
 import { MatchingSpans } from '../search/matching-spans.ts';
 import type { Query } from '../search/query.ts';
@@ -25,6 +26,13 @@ export interface TracesToDelete {
   readonly searchedToNs: bigint | null;
 }
 
+/** What the search could not examine, up to and including this part. */
+export interface SkippedData {
+  readonly skippedFiles: readonly FileFault[];
+  /** Whether a part of the time range has expired. Only the last part can tell. */
+  readonly hasExpired: boolean;
+}
+
 /** Traces that are found before the search lets others have their turn. */
 const pageTraces = 2_000;
 
@@ -33,25 +41,29 @@ export async function* tracesToDelete(
   searches: Pick<Searches, 'page' | 'reach'>,
   { query, time }: ToDelete,
   signal: AbortSignal,
-): AsyncGenerator<TracesToDelete, void, void> {
-  const hasExpired = async (): Promise<boolean> => (await searches.reach(time)).files > 0;
-  let isArchived = await hasExpired();
+): AsyncGenerator<TracesToDelete & SkippedData, void, void> {
+  const needsArchive = async (): Promise<boolean> => (await searches.reach(time)).files > 0;
+  let isArchived = await needsArchive();
   let after: string | null = null;
+  let skippedFiles: readonly FileFault[] = [];
   for (;;) {
     signal.throwIfAborted();
     const matching = new MatchingSpans(query.traces, { order: 'newest', most: 0, columns: [] });
     const page: SearchRequest = { query, time, limit: pageTraces, after, visit: matching.visit, ...worksFor(null) };
     const { traces, end } = await searches.page(isArchived ? { ...page, ...worksFor(signal) } : page, null);
-    if (!isArchived && (await hasExpired())) {
+    if (!isArchived && (await needsArchive())) {
       // Traces may have left the log before this page came to them.
       isArchived = true;
       continue;
     }
+    skippedFiles = uniqueFaults([...skippedFiles, ...(end.skippedFiles ?? [])]);
     yield {
       traceIds: traces.map(({ traceId }) => traceId),
       spans: traces.reduce((sum, { spans }) => sum + spans, 0),
       matching: traces.reduce((sum, { traceId }) => sum + matching.take(traceId).matches, 0),
       searchedToNs: end.searchedToNs,
+      skippedFiles,
+      hasExpired: end.hasExpired,
     };
     after = end.next;
     if (after === null) return;

@@ -1,6 +1,7 @@
 /** The button that deletes a trace, in a real browser. */
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
+import { createGap } from '../../src/api/deletion/gaps.ts';
 import { OneNode } from '../api/one-node.ts';
 import { barriersOn, TestBrowser } from '../support/browser.ts';
 import { directoryForTest } from '../support/for-test.ts';
@@ -43,6 +44,18 @@ test('somebody who may only read has no button', async () => {
   const page = await openAs('bob', 1_280);
   await page.waitForLoadState('networkidle');
   expect(await page.getByRole('button', { name: 'delete' }).count()).toBe(0);
+  await page.close();
+});
+
+test('an incomplete deletion keeps the dialog open and shows why', async () => {
+  const page = await openAs('ada', 1_280);
+  const gaps = [createGap('archive-stopped', [], 'The archive was stopped.')];
+  await page.route('**/api/v1/deletions', (route) => route.fulfill({ json: { complete: false, gaps } }));
+  await page.getByRole('button', { name: 'delete' }).click();
+  const dialog = page.getByRole('dialog', { name: 'Delete this trace' });
+  await dialog.getByLabel('Type 2 to go on').fill('2');
+  await dialog.getByRole('button', { name: 'Delete' }).click();
+  expect(await dialog.getByRole('alert').textContent()).toMatch(/incomplete.*archive was stopped/);
   await page.close();
 });
 

@@ -3,6 +3,7 @@ import { createServer, type IncomingMessage, type Server, type ServerResponse } 
 import type { AddressInfo } from 'node:net';
 import { buffer } from 'node:stream/consumers';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import { createGap } from '../../src/api/deletion/gaps.ts';
 import type { Deletion, DeletionResult } from '../../src/http-answers.ts';
 import { type Outcome, run } from './run-quorate.ts';
 
@@ -74,6 +75,48 @@ describe('quorate trace delete', () => {
     const { stdout } = await quorate('trace', 'delete', ...flags, '2');
     expect(stdout).toContain('`quorate deletions 17`');
     expect(asked.at(-1)).toEqual(['POST /api/v1/deletions?ticket=DSR-812&spans=4870', ids.join('')]);
+  });
+
+  const unreadable = { ...createGap('archive-unreadable', ['a.parquet'], 'a.parquet is corrupt.'), cell: 'b' };
+  const down = createGap('node-down', ['n3'], 'Not connected: n3.');
+  const behind = createGap('node-behind', ['n3'], 'Not applied on n3.');
+  const range = createGap('time-range', [], 'Only a time range.');
+  const where = ['--where', 'user.id=4711'];
+  const confirmed = [...where, '--confirm', '2'];
+
+  it.each([
+    // Scenario, arguments, matches, gaps of the search and of the deletion, exit code, output, whether it deletes.
+    ['no match', where, 0, [], [], 0, /nothing to delete/, false],
+    ['no match in a time range', where, 0, [range], [], 0, /in this time range\.\nNote: Only/, false],
+    ['no match in an incomplete search', where, 0, [unreadable], [], 1, /was incomplete\.\nIncomplete/, false],
+    ['no match on a server that reports no gaps', where, 0, undefined, [], 1, /older than/, false],
+    ['an incomplete dry run', where, 2, [unreadable], [], 1, /Incomplete \(cell b\): a\.parquet/, false],
+    ['an incomplete search', confirmed, 2, [unreadable], [], 1, /a\.parquet.*were deleted\. `/s, true],
+    ['a node that is down', confirmed, 2, [], [down], 0, /Note: Not connected: n3/, true],
+    ['a node that is behind', confirmed, 2, [], [behind], 1, /Incomplete: Not applied on n3/, true],
+    ['an ID in an unreadable file', [ids[0] ?? ''], 0, [], [unreadable], 1, /a\.parquet/, true],
+  ])('reports %s', async (...[, args, traces, gaps, eraseGaps, exitCode, output, deletes]) => {
+    const sums = { traces, spans: traces, matching: traces, uncopied: [], gaps };
+    found = [{ ...sums, traceIds: ids.slice(0, traces), searchedTo: null }, sums];
+    result = { ...deletion, gaps: eraseGaps };
+    const { code, stdout } = await quorate('trace', 'delete', ...args);
+    expect([code, stdout]).toEqual([exitCode, expect.stringMatching(output)]);
+    expect(asked.some(([request]) => !request.endsWith('/found'))).toBe(deletes);
+    if (exitCode !== 0) expect(stdout).not.toMatch(/nothing to delete|Nobody can read/);
+  });
+
+  it('completes an unfinished deletion although nothing matches any more', async () => {
+    const unfinished = { traces: 2, cells: ['b'], confirm: 2 };
+    found = [{ traces: 0, spans: 0, matching: 0, uncopied: [], gaps: [], unfinished }];
+    const { code, stdout } = await quorate('trace', 'delete', ...confirmed);
+    expect([code, stdout]).toEqual([0, expect.stringContaining('unfinished in cell b')]);
+    expect(asked.at(-1)).toEqual(['POST /api/v1/deletions?spans=0', '']);
+  });
+
+  it('reports that it recorded the ID of a trace without spans', async () => {
+    result = { ...result, traces: 1, spans: 0 };
+    const { code, stdout } = await quorate('trace', 'delete', ids[0] ?? '');
+    expect([code, stdout]).toEqual([0, expect.stringMatching(/No span .* recorded as deletion 17/)]);
   });
 
   it('deletes nothing if the answer breaks off', async () => {

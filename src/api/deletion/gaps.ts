@@ -16,6 +16,7 @@ const mayRemainReadable: Readonly<Record<DeletionGapReason, boolean>> = {
   'node-behind': true,
   'archive-unreadable': true,
   'archive-stopped': true,
+  'archive-not-adopted': true,
   'old-version': true,
   cell: true,
   'hash-key': false,

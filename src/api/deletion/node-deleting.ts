@@ -1,13 +1,28 @@
-/** How a node deletes traces: it finds them in its log and in the archive, and the log hides them from all. */
+/**
+ * How a node deletes traces: it finds them in its log and in the archive, and the log hides them from all. Whatever either step could
+ * not reach is reported as a gap (docs/deletion.md).
+ */
 import { bug, QuorateError } from '../../errors.ts';
-import type { Deletion } from '../../http-answers.ts';
+import type { Deletion, DeletionGap } from '../../http-answers.ts';
+import { limits } from '../../limits.ts';
+import type { TimeSpan } from '../../search/trace-check.ts';
+import type { Searches } from '../../traces/searches.ts';
 import { tracesToDelete } from '../../traces/traces-to-delete.ts';
 import type { ApiOptions } from '../api-options.ts';
 import type { Deleting } from './deleting.ts';
+import {
+  backupsGap,
+  findArchiveGaps,
+  findBarrierGaps,
+  findFileGaps,
+  findNodeGaps,
+  findTimeGaps,
+} from './location-gaps.ts';
+import { SearchPlan } from './search-plan.ts';
 
-type Options = Pick<ApiOptions, 'archive' | 'cluster' | 'deletions' | 'store'>;
+type Options = Pick<ApiOptions, 'archive' | 'deletions' | 'redaction' | 'store'>;
 
-export function nodeDeleting({ archive, cluster, store, deletions }: Options): Deleting {
+export function nodeDeleting({ archive, store, deletions, redaction }: Options): Deleting {
   const all = (): Deletion[] =>
     deletions.all
       .map(({ index, ...deletion }) => ({
@@ -16,31 +31,63 @@ export function nodeDeleting({ archive, cluster, store, deletions }: Options): D
         archive: archive.cleaned(index),
       }))
       .toReversed();
-  /** Other nodes with spans that this one may not have yet. */
-  const uncopied = (): string[] =>
-    cluster.status.members.flatMap((member) =>
-      member.id !== store.id && (member.uncopied?.spans ?? 0) > 0 ? [member.id] : [],
-    );
   return {
-    async *find(wanted, _client, signal) {
+    async *find({ query, time }, _client, signal) {
       const { searches } = store.readsFor(null);
-      const { hasArchive } = await searches.reach(wanted.time);
+      const barrier = await deletions.prepareSearch();
+      // Until then, the status may count only a part of the files.
+      await archive.whole();
+      const { hasArchive } = await searches.reach(time);
       const { files = 0, holdsBack = false } = archive.status ?? {};
-      // No node reads an archive that was given up. The state of the deletion then names its files as not clean.
       if (!hasArchive && files > 0 && holdsBack)
         throw new QuorateError(
           'conflict',
           'this node cannot read the archive, which may have such traces, too: ask a node that runs with --archive',
         );
-      for await (const part of tracesToDelete(searches, wanted, signal))
-        yield { ...part, uncopied: uncopied(), gaps: [] };
+      const plan = new SearchPlan(query, redaction);
+      const gaps = [
+        ...(await probeForeignHashes(plan, time, searches)),
+        ...findBarrierGaps(barrier),
+        ...findArchiveGaps(archive.status),
+      ];
+      const uncopied = barrier.uncopied.filter((id) => id !== store.id);
+      for await (const { skippedFiles, hasExpired, ...part } of tracesToDelete(
+        searches,
+        { query: plan.query, time },
+        signal,
+      ))
+        yield {
+          ...part,
+          uncopied,
+          gaps: [...plan.gaps, ...gaps, ...findFileGaps(skippedFiles), ...findTimeGaps(time, hasExpired), backupsGap],
+        };
     },
     erase: async (order) => {
       const number = await deletions.erase(order);
+      const index = deletions.all.find(({ deletion }) => deletion === number)?.index;
       const found = all().find(({ deletion }) => deletion === number);
-      if (found === undefined) throw bug(`deletion ${number} is not in the log`);
-      return { ...found, gaps: [] };
+      if (found === undefined || index === undefined) throw bug(`deletion ${number} is not in the log`);
+      const gaps = [
+        ...findNodeGaps(found.nodes, deletions.nodesBehind(index)),
+        ...findArchiveGaps(archive.status),
+        backupsGap,
+      ];
+      return { ...found, gaps };
     },
     all: async () => all(),
   };
+}
+
+/** Searches one page of the newest spans in the log: the flags of other nodes and of earlier runs are not recorded anywhere. */
+async function probeForeignHashes(
+  { foreignHashProbe: probe }: SearchPlan,
+  time: TimeSpan,
+  searches: Pick<Searches, 'page'>,
+): Promise<DeletionGap[]> {
+  if (probe === null) return [];
+  const { traces } = await searches.page(
+    { query: probe.query, time, limit: 1, after: null, workMs: limits.searchWorkMs },
+    null,
+  );
+  return traces.length === 0 ? [] : [probe.gap];
 }

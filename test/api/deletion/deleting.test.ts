@@ -56,6 +56,12 @@ test('traces are found, deleted and listed', async () => {
   expect((await ask('ada', '/api/v1/deletions/2')).status).toBe(404);
 });
 
+test('an empty list of IDs is rejected', async () => {
+  const headers = { authorization: `Bearer ${testToken('ada')}`, 'content-type': 'application/octet-stream' };
+  const response = await fetch(`${node.url}/api/v1/deletions`, { method: 'POST', headers, body: new Uint8Array(0) });
+  expect(response.status).toBe(400);
+});
+
 test('only clients with the role admin may delete, and none that sees only some services', async () => {
   await send('4'.padStart(32, '0'), '4'.padStart(16, '0'));
   for (const client of ['bob', 'eve']) {

@@ -3,12 +3,13 @@ import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
 import type { ArchiveStatus } from '../../../src/archive/archive-status.ts';
-import type { Deletion } from '../../../src/http-answers.ts';
+import type { DeletionResult } from '../../../src/http-answers.ts';
 import { directoryForTest } from '../../support/for-test.ts';
 import { eventually } from '../../support/quorate-client.ts';
 import { wordsStored } from '../../support/stored-bytes.ts';
 import { exportWithWord } from '../../support/word-in-span.ts';
 import { OneNode } from '../one-node.ts';
+import { findTraces, listBlockingReasons } from './deletion-client.ts';
 
 const [traceId, word] = ['1'.repeat(32), 'Ada-Lovelace-4711'];
 
@@ -39,8 +40,10 @@ test('after the archive was given up, traces can still be deleted, and the state
   expect(
     (await post(node, '/api/v1/cluster/archive', { what: 'stop', archivedTo: (await status()).archivedTo })).status,
   ).toBe(200);
-  const deletion = (await (await post(node, '/api/v1/deletions', { traceId })).json()) as Deletion;
-  expect(deletion).toMatchObject({ traces: 1, archive: { left: 1, sinceMs: null } });
+  const deletion = (await (await post(node, '/api/v1/deletions', { traceId })).json()) as DeletionResult;
+  expect(deletion).toMatchObject({ traces: 1, archive: { left: 1, sinceMs: null }, complete: false });
+  expect(listBlockingReasons(deletion)).toEqual(['archive-stopped']);
+  expect(listBlockingReasons(await findTraces(node, { where: 'user.id=4711' }))).toEqual(['archive-stopped']);
 });
 
 test('a node that starts deletes the spans that its processes for the archive left when they were killed', async () => {

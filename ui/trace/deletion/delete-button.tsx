@@ -1,6 +1,7 @@
 /** Deletes the trace for ever, for those who may. The reader types the number of its spans first. */
 import './deletion.css';
 import { useEffect, useRef, useState } from 'preact/hooks';
+import type { DeletionResult } from '../../../src/http-answers.ts';
 import { go } from '../../address.ts';
 import { request } from '../../api.ts';
 import { counted } from '../../format.ts';
@@ -41,7 +42,11 @@ function DeleteDialog({ id, spans, close }: DeleteProps & { readonly close: () =
     setError(null);
     try {
       const body = JSON.stringify({ traceId: id, ...(ticket.trim() === '' ? {} : { ticket }) });
-      await request('/api/v1/deletions', { method: 'POST', headers: { 'content-type': 'application/json' }, body });
+      const headers = { 'content-type': 'application/json' };
+      const response = await request('/api/v1/deletions', { method: 'POST', headers, body });
+      const { gaps = [] } = (await response.json()) as DeletionResult;
+      const messages = gaps.filter((gap) => gap.mayRemainReadable).map(({ message }) => message);
+      if (messages.length > 0) throw new Error(`The deletion was recorded, but is incomplete. ${messages.join(' ')}`);
     } catch (reason) {
       setError(reason);
       setIsSent(false);

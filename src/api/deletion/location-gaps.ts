@@ -1,0 +1,88 @@
+/** The gaps of a deletion that come from where spans are stored: on other nodes, in the archive and in backups. */
+import { describeFaults, type FileFault } from '../../archive-faults.ts';
+import type { Archive } from '../../archive/archive.ts';
+import type { SearchBarrier } from '../../deletion/deletions.ts';
+import type { CleanedNode, DeletionGap } from '../../http-answers.ts';
+import type { TimeSpan } from '../../search/trace-check.ts';
+import { latestNs } from '../query/time-range.ts';
+import { createGap } from './gaps.ts';
+
+/** A cluster does not know its backups, so every result has this gap. */
+export const backupsGap = createGap(
+  'backups',
+  [],
+  'Backups are not searched, and keep deleted traces until you run `quorate backup` again for each. They can also contain older traces that have expired here: delete those by ID.',
+);
+
+export function findBarrierGaps({ isStale, uncopied }: SearchBarrier): DeletionGap[] {
+  const gaps: DeletionGap[] = [];
+  if (isStale) {
+    const message =
+      'This node cannot reach a leader, so it may lack recent spans. Repeat the deletion once a majority of the nodes is connected.';
+    gaps.push(createGap('stale-read', [], message));
+  }
+  if (uncopied.length > 0) {
+    const message = `Spans that were acknowledged in mode ap may exist only on ${uncopied.join(', ')}. Repeat the deletion once every node is connected and has copied its spans.`;
+    gaps.push(createGap('uncopied-spans', uncopied, message));
+  }
+  return gaps;
+}
+
+/** `behind` lists the connected nodes that have not applied the deletion. */
+export function findNodeGaps(nodes: readonly CleanedNode[], behind: readonly string[]): DeletionGap[] {
+  const gaps: DeletionGap[] = [];
+  if (behind.length > 0) {
+    const message = `The deletion is not yet applied on ${behind.join(', ')}, where stale reads can return the traces until then. Check \`quorate deletions\`.`;
+    gaps.push(createGap('node-behind', behind, message));
+  }
+  const down = nodes.filter(({ state }) => state === 'away').map(({ id }) => id);
+  if (down.length > 0) {
+    const message = `Not connected: ${down.join(', ')}. A node keeps the traces until it reconnects, and then applies the deletion.`;
+    gaps.push(createGap('node-down', down, message));
+  }
+  return gaps;
+}
+
+type ArchiveState = Pick<
+  NonNullable<Archive['status']>,
+  'place' | 'holdsBack' | 'files' | 'awaitsTakeOver' | 'unadoptedFiles'
+>;
+
+/** Archive files that the cluster cannot search or rewrite as a whole. */
+export function findArchiveGaps(status: ArchiveState | null): DeletionGap[] {
+  if (status === null) return [];
+  const gaps: DeletionGap[] = [];
+  if (status.place === null && !status.holdsBack && status.files > 0) {
+    const message =
+      'The archive was stopped, so its files are neither searched nor rewritten. Start the nodes with --archive and repeat the deletion, or remove the files yourself.';
+    gaps.push(createGap('archive-stopped', [], message));
+  }
+  if (status.awaitsTakeOver || status.unadoptedFiles > 0) {
+    const cause = status.awaitsTakeOver
+      ? 'This cluster has not taken over its archive, so it cannot rewrite any file, and does not search the newer ones.'
+      : `The last take-over could not adopt ${status.unadoptedFiles} of the archive's files, so they are neither searched nor rewritten.`;
+    gaps.push(
+      createGap('archive-not-adopted', [], `${cause} Run \`quorate archive take-over\`, then repeat the deletion.`),
+    );
+  }
+  return gaps;
+}
+
+export function findFileGaps(faults: readonly FileFault[]): DeletionGap[] {
+  if (faults.length === 0) return [];
+  const names = faults.map(({ name }) => name);
+  const message = `Part of the archive can be neither searched nor rewritten: ${describeFaults(faults)}. Restore it, then repeat the deletion.`;
+  return [createGap('archive-unreadable', names, message)];
+}
+
+export function findTimeGaps({ fromNs, toNs }: TimeSpan, hasExpired: boolean): DeletionGap[] {
+  const gaps: DeletionGap[] = [];
+  if (fromNs > 0n || toNs < latestNs)
+    gaps.push(createGap('time-range', [], 'Only spans that started in the given time range were searched.'));
+  if (hasExpired) {
+    const message =
+      'Older spans have expired and could not be searched. A trace is not found if only its expired spans matched.';
+    gaps.push(createGap('expired', [], message));
+  }
+  return gaps;
+}

@@ -1,0 +1,282 @@
+/**
+ * Adapts the condition of a deletion to what is stored. The operator writes it about spans as they were sent, but redaction changes
+ * values before they are stored, and a complex pattern reads only the beginning of a long value.
+ *
+ * A deletion is irreversible, so the planned query selects only traces that are known to match. A test that cannot be decided from a
+ * stored span counts as false, or as true where it is negated, and is reported as a gap.
+ */
+import type { DeletionGap } from '../../http-answers.ts';
+import { addressKeys } from '../../otlp/address-keys.ts';
+import { AttributeNames } from '../../otlp/attribute-names.ts';
+import { withoutCards } from '../../otlp/card-numbers.ts';
+import { hashValue, mayRemoveAttribute, mayReplaceSpanName, type RedactionRules } from '../../otlp/redaction-rules.ts';
+import type {
+  PatternTest,
+  Query,
+  SingleCondition,
+  SpanCondition,
+  TextTest,
+  TraceCondition,
+  ValueTest,
+} from '../../search/query.ts';
+import { compileText } from '../../search/text-check.ts';
+import { integerIn, numberIn } from '../../search/value-check.ts';
+import { createGap } from './gaps.ts';
+
+/** A condition on a value that redaction can change. */
+type ValueCondition = Extract<SingleCondition, { readonly test: unknown } | { readonly text: string }>;
+
+const always: SpanCondition = { kind: 'and', of: [] };
+const never: SpanCondition = { kind: 'or', of: [] };
+const hashPattern = '^[0-9a-f]{16}$';
+const looksHashed: PatternTest = { kind: 'pattern', pattern: hashPattern };
+/** A masked card number consists of groups of at least three asterisks. */
+const mask = '***';
+/** Stands for every attribute in the names of a gap, as in the query `*=4711`. */
+const anyAttribute = '*';
+/** A pattern cannot be paused inside a value. At this multiple of a search's budget, the slowest ones take about half a second. */
+const patternWorkFactor = 16;
+
+export class SearchPlan {
+  readonly query: Query;
+  readonly #rules: RedactionRules | null;
+  readonly #hashedNames: AttributeNames;
+  /** The attributes concerned, by the reason of the gap. */
+  readonly #names = new Map<PlanReason, Set<string>>();
+  /** Attributes that are compared with a plain value, and that this node does not hash. */
+  readonly #plainKeys = new Set<string>();
+
+  /** `rules` is null if this node redacts nothing. */
+  constructor(query: Query, rules: RedactionRules | null) {
+    this.#rules = rules;
+    this.#hashedNames = new AttributeNames(rules?.hash ?? []);
+    this.query = { ...query, traces: this.#planTraces(query.traces) };
+  }
+
+  /** Grows while the query runs, because a pattern limit is reported only once a value has exceeded it. */
+  get gaps(): DeletionGap[] {
+    return [...this.#names].map(([reason, set]) => {
+      const names = [...set];
+      const list = names.map((name) => (name === anyAttribute ? 'any attribute' : name)).join(', ');
+      return createGap(reason, names, messages[reason](list));
+    });
+  }
+
+  /**
+   * Finds evidence that another node, or this one with earlier flags, hashed an attribute that the condition compares with a plain
+   * value. Null if the condition has no such attribute.
+   */
+  get foreignHashProbe(): { readonly query: Query; readonly gap: DeletionGap } | null {
+    const keys = [...this.#plainKeys];
+    if (keys.length === 0) return null;
+    const isHash = (key: string): SpanCondition => ({
+      kind: 'and',
+      of: [
+        { kind: 'attribute', key, test: looksHashed },
+        // Numbers with 16 digits are far more common than hashes without a letter.
+        { kind: 'attribute', key, test: { kind: 'pattern', pattern: '[a-f]' } },
+      ],
+    });
+    const message = `Some values of ${keys.join(', ')} look like --redact-hash output, but this node does not hash them. If they are hashes, repeat the deletion on a node with the flags and key that stored them, or delete by the hash.`;
+    return {
+      query: { traces: { kind: 'some', spans: { kind: 'or', of: keys.map(isHash) } }, lastMs: null },
+      gap: createGap('hashed-attribute', keys, message),
+    };
+  }
+
+  #planTraces(condition: TraceCondition): TraceCondition {
+    switch (condition.kind) {
+      case 'and':
+      case 'or':
+        return { ...condition, of: condition.of.map((operand) => this.#planTraces(operand)) };
+      case 'some':
+      case 'none':
+        return { ...condition, spans: this.#planSpans(condition.spans, condition.kind === 'none') };
+      default:
+        return condition;
+    }
+  }
+
+  #planSpans(condition: SpanCondition, isNegated: boolean): SpanCondition {
+    switch (condition.kind) {
+      case 'and':
+      case 'or':
+        return { ...condition, of: condition.of.map((operand) => this.#planSpans(operand, isNegated)) };
+      case 'not':
+        return { ...condition, of: this.#planSpans(condition.of, !isNegated) };
+      case 'checked':
+        return { ...condition, of: this.#planSpans(condition.of, isNegated) };
+      case 'span-kind':
+      case 'status':
+      case 'trace-id':
+      case 'root':
+      case 'duration':
+        return condition;
+      default:
+        return this.#planValue(condition, isNegated);
+    }
+  }
+
+  #planValue(condition: ValueCondition, isNegated: boolean): SpanCondition {
+    const name = nameOf(condition);
+    const hashing = this.#classifyHashing(condition);
+    const value = exactValueOf(condition);
+    const rules = this.#rules;
+    const stored = this.#extendPattern(condition, isNegated);
+    if (condition.kind === 'attribute' && condition.key !== null && hashing === 'none')
+      if (value !== null && !new RegExp(hashPattern).test(value)) this.#plainKeys.add(condition.key);
+    if (rules === null) return stored;
+
+    /** Spans that are known to pass the test, and spans for which it cannot be decided. */
+    const passing: SpanCondition[] = [];
+    const undecided: SpanCondition[] = [];
+    const isExistence = condition.kind === 'attribute' && condition.test.kind === 'exists';
+    if (hashing !== 'none' && !isExistence && !isDecidedByHash(condition)) {
+      this.#report('hashed-attribute', name);
+      undecided.push(withTest(condition, looksHashed));
+    }
+    if (hashing === 'whole' && value === null && !isExistence)
+      // A prefix, pattern or comparison would match the hashes of unrelated values by chance.
+      passing.push({ kind: 'and', of: [stored, { kind: 'not', of: withTest(condition, looksHashed) }] });
+    else passing.push(stored);
+    const hashInput = condition.kind === 'text' && condition.by === undefined ? condition.text : value;
+    // Any attribute can be a map with a hashed entry, so this does not depend on the name.
+    if (hashInput !== null && rules.hash.length > 0 && condition.kind !== 'operation') {
+      passing.push(withTest(condition, { kind: 'equals', text: hashValue(rules.hashKey, Buffer.from(hashInput)) }));
+      if (hashing !== 'none') this.#report('hash-key', name);
+    }
+    // A value is hashed before card numbers are masked.
+    if (rules.cards && hashing !== 'whole' && mayOverlapCard(condition)) {
+      this.#report('masked-value', name);
+      undecided.push(
+        condition.kind === 'text'
+          ? { kind: 'text', text: mask }
+          : withTest(condition, { kind: 'pattern', pattern: RegExp.escape(mask) }),
+      );
+    }
+    if (mayBeRemoved(condition, rules)) {
+      this.#report('removed-attribute', name);
+      if (isNegated) return always;
+      // `service:""` would match every span whose service name was removed.
+      if (passesWhenAbsent(condition)) return never;
+    }
+    return { kind: 'or', of: isNegated ? [...passing, ...undecided] : passing };
+  }
+
+  /** `whole`: the value that the condition tests is stored as a hash. `part`: some of the values that it tests may be. */
+  #classifyHashing(condition: ValueCondition): 'none' | 'part' | 'whole' {
+    const rules = this.#rules?.hash ?? [];
+    const keys = keysOf(condition);
+    if (keys === null) return rules.length > 0 ? 'part' : 'none';
+    if (keys.some((key) => this.#hashedNames.has(Buffer.from(key)))) return 'whole';
+    return keys.some((key) => hasRuleInside(rules, key)) ? 'part' : 'none';
+  }
+
+  /** Lets a pattern read more of each value than it does in a search, and reports the values that are longer still. */
+  #extendPattern(condition: ValueCondition, isNegated: boolean): ValueCondition {
+    if (condition.kind === 'text' || condition.test.kind !== 'pattern') return condition;
+    const onUndecided = (): boolean => {
+      this.#report('pattern-limit', nameOf(condition));
+      return isNegated;
+    };
+    return { ...condition, test: { ...condition.test, scan: { workFactor: patternWorkFactor, onUndecided } } };
+  }
+
+  #report(reason: PlanReason, name: string): void {
+    this.#names.set(reason, (this.#names.get(reason) ?? new Set<string>()).add(name));
+  }
+}
+
+type PlanReason = keyof typeof messages;
+
+const messages = {
+  'hashed-attribute': (names: string) =>
+    `The condition on ${names} cannot be checked against values that --redact-hash stores as a hash. Use key="exact value", without a pattern, prefix or comparison.`,
+  'hash-key': (names: string) =>
+    `The condition on ${names} was also checked against the hash of its value. Spans that were hashed with a different --redact-key-file are not found.`,
+  'removed-attribute': (names: string) =>
+    `The condition on ${names} tests data that --redact or --redact-prompts may have removed before it was stored. The rest of such a trace remains: select it by another attribute or by its ID.`,
+  'masked-value': (names: string) =>
+    `The condition on ${names} may match digits that --redact-cards has masked. The rest of such a trace remains: select it by another attribute or by its ID.`,
+  'pattern-limit': (names: string) =>
+    `The pattern for ${names} is too complex to read some long values to their end. Simplify it: a short pattern without {n} reads every value in full.`,
+} as const;
+
+/** The attributes that the condition reads. Null means all of them. */
+function keysOf(condition: ValueCondition): readonly string[] | null {
+  switch (condition.kind) {
+    case 'attribute':
+      return condition.key === null ? null : [condition.key];
+    case 'service':
+      return ['service.name'];
+    case 'version':
+      return ['service.version'];
+    case 'to':
+      return addressKeys;
+    case 'operation':
+      return [];
+    default:
+      return null;
+  }
+}
+
+const nameOf = (condition: ValueCondition): string =>
+  condition.kind === 'attribute' ? (condition.key ?? anyAttribute) : `${condition.kind}:`;
+
+/** Whether a rule such as `login.password` names an entry of the map `key`. */
+const hasRuleInside = (rules: readonly string[], key: string): boolean =>
+  rules.some((rule) => rule.startsWith(`${key}.`));
+
+const exactValueOf = (condition: ValueCondition): string | null =>
+  condition.kind !== 'text' && condition.test.kind === 'equals' ? condition.test.text : null;
+
+/** The same subject with another test. */
+function withTest(condition: ValueCondition, test: TextTest): SpanCondition {
+  const valueTest: ValueTest = test.kind === 'equals' ? { ...test, isText: true } : test;
+  if (condition.kind === 'text') return { kind: 'attribute', key: null, test: valueTest };
+  return condition.kind === 'attribute' ? { ...condition, test: valueTest } : { ...condition, test };
+}
+
+/** Whether every value that passes the test has the hash of the test's text. */
+function isDecidedByHash(condition: ValueCondition): boolean {
+  // An address is derived from one of several attributes, depending on their values.
+  if (condition.kind === 'text' || condition.kind === 'to' || condition.test.kind !== 'equals') return false;
+  const { test } = condition;
+  if (!('isText' in test) || test.isText || integerIn(test.text) !== null) return true;
+  // `1.50` also matches the double 1.5. Its hash cannot be searched for, because the unequal string "1.5" has it too.
+  const number = numberIn(test.text);
+  return Number.isNaN(number) || String(number) === test.text;
+}
+
+function mayBeRemoved(condition: ValueCondition, rules: RedactionRules): boolean {
+  const value = exactValueOf(condition) ?? undefined;
+  if (condition.kind === 'operation') return mayReplaceSpanName(rules, value);
+  const keys = keysOf(condition);
+  if (keys === null) return mayRemoveAttribute(rules, null);
+  return keys.some((key) => mayRemoveAttribute(rules, key, value) || hasRuleInside(rules.remove, key));
+}
+
+function passesWhenAbsent(condition: ValueCondition): boolean {
+  if (condition.kind === 'attribute' || condition.kind === 'text' || condition.kind === 'operation') return false;
+  return compileText(condition.test)(new Uint8Array(0), 0, 0);
+}
+
+/** Whether a text that passes the test can owe that to the digits of a card number. */
+function mayOverlapCard(condition: ValueCondition): boolean {
+  const hasCard = (text: string): boolean => withoutCards(Buffer.from(text)) !== null;
+  if (condition.kind === 'text') return hasCard(condition.text) || /^[ -]?\d|\d[ -]?$/.test(condition.text);
+  const { test } = condition;
+  switch (test.kind) {
+    case 'exists':
+      return false;
+    case 'equals':
+      return hasCard(test.text);
+    case 'prefix':
+      return hasCard(test.text) || /\d[ -]?$/.test(test.text);
+    case 'compare':
+      return true;
+    default:
+      // Apart from escaped punctuation, any digit, wildcard, class or escape sequence may match a digit.
+      return /[\d.[\\]/.test(test.pattern.replaceAll(/\\\W/g, ''));
+  }
+}

@@ -1,0 +1,108 @@
+/** Deletions of traces that have left the log: each archive file is either searched or named, and expired traces can be deleted by ID. */
+import { readdirSync, readFileSync, rmSync, truncateSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { expect, onTestFinished, test } from 'vitest';
+import { findArchiveGaps } from '../../../src/api/deletion/location-gaps.ts';
+import type { DeletionResult } from '../../../src/http-answers.ts';
+import { decodeDeletions } from '../../../src/store/log/deletion-list.ts';
+import { archivedNode, fakeDuckDb } from '../../support/archived-node.ts';
+import { directoryForTest } from '../../support/for-test.ts';
+import { trimLog } from '../../support/trim-log.ts';
+import { exportWithWord } from '../../support/word-in-span.ts';
+import { OneNode } from '../one-node.ts';
+import { findTraces, listBlockingReasons, postJson } from './deletion-client.ts';
+
+const [recentId, word] = ['1'.repeat(32), 'Ada-Lovelace'];
+const where = `text:${word}`;
+
+async function storeRecentTrace({ url }: OneNode): Promise<void> {
+  const headers = { 'content-type': 'application/x-protobuf' };
+  const body = new Uint8Array(exportWithWord(recentId, word));
+  expect((await fetch(`${url}/v1/traces`, { method: 'POST', headers, body })).status).toBe(200);
+}
+
+async function deleteById(node: OneNode, traceId: string): Promise<DeletionResult> {
+  const response = await postJson(node, '/api/v1/deletions', { traceId });
+  expect(response.status).toBe(200);
+  return (await response.json()) as DeletionResult;
+}
+
+/** Starts a node with one trace in an archive file alone, and one in its log. */
+async function startArchived(): Promise<{ node: OneNode; archivedId: string; file: string; duckdb: string }> {
+  const directory = directoryForTest('archive-coverage');
+  const [place, duckdb] = [join(directory, 'archive'), join(directory, 'duckdb')];
+  const { node, traceIds } = await archivedNode({ place, duckdb });
+  onTestFinished(async () => node.stop());
+  const [name = ''] = readdirSync(place, { recursive: true, encoding: 'utf8' }).filter((one) =>
+    one.endsWith('.parquet'),
+  );
+  fakeDuckDb(duckdb, traceIds);
+  await storeRecentTrace(node);
+  return { node, archivedId: traceIds[0] ?? '', file: join(place, name), duckdb };
+}
+
+function flipBit(path: string): void {
+  const bytes = readFileSync(path);
+  bytes.writeUInt8(bytes.readUInt8(100) ^ 1, 100);
+  writeFileSync(path, bytes);
+}
+
+test.each([
+  ['corrupt', flipBit],
+  ['truncated', (path: string) => truncateSync(path, 200)],
+  ['missing', (path: string) => rmSync(path)],
+])('a %s archive file is named, and does not block the deletion of other traces', async (_, damage) => {
+  const { node, archivedId, file } = await startArchived();
+  damage(file);
+  const gap = { reason: 'archive-unreadable', names: [file.slice(file.indexOf('spans/'))] };
+  const found = await findTraces(node, { where });
+  expect(found).toMatchObject({ traceIds: [recentId], complete: false });
+  expect(found.gaps[0]).toMatchObject(gap);
+
+  const byCondition = await postJson(node, '/api/v1/deletions', { where, confirm: 1 });
+  expect(await byCondition.json()).toMatchObject({ traces: 1, complete: false });
+  expect((await fetch(`${node.url}/api/v1/traces/${recentId}`)).status).toBe(404);
+
+  const byId = await deleteById(node, archivedId);
+  expect([byId.traces, listBlockingReasons(byId)]).toEqual([1, [gap.reason]]);
+});
+
+test.each([
+  [{}, []],
+  [{ place: null, holdsBack: false, files: 0 }, []],
+  [{ place: null, holdsBack: false }, ['archive-stopped']],
+  [{ awaitsTakeOver: true }, ['archive-not-adopted']],
+  [{ unadoptedFiles: 1 }, ['archive-not-adopted']],
+])('an archive with the status %j has the gaps %j', (status, reasons) => {
+  const active = { place: '/archive', holdsBack: true, files: 3, awaitsTakeOver: false, unadoptedFiles: 0 };
+  expect(listBlockingReasons({ gaps: findArchiveGaps({ ...active, ...status }) })).toEqual(reasons);
+});
+
+test('without DuckDB, a deletion by condition fails and a deletion by ID works', async () => {
+  const { node, archivedId, duckdb } = await startArchived();
+  expect(await findTraces(node, { where })).toMatchObject({ traceIds: [recentId], complete: true });
+  rmSync(duckdb);
+  const refusal = await postJson(node, '/api/v1/deletions', { where, confirm: 1 });
+  expect([refusal.ok, await refusal.text()]).toEqual([false, expect.stringMatching(/duckdb/i)]);
+  expect(await deleteById(node, archivedId)).toMatchObject({ traces: 1, spans: 2, complete: true });
+});
+
+test('an expired trace is reported as unsearchable, and deleting it by ID passes it on to backups', async () => {
+  let node = await OneNode.start();
+  onTestFinished(async () => node.stop());
+  await storeRecentTrace(node);
+  const { commitIndex } = (await (await fetch(`${node.url}/api/v1/cluster`)).json()) as { commitIndex: number };
+  await node.end();
+  await trimLog(node.data, commitIndex);
+  node = await OneNode.start({}, node.data);
+  expect(await findTraces(node, { where })).toMatchObject({
+    ...{ traceIds: [], complete: true },
+    gaps: [{ reason: 'expired' }, { reason: 'backups' }],
+  });
+  // A repeated request succeeds, too.
+  for (const deletion of [1, 2])
+    expect(await deleteById(node, recentId)).toMatchObject({ deletion, traces: 1, spans: 0, complete: true });
+  const list = await (await fetch(`${node.url}/api/v1/deletions/traces`)).bytes();
+  const { parts } = decodeDeletions(list, 'the list of deletions');
+  expect(parts.map(({ traceIds }) => Buffer.from(traceIds).toString('hex'))).toContain(recentId);
+});

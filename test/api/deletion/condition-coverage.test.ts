@@ -1,0 +1,272 @@
+/**
+ * Deletion by condition, for every redaction flag and operator: it selects no trace that did not match as it was sent, and reports a gap
+ * whenever it may have missed one.
+ */
+import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
+import type { DeletionGapReason } from '../../../src/http-answers.ts';
+import type { RedactionRules } from '../../../src/otlp/redaction-rules.ts';
+import { OneNode } from '../one-node.ts';
+import { findTraces, listBlockingReasons, postJson } from './deletion-client.ts';
+
+type Value = string | number | readonly Value[] | { readonly [key: string]: Value };
+type Attributes = Readonly<Record<string, Value>>;
+/** A condition, the names of the traces that it selects, and why a match may remain. */
+type Row = readonly [where: string, found: string, ...gaps: DeletionGapReason[]];
+
+interface Scenario {
+  readonly rules: Partial<RedactionRules> | null;
+  /** The attributes of one span for each trace, by a name of at most 16 characters. */
+  readonly traces: Readonly<Record<string, Attributes>>;
+  readonly rows: readonly Row[];
+}
+
+const card = '4111111111111111';
+const token = `tok_${'0a'.repeat(12)}`;
+const padding = (bytes: number): string => 'item '.repeat(bytes / 5);
+const [hashed, removed, masked] = ['hashed-attribute', 'removed-attribute', 'masked-value'] as const;
+
+const scenarios: Readonly<Record<string, Scenario>> = {
+  'no redaction': {
+    rules: null,
+    traces: {
+      short: { body: token },
+      long: { body: padding(20_000) + token },
+      other: { body: padding(20_000) },
+      huge: { dump: padding(1_000_000) + token },
+      early: { dump: token + padding(1_000_000) },
+      list: { items: [padding(20_000) + token] },
+      ada: { 'user.id': 4711 },
+    },
+    rows: [
+      ['user.id=4711', 'ada'],
+      ['user.id=4712', ''],
+      ['body=/tok_[0-9a-f]{24}/', 'long short'],
+      ['items=/tok_[0-9a-f]{24}/', 'list'],
+      ['body!=/tok_[0-9a-f]{24}/', 'other'],
+      ['dump=/tok_[0-9a-f]+/', 'early huge'],
+      [`text:${token}`, 'early huge list long short'],
+      ['dump=/tok_[0-9a-f]{24}/', 'early', 'pattern-limit'],
+      ['*=/tok_[0-9a-f]{24}/', 'early list long short', 'pattern-limit'],
+      ['dump!=/tok_[0-9a-f]{24}/', '', 'pattern-limit'],
+      ['{dump=*} !{dump=/tok_[0-9a-f]{24}/}', '', 'pattern-limit'],
+      // Matches wherever the value is cut.
+      ['dump=/^tok_[ -z]{24}.*$/', '', 'pattern-limit'],
+    ],
+  },
+  '--redact-hash': {
+    rules: { hash: ['user.id', 'tenant.*', 'ratio', 'service.name', 'server.address'] },
+    traces: {
+      ada: { 'user.id': '4711', plan: 'gold', 'service.name': 'cart' },
+      number: { 'user.id': 4711 },
+      list: { 'user.id': ['1', '4711'] },
+      map: { user: { id: '4711' } },
+      bob: { 'user.id': '7', 'tenant.name': 'acme', ratio: 1.5, 'server.address': 'ledger' },
+    },
+    rows: [
+      ['user.id=4711', 'ada list number'],
+      ['user.id="7"', 'bob'],
+      ['user.id=4712', ''],
+      ['user=4711', 'map'],
+      ['*=4711', 'ada list map number'],
+      ['tenant.name=acme', 'bob'],
+      ['service:cart', 'ada'],
+      ['ratio=1.5', 'bob'],
+      ['user.id=*', 'ada bob list number'],
+      ['user.id!=4711', 'bob'],
+      ['!{user.id=4711}', 'bob map'],
+      ['{user.id=4711} {plan=gold}', 'ada'],
+      ['plan=/^go/', 'ada'],
+      ['ratio=1.50', '', hashed],
+      ['user.id=007', '', hashed],
+      ['user.id=47*', '', hashed],
+      ['user.id=/[0-9]/', '', hashed],
+      ['user.id>100', '', hashed],
+      ['user.id!=/^47/', '', hashed],
+      ['user=/^4711$/', '', hashed],
+      ['*=/^4711$/', '', hashed],
+      ['service:ca*', '', hashed],
+      ['to:ledger', 'bob', hashed],
+      ['text:acme', 'bob', hashed],
+      ['-text:acm', '', hashed],
+      ['plan=gold or user.id=47*', 'ada', hashed],
+    ],
+  },
+  '--redact': {
+    rules: { remove: ['email', 'header.*', 'login.password', 'service.version'] },
+    traces: {
+      ada: { email: 'ada@example.com', 'header.cookie': 'c', plan: 'gold', 'service.version': '1' },
+      bob: { login: { password: 'secret' }, plan: 'free' },
+    },
+    rows: [
+      ['plan=gold', 'ada'],
+      ['plan!=gold', 'bob'],
+      ['email=ada@example.com', '', removed],
+      ['email=*', '', removed],
+      ['email=ada*', '', removed],
+      ['email=/ada/', '', removed],
+      ['email>1', '', removed],
+      ['email!=x', '', removed],
+      ['-email=*', '', removed],
+      ['!{email=ada@example.com}', '', removed],
+      ['header.cookie=c', '', removed],
+      ['login=secret', '', removed],
+      ['*=secret', '', removed],
+      ['text:ada@', '', removed],
+      ['version:1', '', removed],
+      ['version:""', '', removed],
+      ['plan=free or -email=*', 'bob', removed],
+    ],
+  },
+  '--redact-cards': {
+    rules: { cards: true },
+    traces: {
+      ada: { note: `paid with ${card}`, card, 'user.id': '4711' },
+      bob: { note: 'paid in cash', card: Number(card) },
+    },
+    rows: [
+      ['user.id=4711', 'ada'],
+      ['note=paid*', 'ada bob'],
+      ['note=/cash|check/', 'bob'],
+      ['text:cash', 'bob'],
+      [`card=${card}`, 'bob', masked],
+      [`card!=${card}`, '', masked],
+      [`*=${card}`, 'bob', masked],
+      ['card=4111*', 'bob', masked],
+      ['card>1000', 'bob', masked],
+      [String.raw`note=/\d+/`, '', masked],
+      ['note!=/[0-9]/', 'bob', masked],
+      [`text:${card}`, '', masked],
+      ['text:"with 4111"', '', masked],
+      [`operation:"pay ${card}"`, '', masked],
+    ],
+  },
+  '--redact-prompts': {
+    rules: { prompts: true },
+    traces: {
+      ada: {
+        'gen_ai.operation.name': 'chat',
+        'gen_ai.conversation.id': 'c-17',
+        'gen_ai.prompt': 'my name is Ada',
+        'user.id': '4711',
+      },
+      bob: { 'gen_ai.operation.name': 'execute_tool', 'gen_ai.tool.name': 'pay' },
+    },
+    rows: [
+      ['user.id=4711', 'ada'],
+      ['conversation:c-17', 'ada'],
+      ['tool:pay', 'bob'],
+      ['gen_ai.prompt=/Ada/', '', removed],
+      ['-gen_ai.prompt=*', '', removed],
+      ['customer.id=4711', '', removed],
+      ['said:Ada', '', removed],
+      ['text:Ada', '', removed],
+      ['*=/Ada/', '', removed],
+      ['operation:/Ada/', '', removed],
+    ],
+  },
+};
+
+const rulesWith = (rules: Partial<RedactionRules>): RedactionRules => ({
+  ...{ remove: [], hash: [], hashKey: Buffer.alloc(32, 7), cards: false, prompts: false },
+  ...rules,
+});
+const traceIdOf = (name: string): string => Buffer.from(name.padEnd(16)).toString('hex');
+const nameOf = (traceId: string): string => Buffer.from(traceId, 'hex').toString().trim();
+
+function encodeValue(value: Value): object {
+  if (typeof value === 'string') return { stringValue: value };
+  if (typeof value === 'number') return Number.isInteger(value) ? { intValue: value } : { doubleValue: value };
+  if (Array.isArray(value)) return { arrayValue: { values: value.map(encodeValue) } };
+  return { kvlistValue: { values: encodeAttributes(Object.entries(value)) } };
+}
+
+const encodeAttributes = (entries: readonly (readonly [string, Value])[]): object[] =>
+  entries.map(([key, value]) => ({ key, value: encodeValue(value) }));
+
+async function store(node: OneNode, traces: Scenario['traces']): Promise<void> {
+  for (const [name, attributes] of Object.entries(traces)) {
+    const entries = Object.entries(attributes);
+    const resource = { attributes: encodeAttributes(entries.filter(([key]) => key.startsWith('service.'))) };
+    const span = {
+      ...{ traceId: traceIdOf(name), spanId: '1'.repeat(16), name: 'call', kind: 3 },
+      ...{ startTimeUnixNano: '1700000000000000000', endTimeUnixNano: '1700000000000000001' },
+      attributes: encodeAttributes(entries.filter(([key]) => !key.startsWith('service.'))),
+    };
+    const body = { resourceSpans: [{ resource, scopeSpans: [{ spans: [span] }] }] };
+    expect(await (await postJson(node, '/v1/traces', body)).json()).toEqual({});
+  }
+}
+
+describe.each(Object.entries(scenarios))('with %s', (_, { rules, traces, rows }) => {
+  let node: OneNode;
+  beforeAll(async () => {
+    node = await OneNode.start({ redaction: rules && rulesWith(rules) });
+    await store(node, traces);
+  });
+  afterAll(() => node.stop());
+
+  test.each(rows)('%s selects [%s] and reports what it may miss', async (where, names, ...reasons) => {
+    const found = await findTraces(node, { where });
+    expect({
+      names: found.traceIds.map(nameOf).join(' '),
+      reasons: listBlockingReasons(found),
+      complete: found.complete,
+    }).toEqual({ names, reasons, complete: reasons.length === 0 });
+  });
+});
+
+async function startNode(rules: Partial<RedactionRules> | null, data?: string): Promise<OneNode> {
+  return OneNode.start({ redaction: rules && rulesWith(rules) }, data);
+}
+
+test('values that were stored before and after a change of the hash flags are found or reported', async () => {
+  const where = 'user.id=4711';
+  let node = await startNode(null);
+  onTestFinished(async () => node.stop());
+  const restart = async (rules: Partial<RedactionRules> | null): Promise<void> => {
+    await node.end();
+    node = await startNode(rules, node.data);
+  };
+  await store(node, { plain: { 'user.id': '4711' }, digits: { 'user.id': '1234567890123456' } });
+  expect(await findTraces(node, { where })).toMatchObject({ complete: true });
+
+  await restart({ hash: ['user.id'] });
+  await store(node, { hashed: { 'user.id': '4711' } });
+  const both = await findTraces(node, { where });
+  expect(both.traceIds.map(nameOf)).toEqual(['hashed', 'plain']);
+  expect(both.gaps).toContainEqual(expect.objectContaining({ reason: 'hash-key', names: ['user.id'] }));
+  expect(JSON.stringify(both.gaps)).not.toContain('4711');
+
+  await restart(null);
+  const withoutFlag = await findTraces(node, { where });
+  expect([withoutFlag.traceIds.map(nameOf), listBlockingReasons(withoutFlag)]).toEqual([['plain'], [hashed]]);
+});
+
+test('a deletion removes what it found, and responds with 404 only after a complete search', async () => {
+  const node = await startNode({ remove: ['email'] });
+  onTestFinished(async () => node.stop());
+  await store(node, { ada: { email: 'ada@example.com', plan: 'gold' } });
+  const erase = async (where: string): Promise<unknown[]> => {
+    const response = await postJson(node, '/api/v1/deletions', { where, confirm: 1 });
+    return [response.status, await response.json()];
+  };
+  expect(await erase('email=ada@example.com')).toMatchObject([409, { error: { complete: false } }]);
+  expect(await erase('plan=gold or email=*')).toMatchObject([
+    200,
+    { traces: 1, complete: false, gaps: [{ reason: removed, names: ['email'] }, { reason: 'backups' }] },
+  ]);
+  expect(await erase('plan=gold')).toMatchObject([404, { error: { complete: true } }]);
+});
+
+test('a time range is reported, but does not make the search incomplete', async () => {
+  const node = await startNode(null);
+  onTestFinished(async () => node.stop());
+  await store(node, { ada: { plan: 'gold' } });
+  const backups = { reason: 'backups' };
+  expect(await findTraces(node, { where: 'plan=gold' })).toMatchObject({ gaps: [backups] });
+  for (const range of [{ from: 'now-1h' }, { to: '2020-01-01' }, { where: 'plan=gold last:1h' }])
+    expect(await findTraces(node, { where: 'plan=gold', ...range })).toMatchObject({
+      ...{ traceIds: [], complete: true },
+      gaps: [{ reason: 'time-range' }, backups],
+    });
+});

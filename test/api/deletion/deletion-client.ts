@@ -1,0 +1,31 @@
+/** Requests to the deletion routes of a real node. */
+import { expect } from 'vitest';
+import type { DeletablePart, DeletionCoverage, DeletionGapReason } from '../../../src/http-answers.ts';
+import type { OneNode } from '../one-node.ts';
+
+export function postJson(
+  { url }: OneNode,
+  path: string,
+  body: unknown,
+  accept = 'application/json',
+): Promise<Response> {
+  const headers = { 'content-type': 'application/json', accept };
+  return fetch(url + path, { method: 'POST', headers, body: JSON.stringify(body) });
+}
+
+/** Returns the IDs that a deletion would delete, sorted, and the coverage of the search. */
+export async function findTraces(node: OneNode, body: object): Promise<DeletionCoverage & { traceIds: string[] }> {
+  const response = await postJson(node, '/api/v1/deletions/found', body, 'application/x-ndjson');
+  const text = await response.text();
+  expect(response.status, text).toBe(200);
+  const lines = text
+    .trimEnd()
+    .split('\n')
+    .map((line) => JSON.parse(line) as Partial<DeletablePart>);
+  const { complete, gaps } = lines.at(-1) as DeletionCoverage;
+  return { traceIds: lines.flatMap(({ traceIds = [] }) => traceIds).toSorted(), complete, gaps };
+}
+
+/** The distinct reasons why a match may remain readable, sorted. */
+export const listBlockingReasons = ({ gaps = [] }: Partial<DeletionCoverage>): DeletionGapReason[] =>
+  [...new Set(gaps.filter((gap) => gap.mayRemainReadable).map(({ reason }) => reason))].toSorted();
