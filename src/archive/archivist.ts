@@ -29,7 +29,8 @@ import {
   type NodeId,
   nodeIdOf,
 } from '../raft/types.ts';
-import { formatLevelOfProofs } from '../raft/format-level.ts';
+import { isRecovered, isSameLineage } from '../raft/cluster-epoch.ts';
+import { formatLevelOfProofs, formatLevelOfTakeOver } from '../raft/format-level.ts';
 import { BlockReader } from '../store/blocks/block-reader.ts';
 import { takingTracesOut } from '../store/blocks/without-traces.ts';
 import { epochOf } from '../store/epoch.ts';
@@ -64,6 +65,8 @@ export interface ArchiveOptions extends Pick<CleanerOptions, 'acceptance'> {
   readonly reader?: ArchiveReader | null;
 }
 
+type StepOf<What> = Omit<Extract<ArchiveRecord, { readonly what: What }>, 'epoch' | 'previous' | 'holds' | 'settings'>;
+
 /** What an `archive` entry adds to where it stands. */
 export type ArchiveStep =
   | { readonly what: 'begin' | 'stop'; readonly to: LogIndex }
@@ -75,14 +78,8 @@ export type ArchiveStep =
     }
   | ({ readonly what: 'holds'; readonly to: LogIndex; readonly holdsBack: boolean } & HoldChange)
   | { readonly what: 'skip'; readonly first: LogIndex; readonly to: LogIndex }
-  | {
-      readonly what: 'take-over';
-      readonly to: LogIndex;
-      readonly from: string | null;
-      readonly inPlace: boolean;
-      readonly by: string;
-      readonly atMs: number;
-    }
+  | StepOf<'inherit'>
+  | StepOf<'take-over'>
   | CleanStep
   | {
       readonly what: 'files';
@@ -116,6 +113,7 @@ export class Archivist {
   #cleaner: Cleaner | null = null;
   /** While this node leads. */
   #publisher: StatePublisher | null = null;
+  #isOwnerChecked = false;
   /** Files that are due and those with deleted traces take turns. */
   #hasCleaned = false;
   #failure: Error | null = null;
@@ -257,7 +255,12 @@ export class Archivist {
       return;
     }
     const ownership = ownershipOf(await this.#node.parts.journal.upTo(archive));
+    if (ownership !== 'owned')
+      this.#options.acceptance?.pending?.fail(
+        new Error('this cluster has not taken over the archive: run `quorate archive take-over` first'),
+      );
     if (ownership === 'taking-over') return this.#takeOver();
+    if (ownership === 'owned' && (await this.#inheritIfForeign(group, archive))) return;
     if (ownership === 'owned') await this.#publish(group);
     const next = await this.#findNext(group, archive);
     // The journal may have advanced in the meantime.
@@ -277,6 +280,31 @@ export class Archivist {
     // Another leader may have brought the same range into the log meanwhile.
     if (files !== undefined)
       this.#propose(group, archive, { what: 'files', first: range.first, to: range.last, files });
+  }
+
+  /**
+   * A recovered cluster has no `inherit` entry if 0.6.0 or older recovered it, or if its log ends before the archive began. If the location
+   * is its predecessor's, this appends the entry, so that all nodes report the files that they do not know. Returns true in that case.
+   */
+  async #inheritIfForeign(group: LogGroup, archive: ArchiveFact): Promise<boolean> {
+    const { control } = this.#options.worker;
+    const cluster = this.#node.parts.log.clusterId ?? '';
+    const isPossible = isRecovered(cluster) && group.replica.status.formatLevel >= formatLevelOfTakeOver;
+    if (control === undefined || this.#isOwnerChecked || !isPossible || !this.#isNew) return false;
+    const { owner } = await control.survey({ epoch: this.#epoch });
+    if (owner?.writer !== 'nodes' || owner.cluster === cluster || !isSameLineage(owner.cluster, cluster)) {
+      this.#isOwnerChecked = true;
+      return false;
+    }
+    // The time 0 marks all holds as this cluster's own.
+    this.#propose(group, archive, {
+      what: 'inherit',
+      to: archive.to,
+      cluster: owner.cluster,
+      atMs: 0,
+      holdsBack: true,
+    });
+    return true;
   }
 
   async #takeOver(): Promise<void> {

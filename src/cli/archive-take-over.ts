@@ -25,7 +25,7 @@ export const archiveTakeOver = command({
   run: async ({ url, yes, 'accept-loss': acceptLoss, 'in-place': inPlace }) => {
     const fetchPreview = async (): Promise<TakeOverPreview> =>
       (await fetchJson(url, `${path}?acceptLoss=${acceptLoss}&inPlace=${inPlace}`).catch((error: unknown) => {
-        if (!(error instanceof RefusalError && error.said.code === 'not-found')) throw error;
+        if (!(error instanceof RefusalError && error.said.code === 'no-such-path')) throw error;
         throw new CommandError(
           `The node at ${url} cannot take over an archive. Upgrade all nodes to Quorate 0.7.0 or newer.`,
         );

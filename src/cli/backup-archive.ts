@@ -9,20 +9,28 @@ import { diskErrorOf, ignoreAbsent } from '../platform/real/system-error.ts';
 import type { Entry } from '../raft/types.ts';
 import { DamagedError } from '../store/damaged.ts';
 import { decodeJournal } from '../store/log/journal-chain.ts';
+import { askCluster } from './ask-cluster.ts';
 import { CommandError } from './command.ts';
 import { fetchAnswer, RefusalError } from './fetch-json.ts';
 
 const fileName = 'archive';
 
-/** Replaces the file with the node's journal. Does nothing if the cluster has no archive, or runs Quorate 0.6.0 or older. */
+/** Replaces the file with the node's journal. Writes nothing if the cluster has no archive, or the node has no such route. */
 export async function backUpJournal(url: string, directory: string): Promise<void> {
   const response = await fetchAnswer(url, '/api/v1/cluster/archive/journal', {
     accept: 'application/octet-stream',
   }).catch((error: unknown) => {
-    if (error instanceof RefusalError && error.said.code === 'not-found') return null;
+    if (error instanceof RefusalError && error.said.code === 'no-such-path') return null;
     throw error;
   });
-  if (response === null || decodeJournal(response.body, `the archive journal from ${url}`).length === 0) return;
+  if (response === null) {
+    if ((await askCluster(url)).archive != null)
+      process.stdout.write(
+        'This node runs Quorate 0.6.0 or older, so the backup may lack legal holds and the list of archived files. Upgrade it, and back up again.\n',
+      );
+    return;
+  }
+  if (decodeJournal(response.body, `the archive journal from ${url}`).length === 0) return;
   const path = join(directory, fileName);
   try {
     await writeFile(`${path}.new`, response.body, { flush: true });

@@ -9,6 +9,7 @@ import { checkFile, type FileRange } from '../offline/backup-file.ts';
 import { DamagedError } from '../store/damaged.ts';
 import { positionOf } from '../store/log/entry.ts';
 import { readPiece } from '../store/log/log-piece.ts';
+import { backUpJournal, readBackupJournal } from './backup-archive.ts';
 import { addFile, filesOf, someFilesOf } from './backup-directory.ts';
 import { beginChanges, cleanBackup, cleanEndedBackup, deletionsOf } from './backup-deletions.ts';
 import { command, CommandError } from './command.ts';
@@ -55,7 +56,7 @@ const backupVerify = command({
       }
     }
     bar.clear();
-    const isListIntact = await deletionsOf(directory).then(
+    const isListIntact = await Promise.all([deletionsOf(directory), readBackupJournal(directory)]).then(
       () => true,
       (error: unknown) => {
         if (!(error instanceof CommandError)) throw error;
@@ -105,6 +106,7 @@ export const backup = command({
       if (added.range.last >= goal) break;
     }
     const cleaned = await cleanBackup(to, cleaning).finally(() => bar.clear());
+    await backUpJournal(url, to);
     const all = await filesOf(to);
     const range = `entries ${all[0]?.first} to ${all.at(-1)?.last}`;
     process.stdout.write(

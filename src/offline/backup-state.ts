@@ -3,15 +3,16 @@
  * reads the entries after the restored ones. It reads those before them only if the backup's files `archive` and `deletions` do not
  * suffice, as in a backup by Quorate 0.6.0 or older.
  */
-import type { ArchiveFact, Entry, LogIndex } from '../raft/types.ts';
+import type { Entry, LogIndex } from '../raft/types.ts';
 import { DamagedError } from '../store/damaged.ts';
 import { archiveFactOf } from '../store/log/archive-record.ts';
 import type { BaseRecord } from '../store/log/base-record.ts';
 import { type DeletionList, withLaterDeletions } from '../store/log/deletion-list.ts';
 import { decodeErase, type ErasePart } from '../store/log/erase-record.ts';
+import type { FindEntry } from '../store/log/journal-chain.ts';
 import { type BackupFile, openFile } from './backup-file.ts';
 import { type CarriedState, incompleteJournal } from './compliance-state.ts';
-import { type InheritedArchive, mergeHolds, readInheritedArchive } from './inherited-archive.ts';
+import { filterHolds, type InheritedArchive, readInheritedArchive } from './inherited-archive.ts';
 
 export interface BackupStateOptions {
   readonly files: readonly BackupFile[];
@@ -60,7 +61,7 @@ export class BackupState {
     const isRelisted = (listed?.parts.length ?? 0) > 0 || erasures.some(({ index }) => index > end);
     if (archive !== null && archive.chain?.isComplete !== true) this.#losses.push(incompleteJournal);
     return {
-      archive: archive && { ...archive, holds: mergeHolds([], archive.holds, parts) },
+      archive: archive && { ...archive, holds: filterHolds(archive.holds, parts) },
       deletions: isRelisted ? parts : null,
       losses: this.#losses,
     };
@@ -77,19 +78,11 @@ export class BackupState {
       }
   }
 
-  async #readArchive(): Promise<InheritedArchive | null> {
+  #readArchive(): Promise<InheritedArchive | null> {
     const { base, end } = this.#options;
     const stored = base.facts?.archive;
     const facts = [...[...this.#archiveEntries.values()].map(archiveFactOf), ...(stored === undefined ? [] : [stored])];
-    facts.sort((a, b) => a.newest.index - b.newest.index);
-    const read = (fact: ArchiveFact): Promise<InheritedArchive> =>
-      readInheritedArchive(fact, ({ hash }) => Promise.resolve(this.#archiveEntries.get(hash) ?? null));
-    const [newest, atEnd] = [facts.at(-1), facts.findLast((fact) => fact.newest.index <= end)];
-    if (newest === undefined) return null;
-    const latest = await read(newest);
-    // The archive began later, or its earlier entries are not in the backup.
-    if (atEnd === undefined) return { ...latest, chain: null, to: base.position.index };
-    const restored = atEnd === newest ? latest : await read(atEnd);
-    return { ...restored, holds: [...restored.holds, ...latest.holds], hasAllHolds: latest.hasAllHolds };
+    const find: FindEntry = ({ hash }) => Promise.resolve(this.#archiveEntries.get(hash) ?? null);
+    return readInheritedArchive(facts, { base: base.position.index, end }, find);
   }
 }

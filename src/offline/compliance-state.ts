@@ -1,14 +1,14 @@
 /** The deletions, the legal holds and the archive in the directories of stopped nodes, and what a recovery carries over from them. */
 import type { KeyValue } from '../platform/key-value.ts';
 import { RaftLog } from '../raft/log.ts';
-import { type ArchiveFact, asIndex, type Entry, type LogPosition } from '../raft/types.ts';
+import { type ArchiveFact, asIndex, type LogIndex, type LogPosition } from '../raft/types.ts';
 import { archiveFactOf } from '../store/log/archive-record.ts';
 import type { BaseRecord } from '../store/log/base-record.ts';
 import { joinDeletions } from '../store/log/deletion-list.ts';
 import { type ErasePart, type EraseRecord, finishedDeletions } from '../store/log/erase-record.ts';
 import type { FindEntry } from '../store/log/journal-chain.ts';
 import { entryKey, indexOfJournalKey, journalKey } from '../store/log/log-keys.ts';
-import { type InheritedArchive, mergeHolds, readInheritedArchive } from './inherited-archive.ts';
+import { filterHolds, type InheritedArchive, readInheritedArchive } from './inherited-archive.ts';
 import { readStoredEntry, readStoredErasures } from './stored-deletions.ts';
 
 export interface ComplianceState {
@@ -26,15 +26,16 @@ export interface CarriedState {
   readonly deletions: readonly EraseRecord[] | null;
 }
 
-export async function readComplianceState(log: KeyValue, base: BaseRecord): Promise<ComplianceState> {
+/** `end` is the last entry of the log. The base can name an `archive` entry after it, if it came from the leader. */
+export async function readComplianceState(log: KeyValue, base: BaseRecord, end: LogIndex): Promise<ComplianceState> {
   const find: FindEntry = async ({ index, hash }) => {
     const copy = await readStoredEntry(log, journalKey(index));
     return copy?.hash === hash ? copy : readStoredEntry(log, entryKey(index));
   };
-  const fact = await findNewestArchiveFact(log, base);
+  const facts = [await findNewestArchiveFact(log, base), base.facts?.archive].filter((fact) => fact != null);
   const { parts, missing } = await readStoredErasures(log, base);
   return {
-    archive: fact && (await readInheritedArchive(fact, find)),
+    archive: await readInheritedArchive(facts, { base: base.position.index, end }, find),
     deletions: finishedDeletions(parts).flat(),
     hasAllDeletions: missing === null,
   };
@@ -44,10 +45,10 @@ export async function readComplianceState(log: KeyValue, base: BaseRecord): Prom
 async function findNewestArchiveFact(log: KeyValue, base: BaseRecord): Promise<ArchiveFact | null> {
   const range = { gte: journalKey(asIndex(base.position.index + 1)), lt: journalKey(asIndex(Number.MAX_SAFE_INTEGER)) };
   for (const key of await log.keys({ ...range, reverse: true })) {
-    const entry: Entry | null = await readStoredEntry(log, entryKey(indexOfJournalKey(key)));
+    const entry = await readStoredEntry(log, entryKey(indexOfJournalKey(key)));
     if (entry?.kind === 'archive') return archiveFactOf(entry);
   }
-  return base.facts?.archive ?? null;
+  return null;
 }
 
 interface Source {
@@ -79,8 +80,7 @@ export function planCarryOver(sources: readonly Source[], chosen: Source): Carry
   const [first] = archives;
   // If the archive began after the end of the chosen log, none of that log is known to be archived.
   const archive = own.archive ?? (first === undefined ? null : { ...first, chain: null, to: asIndex(0) });
-  const holds = mergeHolds(
-    [],
+  const holds = filterHolds(
     archives.flatMap((one) => one.holds),
     deletions,
   );

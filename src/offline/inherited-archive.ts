@@ -4,7 +4,7 @@
  * take-over adopts the rest.
  */
 import { keptFiles } from '../archive/kept-files.ts';
-import { type ArchiveFact, emptyLog, type NamedEntry } from '../raft/types.ts';
+import { type ArchiveFact, emptyLog, type LogIndex, type NamedEntry } from '../raft/types.ts';
 import { epochOf } from '../store/epoch.ts';
 import { traceSetOf } from '../store/erased-traces.ts';
 import {
@@ -32,8 +32,28 @@ export interface InheritedArchive extends Pick<ArchiveFact, 'to' | 'holdsBack'> 
 const defaultSettings: ArchiveSettings = { everyMs: 3_600_000, keep: [] };
 const filesPerEntry = 500;
 
-/** Reads the archive as of `fact` from the entries that `find` has. */
-export async function readInheritedArchive(fact: ArchiveFact, find: FindEntry): Promise<InheritedArchive> {
+/**
+ * Returns the archive as of the entry `end`, with the holds of both that time and the newest fact. `facts` are those that are known, in any
+ * order. Returns null if there are none.
+ */
+export async function readInheritedArchive(
+  facts: readonly ArchiveFact[],
+  { base, end }: { readonly base: LogIndex; readonly end: LogIndex },
+  find: FindEntry,
+): Promise<InheritedArchive | null> {
+  const sorted = facts.toSorted((a, b) => a.newest.index - b.newest.index);
+  const [newest, atEnd] = [sorted.at(-1), sorted.findLast((fact) => fact.newest.index <= end)];
+  if (newest === undefined) return null;
+  const latest = await readArchiveAt(newest, find);
+  // The archive began later, or its earlier entries are not available.
+  if (atEnd === undefined) return { ...latest, chain: null, to: base };
+  if (atEnd === newest) return latest;
+  const restored = await readArchiveAt(atEnd, find);
+  const holds = [...restored.holds, ...holdsMissingFrom(restored.holds, latest.holds)];
+  return { ...restored, holds, hasAllHolds: latest.hasAllHolds };
+}
+
+async function readArchiveAt(fact: ArchiveFact, find: FindEntry): Promise<InheritedArchive> {
   const newest = await find(fact.newest);
   if (newest?.hash !== fact.newest.hash) {
     const { to, holdsBack } = fact;
@@ -46,18 +66,12 @@ export async function readInheritedArchive(fact: ArchiveFact, find: FindEntry): 
 }
 
 /**
- * Adds holds that are known from after the end of the log. A hold that was released then stays in force, unless its trace was deleted:
+ * Returns the distinct holds whose traces are not deleted. A hold that was released after the end of the log stays in force otherwise:
  * releasing it again is easy, while an expired trace is gone.
  */
-export function mergeHolds(
-  holds: readonly Hold[],
-  later: readonly Hold[],
-  deletions: readonly EraseRecord[],
-): readonly Hold[] {
+export function filterHolds(holds: readonly Hold[], deletions: readonly EraseRecord[]): readonly Hold[] {
   const deleted = traceSetOf(Buffer.concat(deletions.map(({ traceIds }) => traceIds)));
-  return [...holds, ...holdsMissingFrom(holds, later)].filter(
-    ({ traceId }) => !deleted.has(Buffer.from(traceId, 'hex')),
-  );
+  return holdsMissingFrom([], holds).filter(({ traceId }) => !deleted.has(Buffer.from(traceId, 'hex')));
 }
 
 export const listInheritedFiles = ({ chain }: InheritedArchive): readonly ArchivedFile[] =>

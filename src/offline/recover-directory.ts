@@ -74,7 +74,10 @@ export async function recoverDirectory(
     const raises = log.opened.raises.map(levelOfEntry);
     const level = Math.max(old.formatLevel, hardState.state?.formatLevel ?? 1, ...raises);
     if (source.unfinished === null) {
-      const carried = given ?? { archive: (await readComplianceState(keyValue, old)).archive, deletions: null };
+      const carried = given ?? {
+        archive: (await readComplianceState(keyValue, old, log.last.index)).archive,
+        deletions: null,
+      };
       const clusterId = clusterAfterRecovery(source.clusterId, unique().slice(0, 16));
       const nowMs = clock.nowMs();
       // The entries have a term of their own, above every term that this directory has seen.

@@ -49,7 +49,7 @@ export async function readRecoverySource(
     const log = await openWholeLog(keyValue, state);
     const ownBlocks = state?.own == null ? 0 : await countOwnBlocks(disk);
     const source = await sourceOf(log, { state, where, ownBlocks });
-    return { ...source, compliance: await readComplianceState(keyValue, requireBase(log)) };
+    return { ...source, compliance: await readComplianceState(keyValue, requireBase(log), log.last.index) };
   } finally {
     await keyValue.close();
   }

@@ -17,6 +17,8 @@ function epochOf(clusterId: string): number {
 
 const rootOf = (clusterId: string): string => clusterId.split('.')[0] ?? clusterId;
 
+export const isRecovered = (clusterId: string): boolean => epochOf(clusterId) > 0;
+
 /** Whether both clusters descend from the same founding, through any number of recoveries and restores. */
 export const isSameLineage = (one: string, other: string): boolean => rootOf(one) === rootOf(other);
 

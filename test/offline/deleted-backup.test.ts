@@ -1,12 +1,12 @@
 /** Deleted traces do not come back from a backup, and vanish from its files. */
 import { expect, test } from 'vitest';
-import { type BackupFile, checkFile, nameOfFile } from '../../src/offline/backup-file.ts';
+import { type BackupFile, checkFile } from '../../src/offline/backup-file.ts';
 import { BackupCleaner } from '../../src/offline/clean-backup.ts';
 import { recoverDirectory } from '../../src/offline/recover-directory.ts';
 import { readRecoverySource } from '../../src/offline/recovery-source.ts';
 import { restoreBackup } from '../../src/offline/restore-backup.ts';
 import { verifyDirectory } from '../../src/offline/verify-directory.ts';
-import { asIndex, asNodeId } from '../../src/raft/types.ts';
+import { asNodeId } from '../../src/raft/types.ts';
 import type { Finding } from '../../src/store/finding.ts';
 import {
   decodeDeletions,
@@ -14,14 +14,11 @@ import {
   encodeDeletions,
   joinDeletions,
 } from '../../src/store/log/deletion-list.ts';
-import { positionOf } from '../../src/store/log/entry.ts';
-import { readPiece } from '../../src/store/log/log-piece.ts';
-import { ClockSkew } from '../sim/platform/clock.ts';
 import { simCodec } from '../sim/platform/codec.ts';
 import { SimDiskState } from '../sim/platform/disk-state.ts';
-import { bootSimPlatform, type SimPlatform } from '../sim/platform/platform.ts';
 import { traceIdOf } from '../store/exports.ts';
 import { ClusterNode, StoreCluster, type StoreClusterOptions } from '../traces/store-cluster.ts';
+import { alone, backup, fileOf, machineFor } from './simulated-recovery.ts';
 
 async function started(options: Partial<StoreClusterOptions> = {}): Promise<StoreCluster> {
   const cluster = new StoreCluster({ logVerifyBytes: 1e6, ...options });
@@ -40,40 +37,6 @@ async function erase(
   const list = await cluster.scheduler.complete(opened.cluster.copyDeletions());
   expect(() => decodeDeletions(encodeDeletions(list).subarray(0, -1), 'the list')).toThrow('is damaged');
   return decodeDeletions(encodeDeletions(list), 'the list');
-}
-
-/** The whole log of a node, as `quorate backup` stores it. */
-async function backup(cluster: StoreCluster, { opened }: ClusterNode): Promise<BackupFile> {
-  return cluster.scheduler.complete(
-    (async () => {
-      const chunks: Uint8Array[] = [];
-      for await (const chunk of (await opened.cluster.copyLog(null)).piece) chunks.push(chunk);
-      return fileOf(chunks);
-    })(),
-  );
-}
-
-async function fileOf(chunks: readonly Uint8Array[]): Promise<BackupFile> {
-  const read = async function* (): AsyncGenerator<Uint8Array, void, undefined> {
-    yield* chunks;
-  };
-  const { base, entries } = await readPiece(read());
-  let { index, hash } = base.position;
-  for await (const entry of entries) ({ index, hash } = positionOf(entry));
-  const range = { first: asIndex(base.position.index + 1), last: index, hash };
-  return { ...range, name: nameOfFile(range), read };
-}
-
-const machineFor = ({ scheduler, random }: StoreCluster, disk: SimDiskState): SimPlatform =>
-  bootSimPlatform({ scheduler, disk, skew: new ClockSkew() }, random.fork('command'));
-
-/** Starts the only node of a directory. */
-async function alone(cluster: StoreCluster, id: string, disk: SimDiskState): Promise<ClusterNode> {
-  const node = new ClusterNode(asNodeId(id), cluster, [asNodeId(id)], disk);
-  cluster.newcomers.push(node);
-  await cluster.start(node);
-  await cluster.until(() => node.opened.ready);
-  return node;
 }
 
 interface Restoring {

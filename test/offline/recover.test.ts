@@ -7,7 +7,7 @@ import { baseKey } from '../../src/store/log/log-keys.ts';
 import { recoverDirectory } from '../../src/offline/recover-directory.ts';
 import { planRecovery } from '../../src/offline/recovery-plan.ts';
 import { readRecoverySource, type RecoverySource } from '../../src/offline/recovery-source.ts';
-import { MemoryWorker } from '../archive/memory-worker.ts';
+import { MemoryLocation } from '../archive/memory-location.ts';
 import { ClockSkew } from '../sim/platform/clock.ts';
 import { keyOf } from '../sim/platform/ordered-bytes.ts';
 import { bootSimPlatform, type SimPlatform } from '../sim/platform/platform.ts';
@@ -112,8 +112,8 @@ describe('a cluster of which one disk is left', () => {
     expect(state?.commit).toBeLessThanOrEqual(end.index);
   });
 
-  test('has a new archive, though the base knows a later entry of the old one than the log has', async () => {
-    const worker = new MemoryWorker();
+  test('takes over the archive, though the base knows a later entry of the old one than the log has', async () => {
+    const worker = new MemoryLocation();
     const archive = { place: 'memory', settings: { everyMs: 5_000, keep: [] }, worker };
     const cluster = await lost({ archive });
     const [node] = cluster.nodes;
@@ -126,6 +126,9 @@ describe('a cluster of which one disk is left', () => {
     await recover(cluster, node);
     const first = await alone(cluster, node);
     await cluster.until(() => first.opened.ready);
+    await cluster.scheduler.complete(
+      first.opened.archive.succession.takeOver({ acceptLoss: false, inPlace: false, by: 'ada' }),
+    );
     await cluster.write(first, [6]);
     await cluster.runFor(15_000);
     expect(first.opened.archive.status).toMatchObject({ holdsBack: true, spans: 6, failure: null });
@@ -167,7 +170,7 @@ describe('cut short', () => {
     const source = await look(cluster, node);
     const platform = machineOf(cluster, node, `${events} ${chance}`);
     let done = false;
-    void recoverDirectory(platform, source).then(() => (done = true));
+    void recoverDirectory(platform, source, { archive: null, deletions: null }).then(() => (done = true));
     for (let event = 0; event < events && !done; event += 1) await cluster.scheduler.step();
     platform.disk.crash(kind);
     return !done;

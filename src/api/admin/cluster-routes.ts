@@ -19,6 +19,7 @@ import {
 import type { ArchiveChange, ModeChange } from '../../transport/transport.ts';
 import type { StatusOptions } from '../api-options.ts';
 import { parseLogIndex } from '../query/parameters.ts';
+import { registerTakeOverRoutes } from './take-over-routes.ts';
 
 export async function clusterRoutes(
   server: FastifyInstance,
@@ -141,6 +142,8 @@ export async function clusterRoutes(
     await archive.change(parseArchiveChange(body));
     return archive.status;
   });
+
+  registerTakeOverRoutes(server, archive);
 
   server.get<{ Querystring: { index?: unknown } }>('/api/v1/cluster/digest', read, async ({ query, principal }) => {
     // It is made from the ids of all traces. The difference of two digests tells which ones are in a block.

@@ -79,6 +79,8 @@ async function readStartTimes(
 export async function renameFile(place: ArchivePlace, from: string, to: string): Promise<void> {
   for (const keyOf of [filterKey, spansKey]) await copyObject(place, keyOf(from), keyOf(to));
   for (const keyOf of [spansKey, filterKey]) await place.remove(keyOf(from));
+  // Otherwise the old versions would outlive the file's expiry.
+  for (const keyOf of [spansKey, filterKey]) await place.removeVersionsOf?.(keyOf(from));
 }
 
 async function copyObject(place: ArchivePlace, from: string, to: string): Promise<void> {

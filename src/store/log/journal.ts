@@ -101,7 +101,8 @@ export class Journal {
     const [before] = this.#holdsEntries;
     if (first === undefined || first.index === before?.index) return;
     const kept = new Set(entries.map(({ index }) => index));
-    await this.#log.forgetInJournal(before?.index ?? emptyLog.index, first.index, kept);
+    // Copies before the journal are those of a previous cluster, which `abandoned` needs.
+    await this.#log.forgetInJournal(before?.index ?? entries[0]?.index ?? emptyLog.index, first.index, kept);
   }
 
   /** The payloads of `entries`, byte for byte. */

@@ -1,0 +1,170 @@
+/** What a take-over does with each file, hold and deletion, and which files of other clusters the sweep removes afterward. */
+import { describe, expect, test } from 'vitest';
+import { buildAdoptedFile, planAdoption } from '../../src/archive/adoption-plan.ts';
+import { planCompliance } from '../../src/archive/compliance-plan.ts';
+import { nameOfClean, nameOfHeld, nameOfRenamed, revisionOf } from '../../src/archive/file-name.ts';
+import { filesToDelete, keptFiles } from '../../src/archive/kept-files.ts';
+import { findAdoptedFiles } from '../../src/archive/ownership.ts';
+import { sweep } from '../../src/archive/sweep.ts';
+import { asIndex, emptyLog } from '../../src/raft/types.ts';
+import { traceSetOf } from '../../src/store/erased-traces.ts';
+import type { ArchivedFile } from '../../src/store/log/archive-record.ts';
+import { encodeDeletions } from '../../src/store/log/deletion-list.ts';
+import type { JournalEntry } from '../../src/store/log/journal.ts';
+import { createMemoryStore } from './memory-store.ts';
+
+const [previous, epoch] = ['aaaaaaaa', 'bbbbbbbb'];
+const dayMs = 86_400_000;
+const dateMs = Date.parse('2026-12-17');
+const known = `keep=30d/date=2026-12-17/${previous}-000000000010-000000000019`;
+const newer = `keep=30d/date=2026-12-17/${previous}-000000000020-000000000029`;
+const revision = (name: string, number: number): string => nameOfClean(name, asIndex(number));
+const traceId = '1'.repeat(32);
+
+const fileNamed = (name: string): ArchivedFile => ({
+  ...{ name, first: asIndex(10), last: asIndex(19), firstMs: dateMs, lastMs: dateMs, cleanTo: asIndex(0) },
+  ...{ earliestNanos: '0', latestNanos: '0', spans: 1, bytes: 1, filterBytes: 1, sha256: name, filterSha256: '' },
+});
+const journalOf = (...steps: readonly object[]): readonly JournalEntry[] =>
+  steps.map((step, at) => ({ epoch, to: 19, index: 100 + at, ...step }) as JournalEntry);
+const written = { what: 'files', files: [fileNamed(known)] };
+const dropped = { what: 'adopt', names: [known], files: [] };
+
+function plan(names: readonly string[], { entries = journalOf(written), renames = false, nowMs = dateMs } = {}) {
+  const owner = { cluster: 'c', writer: 'nodes' } as const;
+  const survey = { owner, names, namesWithoutFilter: [], hasState: false, published: [], unreadableState: [] };
+  const { adoptions, removed, missing } = planAdoption({
+    ...{ entries, survey, otherRecords: [], epoch, isFromOther: true, renames, nowMs },
+  });
+  return {
+    adopted: adoptions.map(({ name, renameTo }) => (renameTo === null ? name : `rename ${name}`)),
+    removed: removed.length,
+    missing: missing.length,
+  };
+}
+
+test.each<[string, Parameters<typeof plan>, Partial<ReturnType<typeof plan>>]>([
+  ['a known file stays', [[known]], {}],
+  ['a newer file is adopted', [[known, newer]], { adopted: [newer] }],
+  [
+    'the highest revision wins',
+    [[known, revision(known, 900), revision(known, 50)]],
+    { adopted: [revision(known, 900)] },
+  ],
+  ['an absent file is missing', [[]], { missing: 1 }],
+  ['an absent file that was due has expired', [[], { nowMs: dateMs + 31 * dayMs }], { removed: 1 }],
+  ["this cluster's own unrecorded upload is ignored", [[known, newer.replace(previous, epoch)]], {}],
+  [
+    'an expired file does not return',
+    [[known], { entries: journalOf(written, { what: 'expire', names: [known], held: [] }) }],
+    {},
+  ],
+  ['a file that was missing returns', [[known], { entries: journalOf(written, dropped) }], { adopted: [known] }],
+  ['a known file is renamed', [[known], { renames: true }], { adopted: [`rename ${known}`] }],
+  [
+    'an interrupted copy is repeated',
+    [[nameOfRenamed(known), known], { renames: true }],
+    { adopted: [`rename ${known}`] },
+  ],
+  [
+    'an unrecorded rename is recorded',
+    [[nameOfRenamed(known)], { renames: true }],
+    { adopted: [nameOfRenamed(known)] },
+  ],
+])('%s', (_, input, expected) => {
+  expect(plan(...input)).toEqual({ adopted: [], removed: 0, missing: 0, ...expected });
+});
+
+test('a file without a record is not tied to this log, and does not expire early', () => {
+  const adoption = { name: newer, renameTo: null, replaces: null, record: null };
+  const file = buildAdoptedFile(adoption, {
+    name: newer,
+    contents: fileNamed(newer),
+    everyMs: 1_000,
+    nowMs: dateMs + 9 * dayMs,
+  });
+  expect(file).toMatchObject({ first: 0, last: 0, cleanTo: 0, firstMs: dateMs, lastMs: dateMs + dayMs + 1_000 });
+});
+
+test.each([50, 900, 901])('a rewrite at entry %i of a file with revision 900 gets a higher revision', (cleanTo) => {
+  expect(revisionOf(revision(revision(known, 900), cleanTo))).toBeGreaterThan(900);
+});
+
+test('a name that ended and was adopted again is kept, and not deleted', () => {
+  const entries = journalOf(
+    written,
+    { what: 'clean', names: [known], files: [] },
+    { ...written, what: 'adopt', names: [] },
+  );
+  expect([keptFiles(entries).length, filesToDelete(entries, null).length]).toEqual([1, 0]);
+});
+
+describe('the sweep after a take-over', () => {
+  const current = revision(known, 900);
+  const adopted = { what: 'adopt', names: [known], files: [fileNamed(current)] };
+  const skipped = { what: 'taken-over', skipped: [{ name: revision(known, 50) }] };
+
+  test.each<[string, string, readonly object[], boolean]>([
+    ['removes an obsolete revision', revision(known, 800), [adopted], false],
+    ['removes a copy of a held trace that no source has', nameOfHeld(current, traceId), [adopted], false],
+    ['removes a revision of an expired file', known, [adopted, { what: 'expire', names: [current], held: [] }], false],
+    ['keeps a revision that the log may still name', revision(current, 200), [adopted], true],
+    ['keeps a file that was never adopted', newer, [adopted], true],
+    ['keeps a copy out of a file that was never adopted', nameOfHeld(newer, traceId), [adopted], true],
+    ['keeps a file that was missing and has returned', known, [dropped], true],
+    ['keeps a revision that could not be read', revision(known, 50), [skipped], true],
+  ])('%s', async (_, name, steps, isKept) => {
+    const entries = journalOf(written, { what: 'take-over' }, ...steps);
+    const names = new Set(keptFiles(entries).map((file) => file.name));
+    const stored = new Set([...names, name]);
+    const store = createMemoryStore({
+      names: () => stored,
+      payloads: () => [],
+      remove: (one) => void stored.delete(one),
+      delay: () => Promise.resolve(),
+    });
+    await sweep(store, {
+      epoch,
+      to: asIndex(99),
+      newest: asIndex(110),
+      names,
+      adopted: findAdoptedFiles(entries, epoch),
+    });
+    expect(stored).toEqual(new Set(isKept ? [...names, name] : names));
+  });
+});
+
+test.each([
+  [
+    'an inherited hold is released, and the trace is deleted',
+    5,
+    { endedHolds: [{ traceId }], deletions: [{ ticket: 'DSR-1' }], conflicts: [] },
+  ],
+  [
+    'a hold that this cluster placed prevents the deletion',
+    15,
+    { endedHolds: [], deletions: [], conflicts: [{ traceId }] },
+  ],
+])('the previous cluster deleted a held trace: %s', (_, sinceMs, expected) => {
+  const part = {
+    previous: emptyLog,
+    index: asIndex(1),
+    deletion: 1,
+    isLast: true,
+    ticket: 'DSR-1',
+    by: null,
+    atMs: 20,
+    spans: 1,
+  };
+  const list = encodeDeletions({
+    clusterId: 'c',
+    atMs: 20,
+    parts: [{ ...part, traceIds: Buffer.from(traceId, 'hex') }],
+  });
+  const result = planCompliance({
+    published: [{ kind: 'deletions', list }],
+    holds: [{ traceId, ticket: 'case 12', sinceMs, by: 'ada' }],
+    ...{ otherHolds: [], newNames: [], erased: traceSetOf(new Uint8Array(0)), inheritedAtMs: 10, nowMs: 30 },
+  });
+  expect(result).toMatchObject(expected);
+});

@@ -1,0 +1,37 @@
+/** An in-memory archive that can be taken over. The marker check itself is tested in process/control-location.test.ts. */
+import type { LocationControl, PublishedState } from '../../src/archive/location-control.ts';
+import { MemoryWorker } from './memory-worker.ts';
+
+export class MemoryLocation extends MemoryWorker {
+  owner: string | null = null;
+  /** Runs before a take-over reads a file that has no record. */
+  beforeInspect = (_name: string): Promise<void> => Promise.resolve();
+  readonly state = new Map<PublishedState['kind'], { readonly epoch: string; readonly state: PublishedState }>();
+
+  readonly control: LocationControl = {
+    guard: () => undefined,
+    survey: async ({ epoch }) => ({
+      owner: this.owner === null ? null : { cluster: this.owner, writer: 'nodes' },
+      names: [...this.files.keys()],
+      namesWithoutFilter: [],
+      hasState: this.state.size > 0,
+      published: [...this.state.values()].filter((one) => one.epoch !== epoch).map(({ state }) => state),
+      unreadableState: [],
+    }),
+    fence: async ({ cluster }) => void (this.owner = cluster),
+    inspect: async ({ name }) => {
+      await this.beforeInspect(name);
+      return { spans: 1, bytes: 1, filterBytes: 0, sha256: '', filterSha256: '', earliestNanos: '0', latestNanos: '0' };
+    },
+    rename: async ({ from, to }) => {
+      this.files.set(to, this.files.get(from) ?? []);
+      this.files.delete(from);
+    },
+    publish: async (published) => void this.state.set(published.state.kind, published),
+  };
+
+  override write(task: Parameters<MemoryWorker['write']>[0]): ReturnType<MemoryWorker['write']> {
+    this.owner ??= task.cluster;
+    return super.write(task);
+  }
+}

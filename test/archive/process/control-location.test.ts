@@ -1,0 +1,128 @@
+/** Only the owner changes an archive, a lost marker is recreated only by the owner, and files can be adopted from their bytes. */
+import { cpSync, globSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { afterAll, beforeEach, describe, expect, test } from 'vitest';
+import { nameOfRenamed, spansKey } from '../../../src/archive/file-name.ts';
+import type { OwnerClaim } from '../../../src/archive/location-control.ts';
+import { archiveProcess } from '../../../src/archive/process/writing-process.ts';
+import { asIndex, asTerm, type Entry, zeroHash } from '../../../src/raft/types.ts';
+import { epochOf } from '../../../src/store/epoch.ts';
+import type { ArchivedFile } from '../../../src/store/log/archive-record.ts';
+import { directoryForTest } from '../../support/for-test.ts';
+import { exportWithWord } from '../../support/word-in-span.ts';
+import { blockOf, streamOf } from './made-blocks.ts';
+
+const directory = directoryForTest('control-location', afterAll);
+const location = join(directory, 'archive');
+const marker = join(location, 'quorate-archive.json');
+const worker = archiveProcess({ place: location, directory: join(directory, 'scratch') });
+afterAll(async () => worker.close());
+const { control } = worker;
+
+const [previous, successor] = ['c', 'c.1.restored'];
+const epoch = epochOf(previous);
+const traceIds = ['1'.repeat(32), '2'.repeat(32)] as const;
+const entry: Entry = {
+  ...{ index: asIndex(5), term: asTerm(1), kind: 'block', timeMs: 1_797_516_000_000 },
+  payload: blockOf(Buffer.concat(traceIds.map((traceId) => exportWithWord(traceId, 'word')))),
+  ...{ previousHash: zeroHash, payloadHash: zeroHash, hash: zeroHash },
+};
+
+let claim: OwnerClaim;
+let file: ArchivedFile;
+control.guard(() => claim);
+
+const write = (first: number): Promise<readonly ArchivedFile[]> =>
+  worker.write({
+    ...{ cluster: claim.cluster, isNew: claim.isNew, epoch: epochOf(claim.cluster), keep: [], proofs: true },
+    ...{ first: asIndex(first), last: asIndex(first + 5), cleanTo: asIndex(0) },
+    ...{ blocks: () => streamOf([[entry]]), around: () => streamOf([]) },
+  });
+const listFiles = (): readonly string[] =>
+  globSync(['*.json', '{spans,filters}/*/*/*', '{state,fences}/*'], { cwd: location }).toSorted();
+const takeOver = (): Promise<void> => control.fence({ cluster: successor, from: previous, epochs: [] });
+
+beforeEach(async () => {
+  rmSync(location, { recursive: true, force: true });
+  claim = { cluster: previous, isNew: true, newest: null, epochs: [epoch] };
+  file = (await write(4))[0] as ArchivedFile;
+  claim = { ...claim, isNew: false, newest: file.name };
+});
+
+describe('a fenced cluster changes nothing', () => {
+  const changes: Record<string, () => Promise<unknown>> = {
+    write: () => write(10),
+    clean: () => worker.clean({ file, traceIds: Buffer.from(traceIds[0], 'hex'), cleanTo: asIndex(20) }),
+    sweep: () => worker.sweep({ epoch, to: asIndex(99), newest: asIndex(99), names: new Set() }),
+    copyTraces: () => worker.copyTraces(file, traceIds),
+    remove: () => worker.remove([file], null),
+    removeRanges: () => worker.removeRanges([{ epoch, first: file.first, last: file.last }]),
+    rename: () => control.rename({ from: file.name, to: nameOfRenamed(file.name) }),
+    publish: () => control.publish({ epoch, state: { kind: 'holds', holds: [] } }),
+  };
+
+  test.each(Object.entries(changes))('%s', async (_, change) => {
+    await takeOver();
+    const before = listFiles();
+    await expect(change()).rejects.toThrow('has taken over');
+    expect(listFiles()).toEqual(before);
+  });
+});
+
+describe('a missing marker', () => {
+  test('is recreated if the newest file exists', async () => {
+    const before = readFileSync(marker, 'utf8');
+    rmSync(marker);
+    await worker.remove([file], null);
+    expect(readFileSync(marker, 'utf8')).toBe(before);
+  });
+
+  const obstacles: Record<string, () => Promise<void> | void> = {
+    'the newest file is missing': () => rmSync(join(location, spansKey(file.name))),
+    'another cluster has taken over': takeOver,
+    'another cluster has written a file': () =>
+      cpSync(
+        join(location, spansKey(file.name)),
+        join(location, spansKey(file.name.replace(epoch, epochOf(successor)))),
+      ),
+  };
+  test.each(Object.entries(obstacles))('is not recreated if %s', async (_, prepare) => {
+    await prepare();
+    rmSync(marker);
+    await expect(write(10)).rejects.toThrow(location);
+    expect(listFiles()).not.toContain('quorate-archive.json');
+  });
+});
+
+test('repeating a fence does not undo a later take-over, but a new request does', async () => {
+  await takeOver();
+  await takeOver();
+  await control.fence({ cluster: previous, from: successor, epochs: [] });
+  await expect(control.fence({ cluster: 'c.1.other', from: successor, epochs: [] })).rejects.toThrow('now belongs to');
+  expect(await write(10)).toHaveLength(1);
+});
+
+test('the record of a file is derived from its bytes, also after a rename', async () => {
+  const name = nameOfRenamed(file.name);
+  await control.rename({ from: file.name, to: name });
+  expect((await control.survey({ epoch })).names).toEqual([name]);
+  const { latestNanos, ...contents } = await control.inspect({ name });
+  expect(contents.tree).toBeDefined();
+  expect(file).toMatchObject(contents);
+  expect(BigInt(latestNanos) - BigInt(file.latestNanos)).toBe(999n);
+});
+
+test('published state replaces the earlier one, and corrupt state is reported', async () => {
+  const holds = [{ traceId: traceIds[0], ticket: 'case 12', sinceMs: 1, by: 'ada' }];
+  await control.publish({ epoch, state: { kind: 'holds', holds: [] } });
+  await control.publish({ epoch, state: { kind: 'holds', holds } });
+  await control.publish({ epoch, state: { kind: 'files', files: [file] } });
+  const survey = (): ReturnType<typeof control.survey> => control.survey({ epoch: epochOf(successor) });
+  expect((await survey()).published).toEqual([
+    { kind: 'files', files: [file] },
+    { kind: 'holds', holds },
+  ]);
+  const [name = ''] = globSync('state/*-holds-*', { cwd: location });
+  writeFileSync(join(location, name), '[]');
+  expect(await survey()).toMatchObject({ published: [{ kind: 'files' }], unreadableState: [{ name }] });
+});

@@ -1,0 +1,283 @@
+/** A restored or recovered cluster keeps its holds and deletions, and takes over the archive, also from Quorate 0.6.0 (docs/recover.md). */
+import { execFileSync } from 'node:child_process';
+import { globSync, readFileSync, renameSync, rmSync } from 'node:fs';
+import { join } from 'node:path';
+import { expect, onTestFinished, test } from 'vitest';
+import type { LocalNode } from '../../cluster/local-node.ts';
+import type { OwnershipStatus } from '../../src/archive/archive.ts';
+import type { ArchiveStatus } from '../../src/archive/archive-status.ts';
+import { sha256Hex } from '../../src/platform/digest.ts';
+import { formatRange } from '../../src/raft/format-level.ts';
+import { cleanEnvironment, run } from '../cli/run-quorate.ts';
+import type { TestCluster } from '../support/cluster.ts';
+import { clusterForTest, directoryForTest } from '../support/for-test.ts';
+import { eventually, type QuorateClient } from '../support/quorate-client.ts';
+import { unpackRelease } from '../support/release.ts';
+import { wordsStored } from '../support/stored-bytes.ts';
+import { trimLog } from '../support/trim-log.ts';
+import { exportWithWord } from '../support/word-in-span.ts';
+
+const idOf = (trace: number): string => String(trace).repeat(32);
+const wordOf = (trace: number): string => `Ada-Lovelace-${trace}`;
+const polling = { everyMs: 200 };
+
+async function quorate(...args: readonly string[]): Promise<string> {
+  const { code, stdout, stderr } = await run(args);
+  expect(`${code} ${stderr}`).toBe('0 ');
+  return stdout;
+}
+
+function unpackOldRelease(): string {
+  const { program, remove } = unpackRelease('0.6.0');
+  onTestFinished(remove);
+  return program;
+}
+
+/** The checksum of every file in the location, by path. */
+const snapshot = (location: string): Record<string, string> =>
+  Object.fromEntries(
+    globSync(['*.json', '{spans,filters}/*/*/*', '{state,fences}/*'], { cwd: location }).map((path) => [
+      path,
+      sha256Hex(readFileSync(join(location, path))),
+    ]),
+  );
+
+/** The first node of a cluster that archives to `location`. */
+class ArchivingNode {
+  readonly cluster: TestCluster;
+  readonly node: LocalNode;
+  readonly client: QuorateClient;
+
+  constructor(cluster: TestCluster) {
+    this.cluster = cluster;
+    this.node = cluster.node('n1');
+    this.client = cluster.client('n1');
+  }
+
+  static async start(location: string, options: { program?: string; nodes?: number } = {}): Promise<ArchivingNode> {
+    const settings = { QUORATE_ARCHIVE: location, QUORATE_ARCHIVE_EVERY: '1s', QUORATE_ARCHIVE_PROOFS: 'true' };
+    return new ArchivingNode(await clusterForTest({ nodes: 1, settings, ...options }));
+  }
+
+  /** Starts a cluster from the backup, and returns it with the output of `quorate restore`. */
+  static async restore(location: string, ...flags: readonly string[]): Promise<readonly [ArchivingNode, string]> {
+    const restored = await ArchivingNode.start(location);
+    await restored.node.stop();
+    rmSync(restored.node.data, { recursive: true });
+    const output = await quorate('restore', '--data', restored.node.data, ...flags);
+    await restored.node.start();
+    return [restored, output];
+  }
+
+  run(...args: readonly string[]): Promise<string> {
+    return quorate(...args, '--url', this.client.url);
+  }
+
+  async get<Body>(path: string): Promise<Body> {
+    return (await (await fetch(this.client.url + path)).json()) as Body;
+  }
+
+  async status(): Promise<ArchiveStatus & OwnershipStatus> {
+    return (await this.get<{ archive: ArchiveStatus & OwnershipStatus }>('/api/v1/cluster')).archive;
+  }
+
+  async heldTraces(): Promise<readonly string[]> {
+    const { holds } = await this.get<{ holds: readonly { traceId: string }[] }>('/api/v1/cluster/holds');
+    return holds.map(({ traceId }) => traceId).toSorted();
+  }
+
+  async send(...traces: readonly number[]): Promise<void> {
+    const body = Buffer.concat(traces.map((trace) => exportWithWord(idOf(trace), wordOf(trace))));
+    await eventually('an acknowledgement', async () => (await this.client.export(body)).outcome === 'ok');
+  }
+
+  /** Sends the traces, and waits until they are in one archive file. */
+  async archive(...traces: readonly number[]): Promise<void> {
+    const sentMs = Date.now();
+    await this.send(...traces);
+    const isArchived = async (): Promise<boolean> => ((await this.status()).archivedToMs ?? 0) >= sentMs;
+    await eventually('the traces are archived', isArchived, polling);
+  }
+
+  /** Drops all archived entries from the log, as retention would after a minute. */
+  async trim(): Promise<void> {
+    const { archivedTo } = await this.status();
+    await this.node.stop();
+    await trimLog(this.node.data, archivedTo);
+    await this.node.start();
+  }
+
+  async hold(trace: number): Promise<void> {
+    const body = { traceId: idOf(trace), ticket: 'case 12' };
+    await eventually(
+      'a hold',
+      async () => (await this.client.admin('POST', '/api/v1/cluster/holds', body)).status === 200,
+    );
+  }
+
+  delete(trace: number): Promise<{ readonly status: number }> {
+    return this.client.admin('POST', '/api/v1/deletions', { traceId: idOf(trace) });
+  }
+
+  async readable(...traces: readonly number[]): Promise<readonly number[]> {
+    const found: number[] = [];
+    for (const trace of traces) if ((await this.client.lookUp(idOf(trace))).spanIds.length > 0) found.push(trace);
+    return found;
+  }
+}
+
+async function waitUntilErased(location: string, trace: number): Promise<void> {
+  // A file can vanish while it is being read.
+  const find = (): Promise<unknown> => wordsStored(join(location, 'spans'), [wordOf(trace)]).catch(() => null);
+  await expect.poll(find, { interval: 200 }).toEqual([]);
+}
+
+test('a restored cluster only reads the archive until it takes over from a cluster that still runs', async () => {
+  const directory = directoryForTest('take-over');
+  const [location, backup] = [join(directory, 'archive'), join(directory, 'backup')];
+  const previous = await ArchivingNode.start(location);
+  await previous.send(1);
+  await previous.hold(1);
+  await previous.archive(2, 3);
+  // The entries that name the first file and the hold have expired by the time of the first backup.
+  await previous.archive(4);
+  await previous.trim();
+  await previous.run('backup', '--to', backup);
+  await quorate('backup', 'verify', backup);
+
+  await previous.archive(5, 6);
+  await previous.hold(5);
+  await previous.delete(2);
+  await waitUntilErased(location, 2);
+  await eventually(
+    'the deletion is published',
+    async () => globSync('state/*-deletions-*', { cwd: location }).length > 0,
+  );
+  await previous.archive(7);
+  const before = snapshot(location);
+
+  const [restored, output] = await ArchivingNode.restore(location, '--from', backup);
+  expect(output).toContain('1 legal hold');
+  expect(await restored.heldTraces()).toEqual([idOf(1)]);
+  // The file of trace 3 was rewritten after the backup, so that lookup fails instead of finding nothing.
+  const lookUp = async (trace: number): Promise<number> =>
+    (await fetch(`${restored.client.url}/api/v1/traces/${idOf(trace)}`)).status;
+  expect([await lookUp(4), await lookUp(3)]).toEqual([200, 503]);
+  expect(await restored.delete(1)).toMatchObject({ status: 409 });
+  await restored.delete(4);
+  const isOverdue = async (): Promise<boolean> => {
+    await restored.send(8);
+    return (await restored.status()).lagMs > 2_000;
+  };
+  await eventually('a file is overdue', isOverdue, polling);
+  expect(await restored.run('archive')).toContain('quorate archive take-over');
+  const plan = await restored.run('archive', 'take-over');
+  expect(plan).toContain(idOf(5));
+  expect(plan).toContain('1 trace that the previous cluster deleted');
+  expect(snapshot(location)).toEqual(before);
+
+  await restored.run('archive', 'take-over', '--yes');
+  expect(await restored.heldTraces()).toEqual([idOf(1), idOf(5)]);
+  expect(await restored.readable(1, 2, 3, 4, 5, 6, 7, 8)).toEqual([1, 3, 5, 6, 7, 8]);
+  await restored.delete(6);
+  for (const trace of [4, 6]) await waitUntilErased(location, trace);
+  await restored.archive(9);
+  expect(await restored.readable(1, 3, 5, 7, 8, 9)).toEqual([1, 3, 5, 7, 8, 9]);
+  await restored.run('trace', 'prove', idOf(7));
+  await restored.node.stop();
+
+  // Losing the marker does not let the previous cluster return.
+  rmSync(join(location, 'quorate-archive.json'));
+  const after = snapshot(location);
+  await previous.delete(7);
+  await previous.send(9);
+  const isFenced = async (): Promise<boolean> =>
+    (await previous.run('deletions', '2')).includes('has taken over') && (await previous.status()).lagMs > 2_000;
+  await eventually('the previous cluster reports the fence', isFenced, polling);
+  expect(snapshot(location)).toEqual(after);
+
+  await restored.node.start();
+  await restored.archive(9);
+  expect(Object.keys(snapshot(location))).toContain('quorate-archive.json');
+});
+
+test('a take-over from a running 0.6.0 cluster moves the files out of its reach', async () => {
+  const directory = directoryForTest('take-over-old');
+  const [location, backup] = [join(directory, 'archive'), join(directory, 'backup')];
+  const previous = await ArchivingNode.start(location, { program: unpackOldRelease() });
+  await previous.send(1);
+  await previous.hold(1);
+  await previous.archive(2, 3);
+  await previous.archive(4);
+  await previous.trim();
+  await previous.run('backup', '--to', backup);
+  await previous.archive(5);
+
+  const refused = await run(['restore', '--from', backup, '--data', join(directory, 'data')]);
+  expect(refused).toMatchObject({ code: 1, stderr: expect.stringContaining('legal holds') as string });
+  const [restored, output] = await ArchivingNode.restore(location, '--from', backup, '--accept-loss');
+  expect(output).toMatch(/may be lost: .*legal holds/);
+  expect(await restored.run('archive', 'take-over', '--yes')).toContain('will be copied to a new name');
+  expect(await restored.readable(1, 2, 3, 4, 5)).toEqual([1, 2, 3, 4, 5]);
+  await eventually('the state is published', async () => globSync('state/*-files-*', { cwd: location }).length > 0);
+  await restored.node.stop();
+
+  const before = snapshot(location);
+  await previous.send(6);
+  // Unlike a deletion of one trace, a list of IDs is accepted without a lookup.
+  const list = { headers: { 'content-type': 'application/octet-stream' }, body: Buffer.from(idOf(2), 'hex') };
+  const deletion = await fetch(`${previous.client.url}/api/v1/deletions?spans=1`, { method: 'POST', ...list });
+  expect(deletion.status).toBe(200);
+  const isFenced = async (): Promise<boolean> =>
+    (await previous.status()).failure !== null && (await previous.run('deletions', '1')).includes('missing');
+  await eventually('the previous cluster can neither write nor rewrite', isFenced, polling);
+  expect(snapshot(location)).toEqual(before);
+
+  await restored.node.start();
+  await restored.delete(3);
+  await waitUntilErased(location, 3);
+  expect(await restored.readable(1, 2, 3, 4, 5)).toEqual([1, 2, 4, 5]);
+});
+
+test('a cluster that 0.6.0 recovered regains its archive and its holds', async () => {
+  const location = join(directoryForTest('take-over-recovered'), 'archive');
+  const program = unpackOldRelease();
+  const previous = await ArchivingNode.start(location, { program, nodes: 3 });
+  await previous.send(1);
+  await previous.hold(1);
+  await previous.archive(2, 3);
+  await previous.archive(4);
+  const { nodes } = previous.cluster;
+  const { archivedTo } = await previous.status();
+  for (const node of nodes) await node.kill('SIGKILL');
+  await trimLog(previous.node.data, archivedTo);
+  const members = nodes.map(({ id, peer }) => `${id}=${peer}`).join();
+  execFileSync(program, ['recover', '--data', previous.node.data, '--cluster', members, '--yes'], {
+    env: cleanEnvironment(),
+  });
+
+  const recovered = await ArchivingNode.start(location);
+  await recovered.node.stop();
+  rmSync(recovered.node.data, { recursive: true });
+  renameSync(previous.node.data, recovered.node.data);
+  const current = recovered.node.program;
+  recovered.node.program = program;
+  await recovered.node.start();
+  await eventually('0.6.0 begins another archive', async () => (await recovered.status()).holdsBack);
+  expect(await recovered.heldTraces()).toEqual([]);
+  await recovered.node.stop();
+  recovered.node.program = current;
+  await recovered.node.start();
+  await expect.poll(() => recovered.client.cluster()).toMatchObject({ formatLevel: formatRange.newest });
+
+  await expect.poll(() => recovered.status()).toMatchObject({ awaitsTakeOver: true });
+  await recovered.send(5);
+  await recovered.hold(5);
+  const files = Object.keys(snapshot(location));
+  expect(await recovered.run('archive', 'take-over', '--in-place', '--yes')).not.toContain('No checksum');
+  expect(Object.keys(snapshot(location))).toEqual(expect.arrayContaining(files));
+  expect(await recovered.heldTraces()).toEqual([idOf(1), idOf(5)]);
+  await recovered.delete(2);
+  await waitUntilErased(location, 2);
+  expect(await recovered.readable(1, 2, 3, 4)).toEqual([1, 3, 4]);
+});
