@@ -115,6 +115,35 @@ tests:
           - labels: ALERTS{alertname="QuorateArchiveLags", alertstate="firing", severity="warning", job="quorate", instance="n1"}
             value: 1
 
+  - name: QuorateArchiveFileFaulty
+    interval: 1m
+    input_series:
+      - { series: 'quorate_archive_faulty_files{job="quorate", instance="n1"}', values: '0x4 2x4 0x4' }
+      - { series: 'quorate_archive_faulty_files{job="quorate", instance="n2"}', values: '0x14' }
+    promql_expr_test:
+      - { expr: 'ALERTS{alertstate="firing"}', eval_time: 4m }
+      - expr: ALERTS{alertstate="firing"}
+        eval_time: 5m
+        exp_samples:
+          - labels: ALERTS{alertname="QuorateArchiveFileFaulty", alertstate="firing", severity="warning", job="quorate", instance="n1"}
+            value: 1
+      - { expr: 'ALERTS{alertstate="firing"}', eval_time: 11m }
+
+  - name: QuorateArchiveVersionsRemain
+    interval: 1m
+    input_series:
+      - { series: 'quorate_archive_versions_remain{job="quorate", instance="n1"}', values: '0x4 1x4' }
+      - { series: 'quorate_archive_versions_remain{job="quorate", instance="n2"}', values: '1x9' }
+      - { series: 'quorate_is_leader{job="quorate", instance="n1"}', values: '1x9' }
+      - { series: 'quorate_is_leader{job="quorate", instance="n2"}', values: '0x9' }
+    promql_expr_test:
+      - { expr: 'ALERTS{alertstate="firing"}', eval_time: 4m }
+      - expr: ALERTS{alertstate="firing"}
+        eval_time: 5m
+        exp_samples:
+          - labels: ALERTS{alertname="QuorateArchiveVersionsRemain", alertstate="firing", severity="warning", job="quorate", instance="n1"}
+            value: 1
+
   - name: QuorateDiskSlow
     interval: 1m
     input_series:

@@ -1,5 +1,6 @@
 /** Everything that a node serves over HTTP, except exports: which plugin serves which paths. */
 import type { FastifyInstance } from 'fastify';
+import { archiveRoutes } from './admin/archive-routes.ts';
 import { clusterRoutes } from './admin/cluster-routes.ts';
 import { healthRoutes } from './admin/health-routes.ts';
 import { holdRoutes } from './admin/hold-routes.ts';
@@ -53,6 +54,7 @@ export async function dataRoutes(server: FastifyInstance, options: StatusOptions
   await server.register(eventRoutes, options);
   await server.register(tempoRoutes, { ...options, prefix: '/tempo' });
   await server.register(clusterRoutes, options);
+  await server.register(archiveRoutes, options);
   await server.register(holdRoutes, options);
   await server.register(proofRoutes, options);
   await server.register(logRoute, options);

@@ -42,8 +42,8 @@ export class FileAcceptance {
     return this.#pending !== null && this.#endingOf(this.#pending.file) === undefined ? this.#pending : null;
   }
 
-  /** Resolves with the files that replace the accepted one, which are none if it has no spans left. */
-  async accept(acceptance: Acceptance): Promise<readonly ArchivedFile[]> {
+  /** Resolves with the key of the file that replaces the accepted one, or with null if it has no spans left. */
+  async accept(acceptance: Acceptance): Promise<string | null> {
     const { file, sha256, ticket, by } = acceptance;
     const { logger, platform } = this.#node.parts;
     this.#requireAble();
@@ -66,7 +66,7 @@ export class FileAcceptance {
     });
     if (this.#pending === own) this.#pending = null;
     const ending = this.#endingOf(file);
-    if (ending?.what === 'clean') return ending.files;
+    if (ending?.what === 'clean') return ending.files.map(({ name }) => spansKey(name))[0] ?? null;
     if (ending !== undefined) throw new QuorateError('conflict', `archive file ${fields.file} has expired`);
     const [failure] = failures;
     if (failure === undefined)

@@ -11,7 +11,7 @@ import { chainBegin, chainHash, checkpointLine } from './proofs/checkpoint.ts';
 import { makeProof, type MadeProof, type ProofReader } from './proofs/make-proof.ts';
 import { hasTree } from './proofs/trees-in.ts';
 
-const noProof: MadeProof = { proof: null, spanIds: new Set(), lacksTree: false };
+const noProof: MadeProof = { proof: null, spanIds: new Set(), lacksTree: false, skippedFiles: [] };
 
 export class Prover {
   readonly #node: RaftNode;

@@ -2,7 +2,7 @@
 import { describeFault } from '../archive-faults.ts';
 import { acceptTimeoutMs } from '../archive/file-acceptance.ts';
 import type { FileInspection } from '../archive/archive-integrity.ts';
-import { spansKey } from '../archive/file-name.ts';
+import { filterKey, spansKey } from '../archive/file-name.ts';
 import { archiveAcceptSettings } from '../config/command-flags.ts';
 import { askCluster, askMember } from './ask-cluster.ts';
 import { command, CommandError } from './command.ts';
@@ -75,13 +75,15 @@ function requireAcceptable({ stored }: FileInspection, isLost: boolean): void {
     );
 }
 
-function describeEffect({ file, stored }: FileInspection): string {
+function describeEffect({ file, faults, stored }: FileInspection): string {
   if (stored === null)
     return `This gives up the file's ${file.spans} spans, and deletes any old versions of it from the bucket.`;
-  if (stored.sha256 === file.sha256) return 'The spans are intact. This rewrites them with a new filter.';
+  const mayLoseProofs = file.tree !== undefined && faults.some(({ name }) => name === filterKey(file.name));
+  const proofs = mayLoseProofs ? ' If the hash tree in the filter is damaged, they can no longer be proven.' : '';
+  if (stored.sha256 === file.sha256) return `The spans are intact. This rewrites them with a new filter.${proofs}`;
   const warning =
     stored.bytes === file.bytes
       ? 'The size is unchanged, which suggests corruption rather than a deliberate rewrite. '
       : '';
-  return `${warning}This serves the stored spans from now on, whatever was changed in them, and deletes the old file with all its versions.`;
+  return `${warning}This serves the stored spans from now on, whatever was changed in them, and deletes the old file with all its versions.${proofs}`;
 }

@@ -1,17 +1,48 @@
 /** What commands say of the archive. */
+import { describeFault, uniqueFaults } from '../archive-faults.ts';
 import type { ArchiveStatus } from '../archive/archive-status.ts';
 import { formatAge } from '../config/flag-values.ts';
 import { askCluster, askMember, type ClusterStatus } from './ask-cluster.ts';
+import { repairAdvice } from './fetch-json.ts';
 import { shortTime } from './local-time.ts';
 
-/** The archive as the leader sees it, which alone knows what is due; or as this node does, if the leader cannot be asked. */
+interface MemberReport {
+  readonly url: string;
+  readonly status: ClusterStatus;
+}
+
+/** The report of the node at `url` first, then those of the other members that respond. */
+export async function askAllMembers(url: string, status: ClusterStatus): Promise<readonly MemberReport[]> {
+  const others = status.members.map(async ({ id, http }): Promise<MemberReport[]> => {
+    if (http === null || id === status.id) return [];
+    return askMember({ id, http }, status.clusterId).then(
+      (found) => [{ url: http, status: found }],
+      () => [],
+    );
+  });
+  return [{ url, status }, ...(await Promise.all(others)).flat()];
+}
+
+/** See `mergeArchiveStatus`. */
 export async function askArchive(url: string): Promise<ArchiveStatus | null> {
   const status = await askCluster(url);
-  const leader = status.members.find(({ id }) => id === status.leader);
-  if (leader === undefined || leader.id === status.id || leader.http === null) return status.archive ?? null;
-  const { id, http } = leader;
-  const { archive } = await askMember({ id, http }, status.clusterId).catch((): ClusterStatus => status);
-  return archive ?? null;
+  const reports = await askAllMembers(url, status);
+  return mergeArchiveStatus(
+    status,
+    reports.map((report) => report.status),
+  );
+}
+
+/**
+ * The archive as the leader sees it, which alone knows what is due, or as the node of `own` does if the leader did not
+ * report. Each node knows only the faults that it has met, so those of all reports are combined.
+ */
+export function mergeArchiveStatus(own: ClusterStatus, reports: readonly ClusterStatus[]): ArchiveStatus | null {
+  const { archive = null } = reports.find(({ id }) => id === own.leader) ?? own;
+  if (archive === null) return null;
+  const all = [own, ...reports].flatMap((report) => report.archive ?? []);
+  const faults = uniqueFaults(all.flatMap((one) => one.faults ?? []));
+  return { ...archive, faults, faultyFiles: Math.max(faults.length, ...all.map((one) => one.faultyFiles ?? 0)) };
 }
 
 /** What --archive and its flags are on each node, if they differ; '' if not. `told`: the reports of the nodes that answered. */
@@ -40,7 +71,21 @@ export function archiveText(archive: ArchiveStatus): string {
     lines.push(`The archive can take about ${counted(roughly(archive.spansPerHour), 'span')} an hour.`);
   if (alarm !== null) lines.push(`ALARM: ${alarm}.`);
   else if (failure !== null) lines.push(`The last try failed, and is repeated: ${failure}`);
-  return lines.join('\n');
+  if (archive.versionsWarning != null)
+    lines.push(`WARNING: expired files may not be erased: ${archive.versionsWarning}`);
+  return [...lines, ...describeFaultyFiles(archive)].join('\n');
+}
+
+function describeFaultyFiles({ faults = [], faultyFiles = 0 }: ArchiveStatus): readonly string[] {
+  if (faultyFiles === 0) return [];
+  const more = faultyFiles - faults.length;
+  return [
+    ...faults.map((fault) => `ALARM: ${describeFault(fault)}.`),
+    ...(more > 0
+      ? [`ALARM: ${counted(more, 'more file')} failed verification. \`quorate verify --url\` lists all.`]
+      : []),
+    repairAdvice,
+  ];
 }
 
 function progressText({ archivedToMs, nextMs, lagMs }: ArchiveStatus): string {

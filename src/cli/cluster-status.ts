@@ -1,7 +1,7 @@
 /** `quorate cluster status`: the nodes, the leader, and how far each node is. */
 import { nodeAccess } from '../config/command-flags.ts';
 import type { MemberStatus } from '../members/status.ts';
-import { archiveText, differencesText } from './archive-status.ts';
+import { archiveText, differencesText, mergeArchiveStatus } from './archive-status.ts';
 import { askCluster, askMember, type ClusterStatus, WrongNodeError } from './ask-cluster.ts';
 import { command } from './command.ts';
 import { RefusalError } from './fetch-json.ts';
@@ -139,7 +139,7 @@ function renderStatus(status: ClusterStatus, told: ReadonlyMap<string, ClusterSt
   const health = renderHealth(status.members, told);
   const uncopied = renderUncopied(status);
   const kept = renderRetention(status.id, told);
-  const archive = (told.get(status.leader ?? '') ?? status).archive ?? null;
+  const archive = mergeArchiveStatus(status, [...told.values()]);
   const archived = archive === null ? '' : `\n\n${archiveText(archive)}${differencesText(told)}`;
   const below = `${uncopied}${versionsText(status.members)}${kept}${archived}${handOver}${waiting.join('')}`;
   return `${head}, ${view}${joint}\n\n${table}\n\n${health}${below}`;

@@ -1,10 +1,12 @@
 /** `quorate proof verify`: checks a proof of `quorate trace prove` against the checkpoints of an auditor. It asks no node. */
 import { readFile } from 'node:fs/promises';
-import { checkpointsIn } from '../archive/proofs/checkpoint.ts';
-import { decodeProof, type ProvenPart, verifyProof } from '../archive/proofs/trace-proof.ts';
+import { type CheckpointAt, checkpointsIn } from '../archive/proofs/checkpoint.ts';
+import { countDistinctSpans, decodeProofs, verifyProofs } from '../archive/proofs/proof-set.ts';
+import type { ProvenPart } from '../archive/proofs/trace-proof.ts';
 import { proofSettings } from '../config/command-flags.ts';
 import { errorOf } from '../errors.ts';
 import { resourceSpansWith } from '../otlp/regroup-spans.ts';
+import { mergeTrace } from '../otlp/trace-merge.ts';
 import { command, CommandError } from './command.ts';
 import { counted } from './deletions.ts';
 import { zonedTime } from './local-time.ts';
@@ -13,22 +15,25 @@ import { wantsColour } from './terminal-text.ts';
 import { renderTrace } from './trace-tree.ts';
 
 const widthWithoutTerminal = 120;
-const honestSentence =
-  'This proves that the trace is what it was when the auditor got the checkpoint. It does not prove what happened before. Without a checkpoint outside of your hands, it proves nothing against you.';
+const limitsOfProof = [
+  'It does not prove that the trace is complete: other archive files, other cells or the log may have more spans, which can be left out of a proof.',
+  'It does not prove that the spans were accurate or unchanged before the checkpoint, or that the trace is still stored.',
+  'It is evidence only if whoever made the proof could not alter the checkpoints.',
+];
 
 export const proofVerify = command({
   command: 'verify <proof>',
-  describe: 'Check that a trace is what it was when an auditor got a checkpoint',
+  describe: 'Check that the spans in a proof are unchanged since an auditor got a checkpoint',
   args: { proof: 'The file that `quorate trace prove` has printed' },
   settings: proofSettings,
   examples: { '$0 proof verify trace.proof --checkpoint auditor.txt': '' },
   run: async ({ checkpoint: path }, argv) => {
     const file = String(argv['proof']);
-    const proof = await read(file, decodeProof);
+    const proofs = await read(file, decodeProofs);
     const checkpoints = await read(path, checkpointsIn);
     let parts: readonly ProvenPart[];
     try {
-      parts = verifyProof(proof, checkpoints);
+      parts = verifyProofs(proofs, checkpoints);
     } catch (error) {
       throw new CommandError(`${file} proves nothing: ${errorOf(error).message}.`);
     }
@@ -37,9 +42,10 @@ export const proofVerify = command({
       throw new CommandError(
         `No checkpoint in ${path} names this trace. It must be of the same cluster, from after the trace was archived and before the proof was made. For a newer checkpoint, run \`quorate trace prove\` again.`,
       );
-    const lines = proven.map(({ checkpoint: { line, timeMs }, scopes, firstMs, lastMs }) => {
+    const isOfSeveral = new Set(checkpoints.map(({ epoch }) => epoch)).size > 1;
+    const lines = proven.map(({ checkpoint: { line, timeMs }, epoch, scopes, firstMs, lastMs }) => {
       const spans = scopes.reduce((sum, { spans: own }) => sum + own.length, 0);
-      return `${counted(spans, 'span')}, stored from ${zonedTime(firstMs)} to ${zonedTime(lastMs)}: unchanged since the checkpoint of ${zonedTime(timeMs)} (line ${line})`;
+      return `${counted(spans, 'span')}${isOfSeveral ? ` in cluster ${epoch}` : ''}, stored from ${zonedTime(firstMs)} to ${zonedTime(lastMs)}: unchanged since the checkpoint of ${zonedTime(timeMs)} (line ${line})`;
     });
     const trace = proven.flatMap(({ scopes }) =>
       scopes.map(({ resource, scope, spans }) =>
@@ -47,13 +53,30 @@ export const proofVerify = command({
       ),
     );
     const width = process.stdout.columns ?? widthWithoutTerminal;
-    const tree = renderTrace(Buffer.concat(trace), { width, colour: wantsColour(process.stdout) });
-    await printAll([`${lines.join('\n')}\n\n${tree}\n\n${honestSentence}\n`]);
+    const tree = renderTrace(mergeTrace(trace, proofs[0]?.traceId ?? new Uint8Array(0)), {
+      width,
+      colour: wantsColour(process.stdout),
+    });
+    await printAll([`${lines.join('\n')}\n\n${tree}\n\n${describeGuarantee(proven, checkpoints)}\n`]);
     if (proven.length === parts.length) return;
     process.stderr.write(`The proof has more spans of this trace, which no checkpoint in ${path} names.\n`);
     process.exitCode = 1;
   },
 });
+
+function describeGuarantee(proven: readonly ProvenPart[], checkpoints: readonly CheckpointAt[]): string {
+  const distinct = countDistinctSpans(proven);
+  const listed = proven.flatMap(({ scopes }) => scopes.flatMap(({ spans }) => spans)).length;
+  const absent = new Set(checkpoints.map(({ epoch }) => epoch)).difference(new Set(proven.map(({ epoch }) => epoch)));
+  return [
+    `This proves that the archive held exactly these bytes for ${counted(distinct, 'span')} of this trace when the checkpoints above were made, and that no span was left out of the files above.`,
+    ...(listed > distinct ? ['A span that was stored in several files is counted and shown once.'] : []),
+    ...limitsOfProof,
+    ...(absent.size > 0
+      ? [`Nothing is proven about these clusters, which also have checkpoints: ${[...absent].join(', ')}.`]
+      : []),
+  ].join('\n');
+}
 
 async function read<Found>(path: string, decode: (text: string) => Found): Promise<Found> {
   const text = await readFile(path, 'utf8').catch((error: unknown) => {

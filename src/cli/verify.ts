@@ -1,9 +1,9 @@
 /**
  * `quorate verify`: checks whether the data of a stopped node is intact, or whether the nodes of a running cluster have
- * the same data. It prints one table. The exit code is 1 if there are findings.
+ * the same data and its archive is intact. It prints one table. The exit code is 1 if there are findings.
  */
 import { fork } from 'node:child_process';
-import { maintenanceSettings } from '../config/command-flags.ts';
+import { verifySettings } from '../config/command-flags.ts';
 import { ConfigError } from '../config/settings.ts';
 import { verifyWorker } from '../own-files.ts';
 import { DiskError } from '../platform/disk-error.ts';
@@ -15,25 +15,26 @@ import type { VerifiedDirectory } from '../offline/verify-directory.ts';
 import { command, CommandError } from './command.ts';
 import { ProgressBar } from './progress-bar.ts';
 import { formatTable } from './table.ts';
+import { renderArchiveVerdict, verifyArchive } from './verify-archive.ts';
 import { compareCluster, renderVerdict } from './verify-cluster.ts';
 import type { WorkerMessage } from './verify-worker.ts';
 
 export const verify = command({
   command: 'verify',
-  describe: 'Check the data directory of a stopped node, or compare the nodes of a running cluster',
-  settings: maintenanceSettings,
+  describe: 'Check the data directory of a stopped node, or the nodes and the archive of a running cluster',
+  settings: verifySettings,
   examples: {
     '$0 verify --data ./data/n1': 'the files of a stopped node',
-    '$0 verify --url http://10.0.0.1:4318': 'the nodes of a running cluster',
+    '$0 verify --url http://10.0.0.1:4318': 'the nodes and the archive of a running cluster',
   },
-  run: async ({ data, url, json }, argv) => {
+  run: async ({ data, url, json, 'skip-archive': skipsArchive }, argv) => {
     if (argv['data'] !== undefined && argv['url'] !== undefined)
       throw new ConfigError(
         '--data and --url are both given. Give --data alone to check a directory, or --url alone to compare the nodes of a cluster.',
       );
     // A flag wins over the environment, also when one gives --data and the other --url.
     if (url !== null && argv['data'] === undefined && (data === null || argv['url'] !== undefined))
-      await verifyCluster(url, json);
+      await verifyCluster(url, { json, skipsArchive });
     else if (data !== null) await verifyData(data, json);
     else
       throw new ConfigError(
@@ -42,10 +43,18 @@ export const verify = command({
   },
 });
 
-async function verifyCluster(url: string, json: boolean): Promise<void> {
+async function verifyCluster(
+  url: string,
+  { json, skipsArchive }: { readonly json: boolean; readonly skipsArchive: boolean },
+): Promise<void> {
   const verdict = await compareCluster(url);
-  process.stdout.write(`${json ? JSON.stringify(verdict) : renderVerdict(verdict)}\n`);
-  if (!verdict.sound) process.exitCode = 1;
+  // The archive can take hours.
+  if (!json) process.stdout.write(`${renderVerdict(verdict)}\n`);
+  const archive = skipsArchive ? null : await verifyArchive(url);
+  const sound = verdict.sound && archive?.sound !== false;
+  if (json) process.stdout.write(`${JSON.stringify({ ...verdict, sound, ...(archive && { archive }) })}\n`);
+  else if (archive !== null) process.stdout.write(`\n${renderArchiveVerdict(archive)}\n`);
+  if (!sound) process.exitCode = 1;
 }
 
 async function verifyData(data: string, json: boolean): Promise<void> {

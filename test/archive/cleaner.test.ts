@@ -1,9 +1,12 @@
 /** The entries that the cleaner proposes for a given journal (rule J5). */
 import { expect, test } from 'vitest';
+import { ArchiveFileError } from '../../src/archive-faults.ts';
+import { UnknownFilesError } from '../../src/archive/archive-reader.ts';
 import type { CleanTask } from '../../src/archive/archive-worker.ts';
-import { Cleaner, type CleanStep } from '../../src/archive/cleaner.ts';
+import { Cleaner, type CleanerOptions, type CleanStep } from '../../src/archive/cleaner.ts';
 import { nameOfClean } from '../../src/archive/file-name.ts';
 import { cleanedFor, uncleanFiles } from '../../src/archive/kept-files.ts';
+import type { SweepTask } from '../../src/archive/sweep.ts';
 import type { LogGroup } from '../../src/group/log-group.ts';
 import type { RaftNode } from '../../src/group/raft-node.ts';
 import { limits } from '../../src/limits.ts';
@@ -15,28 +18,44 @@ import { MemoryWorker } from './memory-worker.ts';
 
 const erasedTo = asIndex(10);
 
+const corruptError = (files: readonly ArchivedFile[]): ArchiveFileError =>
+  new ArchiveFileError(files.map(({ name }) => ({ name, problem: 'corrupt', reason: '' })));
+
 /** Rewrites every file, except that the first request for a file in `busy` fails. */
 class RewritingWorker extends MemoryWorker {
   readonly busy = new Set<string>();
+  readonly corrupt = new Set<string>();
+  readonly sweeps: SweepTask[] = [];
+
+  override async sweep(task: SweepTask): Promise<void> {
+    this.sweeps.push(task);
+  }
 
   override clean({ file, cleanTo }: CleanTask): Promise<readonly ArchivedFile[]> {
+    if (this.corrupt.has(file.name)) return Promise.reject(corruptError([file]));
     if (this.busy.delete(file.name)) return Promise.reject(new Error('the bucket is busy'));
     return Promise.resolve([{ ...file, name: nameOfClean(file.name, cleanTo), cleanTo }]);
   }
 }
 
-function proposeStep(entries: readonly JournalEntry[], worker: RewritingWorker): Promise<CleanStep | null> {
+function createCleaner(
+  entries: readonly JournalEntry[],
+  options: Omit<CleanerOptions, 'node'>,
+): { readonly cleaner: Cleaner; readonly work: () => Promise<CleanStep | null> } {
   const clock = { monotonicMs: () => 0, nowMs: () => 0 };
-  const node = { parts: { journal: { entries }, platform: { clock }, limits, logger: silentLogger } };
+  const eraseJournal = {
+    upTo: async () => [{ index: erasedTo, deletion: 1, isLast: true, traceIds: Buffer.alloc(16) }],
+  };
+  const node = { parts: { journal: { entries }, eraseJournal, platform: { clock }, limits, logger: silentLogger } };
   const group = {
     erased: { isEmpty: false, newest: erasedTo },
     erasures: { rebuilding: false },
     replica: { status: { applied: asIndex(20) } },
-    facts: { now: {} },
+    facts: { now: { erased: {} } },
   };
   const archive = { epoch: '687f40c2', to: asIndex(9), newest: { index: asIndex(12) } } as ArchiveFact;
-  const cleaner = new Cleaner({ node: node as unknown as RaftNode, worker });
-  return cleaner.work(group as unknown as LogGroup, archive, asIndex(20));
+  const cleaner = new Cleaner({ node: node as unknown as RaftNode, ...options });
+  return { cleaner, work: () => cleaner.work(group as unknown as LogGroup, archive, asIndex(20)) };
 }
 
 test.each([
@@ -52,7 +71,7 @@ test.each([
   const worker = new RewritingWorker();
   for (const name of scenario.busy) worker.busy.add(name);
   const applyStep = async (index: number): Promise<void> => {
-    entries.push({ ...(await proposeStep(entries, worker)), index } as JournalEntry);
+    entries.push({ ...(await createCleaner(entries, { worker }).work()), index } as JournalEntry);
   };
 
   await applyStep(21);
@@ -61,4 +80,22 @@ test.each([
 
   await applyStep(22);
   expect(uncleanFiles(entries, erasedTo)).toEqual([]);
+});
+
+test('files with faults keep a deletion unfinished and are named, while all other files are cleaned and swept', async () => {
+  const files = Array.from({ length: 12 }, (_, n) => ({ name: `file-${n}`, cleanTo: 0 }) as ArchivedFile);
+  const [corrupt, intact] = [files.slice(0, 10), files.slice(10)];
+  const entries = [{ what: 'files', index: 9, files }] as unknown as JournalEntry[];
+  const worker = new RewritingWorker();
+  for (const { name } of corrupt) worker.corrupt.add(name);
+  const places = intact.map((file) => ({ file, groups: [0] }));
+  const reader = { placesOf: () => Promise.reject(new UnknownFilesError(corruptError(corrupt), places, corrupt)) };
+  const { cleaner, work } = createCleaner(entries, { worker, reader });
+
+  const step = await work();
+  expect(step).toMatchObject({ names: ['file-10', 'file-11'], cleanTo: 0 });
+  entries.push({ ...step, index: 21 } as JournalEntry);
+  expect(await work()).toBeNull();
+  expect(cleaner.failure).toMatch(/file-0 is corrupt.*and 5 more/);
+  expect(worker.sweeps).toMatchObject([{ endsDeletion: false }]);
 });

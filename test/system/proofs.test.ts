@@ -40,7 +40,10 @@ test('a trace is proven after another one of its file was deleted, also once the
   const verify = (): Promise<Outcome> => run(['proof', 'verify', proof, '--checkpoint', checkpoints], { TZ: 'UTC' });
   const { code, stdout } = await verify();
   expect([code, stdout]).toEqual([0, expect.stringMatching(/3 spans, stored .*: unchanged since the checkpoint of/)]);
-  expect(stdout).toContain('It does not prove what happened before.');
-  writeFileSync(proof, readFileSync(proof, 'utf8').replace('"leaf":', '"leaf":1'));
+  expect(stdout).toMatch(/does not prove that the trace is complete/);
+  const whole = readFileSync(proof, 'utf8');
+  writeFileSync(proof, whole + whole);
+  expect(await verify()).toMatchObject({ code: 1, stdout: '' });
+  writeFileSync(proof, whole.replace('"leaf":', '"leaf":1'));
   expect(await verify()).toMatchObject({ code: 1, stderr: expect.stringContaining('it was changed or cut') });
 }, 300_000);

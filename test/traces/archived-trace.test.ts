@@ -1,5 +1,6 @@
 /** A lookup of a trace of which the log has a part, or nothing: the archive gives the rest. */
 import { beforeEach, expect, test } from 'vitest';
+import { ArchiveFileError } from '../../src/archive-faults.ts';
 import { UnknownFilesError } from '../../src/archive/archive-reader.ts';
 import { mergeTrace } from '../../src/otlp/trace-merge.ts';
 import { limits } from '../../src/limits.ts';
@@ -200,4 +201,39 @@ test('spans that the client may not read fill no page, and do not count as archi
   const page = await lookUp({ trace: slice('four'), services });
   expect([namesOf(page), page.next, page.isArchived]).toEqual([['four'], null, false]);
   expect(await lookUp({ trace: null, services })).toMatchObject({ trace: null, next: null, isArchived: false });
+});
+
+test('a corrupt file is skipped and named, and a trace that is only there is never called unknown', async () => {
+  archive.corrupt.add('10');
+  const part = await lookUp({ trace: null });
+  expect(namesOf(part)).toEqual(['one', 'three']);
+  expect(part).toMatchObject({ lacksArchive: true, skippedFiles: [{ name: 'spans/10.parquet' }] });
+  await expect(lookUp({ trace: null, services: new Set(['payment']) })).rejects.toMatchObject({
+    code: 'damaged',
+    details: { skippedFiles: [{ name: 'spans/10.parquet' }] },
+  });
+});
+
+test('a file whose traces are unknown is named, even if a filter wrongly suggests another file', async () => {
+  const [first, second] = archive.all as readonly [ArchivedFile, ArchivedFile];
+  const fault = { name: 'spans/10.parquet', problem: 'cold', reason: '' } as const;
+  const error = new UnknownFilesError(new ArchiveFileError([fault]), [{ file: first, groups: [0] }], [second]);
+  archive.placesOf = () => Promise.reject(error);
+  expect(await lookUp({ trace: null })).toMatchObject({ lacksArchive: true, skippedFiles: [fault] });
+  await expect(lookUp({ trace: null, traceId: traceIdB })).rejects.toMatchObject({
+    details: { skippedFiles: [fault] },
+  });
+});
+
+test('a client that may read only some services does not learn which trace is held', async () => {
+  const file = { ...archive.all[0], name: `keep=hold/date=2026-12-17/687f40c2-1-2-${'a'.repeat(32)}` } as ArchivedFile;
+  const cause = new ArchiveFileError([{ name: `spans/${file.name}.parquet`, problem: 'missing', reason: '' }]);
+  archive.placesOf = () => Promise.reject(new UnknownFilesError(cause, [], [file]));
+  const services = new Set(['cart']);
+  const masked = [{ name: 'spans/keep=hold/date=2026-12-17/687f40c2-1-2-*.parquet' }];
+  expect(await lookUp({ trace: slice('four'), services })).toMatchObject({ skippedFiles: masked });
+  await expect(lookUp({ trace: null, services })).rejects.toMatchObject({
+    message: expect.not.stringContaining('aaaa') as string,
+    details: { skippedFiles: masked },
+  });
 });

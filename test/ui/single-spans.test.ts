@@ -47,6 +47,9 @@ test('the end of the list says whether it has all spans that match', () => {
   const trace = traceOf('a', [1, 1]);
   expect(textOf([])).toBe('No span matches.');
   expect(textOf([trace], { expired: true })).toBe('These are all. Older traces have expired.');
+  expect(textOf([], { skippedFiles: [{ name: 'spans/a.parquet', problem: 'cold', reason: '' }] })).toBe(
+    'The list is incomplete: 1 archive file could not be read (spans/a.parquet).',
+  );
   expect(textOf([trace], { truncated: true })).toBe(
     'There was no time to find all: refresh, or choose a shorter time.',
   );

@@ -100,6 +100,14 @@ export function registerNodeMetrics({ archive, clock, cluster, loopDelay, meters
       'Seconds for which the oldest file that is due has not been archived; 0: none is due. Only the leader reports it.',
       () => (archive.status?.lagMs ?? 0) / 1_000,
     ],
+    quorate_archive_faulty_files: [
+      'Archive files and filters that this node has found corrupt, truncated, missing, unreadable or in cold storage. `quorate archive` names them.',
+      () => archive.status?.faultyFiles ?? 0,
+    ],
+    quorate_archive_versions_remain: [
+      '1 if old versions of the archive files that this node deleted last may remain in the bucket. `quorate archive` explains why.',
+      () => (archive.status?.versionsWarning == null ? 0 : 1),
+    ],
     quorate_clock_alarm: [
       '1 while the clock of this node is wrong or cannot be compared with the other voters; `quorate cluster status` says what to do.',
       () => (cluster.status.clockAlarm === null ? 0 : 1),

@@ -23,7 +23,7 @@ export async function proofRoutes(
           `${name} may read only some services, and a proof has the spans of all: use another token`,
         );
       const traceId = Buffer.from(parseTraceId(params.traceId), 'hex');
-      const { proof, spanIds, lacksTree, provableFromMs } = await archive.proofs.prove(traceId);
+      const { proof, spanIds, lacksTree, provableFromMs, skippedFiles } = await archive.proofs.prove(traceId);
       // Afterwards: the trace may have been deleted meanwhile.
       const { trace, release } = await store.readsFor(null).read(traceId, null);
       release();
@@ -33,7 +33,12 @@ export async function proofRoutes(
           `no span of trace ${params.traceId} is stored: check the trace id; the trace may also have expired`,
         );
       const unproven = new Set(readTrace(trace).map(({ spanId }) => spanId)).difference(spanIds).size;
-      return { proof, unproven, provableFromMs: lacksTree ? null : provableFromMs };
+      return {
+        proof,
+        unproven,
+        provableFromMs: lacksTree ? null : provableFromMs,
+        ...(skippedFiles.length === 0 ? {} : { skippedFiles }),
+      };
     },
   );
 }

@@ -32,7 +32,7 @@ export interface ArchivePlace {
   /** Bytes [start, end) of a file; null: there is no such file. Fewer come back if it ends earlier. */
   read(key: string, start: number, end: number, signal?: AbortSignal): Promise<Uint8Array | null>;
   /** Rejects if the store as a whole is unavailable. This distinguishes an outage from a fault of one file. */
-  checkAvailable?(): Promise<void>;
+  checkAvailable(): Promise<void>;
   /** The files whose keys begin with `prefix`, which ends with a slash. */
   list(prefix: string): AsyncIterable<StoredFile>;
   /** A file that is not there is no error. */

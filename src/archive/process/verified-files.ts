@@ -170,10 +170,10 @@ export class VerifiedFiles {
     } catch (error) {
       if (error instanceof UnreachableError) throw error;
       if (error instanceof ColdStorageError) throw faultError(key, 'cold', 'the store requires a restore request');
-      await this.place.checkAvailable?.();
+      await this.place.checkAvailable();
       throw faultError(key, 'unreadable', describeReadError(errorOf(error)));
     }
-    if (bytes === null) await this.place.checkAvailable?.();
+    if (bytes === null) await this.place.checkAvailable();
     return bytes;
   }
 

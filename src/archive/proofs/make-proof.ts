@@ -6,7 +6,9 @@ import { readTrace } from '../../otlp/read-trace.ts';
 import { noSpanLimits } from '../../otlp/span-fault.ts';
 import { walkExport } from '../../otlp/walk.ts';
 import { type ArchivedFile, decodeArchive } from '../../store/log/archive-record.ts';
-import type { ArchiveReader } from '../archive-reader.ts';
+import type { FileFault } from '../../archive-faults.ts';
+import { type ArchiveReader, UnknownFilesError } from '../archive-reader.ts';
+import { spansKey } from '../file-name.ts';
 import { chainBegin, chainHash } from './checkpoint.ts';
 import { hashBytes, pathOf } from './hash-tree.ts';
 import { scopeHash, spanHash, traceLeaf } from './trace-leaves.ts';
@@ -31,13 +33,22 @@ export interface MadeProof {
   readonly spanIds: ReadonlySet<string>;
   /** A file without a hash tree has some spans of the trace. */
   readonly lacksTree: boolean;
+  /** Files whose traces are unknown because of a fault, so they may have more spans. */
+  readonly skippedFiles: readonly FileFault[];
 }
 
 export async function makeProof(traceId: Uint8Array, { files, payloads, reader }: ProvenArchive): Promise<MadeProof> {
   const found: FoundPart[] = [];
   const spanIds = new Set<string>();
   let [bytes, lacksTree] = [0, false];
-  for (const { file, groups } of await reader.placesOf(traceId, files)) {
+  const { places, faults: skippedFiles } = await reader.placesOf(traceId, files).then(
+    (all) => ({ places: all, faults: [] }),
+    (error: unknown) => {
+      if (error instanceof UnknownFilesError && error.faults.length > 0) return error;
+      throw error;
+    },
+  );
+  for (const { file, groups } of places) {
     const messages = await reader.readTrace(traceId, [{ file, groups }]);
     // Another trace can have the same fingerprint.
     if (messages.length === 0) continue;
@@ -48,21 +59,31 @@ export async function makeProof(traceId: Uint8Array, { files, payloads, reader }
     bytes += messages.reduce((sum, { length }) => sum + length, 0);
     if (bytes > limits.lookupBytesMax) throw new QuorateError('too-large', 'this trace is too large for a proof');
     const scopes = messages.flatMap(scopesIn);
-    found.push({ ...(await placeIn(reader, { file, traceId, scopes })), scopes, of: file });
+    const part = { ...(await placeIn(reader, { file, traceId, scopes })), scopes, of: file };
+    // Two files with the same spans, as after a retried export, have the same tree.
+    if (!found.some(({ of }) => of.tree.root === file.tree.root)) found.push(part);
     for (const { spanId } of messages.flatMap(readTrace)) spanIds.add(spanId);
   }
   const proof = found.length === 0 ? null : { traceId: Buffer.from(traceId), ...chainWith(payloads, found) };
-  return { proof: proof && encodeProof(proof), spanIds, lacksTree };
+  return { proof: proof && encodeProof(proof), spanIds, lacksTree, skippedFiles };
 }
 
+/** A span that was stored twice is listed once. */
 function scopesIn(message: Uint8Array): Part['scopes'][number][] {
   const { spanCount, scopes, spans } = walkExport(message, noSpanLimits);
   const found = scopes.map(({ resourceBytes, scopeBytes }) => ({
     ...{ resource: Buffer.from(resourceBytes), scope: Buffer.from(scopeBytes) },
     spans: [] as Buffer[],
   }));
-  for (let row = 0; row < spanCount; row += 1)
-    found[spans.scope[row] as number]?.spans.push(Buffer.from(message.subarray(spans.start[row], spans.end[row])));
+  const seen = new Set<string>();
+  const hashes = scopes.map(scopeHash);
+  for (let row = 0; row < spanCount; row += 1) {
+    const scope = spans.scope[row] as number;
+    const span = Buffer.from(message.subarray(spans.start[row], spans.end[row]));
+    const hash = spanHash(hashes[scope] as Buffer, span).toString('hex');
+    if (!seen.has(hash)) found[scope]?.spans.push(span);
+    seen.add(hash);
+  }
   return found;
 }
 
@@ -81,8 +102,8 @@ async function placeIn(
     if (own.equals(leaves.subarray(hashBytes * leaf, hashBytes * (leaf + 1))))
       return { leaf, path: pathOf(leaves, leaf).map((hash) => Buffer.from(hash)) };
   throw new QuorateError(
-    'internal',
-    `${file.name} in the archive is damaged: the hash tree of its traces does not have this one`,
+    'conflict',
+    `this trace cannot be proven: its spans in archive file ${spansKey(file.name)} differ from those that were archived, because the file was rewritten by hand`,
   );
 }
 

@@ -76,6 +76,8 @@ export function decodeProof(file: string): TraceProof {
 
 /** Spans that were in one file of the archive, and the first checkpoint that names it; null: none does. */
 export interface ProvenPart {
+  /** Of the cluster that archived them. */
+  readonly epoch: string;
   readonly scopes: TraceProof['parts'][number]['scopes'];
   readonly checkpoint: CheckpointAt | null;
   /** When its spans were stored: the first and the last entry of the file. */
@@ -94,6 +96,7 @@ export function verifyProof(
       chainHash(hashes.at(-1) ?? before.hash, typeof entry === 'string' ? fullSha256(Buffer.from(entry)) : entry),
     );
   if (parts.length === 0) throw new Error('it has no spans');
+  const trees = new Set<string>();
   return parts.map(({ entry, file, leaf, path, scopes }) => {
     const payload = chain[entry];
     if (typeof payload !== 'string') throw new Error('it does not say which file of the archive has the trace');
@@ -106,6 +109,10 @@ export function verifyProof(
     const root = found && rootWith(traceLeaf(traceId, spans), { at: leaf, count: found.tree.leaves, path });
     if (!found || !root || Buffer.from(root).toString('hex') !== found.tree.root)
       throw new Error('the trace is not the one that the archive has');
+    // A leaf covers the distinct spans, so a repeated span or part would otherwise pass as a second one.
+    if (new Set(spans.map((span) => span.toString('hex'))).size < spans.length || trees.has(found.tree.root))
+      throw new Error('it lists a span more than once');
+    trees.add(found.tree.root);
     const own = checkpoints.filter(({ epoch }) => epoch === record.epoch);
     for (const { entries, hash: expected, line } of own) {
       const known = hashes[entries - before.entries];
@@ -116,6 +123,6 @@ export function verifyProof(
       ({ entries }) => entries > before.entries + entry && entries <= before.entries + chain.length,
     );
     const [checkpoint = null] = names.toSorted((a, b) => a.entries - b.entries || a.timeMs - b.timeMs);
-    return { scopes, checkpoint, firstMs: found.firstMs, lastMs: found.lastMs };
+    return { epoch: record.epoch, scopes, checkpoint, firstMs: found.firstMs, lastMs: found.lastMs };
   });
 }

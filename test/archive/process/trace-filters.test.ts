@@ -11,6 +11,7 @@ import {
 } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, afterEach, expect, test, vi } from 'vitest';
+import { ArchiveFileError } from '../../../src/archive-faults.ts';
 import { FilterBuilder, FilterReader } from '../../../src/archive/filter-file.ts';
 import { TraceFilters } from '../../../src/archive/process/trace-filters.ts';
 import { asIndex } from '../../../src/raft/types.ts';
@@ -216,4 +217,21 @@ test('a filter of a development version is refused with a sentence', () => {
   const file = Buffer.concat([Buffer.alloc(8), header]);
   file.writeUInt32BE(header.length, 4);
   expect(() => new FilterReader(file, 'the filter x')).toThrow('a development version of Quorate wrote it, so');
+});
+
+test('many faulty files keep no later file out of the table, and are added once they are back', async () => {
+  const cold = new Set(filesTo(9).map(({ name }) => name));
+  const tried = open('cold', (name) => {
+    if (cold.has(name)) throw new ArchiveFileError([{ name, problem: 'cold', reason: '' }]);
+  });
+  const faults = [...cold].map((name) => ({ name }));
+  for (const count of [10, 11])
+    await expect(find(tried, 3 * count - 2, filesTo(count))).rejects.toMatchObject({
+      places: [{ file: { name: `file-${count - 1}` } }],
+      faults,
+    });
+  expect(tried.fetched).toHaveLength(11);
+  cold.clear();
+  nowMs = 15_001;
+  await expect.poll(() => find(tried, 1, filesTo(11)).catch(() => [])).toEqual(['file-0:0']);
 });

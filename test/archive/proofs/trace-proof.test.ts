@@ -1,7 +1,8 @@
 /** Proofs of archived traces: whatever is changed in the trace, the proof, the archive or the checkpoint is noticed. */
 import { fullSha256 } from '../../../src/platform/digest.ts';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import type { ArchiveReader } from '../../../src/archive/archive-reader.ts';
+import { ArchiveFileError } from '../../../src/archive-faults.ts';
+import { type ArchiveReader, UnknownFilesError } from '../../../src/archive/archive-reader.ts';
 import { FilterReader } from '../../../src/archive/filter-file.ts';
 import { cleanFile } from '../../../src/archive/process/clean-file.ts';
 import { FileReader } from '../../../src/archive/process/file-reader.ts';
@@ -10,6 +11,7 @@ import { writeFiles } from '../../../src/archive/process/range-writer.ts';
 import { VerifiedFiles } from '../../../src/archive/process/verified-files.ts';
 import { chainBegin, chainHash, checkpointLine, checkpointsIn } from '../../../src/archive/proofs/checkpoint.ts';
 import { makeProof } from '../../../src/archive/proofs/make-proof.ts';
+import { countDistinctSpans, decodeProofs, verifyProofs } from '../../../src/archive/proofs/proof-set.ts';
 import { decodeProof, encodeProof, type TraceProof, verifyProof } from '../../../src/archive/proofs/trace-proof.ts';
 import { realCodec } from '../../../src/platform/real/codec.ts';
 import { asIndex, zeroHash } from '../../../src/raft/types.ts';
@@ -161,4 +163,53 @@ test('a deletion leaves the leaf, so that all other traces have the same proof',
   expect(await prove(2)).toBe(before);
   expect(await prove(5)).toBe('');
   early = whole;
+});
+
+test('a span that is listed twice is rejected, wherever the copy is', async () => {
+  const proof = decodeProof(await prove(3));
+  const [part, other] = proof.parts as [TraceProof['parts'][number], TraceProof['parts'][number]];
+  const [scope] = part.scopes as [(typeof part.scopes)[number]];
+  const one = scope.spans.slice(0, 1);
+  for (const parts of [
+    [{ ...part, scopes: [{ ...scope, spans: [...scope.spans, ...one] }] }],
+    [{ ...part, scopes: [scope, { ...scope, spans: one }] }],
+    [part, other, part],
+  ])
+    expect(() => verifyProof({ ...proof, parts }, [])).toThrow('more than once');
+});
+
+/** The proof of a trace by a cluster whose archive has exactly these files. */
+async function proveIn(trace: number, all: readonly ArchivedFile[], ofEpoch = epoch): Promise<string> {
+  const own = [payloadOf({ what: 'files', epoch: ofEpoch, first: asIndex(1), to: asIndex(99), files: all })];
+  return (await makeProof(idOf(trace), { files: all, payloads: own, reader })).proof ?? '';
+}
+
+test('an export that was stored several times is proven, and its spans count once', async () => {
+  const body = sent[2]?.body ?? Buffer.alloc(0);
+  const copies = [await write(21, [body, body]), await write(31, [body]), early as ArchivedFile];
+  const parts = verifyProofs(decodeProofs(await proveIn(2, copies)), []);
+  expect([parts.length, countDistinctSpans(parts)]).toEqual([2, 3]);
+});
+
+test('proofs from several cells are accepted together only if they are of one trace and different clusters', async () => {
+  const all = [early as ArchivedFile];
+  const [own, ofOtherCell] = [await proveIn(2, all), await proveIn(2, all, '11111111')];
+  const verify = (text: string): ReturnType<typeof verifyProofs> => verifyProofs(decodeProofs(text), []);
+  expect(verify(own + ofOtherCell).map((part) => part.epoch)).toEqual([epoch, '11111111']);
+  expect(countDistinctSpans(verify(own + ofOtherCell))).toBe(3);
+  expect(() => verify(own + own)).toThrow('same cluster');
+  const ofOtherTrace = await proveIn(4, all);
+  expect(() => verify(ofOtherTrace + ofOtherCell)).toThrow('different traces');
+  expect(() => verify(own + ofOtherCell.slice(0, -9))).toThrow('changed or cut');
+  expect(() => verify('')).toThrow('no proof');
+});
+
+test('a file whose traces are unknown is named, and does not prevent the proof', async () => {
+  const all = [early, later] as [ArchivedFile, ArchivedFile];
+  const faults = [{ name: 'spans/later.parquet', problem: 'cold', reason: '' }] as const;
+  const placesOf: typeof reader.placesOf = async (traceId) => {
+    throw new UnknownFilesError(new ArchiveFileError(faults), await reader.placesOf(traceId, [all[0]]), [all[1]]);
+  };
+  const made = await makeProof(idOf(2), { files: all, payloads, reader: { ...reader, placesOf } });
+  expect(made).toMatchObject({ proof: await prove(2), skippedFiles: faults });
 });

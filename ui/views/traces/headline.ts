@@ -42,6 +42,7 @@ function listedIn({ traces, end }: Pick<Search, 'traces' | 'end'>, { order }: Wa
     isAll:
       end !== null &&
       !isOnlyPage(order, traces) &&
+      (end.skippedFiles ?? []).length === 0 &&
       ((end.next === null && end.truncated !== true) || (end.searchedTo !== null && BigInt(end.searchedTo) < fromNs)),
   };
 }

@@ -9,6 +9,7 @@ export function reachText({ end, traces, wanted }: Search, rows: number, zone: Z
   const { order, isSpans = false } = wanted;
   const cut = isSpans ? cutTraces(traces) : 0;
   const sentences: string[] = [];
+  const skipped = [...new Set(end.skippedFiles?.map(({ name }) => name))];
   if (isOnlyPage(order, traces))
     sentences.push(
       `These are the ${countText(rows)} ${order}${end.truncated === true ? ' that were found in time' : ''}.`,
@@ -17,11 +18,15 @@ export function reachText({ end, traces, wanted }: Search, rows: number, zone: Z
     sentences.push(`Searched back to ${timeText(toMs(end.searchedTo), zone, { date: true, fraction: false })}.`);
   else if (end.truncated === true && end.next === null)
     sentences.push('There was no time to find all: refresh, or choose a shorter time.');
-  else {
+  else if (skipped.length === 0) {
     if (traces.length === 0) sentences.push(`No ${isSpans ? 'span' : 'trace'} matches.`);
     else if (cut === 0) sentences.push('These are all.');
     if (end.expired === true) sentences.push('Older traces have expired.');
   }
+  if (skipped.length > 0)
+    sentences.push(
+      `The list is incomplete: ${counted(skipped.length, 'archive file', 'archive files')} could not be read (${skipped[0]}${skipped.length > 1 ? ' and others' : ''}).`,
+    );
   if (end.patternBytes !== undefined)
     sentences.push(`The pattern saw only the first ${bytesText(end.patternBytes)} of each value.`);
   if (cut > 0) sentences.push(`${counted(cut, 'trace has', 'traces have')} more matching spans than are listed here.`);

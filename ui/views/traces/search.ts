@@ -14,6 +14,8 @@ interface PageEnd {
   readonly next: string | null;
   readonly truncated?: boolean;
   readonly expired?: boolean;
+  /** Archive files that this page or an earlier one could not read. */
+  readonly skippedFiles?: readonly { readonly name: string }[];
   /** There if a pattern saw only so many bytes of each value. */
   readonly patternBytes?: number;
 }
@@ -142,6 +144,8 @@ async function readPage(after: string | null): Promise<void> {
     // While nothing is found, the chart need not be asked for again.
     const isNew = after === null && traces.length > 0;
     if (isNew) noteFound(known.wanted.q);
+    const skippedBefore = after === null ? [] : (known.end?.skippedFiles ?? []);
+    end = { ...end, skippedFiles: [...skippedBefore, ...(end.skippedFiles ?? [])] };
     change({ traces, end, isAsking: false, tookMs: Date.now() - askedMs, ...(isNew ? { askedMs } : {}) });
   } catch (error) {
     change({ error, isAsking: false, traces: known.traces.length === 0 ? traces : known.traces });

@@ -1,0 +1,70 @@
+/** An archive of Quorate 0.5.0 from which an operator removed a trace with DuckDB, as the manual of that release said. */
+import { execFile } from 'node:child_process';
+import { globSync, renameSync } from 'node:fs';
+import { join } from 'node:path';
+import { promisify } from 'node:util';
+import { expect, onTestFinished, test } from 'vitest';
+import { thisVersion } from '../../cluster/local-process.ts';
+import { type Outcome, run } from '../cli/run-quorate.ts';
+import { clusterForTest, directoryForTest } from '../support/for-test.ts';
+import { type SmallExport, smallExport } from '../support/otlp-workload.ts';
+import { eventually } from '../support/quorate-client.ts';
+import { unpackRelease } from '../support/release.ts';
+import { SeededRandom } from '../support/seeded-random.ts';
+import { trimLog } from '../support/trim-log.ts';
+import { duckDb } from './duckdb.ts';
+
+test('a file of 0.5.0 that was rewritten by hand is rejected after the upgrade, and works once it is accepted', async ({
+  skip,
+}) => {
+  const duckdb = await duckDb(skip);
+  const { program, remove } = unpackRelease('0.5.0');
+  onTestFinished(remove);
+  const place = join(directoryForTest('archive-accept'), 'archive');
+  const settings = { QUORATE_ARCHIVE: place, QUORATE_ARCHIVE_EVERY: '1s', QUORATE_DUCKDB: duckdb };
+  const cluster = await clusterForTest({ nodes: 1, program, settings });
+  const [node, client] = [cluster.node('n1'), cluster.client('n1')];
+  const quorate = (...words: string[]): Promise<Outcome> => run([...words, '--url', client.url]);
+  const status = async (): Promise<{ formatLevel: number; archive: { spans: number; archivedTo: number } }> =>
+    (await fetch(`${client.url}/api/v1/cluster`)).json() as ReturnType<typeof status>;
+  const lookUp = (trace: SmallExport): Promise<Response> => fetch(`${client.url}/api/v1/traces/${trace.traceId}`);
+
+  const random = new SeededRandom(50);
+  const [removed, kept, later] = [2, 3, 4].map((spans) => smallExport(random, { spans })) as [
+    SmallExport,
+    SmallExport,
+    SmallExport,
+  ];
+  const body = Buffer.concat([removed.body, kept.body, later.body]);
+  await eventually('an ack', async () => (await client.export(body)).outcome === 'ok');
+  await eventually('an archive file', async () => (await status()).archive.spans >= 9);
+  const original = await (await lookUp(kept)).text();
+  const { archivedTo } = (await status()).archive;
+  expect(await node.stop()).toBe('exit code 0');
+  await trimLog(node.data, archivedTo);
+
+  const [file = ''] = globSync('spans/**/*.parquet', { cwd: place });
+  const path = join(place, file);
+  const sql = `COPY (SELECT * FROM read_parquet('${path}', hive_partitioning = false) WHERE TraceId <> '${removed.traceId}')
+    TO '${path}.new' (FORMAT parquet, COMPRESSION zstd, ROW_GROUP_SIZE 50000);`;
+  await promisify(execFile)(duckdb, ['-c', sql]);
+  renameSync(`${path}.new`, path);
+
+  node.program = thisVersion;
+  await node.start();
+  await eventually('the format level rises', async () => (await status()).formatLevel >= 5);
+  const namesFile = expect.stringContaining(file) as string;
+  expect(await quorate('trace', 'get', kept.traceId)).toMatchObject({ code: 1, stderr: namesFile });
+  expect(await quorate('verify')).toMatchObject({ code: 1, stdout: namesFile });
+
+  expect(await quorate('archive', 'accept', file, '--ticket', 'DSR-812', '--yes')).toMatchObject({ code: 0 });
+  expect(await (await lookUp(kept)).text()).toBe(original);
+  expect([(await lookUp(removed)).status, (await status()).archive.spans]).toEqual([404, 7]);
+  expect((await quorate('verify')).code).toBe(0);
+  expect(await quorate('trace', 'search', 'n=3', '--archive', '--json')).toMatchObject({
+    code: 0,
+    stdout: expect.stringContaining(later.traceId) as string,
+  });
+  expect((await quorate('trace', 'delete', later.traceId)).code).toBe(0);
+  await eventually('the deletion reaches the archive', async () => (await status()).archive.spans === 3);
+});
