@@ -3,6 +3,7 @@
  * read changes nothing: the last good one stays in force.
  */
 import { readFile } from 'node:fs/promises';
+import { ConfigError } from '../config/settings.ts';
 import { errorOf } from '../errors.ts';
 import type { Logger } from '../logger.ts';
 import type { Clock } from '../platform/clock.ts';
@@ -51,7 +52,9 @@ export class FollowedFile {
     try {
       return new FollowedFile(path, textOf(await readFile(path)), options);
     } catch (error) {
-      throw new Error(`--${options.flag}: ${path} ${faultIn(error)}. Correct it, and start again.`, { cause: error });
+      throw new ConfigError(`--${options.flag}: ${path} ${faultIn(error)}. Correct it, and start again.`, {
+        cause: error,
+      });
     }
   }
 
