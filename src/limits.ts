@@ -171,6 +171,8 @@ export const limits = {
   spareBufferBytesMax: 8 * MiB,
   /** A node refuses exports while an earlier one has waited this long. So those that it takes are answered in time. An export waits for a place in a block. */
   queueWaitMsMax: 500,
+  /** Size of the URL and headers of an HTTP request. An access token that lists hundreds of groups fits. */
+  headerBytesMax: 64 * KiB,
   /** The headers of a request must arrive within this time. Refused requests count as `requestTimeoutMs`. */
   headersTimeoutMs: 10_000,
   /** A whole request must arrive within this time. */
@@ -501,6 +503,7 @@ export const shownLimits = [
   'queueWaitMsMax',
   'spaceLowPercent',
   'translatedBytesMax',
+  'headerBytesMax',
   'jsonBodyBytesMax',
   'jsonBodyDepthMax',
 

@@ -59,6 +59,7 @@ export async function createHttpServer(
     keepAliveTimeout: fixedLimits.idleTimeoutMs,
     connectionTimeout: fixedLimits.idleTimeoutMs,
     http: {
+      maxHeaderSize: fixedLimits.headerBytesMax,
       headersTimeout: limits.headersTimeoutMs,
       connectionsCheckingInterval: slowRequestsEveryMs,
       // The checks of HAProxy have no Host unless it is told one, and would take this node for dead.
@@ -164,7 +165,11 @@ function answerBrokenRequest(
     // Exporters drop their spans after 408.
     endWith(socket, options.isExport ? 503 : 408, 'the request did not arrive in time: send it again');
   } else if (error.code === 'HPE_HEADER_OVERFLOW') {
-    endWith(socket, 431, 'the headers of the request are too large: send fewer or shorter headers');
+    endWith(
+      socket,
+      431,
+      `the URL and headers exceed ${fixedLimits.headerBytesMax} bytes: shorten the query, or have the identity provider put fewer groups in the token`,
+    );
   } else {
     // This is a Buffer, although its type says otherwise. Only errors of the HTTP parser have it.
     const first = error.rawPacket as unknown as Uint8Array | undefined;

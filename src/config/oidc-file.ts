@@ -29,6 +29,8 @@ export interface SignInConfig {
   readonly url: string;
   readonly clientId: string;
   readonly clientSecretFile: string | null;
+  /** How the client secret is sent; null: as the provider's metadata requires. */
+  readonly clientAuth: (typeof clientAuthMethods)[number] | null;
   readonly scopes: string;
   readonly keyFile: string;
   /** How long a session lasts; null: as long as the ID token. */
@@ -41,8 +43,9 @@ export interface OidcFile {
   readonly signIn: SignInConfig | null;
 }
 
+const clientAuthMethods = ['client_secret_basic', 'client_secret_post'] as const;
 const issuerKeys = ['issuer', 'audience', 'nameClaim', 'groupsClaim', 'caFile', 'tokenFile', 'idTokens'];
-const signInKeys = ['url', 'clientId', 'clientSecretFile', 'scopes', 'keyFile', 'session'];
+const signInKeys = ['url', 'clientId', 'clientSecretFile', 'clientAuth', 'scopes', 'keyFile', 'session'];
 
 /** Throws ConfigError, with one sentence that does not name the file. */
 export const parseOidcFile = (text: string): OidcFile => readParts(text, oidcFileIn);
@@ -73,7 +76,10 @@ function signInOf(file: Readonly<Record<string, unknown>>): SignInConfig {
   const sessionMs = session === null ? null : parseAge(session);
   if (sessionMs !== null && typeof sessionMs !== 'number')
     throw new ConfigError('session must be an age, such as "8h"');
+  const clientAuth = clientAuthMethods.find((method) => method === text('clientAuth')) ?? null;
+  if (clientAuth !== text('clientAuth')) throw new ConfigError(`clientAuth must be ${clientAuthMethods.join(' or ')}`);
   return {
+    clientAuth,
     url: addressIn(needed('url', '"https://traces.example.com"'), 'url').replace(/\/+$/, ''),
     clientId: needed('clientId', '"quorate"'),
     clientSecretFile: pathOf(text('clientSecretFile'), 'clientSecretFile'),

@@ -7,6 +7,7 @@ import type { Logger } from '../../logger.ts';
 import type { Clock } from '../../platform/clock.ts';
 import { Pause } from '../../platform/pause.ts';
 import { FollowedFile, type FollowedFileOptions } from '../followed-file.ts';
+import { createOutboundFetch } from '../outbound-fetch.ts';
 
 interface Target {
   readonly url: string;
@@ -27,6 +28,7 @@ const waitingMax = 100;
 
 export class Webhook {
   readonly #options: WebhookOptions;
+  readonly #fetch = createOutboundFetch();
   readonly #closing = new AbortController();
   readonly #pause: Pause;
   readonly #waiting: string[] = [];
@@ -78,7 +80,7 @@ export class Webhook {
   async #try(body: string): Promise<string | null> {
     try {
       const { url, headers } = this.#options.target();
-      const answer = await fetch(url, {
+      const answer = await this.#fetch(url, {
         method: 'POST',
         headers: { 'content-type': 'application/json', ...headers },
         body,

@@ -88,6 +88,18 @@ export function whyNoRole(person: Person, people: readonly PeopleEntry[]): strin
   const { name, groups, groupsClaim } = person;
   if (people.some((entry) => endsAccess(entry) && fits(person, entry)))
     return `an entry without roles in "people" in the file of --auth has ended the access of ${name}`;
+  const { email, _claim_names: referencedClaims } = person.claims;
+  const listedNames = people.flatMap(({ names }) => [...(names ?? [])]);
+  const findListed = (values: readonly string[]): string | undefined =>
+    listedNames.find((listed) => values.some((value) => foldSpelling(value) === foldSpelling(listed)));
+  if (isEmailUnverified(person.claims) && findListed(textsIn(email) ?? []) !== undefined)
+    return 'the identity provider has not verified the email address: verify it there, then sign in again';
+  const similar = findListed([name]);
+  if (similar !== undefined && similar !== name)
+    return `"people" in the --auth file lists ${name} with different capitalization, and a grant needs the exact spelling`;
+  // Entra ID replaces more than 200 groups with a reference.
+  if (groups === null && claimAt({ referencedClaims }, `referencedClaims.${groupsClaim}`) !== undefined)
+    return `the provider omitted the claim "${groupsClaim}" because the user is in too many groups: use app roles, or emit only the groups assigned to the application`;
   const asksForGroups = people.some((entry) => entry.groups !== null);
   if (groups === null && asksForGroups)
     return `the token has no claim "${groupsClaim}": let the issuer add it, or add ${name} to "people" in the file of --auth`;

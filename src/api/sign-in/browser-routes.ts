@@ -2,6 +2,7 @@
  * How people sign in with a browser: authorization code with PKCE. What must be the same at the end as at the beginning is in a
  * sealed cookie, so each node can end what another one began. The page itself never has a token.
  */
+import { randomInt } from 'node:crypto';
 import type { IncomingHttpHeaders } from 'node:http';
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify';
 import * as client from 'openid-client';
@@ -14,6 +15,7 @@ import { Attempts } from './attempts.ts';
 import { cookieIn, cookieLengthMax, cookieNames, cookieText } from './cookies.ts';
 import { sendMessage } from './message-page.ts';
 import { personFrom } from './person-from.ts';
+import { describeProviderError } from './provider-errors.ts';
 import { dateOf } from './sealed.ts';
 import type { SignIn, SignInMeans, SignInOptions } from './sign-in.ts';
 
@@ -27,6 +29,13 @@ export interface SignInRoutesOptions extends SignInOptions {
 const signInMs = 10 * 60_000;
 /** Many people can share an address, and each costs the issuer a request. */
 const callbacksPerSignIn = 10;
+/**
+ * Sign-ins in progress share this many cookies. With a cookie each, abandoned ones would add up until the browser's
+ * requests exceeded the header limit of a proxy.
+ */
+const cookieSlots = 6;
+/** A longer return address is dropped, because it would not fit in the cookie. */
+const returnAddressLengthMax = 1_500;
 const open = { config: { role: 'open' } } as const;
 
 /** What the browser keeps between the two requests. */
@@ -34,50 +43,58 @@ interface Begun {
   readonly verifier: string;
   readonly nonce: string;
   readonly to: string;
+  /** Absent if a node of version 0.6.0 began the sign-in. */
+  readonly state?: string;
 }
 
 export async function browserRoutes(server: FastifyInstance, options: SignInRoutesOptions): Promise<void> {
   const { audit, clock, judge, logger, signIn } = options;
   const attempts = new Attempts(clock, limits.signInsPerMinuteMax * callbacksPerSignIn);
 
-  server.get<{ Querystring: { to?: unknown; other?: unknown } }>('/sign-in', open, async ({ query }, reply) => {
-    const means = meansOf(signIn);
-    const to = ownAddress(query.to, means.url);
-    try {
-      const configuration = await means.issuer.configuration();
-      const [verifier, nonce, state] = [client.randomPKCECodeVerifier(), client.randomNonce(), client.randomState()];
-      const address = client.buildAuthorizationUrl(configuration, {
-        redirect_uri: `${means.url}/sign-in/callback`,
-        scope: means.scopes,
-        ...{ state, nonce, code_challenge_method: 'S256' },
-        code_challenge: await client.calculatePKCECodeChallenge(verifier),
-        ...(query.other === undefined ? {} : { prompt: promptForOther(configuration) }),
-      });
-      const sealed = await means.seal.seal('sign-in', clock.nowMs() + signInMs, {
-        verifier,
-        nonce,
-        to,
-      } satisfies Begun);
-      const cookie = {
-        name: nameFor(means, state),
-        value: sealed,
-        seconds: signInMs / 1_000,
-        sameSite: 'Lax',
-      } as const;
-      return await reply
-        .headers({ 'set-cookie': cookieText(cookie, means.url), 'cache-control': 'no-store' })
-        .redirect(address.href);
-    } catch (error) {
-      return sendFailure(reply, error, means, to);
-    }
-  });
+  server.get<{ Querystring: { to?: unknown; other?: unknown } }>(
+    '/sign-in',
+    open,
+    async ({ query, headers }, reply) => {
+      const means = meansOf(signIn);
+      const to = ownAddress(query.to, means.url);
+      try {
+        const configuration = await means.issuer.configuration();
+        const [verifier, nonce] = [client.randomPKCECodeVerifier(), client.randomNonce()];
+        const state = chooseSlot(headers, means) + client.randomState();
+        const address = client.buildAuthorizationUrl(configuration, {
+          redirect_uri: `${means.url}/sign-in/callback`,
+          scope: means.scopes,
+          ...{ state, nonce, code_challenge_method: 'S256' },
+          code_challenge: await client.calculatePKCECodeChallenge(verifier),
+          ...(query.other === undefined ? {} : { prompt: promptForOther(configuration) }),
+        });
+        const sealed = await means.seal.seal('sign-in', clock.nowMs() + signInMs, {
+          verifier,
+          nonce,
+          to,
+          state,
+        } satisfies Begun);
+        const cookie = {
+          name: nameFor(means, state),
+          value: sealed,
+          seconds: signInMs / 1_000,
+          sameSite: 'Lax',
+        } as const;
+        return await reply
+          .headers({ 'set-cookie': cookieText(cookie, means.url), 'cache-control': 'no-store' })
+          .redirect(address.href);
+      } catch (error) {
+        return sendFailure(reply, error, means, to);
+      }
+    },
+  );
 
   server.get<{ Querystring: { state?: unknown } }>('/sign-in/callback', open, async (request, reply) => {
     const means = meansOf(signIn);
     const state = String(request.query.state);
     const name = nameFor(means, state);
     const begun = await openBegun(request, name, means);
-    if (begun === null)
+    if (begun === null || (begun.state ?? state) !== state)
       return sendMessage(reply, {
         status: 400,
         title: 'Not signed in',
@@ -165,13 +182,14 @@ export async function browserRoutes(server: FastifyInstance, options: SignInRout
     const isAway = thrown instanceof QuorateError && thrown.code === 'unavailable';
     if (!isAway)
       audit.refused({ client: null, issuer: means.issuer.config.issuer, ...askedBy(reply.request), status: 400 });
-    logger.warn({ why: error.message }, 'somebody could not sign in');
+    const why = describeProviderError(error);
+    logger.warn({ why }, 'sign-in failed');
     return sendMessage(reply, {
       status: isAway ? 503 : 400,
       title: isAway ? 'Nobody can sign in now' : 'Not signed in',
       sentence: isAway
-        ? 'The identity provider does not answer. People who are signed in can go on. Try again later.'
-        : `The identity provider did not let you in: ${reasonOf(error)}.`,
+        ? 'The identity provider is unavailable or misconfigured. Try again later, or ask your administrator to check the Quorate log.'
+        : `Sign-in failed: ${why}.`,
       link,
     });
   }
@@ -185,6 +203,14 @@ export function meansOf({ means }: SignIn): SignInMeans {
 /** Several tabs may sign in at the same time. */
 const nameFor = ({ url }: SignInMeans, state: string): string =>
   `${cookieNames(url).signIn}-${state.replaceAll(/[^\w-]/g, '').slice(0, 12)}`;
+
+/** Returns the prefix of the state, which names the cookie: a free one if there is one. Parallel tabs pick at random. */
+function chooseSlot(headers: IncomingHttpHeaders, means: SignInMeans): string {
+  const slots = Array.from({ length: cookieSlots }, (_, slot) => `slot-${slot}`.padEnd(12, '-'));
+  const free = slots.filter((slot) => cookieIn(headers, nameFor(means, slot)) === null);
+  const choices = free.length > 0 ? free : slots;
+  return choices[randomInt(choices.length)] ?? '';
+}
 
 const signInAddress = ({ url }: SignInMeans, to: string): string => `${url}/sign-in?to=${encodeURIComponent(to)}`;
 
@@ -203,11 +229,5 @@ const timeOf = ({ untilMs }: Person): string => dateOf(untilMs).toISOString();
 function ownAddress(to: unknown, url: string): string {
   const home = `${url}/ui/`;
   const address = typeof to === 'string' && URL.canParse(to, home) ? new URL(to, home).href : home;
-  return address.startsWith(home) ? address : home;
+  return address.startsWith(home) && address.length <= returnAddressLengthMax ? address : home;
 }
-
-/** In the words of the issuer, where it has some. */
-const reasonOf = (error: Error): string =>
-  ('error_description' in error && String(error.error_description)) ||
-  ('error' in error && String(error.error)) ||
-  error.message;

@@ -4,12 +4,13 @@
  */
 import type { FastifyInstance } from 'fastify';
 import * as client from 'openid-client';
-import { badRequest, errorOf, QuorateError } from '../../errors.ts';
+import { badRequest, QuorateError } from '../../errors.ts';
 import { limits } from '../../limits.ts';
 import { askedBy } from '../door/audit.ts';
 import { Attempts } from './attempts.ts';
 import { meansOf, type SignInRoutesOptions } from './browser-routes.ts';
 import { personFrom } from './person-from.ts';
+import { describeProviderError } from './provider-errors.ts';
 import { dateOf } from './sealed.ts';
 
 /** A request is answered in this time, and the command asks again. */
@@ -30,14 +31,21 @@ export async function deviceRoutes(server: FastifyInstance, options: SignInRoute
     const configuration = await means.issuer.configuration();
     if (configuration.serverMetadata().device_authorization_endpoint === undefined)
       throw new QuorateError('conflict', 'the identity provider has no device authorization: switch it on there');
+    // A client that enforces PKCE in Keycloak needs it in this flow too. Other providers ignore the parameters.
+    const verifier = client.randomPKCECodeVerifier();
+    const pkce = { code_challenge: await client.calculatePKCECodeChallenge(verifier), code_challenge_method: 'S256' };
     const begun = await client
-      .initiateDeviceAuthorization(configuration, { scope: means.scopes })
+      .initiateDeviceAuthorization(configuration, { scope: means.scopes, ...pkce })
       .catch((error: unknown) => {
         throw refusalOf(error);
       });
     const untilMs = clock.nowMs() + begun.expires_in * 1_000;
     return reply.header('cache-control', 'no-store').send({
-      device: await means.seal.seal('device', untilMs, { code: begun.device_code, interval: begun.interval ?? 5 }),
+      device: await means.seal.seal('device', untilMs, {
+        code: begun.device_code,
+        interval: begun.interval ?? 5,
+        verifier,
+      }),
       userCode: begun.user_code,
       address: begun.verification_uri,
       addressWithCode: begun.verification_uri_complete ?? null,
@@ -67,8 +75,9 @@ export async function deviceRoutes(server: FastifyInstance, options: SignInRoute
       interval: Number(begun['interval']),
       expires_in: waitMs / 1_000,
     };
+    const pkce = typeof begun['verifier'] === 'string' ? { code_verifier: begun['verifier'] } : undefined;
     const tokens = await client
-      .pollDeviceAuthorizationGrant(configuration, { ...asked, user_code: '', verification_uri: '' }, undefined, {
+      .pollDeviceAuthorizationGrant(configuration, { ...asked, user_code: '', verification_uri: '' }, pkce, {
         signal,
       })
       .catch((error: unknown) => {
@@ -90,8 +99,5 @@ export async function deviceRoutes(server: FastifyInstance, options: SignInRoute
   });
 }
 
-function refusalOf(thrown: unknown): QuorateError {
-  const { message, ...more } = errorOf(thrown) as Error & { error?: string; error_description?: string };
-  const why = more.error_description ?? more.error ?? message;
-  return new QuorateError('unauthenticated', `the identity provider did not let you in: ${why}`);
-}
+const refusalOf = (thrown: unknown): QuorateError =>
+  new QuorateError('unauthenticated', `the identity provider rejected the sign-in: ${describeProviderError(thrown)}`);

@@ -13,12 +13,13 @@ import {
   type RemoteJWKSet,
 } from 'jose';
 import * as client from 'openid-client';
-import { fetch as fetchWith, Agent } from 'undici';
 import type { IssuerConfig, SignInConfig } from '../../config/oidc-file.ts';
-import { errorOf, QuorateError } from '../../errors.ts';
+import { QuorateError } from '../../errors.ts';
 import type { Logger } from '../../logger.ts';
 import type { Clock } from '../../platform/clock.ts';
 import { type Claims, claimAt, isEmailUnverified, type Person, textsIn } from '../door/people.ts';
+import { createOutboundFetch } from '../outbound-fetch.ts';
+import { describeProviderError } from './provider-errors.ts';
 import { dateOf } from './sealed.ts';
 
 export interface IssuerOptions {
@@ -26,7 +27,7 @@ export interface IssuerOptions {
   readonly logger: Logger;
   readonly isFirst: boolean;
   /** null: nobody signs in there. */
-  readonly signIn: Pick<SignInConfig, 'clientId'> | null;
+  readonly signIn: Pick<SignInConfig, 'clientId' | 'clientAuth'> | null;
   readonly clientSecret: string | null;
   /** The content of `caFile` and `tokenFile`. */
   readonly ca: string | null;
@@ -70,13 +71,12 @@ export class Issuer {
     const { ca, readToken } = options;
     this.config = config;
     this.#options = options;
-    const dispatcher = ca === null ? null : new Agent({ connect: { ca } });
+    const outboundFetch = createOutboundFetch(ca);
     this.#fetch = ((url: string, init: RequestInit = {}) => {
       const token = readToken();
       const headers = new Headers(init.headers);
       if (token !== null) headers.set('authorization', `Bearer ${token}`);
-      const asked = { ...init, headers: Object.fromEntries(headers) };
-      return dispatcher === null ? fetch(url, asked) : fetchWith(url, { ...asked, dispatcher } as never);
+      return outboundFetch(url, { ...init, headers: Object.fromEntries(headers) });
     }) as typeof fetch;
   }
 
@@ -131,7 +131,7 @@ export class Issuer {
       issuer,
       isOfFirstIssuer: this.#options.isFirst,
       groupsClaim,
-      groups: textsIn(claimAt(claims, groupsClaim)),
+      groups: listGroups(claimAt(claims, groupsClaim)),
       claims,
       untilMs,
     };
@@ -155,11 +155,11 @@ export class Issuer {
       (error: unknown) => {
         this.#found = null;
         this.#failedAtMs = clock.monotonicMs();
-        const fault = reasonOf(error);
+        const fault = describeProviderError(error);
         if (fault !== this.#fault)
           logger.warn(
             { issuer: this.config.issuer },
-            `the identity provider does not answer as it should (${fault}): nobody can sign in there until it does. Check "issuer" in the file of --oidc`,
+            `identity provider discovery failed (${fault}), so nobody can sign in there: check "issuer" in the --oidc file, and HTTPS_PROXY if the provider is only reachable through a proxy`,
           );
         this.#fault = fault;
         throw this.#away(fault);
@@ -175,7 +175,7 @@ export class Issuer {
       new URL(issuer),
       signIn?.clientId ?? 'quorate',
       undefined,
-      clientSecret === null ? client.None() : client.ClientSecretPost(clientSecret),
+      clientSecret === null ? client.None() : createClientAuth(clientSecret, signIn?.clientAuth ?? null),
       {
         [client.customFetch]: this.#fetch as never,
         timeout: patienceS,
@@ -244,10 +244,10 @@ export class Issuer {
   }
 
   #away(error: unknown): QuorateError {
-    const fault = typeof error === 'string' ? error : reasonOf(error);
+    const fault = typeof error === 'string' ? error : describeProviderError(error);
     return new QuorateError(
       'unavailable',
-      `the identity provider ${this.config.issuer} does not answer as it should (${fault}): try again later`,
+      `the identity provider ${this.config.issuer} is unavailable or misconfigured (${fault}): try again later`,
       { retryAfterSeconds: pauseMs / 1_000 },
     );
   }
@@ -274,10 +274,21 @@ function faultIn(error: errors.JOSEError, { audience }: IssuerConfig): string {
   return `is refused (${error.message}): get a new one`;
 }
 
-/** Errors of `fetch` hide the reason in their cause. */
-function reasonOf(thrown: unknown): string {
-  const error = errorOf(thrown);
-  return error.cause instanceof Error
-    ? reasonOf(error.cause)
-    : error.message || String((error as { code?: unknown }).code);
+/** Sends the secret in the request body, unless the setting or the provider's metadata requires HTTP Basic. */
+function createClientAuth(secret: string, configured: SignInConfig['clientAuth']): client.ClientAuth {
+  return (metadata, ...request) => {
+    const acceptsPost = metadata.token_endpoint_auth_methods_supported?.includes('client_secret_post') ?? true;
+    const usesBasic = configured === null ? !acceptsPost : configured === 'client_secret_basic';
+    (usesBasic ? client.ClientSecretBasic : client.ClientSecretPost)(secret)(metadata, ...request);
+  };
+}
+
+/** Zitadel sends roles as the keys of an object. */
+function listGroups(claim: unknown): string[] | null {
+  const isMap = typeof claim === 'object' && claim !== null && !Array.isArray(claim);
+  return isMap
+    ? Object.entries(claim).flatMap(([name, value]) =>
+        value === true || (typeof value === 'object' && value !== null) ? [name] : [],
+      )
+    : textsIn(claim);
 }

@@ -4,6 +4,7 @@ import type { PeopleReader } from '../door/people.ts';
 import { FollowedFile, type FollowedFileOptions } from '../followed-file.ts';
 import { browserRoutes } from './browser-routes.ts';
 import { deviceRoutes } from './device-routes.ts';
+import { serveResourceMetadata } from './resource-metadata.ts';
 import { SignIn } from './sign-in.ts';
 import type { SignInPlugin } from './sign-in-plugin.ts';
 
@@ -31,12 +32,15 @@ export async function openSignIn(
   return Object.assign(opened, {
     people: signIn,
     file,
-    routesFor:
-      (door: GuardedDoor): SignInPlugin =>
-      async (server, { audit }) => {
+    routesFor: (door: GuardedDoor): SignInPlugin => {
+      const plugin: SignInPlugin = async (server, { audit }) => {
         const given = { ...options, audit, signIn, judge: door.judge.bind(door) };
         await browserRoutes(server, given);
         await deviceRoutes(server, given);
-      },
+        serveResourceMetadata(server, signIn);
+      };
+      // Fastify then passes the root instance instead of an encapsulated one.
+      return Object.assign(plugin, { [Symbol.for('skip-override')]: true });
+    },
   });
 }

@@ -29,6 +29,7 @@ export interface SignInMeans extends SignInConfig {
 }
 
 const keyLengthMin = 32;
+const shownIssuerLength = 200;
 
 /** Texts of files by their paths. */
 type Secrets = Map<string, string>;
@@ -77,6 +78,11 @@ export class SignIn implements PeopleReader {
     return (await Promise.all(changes)).includes(true);
   }
 
+  /** The issuers whose access tokens are accepted. */
+  get accessTokenIssuers(): readonly string[] {
+    return [...this.#issuers].filter(([, { config }]) => config.audience.length > 0).map(([name]) => name);
+  }
+
   sessionIn(headers: IncomingHttpHeaders): string | null {
     if (this.means === null || headers.cookie === undefined) return null;
     return isOwnPage(headers, this.means.url) ? cookieIn(headers, cookieNames(this.means.url).session) : null;
@@ -114,7 +120,7 @@ export class SignIn implements PeopleReader {
     if (issuer !== undefined) return issuer.verify(token);
     throw new QuorateError(
       'unauthenticated',
-      'the token is of an issuer that this node does not know: check it, and "issuers" in the file of --oidc',
+      `the token has the unknown issuer ${JSON.stringify(String(named).slice(0, shownIssuerLength))}: "issuers" in the --oidc file must list it exactly`,
     );
   }
 
@@ -129,7 +135,13 @@ export class SignIn implements PeopleReader {
     readToken();
     const clientSecret = secretFile === null ? null : secretIn(secretFile, 'clientSecretFile', secrets);
     const ca = caFile === null ? null : secretIn(caFile, 'caFile', secrets);
-    const settings = JSON.stringify([config, isFirst, isFirst ? signIn?.clientId : null, clientSecret, ca]);
+    const settings = JSON.stringify([
+      config,
+      isFirst,
+      isFirst ? [signIn?.clientId, signIn?.clientAuth] : null,
+      clientSecret,
+      ca,
+    ]);
     const given = { isFirst, signIn: isFirst ? signIn : null, readToken, clientSecret, ca };
     return [settings, this.#bySettings.get(settings) ?? new Issuer(config, { ...this.#options, ...given })];
   }

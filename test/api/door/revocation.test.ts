@@ -1,6 +1,6 @@
 /** Revocations and unverified addresses fail closed, both for bearer tokens and for the claims that a session keeps. */
 import { describe, expect, test } from 'vitest';
-import { type Claims, type Person, rightsOf, shortened } from '../../../src/api/door/people.ts';
+import { type Claims, type Person, rightsOf, shortened, whyNoRole } from '../../../src/api/door/people.ts';
 import { Issuer } from '../../../src/api/sign-in/issuer.ts';
 import { peopleIn } from '../../../src/config/people-list.ts';
 import { silentLogger } from '../../../src/logger.ts';
@@ -75,4 +75,17 @@ describe.each([
       expect(listRoles(createPerson({ email, email_verified: flag }), entries)).toEqual(['read']);
     });
   });
+});
+
+test.each([
+  { claims: { email: 'Ada@Example.com', groups: [] }, cause: 'capitalization' },
+  { claims: { email, email_verified: false, groups: [] }, cause: 'not verified' },
+  { claims: { groups: undefined, _claim_names: { groups: 'src1' } }, cause: 'too many groups' },
+])('a user with $claims is told the cause of the rejection', ({ claims, cause }) => {
+  expect(whyNoRole(createPerson(claims), peopleIn([groupGrant, { person: email, roles: ['read'] }]))).toContain(cause);
+});
+
+test('the keys of an object count as groups, unless their value denies them', () => {
+  const groups = { sre: { 17: 'example.com' }, shop: true, billing: false, audit: null, staff: 'no' };
+  expect(createPerson({ groups }).groups).toEqual(['sre', 'shop']);
 });

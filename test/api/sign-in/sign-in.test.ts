@@ -129,7 +129,7 @@ describe('a token that does not count', () => {
     const claims = { iss: provider.url, aud: audience, sub: 'collector', exp: nowS() + hourS };
     const wrong: readonly (readonly [why: string, token: string])[] = [
       ['is for another audience', await provider.programToken('collector', 'https://other.example')],
-      ['of an issuer that this node does not know', await stranger.programToken()],
+      [`unknown issuer "${stranger.url}"`, await stranger.programToken()],
       ['is refused (signature verification failed)', await signed({}, newKey())],
       ['has expired', await signed({ exp: nowS() - hourS })],
       ['missing required "exp" claim', await signed({ exp: undefined } as never)],
@@ -166,6 +166,40 @@ test('a code counts once, and only in the browser that asked for it', async () =
     [303, true],
     [400, false],
   ]);
+});
+
+test('abandoned sign-ins do not accumulate cookies, and parallel ones all succeed', async () => {
+  const visitor = new Visitor('ada');
+  const begin = async (): Promise<string> =>
+    (await visitor.follow(`${node.url}/sign-in`, (at) => at.startsWith(provider.url))).url;
+  for (const atProvider of [await begin(), await begin(), await begin()])
+    expect((await visitor.follow(atProvider)).url).toBe(`${node.url}/ui/`);
+  for (const length of [1_400, 9_000])
+    for (let n = 0; n < 40; n += 1) await visitor.ask(`${node.url}/sign-in?to=traces?q=${'x'.repeat(length)}`);
+  expect([...visitor.cookies.keys()].filter((name) => name.includes('sign-in')).length).toBeLessThanOrEqual(6);
+  expect(Math.max(...[...visitor.cookies.values()].map(({ length }) => length))).toBeLessThan(4_000);
+  expect((await visitor.follow(`${node.url}/sign-in`)).url).toBe(`${node.url}/ui/`);
+});
+
+test.each(['/mcp', '/tempo/api/mcp'])('a client of %s discovers the provider from the 401 response', async (path) => {
+  const rejected = await fetch(node.url + path, { method: 'POST' });
+  const [, address = ''] =
+    /^Bearer resource_metadata="(.*)"$/.exec(rejected.headers.get('www-authenticate') ?? '') ?? [];
+  expect(address).toBe(`${node.url}/.well-known/oauth-protected-resource${path}`);
+  expect(await (await fetch(address)).json()).toMatchObject({
+    resource: node.url + path,
+    authorization_servers: [provider.url],
+  });
+  expect((await cluster({})).headers.get('www-authenticate')).toBe('Bearer');
+});
+
+test('an access token that lists 600 groups is accepted', async () => {
+  const groups = ['sre', ...Array.from({ length: 600 }, (_, n) => `group-${n}-${'x'.repeat(40)}`)];
+  const token = await new SignJWT({ iss: provider.url, aud: audience, sub: 'max', groups })
+    .setProtectedHeader({ alg: 'ES256', kid: String(issuerKey.kid) })
+    .setExpirationTime('1h')
+    .sign(await importJWK(issuerKey as never, 'ES256'));
+  expect((await cluster(bearer(token))).status).toBe(200);
 });
 
 test('nobody is led to another place than the web UI', async () => {
@@ -256,7 +290,7 @@ test('without the issuer, those who are signed in go on, nobody new gets in, and
   const page = await fetch(`${other.url}/sign-in`);
   expect([page.status, await page.text()]).toEqual([
     503,
-    expect.stringContaining('The identity provider does not answer'),
+    expect.stringContaining('The identity provider is unavailable'),
   ]);
   const refused = await fetch(`${other.url}/api/v1/cluster`, { headers: program });
   expect(refused.status).toBe(503);

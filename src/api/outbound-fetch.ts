@@ -1,0 +1,34 @@
+/**
+ * `fetch` for services outside the cluster, such as identity providers and webhooks. It honors HTTP_PROXY, HTTPS_PROXY
+ * and NO_PROXY. It never sets the global dispatcher, so traffic between nodes, gateways and cells is not proxied.
+ */
+import type { Dispatcher } from 'undici';
+
+/** Applies if NO_PROXY is not set: a proxy cannot reach this machine's loopback interface. */
+const defaultNoProxy = 'localhost,127.0.0.1,[::1]';
+
+/** `ca`: the PEM certificates to trust instead of the default ones. */
+export function createOutboundFetch(
+  ca: string | null = null,
+  // oxlint-disable-next-line no-restricted-globals -- the proxy variables are a convention of the system, not settings of Quorate
+  environment = process.env,
+): typeof fetch {
+  const read = (name: string): string | undefined => environment[name] ?? environment[name.toUpperCase()];
+  const [httpProxy = '', httpsProxy = ''] = ['http_proxy', 'https_proxy'].map((name) => addScheme(read(name)?.trim()));
+  if (ca === null && httpProxy === '' && httpsProxy === '') return (url, init) => fetch(url, init);
+  let dispatcher: Dispatcher | undefined;
+  return (async (url: string, init: object) => {
+    // Loaded on demand, because it would slow the start of every node.
+    const undici = await import('undici');
+    dispatcher ??= new undici.EnvHttpProxyAgent({
+      httpProxy,
+      httpsProxy,
+      noProxy: read('no_proxy') ?? defaultNoProxy,
+      ...(ca !== null && { connect: { ca }, requestTls: { ca } }),
+    });
+    return undici.fetch(url, { ...init, dispatcher });
+  }) as typeof fetch;
+}
+
+/** As in curl, `proxy.example:3128` means HTTP. */
+const addScheme = (proxy = ''): string => (proxy === '' || proxy.includes('://') ? proxy : `http://${proxy}`);
