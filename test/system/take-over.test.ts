@@ -6,6 +6,8 @@ import { expect, onTestFinished, test } from 'vitest';
 import type { LocalNode } from '../../cluster/local-node.ts';
 import type { OwnershipStatus } from '../../src/archive/archive.ts';
 import type { ArchiveStatus } from '../../src/archive/archive-status.ts';
+import { placeAt } from '../../src/archive/process/open-place.ts';
+import { readPublishedState } from '../../src/archive/process/published-state.ts';
 import { sha256Hex } from '../../src/platform/digest.ts';
 import { formatRange } from '../../src/raft/format-level.ts';
 import { cleanEnvironment, run } from '../cli/run-quorate.ts';
@@ -107,6 +109,15 @@ class ArchivingNode {
     await this.node.start();
   }
 
+  /** The file records are published after the holds and the deletions. */
+  async waitUntilPublished(location: string): Promise<void> {
+    const countRecords = async (): Promise<number> => {
+      const { published } = await readPublishedState(placeAt(location), '');
+      return published.flatMap((state) => (state.kind === 'files' ? state.files : [])).length;
+    };
+    await expect.poll(() => countRecords().catch(() => null)).toBe((await this.status()).files);
+  }
+
   async hold(trace: number): Promise<void> {
     const body = { traceId: idOf(trace), ticket: 'case 12' };
     await eventually(
@@ -149,11 +160,8 @@ test('a restored cluster only reads the archive until it takes over from a clust
   await previous.hold(5);
   await previous.delete(2);
   await waitUntilErased(location, 2);
-  await eventually(
-    'the deletion is published',
-    async () => globSync('state/*-deletions-*', { cwd: location }).length > 0,
-  );
   await previous.archive(7);
+  await previous.waitUntilPublished(location);
   const before = snapshot(location);
 
   const [restored, output] = await ArchivingNode.restore(location, '--from', backup);
@@ -219,7 +227,7 @@ test('a take-over from a running 0.6.0 cluster moves the files out of its reach'
   expect(output).toMatch(/may be lost: .*legal holds/);
   expect(await restored.run('archive', 'take-over', '--yes')).toContain('will be copied to a new name');
   expect(await restored.readable(1, 2, 3, 4, 5)).toEqual([1, 2, 3, 4, 5]);
-  await eventually('the state is published', async () => globSync('state/*-files-*', { cwd: location }).length > 0);
+  await restored.waitUntilPublished(location);
   await restored.node.stop();
 
   const before = snapshot(location);
