@@ -191,7 +191,10 @@ test('holds and deletions after --until stay in force, and a released hold retur
 });
 
 test('a deletion after --until stays in force although the list of deletions is out of date', async () => {
-  const [cluster] = await Disaster.prepare();
+  const cluster = new Disaster();
+  await cluster.start(...cluster.nodes);
+  await cluster.caughtUp();
+  await cluster.erase(cluster.first, 2);
   const { deletions } = await cluster.backUp();
   const until = { index: (await cluster.write(cluster.first, [4, 5])).get(5) ?? 0 };
   await cluster.erase(cluster.first, 5);
@@ -251,6 +254,34 @@ describe('the previous cluster held a trace after the backup, and its file expir
     expect(namesIn(node)).toEqual([...cluster.location.files.keys()].toSorted());
     expect(namesIn(node).flatMap((name) => traceInName(name) ?? [])).toEqual([idOf(1), idOf(10)]);
   });
+});
+
+test('a take-over adds the deletions after the backup, also of a trace that was held then', async () => {
+  const [cluster] = await Disaster.prepare();
+  await cluster.write(cluster.first, [4]);
+  const saved = await cluster.backUp();
+  await cluster.release(cluster.first, 1);
+  for (const trace of [1, 4]) await cluster.erase(cluster.first, trace);
+  await cluster.runFor(4_000);
+  const node = await cluster.restore(saved);
+  await cluster.takeOver(node);
+  await cluster.runFor(4_000);
+  expect(await cluster.heldTraces(node)).toEqual([]);
+  expect(node.opened.deletions.all).toHaveLength(3);
+  expect(cluster.archived([1, 3, 4])).toEqual([3]);
+});
+
+test('a cluster whose log ends before the archive began finds that it must take over', async () => {
+  const cluster = new Disaster();
+  for (const node of cluster.nodes) node.archive = null;
+  await cluster.start(...cluster.nodes);
+  await cluster.caughtUp();
+  await cluster.write(cluster.first, [1]);
+  const saved = await cluster.backUp();
+  cluster.location.owner = cluster.first.opened.cluster.status.clusterId;
+  const node = await cluster.restore(saved);
+  await cluster.runFor(4_000);
+  expect(node.opened.archive.status).toMatchObject({ awaitsTakeOver: true, files: 0 });
 });
 
 test('a take-over resumes after a crash, and reports a file that it cannot read', async () => {
