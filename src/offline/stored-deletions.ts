@@ -2,26 +2,10 @@
 import type { KeyValue } from '../platform/key-value.ts';
 import { asIndex, emptyLog, type Entry, type LogIndex, type NamedEntry } from '../raft/types.ts';
 import { DamagedError } from '../store/damaged.ts';
-import { ErasedTraceTable } from '../store/erased-traces.ts';
-import type { Finding } from '../store/finding.ts';
 import type { BaseRecord } from '../store/log/base-record.ts';
 import { decodeEntry } from '../store/log/entry.ts';
 import { decodeErase, type ErasePart } from '../store/log/erase-record.ts';
 import { entryKey, journalEnd, journalKey } from '../store/log/log-keys.ts';
-
-/** Reports an entry that is missing or damaged. The node gets it from the others when it runs. */
-export async function storedDeletions(
-  log: KeyValue,
-  base: BaseRecord,
-  found: (finding: Finding) => void,
-): Promise<ErasedTraceTable> {
-  const { parts, missing } = await readStoredErasures(log, base);
-  if (missing !== null)
-    found({ part: 'log', where: `erase entry ${missing}`, what: 'it is missing from the list of deleted traces' });
-  const table = new ErasedTraceTable();
-  for (const part of parts) table.take(part);
-  return table;
-}
 
 /** Returns the `erase` entries in log order. If `missing` is not null, that entry and all before it are absent. */
 export async function readStoredErasures(

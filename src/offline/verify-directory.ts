@@ -1,6 +1,8 @@
 /**
  * Checks the data directory of a stopped node: the hard state, the log and the index, and each against the others. It
  * reports what it finds and repairs nothing. It opens the stores, which changes them, so pass a copy.
+ *
+ * What a crash leaves behind is not a finding (interrupted-writes.ts).
  */
 import { ownStores } from '../ap/own-log.ts';
 import type { Codec } from '../platform/codec.ts';
@@ -14,7 +16,15 @@ import type { Finding } from '../store/finding.ts';
 import type { HardState } from '../store/log/hard-state.ts';
 import { IndexCheck } from '../store/index/index-check.ts';
 import { LogCheck } from '../store/log/log-check.ts';
-import { storedDeletions } from './stored-deletions.ts';
+import {
+  isCleaningPending,
+  isErasureUnfetched,
+  isFoundingInterrupted,
+  isIndexAhead,
+  isPromiseReplaced,
+  type StoredNode,
+} from './interrupted-writes.ts';
+import { readStoredErasures } from './stored-deletions.ts';
 import { storedState } from './stored-state.ts';
 
 export interface VerifyOptions {
@@ -39,6 +49,8 @@ export interface VerifiedDirectory {
   /** Traces that were deleted; and the blocks that still have spans of them. The node takes them out when it runs. */
   readonly deletedTraces: number;
   readonly uncleanBlocks: number;
+  /** The node lacks older deletions, which the two counts above leave out. It fetches them from other nodes before it serves. */
+  readonly lacksDeletions: boolean;
 }
 
 const problems = {
@@ -61,7 +73,7 @@ export async function verifyDirectory(options: VerifyOptions): Promise<VerifiedD
   const index = log === null ? null : await openStore(options, 'index');
   try {
     const logCheck = log === null ? null : await LogCheck.open({ keyValue: log, codec, found });
-    if (logCheck === null) {
+    if (log === null || logCheck === null) {
       if (log !== null && state?.clusterId != null)
         found({
           part: 'log',
@@ -70,16 +82,31 @@ export async function verifyDirectory(options: VerifyOptions): Promise<VerifiedD
         });
       const none = asIndex(0);
       const nothing = { entries: 0, blocks: 0, bytes: 0, ownBlocks: 0, deletedTraces: 0, uncleanBlocks: 0 };
-      return { firstIndex: none, lastIndex: none, indexedTo: none, ...nothing };
+      return { firstIndex: none, lastIndex: none, indexedTo: none, lacksDeletions: false, ...nothing };
     }
     const indexCheck = index === null ? null : await IndexCheck.open({ keyValue: index, codec: options.codec, found });
     const ownBlocks = state?.own == null ? 0 : await checkOwnLog(options);
-    const deleted = log === null ? new ErasedTraceTable() : await storedDeletions(log, logCheck.base, found);
-    return { ...(await walk(logCheck, indexCheck, { state, deleted, ...options })), ownBlocks };
+    const node = { keyValue: log, log: logCheck, state };
+    const { deleted, lacksDeletions } = await checkDeletions(node, found);
+    // Such an index is rebuilt at the next start, so there is nothing to compare.
+    const usedIndex = indexCheck !== null && (await isIndexAhead(node, indexCheck.flush)) ? null : indexCheck;
+    return { ...(await walk(logCheck, usedIndex, { node, deleted, ...options })), ownBlocks, lacksDeletions };
   } finally {
     await log?.close();
     await index?.close();
   }
+}
+
+async function checkDeletions(
+  node: StoredNode,
+  found: VerifyOptions['found'],
+): Promise<{ readonly deleted: ErasedTraceTable; readonly lacksDeletions: boolean }> {
+  const { parts, missing } = await readStoredErasures(node.keyValue, node.log.base);
+  if (missing !== null && !(await isErasureUnfetched(node, missing)))
+    found({ part: 'log', where: `erase entry ${missing}`, what: 'it is missing from the list of deleted traces' });
+  const deleted = new ErasedTraceTable();
+  for (const part of parts) deleted.take(part);
+  return { deleted, lacksDeletions: missing !== null };
 }
 
 /** Checks the blocks of the own log, and counts them. */
@@ -124,14 +151,16 @@ async function walk(
   log: LogCheck,
   index: IndexCheck | null,
   {
-    state,
+    node,
     deleted,
     codec,
     found,
     progress,
-  }: VerifyOptions & { readonly state: HardState | null; readonly deleted: ErasedTraceTable },
-): Promise<Omit<VerifiedDirectory, 'ownBlocks'>> {
+  }: VerifyOptions & { readonly node: StoredNode; readonly deleted: ErasedTraceTable },
+): Promise<Omit<VerifiedDirectory, 'ownBlocks' | 'lacksDeletions'>> {
   const { base } = log;
+  const { state } = node;
+  const isCleaning = await isCleaningPending(node, deleted.newest);
   const positions = new Map<LogIndex, LogPosition | null>([[base.position.index, base.position]]);
   const asked = new Set([state?.promised.index, index?.flush.applied]);
   let [entries, blocks, bytes, uncleanBlocks] = [0, 0, 0, 0];
@@ -144,12 +173,15 @@ async function walk(
       if (entry.kind === 'block' && withoutTraces(entry.payload, deleted, codec) !== entry.payload) uncleanBlocks += 1;
     }
     if (asked.has(at)) positions.set(at, entry);
-    await index?.take(at, entry, checked?.block ?? null);
+    const isComparable = !isCleaning || entry?.rewritten === undefined;
+    await index?.take(at, entry, isComparable ? (checked?.block ?? null) : null);
     progress?.(at, log.last);
   }
   if (state === null) {
     found({ part: 'hard state', where: 'the file', what: 'it is empty, although there is a log' });
-  } else checkPromise(state, log, positions, found);
+  } else if (!isFoundingInterrupted(node)) {
+    checkPromise(state, log, positions, found, await isPromiseReplaced(node));
+  }
   if (index !== null) checkFlush(index, log, state, positions, found);
   return {
     firstIndex: asIndex(base.position.index + 1),
@@ -168,11 +200,13 @@ function checkPromise(
   log: LogCheck,
   positions: ReadonlyMap<LogIndex, LogPosition | null>,
   found: VerifyOptions['found'],
+  isReplaced: boolean,
 ): void {
   const tell = (where: string, what: string): void => found({ part: 'hard state', where, what });
   const { promised, clusterId, commit } = state;
   if (clusterId !== log.base.clusterId)
     tell('its cluster', `it names cluster ${clusterId ?? 'none'}, but the log belongs to ${log.base.clusterId}`);
+  if (isReplaced) return;
   const isBelow = promised.index < log.base.position.index;
   const held = positions.get(promised.index);
   if (promised.index > log.last)

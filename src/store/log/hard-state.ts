@@ -52,7 +52,7 @@ const writes = shape({ counter: wholeNumber });
 
 /**
  * The condition of the file.
- * - `none`: all that was written is intact.
+ * - `none`: all that was written is intact. A kill may have interrupted a write between its two copies.
  * - `fresh`: nothing was ever written.
  * - `copy damaged`: the newest generation has one intact copy.
  * - `generation lost`: one generation has no intact copy. A power cut tore its write, or the newest state is damaged.
@@ -291,6 +291,15 @@ function judge(slots: readonly Slot[]): { newest: Generation | null; problem: Ha
   const copiesOf = (counter: number): number => intact.filter((slot) => slot.counter === counter).length;
   const before = newest.counter - 1;
   if (before > 0 && copiesOf(before) === 0) return { newest, problem: 'generation lost' };
-  const whole = copiesOf(newest.counter) === copies && (before === 0 || copiesOf(before) === copies);
+  const isWhole = (counter: number): boolean => copiesOf(counter) === copies || isInterrupted(slots, counter);
+  const whole = isWhole(newest.counter) && (before === 0 || isWhole(before));
   return { newest, problem: whole ? 'none' : 'copy damaged' };
+}
+
+/** The kernel checks for SIGKILL between the pages of a write, so the second slot can still hold what it held before. */
+function isInterrupted(slots: readonly Slot[], counter: number): boolean {
+  const [first, second] = slots.slice(copies * (counter % 2));
+  if (typeof first !== 'object' || first.counter !== counter) return false;
+  // Generations 1 and 2 are the first in their slots.
+  return typeof second === 'object' ? second.counter < counter : second === 'empty' && counter <= 2;
 }
