@@ -196,7 +196,9 @@ test('a deletion after --until stays in force although the list of deletions is 
   await cluster.caughtUp();
   await cluster.erase(cluster.first, 2);
   const { deletions } = await cluster.backUp();
-  const until = { index: (await cluster.write(cluster.first, [4, 5])).get(5) ?? 0 };
+  await cluster.write(cluster.first, [4, 5]);
+  await cluster.caughtUp();
+  const until = { index: cluster.first.opened.cluster.replicaStatus?.applied ?? 0 };
   await cluster.erase(cluster.first, 5);
   const node = await cluster.restore({ ...(await cluster.backUp()), deletions: deletions ?? null, until });
   expect([await cluster.textsOf(node, 4), await cluster.textsOf(node, 5)]).toEqual([['span of 4'], []]);
