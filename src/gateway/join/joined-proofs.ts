@@ -2,8 +2,10 @@
  * Checkpoints and proofs across cells. Each cell has its own hash chain, so a checkpoint has one line per cell, and a proof is the
  * concatenation of the proofs of all cells that store the trace.
  */
+import type { FileFault } from '../../archive-faults.ts';
 import { QuorateError } from '../../errors.ts';
 import { type CellAdmin, type CellFailure, createCellsError } from './cell-admin.ts';
+import { locateFaults } from './read-page.ts';
 
 interface JoinedCheckpoint {
   /** One line per cell, without a final newline. */
@@ -18,11 +20,13 @@ interface Proof {
   readonly unproven: number;
   /** When those become provable; null if they never will. */
   readonly provableFromMs: number | null;
+  /** Archive files that could not be read, and may have more spans. */
+  readonly skippedFiles?: readonly FileFault[];
 }
 
 interface JoinedProof extends Proof {
   /** The cells that store the trace. */
-  readonly cells: readonly (Omit<Proof, 'proof'> & { readonly cell: string })[];
+  readonly cells: readonly (Pick<Proof, 'unproven' | 'provableFromMs'> & { readonly cell: string })[];
 }
 
 const isNotFound = ({ error }: CellFailure): boolean => error.code === 'not-found';
@@ -60,12 +64,14 @@ export async function proveTrace(admin: CellAdmin, traceId: string, signal: Abor
     unproven,
     provableFromMs,
   }));
+  const skippedFiles = results.flatMap(({ cell, value }) => locateFaults(cell.name, value.skippedFiles ?? []));
   const pending = cells.filter(({ unproven }) => unproven > 0);
   const times = (pending.length > 0 ? pending : cells).map(({ provableFromMs }) => provableFromMs);
   return {
     proof: proofs.length === 0 ? null : proofs.join(''),
     unproven: pending.reduce((sum, { unproven }) => sum + unproven, 0),
     provableFromMs: times.every((time) => time !== null) ? Math.max(...times) : null,
+    ...(skippedFiles.length > 0 && { skippedFiles }),
     cells,
   };
 }

@@ -1,5 +1,5 @@
 /**
- * Everything that can be read, from several cells at once. Each export went whole to one cell, so the spans of a trace can lie in
+ * Everything that can be read, from several cells at once. Exports can go to any cell, so the spans of a trace can lie in
  * all of them. A trace is put together here by the identity of its spans, as a node does it with the blocks of its log.
  */
 import { badRequest } from '../../errors.ts';

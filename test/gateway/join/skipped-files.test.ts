@@ -1,5 +1,6 @@
 /** Archive files that one cell cannot read are named in the gateway's response, and do not hide what the other cells have. */
 import { afterAll, afterEach, beforeAll, expect, test } from 'vitest';
+import { run } from '../../cli/run-quorate.ts';
 import { call, createTraceId, type JsonResponse, type ProxiedCell, ProxiedCells } from '../proxied-cells.ts';
 
 const fault = { name: 'spans/keep=always/date=2026-01-01/x.parquet', problem: 'corrupt', reason: 'wrong hash' };
@@ -67,5 +68,15 @@ test('a cell that cannot look up a trace still holds it', async () => {
   b.fault = (request) => (request.url === path ? damaged : null);
   expect((await call(url, 'POST', path, { traceId, ticket: 'x' })).body).toMatchObject({
     holds: [{ cells: ['a', 'b'] }],
+  });
+});
+
+test('a proof that may lack the spans of a file is printed, names the file, and fails the command', async () => {
+  const body = { proof: 'proof\n', unproven: 0, provableFromMs: null, skippedFiles: [fault] };
+  b.fault = () => ({ status: 200, body });
+  expect(await run(['trace', 'prove', traceId, '--url', url])).toEqual({
+    code: 1,
+    stdout: 'proof\n',
+    stderr: expect.stringContaining(`${fault.name} is corrupt (in cell b`),
   });
 });

@@ -1,0 +1,216 @@
+/** Real nodes behind a gateway: retention rules across cells, a retired cell, a corrupt archive, and cells of older releases. */
+import { globSync, readFileSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { expect, onTestFinished, test } from 'vitest';
+import type { ArchiveStatus } from '../../src/archive/archive-status.ts';
+import type { CellState } from '../../src/config/cells-file.ts';
+import { OneNode } from '../api/one-node.ts';
+import { type Outcome, run } from '../cli/run-quorate.ts';
+import { OneGateway } from '../gateway/one-gateway.ts';
+import { call, createExport, createTraceId } from '../gateway/proxied-cells.ts';
+import { archivedNode, fakeDuckDb } from '../support/archived-node.ts';
+import type { Settings, TestCluster } from '../support/cluster.ts';
+import { clusterForTest, directoryForTest } from '../support/for-test.ts';
+import { changeMembers, members } from '../support/members.ts';
+import { metric } from '../support/metrics.ts';
+import { eventually } from '../support/quorate-client.ts';
+import { unpackRelease } from '../support/release.ts';
+import { trimLog } from '../support/trim-log.ts';
+
+const createSettings = (place: string): Settings => ({
+  QUORATE_ARCHIVE: place,
+  QUORATE_ARCHIVE_EVERY: '1s',
+  QUORATE_DUCKDB: `${place}-duckdb`,
+  QUORATE_ARCHIVE_PROOFS: 'true',
+});
+
+const getUrl = (cluster: TestCluster): string => cluster.node('n1').http;
+
+async function startGateway(
+  cells: Readonly<Record<string, readonly [state: CellState, url: string]>>,
+): Promise<string> {
+  const file = join(directoryForTest('cells-file'), 'cells.json');
+  const entries = Object.entries(cells).map(([name, [state, url]]) => ({ name, state, urls: [url] }));
+  writeFileSync(file, JSON.stringify({ cells: entries }));
+  const gateway = await OneGateway.start({ cells: file });
+  onTestFinished(() => gateway.stop());
+  return gateway.url;
+}
+
+async function store(url: string, body: object): Promise<void> {
+  await eventually('an acknowledgement', async () => (await call(url, 'POST', '/v1/traces', body)).status === 200);
+}
+
+async function fetchArchive(cluster: TestCluster): Promise<ArchiveStatus> {
+  return (await call(getUrl(cluster), 'GET', '/api/v1/cluster')).body['archive'] as ArchiveStatus;
+}
+
+async function countSpans(url: string, traceId: string): Promise<number> {
+  const { status, body } = await call(url, 'GET', `/api/v1/traces/${traceId}`);
+  expect([200, 404], JSON.stringify(body)).toContain(status);
+  return JSON.stringify(body).match(/"spanId"/g)?.length ?? 0;
+}
+
+test('per-service retention rules apply to whole traces, although their spans arrive in separate exports', async () => {
+  const directory = directoryForTest('cell-rules');
+  const start = (name: string): Promise<TestCluster> =>
+    clusterForTest({
+      nodes: 1,
+      extendDeadlines: true,
+      settings: { ...createSettings(join(directory, name)), QUORATE_ARCHIVE_KEEP: 'payment=400d,*=30d' },
+    });
+  const [a, b] = await Promise.all([start('a'), start('b')]);
+  const url = await startGateway({ a: ['write', getUrl(a)], b: ['write', getUrl(b)] });
+  const traceIds = Array.from({ length: 12 }, createTraceId);
+  for (const stringValue of ['cart', 'payment'])
+    for (const traceId of traceIds) {
+      const { resourceSpans } = createExport([traceId]) as { readonly resourceSpans: readonly object[] };
+      const resource = { attributes: [{ key: 'service.name', value: { stringValue } }] };
+      await store(url, { resourceSpans: resourceSpans.map((one) => ({ ...one, resource })) });
+    }
+  await eventually(
+    'all spans in the archives',
+    async () => (await fetchArchive(a)).spans + (await fetchArchive(b)).spans >= 2 * traceIds.length,
+  );
+  expect(globSync('*/spans/*', { cwd: directory }).toSorted()).toEqual(['a/spans/keep=400d', 'b/spans/keep=400d']);
+  for (const cell of ['a', 'b'])
+    expect(await metric(url, `quorate_gateway_failover_spans_total{cell="${cell}"}`)).toBe(0);
+});
+
+test('a retired cell shrinks to one node, whose archive stays readable, provable, holdable and deletable', async () => {
+  const directory = directoryForTest('retired-cell');
+  const traceId = createTraceId();
+  for (const name of ['old', 'current']) fakeDuckDb(join(directory, `${name}-duckdb`), [traceId]);
+  const [old, current] = await Promise.all([
+    clusterForTest({ nodes: 3, extendDeadlines: true, settings: createSettings(join(directory, 'old')) }),
+    clusterForTest({ nodes: 1, extendDeadlines: true, settings: createSettings(join(directory, 'current')) }),
+  ]);
+  // The first file of a new cluster has no proofs if it begins before the members have agreed on their format level.
+  for (const cluster of [old, current])
+    await eventually('a file with proofs', async () => {
+      await store(getUrl(cluster), createExport([createTraceId()]));
+      return (await call(getUrl(cluster), 'GET', '/api/v1/cluster/checkpoint')).status === 200;
+    });
+  await store(getUrl(old), createExport([traceId], { 'user.id': 'ada' }));
+  const cells = { old: ['read', getUrl(old)], current: ['write', getUrl(current)] } as const;
+  let url = await startGateway(cells);
+  await store(url, createExport([traceId]));
+  await eventually(
+    'both spans in the archives',
+    async () => (await call(url, 'GET', `/api/v1/cluster/proofs/${traceId}`)).body['unproven'] === 0,
+  );
+
+  for (const id of ['n3', 'n2']) {
+    await changeMembers(old.client('n1'), 'DELETE', `${members}/${id}`);
+    await old.retire(id);
+  }
+  const { archivedTo, spans } = await fetchArchive(old);
+  const node = old.node('n1');
+  await node.stop();
+  const quorate = (...args: readonly string[]): Promise<Outcome> => run([...args, '--url', url]);
+  expect(await quorate('trace', 'prove', traceId)).toEqual({
+    code: 1,
+    stdout: '',
+    stderr: expect.stringContaining('cell old'),
+  });
+  expect(await quorate('checkpoint')).toEqual({
+    code: 1,
+    stdout: expect.stringMatching(/^quorate-checkpoint .*\n$/),
+    stderr: expect.stringContaining('cell old'),
+  });
+  await trimLog(node.data, archivedTo);
+  await node.start();
+
+  await eventually(
+    'the retired cell',
+    async () => (await call(url, 'GET', `/api/v1/traces/${traceId}`)).status === 200,
+  );
+  // Until its next health check, the first gateway may still try the removed members.
+  url = await startGateway(cells);
+  expect(await countSpans(url, traceId)).toBe(2);
+  expect((await call(url, 'GET', '/api/v1/traces?q=user.id%3Dada')).body).toMatchObject({ traces: [] });
+  expect((await call(url, 'GET', '/api/v1/traces?q=user.id%3Dada&archive=true')).body).toMatchObject({
+    traces: [{ traceId, spans: 2 }],
+  });
+
+  const [checkpoints, proof] = [join(directory, 'auditor.txt'), join(directory, 'trace.proof')];
+  const checkpoint = await quorate('checkpoint');
+  expect(checkpoint).toMatchObject({ code: 0, stderr: '' });
+  expect(checkpoint.stdout.match(/^quorate-checkpoint /gm)).toHaveLength(2);
+  writeFileSync(checkpoints, checkpoint.stdout);
+  writeFileSync(proof, (await quorate('trace', 'prove', traceId)).stdout);
+  const verified = await run(['proof', 'verify', proof, '--checkpoint', checkpoints]);
+  expect(verified).toMatchObject({ code: 0, stderr: '' });
+  expect(verified.stdout.match(/GET \/cart/g)?.length).toBeGreaterThanOrEqual(2);
+
+  const deletion = ['trace', 'delete', '--where', 'user.id=ada', '--confirm', '1'];
+  expect(await quorate('trace', 'hold', traceId, '--ticket', 'case 12')).toMatchObject({ code: 0 });
+  expect((await quorate('trace', 'holds')).stdout).toContain('old, current');
+  expect(await quorate(...deletion)).toMatchObject({ code: 1, stderr: expect.stringContaining('case 12') });
+  expect(await countSpans(url, traceId)).toBe(2);
+  expect(await quorate('trace', 'release', traceId)).toMatchObject({ code: 0 });
+  expect(await quorate(...deletion)).toMatchObject({ code: 0 });
+  expect(await countSpans(url, traceId)).toBe(0);
+  await eventually('a clean archive', async () => (await fetchArchive(old)).spans === spans - 1);
+});
+
+test.each([
+  ['0.6.0', 0],
+  ['0.5.0', 2],
+] as const)(
+  'a cell that runs %s is named, and neither a hold nor a deletion reports success',
+  async (release, spansLeft) => {
+    const { program, remove } = unpackRelease(release);
+    onTestFinished(remove);
+    const directory = directoryForTest('old-cell');
+    const [current, old] = await Promise.all([
+      clusterForTest({ nodes: 1, extendDeadlines: true, settings: createSettings(join(directory, 'current')) }),
+      clusterForTest({ nodes: 1, program, settings: { QUORATE_ARCHIVE: join(directory, 'old') } }),
+    ]);
+    for (const cluster of [old, current])
+      await eventually('an archive', async () => (await fetchArchive(cluster)).holdsBack);
+    const url = await startGateway({ current: ['write', getUrl(current)], old: ['write', getUrl(old)] });
+    const [split, whole] = [createTraceId(), createTraceId()];
+    await store(getUrl(current), createExport([split, whole]));
+    await store(getUrl(old), createExport([split], { 'user.id': 'ada' }));
+
+    expect(await run(['trace', 'hold', whole, '--ticket', 'case 12', '--url', url])).toMatchObject({
+      code: 1,
+      stderr: expect.stringMatching(/cell old: .*older version/),
+    });
+    const { code, stdout, stderr } = await run([
+      'trace',
+      'delete',
+      '--where',
+      'user.id=ada',
+      '--confirm',
+      '1',
+      '--url',
+      url,
+    ]);
+    expect([code, stdout + stderr]).toEqual([1, expect.stringMatching(/cell old.*older/)]);
+    expect(await countSpans(url, split)).toBe(spansLeft);
+  },
+);
+
+test('a flipped bit in the archive of one cell is reported by lookups and deletions through the gateway', async () => {
+  const directory = directoryForTest('corrupt-cell');
+  const [place, duckdb] = [join(directory, 'archive'), join(directory, 'duckdb')];
+  const [intact, { node: damaged, traceIds }] = await Promise.all([OneNode.start(), archivedNode({ place, duckdb })]);
+  onTestFinished(async () => void (await Promise.all([intact.stop(), damaged.stop()])));
+  const [traceId = ''] = traceIds;
+  fakeDuckDb(duckdb, traceIds);
+  const [name = ''] = globSync('spans/**/*.parquet', { cwd: place });
+  const bytes = readFileSync(join(place, name));
+  bytes.writeUInt8(bytes.readUInt8(100) ^ 1, 100);
+  writeFileSync(join(place, name), bytes);
+  await store(intact.url, createExport([traceId]));
+  const url = await startGateway({ a: ['write', intact.url], b: ['read', damaged.url] });
+
+  const { status, headers } = await fetch(`${url}/api/v1/traces/${traceId}`);
+  expect([status, headers.get('quorate-skipped-files')]).toEqual([200, `${name}; problem=corrupt`]);
+  expect((await call(url, 'POST', '/api/v1/deletions/found', { where: 'service:small' })).body).toMatchObject({
+    complete: false,
+    gaps: expect.arrayContaining([expect.objectContaining({ reason: 'archive-unreadable', cell: 'b', names: [name] })]),
+  });
+});
