@@ -133,16 +133,19 @@ function classifyEntry(entry: Uint8Array, path: Uint8Array): Verdict {
   const values = readValues(entry, valueTag);
   let verdict: Verdict = verdicts.ordinary;
   let innerPath = path;
+  // A set, so that repeating both the key and the value does not take quadratic time.
+  const tests = new Set<(value: string) => boolean>();
   for (const key of readValues(entry, keyTag)) {
     const fullName = path.length === 0 ? key : Buffer.concat([path, dot, key]);
     if (isGenAiName(key) || isGenAiName(fullName)) return verdicts.genAi;
     if (ambiguous.has(key)) verdict = verdicts.hasAmbiguousContent;
     const test = relevant.has(key) ? valueTests.get(decodeLatin1(key)) : undefined;
-    if (test !== undefined && values.some((value) => readValues(value, textTag).map(decodeLatin1).some(test)))
-      return verdicts.genAi;
+    if (test !== undefined) tests.add(test);
     // Truncated, because every entry of a map copies the path.
     innerPath = fullName.subarray(0, relevant.longest + 1);
   }
+  for (const test of tests)
+    if (values.some((value) => readValues(value, textTag).map(decodeLatin1).some(test))) return verdicts.genAi;
   for (const value of values) verdict = max(verdict, classifyValue(value, innerPath));
   return verdict;
 }

@@ -255,6 +255,13 @@ describe('any other span', () => {
   });
 });
 
+// In quadratic time, this would not finish.
+test('an attribute that repeats its key and its value many times is classified', () => {
+  const fields = [bytesField(1, 'span.type'), bytesField(2, text('web'))];
+  const repeated = messageField(9, Array.from({ length: 30_000 }, () => fields).flat());
+  expect(hasMarker({ span: [repeated, unknownText] })).toBe(true);
+});
+
 test('random GenAI spans remain valid, and redacting them again changes nothing', () => {
   fc.assert(
     fc.property(exportArbitrary, (traces) => {
