@@ -1,5 +1,5 @@
 /** The file of `--audit` while its disk is full. */
-import { mkdtempSync, readFileSync, rmSync, symlinkSync } from 'node:fs';
+import { mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
@@ -7,6 +7,7 @@ import { limits } from '../../src/limits.ts';
 import { silentLogger } from '../../src/logger.ts';
 import { AuditFile } from '../../src/platform/real/audit-file.ts';
 import { realClock as clock } from '../../src/platform/real/clock.ts';
+import { directoryForTest } from '../support/for-test.ts';
 import { eventually } from '../support/quorate-client.ts';
 
 test('audit file: a full disk is told, and later the file says how many lines are missing', async () => {
@@ -42,4 +43,14 @@ test('audit file: a file that cannot be written is named at the start', async ()
   await expect(AuditFile.open(path, { node: 'n1', clock, logger: silentLogger })).rejects.toThrow(
     `--audit: ${path} cannot be written (ENOENT)`,
   );
+});
+
+test.each(['{"line":0}\n', '{"li'])('audit file: the first record after %j has a line of its own', async (before) => {
+  const path = join(directoryForTest('audit'), 'audit.log');
+  writeFileSync(path, before);
+  const file = await AuditFile.open(path, { node: 'n1', clock, logger: silentLogger });
+  file.info({ line: 1 });
+  await file.close();
+  const [old, added = '', ...rest] = readFileSync(path, 'utf8').split('\n');
+  expect([old, JSON.parse(added), rest]).toEqual([before.trim(), expect.objectContaining({ line: 1 }), ['']]);
 });

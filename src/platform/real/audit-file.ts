@@ -3,7 +3,7 @@
  * at any time, and no signal is needed. While the file cannot be written, lines wait in memory; when there are too many, the
  * file later says how many are missing. No request waits for it.
  */
-import { open } from 'node:fs/promises';
+import { open, stat } from 'node:fs/promises';
 import { errorOf } from '../../errors.ts';
 import { limits } from '../../limits.ts';
 import type { Logger } from '../../logger.ts';
@@ -49,6 +49,8 @@ export class AuditFile implements Pick<Logger, 'info'> {
     await file.#append(new Uint8Array(0)).catch((error: unknown) => {
       throw new Error(`--audit: ${path} cannot be written (${codeOf(error)}). Correct that, or choose another file.`);
     });
+    // A crash can cut the last line short. Without a line break, the next record would be unreadable too.
+    if (await endsInsideLine(path).catch(() => false)) file.#enqueue(Buffer.from('\n'));
     return file;
   }
 
@@ -96,7 +98,10 @@ export class AuditFile implements Pick<Logger, 'info'> {
 
   #add(fields: object): void {
     const { clock, node } = this.#options;
-    const line = Buffer.from(`${JSON.stringify({ time: new Date(clock.nowMs()).toISOString(), node, ...fields })}\n`);
+    this.#enqueue(Buffer.from(`${JSON.stringify({ time: new Date(clock.nowMs()).toISOString(), node, ...fields })}\n`));
+  }
+
+  #enqueue(line: Buffer): void {
     this.#waiting.push(line);
     this.#waitingBytes += line.length;
   }
@@ -139,6 +144,19 @@ export class AuditFile implements Pick<Logger, 'info'> {
     } finally {
       await file.close();
     }
+  }
+}
+
+/** Returns false for pipes and devices, which must not be read. */
+async function endsInsideLine(path: string): Promise<boolean> {
+  const stats = await stat(path);
+  if (!stats.isFile() || stats.size === 0) return false;
+  const file = await open(path, 'r');
+  try {
+    const { buffer } = await file.read(Buffer.alloc(1), 0, 1, stats.size - 1);
+    return buffer.toString() !== '\n';
+  } finally {
+    await file.close();
   }
 }
 
