@@ -1,0 +1,114 @@
+/**
+ * `kill -9` at random moments while a node trims, archives, removes deleted traces, flushes its index and catches up. After each kill,
+ * `verify --data` must pass and the node must start without reporting damage. test/offline/crash-points.test.ts covers every point of
+ * these jobs on a simulated disk; this test adds real LevelDB files and the archive.
+ */
+import { rmSync } from 'node:fs';
+import { join } from 'node:path';
+import { setTimeout as delay } from 'node:timers/promises';
+import { expect, test } from 'vitest';
+import type { LocalNode } from '../../cluster/local-node.ts';
+import { run } from '../cli/run-quorate.ts';
+import type { TestCluster } from '../support/cluster.ts';
+import { clusterForTest, directoryForTest } from '../support/for-test.ts';
+import { smallExport } from '../support/otlp-workload.ts';
+import { eventually } from '../support/quorate-client.ts';
+import { SeededRandom } from '../support/seeded-random.ts';
+import { hangTimeoutMs } from '../support/timeouts.ts';
+
+const rounds = 6;
+const exportsMax = 20_000;
+const patience = { timeoutMs: hangTimeoutMs };
+const damagePattern = /damaged|corrupt|cannot be opened|empty --data/;
+
+/** Exports and deletes traces through random nodes. Requests may fail, because nodes are killed meanwhile. */
+class Workload {
+  readonly counts = { stored: 0, deleted: 0 };
+  readonly #running: Promise<void>;
+  #isStopped = false;
+
+  constructor(cluster: TestCluster, random: SeededRandom) {
+    this.#running = this.#run(cluster, random);
+  }
+
+  async #run(cluster: TestCluster, random: SeededRandom): Promise<void> {
+    const traceIds: string[] = [];
+    for (let sent = 1; sent <= exportsMax && !this.#isStopped; sent += 1) {
+      const client = random.pick(cluster.clients);
+      const { body, traceId } = smallExport(random, { spans: 2, noiseBytes: 16_000 });
+      if ((await client.export(body)).outcome === 'ok') this.counts.stored = traceIds.push(traceId);
+      if (sent % 20 === 0 && traceIds.length > 0) {
+        // Some of these are still in the log, and others only in the archive.
+        const order = { traceId: random.pick(traceIds.slice(-200)) };
+        const response = await client.admin('POST', '/api/v1/deletions', order).catch(() => null);
+        if (response !== null && response.status < 300) this.counts.deleted += 1;
+      }
+      await delay(20);
+    }
+  }
+
+  async stop(): Promise<void> {
+    this.#isStopped = true;
+    await this.#running;
+  }
+}
+
+async function killAndVerify(node: LocalNode): Promise<void> {
+  await node.kill('SIGKILL');
+  const { code, stdout, stderr } = await run(['verify', '--data', node.data]);
+  expect(code, stdout + stderr).toBe(0);
+}
+
+test.each([
+  { mode: 'cp', seed: 1 },
+  { mode: 'ap', seed: 2 },
+])('in mode $mode, verify passes and the node starts after every kill (seed $seed)', async ({ mode, seed }) => {
+  const random = new SeededRandom(seed);
+  const directory = directoryForTest('crash-verify');
+  const cluster = await clusterForTest({
+    settings: (id) => ({
+      ...{ QUORATE_MODE: mode, QUORATE_RETENTION_BYTES: '4MB', QUORATE_AUDIT: join(directory, `${id}.audit`) },
+      ...{ QUORATE_ARCHIVE: join(directory, 'archive'), QUORATE_ARCHIVE_EVERY: '3s' },
+    }),
+  });
+  const damageReports: string[] = [];
+  const spawn = (node: LocalNode): void => {
+    node.spawn();
+    for (const stream of [node.process?.stdout, node.process?.stderr])
+      stream?.on('data', (bytes: Buffer) => {
+        damageReports.push(
+          ...String(bytes)
+            .split('\n')
+            .filter((line) => damagePattern.test(line)),
+        );
+      });
+  };
+  const workload = new Workload(cluster, new SeededRandom(seed + 100));
+  try {
+    for (let round = 0; round < rounds; round += 1) {
+      const goal = workload.counts.stored + random.between(20, 80);
+      await eventually('more acknowledged exports', async () => workload.counts.stored >= goal, patience);
+      // Only the leader archives. One of the victims also crashes often enough to check its tables at the start.
+      const node = cluster.node(round % 2 === 0 ? (await cluster.leader()).id : 'n1');
+      await delay(random.below(1_000));
+      await killAndVerify(node);
+      if (round % 3 === 1) rmSync(join(node.data, 'index'), { recursive: true, force: true });
+      // The second kill falls into the recovery of LevelDB, the rebuild of the index, or the catch-up.
+      spawn(node);
+      await (random.below(2) === 0 ? node.waitUntilReady() : delay(random.between(500, 3_000)));
+      await killAndVerify(node);
+      spawn(node);
+      await node.waitUntilReady();
+    }
+    const isTrimmed = async (): Promise<boolean> =>
+      ((await cluster.client('n1').cluster())?.retention.trimmedTo ?? 0) > 0;
+    await eventually('a trim, which waits for the archive', isTrimmed, patience);
+  } finally {
+    await workload.stop();
+  }
+  expect(damageReports).toEqual([]);
+  expect(workload.counts.deleted).toBeGreaterThan(0);
+  // The comparison covers the archive, and can be inconclusive while a trim or a deletion spreads.
+  const verifyCluster = async (): Promise<unknown> => run(['verify', '--url', cluster.client('n1').url]);
+  await expect.poll(verifyCluster, { timeout: hangTimeoutMs }).toMatchObject({ code: 0 });
+});
