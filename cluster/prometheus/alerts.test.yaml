@@ -121,9 +121,9 @@ tests:
       - { series: 'quorate_archive_faulty_files{job="quorate", instance="n1"}', values: '0x4 2x4 0x4' }
       - { series: 'quorate_archive_faulty_files{job="quorate", instance="n2"}', values: '0x14' }
     promql_expr_test:
-      - { expr: 'ALERTS{alertstate="firing"}', eval_time: 4m }
+      - { expr: 'ALERTS{alertstate="firing"}', eval_time: 5m }
       - expr: ALERTS{alertstate="firing"}
-        eval_time: 5m
+        eval_time: 6m
         exp_samples:
           - labels: ALERTS{alertname="QuorateArchiveFileFaulty", alertstate="firing", severity="warning", job="quorate", instance="n1"}
             value: 1

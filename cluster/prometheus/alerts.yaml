@@ -70,6 +70,7 @@ groups:
 
       - alert: QuorateArchiveFileFaulty
         expr: quorate_archive_faulty_files > 0
+        for: 1m
         labels: { severity: warning }
         annotations:
           summary: '{{ $labels.instance }} has found {{ $value }} archive files that fail verification'

@@ -5,6 +5,7 @@
 import { QuorateError } from '../errors.ts';
 import type { ArchivedFile } from '../store/log/archive-record.ts';
 import { type ArchiveListener, type FileFault, skippedFilesOf } from '../archive-faults.ts';
+import { spansKey } from './file-name.ts';
 
 /** A file that may have spans of a trace, and its row groups that may. */
 export interface TracePlace {
@@ -90,4 +91,20 @@ export interface ReadableArchive {
   /** All files that there are, the oldest first. Rejects while this node does not know them. */
   readonly files: () => Promise<readonly ArchivedFile[]>;
   readonly reader: ArchiveReader;
+}
+
+/**
+ * Rejects with `unavailable` if one of the `skipped` files was in `before`, but has since expired or been rewritten. Such
+ * a file is rightly gone, and the read must start again with the current files.
+ */
+export async function requireStillArchived(
+  archive: ReadableArchive,
+  before: readonly ArchivedFile[],
+  skipped: readonly FileFault[],
+): Promise<void> {
+  if (skipped.length === 0) return;
+  const keysOf = (files: readonly ArchivedFile[]): Set<string> => new Set(files.map(({ name }) => spansKey(name)));
+  const gone = keysOf(before).difference(keysOf(await archive.files()));
+  if (skipped.some(({ name }) => gone.has(name)))
+    throw new QuorateError('unavailable', 'an archive file expired or was rewritten while it was read: retry');
 }

@@ -67,7 +67,9 @@ export const proofVerify = command({
 function describeGuarantee(proven: readonly ProvenPart[], checkpoints: readonly CheckpointAt[]): string {
   const distinct = countDistinctSpans(proven);
   const listed = proven.flatMap(({ scopes }) => scopes.flatMap(({ spans }) => spans)).length;
-  const absent = new Set(checkpoints.map(({ epoch }) => epoch)).difference(new Set(proven.map(({ epoch }) => epoch)));
+  const absent = new Set(checkpoints.map(({ epoch }) => epoch)).difference(
+    new Set(proven.flatMap(({ epoch, checkpointEpochs }) => [epoch, ...checkpointEpochs])),
+  );
   return [
     `This proves that the archive held exactly these bytes for ${counted(distinct, 'span')} of this trace when the checkpoints above were made, and that no span was left out of the files above.`,
     ...(listed > distinct ? ['A span that was stored in several files is counted and shown once.'] : []),

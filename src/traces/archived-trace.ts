@@ -6,7 +6,12 @@
  * If the archive does not answer, the client gets what the log has, and learns that a part is missing. It never learns that there is no
  * such trace. The same holds for a file with a fault, which is skipped and named.
  */
-import { type ReadableArchive, type TracePlace, UnknownFilesError } from '../archive/archive-reader.ts';
+import {
+  type ReadableArchive,
+  requireStillArchived,
+  type TracePlace,
+  UnknownFilesError,
+} from '../archive/archive-reader.ts';
 import { ArchiveFileError, type FileFault, maskHeldTrace, skippedFilesOf, uniqueFaults } from '../archive-faults.ts';
 import { spansKey } from '../archive/file-name.ts';
 import { errorOf, QuorateError } from '../errors.ts';
@@ -78,6 +83,7 @@ export async function withArchive<Page extends TracePage>(
       return { ...page, expired, ...describeGaps(page.trace, { found, skipped: [], services }) };
     unknown = null;
     const read = await inTime(readPage(lookup, places, { archive, clock, executor }), clock);
+    await requireStillArchived(archive, files, read.skipped);
     const slices = [...read.slices, ...(read.next === null ? [page.trace ?? []].flat() : [])];
     const bytes = slices.reduce((sum, { length }) => sum + length, 0);
     if (bytes > limits.largeLookupBytes) {

@@ -4,7 +4,7 @@
  * A page covers the log up to the entry that was applied when the first page began. All nodes have the same entries up to
  * there, so any node can answer the next page, and nothing is kept for a client.
  */
-import type { ReadableArchive } from '../archive/archive-reader.ts';
+import { type ReadableArchive, requireStillArchived } from '../archive/archive-reader.ts';
 import { type FileFault, maskHeldTrace, uniqueFaults } from '../archive-faults.ts';
 import { QuorateError } from '../errors.ts';
 import type { RaftNode } from '../group/raft-node.ts';
@@ -298,6 +298,7 @@ export class Searches {
       const isDeleted = (traceId: string): boolean => parts.shown.for(Buffer.from(traceId, 'hex')) === null;
       const { next, ...end } = yield* marking(results, findings.archived, isDeleted);
       const skipped = [...findings.skipped.values()];
+      if (this.#archived.archive !== null) await requireStillArchived(this.#archived.archive, files, skipped);
       const skippedFiles = this.#services === null ? skipped : uniqueFaults(skipped.map(maskHeldTrace));
       const hasTrimmed = raftLog.above > emptyLog.index && this.#oldestMs(files) * nsPerMs > Number(time.fromNs);
       return {

@@ -104,6 +104,8 @@ test('no API serves a trace from the corrupt file, or a part of a trace as if it
   }
   for (const path of ['/jaeger/api/v3/traces', '/zipkin/api/v2/trace'])
     expect([path, (await get(`${path}/${split}`)).status]).toEqual([path, 503]);
+  for (const path of ['/jaeger/api/traces', '/tempo/api/v2/traces'])
+    expect([path, await (await get(`${path}/${split}`)).text()]).toEqual([path, containing(first)]);
   expect(Object.fromEntries((await get(`/api/v1/traces/${split}`)).headers)).toMatchObject({
     'quorate-partial': 'archive',
     'quorate-skipped-files': `${first}; problem=corrupt`,

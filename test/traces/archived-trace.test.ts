@@ -237,3 +237,10 @@ test('a client that may read only some services does not learn which trace is he
     details: { skippedFiles: masked },
   });
 });
+
+test('a file that is rewritten during a lookup is not reported as faulty', async () => {
+  archive.corrupt.add('10');
+  const lists = [archive.all, archive.all.filter(({ name }) => name !== '10')];
+  Object.assign(archive, { files: async () => lists.shift() });
+  await expect(lookUp({ trace: null })).rejects.toMatchObject({ code: 'unavailable', details: {} });
+});

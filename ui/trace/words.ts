@@ -79,11 +79,12 @@ export function wholeSentence(trace: Trace, source: Source, isWhole: boolean, zo
   const hasExpired = source.hasExpired || lacksArchive;
   const { missingParents } = trace;
   const time = timeText(askedMs, zone, { fraction: false });
-  const isGood = isLinearizable && !hasExpired && unsettled === '' && missingParents === 0;
+  const isGood = isLinearizable && !hasExpired && !lacksArchive && unsettled === '' && missingParents === 0;
   const parts: string[] = [];
   if (!isLinearizable) parts.push(`What ${node} had at ${time}. Other nodes may have more.`);
-  else if (!hasExpired) parts.push(`${isGood ? 'Complete: all' : 'All'} spans that arrived before ${time} are here.`);
-  if (lacksArchive) parts.push('Older parts are in the archive, which does not answer: try again later.');
+  else if (!hasExpired && !lacksArchive)
+    parts.push(`${isGood ? 'Complete: all' : 'All'} spans that arrived before ${time} are here.`);
+  if (lacksArchive) parts.push('Older parts are in the archive, which cannot be read now.');
   else if (hasExpired) parts.push('Older parts have expired.');
   if (unsettled !== '') parts.push(`${unsettled} may have spans that the others still lack.`);
   if (missingParents > 0) {

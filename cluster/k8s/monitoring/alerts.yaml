@@ -72,6 +72,21 @@ spec:
             summary: The archive is {{ $value | humanizeDuration }} behind
             description: Nothing expires until it has caught up, so the disks fill. `quorate archive` says why, and when they will be full.
 
+        - alert: QuorateArchiveFileFaulty
+          expr: quorate_archive_faulty_files > 0
+          for: 1m
+          labels: { severity: warning }
+          annotations:
+            summary: '{{ $labels.instance }} has found {{ $value }} archive files that fail verification'
+            description: Their traces cannot be read or deleted. `quorate archive` names the files. Restore them from a copy or from cold storage.
+
+        - alert: QuorateArchiveVersionsRemain
+          expr: quorate_archive_versions_remain == 1 and quorate_is_leader == 1
+          labels: { severity: warning }
+          annotations:
+            summary: Expired archive files may remain in the bucket as old versions
+            description: '`quorate archive` explains why. Allow s3:ListBucketVersions and s3:DeleteObjectVersion.'
+
         - alert: QuorateDiskSlow
           expr: histogram_quantile(0.99, rate(quorate_log_sync_duration_seconds_bucket[5m])) > 0.5
           for: 10m

@@ -38,7 +38,7 @@ export async function archiveRoutes(
   server.post(
     '/api/v1/cluster/archive/accept',
     { config: { role: 'admin' }, bodyLimit: limits.adminBodyBytesMax },
-    async (request) => {
+    async (request, _reply) => {
       const { name, ticket, sha256 } = parseAcceptance(request.body);
       const inspection = await archive.integrity.inspect(name);
       const { file, faults, stored } = inspection;
@@ -49,6 +49,11 @@ export async function archiveRoutes(
         throw new QuorateError('conflict', 'the file matches the log, so there is nothing to accept');
       if (sha256 !== outcome.sha256)
         throw new QuorateError('conflict', 'the file has changed since it was inspected: inspect it again');
+      if (archive.status?.awaitsTakeOver === true)
+        throw new QuorateError(
+          'conflict',
+          'this cluster does not own its archive yet: run `quorate archive take-over` first',
+        );
       const by = request.principal.name.slice(0, limits.ticketCharactersMax);
       request.outcome = { ...outcome, result: 'unconfirmed' };
       const replacedBy = await archive.integrity.acceptance.accept({ file, sha256, ticket, by });

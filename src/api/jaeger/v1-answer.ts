@@ -1,6 +1,6 @@
 /** The bodies of Jaeger's first HTTP API. Traces are written as they are read: an answer can have a thousand. */
 import type { JsonWork } from '../json/json-work.ts';
-import { archiveSilent, type NamedTrace } from '../query/whole-trace.ts';
+import { describeArchiveGap, type NamedTrace } from '../query/whole-trace.ts';
 import { shortTraceId, V1Trace } from './v1-trace.ts';
 
 export interface V1Error {
@@ -43,7 +43,7 @@ export async function* writingTraces(
     last = new V1Trace(traceId, { isRaw, isPretty, isOnePage: trace.isLastPage });
     yield before + last.head;
     for await (const page of trace.pages()) yield* json.write(last.writing(page));
-    if (trace.lacksArchive) last.warnings.push(archiveSilent);
+    if (trace.lacksArchive) last.warnings.push(describeArchiveGap(trace.skippedFiles));
     else if (trace.hasExpired) last.warnings.push('a part of this trace has expired');
   }
   if (last !== null && warning !== null) last.warnings.push(warning);

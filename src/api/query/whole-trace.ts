@@ -3,7 +3,11 @@ import { ArchiveFileError, describeFaults, type FileFault } from '../../archive-
 import type { Consistency, Freshness } from '../../traces/consistency.ts';
 import type { TraceRead, TraceReads } from '../../traces/trace-store.ts';
 
-export const archiveSilent = 'The archive does not answer, and may have more of this trace.';
+/** Explains `lacksArchive` to a user. */
+export const describeArchiveGap = (skippedFiles: readonly FileFault[]): string =>
+  skippedFiles.length === 0
+    ? 'The archive does not answer, and may have more of this trace.'
+    : `A part of this trace may be missing: ${describeFaults(skippedFiles)}.`;
 
 export class WholeTrace {
   readonly #reads: Pick<TraceReads, 'read'>;
@@ -13,7 +17,7 @@ export class WholeTrace {
   hasExpired: boolean;
   /** The archive may have more of it, but did not answer. */
   readonly lacksArchive: boolean;
-  readonly #skippedFiles: readonly FileFault[];
+  readonly skippedFiles: readonly FileFault[];
 
   private constructor(reads: Pick<TraceReads, 'read'>, traceId: Uint8Array, first: TraceRead) {
     this.#reads = reads;
@@ -21,7 +25,7 @@ export class WholeTrace {
     this.#page = first;
     this.hasExpired = first.expired;
     this.lacksArchive = first.lacksArchive === true;
-    this.#skippedFiles = first.skippedFiles ?? [];
+    this.skippedFiles = first.skippedFiles ?? [];
   }
 
   /** Reads the first page. null: no span of the trace is stored. Rejects like `TraceStore.read`. */
@@ -42,9 +46,9 @@ export class WholeTrace {
     asked: Consistency | null,
   ): Promise<WholeTrace | null> {
     const trace = await WholeTrace.open(reads, traceId, asked);
-    if (trace === null || trace.#skippedFiles.length === 0) return trace;
+    if (trace === null || trace.skippedFiles.length === 0) return trace;
     trace.release();
-    throw new ArchiveFileError(trace.#skippedFiles, 'a part of this trace may be missing: ');
+    throw new ArchiveFileError(trace.skippedFiles, 'a part of this trace may be missing: ');
   }
 
   /** The page that comes next is the last one. */
@@ -54,9 +58,7 @@ export class WholeTrace {
 
   /** A sentence that says what is missing; null: nothing is. */
   get missing(): string | null {
-    if (this.#skippedFiles.length > 0)
-      return `A part of this trace may be missing: ${describeFaults(this.#skippedFiles)}.`;
-    if (this.lacksArchive) return archiveSilent;
+    if (this.lacksArchive) return describeArchiveGap(this.skippedFiles);
     return this.hasExpired ? 'A part of this trace has expired.' : null;
   }
 

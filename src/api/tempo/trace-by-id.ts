@@ -12,7 +12,7 @@ import type { ApiOptions, Queried } from '../api-options.ts';
 import { sendText, whenGone } from '../long-answer.ts';
 import { freshnessHeaders } from '../query/freshness.ts';
 import { type Asked, parseTraceId } from '../query/parameters.ts';
-import { archiveSilent } from '../query/whole-trace.ts';
+import { describeArchiveGap } from '../query/whole-trace.ts';
 import { askedTimeIn } from './parameters.ts';
 
 /** `partial` status of Tempo's TraceByIDResponse. */
@@ -63,14 +63,14 @@ async function wholeTrace(
   const pages: Uint8Array[] = [];
   let bytes = 0;
   let hasExpired = false;
-  let lacksArchive = false;
+  let archiveGap: string | null = null;
   let after: PageEnd | null = null;
   for (;;) {
     const page = await reads.read(traceId, null, { after });
     if (page.trace !== null) pages.push(page.trace);
     bytes += page.trace?.length ?? 0;
     hasExpired ||= page.expired;
-    lacksArchive ||= page.lacksArchive === true;
+    if (page.lacksArchive === true) archiveGap = describeArchiveGap(page.skippedFiles ?? []);
     after = page.next;
     if (after !== null && bytes < limits.tempoTraceBytesMax) {
       page.release();
@@ -82,8 +82,8 @@ async function wholeTrace(
             word: 'page',
             sentence: 'This trace is too large for Grafana: only its first spans are shown. Quorate shows all of it.',
           }
-        : lacksArchive
-          ? { word: 'archive', sentence: archiveSilent }
+        : archiveGap !== null
+          ? { word: 'archive', sentence: archiveGap }
           : hasExpired
             ? { word: 'expired', sentence: 'A part of this trace has expired.' }
             : null;

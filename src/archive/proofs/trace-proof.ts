@@ -78,6 +78,8 @@ export function decodeProof(file: string): TraceProof {
 export interface ProvenPart {
   /** Of the cluster that archived them. */
   readonly epoch: string;
+  /** Of all clusters whose checkpoints cover them. */
+  readonly checkpointEpochs: readonly string[];
   readonly scopes: TraceProof['parts'][number]['scopes'];
   readonly checkpoint: CheckpointAt | null;
   /** When its spans were stored: the first and the last entry of the file. */
@@ -113,16 +115,14 @@ export function verifyProof(
     if (new Set(spans.map((span) => span.toString('hex'))).size < spans.length || trees.has(found.tree.root))
       throw new Error('it lists a span more than once');
     trees.add(found.tree.root);
-    const own = checkpoints.filter(({ epoch }) => epoch === record.epoch);
-    for (const { entries, hash: expected, line } of own) {
-      const known = hashes[entries - before.entries];
-      if (known !== undefined && known.toString('hex') !== expected)
+    const hashAt = (entries: number): string | undefined => hashes[entries - before.entries]?.toString('hex');
+    for (const { epoch, entries, hash: expected, line } of checkpoints)
+      if (epoch === record.epoch && (hashAt(entries) ?? expected) !== expected)
         throw new Error(`the archive was another one at the checkpoint in line ${line}`);
-    }
-    const names = own.filter(
-      ({ entries }) => entries > before.entries + entry && entries <= before.entries + chain.length,
-    );
+    // Of any cluster, because one that was restored or recovered continues the chain under a new epoch.
+    const names = checkpoints.filter((one) => one.entries > before.entries + entry && hashAt(one.entries) === one.hash);
     const [checkpoint = null] = names.toSorted((a, b) => a.entries - b.entries || a.timeMs - b.timeMs);
-    return { epoch: record.epoch, scopes, checkpoint, firstMs: found.firstMs, lastMs: found.lastMs };
+    const checkpointEpochs = [...new Set(names.map(({ epoch }) => epoch))];
+    return { epoch: record.epoch, checkpointEpochs, scopes, checkpoint, firstMs: found.firstMs, lastMs: found.lastMs };
   });
 }

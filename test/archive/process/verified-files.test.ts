@@ -10,8 +10,9 @@ import type { BucketPlace } from '../../../src/archive/process/bucket-place.ts';
 import { cleanFile } from '../../../src/archive/process/clean-file.ts';
 import { DirectoryPlace } from '../../../src/archive/process/directory-place.ts';
 import { FileReader } from '../../../src/archive/process/file-reader.ts';
+import { writeFile, type WrittenFile } from '../../../src/archive/process/file-writer.ts';
 import { copyTraces } from '../../../src/archive/process/held-copies.ts';
-import { writeFiles } from '../../../src/archive/process/range-writer.ts';
+import { storeFile, writeFiles } from '../../../src/archive/process/range-writer.ts';
 import { type RecordedObject, VerifiedFiles } from '../../../src/archive/process/verified-files.ts';
 import { fullSha256 } from '../../../src/platform/digest.ts';
 import { realCodec } from '../../../src/platform/real/codec.ts';
@@ -22,7 +23,7 @@ import { fakeDuckDb } from '../../support/archived-node.ts';
 import { directoryForTest } from '../../support/for-test.ts';
 import { type SmallExport, smallExport } from '../../support/otlp-workload.ts';
 import { SeededRandom } from '../../support/seeded-random.ts';
-import { blockOf, streamOf } from './made-blocks.ts';
+import { blockOf, spansOf, streamOf } from './made-blocks.ts';
 import { errorResponse, MockBucket } from './mock-bucket.ts';
 
 const scratch = directoryForTest('verified-files', afterAll);
@@ -152,6 +153,20 @@ describe.each(damages)('a filter that $name', ({ problem, apply }) => {
     if (problem === 'cold' || problem === 'unreadable') expect(cleaned).toMatchObject(fault);
     else expect(cleaned).toMatchObject([{ spans: 3 }]);
   });
+});
+
+test('a filter that is derived from a file has the same row groups as the stored one', async () => {
+  const path = await place.draft();
+  const blocks = [first, second, third, first].map(({ body }, counter) => blockOf(body, counter));
+  const written = (await writeFile(path, spansOf(blocks), { groupSpans: 3 })) as WrittenFile;
+  const grouped = await storeFile(place, { ...file, name: 'grouped' }, { path, written });
+  const tracesIn = async (): Promise<(readonly [unknown, number])[]> => [
+    ...new FilterReader(await readerOf(open()).filter(grouped), 'the filter').traces(),
+  ];
+  const original = await tracesIn();
+  expect(original.at(-1)?.[1]).toBeGreaterThan(1);
+  bucket.put(filterKey(grouped.name), null);
+  expect(await tracesIn()).toEqual(original);
 });
 
 test('an outage fails the whole operation, and blames no file', async () => {

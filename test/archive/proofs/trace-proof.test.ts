@@ -9,7 +9,13 @@ import { FileReader } from '../../../src/archive/process/file-reader.ts';
 import { placeAt } from '../../../src/archive/process/open-place.ts';
 import { writeFiles } from '../../../src/archive/process/range-writer.ts';
 import { VerifiedFiles } from '../../../src/archive/process/verified-files.ts';
-import { chainBegin, chainHash, checkpointLine, checkpointsIn } from '../../../src/archive/proofs/checkpoint.ts';
+import {
+  chainBegin,
+  chainHash,
+  type CheckpointAt,
+  checkpointLine,
+  checkpointsIn,
+} from '../../../src/archive/proofs/checkpoint.ts';
 import { makeProof } from '../../../src/archive/proofs/make-proof.ts';
 import { countDistinctSpans, decodeProofs, verifyProofs } from '../../../src/archive/proofs/proof-set.ts';
 import { decodeProof, encodeProof, type TraceProof, verifyProof } from '../../../src/archive/proofs/trace-proof.ts';
@@ -212,4 +218,11 @@ test('a file whose traces are unknown is named, and does not prevent the proof',
   };
   const made = await makeProof(idOf(2), { files: all, payloads, reader: { ...reader, placesOf } });
   expect(made).toMatchObject({ proof: await prove(2), skippedFiles: faults });
+});
+
+test('a checkpoint of a cluster that continues the chain proves the files that it inherited', async () => {
+  const [own] = checkpointsIn(checkpointAfter(4)) as [CheckpointAt];
+  const successor = { ...own, epoch: '11111111' };
+  expect(provenSince(await prove(2), checkpointLine(successor))).toEqual([4]);
+  expect(provenSince(await prove(2), checkpointLine({ ...successor, hash: '0'.repeat(64) }))).toEqual([undefined]);
 });
