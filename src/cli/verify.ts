@@ -121,7 +121,9 @@ async function checkContents(
   return { findings, verified };
 }
 
-function deletedText({ deletedTraces, uncleanBlocks }: VerifiedDirectory): string {
+function deletedText({ deletedTraces, uncleanBlocks, lacksDeletions }: VerifiedDirectory): string {
+  if (lacksDeletions)
+    return '\nThe list of deleted traces is incomplete, so blocks may still hold such traces. The node fetches it from the other nodes when it runs.';
   if (deletedTraces === 0) return '';
   const traces = `${deletedTraces} deleted ${deletedTraces === 1 ? 'trace' : 'traces'}`;
   return uncleanBlocks === 0

@@ -118,7 +118,9 @@ export function verifyProof(
     const hashAt = (entries: number): string | undefined => hashes[entries - before.entries]?.toString('hex');
     for (const { epoch, entries, hash: expected, line } of checkpoints)
       if (epoch === record.epoch && (hashAt(entries) ?? expected) !== expected)
-        throw new Error(`the archive was another one at the checkpoint in line ${line}`);
+        throw new Error(
+          `the archive was another one at the checkpoint in line ${line}, either because it was altered or because the cluster was restored to an earlier state`,
+        );
     // Of any cluster, because one that was restored or recovered continues the chain under a new epoch.
     const names = checkpoints.filter((one) => one.entries > before.entries + entry && hashAt(one.entries) === one.hash);
     const [checkpoint = null] = names.toSorted((a, b) => a.entries - b.entries || a.timeMs - b.timeMs);
