@@ -52,7 +52,7 @@ export interface ApiOptions extends ServerOptions {
   readonly cluster: ClusterAdmin;
   readonly archive: Pick<
     Archive,
-    'status' | 'change' | 'cleaned' | 'holds' | 'integrity' | 'newest' | 'proofs' | 'succession' | 'whole'
+    'status' | 'change' | 'cleaned' | 'files' | 'holds' | 'integrity' | 'newest' | 'proofs' | 'succession' | 'whole'
   >;
   readonly deletions: Pick<Deletions, 'all' | 'erase' | 'nodesOf' | 'nodesBehind' | 'prepareSearch'>;
   /** The redaction flags of this node; null if it has none. */

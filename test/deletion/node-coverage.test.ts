@@ -24,7 +24,7 @@ async function startCluster(mode: Mode): Promise<Stage> {
 }
 
 const deletingOn = ({ opened: store }: ClusterNode): Deleting =>
-  nodeDeleting({ store, archive: store.archive, deletions: store.deletions, redaction: null });
+  nodeDeleting({ store, archive: store.archive, cluster: store.cluster, deletions: store.deletions, redaction: null });
 
 /** Searches for the span of trace 1. */
 function find({ cluster }: Stage, node: ClusterNode): Promise<DeletableTraces> {

@@ -2,6 +2,7 @@
  * How a node deletes traces: it finds them in its log and in the archive, and the log hides them from all. Whatever either step could
  * not reach is reported as a gap (docs/deletion.md).
  */
+import type { FileFault } from '../../archive-faults.ts';
 import { bug, QuorateError } from '../../errors.ts';
 import type { Deletion, DeletionGap } from '../../http-answers.ts';
 import { limits } from '../../limits.ts';
@@ -20,9 +21,9 @@ import {
 } from './location-gaps.ts';
 import { SearchPlan } from './search-plan.ts';
 
-type Options = Pick<ApiOptions, 'archive' | 'deletions' | 'redaction' | 'store'>;
+type Options = Pick<ApiOptions, 'archive' | 'cluster' | 'deletions' | 'redaction' | 'store'>;
 
-export function nodeDeleting({ archive, store, deletions, redaction }: Options): Deleting {
+export function nodeDeleting({ archive, cluster, store, deletions, redaction }: Options): Deleting {
   const all = (): Deletion[] =>
     deletions.all
       .map(({ index, ...deletion }) => ({
@@ -31,6 +32,12 @@ export function nodeDeleting({ archive, store, deletions, redaction }: Options):
         archive: archive.cleaned(index),
       }))
       .toReversed();
+  /** A search reads only the files whose entries have expired, but the others have to be rewritten, too. */
+  const listUnsearchedFaults = (): readonly FileFault[] => {
+    const { trimmedTo } = cluster.status.retention;
+    const unsearched = archive.files.filter(({ first }) => first > trimmedTo);
+    return archive.integrity.faults.filter((fault) => unsearched.some(({ name }) => fault.name.includes(`/${name}.`)));
+  };
   return {
     async *find({ query, time }, _client, signal) {
       const { searches } = store.readsFor(null);
@@ -70,6 +77,7 @@ export function nodeDeleting({ archive, store, deletions, redaction }: Options):
       const gaps = [
         ...findNodeGaps(found.nodes, deletions.nodesBehind(index)),
         ...findArchiveGaps(archive.status),
+        ...findFileGaps(listUnsearchedFaults()),
         backupsGap,
       ];
       return { ...found, gaps };

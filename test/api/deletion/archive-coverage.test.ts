@@ -6,7 +6,9 @@ import { findArchiveGaps } from '../../../src/api/deletion/location-gaps.ts';
 import type { DeletionResult } from '../../../src/http-answers.ts';
 import { decodeDeletions } from '../../../src/store/log/deletion-list.ts';
 import { archivedNode, fakeDuckDb } from '../../support/archived-node.ts';
+import { deepTest, sampleCases } from '../../support/depth.ts';
 import { directoryForTest } from '../../support/for-test.ts';
+import { eventually } from '../../support/quorate-client.ts';
 import { trimLog } from '../../support/trim-log.ts';
 import { exportWithWord } from '../../support/word-in-span.ts';
 import { OneNode } from '../one-node.ts';
@@ -27,18 +29,21 @@ async function deleteById(node: OneNode, traceId: string): Promise<DeletionResul
   return (await response.json()) as DeletionResult;
 }
 
+function findParquetFile(place: string): string {
+  const names = readdirSync(place, { recursive: true, encoding: 'utf8' });
+  return join(place, names.find((name) => name.endsWith('.parquet')) ?? '');
+}
+
 /** Starts a node with one trace in an archive file alone, and one in its log. */
 async function startArchived(): Promise<{ node: OneNode; archivedId: string; file: string; duckdb: string }> {
   const directory = directoryForTest('archive-coverage');
   const [place, duckdb] = [join(directory, 'archive'), join(directory, 'duckdb')];
   const { node, traceIds } = await archivedNode({ place, duckdb });
   onTestFinished(async () => node.stop());
-  const [name = ''] = readdirSync(place, { recursive: true, encoding: 'utf8' }).filter((one) =>
-    one.endsWith('.parquet'),
-  );
+  const file = findParquetFile(place);
   fakeDuckDb(duckdb, traceIds);
   await storeRecentTrace(node);
-  return { node, archivedId: traceIds[0] ?? '', file: join(place, name), duckdb };
+  return { node, archivedId: traceIds[0] ?? '', file, duckdb };
 }
 
 function flipBit(path: string): void {
@@ -47,11 +52,13 @@ function flipBit(path: string): void {
   writeFileSync(path, bytes);
 }
 
-test.each([
-  ['corrupt', flipBit],
-  ['truncated', (path: string) => truncateSync(path, 200)],
-  ['missing', (path: string) => rmSync(path)],
-])('a %s archive file is named, and does not block the deletion of other traces', async (_, damage) => {
+test.each(
+  sampleCases(3, [
+    ['corrupt', flipBit],
+    ['truncated', (path: string) => truncateSync(path, 200)],
+    ['missing', (path: string) => rmSync(path)],
+  ]),
+)('a %s archive file is named, and does not block the deletion of other traces', async (_, damage) => {
   const { node, archivedId, file } = await startArchived();
   damage(file);
   const gap = { reason: 'archive-unreadable', names: [file.slice(file.indexOf('spans/'))] };
@@ -67,6 +74,24 @@ test.each([
   expect([byId.traces, listBlockingReasons(byId)]).toEqual([1, [gap.reason]]);
 });
 
+deepTest('a file that is known to be corrupt is named although the log still has its spans', async () => {
+  const place = join(directoryForTest('archive-coverage'), 'archive');
+  const node = await OneNode.start({ archive: { place, everyMs: 1_000, keep: [], duckdb: null } });
+  onTestFinished(async () => node.stop());
+  const waitFor = (field: 'files' | 'faultyFiles'): Promise<unknown> =>
+    eventually(`a positive count of ${field}`, async () => {
+      const response = await fetch(`${node.url}/api/v1/cluster`);
+      return ((await response.json()) as { archive: Record<typeof field, number> }).archive[field] > 0;
+    });
+  await storeRecentTrace(node);
+  await waitFor('files');
+  flipBit(findParquetFile(place));
+  // The node finds the fault when it tries to rewrite the file.
+  await deleteById(node, recentId);
+  await waitFor('faultyFiles');
+  expect(listBlockingReasons(await deleteById(node, recentId))).toEqual(['archive-unreadable']);
+});
+
 test.each([
   [{}, []],
   [{ place: null, holdsBack: false, files: 0 }, []],
@@ -78,7 +103,7 @@ test.each([
   expect(listBlockingReasons({ gaps: findArchiveGaps({ ...active, ...status }) })).toEqual(reasons);
 });
 
-test('without DuckDB, a deletion by condition fails and a deletion by ID works', async () => {
+deepTest('without DuckDB, a deletion by condition fails and a deletion by ID works', async () => {
   const { node, archivedId, duckdb } = await startArchived();
   expect(await findTraces(node, { where })).toMatchObject({ traceIds: [recentId], complete: true });
   rmSync(duckdb);
