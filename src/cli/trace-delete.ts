@@ -53,14 +53,15 @@ export const traceDelete = command({
     const notFound = `No span of trace ${traceId} was found. Check the trace id; the trace may also have expired.`;
     const body = { traceId, ...(ticket === null ? {} : { ticket }) };
     const result = (await fetchJson(url, path, { body, notFound, silenceMs })) as DeletionResult;
-    const { complete } = summarizeGaps(readGaps(result));
+    // Without an archive, the tombstone of an older server covers the whole cluster as well.
+    const { complete, gaps } = summarizeGaps(result.archive === null ? (result.gaps ?? []) : readGaps(result));
     if (result.spans > 0) printResult(result, complete);
     else
       process.stdout.write(
         `No span of trace ${traceId} was found. Its ID was recorded as deletion ${result.deletion}, so backups drop the trace and new spans of it are rejected. If you expected it to be stored, check the ID.\n`,
       );
-    printGaps(readGaps(result));
-    requireComplete(readGaps(result));
+    printGaps(gaps);
+    requireComplete(gaps);
   },
 });
 

@@ -113,6 +113,13 @@ describe('quorate trace delete', () => {
     expect(asked.at(-1)).toEqual(['POST /api/v1/deletions?spans=0', '']);
   });
 
+  it('trusts a deletion by ID on a server that reports no gaps only if it has no archive', async () => {
+    result = deletion;
+    expect((await quorate('trace', 'delete', ids[0] ?? '')).code).toBe(1);
+    result = { ...deletion, archive: null };
+    expect((await quorate('trace', 'delete', ids[0] ?? '')).code).toBe(0);
+  });
+
   it('reports that it recorded the ID of a trace without spans', async () => {
     result = { ...result, traces: 1, spans: 0 };
     const { code, stdout } = await quorate('trace', 'delete', ids[0] ?? '');
