@@ -223,7 +223,7 @@ export const stopSettings = table({
 });
 
 /** Settings of the commands that look at a data directory, or compare the nodes of a cluster. */
-export const maintenanceSettings = table({
+const maintenanceSettings = table({
   data: {
     ...nodeSettings.data,
     description: 'Data directory of a stopped node.',
