@@ -202,6 +202,7 @@ test('a deletion after --until stays in force although the list of deletions is 
   await cluster.erase(cluster.first, 5);
   const node = await cluster.restore({ ...(await cluster.backUp()), deletions: deletions ?? null, until });
   expect([await cluster.textsOf(node, 4), await cluster.textsOf(node, 5)]).toEqual([['span of 4'], []]);
+  expect(node.opened.deletions.all).toHaveLength(2);
 });
 
 test('a backup that lacks the holds is restored only with --accept-loss', async () => {
