@@ -287,6 +287,21 @@ test('a cluster whose log ends before the archive began finds that it must take 
   expect(node.opened.archive.status).toMatchObject({ awaitsTakeOver: true, files: 0 });
 });
 
+test('a node that joins the restored cluster learns the inherited state, and can request the take-over', async () => {
+  const [cluster] = await Disaster.prepare();
+  const restored = await cluster.restore(await cluster.backUp());
+  const node = cluster.newcomer('n8');
+  await cluster.start(node);
+  await cluster.until(() => restored.opened.cluster.status.applicants.length > 0);
+  const change = { kind: 'add', node: node.id, replaces: null, expected: null } as const;
+  await cluster.scheduler.complete(restored.opened.cluster.changeMembers(change));
+  await cluster.until(() => node.opened.ready);
+  expect(await cluster.heldTraces(node)).toEqual([idOf(1)]);
+  expect(cluster.archived([1, 3, 12], namesIn(node))).toEqual([1, 3, 12]);
+  await cluster.takeOver(node);
+  expect(cluster.location.owner).toBe(node.opened.cluster.status.clusterId);
+});
+
 test('a take-over resumes after a crash, and reports a file that it cannot read', async () => {
   const [cluster, early] = await Disaster.prepare();
   const node = await cluster.restore(early);

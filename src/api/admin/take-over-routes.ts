@@ -1,9 +1,9 @@
 /** The routes through which an archive passes to a restored or recovered cluster. Any node takes these requests. */
 import type { FastifyInstance } from 'fastify';
 import type { Archive } from '../../archive/archive.ts';
-import { badRequest, QuorateError } from '../../errors.ts';
+import { badRequest } from '../../errors.ts';
 import { limits } from '../../limits.ts';
-import type { Principal } from '../door/door.ts';
+import { requireAllServices } from './hold-routes.ts';
 
 const path = '/api/v1/cluster/archive';
 
@@ -36,15 +36,6 @@ export function registerTakeOverRoutes(server: FastifyInstance, archive: Pick<Ar
       return archive.status;
     },
   );
-}
-
-/** The journal and a take-over include the holds and deletions of all services. */
-function requireAllServices({ name, services }: Principal): void {
-  if (services !== null)
-    throw new QuorateError(
-      'forbidden',
-      `${name} may read only some services, and the archive has all: use another token`,
-    );
 }
 
 const parseOptions = (given: { readonly acceptLoss?: unknown; readonly inPlace?: unknown }) => ({
