@@ -36,7 +36,7 @@ export async function beginChange(
       'some members run an older version, which cannot take over an archive: upgrade them first',
     );
   // The leader is about to begin the archive.
-  if (isTakeOver && archive?.holdsBack !== true) return waits;
+  if ((isTakeOver || change.what === 'hold') && archivist !== null && archive?.holdsBack !== true) return waits;
   const isHold = change.what === 'hold' || change.what === 'release';
   // A hold can end after the archive.
   if (archive === null && change.what === 'release') return isNotHeld(change);

@@ -39,7 +39,8 @@ export async function holdRoutes(
       const allowsMissing = query['allowMissing'] === 'true';
       const isMissing = !allowsMissing && !(await isStored(traceId));
       // A missing archive is reported first, by the leader.
-      if (isMissing && archive.status?.holdsBack === true)
+      const { holdsBack = false, place = null } = archive.status ?? {};
+      if (isMissing && (holdsBack || place !== null))
         throw new QuorateError(
           'not-found',
           `no span of trace ${traceId} is stored: check the trace id; the trace may also have expired`,

@@ -1,0 +1,17 @@
+/** A leader begins its archive shortly after the first election. Holds can arrive before that. */
+import { expect, test } from 'vitest';
+import { beginChange } from '../../src/archive/archive-changes.ts';
+import type { Archivist } from '../../src/archive/archivist.ts';
+import type { RaftNode } from '../../src/group/raft-node.ts';
+import { emptyLog } from '../../src/raft/types.ts';
+
+const newLeader = {
+  group: { replica: { status: { role: 'leader' } }, facts: { now: {} } },
+  parts: { log: { clusterId: 'c'.repeat(32) } },
+} as unknown as RaftNode;
+const hold = { what: 'hold', traceId: '1'.repeat(32), ticket: 'case 12', by: 'ada', seen: emptyLog.index } as const;
+
+test('a hold waits for the archive to begin, and is rejected only if the leader has no --archive', async () => {
+  expect(await beginChange(newLeader, {} as Archivist, hold)).toMatchObject({ outcome: 'waits' });
+  expect(await beginChange(newLeader, null, hold)).toMatchObject({ outcome: 'refused', code: 'conflict' });
+});
