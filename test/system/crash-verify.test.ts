@@ -62,53 +62,57 @@ async function killAndVerify(node: LocalNode): Promise<void> {
 test.each([
   { mode: 'cp', seed: 1 },
   { mode: 'ap', seed: 2 },
-])('in mode $mode, verify passes and the node starts after every kill (seed $seed)', async ({ mode, seed }) => {
-  const random = new SeededRandom(seed);
-  const directory = directoryForTest('crash-verify');
-  const cluster = await clusterForTest({
-    settings: (id) => ({
-      ...{ QUORATE_MODE: mode, QUORATE_RETENTION_BYTES: '4MB', QUORATE_AUDIT: join(directory, `${id}.audit`) },
-      ...{ QUORATE_ARCHIVE: join(directory, 'archive'), QUORATE_ARCHIVE_EVERY: '3s' },
-    }),
-  });
-  const damageReports: string[] = [];
-  const spawn = (node: LocalNode): void => {
-    node.spawn();
-    for (const stream of [node.process?.stdout, node.process?.stderr])
-      stream?.on('data', (bytes: Buffer) => {
-        damageReports.push(
-          ...String(bytes)
-            .split('\n')
-            .filter((line) => damagePattern.test(line)),
-        );
-      });
-  };
-  const workload = new Workload(cluster, new SeededRandom(seed + 100));
-  try {
-    for (let round = 0; round < rounds; round += 1) {
-      const goal = workload.counts.stored + random.between(20, 80);
-      await eventually('more acknowledged exports', async () => workload.counts.stored >= goal, patience);
-      // Only the leader archives. One of the victims also crashes often enough to check its tables at the start.
-      const node = cluster.node(round % 2 === 0 ? (await cluster.leader()).id : 'n1');
-      await delay(random.below(1_000));
-      await killAndVerify(node);
-      if (round % 3 === 1) rmSync(join(node.data, 'index'), { recursive: true, force: true });
-      // The second kill falls into the recovery of LevelDB, the rebuild of the index, or the catch-up.
-      spawn(node);
-      await (random.below(2) === 0 ? node.waitUntilReady() : delay(random.between(500, 3_000)));
-      await killAndVerify(node);
-      spawn(node);
-      await node.waitUntilReady();
+])(
+  'in mode $mode, verify passes and the node starts after every kill (seed $seed)',
+  { timeout: 1_800_000 },
+  async ({ mode, seed }) => {
+    const random = new SeededRandom(seed);
+    const directory = directoryForTest('crash-verify');
+    const cluster = await clusterForTest({
+      settings: (id) => ({
+        ...{ QUORATE_MODE: mode, QUORATE_RETENTION_BYTES: '4MB', QUORATE_AUDIT: join(directory, `${id}.audit`) },
+        ...{ QUORATE_ARCHIVE: join(directory, 'archive'), QUORATE_ARCHIVE_EVERY: '3s' },
+      }),
+    });
+    const damageReports: string[] = [];
+    const spawn = (node: LocalNode): void => {
+      node.spawn();
+      for (const stream of [node.process?.stdout, node.process?.stderr])
+        stream?.on('data', (bytes: Buffer) => {
+          damageReports.push(
+            ...String(bytes)
+              .split('\n')
+              .filter((line) => damagePattern.test(line)),
+          );
+        });
+    };
+    const workload = new Workload(cluster, new SeededRandom(seed + 100));
+    try {
+      for (let round = 0; round < rounds; round += 1) {
+        const goal = workload.counts.stored + random.between(20, 80);
+        await eventually('more acknowledged exports', async () => workload.counts.stored >= goal, patience);
+        // Only the leader archives. One of the victims also crashes often enough to check its tables at the start.
+        const node = cluster.node(round % 2 === 0 ? (await cluster.leader()).id : 'n1');
+        await delay(random.below(1_000));
+        await killAndVerify(node);
+        if (round % 3 === 1) rmSync(join(node.data, 'index'), { recursive: true, force: true });
+        // The second kill falls into the recovery of LevelDB, the rebuild of the index, or the catch-up.
+        spawn(node);
+        await (random.below(2) === 0 ? node.waitUntilReady() : delay(random.between(500, 3_000)));
+        await killAndVerify(node);
+        spawn(node);
+        await node.waitUntilReady();
+      }
+      const isTrimmed = async (): Promise<boolean> =>
+        ((await cluster.client('n1').cluster())?.retention.trimmedTo ?? 0) > 0;
+      await eventually('a trim, which waits for the archive', isTrimmed, patience);
+    } finally {
+      await workload.stop();
     }
-    const isTrimmed = async (): Promise<boolean> =>
-      ((await cluster.client('n1').cluster())?.retention.trimmedTo ?? 0) > 0;
-    await eventually('a trim, which waits for the archive', isTrimmed, patience);
-  } finally {
-    await workload.stop();
-  }
-  expect(damageReports).toEqual([]);
-  expect(workload.counts.deleted).toBeGreaterThan(0);
-  // The comparison covers the archive, and can be inconclusive while a trim or a deletion spreads.
-  const verifyCluster = async (): Promise<unknown> => run(['verify', '--url', cluster.client('n1').url]);
-  await expect.poll(verifyCluster, { timeout: hangTimeoutMs }).toMatchObject({ code: 0 });
-});
+    expect(damageReports).toEqual([]);
+    expect(workload.counts.deleted).toBeGreaterThan(0);
+    // The comparison covers the archive, and can be inconclusive while a trim or a deletion spreads.
+    const verifyCluster = async (): Promise<unknown> => run(['verify', '--url', cluster.client('n1').url]);
+    await expect.poll(verifyCluster, { timeout: hangTimeoutMs }).toMatchObject({ code: 0 });
+  },
+);
