@@ -127,11 +127,12 @@ test('a search returns what is readable, but no trace that its unreadable spans 
 
 test('a deletion cleans the other files at once, and finishes when the file is restored', async () => {
   await quorate('trace', 'delete', split);
-  const leader = cluster.client((await cluster.leader()).id);
   await eventually('the second file is rewritten', async () => !parquetFiles().includes(second));
-  await eventually('the fault is named', async () =>
-    (await quorate('deletions', '1', '--url', leader.url)).stdout.includes(first),
-  );
+  // Only the current leader knows why the deletion is unfinished.
+  await eventually('the fault is named', async () => {
+    const { url } = cluster.client((await cluster.leader()).id);
+    return (await (await fetch(`${url}/api/v1/deletions/1`)).text()).includes(first);
+  });
   expect(parquetFiles()).toContain(first);
 
   writeFileSync(join(place, first), firstBytes);
