@@ -137,6 +137,15 @@ export class OwnLog {
     return this.#log.hasDeletedTo(number) && this.#index.hasForgotten(number);
   }
 
+  /**
+   * Compacts the trimmed entries and their index windows, which a crash may have left deleted but still on disk. Resolves with
+   * false while some windows are still being deleted.
+   */
+  async compactTrimmed(): Promise<boolean> {
+    if (this.base > emptyLog.index) await this.#log.forgetBefore(emptyLog.index, this.base);
+    return this.#index.forgetDropped();
+  }
+
   /** Names a block by its place, and appends it. Resolves with its number once it is on disk and can be looked up. */
   async append(payload: Uint8Array): Promise<LogIndex> {
     const { platform, origin, start } = this.#options;

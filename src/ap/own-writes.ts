@@ -111,6 +111,11 @@ export class OwnWrites implements LogConsumer {
     return this.#own?.hasForgotten(number) ?? true;
   }
 
+  /** See `OwnLog.compactTrimmed`. */
+  async compactTrimmed(): Promise<boolean> {
+    return this.#own?.compactTrimmed() ?? true;
+  }
+
   /** The mode by which this node acknowledges: its hard state names it, so it stays in force after a crash (rule H6). */
   get mode(): Mode {
     return isAp(this.#options.hardState.state ?? { modeEpoch: 0 }) ? 'ap' : 'cp';
