@@ -33,7 +33,11 @@ export interface TraceCleanerOptions {
   readonly index: Pick<TraceIndexer, 'applied' | 'forgetTraces' | 'forgetDropped'>;
   readonly erased: ErasedTraces;
   /** What this node acknowledged alone. Its blocks are deleted once the log has them, so they need not be written again. */
-  readonly own: { readonly end: LogPosition | null; hasForgotten(number: LogIndex): boolean };
+  readonly own: {
+    readonly end: LogPosition | null;
+    hasForgotten(number: LogIndex): boolean;
+    compactTrimmed(): Promise<boolean>;
+  };
   /** The blocks that the index names for deleted traces, ascending. */
   readonly unclean: {
     readonly isEmpty: boolean;
@@ -150,6 +154,7 @@ export class TraceCleaner {
       if (!(await index.forgetDropped())) return;
       // A crash may have come between the deletion of expired entries and their compaction.
       if (passing.base > emptyLog.index) await log.forgetBefore(emptyLog.index, passing.base);
+      if (!(await own.compactTrimmed())) return;
       record = await this.#note({ cleanTo: newest, sinceMs: platform.clock.nowMs(), blocks: [] });
     }
     this.#state = { cleanTo: record.cleanTo, sinceMs: record.sinceMs };

@@ -111,7 +111,7 @@ test.each([
     const cleaner = new TraceCleaner({
       ...node,
       erased,
-      own: { end: null, hasForgotten: () => true },
+      own: { end: null, hasForgotten: () => true, compactTrimmed: async () => true },
       unclean: {
         isEmpty: true,
         find: async () => (await node.index.lookup(fingerprint)).filter((block) => !cleaned.has(block)),
@@ -151,7 +151,11 @@ function cleanerOf(
       ...{ traceIds: traceIdOf(deletion), index: asIndex(10 + deletion) },
     });
   const unclean = new Set(stored.keys());
-  const disk = { hasDroppedWindows: false, compacted: [] as (readonly [first: number, last: number])[] };
+  const disk = {
+    hasDroppedWindows: false,
+    hasTrimmedOwnBlocks: false,
+    compacted: [] as (readonly [first: number, last: number])[],
+  };
   const index = {
     applied: asIndex(100),
     forgetDropped: async () => !disk.hasDroppedWindows,
@@ -161,7 +165,8 @@ function cleanerOf(
     },
   };
   const cleaner = new TraceCleaner({
-    ...{ platform: machine.platform, logger: silentLogger, erased, own: { end: null, hasForgotten: () => true } },
+    ...{ platform: machine.platform, logger: silentLogger, erased },
+    own: { end: null, hasForgotten: () => true, compactTrimmed: async () => !disk.hasTrimmedOwnBlocks },
     log: {
       get base() {
         return log.base as BlockLog['base'];
@@ -256,6 +261,9 @@ test('a block that expires while it is cleaned counts until the disk has deleted
   disk.hasDroppedWindows = true;
   expect(await looked()).toBe(0);
   disk.hasDroppedWindows = false;
+  disk.hasTrimmedOwnBlocks = true;
+  expect(await looked()).toBe(0);
+  disk.hasTrimmedOwnBlocks = false;
   expect(await looked()).toBe(11);
   expect(disk.compacted).toContainEqual([0, 2]);
 });
