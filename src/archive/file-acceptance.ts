@@ -75,7 +75,7 @@ export class FileAcceptance {
         'the change was not confirmed: inspect the file again, and retry if needed',
       );
     logger.warn({ ...fields, error: failure.message }, 'an archive file was not accepted');
-    throw new QuorateError('conflict', failure.message);
+    throw new QuorateError('conflict', `${fields.file} was not accepted: ${failure.message}`);
   }
 
   close(): void {
