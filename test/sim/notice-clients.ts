@@ -8,6 +8,7 @@ import type { Change } from '../../src/http-answers.ts';
 import { asIndex, type Entry } from '../../src/raft/types.ts';
 import { minuteMs } from '../../src/search/time-steps.ts';
 import { NotInLogError } from '../../src/store/log/block-log.ts';
+import { decodeErase } from '../../src/store/log/erase-record.ts';
 import { decodeTrim } from '../../src/store/log/trim-record.ts';
 import type { EventPage } from '../../src/traces/events.ts';
 import type { TraceStore } from '../../src/traces/trace-store.ts';
@@ -35,6 +36,8 @@ export class NoticeClients {
   readonly #told = new Set<number>();
   /** Stores that look: each does it once at a time. */
   readonly #looking = new WeakSet<TraceStore>();
+  /** The entries that completed a deletion, ascending. */
+  readonly #deletions: number[] = [];
   #trimmed = 0;
   readonly counts = { told: 0 };
 
@@ -51,6 +54,7 @@ export class NoticeClients {
   /** An entry is applied for the first time. */
   committed({ index, kind, payload, timeMs }: Entry): void {
     if (kind === 'trim') this.#trimmed = decodeTrim(payload).position.index;
+    if (kind === 'erase' && decodeErase(payload).isLast) this.#deletions.push(index);
     if (kind !== 'notice') return;
     const { service } = JSON.parse(Buffer.from(payload).toString()) as Change;
     // What was told longer ago than the page looks back is forgotten: the clocks of a cluster can jump by days.
@@ -94,21 +98,21 @@ export class NoticeClients {
   async listAll(target: Target): Promise<true | null> {
     if (!this.#isOn) return true;
     const { events } = target.store;
-    const first = events.oldest;
     const found: number[] = [];
-    let place = first;
+    const expected: number[] = [];
+    let place = events.oldest;
     while (place < events.now) {
+      // A notice can name what only a deleted trace had, so those before the last applied deletion are hidden.
+      const shownAfter = Math.max(place, this.#deletions.findLast((index) => index <= events.now) ?? 0);
       const read: Promise<EventPage> = events.read(asIndex(place), { services: null, onlyErrors: false });
       const page = await this.#options.ask(target, read);
       if (page === null) return null;
       found.push(
         ...page.events.filter(({ json }) => json.includes('io.quorate.change.found')).map(({ id }) => indexOf(id)),
       );
+      expected.push(...[...this.#notices.keys()].filter((index) => index > shownAfter && index <= page.upTo));
       place = page.upTo;
     }
-    // Notices can name what only a deleted trace had, so those of before a deletion are not shown any more.
-    const shownFrom = Math.max(first, target.store.deletions.all.at(-1)?.index ?? 0);
-    const expected = [...this.#notices.keys()].filter((index) => index > shownFrom && index <= place);
     if (found.join() !== expected.join())
       this.#options.broken(
         `Q7: ${target.id} has events of entries ${found.join()}, and the notices are ${expected.join()}`,
