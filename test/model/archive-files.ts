@@ -42,6 +42,13 @@ export class ArchiveDirectory {
     for (const { epoch } of await this.list()) this.inheritedEpochs.add(epoch);
   }
 
+  /** Whether the holds or deletions in `state/` include all of these traces. */
+  hasPublished(kind: 'holds' | 'deletions', traceIds: ReadonlySet<string>): boolean {
+    const objects = globSync(`state/*-${kind}-${'?'.repeat(32)}`, { cwd: this.path });
+    const content = Buffer.concat(objects.flatMap((name) => readIfExists(join(this.path, name)) ?? []));
+    return [...traceIds].every((traceId) => content.includes(traceId) || content.includes(traceId, 0, 'hex'));
+  }
+
   /** Returns a text that changes whenever any file is added, removed or written. */
   listAllFiles(): string {
     const names = globSync('**', { cwd: this.path }).toSorted();

@@ -63,31 +63,39 @@ async function continueAlone(
 
 /** Loses every disk, and restores the last backup of each cell. */
 export async function restore(context: Context): Promise<void> {
-  const { backup, deployment, model } = context;
+  const { backup, configuration, deployment, model, random } = context;
   check(backup !== null, 'there is no backup');
   const { directories, snapshot } = backup;
   context.describe(`the backup of hour ${snapshot.hour}`);
-  const hasLaterDeletions = model.deleted.size > snapshot.deleted.size;
-  if (hasLaterDeletions) context.cover('restore with later deletions');
+  const laterHolds = model.holds.difference(snapshot.holds);
+  const laterDeletions = model.deleted.difference(snapshot.deleted);
+  // Later deletions come either from a list that the operator has exported, or from the archive.
+  const usesList = laterDeletions.size > 0 && (!configuration.hasArchive || random.below(2) === 0);
+  if (laterHolds.size > 0) context.cover('restore with later holds');
+  if (laterDeletions.size > 0) context.cover(`restore with later deletions in ${usesList ? 'a list' : 'the archive'}`);
   if (model.hour > snapshot.hour) context.cover('restore of a backup from an earlier hour');
   await waitForReplication(context);
   const holds = new Set<string>();
   for (const [index, cell] of deployment.cells.entries()) {
     const data = createDirectory(context, 'restored');
     const list = `${data}.deletions`;
-    if (hasLaterDeletions)
+    // The manual allows the loss of changes that the cluster had no time to record in the archive.
+    await waitUntil(context, async () => {
+      const { archive } = cell;
+      const isPublished =
+        archive.hasPublished('holds', laterHolds) && (usesList || archive.hasPublished('deletions', laterDeletions));
+      return isPublished ? null : `cell ${cell.name} has not recorded its holds and deletions in the archive`;
+    });
+    if (usesList)
       checkSuccess(await deployment.run('deletions', '--export', list, '--url', deployment.urlOf(cell)), 'deletions');
     await Promise.all(cell.nodes.map((node) => node.kill()));
     const [node] = cell.nodes;
     check(node !== undefined, 'a cell has a node');
     const args = ['--from', directories[index] ?? '', '--data', data, '--id', node.id];
-    checkSuccess(
-      await deployment.run('restore', ...args, ...(hasLaterDeletions ? ['--deletions', list] : [])),
-      'restore',
-    );
+    checkSuccess(await deployment.run('restore', ...args, ...(usesList ? ['--deletions', list] : [])), 'restore');
     const required = snapshot.holds.intersection(model.holds);
     await continueAlone(context, cell, { node, data, beforeTakeover: () => checkHoldsKept(context, cell, required) });
-    for (const traceId of await checkHoldsKept(context, cell, required)) holds.add(traceId);
+    for (const traceId of await checkHoldsKept(context, cell, model.holds)) holds.add(traceId);
   }
   model.restore(snapshot, holds);
   await waitForGateway(context);
