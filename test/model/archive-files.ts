@@ -42,11 +42,11 @@ export class ArchiveDirectory {
     for (const { epoch } of await this.list()) this.inheritedEpochs.add(epoch);
   }
 
-  /** Whether the holds or deletions in `state/` include all of these traces. */
-  hasPublished(kind: 'holds' | 'deletions', traceIds: ReadonlySet<string>): boolean {
+  /** Returns those of the traces that the holds or deletions in `state/` include. */
+  filterPublished(kind: 'holds' | 'deletions', traceIds: Iterable<string>): Set<string> {
     const objects = globSync(`state/*-${kind}-${'?'.repeat(32)}`, { cwd: this.path });
     const content = Buffer.concat(objects.flatMap((name) => readIfExists(join(this.path, name)) ?? []));
-    return [...traceIds].every((traceId) => content.includes(traceId) || content.includes(traceId, 0, 'hex'));
+    return new Set([...traceIds].filter((id) => content.includes(id) || content.includes(id, 0, 'hex')));
   }
 
   /** Returns a text that changes whenever any file is added, removed or written. */

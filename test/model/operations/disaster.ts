@@ -44,6 +44,26 @@ async function checkHoldsKept(context: Context, cell: Cell, required: ReadonlySe
   return holds;
 }
 
+/**
+ * The manual allows a take-over to miss the changes of the last seconds. Waits until the archive records the given holds and
+ * deletions, and no longer records a released hold.
+ */
+async function waitForPublishedState(
+  context: Context,
+  { archive, name }: Cell,
+  { holds = new Set(), deletions = new Set() }: { holds?: ReadonlySet<string>; deletions?: ReadonlySet<string> } = {},
+): Promise<void> {
+  const { model } = context;
+  await waitUntil(context, async () => {
+    const published = archive.filterPublished('holds', model.listTraces());
+    const isCurrent =
+      holds.isSubsetOf(published) &&
+      published.isSubsetOf(model.holds) &&
+      deletions.isSubsetOf(archive.filterPublished('deletions', deletions));
+    return isCurrent ? null : `cell ${name} has not recorded its holds and deletions in the archive`;
+  });
+}
+
 /** Replaces the cluster of a cell with one stopped node, and takes over the archive. Until then, the archive must not change. */
 async function continueAlone(
   context: Context,
@@ -79,13 +99,7 @@ export async function restore(context: Context): Promise<void> {
   for (const [index, cell] of deployment.cells.entries()) {
     const data = createDirectory(context, 'restored');
     const list = `${data}.deletions`;
-    // The manual allows the loss of changes that the cluster had no time to record in the archive.
-    await waitUntil(context, async () => {
-      const { archive } = cell;
-      const isPublished =
-        archive.hasPublished('holds', laterHolds) && (usesList || archive.hasPublished('deletions', laterDeletions));
-      return isPublished ? null : `cell ${cell.name} has not recorded its holds and deletions in the archive`;
-    });
+    await waitForPublishedState(context, cell, { holds: laterHolds, deletions: usesList ? new Set() : laterDeletions });
     if (usesList)
       checkSuccess(await deployment.run('deletions', '--export', list, '--url', deployment.urlOf(cell)), 'deletions');
     await Promise.all(cell.nodes.map((node) => node.kill()));
@@ -108,6 +122,7 @@ export async function recover(context: Context): Promise<void> {
   const cell = random.pick(deployment.cells.filter(({ nodes }) => nodes.length > 1));
   const survivor = random.pick(cell.nodes.filter(isRunning));
   context.describe(`from ${survivor.id}`);
+  await waitForPublishedState(context, cell);
   await waitForReplication(context);
   await Promise.all(cell.nodes.map((node) => node.kill()));
   const cluster = cell.nodes.map(({ id, peer }) => `${id}=${peer}`).join(',');

@@ -6,6 +6,7 @@ import { findSilentFlip, flipBitAt, readIfExists } from '../archive-files.ts';
 import { compareArchiveFiles, compareReads, waitForGateway, waitForReplication } from '../checks.ts';
 import { check, checkSuccess, type Context, waitUntil } from '../context.ts';
 import { isRunning } from '../deployment.ts';
+import type { ModelSpan } from '../model.ts';
 import { deleteById } from './deletion.ts';
 import { settle, skipTime } from './traces.ts';
 
@@ -52,7 +53,9 @@ export async function flipBit(context: Context): Promise<void> {
   );
   const candidates = lists.flat().flatMap(({ cell, file }) => {
     const spans = model.spans.filter(({ spanId, state }) => state === 'stored' && file.spanIds.includes(spanId));
-    return spans.map((span) => ({ cell, file, span }));
+    const isKept = ({ archive, traceId }: ModelSpan): boolean =>
+      file.path.includes('/keep=hold/') ? model.holds.has(traceId) : model.hour < (archive?.keptUntil ?? 0);
+    return spans.filter(isKept).map((span) => ({ cell, file, span }));
   });
   if (candidates.length === 0) return context.describe('(no file)');
   const archivedOnly = candidates.filter(({ span }) => !span.isInLog);
