@@ -4,7 +4,8 @@ import { thisVersion } from '../../cluster/local-process.ts';
 import { installDuckDb } from '../model/programs.ts';
 import { runSequence } from '../model/sequence.ts';
 
-const seeds = [1, 2, 3, 4];
+/** These draw one node, three nodes in mode ap, and two cells. */
+const seeds = [1, 3, 5];
 
 test.each(seeds)('the deployment matches the model throughout sequence %i', async (seed) => {
   const programs = { quorate: process.env['PROGRAM'] || thisVersion, duckdb: await installDuckDb() };
