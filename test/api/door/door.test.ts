@@ -10,6 +10,7 @@ import { GuardedDoor } from '../../../src/api/door/guarded-door.ts';
 import type { PeopleReader, Person } from '../../../src/api/door/people.ts';
 import { browserRoutes } from '../../../src/api/sign-in/browser-routes.ts';
 import { deviceRoutes } from '../../../src/api/sign-in/device-routes.ts';
+import { serveResourceMetadata } from '../../../src/api/sign-in/resource-metadata.ts';
 import { SignIn } from '../../../src/api/sign-in/sign-in.ts';
 import { Meters } from '../../../src/api/meters.ts';
 import { createGrpcServer, type GrpcServer, methodRoles } from '../../../src/api/otlp/grpc-server.ts';
@@ -64,6 +65,7 @@ beforeAll(async () => {
       const given = { audit, clock, logger, signIn: new SignIn({ clock, logger }), judge };
       await browserRoutes(server, given);
       await deviceRoutes(server, given);
+      serveResourceMetadata(server, given.signIn);
     },
     connectionAgeMs: () => 300_000,
     warnings,
@@ -118,6 +120,8 @@ test('the role of each route', () => {
     'POST /api/v1/cluster/ok-to-stop': 'admin',
     'POST /api/v1/cluster/mode': 'admin',
     'POST /api/v1/cluster/archive': 'admin',
+    'GET /api/v1/cluster/archive/verification': 'read',
+    'POST /api/v1/cluster/archive/accept': 'admin',
     'GET /api/v1/cluster/archive/journal': 'admin',
     'GET /api/v1/cluster/archive/take-over': 'admin',
     'POST /api/v1/cluster/archive/take-over': 'admin',
@@ -186,6 +190,9 @@ test('the role of each route', () => {
     'GET /sign-in/callback': 'open',
     'GET /sign-in/session': 'open',
     'POST /sign-out': 'open',
+    'GET /.well-known/oauth-protected-resource': 'open',
+    'GET /.well-known/oauth-protected-resource/mcp': 'open',
+    'GET /.well-known/oauth-protected-resource/tempo/api/mcp': 'open',
     'POST /sign-in/device': 'open',
     'POST /sign-in/device/session': 'open',
   });

@@ -97,7 +97,7 @@ const streams = ['GET /api/v1/tail'];
 /** They answer about the nodes, and have nothing from spans. */
 const aboutNodes = ['GET /api/v1/cluster', 'GET /api/v1/cluster/history'];
 /** They answer about all spans together. */
-const aboutAll = ['GET /api/v1/cluster/digest'];
+const aboutAll = ['GET /api/v1/cluster/digest', 'GET /api/v1/cluster/archive/verification'];
 
 /** Nothing has changed here: see test/traces/changes.test.ts. */
 const aboutChanges = ['GET /api/v1/changes'];
