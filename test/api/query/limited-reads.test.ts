@@ -97,7 +97,9 @@ const streams = ['GET /api/v1/tail'];
 /** They answer about the nodes, and have nothing from spans. */
 const aboutNodes = ['GET /api/v1/cluster', 'GET /api/v1/cluster/history'];
 /** They answer about all spans together. */
-const aboutAll = ['GET /api/v1/cluster/digest', 'GET /api/v1/cluster/archive/verification'];
+const aboutAll = ['GET /api/v1/cluster/digest'];
+/** It names archive files, which contain the spans of all services. */
+const archiveVerification = 'GET /api/v1/cluster/archive/verification';
 
 /** Nothing has changed here: see test/traces/changes.test.ts. */
 const aboutChanges = ['GET /api/v1/changes'];
@@ -126,6 +128,7 @@ test('every route that reads is looked at here', () => {
     ...streams,
     ...aboutNodes,
     ...aboutAll,
+    archiveVerification,
     ...aboutChanges,
     ...aboutPrices,
     ...aboutArchive,
@@ -175,6 +178,13 @@ test.each(aboutNodes)('%s has nothing from spans', async (route) => {
 test.each(aboutAll)('%s is only for those who may read all', async (route) => {
   const path = pathOf(route, 'index=3');
   expect((await ask(both, path, all)).status).toBe(200);
+  expect((await ask(both, path, limited)).status).toBe(403);
+});
+
+test('verifying the archive requires access to all services', async () => {
+  const path = pathOf(archiveVerification, '');
+  // The request is authorized, and then fails because this node has no archive.
+  expect((await ask(both, path, all)).status).toBe(409);
   expect((await ask(both, path, limited)).status).toBe(403);
 });
 
