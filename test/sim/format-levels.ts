@@ -11,11 +11,12 @@ import type { SimNode } from './sim-node.ts';
 import { demand } from './witness.ts';
 
 export const newFormats = formatRange;
-/** Of the releases before. An upgrade may leave some out. */
-export const oldFormats: readonly FormatRange[] = [1, 2, 3].map((less) => ({
-  oldest: formatRange.oldest,
-  newest: formatRange.newest - less,
-}));
+const oldestSimulatedLevel = 2;
+/** One range for each earlier release, because an upgrade may skip some. */
+export const oldFormats: readonly FormatRange[] = Array.from(
+  { length: formatRange.newest - oldestSimulatedLevel },
+  (_, back) => ({ oldest: formatRange.oldest, newest: formatRange.newest - 1 - back }),
+);
 
 /** `node` made an entry durable; `members` are all members. */
 export function checkWritten(node: SimNode, { index, kind, level }: EntryOnDisk, members: readonly SimNode[]): void {
