@@ -84,7 +84,7 @@ function deletionText(deletion: Deletion): string {
 const states = {
   clean: (since: string) => `clean${since}`,
   cleaning: () => 'still being cleaned',
-  away: (since: string) => `away${since}: it still has them on its disk`,
+  away: (since: string) => `down${since}: it still has them on its disk`,
 } as const;
 
 /** A line for all nodes of which the same is true. */

@@ -163,7 +163,7 @@ describe('quorate deletions', () => {
     expect(stdout)
       .toBe(`2 traces with 4,870 spans, deleted by ada on 2026-11-25 13:52 (DSR-812). Nobody can read them since then.
 n1, n2   clean since 2026-11-25 13:53
-n3       away: it still has them on its disk
+n3       down: it still has them on its disk
 archive  9 files, clean since 2026-11-25 13:54
 Not reached: backups (run \`quorate backup\` again for each), older lines of --audit, and what NATS, webhooks and people have copied.
 `);
