@@ -70,8 +70,8 @@ run-tests = node test/tooling/run-tests.ts $(call flag,SLOWEST,--slowest)
 test: check ## what every change must pass: `make check`, unit tests, simulated faults, stories with real processes; SEED=n, SLOWEST=n lists the slowest files
 	@$(run-tests) unit sim stories
 
-test-all: install ## every suite, required before a release; resumes an interrupted run; FRESH=1 starts over, SEED=n, ONLY=part of a job name, DURATIONS=1 refreshes CI's estimates
-	@node test/tooling/pipeline/run-all.ts $(if $(FRESH),--fresh) $(if $(DURATIONS),--durations) $(call flag,ONLY,--only)
+test-all: tools install ## every suite, required before a release; resumes an interrupted run; JOBS=n runs n jobs at once, FRESH=1 starts over, SEED=n, ONLY=part of a job name, DURATIONS=1 refreshes CI's estimates
+	@node test/tooling/pipeline/run-all.ts $(if $(FRESH),--fresh) $(if $(DURATIONS),--durations) $(call flag,JOBS,--jobs) $(call flag,ONLY,--only)
 
 unit: install ## the unit tests alone; ONLY=part of a path
 	@$(run-tests) unit $(call flag,ONLY,--only)

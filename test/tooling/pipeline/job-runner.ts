@@ -1,7 +1,7 @@
 /** Runs one job through `make`, and collects its counts and duration. */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { closeSync, mkdtempSync, openSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { countFailure, formatSeconds, sumCounts, type TestCounts } from '../test-report.ts';
@@ -11,7 +11,7 @@ import { buildMakeArguments, type Job, type Stage } from './jobs.ts';
 export const countsFileVariable = 'TEST_COUNTS_FILE';
 
 /** Inherited from the caller's shell or `make`, these would change which tests a job runs, or how. */
-const clearedVariables = ['MAKEFLAGS', 'ONLY', 'DEEP', 'SIM_SEEDS', 'PROGRAM', 'UPDATE', 'CHANGED_FILES'];
+const clearedVariables = ['MAKEFLAGS', 'ONLY', 'JOBS', 'DEEP', 'SIM_SEEDS', 'PROGRAM', 'UPDATE', 'CHANGED_FILES'];
 /** The exit code of timeout(1) when the limit is reached. */
 const timedOutCode = 124;
 
@@ -23,9 +23,14 @@ interface JobOptions {
   readonly env?: Readonly<Record<string, string>>;
   /** After this time, the job's process group is terminated and the job fails. */
   readonly timeoutSeconds?: number;
+  /** Prints the output in one piece when the job ends, so that concurrent jobs do not interleave. */
+  readonly bufferOutput?: boolean;
 }
 
-export async function runJob(job: Job, { env = {}, timeoutSeconds }: JobOptions = {}): Promise<JobResult> {
+export async function runJob(
+  job: Job,
+  { env = {}, timeoutSeconds, bufferOutput = false }: JobOptions = {},
+): Promise<JobResult> {
   const directory = mkdtempSync(join(tmpdir(), 'quorate-job-'));
   const countsFile = join(directory, 'counts.jsonl');
   writeFileSync(countsFile, '');
@@ -34,9 +39,11 @@ export async function runJob(job: Job, { env = {}, timeoutSeconds }: JobOptions 
   const [command = '', ...args] =
     timeoutSeconds === undefined ? make : ['timeout', '--kill-after=30', String(Math.ceil(timeoutSeconds)), ...make];
   const inherited = Object.entries(process.env).filter(([name]) => !clearedVariables.includes(name));
+  const outputFile = join(directory, 'output.log');
+  const output = bufferOutput ? openSync(outputFile, 'a') : 'inherit';
   const startMs = performance.now();
   const child = spawn(command, args, {
-    stdio: ['ignore', 'inherit', 'inherit'],
+    stdio: ['ignore', output, output],
     env: { ...Object.fromEntries(inherited), ...env, [countsFileVariable]: countsFile },
   });
   // timeout(1) moves the job to its own process group, which a signal from the terminal does not reach.
@@ -59,6 +66,10 @@ export async function runJob(job: Job, { env = {}, timeoutSeconds }: JobOptions 
     }
     return { ...job, ...sumCounts(runs), seconds: (performance.now() - startMs) / 1_000 };
   } finally {
+    if (output !== 'inherit') {
+      closeSync(output);
+      process.stdout.write(readFileSync(outputFile));
+    }
     process.off('SIGINT', interrupt).off('SIGTERM', interrupt);
     rmSync(directory, { recursive: true, force: true });
   }

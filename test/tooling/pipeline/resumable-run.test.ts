@@ -1,5 +1,6 @@
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { setImmediate } from 'node:timers/promises';
 import { beforeEach, expect, it } from 'vitest';
 import { directoryForTest } from '../../support/for-test.ts';
 import { mergeDurations } from './durations.ts';
@@ -75,4 +76,31 @@ it('starts afresh if the state file is corrupt', async () => {
 it('refreshes the durations of passed jobs only, and never lowers an interop estimate', async () => {
   const { results } = await run(() => ({ failures: ['broken'] }));
   expect(mergeDurations({ a: 50, b: 50, c: 50, removed: 50 }, jobs, results)).toEqual({ a: 10, b: 50, c: 50 });
+});
+
+it('overlaps deep jobs with other jobs, but never two jobs of the other stages', async () => {
+  const mixed: readonly Job[] = [
+    { id: 'packages', stage: 'packages' },
+    { id: 'containers', stage: 'containers' },
+    ...jobs,
+  ];
+  const running = new Set<Job>();
+  const overlaps: string[][] = [];
+  const runJob = async (job: Job): Promise<JobResult> => {
+    running.add(job);
+    overlaps.push(Array.from(running, ({ stage }) => stage));
+    await setImmediate();
+    running.delete(job);
+    return pass(job);
+  };
+  const { results } = await runResumably(mixed, {
+    stateFile,
+    computeKey: () => key,
+    runJob,
+    log: () => {},
+    concurrency: 2,
+  });
+  expect(results).toEqual(mixed.map(pass));
+  expect(Math.max(...overlaps.map((stages) => stages.length))).toBe(2);
+  expect(overlaps.filter((stages) => stages.filter((stage) => stage !== 'deep').length > 1)).toEqual([]);
 });

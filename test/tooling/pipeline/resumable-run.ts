@@ -20,6 +20,8 @@ export interface ResumableRunOptions {
   readonly computeKey: () => string;
   readonly runJob: (job: Job) => Promise<JobResult>;
   readonly log: (line: string) => void;
+  /** The number of jobs that may run at once. */
+  readonly concurrency?: number;
 }
 
 export interface ResumableRunResult {
@@ -29,33 +31,40 @@ export interface ResumableRunResult {
 }
 
 export async function runResumably(jobs: readonly Job[], options: ResumableRunOptions): Promise<ResumableRunResult> {
-  const { stateFile, computeKey, runJob, log } = options;
+  const { stateFile, computeKey, runJob, log, concurrency = 1 } = options;
   const key = computeKey();
   const passed = [...readPassedJobs(stateFile, key)];
   if (passed.length > 0) log(`Resuming. Jobs that already passed with this tree and seed: ${passed.length}`);
-  const results: JobResult[] = [];
+  const results = new Map(passed.map((result) => [result.id, result]));
+  const pending = jobs.filter(({ id }) => !results.has(id));
   let isConsistent = true;
-  for (const [index, job] of jobs.entries()) {
-    const saved = passed.find(({ id }) => id === job.id);
-    if (saved !== undefined) {
-      results.push(saved);
-      continue;
-    }
-    log(`\n== ${job.id} (${index + 1}/${jobs.length})`);
+
+  const run = async (job: Job): Promise<void> => {
+    log(`\n== ${job.id} (${jobs.length - pending.length}/${jobs.length})`);
     const result = failSkippedTests(await runJob(job));
-    log(`== ${job.id} took ${formatSeconds(result.seconds).trim()}`);
-    results.push(result);
+    log(`== ${job.id} ${result.failures.length > 0 ? 'failed after' : 'took'} ${formatSeconds(result.seconds).trim()}`);
+    results.set(job.id, result);
     if (isConsistent && computeKey() !== key) {
       isConsistent = false;
       log('The working tree has changed. The run continues, but it will fail, and further results are not saved.');
     }
-    if (!isConsistent || result.failures.length > 0) continue;
+    if (!isConsistent || result.failures.length > 0) return;
     passed.push(result);
     // The rename is atomic, so an interruption cannot leave a partial file.
     writeFileSync(`${stateFile}.tmp`, JSON.stringify({ key, passed } satisfies State));
     renameSync(`${stateFile}.tmp`, stateFile);
-  }
-  return { results, isConsistent };
+  };
+  const drain = async (canRun: (job: Job) => boolean): Promise<void> => {
+    for (let job = pending.find(canRun); job !== undefined; job = pending.find(canRun)) {
+      pending.splice(pending.indexOf(job), 1);
+      await run(job);
+    }
+  };
+
+  // The other stages share dist/, the package manager and the cache of interop peers, so only the first worker runs them.
+  const extraWorkers = Array.from({ length: concurrency - 1 }, async () => drain(({ stage }) => stage === 'deep'));
+  await Promise.all([drain(() => true), ...extraWorkers]);
+  return { results: jobs.flatMap(({ id }) => results.get(id) ?? []), isConsistent };
 }
 
 function failSkippedTests(result: JobResult): JobResult {

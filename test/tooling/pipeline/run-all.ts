@@ -3,6 +3,7 @@
  *
  * --fresh      discards the saved results first
  * --durations  writes the measured durations to the table that CI uses
+ * --jobs N     runs up to N jobs at once
  * --only TEXT  runs only the jobs whose ID contains TEXT
  */
 import { rmSync } from 'node:fs';
@@ -18,8 +19,18 @@ import { runResumably } from './resumable-run.ts';
 const stateFile = '.test-all.json';
 
 const { values } = parseArgs({
-  options: { fresh: { type: 'boolean' }, durations: { type: 'boolean' }, only: { type: 'string', default: '' } },
+  options: {
+    fresh: { type: 'boolean' },
+    durations: { type: 'boolean' },
+    jobs: { type: 'string', default: '1' },
+    only: { type: 'string', default: '' },
+  },
 });
+const concurrency = Number(values.jobs);
+if (!Number.isInteger(concurrency) || concurrency < 1)
+  throw new Error(`JOBS must be a positive integer, not "${values.jobs}"`);
+if (values.durations === true && concurrency > 1)
+  throw new Error('DURATIONS needs JOBS=1, because CI runs one job at a time');
 if (values.fresh === true) rmSync(stateFile, { force: true });
 
 const allJobs = listJobs();
@@ -29,7 +40,8 @@ const { results, isConsistent } = await runResumably(jobs, {
   stateFile,
   // No test reads the duration table, so refreshing it does not invalidate the results.
   computeKey: () => `${hashWorkTree('.', [durationsFile])} ${freshSeed}`,
-  runJob: async (job) => runJob(job, { env: { SEED: String(freshSeed) } }),
+  runJob: async (job) => runJob(job, { env: { SEED: String(freshSeed) }, bufferOutput: concurrency > 1 }),
+  concurrency,
   log: console.log,
 });
 
