@@ -5,7 +5,7 @@ import { decodeDeletions } from '../store/log/deletion-list.ts';
 import { type EraseRecord, traceIdBytes } from '../store/log/erase-record.ts';
 import { holdsMissingFrom } from '../store/log/hold-list.ts';
 import { traceInName } from './file-name.ts';
-import type { PublishedState } from './location-control.ts';
+import type { LogVersion, PublishedState } from './location-control.ts';
 
 export type CarriedDeletion = Pick<EraseRecord, 'traceIds' | 'spans' | 'ticket' | 'by' | 'atMs'>;
 
@@ -27,6 +27,8 @@ export interface ComplianceInput {
   /** The names of the files that are new to the journal. */
   readonly newNames: readonly string[];
   readonly erased: Pick<ErasedTraces, 'has'>;
+  /** The last entries of the previous clusters' logs whose holds this cluster inherited in full. */
+  readonly inheritedLogs: readonly LogVersion[];
   /** Holds up to this time came from the previous cluster. */
   readonly inheritedAtMs: number;
   readonly nowMs: number;
@@ -36,6 +38,13 @@ export interface ComplianceInput {
 export const unknownHoldTicket = 'held by the previous cluster';
 
 const idBytes = (traceId: string): Uint8Array => Buffer.from(traceId, 'hex');
+
+/**
+ * Whether a log that ends at `end` contains the entries that `published` was derived from (Leader Completeness and Log Matching). The index
+ * alone does not decide it: the log of a deposed leader can be longer, and still lack a committed hold.
+ */
+const isCoveredBy = (published: LogVersion, end: LogVersion): boolean =>
+  end.epoch === published.epoch && end.term >= published.term && end.index >= published.index;
 
 export function planCompliance(input: ComplianceInput): CompliancePlan {
   const { published, holds, erased, inheritedAtMs, nowMs } = input;
@@ -55,7 +64,11 @@ export function planCompliance(input: ComplianceInput): CompliancePlan {
     return ids.length === 0 ? [] : [{ traceIds: Buffer.concat(ids), spans: isLast ? spans : 0, ticket, by, atMs }];
   });
 
-  const known = [...input.otherHolds, ...published.flatMap((state) => (state.kind === 'holds' ? state.holds : []))];
+  // A list that the inherited log covers adds nothing, and may be stale: it would bring back a hold that was released since.
+  const newerHolds = published.flatMap((state) =>
+    state.kind === 'holds' && !input.inheritedLogs.some((end) => isCoveredBy(state.asOf, end)) ? state.holds : [],
+  );
+  const known = [...input.otherHolds, ...newerHolds];
   const held = new Set([...holds, ...known].map(({ traceId }) => traceId));
   const implied = input.newNames
     .flatMap((name) => traceInName(name) ?? [])

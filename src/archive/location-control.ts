@@ -15,9 +15,16 @@ export interface OwnerClaim {
   readonly epochs: readonly string[];
 }
 
+/** The log of the cluster with this epoch up to `index`, which the leader of `term` knew to be committed. */
+export interface LogVersion {
+  readonly epoch: string;
+  readonly term: number;
+  readonly index: number;
+}
+
 /** State that the owner mirrors into the location, so that a cluster restored from an older backup can catch up. */
 export type PublishedState =
-  | { readonly kind: 'holds'; readonly holds: readonly Hold[] }
+  | { readonly kind: 'holds'; readonly holds: readonly Hold[]; readonly asOf: LogVersion }
   | { readonly kind: 'files'; readonly files: readonly ArchivedFile[] }
   /** `list` is in the format of deletion-list.ts. */
   | { readonly kind: 'deletions'; readonly list: Uint8Array };

@@ -53,7 +53,7 @@ export class StatePublisher {
     }
   }
 
-  async #publishChanges({ erased, facts }: LogGroup): Promise<void> {
+  async #publishChanges({ erased, facts, replica }: LogGroup): Promise<void> {
     const { eraseJournal, journal, log } = this.#node.parts;
     const { entries, holds, holdsEntries } = journal;
     const clusterId = log.clusterId ?? '';
@@ -64,7 +64,8 @@ export class StatePublisher {
       await this.#control.publish({ epoch: epochOf(clusterId), state: build() });
       this.#published.set(kind, index);
     };
-    await publish('holds', holdsEntries.at(-1)?.index ?? 0, () => ({ kind: 'holds', holds }));
+    const asOf = { epoch: epochOf(clusterId), term: replica.status.term, index: holdsEntries.at(-1)?.index ?? 0 };
+    await publish('holds', asOf.index, () => ({ kind: 'holds', holds, asOf }));
     if (facts.now.erased !== undefined) {
       const all = await eraseJournal.upTo(facts.now.erased);
       await publish('deletions', all.at(-1)?.index ?? 0, () => ({

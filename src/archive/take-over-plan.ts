@@ -51,6 +51,11 @@ export async function planTakeOver(
     otherHolds: abandoned?.holds ?? [],
     newNames: files.adoptions.filter(({ replaces }) => replaces === null).map(({ name }) => name),
     erased: group.erased,
+    inheritedLogs: entries.flatMap((entry) =>
+      entry.what === 'inherit' && entry.holdsAsOf !== undefined
+        ? [{ epoch: epochOf(entry.cluster), ...entry.holdsAsOf }]
+        : [],
+    ),
     inheritedAtMs: entries.findLast((entry) => entry.what === 'inherit')?.atMs ?? 0,
     nowMs,
   });

@@ -13,6 +13,11 @@ export class AppendedEntries {
     this.#header = header;
   }
 
+  /** The last entry of the previous cluster. */
+  get end(): LogPosition {
+    return this.#end;
+  }
+
   get entries(): readonly Entry[] {
     return this.#entries;
   }

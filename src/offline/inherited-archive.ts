@@ -86,7 +86,9 @@ export function appendInheritance(
   const common = { epoch: epochOf(cluster), to, holdsBack, settings };
   const isContinued = chain?.isComplete === true;
   let previous: NamedEntry = (isContinued ? chain.entries.at(-1) : undefined) ?? emptyLog;
-  const inherit = { what: 'inherit', cluster: previousCluster, atMs: Math.round(nowMs) } as const;
+  const { term, index } = appended.end;
+  const holdsAsOf = archive.hasAllHolds ? { holdsAsOf: { term, index } } : {};
+  const inherit = { what: 'inherit', cluster: previousCluster, atMs: Math.round(nowMs), ...holdsAsOf } as const;
   previous = appended.append('archive', encodeArchive({ ...common, ...inherit, previous }));
   const files = isContinued ? [] : listInheritedFiles(archive);
   for (let at = 0; at < files.length; at += filesPerEntry) {

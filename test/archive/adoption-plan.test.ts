@@ -164,7 +164,30 @@ test.each([
   const result = planCompliance({
     published: [{ kind: 'deletions', list }],
     holds: [{ traceId, ticket: 'case 12', sinceMs, by: 'ada' }],
-    ...{ otherHolds: [], newNames: [], erased: traceSetOf(new Uint8Array(0)), inheritedAtMs: 10, nowMs: 30 },
+    ...{
+      otherHolds: [],
+      newNames: [],
+      erased: traceSetOf(new Uint8Array(0)),
+      inheritedLogs: [],
+      inheritedAtMs: 10,
+      nowMs: 30,
+    },
   });
   expect(result).toMatchObject(expected);
+});
+
+test.for([
+  ['has the release', { epoch: 'aaaaaaaa', term: 3, index: 41 }, false],
+  ['has the release, and a later term', { epoch: 'aaaaaaaa', term: 4, index: 50 }, false],
+  ['ends before the hold', { epoch: 'aaaaaaaa', term: 3, index: 39 }, true],
+  ['is that of a deposed leader', { epoch: 'aaaaaaaa', term: 2, index: 90 }, true],
+  ['is that of another cluster', { epoch: 'bbbbbbbb', term: 3, index: 41 }, true],
+] as const)('a published hold that this cluster lacks, when the inherited log %s', ([, end, isAdded]) => {
+  const hold = { traceId: '1'.repeat(32), ticket: 'case 12', sinceMs: 5, by: 'ada' };
+  const { addedHolds } = planCompliance({
+    published: [{ kind: 'holds', holds: [hold], asOf: { epoch: 'aaaaaaaa', term: 3, index: 40 } }],
+    inheritedLogs: [end],
+    ...{ holds: [], otherHolds: [], newNames: [], erased: traceSetOf(new Uint8Array(0)), inheritedAtMs: 10, nowMs: 30 },
+  });
+  expect(addedHolds).toEqual(isAdded ? [hold] : []);
 });

@@ -91,11 +91,12 @@ export class Model {
   restore(backup: Snapshot, holds: ReadonlySet<string>): void {
     for (const span of this.spans.filter(({ state }) => state !== 'deleted')) {
       if (span.archive === null && !backup.spans.has(span)) span.state = 'unknown';
-      // A hold that was released after the backup can return. Files that are newer than the backup need not expire.
+      // A hold that was released after the backup can return, and so can the spans of a file that is newer than the backup.
       const isHeldAgain = holds.has(span.traceId) && !this.holds.has(span.traceId);
       const isInNewerFile = span.archive !== null && span.storedHour >= backup.hour;
       if (span.state === 'expired' && (isHeldAgain || isInNewerFile)) span.state = 'unknown';
-      if (span.archive !== null && isInNewerFile) span.archive.goneFrom = Infinity;
+      // Without a published record, an adopted file's age counts from the end of the day in its name.
+      if (span.archive !== null && isInNewerFile) span.archive.goneFrom += 25;
       if (!backup.spans.has(span)) span.isInLog = false;
     }
     this.holds = new Set(holds);

@@ -6,7 +6,7 @@
 import { errorOf } from '../../errors.ts';
 import { sha256Hex } from '../../platform/digest.ts';
 import { archivedFile, type SkippedFile, storedHold } from '../../store/log/archive-record.ts';
-import { list } from '../../store/shape.ts';
+import { list, shape, text, wholeNumber } from '../../store/shape.ts';
 import type { LocationSurvey, PublishedState } from '../location-control.ts';
 import type { ArchivePlace } from './place.ts';
 
@@ -14,10 +14,15 @@ const folder = 'state/';
 const keyPattern = /^state\/([\da-f]{8})-(holds|files|deletions)-([\da-f]{32})$/;
 const dayMs = 86_400_000;
 
+const publishedHolds = shape({
+  holds: list(storedHold),
+  asOf: shape({ epoch: text, term: wholeNumber, index: wholeNumber }),
+});
+
 const encodeJson = (value: unknown): Uint8Array => Buffer.from(JSON.stringify(value));
 
 function encodeState(state: PublishedState): readonly Uint8Array[] {
-  if (state.kind === 'holds') return [encodeJson(state.holds)];
+  if (state.kind === 'holds') return [encodeJson({ holds: state.holds, asOf: state.asOf })];
   if (state.kind === 'deletions') return [state.list];
   return [...Map.groupBy(state.files, ({ firstMs }) => Math.floor(firstMs / dayMs)).values()].map(encodeJson);
 }
@@ -25,9 +30,7 @@ function encodeState(state: PublishedState): readonly Uint8Array[] {
 function decodeState(kind: string, bytes: Uint8Array): PublishedState {
   if (kind === 'deletions') return { kind, list: bytes };
   const value: unknown = JSON.parse(Buffer.from(bytes).toString());
-  return kind === 'holds'
-    ? { kind, holds: list(storedHold)(value) }
-    : { kind: 'files', files: list(archivedFile)(value) };
+  return kind === 'holds' ? { kind, ...publishedHolds(value) } : { kind: 'files', files: list(archivedFile)(value) };
 }
 
 export async function publishState(place: ArchivePlace, epoch: string, state: PublishedState): Promise<void> {

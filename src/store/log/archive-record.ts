@@ -165,8 +165,14 @@ const archiveRecord = variants(
     /**
      * Written by a recovery or a restore (format level 6, like the records below). The new cluster reads the files that the journal names,
      * but writes nothing to the archive until it has taken it over (rule J8). `cluster` is the previous cluster.
+     * `holdsAsOf` is the last entry of its log that this cluster has; it is absent if some holds of that log were lost.
      */
-    inherit: { cluster: text, atMs: wholeNumber, holdsBack: yesOrNo },
+    inherit: {
+      cluster: text,
+      atMs: wholeNumber,
+      holdsBack: yesOrNo,
+      holdsAsOf: optional(shape({ term: wholeNumber, index: wholeNumber })),
+    },
     /**
      * An operator requested a take-over, which the leader carries out. `from` is the cluster that the archive's marker named then, or null
      * without a marker. With `inPlace`, no file is renamed.

@@ -21,6 +21,7 @@ const { control } = worker;
 
 const [previous, successor] = ['c', 'c.1.restored'];
 const epoch = epochOf(previous);
+const asOf = { epoch, term: 2, index: 17 };
 const traceIds = ['1'.repeat(32), '2'.repeat(32)] as const;
 const entry: Entry = {
   ...{ index: asIndex(5), term: asTerm(1), kind: 'block', timeMs: 1_797_516_000_000 },
@@ -58,7 +59,7 @@ describe('a fenced cluster changes nothing', () => {
     remove: () => worker.remove([file], null),
     removeRanges: () => worker.removeRanges([{ epoch, first: file.first, last: file.last }]),
     rename: () => control.rename({ from: file.name, to: nameOfRenamed(file.name) }),
-    publish: () => control.publish({ epoch, state: { kind: 'holds', holds: [] } }),
+    publish: () => control.publish({ epoch, state: { kind: 'holds', holds: [], asOf } }),
   };
 
   test.each(Object.entries(changes))('%s', async (_, change) => {
@@ -114,13 +115,13 @@ test('the record of a file is derived from its bytes, also after a rename', asyn
 
 test('published state replaces the earlier one, and corrupt state is reported', async () => {
   const holds = [{ traceId: traceIds[0], ticket: 'case 12', sinceMs: 1, by: 'ada' }];
-  await control.publish({ epoch, state: { kind: 'holds', holds: [] } });
-  await control.publish({ epoch, state: { kind: 'holds', holds } });
+  await control.publish({ epoch, state: { kind: 'holds', holds: [], asOf } });
+  await control.publish({ epoch, state: { kind: 'holds', holds, asOf } });
   await control.publish({ epoch, state: { kind: 'files', files: [file] } });
   const survey = (): ReturnType<typeof control.survey> => control.survey({ epoch: epochOf(successor) });
   expect((await survey()).published).toEqual([
     { kind: 'files', files: [file] },
-    { kind: 'holds', holds },
+    { kind: 'holds', holds, asOf },
   ]);
   const [name = ''] = globSync('state/*-holds-*', { cwd: location });
   writeFileSync(join(location, name), '[]');

@@ -46,19 +46,16 @@ async function checkHoldsKept(context: Context, cell: Cell, required: ReadonlySe
 
 /**
  * The manual allows a take-over to miss the changes of the last seconds. Waits until the archive records the given holds and
- * deletions, and no longer records a released hold.
+ * deletions.
  */
 async function waitForPublishedState(
   context: Context,
   { archive, name }: Cell,
-  { holds = new Set(), deletions = new Set() }: { holds?: ReadonlySet<string>; deletions?: ReadonlySet<string> } = {},
+  { holds, deletions }: { holds: ReadonlySet<string>; deletions: ReadonlySet<string> },
 ): Promise<void> {
-  const { model } = context;
   await waitUntil(context, async () => {
-    const published = archive.filterPublished('holds', model.listTraces());
     const isCurrent =
-      holds.isSubsetOf(published) &&
-      published.isSubsetOf(model.holds) &&
+      holds.isSubsetOf(archive.filterPublished('holds', holds)) &&
       deletions.isSubsetOf(archive.filterPublished('deletions', deletions));
     return isCurrent ? null : `cell ${name} has not recorded its holds and deletions in the archive`;
   });
@@ -122,7 +119,6 @@ export async function recover(context: Context): Promise<void> {
   const cell = random.pick(deployment.cells.filter(({ nodes }) => nodes.length > 1));
   const survivor = random.pick(cell.nodes.filter(isRunning));
   context.describe(`from ${survivor.id}`);
-  await waitForPublishedState(context, cell);
   await waitForReplication(context);
   await Promise.all(cell.nodes.map((node) => node.kill()));
   const cluster = cell.nodes.map(({ id, peer }) => `${id}=${peer}`).join(',');
