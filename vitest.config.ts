@@ -20,6 +20,9 @@ const nativeImports = { viteModuleRunner: false, nodeLoader: false };
 /** The cache that bin/quorate uses, so that test workers, worker threads and child processes share compiled code. */
 const compileCache = { NODE_COMPILE_CACHE: join(import.meta.dirname, 'node_modules/.cache/node-compile-cache') };
 
+// Without this, a bucket that has no credentials would query the cloud's metadata address. Workers and child processes inherit it.
+process.env['AWS_EC2_METADATA_DISABLED'] = 'true';
+
 export default defineConfig({
   test: {
     // One for each core, also on a machine with two; vitest would leave one idle.

@@ -38,6 +38,9 @@ export function librariesOf(root: string, modules: readonly string[]): readonly 
     const { name, version, license } = JSON.parse(readFileSync(join(path, 'package.json'), 'utf8')) as Library;
     const file = readdirSync(path).find((one) => /^(licen[cs]e|copying)/i.test(one));
     if (file !== undefined) return { name, version, license, text: readFileSync(join(path, file), 'utf8') };
+    // Some packages of the AWS SDK omit the file that the others have.
+    if (name.startsWith('@aws-sdk/') && license === 'Apache-2.0')
+      return { name, version, license, text: readFileSync(folder('@aws-sdk/core/LICENSE'), 'utf8') };
     const author = authors[name];
     if (author === undefined || license !== 'MIT')
       throw new Error(

@@ -46,6 +46,7 @@ const houses: Readonly<Record<string, House>> = {
   'src/logger.ts': { ours: [], packages: [] },
   'src/version.ts': { ours: [], packages: [] },
   'src/own-files.ts': { ours: [], packages: [] },
+  'src/outbound-fetch.ts': { ours: [], packages: ['undici'] },
   'src/http-answers.ts': { ours: ['src/duration-quantile.ts', 'src/otlp/agents/turn.ts'], packages: [] },
   'src/group-orders.ts': { ours: ['src/http-answers.ts'], packages: [] },
   'src/counted-text.ts': { ours: ['src/http-answers.ts'], packages: [] },
@@ -121,7 +122,16 @@ const houses: Readonly<Record<string, House>> = {
   'src/deletion': room(...below, 'src/group', 'src/search'),
   // The process that writes and reads the files, and searches in them.
   'src/archive/process': {
-    ours: ['src/archive', 'src/search', 'src/otlp', 'src/store', ...raftWords, 'src/platform', ...common],
+    ours: [
+      'src/archive',
+      'src/search',
+      'src/otlp',
+      'src/store',
+      ...raftWords,
+      'src/platform',
+      'src/outbound-fetch.ts',
+      ...common,
+    ],
     packages: ['*'],
   },
   'src/traces': room(
@@ -139,8 +149,11 @@ const houses: Readonly<Record<string, House>> = {
     ours: [
       ...room(...below, 'src/group/cluster-admin.ts', 'src/archive/archive.ts', 'src/traces', 'src/search').ours,
       'src/deletion/deletions.ts',
+      'src/outbound-fetch.ts',
       'src/duration-text.ts',
-      ...['auth-file', 'client-roles', 'people-list', 'oidc-file', 'settings'].map((name) => `src/config/${name}.ts`),
+      ...['auth-file', 'client-roles', 'people-list', 'oidc-file', 'json-file', 'settings'].map(
+        (name) => `src/config/${name}.ts`,
+      ),
     ],
     packages: ['*'],
   },

@@ -7,7 +7,7 @@ import type { Logger } from '../../logger.ts';
 import type { Clock } from '../../platform/clock.ts';
 import { Pause } from '../../platform/pause.ts';
 import { FollowedFile, type FollowedFileOptions } from '../followed-file.ts';
-import { createOutboundFetch } from '../outbound-fetch.ts';
+import { createOutboundFetch } from '../../outbound-fetch.ts';
 
 interface Target {
   readonly url: string;

@@ -18,7 +18,7 @@ import { QuorateError } from '../../errors.ts';
 import type { Logger } from '../../logger.ts';
 import type { Clock } from '../../platform/clock.ts';
 import { type Claims, claimAt, isEmailUnverified, type Person, textsIn } from '../door/people.ts';
-import { createOutboundFetch } from '../outbound-fetch.ts';
+import { createOutboundFetch } from '../../outbound-fetch.ts';
 import { describeProviderError } from './provider-errors.ts';
 import { dateOf } from './sealed.ts';
 

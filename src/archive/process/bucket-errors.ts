@@ -1,4 +1,4 @@
-/** What an S3-compatible store answers when it refuses something, as a sentence that says what to do. */
+/** Turns the error response of an S3-compatible store into a message that says how to fix it. */
 import { ColdStorageError, PlaceError } from './place.ts';
 
 interface Refusal {
@@ -8,12 +8,35 @@ interface Refusal {
   readonly region: string;
   readonly status: number;
   readonly body: string;
+  readonly isUpload: boolean;
+  /** Some stores echo the request in their error. */
+  readonly secrets: readonly string[];
 }
 
 const valueIn = (xml: string, name: string): string | undefined =>
   new RegExp(`<${name}>([^<]*)</${name}>`).exec(xml)?.[1];
 
-export function refusalOf({ place, bucket, region, status, body }: Refusal): PlaceError {
+export const maskSecrets = (text: string, secrets: readonly string[]): string =>
+  secrets.reduce((masked, secret) => (secret === '' ? masked : masked.replaceAll(secret, '***')), text);
+
+/** Whether new temporary credentials could make the request succeed. */
+export const isCredentialRejection = (body: string): boolean =>
+  ['ExpiredToken', 'InvalidToken', 'TokenRefreshRequired', 'InvalidAccessKeyId'].includes(valueIn(body, 'Code') ?? '');
+
+const encryptionAdvice = 'set AWS_SERVER_SIDE_ENCRYPTION or AWS_SSE_KMS_KEY_ID';
+
+/** For causes that have no common error code. */
+function adviseByMessage(text: string): string | undefined {
+  if (/x-amz-(sdk-)?checksum/i.test(text))
+    return 'the store does not support checksum headers: set AWS_REQUEST_CHECKSUM_CALCULATION=when_required';
+  if (/virtual[ -]?host|SecondLevelDomainForbidden|PathStyle/i.test(text))
+    return 'the store requires virtual-hosted addressing: set AWS_S3_ADDRESSING_STYLE=virtual';
+  if (/\bkms\b/i.test(text))
+    return 'the KMS key cannot be used: check AWS_SSE_KMS_KEY_ID, and allow kms:GenerateDataKey and kms:Decrypt';
+  return /encryption/i.test(text) ? `the bucket requires other server-side encryption: ${encryptionAdvice}` : undefined;
+}
+
+export function refusalOf({ place, bucket, region, status, body, isUpload, secrets }: Refusal): PlaceError {
   const code = valueIn(body, 'Code') ?? '';
   // Glacier, or an archive tier of Intelligent-Tiering.
   if (code === 'InvalidObjectState')
@@ -21,12 +44,13 @@ export function refusalOf({ place, bucket, region, status, body }: Refusal): Pla
       `${place} has moved this object to cold storage (${status}, ${code}): restore it, and exclude the archive from that lifecycle rule.`,
     );
   const right = valueIn(body, 'Region') ?? valueIn(body, 'BucketRegion');
-  const sentence = {
+  const said = maskSecrets(valueIn(body, 'Message') ?? '', secrets).replace(/\.$/, '');
+  const byCode = {
     InvalidAccessKeyId: 'the store does not know the key in AWS_ACCESS_KEY_ID: correct it',
     SignatureDoesNotMatch: 'AWS_SECRET_ACCESS_KEY does not belong to AWS_ACCESS_KEY_ID: correct one of them',
     ExpiredToken: 'the credentials have expired: get new ones',
     InvalidToken: 'AWS_SESSION_TOKEN is wrong: correct it, or remove it if the key is permanent',
-    AccessDenied: `these credentials may not do that: allow them to list, read, write and delete in ${bucket}`,
+    AccessDenied: `access is denied: allow the credentials to list, read, write and delete in ${bucket}${isUpload ? `. If its policy requires an encryption header, ${encryptionAdvice}` : ''}`,
     NoSuchBucket: `the bucket ${bucket} does not exist: create it, or correct its name`,
     RequestTimeTooSkewed:
       'the clock of this machine differs from that of the store by many minutes: set the right time',
@@ -34,11 +58,11 @@ export function refusalOf({ place, bucket, region, status, body }: Refusal): Pla
     AuthorizationHeaderMalformed: wrongRegion(region, right),
     IllegalLocationConstraintException: wrongRegion(region, right),
   }[code];
-  const said = (valueIn(body, 'Message') ?? '').replace(/\.$/, '');
+  const sentence = adviseByMessage(`${code} ${said}`) ?? byCode;
   const detail = [code, said].filter((part) => part !== '').join(': ') || 'no reason given';
   return new PlaceError(
     sentence === undefined
-      ? `${place} cannot be used: the store answered ${status} (${detail}).`
+      ? `${place} cannot be used: the store returned ${status} (${detail}).`
       : `${place} cannot be used: ${sentence} (${status}, ${detail}).`,
   );
 }

@@ -51,7 +51,7 @@ export class PlaceError extends Error {
   override readonly name = 'PlaceError';
 }
 
-/** The store sent no response. */
+/** The store sent no response, or there are no credentials for it. */
 export class UnreachableError extends PlaceError {}
 
 /** The object must be restored from an archival storage class before it can be read. */

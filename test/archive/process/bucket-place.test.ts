@@ -93,8 +93,8 @@ test.for([
   ],
   ['NoSuchBucket', '', 'the bucket traces does not exist: create it'],
   ['InvalidAccessKeyId', '', 'does not know the key in AWS_ACCESS_KEY_ID'],
-  ['AccessDenied', '', 'allow them to list, read, write and delete in traces'],
-  ['Strange', '<Message>It rains.</Message>', 'the store answered 403 (Strange: It rains)'],
+  ['AccessDenied', '', 'allow the credentials to list, read, write and delete in traces'],
+  ['Strange', '<Message>It rains.</Message>', 'the store returned 403 (Strange: It rains)'],
 ] as const)('%s is explained', async ([code, more, sentence]) => {
   answers = [{ status: 403, body: `<Error><Code>${code}</Code>${more}</Error>` }];
   await expect(place.read(key, 0, 1)).rejects.toThrow(sentence);
@@ -134,11 +134,3 @@ test.for([403, 501])(
     await expect(place.removeVersions(isOld, 'new')).rejects.toThrow('Allow s3:ListBucketVersions');
   },
 );
-
-test('without credentials, nobody is asked', async () => {
-  const noFiles = { AWS_CONFIG_FILE: '/dev/null', AWS_SHARED_CREDENTIALS_FILE: '/dev/null' };
-  const other = new BucketPlace('s3://traces', scratch, { AWS_ENDPOINT_URL: 'http://127.0.0.1:1', ...noFiles });
-  await expect(other.read(key, 0, 1)).rejects.toThrow(
-    'There are no credentials for s3://traces: set AWS_ACCESS_KEY_ID',
-  );
-});

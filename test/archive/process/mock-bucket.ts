@@ -1,7 +1,7 @@
 /** A versioned bucket on loopback, which lists versions in the format of Amazon S3 or of the Cloud Storage XML API. */
 import { createHash } from 'node:crypto';
 import { once } from 'node:events';
-import { createServer, type IncomingMessage } from 'node:http';
+import { createServer, type IncomingHttpHeaders, type IncomingMessage } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { buffer } from 'node:stream/consumers';
 import { BucketPlace } from '../../../src/archive/process/bucket-place.ts';
@@ -23,6 +23,7 @@ export interface MockRequest {
   readonly method: string;
   readonly key: string;
   readonly query: URLSearchParams;
+  readonly headers: IncomingHttpHeaders;
 }
 
 const formats = {
@@ -66,13 +67,22 @@ export class MockBucket {
     this.#format = formats[format];
   }
 
-  async listen(scratch: string): Promise<BucketPlace> {
+  get port(): number {
+    return (this.#server.address() as AddressInfo).port;
+  }
+
+  /** `variables` replace the default ones; undefined removes one. */
+  async listen(scratch: string, variables: NodeJS.ProcessEnv = {}): Promise<BucketPlace> {
     await once(this.#server.listen(0, '127.0.0.1'), 'listening');
     return new BucketPlace('s3://traces', scratch, {
-      AWS_ENDPOINT_URL: `http://127.0.0.1:${(this.#server.address() as AddressInfo).port}`,
+      AWS_ENDPOINT_URL: `http://127.0.0.1:${this.port}`,
       AWS_ACCESS_KEY_ID: 'key',
       AWS_SECRET_ACCESS_KEY: 'secret',
       AWS_REGION: 'eu-west-1',
+      AWS_EC2_METADATA_DISABLED: 'true',
+      AWS_CONFIG_FILE: '/dev/null',
+      AWS_SHARED_CREDENTIALS_FILE: '/dev/null',
+      ...variables,
     });
   }
 
@@ -95,8 +105,8 @@ export class MockBucket {
     const body = await buffer(request);
     const { pathname, searchParams: query } = new URL(request.url ?? '', 'http://bucket');
     const key = decodeURIComponent(pathname.replace(/^\/traces\/?/, ''));
-    const { method = '' } = request;
-    const override = this.override({ method, key, query });
+    const { method = '', headers } = request;
+    const override = this.override({ method, key, query, headers });
     if (override !== null) return override;
     if (key === '') return query.has('versions') ? this.#listVersions(query) : this.#listObjects(query);
     if (method === 'DELETE') return this.#delete(key, query);

@@ -1,5 +1,5 @@
 /**
- * `fetch` for services outside the cluster, such as identity providers and webhooks. It honors HTTP_PROXY, HTTPS_PROXY
+ * `fetch` for services outside the cluster, such as identity providers, webhooks and buckets. It honors HTTP_PROXY, HTTPS_PROXY
  * and NO_PROXY. It never sets the global dispatcher, so traffic between nodes, gateways and cells is not proxied.
  */
 import type { Dispatcher } from 'undici';
@@ -8,11 +8,7 @@ import type { Dispatcher } from 'undici';
 const defaultNoProxy = 'localhost,127.0.0.1,[::1]';
 
 /** `ca`: the PEM certificates to trust instead of the default ones. */
-export function createOutboundFetch(
-  ca: string | null = null,
-  // oxlint-disable-next-line no-restricted-globals -- the proxy variables are a convention of the system, not settings of Quorate
-  environment = process.env,
-): typeof fetch {
+export function createOutboundFetch(ca: string | null = null, environment = process.env): typeof fetch {
   const read = (name: string): string | undefined => environment[name] ?? environment[name.toUpperCase()];
   const [httpProxy = '', httpsProxy = ''] = ['http_proxy', 'https_proxy'].map((name) => addScheme(read(name)?.trim()));
   if (ca === null && httpProxy === '' && httpsProxy === '') return (url, init) => fetch(url, init);

@@ -3,7 +3,7 @@ import { once } from 'node:events';
 import { createServer, type Server } from 'node:http';
 import { type AddressInfo, connect } from 'node:net';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { createOutboundFetch } from '../../src/api/outbound-fetch.ts';
+import { createOutboundFetch } from '../src/outbound-fetch.ts';
 
 const respondWith = (text: string): Server =>
   createServer((_, response) => response.setHeader('connection', 'close').end(text));

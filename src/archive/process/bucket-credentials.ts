@@ -1,0 +1,92 @@
+/**
+ * Provides the credentials for a bucket. The first source that is configured is the only one used: if it fails, the request fails, so
+ * that a node never continues under another identity. No error contains a secret.
+ */
+import type { AwsConfig } from './aws-config.ts';
+import {
+  type Credentials,
+  type CredentialSource,
+  findCredentialSource,
+  type SourceContext,
+} from './credential-sources.ts';
+import { PlaceError } from './place.ts';
+
+/** Temporary credentials are renewed this long before they expire. */
+const refreshMarginMs = 300_000;
+/** The minimum time between two renewals of credentials that are still valid. */
+const refreshIntervalMs = 10_000;
+
+export class BucketCredentials {
+  #cached: { readonly source: string; readonly credentials: Credentials; refreshAtMs: number } | null = null;
+  #loading: Promise<Credentials> | null = null;
+
+  /** Throws PlaceError. */
+  async get(context: SourceContext): Promise<Credentials> {
+    const keys = readStaticKeys(context.config);
+    if (keys !== null) return keys;
+    const source = findCredentialSource(context);
+    const cached = this.#cached?.source === source.name ? this.#cached : null;
+    if (cached !== null && Date.now() < cached.refreshAtMs) return cached.credentials;
+    try {
+      return await (this.#loading ??= this.#load(source).finally(() => (this.#loading = null)));
+    } catch (error) {
+      const expiresAtMs = cached?.credentials.expiration?.getTime() ?? 0;
+      if (cached === null || Date.now() >= expiresAtMs) throw error;
+      cached.refreshAtMs = Math.min(expiresAtMs, Date.now() + refreshIntervalMs);
+      return cached.credentials;
+    }
+  }
+
+  /** Discards credentials that the store has rejected. Returns whether there were any to discard. */
+  invalidate(): boolean {
+    const wasCached = this.#cached !== null;
+    this.#cached = null;
+    return wasCached;
+  }
+
+  async #load(source: CredentialSource): Promise<Credentials> {
+    const credentials = validate(await source.load(), source.name);
+    const nowMs = Date.now();
+    const expiresAtMs = credentials.expiration?.getTime() ?? Infinity;
+    const refreshAtMs = Math.min(expiresAtMs, Math.max(expiresAtMs - refreshMarginMs, nowMs + refreshIntervalMs));
+    this.#cached = { source: source.name, credentials, refreshAtMs };
+    return credentials;
+  }
+}
+
+/** Variables take precedence over the profile, as in the AWS CLI. A key from one is never combined with a secret from the other. */
+function readStaticKeys({ variable, profile, profileName }: AwsConfig): Credentials | null {
+  const isInEnvironment = variable('AWS_ACCESS_KEY_ID') !== undefined;
+  // The keys of such a profile only serve to assume the role.
+  if (
+    !isInEnvironment &&
+    profile('role_arn') !== undefined &&
+    (profile('source_profile') ?? profile('credential_source')) !== undefined
+  )
+    return null;
+  const [accessKeyId, secretAccessKey, sessionToken] = [
+    'aws_access_key_id',
+    'aws_secret_access_key',
+    'aws_session_token',
+  ].map((name) => (isInEnvironment ? variable(name.toUpperCase()) : profile(name)));
+  if (accessKeyId === undefined) return null;
+  const source = isInEnvironment ? 'the environment' : `the profile ${profileName}`;
+  if (secretAccessKey === undefined)
+    throw new PlaceError(`The credentials from ${source} have AWS_ACCESS_KEY_ID, but no AWS_SECRET_ACCESS_KEY.`);
+  return validate({ accessKeyId, secretAccessKey, sessionToken }, source);
+}
+
+/** `Headers` would reject these characters with an error that quotes the value. The secret key is never sent, so it can be any text. */
+function validate(credentials: Credentials, source: string): Credentials {
+  const { accessKeyId, secretAccessKey, sessionToken = '' } = credentials;
+  const invalid = [
+    /[^ -~]/.test(accessKeyId) && 'access key ID',
+    /\p{Cc}/u.test(secretAccessKey) && 'secret access key',
+    /[^ -~]/.test(sessionToken) && 'session token',
+  ].find((name) => name !== false);
+  if (invalid !== undefined)
+    throw new PlaceError(
+      `The ${invalid} from ${source} contains a line break or another invalid character. Store it as one line of UTF-8 text.`,
+    );
+  return credentials;
+}
