@@ -5,6 +5,7 @@ const config: KnipConfig = {
   entry: [
     'src/cli/{quorate,verify-worker}.ts!',
     'src/api/json/json-worker.ts!',
+    'src/archive/process/duckdb-worker.ts!',
     'src/archive/process/reading-worker.ts!',
     'src/archive/process/writing-worker.ts!',
     'ui/main.tsx',

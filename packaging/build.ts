@@ -44,7 +44,9 @@ const httpParts: Plugin = {
   name: 'http-parts',
   resolveId: {
     filter: { id: /^node:http$/ },
-    handler: (id, _importer, { kind }) => (kind === 'import-statement' ? `\0${id}` : null),
+    // The AWS credential providers need more, but are loaded only on demand.
+    handler: (id, importer, { kind }) =>
+      kind === 'import-statement' && !/@smithy|@aws-sdk/.test(importer ?? '') ? `\0${id}` : null,
   },
   load: {
     filter: { id: /^\0node:http$/ },
@@ -66,6 +68,7 @@ const bundle = await rolldown({
     'verify-worker': 'src/cli/verify-worker.ts',
     'archive-reader': 'src/archive/process/reading-worker.ts',
     'archive-writer': 'src/archive/process/writing-worker.ts',
+    'duckdb-worker': 'src/archive/process/duckdb-worker.ts',
     index: 'cluster/library.ts',
   },
   platform: 'node',

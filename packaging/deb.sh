@@ -19,7 +19,7 @@ ln -s ../lib/quorate/bin/quorate "$root/usr/bin/quorate"
 # The program names pages beside lib/. Pages link to one another and to the files of cluster/.
 cp -r "$program"/{README.md,CHANGELOG.md,docs,cluster} "$root/usr/share/doc/quorate"
 ln -s ../../share/doc/quorate/docs "$root/usr/lib/quorate/docs"
-cat "$program"/{LICENSE,lib/node-LICENSE.txt,lib/THIRD-PARTY.txt} >"$root/usr/share/doc/quorate/copyright"
+cat "$program"/{LICENSE,lib/node-LICENSE.txt,lib/duckdb/LICENSE,lib/THIRD-PARTY.txt} >"$root/usr/share/doc/quorate/copyright"
 
 cp "$here/debian/quorate.env" "$root/usr/lib/quorate"
 # The service is that of cluster/systemd, with one node and a lasting user.

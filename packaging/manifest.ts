@@ -1,11 +1,11 @@
 /**
  * `manifest.ts FOLDER` makes the package.json in an unpacked npm package that of a package: without the scripts and tools of a checkout,
- * of which npm would warn. `manifest.ts FOLDER node VERSION` adds Node.js to its bill of materials.
+ * of which npm would warn. `manifest.ts FOLDER NODE_VERSION DUCKDB_VERSION` adds both to its bill of materials.
  */
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 
-const [folder = '.', , nodeVersion] = process.argv.slice(2);
+const [folder = '.', nodeVersion, duckDbVersion] = process.argv.slice(2);
 const ofCheckout = ['scripts', 'devDependencies', 'overrides', 'private'];
 
 function change(name: string, how: (content: Record<string, unknown>) => object): void {
@@ -28,5 +28,13 @@ if (nodeVersion === undefined) {
     cpe: `cpe:2.3:a:nodejs:node.js:${nodeVersion}:*:*:*:*:*:*:*`,
     purl: `pkg:generic/node@${nodeVersion}`,
   };
-  change('lib/sbom.cdx.json', (bill) => ({ ...bill, components: [...(bill['components'] as object[]), node] }));
+  const duckDb = {
+    type: 'library',
+    'bom-ref': `@duckdb/node-bindings@${duckDbVersion}`,
+    name: '@duckdb/node-bindings',
+    version: duckDbVersion,
+    licenses: [{ license: { id: 'MIT' } }],
+    purl: `pkg:npm/%40duckdb/node-bindings@${duckDbVersion}`,
+  };
+  change('lib/sbom.cdx.json', (bill) => ({ ...bill, components: [...(bill['components'] as object[]), node, duckDb] }));
 }

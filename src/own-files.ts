@@ -11,6 +11,12 @@ export const archiveReader = fileAt('archive/process/reading-worker.ts', 'archiv
 export const summariseWasm = fileAt('store/blocks/wasm/summarise.wasm', 'summarise.wasm');
 export const archiveWriter = fileAt('archive/process/writing-worker.ts', 'archive-writer.js');
 export const parquetWasm = fileAt('../node_modules/parquet-wasm/esm/parquet_wasm_bg.wasm', 'parquet.wasm');
+export const duckDbWorker = fileAt('archive/process/duckdb-worker.ts', 'duckdb-worker.js');
+/** The npm package lacks this file: it serves all platforms, and the library is large. */
+export const duckDbBinding = fileAt(
+  `../node_modules/@duckdb/node-bindings-${process.platform}-${process.arch}/duckdb.node`,
+  'duckdb/duckdb.node',
+);
 export const builtUi = fileAt('../ui/dist/', 'ui/');
 
 /** The command, as the user has typed it (bin/quorate). */

@@ -123,7 +123,8 @@ function hasAttribute(key: string | null, test: ValueTest | TextTest): string {
   const value = valueSql(test);
   const inner = innerSql(test);
   const passes = (entries: string, check: string): string => {
-    const isNamed = key === null ? 'true' : `e.key = ${textSql(key)}`;
+    // A repeated key is stored as `KEY#2`.
+    const isNamed = key === null ? 'true' : `(e.key = ${textSql(key)} OR starts_with(e.key, ${textSql(`${key}#`)}))`;
     return `len([e FOR e IN ${entries} IF ${all([isNamed, check])}]) > 0`;
   };
   const anyForm = some([value, inner]);

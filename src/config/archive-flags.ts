@@ -11,7 +11,7 @@ export interface ArchiveConfig {
   readonly keep: readonly { readonly service: string; readonly days: number }[];
   /** Traces can be proven. */
   readonly proofs?: boolean;
-  /** The program; null: it is on the PATH. */
+  /** The path of the executable; null selects the bundled library, or else the executable on the PATH. */
   readonly duckdb: string | null;
 }
 

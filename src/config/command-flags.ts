@@ -98,7 +98,7 @@ export const searchSettings = table({
   },
   archive: {
     placeholder: '',
-    description: 'Also searches the archive, for which the node needs DuckDB. See archive.md.',
+    description: 'Also searches the archive, which is slower. Narrow the time range if you can.',
     parse: (text) => {
       const isWanted = parseBare('archive')(text);
       // In a container, commands also see the variables of the node. There, QUORATE_ARCHIVE is a place.

@@ -308,9 +308,9 @@ const storage = {
   duckdb: {
     placeholder: 'FILE',
     description:
-      'Path of the DuckDB executable, which the node runs to search the archive. Lookups by trace ID do not need it.',
+      'Path of a DuckDB executable to search the archive with. All packages except that of npm include DuckDB, and do not need this flag.',
     parse: parseFile,
-    default: '<on the PATH>',
+    default: '<the bundled one, or on the PATH>',
   },
   'free-space-min': {
     placeholder: 'PERCENT|BYTES',

@@ -3,6 +3,7 @@ import { execFileSync, spawnSync } from 'node:child_process';
 import { beforeAll, describe, expect, onTestFinished, test } from 'vitest';
 import { freePorts } from '../../cluster/local-ports.ts';
 import { formatRange } from '../../src/raft/format-level.ts';
+import { archiveSettings, checkArchiveSearch } from '../packages/archive-search.ts';
 import { GrpcClient } from '../support/grpc-client.ts';
 import { OtlpWorkload, smallExport } from '../support/otlp-workload.ts';
 import { eventually, QuorateClient } from '../support/quorate-client.ts';
@@ -45,6 +46,31 @@ describe.skipIf(!canRun)('containers', () => {
     expect(execFileSync('docker', ['inspect', '--format', '{{.Config.User}}', image], { encoding: 'utf8' })).toBe(
       '65532:65532\n',
     );
+  });
+
+  test('a node with a read-only root searches its archive with the DuckDB of the image', async () => {
+    const [ports] = await freePorts(1);
+    const settings = {
+      ...archiveSettings,
+      QUORATE_ID: 'n1',
+      QUORATE_CLUSTER: 'n1=127.0.0.1:4319',
+      QUORATE_DATA: '/data/node',
+      QUORATE_ARCHIVE: '/data/archive',
+    };
+    const variables = Object.entries(settings).map(([key, value]) => `--env=${key}=${value}`);
+    const words = [
+      'run',
+      '--rm',
+      '--detach',
+      '--read-only',
+      '--memory=1g',
+      `--publish=127.0.0.1:${ports?.http}:4318`,
+      ...variables,
+      image,
+    ];
+    const name = execFileSync('docker', words, { encoding: 'utf8' }).trim();
+    onTestFinished(() => void spawnSync('docker', ['rm', '--force', '--volumes', name]));
+    await checkArchiveSearch(`http://127.0.0.1:${ports?.http}`);
   });
 
   test('`quorate dev` runs with a read-only root, and its ports are reached from outside', async () => {

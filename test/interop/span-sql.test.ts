@@ -34,51 +34,54 @@ function askedOf(random: SeededRandom, spans: readonly NaiveSpan[]): Asked {
   return { condition: spanConditionOf(random, random.pick(spans), 2), time: { fromNs, toNs } };
 }
 
-test('SQL proposes every trace with a span that meets a condition, and leaves out many others', async ({ skip }) => {
-  const program = await duckDb(skip);
-  const directory = mkdtempSync(join(tmpdir(), 'quorate-span-sql-'));
-  const count = { expected: 0, proposed: 0, stored: 0 };
-  try {
-    for (let seed = 0; seed < seeds; seed += 1) {
-      const random = new SeededRandom(seed);
-      const log = new RandomLog(random, { entries: 20, isWild: seed % 2 === 0 });
-      const file = join(directory, `${seed}.parquet`);
-      const blocks = async function* (): AsyncGenerator<Uint8Array> {
-        for (const { kind, payload } of log.entries) if (kind === 'block') yield payload;
-      };
-      expect(
-        await writeFile(file, spansOfBlocks(blocks(), { codec: simCodec, takes: null }), { groupSpans: 64 }),
-      ).not.toBeNull();
-      const traces = log.traces(0, log.entries.length);
-      const asked = Array.from({ length: queries }, () => askedOf(random, traces.flat()));
-      const select = asked.map(
-        ({ condition, time }, query) =>
-          `SELECT DISTINCT ${query} AS query, TraceId FROM '${file}' WHERE ${spanSql(condition, time)}`,
-      );
-      const signal = AbortSignal.timeout(60_000);
-      const found = new Set<string>();
-      for (let from = 0; from < queries; from += queriesAtOnce) {
-        const sql = select.slice(from, from + queriesAtOnce).join(' UNION ALL ');
-        for (const [query, traceId] of await askDuckDb({ program, sql, directory, signal }))
-          found.add(`${query} ${traceId}`);
-      }
-      for (const [query, { condition, time }] of asked.entries()) {
-        const isMet = (span: NaiveSpan): boolean =>
-          startOf(span) >= time.fromNs && startOf(span) <= time.toNs && naiveMatches(span, condition);
-        const expected = traces.filter((trace) => trace.some(isMet)).map(([span]) => `${query} ${span?.traceId}`);
+test.for(['bundled', 'installed'])(
+  'in the %s DuckDB, SQL proposes every matching trace and omits many others',
+  async (build, { skip }) => {
+    const program = build === 'bundled' ? null : await duckDb(skip);
+    const directory = mkdtempSync(join(tmpdir(), 'quorate-span-sql-'));
+    const count = { expected: 0, proposed: 0, stored: 0 };
+    try {
+      for (let seed = 0; seed < seeds; seed += 1) {
+        const random = new SeededRandom(seed);
+        const log = new RandomLog(random, { entries: 20, isWild: seed % 2 === 0 });
+        const file = join(directory, `${seed}.parquet`);
+        const blocks = async function* (): AsyncGenerator<Uint8Array> {
+          for (const { kind, payload } of log.entries) if (kind === 'block') yield payload;
+        };
         expect(
-          expected.filter((one) => !found.has(one)),
-          spanSql(condition, time),
-        ).toEqual([]);
-        count.expected += expected.length;
+          await writeFile(file, spansOfBlocks(blocks(), { codec: simCodec, takes: null }), { groupSpans: 64 }),
+        ).not.toBeNull();
+        const traces = log.traces(0, log.entries.length);
+        const asked = Array.from({ length: queries }, () => askedOf(random, traces.flat()));
+        const select = asked.map(
+          ({ condition, time }, query) =>
+            `SELECT DISTINCT ${query} AS query, TraceId FROM '${file}' WHERE ${spanSql(condition, time)}`,
+        );
+        const signal = AbortSignal.timeout(60_000);
+        const found = new Set<string>();
+        for (let from = 0; from < queries; from += queriesAtOnce) {
+          const sql = select.slice(from, from + queriesAtOnce).join(' UNION ALL ');
+          for (const [query, traceId] of await askDuckDb({ program, sql, directory, signal }))
+            found.add(`${query} ${traceId}`);
+        }
+        for (const [query, { condition, time }] of asked.entries()) {
+          const isMet = (span: NaiveSpan): boolean =>
+            startOf(span) >= time.fromNs && startOf(span) <= time.toNs && naiveMatches(span, condition);
+          const expected = traces.filter((trace) => trace.some(isMet)).map(([span]) => `${query} ${span?.traceId}`);
+          expect(
+            expected.filter((one) => !found.has(one)),
+            spanSql(condition, time),
+          ).toEqual([]);
+          count.expected += expected.length;
+        }
+        count.proposed += found.size;
+        count.stored += queries * traces.length;
       }
-      count.proposed += found.size;
-      count.stored += queries * traces.length;
+    } finally {
+      rmSync(directory, { recursive: true, force: true });
     }
-  } finally {
-    rmSync(directory, { recursive: true, force: true });
-  }
-  // Most of what it proposes matches.
-  expect(count.proposed, JSON.stringify(count)).toBeLessThan(count.expected + (count.stored - count.expected) / 2);
-  expect(count.expected).toBeGreaterThan(0);
-}, 300_000);
+    // Most of what it proposes matches.
+    expect(count.proposed, JSON.stringify(count)).toBeLessThan(count.expected + (count.stored - count.expected) / 2);
+    expect(count.expected).toBeGreaterThan(0);
+  },
+);

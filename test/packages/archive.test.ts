@@ -8,7 +8,8 @@ import { version } from '../../src/version.ts';
 import { smallExport } from '../support/otlp-workload.ts';
 import { eventually, QuorateClient } from '../support/quorate-client.ts';
 import { SeededRandom } from '../support/seeded-random.ts';
-import { freeBase } from '../system/bootstrap-process.ts';
+import { Bootstrap, freeBase } from '../system/bootstrap-process.ts';
+import { archiveSettings, checkArchiveSearch } from './archive-search.ts';
 import { dist, firstLook, temporaryDirectory } from './packages.ts';
 
 const here = process.arch === 'arm64' ? 'arm64' : 'amd64';
@@ -29,6 +30,27 @@ test('the archive for this processor runs three nodes', async () => {
   );
   // The launcher needs `readlink` and `dirname`.
   await firstLook(join(folder, 'bin/quorate'), { PATH: '/usr/bin:/bin' });
+});
+
+test('the archive for this processor searches archived traces with its own DuckDB', async () => {
+  const [port, data] = [await freeBase(), temporaryDirectory()];
+  const addresses = [
+    '--cluster',
+    `n1=127.0.0.1:${port + 2}`,
+    '--http',
+    `127.0.0.1:${port + 1}`,
+    '--grpc',
+    `127.0.0.1:${port}`,
+  ];
+  const args = ['start', '--id', 'n1', '--data', join(data, 'node'), '--archive', join(data, 'archive'), ...addresses];
+  const node = new Bootstrap(
+    args,
+    { PATH: '/usr/bin:/bin', ...archiveSettings },
+    join(unpack(here), 'bin/quorate'),
+    {},
+  );
+  onTestFinished(async () => void (await node.stop()));
+  await checkArchiveSearch(`http://127.0.0.1:${port + 1}`);
 });
 
 const emulator = 'qemu-aarch64-static';

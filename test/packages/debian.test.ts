@@ -3,6 +3,7 @@ import { execFileSync } from 'node:child_process';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
 import { version } from '../../src/version.ts';
+import { archiveSettings, checkArchiveSearch } from './archive-search.ts';
 import { DebianMachine } from './debian-machine.ts';
 import { freePort } from '../../cluster/local-ports.ts';
 import { eventually, QuorateClient } from '../support/quorate-client.ts';
@@ -118,4 +119,22 @@ test.skipIf(!isRoot)('a node from the Debian package: installed, upgraded under 
   await isReady();
   await traffic.readAll(['n1']);
   traffic.check();
+});
+
+test.skipIf(!isRoot)('the service writes and searches an archive, and its settings are private', async () => {
+  const machine = await DebianMachine.boot({ '/old': dist });
+  const [http, grpc, peer] = await Promise.all(Array.from({ length: 3 }, async () => freePort()));
+  const settings = Object.entries({
+    ...archiveSettings,
+    QUORATE_ID: 'n1',
+    QUORATE_CLUSTER: `n1=127.0.0.1:${peer}`,
+    QUORATE_HTTP: `127.0.0.1:${http}`,
+    QUORATE_GRPC: `127.0.0.1:${grpc}`,
+    QUORATE_ARCHIVE: '/srv/quorate-archive',
+  }).map(([name, value]) => `${name}=${value}`);
+  const installed = await machine.run(`dpkg --install ${oldPackage} >/dev/null &&
+    install --directory --owner=quorate /srv/quorate-archive && echo '${settings.join('\n')}' >>/etc/quorate/quorate.env &&
+    systemctl start quorate && stat --format='%a %U' /etc/quorate/quorate.env`);
+  expect(installed).toMatchObject({ code: 0, text: '600 root\n' });
+  await checkArchiveSearch(`http://127.0.0.1:${http}`);
 });

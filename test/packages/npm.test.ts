@@ -112,3 +112,15 @@ test('the test on the page about installing compiles and passes, and leaves no n
   killed.kill('SIGKILL');
   await eventually('no node is left', async () => !nodes.some(isRunning));
 });
+
+test("the nodes of startCluster do not load the application's instrumentation", async () => {
+  const [file, hook, log] = ['instrumented.mjs', 'hook.cjs', 'loaded.log'].map((name) => join(project, name)) as [
+    string,
+    string,
+    string,
+  ];
+  writeFileSync(hook, `require('node:fs').appendFileSync(${JSON.stringify(log)}, 'loaded\\n');`);
+  writeFileSync(file, `import { startCluster } from 'quorate'; await (await startCluster()).stop();`);
+  await run(process.execPath, [file], { cwd: project, env: { ...process.env, NODE_OPTIONS: `--require=${hook}` } });
+  expect(readFileSync(log, 'utf8')).toBe('loaded\n');
+});

@@ -1,21 +1,26 @@
 /**
- * DuckDB, the user's own program. It is started for one question and ended after it, with one thread and little memory, and it loads and
- * downloads no extensions.
+ * Runs a query in DuckDB: the bundled library, or the user's executable. Each query gets a process with one thread and little memory,
+ * which neither loads nor downloads extensions.
  */
 import { spawn } from 'node:child_process';
+import { existsSync } from 'node:fs';
 import { access, constants } from 'node:fs/promises';
 import { homedir } from 'node:os';
 import { delimiter, join } from 'node:path';
 import { text } from 'node:stream/consumers';
+import { fileURLToPath } from 'node:url';
 import { QuorateError } from '../../errors.ts';
+import { duckDbBinding, duckDbWorker } from '../../own-files.ts';
 
 const memoryLimitMb = 150;
 /** Where DuckDB's own installer puts it. */
 const installed = join(homedir(), '.duckdb/cli/latest');
 const errorCharactersMax = 300;
+const resultFile = 'result.csv';
 
-/** `given`: the setting; null: it is on the PATH. Rejects with a sentence that says what to install. */
-export async function findDuckDb(given: string | null): Promise<string> {
+/** Returns the path of an executable, or null for the bundled library. `given` is the value of `--duckdb`, or null. */
+export async function findDuckDb(given: string | null): Promise<string | null> {
+  if (given === null && existsSync(duckDbBinding)) return null;
   const directories = [...(process.env['PATH'] ?? '').split(delimiter), installed].filter((path) => path !== '');
   for (const path of given === null ? directories.map((directory) => join(directory, 'duckdb')) : [given])
     if (await isProgram(path)) return path;
@@ -34,7 +39,8 @@ const isProgram = (path: string): Promise<boolean> =>
   );
 
 export interface Question {
-  readonly program: string;
+  /** See `findDuckDb`. */
+  readonly program: string | null;
   /** One statement. */
   readonly sql: string;
   /** DuckDB may write there what does not fit into memory. */
@@ -53,7 +59,15 @@ export async function askDuckDb({ program, sql, directory, signal }: Question): 
     'SET preserve_insertion_order = false',
     `SET temp_directory = '${directory.replaceAll("'", "''")}'`,
   ];
-  const child = spawn(program, ['-init', '/dev/null', '-batch', '-bail', '-csv', '-noheader'], {
+  const [command, args, statement] =
+    program === null
+      ? [
+          process.execPath,
+          [fileURLToPath(duckDbWorker), resultFile],
+          `COPY (${sql}) TO '${resultFile}' (FORMAT csv, HEADER false)`,
+        ]
+      : [program, ['-init', '/dev/null', '-batch', '-bail', '-csv', '-noheader'], sql];
+  const child = spawn(command, args, {
     cwd: directory,
     // Credentials are none of its business.
     env: { PATH: process.env['PATH'], HOME: directory, TZ: 'UTC' },
@@ -71,7 +85,7 @@ export async function askDuckDb({ program, sql, directory, signal }: Question): 
   });
   // It may end before it has read everything. Its error says why.
   child.stdin.on('error', () => undefined);
-  child.stdin.end(`${[...settings, sql].join(';\n')};\n`);
+  child.stdin.end(`${[...settings, statement].join(';\n')};\n`);
   const [code, rows, errors] = await Promise.all([ended, text(child.stdout), text(child.stderr)]);
   signal.removeEventListener('abort', end);
   signal.throwIfAborted();

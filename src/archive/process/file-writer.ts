@@ -119,13 +119,18 @@ class TableMaker {
     for (const column of [spans, this.#scopes, this.#form, this.#exact]) column.clear();
     const forms = rows.map(({ raw, start, end }) => this.#reader.read(raw, start, end));
     spans.makeUtf8();
+    for (const column of [spans.attributes, spans.eventAttributes, spans.linkAttributes]) {
+      const { keys, values } = column;
+      for (let at = 0; at < keys.length; at += 1) this.filter.addAttribute(keys.at(at), values.at(at));
+      // After the filter, which needs the original keys, and before `#addExact`, which then keeps the span's bytes.
+      column.makeKeysUnique();
+    }
     for (const [at, row] of rows.entries()) {
       this.#scopes.add(scopes[row.scope] as ReadableScope);
       this.#addExact(row, at, forms[at] ?? null);
       this.#noteStart(spans.start.times[at] as bigint);
     }
-    for (const { keys, values } of [spans.attributes, spans.eventAttributes, spans.linkAttributes])
-      for (let at = 0; at < keys.length; at += 1) this.filter.addAttribute(keys.at(at), values.at(at));
+    this.#scopes.resource.makeKeysUnique();
     return arrowStreamOf({ spans, scopes: this.#scopes, form: this.#form, exact: this.#exact });
   }
 

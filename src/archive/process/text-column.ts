@@ -137,4 +137,42 @@ export class AttributeColumn {
     this.keys.makeUtf8();
     this.values.makeUtf8();
   }
+
+  /**
+   * Renames the repeated keys of a row to `KEY#2`, `KEY#3` and so on, because query engines reject a map with duplicates. Dropping them
+   * would hide their values from searches and deletions; span-sql.ts matches the new names.
+   */
+  makeKeysUnique(): void {
+    if (!this.#hasRepeatedKey()) return;
+    const { keys, lists } = this;
+    const names = Array.from({ length: keys.length }, (_, at) => keys.at(at).toString());
+    keys.clear();
+    for (let row = 0; row < lists.length; row += 1) {
+      const given = names.slice(lists.offsets[row], lists.offsets[row + 1]);
+      const taken = new Set(given);
+      const lastNumbers = new Map<string, number>();
+      for (const name of given) {
+        let number = (lastNumbers.get(name) ?? 0) + 1;
+        while (number > 1 && taken.has(`${name}#${number}`)) number += 1;
+        lastNumbers.set(name, number);
+        keys.text(number === 1 ? name : `${name}#${number}`);
+      }
+    }
+  }
+
+  #hasRepeatedKey(): boolean {
+    const { data, offsets } = this.keys;
+    const endOf = (at: number): number => offsets[at + 1] as number;
+    for (let row = 0; row < this.lists.length; row += 1) {
+      const [first, end] = [this.lists.offsets[row] as number, this.lists.offsets[row + 1] as number];
+      for (let a = first + 1; a < end; a += 1)
+        for (let b = first; b < a; b += 1) {
+          const length = endOf(a) - endOf(a - 1);
+          // Keys share prefixes, so the length and the last byte rule out nearly all pairs without a call.
+          if (length !== endOf(b) - endOf(b - 1) || (length > 0 && data[endOf(a) - 1] !== data[endOf(b) - 1])) continue;
+          if (data.compare(data, endOf(a - 1), endOf(a), endOf(b - 1), endOf(b)) === 0) return true;
+        }
+    }
+    return false;
+  }
 }

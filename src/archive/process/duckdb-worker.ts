@@ -1,0 +1,23 @@
+/**
+ * Runs the SQL on standard input with the bundled DuckDB library, and then prints the file that the argument names. It is a process of
+ * its own, so that a query can be killed, and its memory is returned afterward.
+ */
+import { readFile } from 'node:fs/promises';
+import { createRequire } from 'node:module';
+import { text } from 'node:stream/consumers';
+import { fileURLToPath } from 'node:url';
+import type * as DuckDb from '@duckdb/node-bindings';
+import { errorOf } from '../../errors.ts';
+import { duckDbBinding } from '../../own-files.ts';
+
+try {
+  const duckdb = createRequire(import.meta.url)(fileURLToPath(duckDbBinding)) as typeof DuckDb;
+  const config = duckdb.create_config();
+  duckdb.set_config(config, 'threads', '1');
+  const connection = await duckdb.connect(await duckdb.open(':memory:', config));
+  await duckdb.query(connection, await text(process.stdin));
+  process.stdout.write(await readFile(process.argv[2] ?? ''));
+} catch (error) {
+  process.stderr.write(errorOf(error).message);
+  process.exitCode = 1;
+}

@@ -1,0 +1,24 @@
+/** What a package with DuckDB must do without anything else on the machine. */
+import { expect } from 'vitest';
+import { getJson, sendSpans, toNs, traceIdOf } from '../support/json-spans.ts';
+import { eventually } from '../support/quorate-client.ts';
+
+/** The settings of a node whose spans soon remain only in its archive. */
+export const archiveSettings = { QUORATE_ARCHIVE_EVERY: '1s', QUORATE_RETENTION: '1s' };
+
+/** Stores a trace, waits until only the archive has it, and then finds it there. */
+export async function checkArchiveSearch(url: string): Promise<void> {
+  const span = {
+    trace: 'archived',
+    id: 'pay',
+    startNs: toNs(Date.now()),
+    endNs: toNs(Date.now()),
+    values: { 'user.id': '4711' },
+  };
+  await eventually('a ready node', async () => (await fetch(`${url}/readyz`).catch(() => null))?.ok === true);
+  await sendSpans(url, [span]);
+  const find = async (archive: string): Promise<readonly object[]> =>
+    (await getJson<{ traces: object[] }>(`${url}/api/v1/traces`, { q: 'user.id=4711', archive })).traces;
+  await eventually('the expiry of the trace', async () => (await find('false')).length === 0, { timeoutMs: 240_000 });
+  expect(await find('true')).toMatchObject([{ traceId: traceIdOf(span.trace), archived: true }]);
+}

@@ -1,0 +1,72 @@
+/** Builds and sends small exports in OTLP JSON. */
+import { createHash } from 'node:crypto';
+
+export type Values = Readonly<Record<string, string | number>>;
+
+export interface JsonSpan {
+  /** Any text: the IDs are derived from `trace` and `id`. */
+  readonly trace: string;
+  readonly id: string;
+  readonly parent?: string;
+  /** Default: the `id`. */
+  readonly name?: string;
+  readonly service?: string;
+  readonly kind?: number;
+  readonly startNs: bigint;
+  readonly endNs: bigint;
+  readonly values?: Values;
+}
+
+const digest = (text: string, length: number): string => createHash('md5').update(text).digest('hex').slice(0, length);
+export const traceIdOf = (trace: string): string => digest(trace, 32);
+export const toNs = (ms: number): bigint => BigInt(ms) * 1_000_000n;
+
+const toAttributes = (values: Values): object[] =>
+  Object.entries(values).map(([key, value]) => ({
+    key,
+    value:
+      typeof value === 'string'
+        ? { stringValue: value }
+        : Number.isInteger(value)
+          ? { intValue: value }
+          : { doubleValue: value },
+  }));
+
+/** Returns the body of the response. Throws unless its status is 200. */
+export async function sendSpans(url: string, spans: readonly JsonSpan[]): Promise<string> {
+  const resourceSpans = spans.map(
+    ({ trace, id, parent, name = id, service = 'shop', kind = 1, startNs, endNs, values = {} }) => ({
+      resource: { attributes: toAttributes({ 'service.name': service }) },
+      scopeSpans: [
+        {
+          spans: [
+            {
+              traceId: traceIdOf(trace),
+              spanId: digest(id, 16),
+              parentSpanId: parent === undefined ? '' : digest(parent, 16),
+              name,
+              kind,
+              startTimeUnixNano: String(startNs),
+              endTimeUnixNano: String(endNs),
+              attributes: toAttributes(values),
+            },
+          ],
+        },
+      ],
+    }),
+  );
+  const response = await fetch(`${url}/v1/traces`, {
+    method: 'POST',
+    headers: { 'content-type': 'application/json' },
+    body: JSON.stringify({ resourceSpans }),
+  });
+  const body = await response.text();
+  if (response.status !== 200) throw new Error(`the export failed with ${response.status}: ${body}`);
+  return body;
+}
+
+export async function getJson<Body>(url: string, parameters: Readonly<Record<string, string>> = {}): Promise<Body> {
+  const response = await fetch(`${url}?${String(new URLSearchParams(parameters))}`);
+  if (!response.ok) throw new Error(`${url} failed with ${response.status}: ${await response.text()}`);
+  return (await response.json()) as Body;
+}
