@@ -13,6 +13,31 @@ settings:
 # The name of a Secret with files for the settings, such as `auth: /secret/auth.json`.
 secret: ''
 
+# More variables for members and gateways, in the format of a container's `env` and `envFrom`. Use them for bucket credentials and proxies.
+env: []
+envFrom: []
+
+# More volumes for members and gateways, such as a shared directory for the archive, or a CA certificate.
+volumes: []
+volumeMounts: []
+
+serviceAccount:
+  # Creates a service account for the members. Its name defaults to that of the release.
+  create: false
+  # The service account of the members. Gateways do not use it, so they get no access to the bucket.
+  name: ''
+  # For example `eks.amazonaws.com/role-arn`, for a bucket without static keys.
+  annotations: {}
+  # Mounts the token and ca.crt of Kubernetes in members and gateways. Sign-in for service accounts needs them.
+  automountToken: false
+
+# These apply to the pods of both members and gateways.
+imagePullSecrets: []
+tolerations: []
+nodeSelector: {}
+affinity: {}
+podAnnotations: {}
+
 # The volume of each member. Kubernetes refuses to change it later.
 storage:
   size: 50Gi
@@ -26,6 +51,9 @@ resources:
 
 # How many gateways: one address for all members. Two are a good start.
 gateways: 0
+
+# The flags of `quorate gateway`. Gateways also inherit `auth`, `oidc`, `cors-origins` and the request limits from `settings`.
+gatewaySettings: {}
 
 # TLS for clients and between the members. It needs cert-manager and its CSI driver.
 tls: false

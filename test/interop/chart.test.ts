@@ -103,3 +103,54 @@ test('a cluster of the manifests becomes a release, grows, shrinks and goes, and
   run(kubectl, 'delete', 'statefulset/quorate', '--cascade=orphan');
   run(helm, ...larger);
 });
+
+test('members and gateways get variables, volumes, scheduling and authentication; only members get the role', async ({
+  skip,
+}) => {
+  const programs = await installKubernetes(skip);
+  const shared = {
+    tolerations: [{ key: 'traces', operator: 'Exists' }],
+    imagePullSecrets: [{ name: 'registry' }],
+    nodeSelector: { disk: 'ssd' },
+  };
+  const values = {
+    ...shared,
+    gateways: 2,
+    secret: 'files',
+    settings: {
+      archive: 's3://traces/quorate',
+      auth: '/secret/auth',
+      oidc: '/secret/oidc',
+      'token-file': '/secret/admin',
+    },
+    gatewaySettings: { 'token-file': '/secret/gateway' },
+    env: [{ name: 'AWS_REGION', value: 'eu-west-1' }],
+    envFrom: [{ secretRef: { name: 'bucket' } }],
+    volumes: [{ name: 'ca', configMap: { name: 'ca' } }],
+    volumeMounts: [{ name: 'ca', mountPath: '/ca' }],
+    podAnnotations: { team: 'sre' },
+    serviceAccount: { create: true, automountToken: true, annotations: { 'eks.amazonaws.com/role-arn': 'role' } },
+  };
+  const flags = Object.entries(values).map(([name, value]) => `--set-json=${name}=${JSON.stringify(value)}`);
+  const objects = sorted(manifestsIn(template(join(programs, 'helm'), 'quorate', chart, ...flags)));
+  const including = (...items: readonly unknown[]): unknown => expect.arrayContaining([...items]);
+  const workload = (token: string, more: object): object => {
+    const variables = { QUORATE_AUTH: '/secret/auth', QUORATE_OIDC: '/secret/oidc', QUORATE_TOKEN_FILE: token };
+    const container = {
+      env: including(...values.env, ...Object.entries(variables).map(([name, value]) => ({ name, value }))),
+      envFrom: values.envFrom,
+      volumeMounts: including(...values.volumeMounts, { name: 'secret', mountPath: '/secret', readOnly: true }),
+    };
+    const volumes = including(...values.volumes, { name: 'secret', secret: { secretName: 'files' } });
+    const spec = { ...shared, ...more, automountServiceAccountToken: true, volumes, containers: [container] };
+    return { spec: { template: { metadata: { annotations: values.podAnnotations }, spec } } };
+  };
+  expect(objects).toMatchObject({
+    'StatefulSet quorate': workload('/secret/admin', { serviceAccountName: 'quorate' }),
+    'Deployment quorate-gateway': workload('/secret/gateway', {}),
+    'ServiceAccount quorate': { metadata: { annotations: values.serviceAccount.annotations } },
+  });
+  expect(objects['Deployment quorate-gateway']).not.toHaveProperty('spec.template.spec.serviceAccountName');
+  const { helm } = await startKubernetes(programs);
+  expect(helm(['install', 'quorate', chart, ...flags])).toMatchObject({ status: 0, stderr: '' });
+});

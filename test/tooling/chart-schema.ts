@@ -1,4 +1,5 @@
 /** Which values the Helm chart of cluster/chart takes. Helm refuses all others, also a misspelt setting. */
+import { gatewaySettings } from '../../src/config/gateway-flags.ts';
 import { nodeSettings } from '../../src/config/node-flags.ts';
 
 /** The chart itself sets these, so that they fit its objects. */
@@ -13,6 +14,10 @@ const object = (properties: Readonly<Record<string, object>>): object => ({
 });
 const text = { type: 'string' };
 const flag = { type: 'boolean' };
+const list = { type: 'array', items: { type: 'object' } };
+const textMap = { type: 'object', additionalProperties: text };
+const flags = (names: readonly string[]): object =>
+  object(Object.fromEntries(names.map((name) => [name, { type: ['string', 'number', 'boolean'] }])));
 
 export function chartSchema(): string {
   const schema = {
@@ -20,8 +25,19 @@ export function chartSchema(): string {
     ...object({
       replicas: { enum: [3, 5] },
       image: text,
-      settings: object(Object.fromEntries(settings.map((name) => [name, { type: ['string', 'number', 'boolean'] }]))),
+      settings: flags(settings),
+      gatewaySettings: flags(Object.keys(gatewaySettings).filter((name) => !ofChart.has(name))),
       secret: text,
+      env: list,
+      envFrom: list,
+      volumes: list,
+      volumeMounts: list,
+      serviceAccount: object({ create: flag, name: text, annotations: textMap, automountToken: flag }),
+      imagePullSecrets: list,
+      tolerations: list,
+      nodeSelector: textMap,
+      affinity: { type: 'object' },
+      podAnnotations: textMap,
       storage: object({ size: text, class: text }),
       resources: { type: 'object' },
       gateways: { type: 'integer', minimum: 0 },

@@ -36,3 +36,49 @@ csi:
     csi.cert-manager.io/key-usages: digital signature,server auth,client auth
     csi.cert-manager.io/fs-group: '65532'
 {{- end }}
+
+{{- define "quorate.serviceAccount" -}}
+{{- .Values.serviceAccount.name | default (.Values.serviceAccount.create | ternary (include "quorate.name" .) "") -}}
+{{- end }}
+
+{{/* The fields of a pod's spec that members and gateways share. */}}
+{{- define "quorate.pod" -}}
+automountServiceAccountToken: {{ .Values.serviceAccount.automountToken }}
+{{- range $field, $value := pick .Values.AsMap "imagePullSecrets" "tolerations" "nodeSelector" "affinity" }}
+{{- with $value }}
+{{ $field }}: {{ toJson . }}
+{{- end }}
+{{- end }}
+{{- end }}
+
+{{/* Ends the `env` list of a container. */}}
+{{- define "quorate.env" -}}
+{{- range .Values.env }}
+  - {{ toJson . }}
+{{- end }}
+{{- with .Values.envFrom }}
+envFrom: {{ toJson . }}
+{{- end }}
+{{- end }}
+
+{{- define "quorate.volumeMounts" -}}
+{{- if .Values.tls }}
+- { name: tls, mountPath: /tls, readOnly: true }
+{{- end }}
+{{- if .Values.secret }}
+- { name: secret, mountPath: /secret, readOnly: true }
+{{- end }}
+{{- range .Values.volumeMounts }}
+- {{ toJson . }}
+{{- end }}
+{{- end }}
+
+{{/* All volumes except that of TLS, whose names differ between members and gateways. */}}
+{{- define "quorate.volumes" -}}
+{{- with .Values.secret }}
+- { name: secret, secret: { secretName: {{ quote . }} } }
+{{- end }}
+{{- range .Values.volumes }}
+- {{ toJson . }}
+{{- end }}
+{{- end }}

@@ -6,7 +6,12 @@
 {{- range until (int .Values.replicas) }}
 {{- $members = append $members (printf "%s://%s-%d.%s-peers:4318" ($.Values.tls | ternary "https" "http") $name . $name) }}
 {{- end }}
-{{- $settings := dict "members" (join "," $members) }}
+{{- /* Not `token-file`: that of the members has the role admin. */}}
+{{- $inherited := pick .Values.settings "auth" "oidc" "cors-origins" "request-bytes-max" "inflation-ratio-max" "spans-per-request-max" }}
+{{- $settings := merge dict .Values.gatewaySettings $inherited }}
+{{- if not $settings.cells }}
+{{- $settings = merge $settings (dict "members" (join "," $members)) }}
+{{- end }}
 {{- if .Values.tls }}
 {{- $ofClients := pick .Values.settings "tls-mode" "client-certificates" }}
 {{- $settings = merge $settings $ofClients (dict "ca-file" "/tls/ca.crt" "tls" "/tls" "client-certificates" "optional") }}
@@ -23,8 +28,11 @@ spec:
   template:
     metadata:
       labels: {{ $labels }}
+      {{- with .Values.podAnnotations }}
+      annotations: {{ toJson . }}
+      {{- end }}
     spec:
-      automountServiceAccountToken: false
+      {{- include "quorate.pod" . | nindent 6 }}
       enableServiceLinks: false
       securityContext:
         runAsNonRoot: true
@@ -42,6 +50,7 @@ spec:
           args: [gateway]
           env:
             {{- include "quorate.variables" $settings | indent 12 }}
+          {{- include "quorate.env" . | indent 10 }}
           ports:
             - { name: grpc, containerPort: 4317 }
             - { name: http, containerPort: 4318 }
@@ -66,15 +75,20 @@ spec:
             readOnlyRootFilesystem: true
             allowPrivilegeEscalation: false
             capabilities: { drop: [ALL] }
-          {{- if .Values.tls }}
+          {{- with include "quorate.volumeMounts" . }}
           volumeMounts:
-            - { name: tls, mountPath: /tls, readOnly: true }
+            {{- . | indent 12 }}
+          {{- end }}
+      {{- if or .Values.tls .Values.secret .Values.volumes }}
       volumes:
+        {{- include "quorate.volumes" . | indent 8 }}
+        {{- if .Values.tls }}
         {{- $service := printf "%s-gateway" $name }}
         {{- $full := printf "%s.${POD_NAMESPACE}" $service }}
         {{- $names := list $service $full (printf "%s.svc" $full) "localhost" }}
         - {{- include "quorate.tls.volume" (dict "issuer" $name "names" $names) | nindent 10 }}
-          {{- end }}
+        {{- end }}
+      {{- end }}
 ---
 apiVersion: v1
 kind: Service

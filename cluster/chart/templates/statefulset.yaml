@@ -25,9 +25,15 @@ spec:
   template:
     metadata:
       labels: {{ $labels }}
+      {{- with .Values.podAnnotations }}
+      annotations: {{ toJson . }}
+      {{- end }}
     spec:
       terminationGracePeriodSeconds: 330
-      automountServiceAccountToken: false
+      {{- include "quorate.pod" . | nindent 6 }}
+      {{- with include "quorate.serviceAccount" . }}
+      serviceAccountName: {{ quote . }}
+      {{- end }}
       enableServiceLinks: false
       securityContext:
         runAsNonRoot: true
@@ -54,6 +60,7 @@ spec:
             - name: QUORATE_CLUSTER
               value: {{ join "," $members }}
             {{- include "quorate.variables" $settings | indent 12 }}
+          {{- include "quorate.env" . | indent 10 }}
           ports:
             - { name: grpc, containerPort: 4317 }
             - { name: http, containerPort: 4318 }
@@ -79,18 +86,11 @@ spec:
             allowPrivilegeEscalation: false
             capabilities: { drop: [ALL] }
           volumeMounts:
-            {{- if .Values.tls }}
-            - { name: tls, mountPath: /tls, readOnly: true }
-            {{- end }}
-            {{- if .Values.secret }}
-            - { name: secret, mountPath: /secret, readOnly: true }
-            {{- end }}
+            {{- include "quorate.volumeMounts" . | indent 12 }}
             - { name: data, mountPath: /data }
-      {{- if or .Values.tls .Values.secret }}
+      {{- if or .Values.tls .Values.secret .Values.volumes }}
       volumes:
-        {{- with .Values.secret }}
-        - { name: secret, secret: { secretName: {{ quote . }} } }
-        {{- end }}
+        {{- include "quorate.volumes" . | indent 8 }}
         {{- if .Values.tls }}
         {{- $service := printf "%s.${POD_NAMESPACE}" $name }}
         {{- $ofPod := list "${POD_NAME}" (printf "${POD_NAME}.%s-peers" $name) }}
