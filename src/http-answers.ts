@@ -49,6 +49,8 @@ export interface FoundTurn {
   readonly tokens: number;
   /** US dollars. null: no price is known. */
   readonly cost: number | null;
+  /** Present if `cost` leaves out calls that have no price. */
+  readonly unpricedCalls?: number;
 }
 
 /** What a search of the archive may have to read. */
@@ -119,6 +121,8 @@ export interface UsageAnswer {
   readonly usage: readonly Usage[];
   readonly fromMs: number;
   readonly stepMs: number;
+  /** With `deferTotals=true`, which gateways send: the traces whose agent totals were left out. */
+  readonly deferredTraces?: readonly string[];
   /** Of all values together. */
   readonly overTime: UsedOverTime;
   /** The numbers are complete from this time on, in ns; null: all are. */

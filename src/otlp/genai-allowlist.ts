@@ -2,6 +2,7 @@
  * Decides which attributes and names of a GenAI span are metadata. Both the name and the shape of the value must qualify, so a
  * document under an allowlisted name is removed too.
  */
+import { factNames } from './agents/names.ts';
 import { AttributeNames } from './attribute-names.ts';
 import { decodeLatin1, readFields } from './encoded-fields.ts';
 import { isGenAiName } from './genai-detection.ts';
@@ -17,7 +18,11 @@ import { arrayTag, boolTag, doubleTag, elementTag, integerTag, keyTag, textTag, 
 import { WireReader } from './wire.ts';
 
 /** The kind of string that an attribute may keep. See the lists of the same names in genai-names.ts. */
-export type KeptText = 'label' | 'identifier' | 'numeric';
+export type KeptText = 'label' | 'identifier' | 'numeric' | 'counts';
+
+/** LangChain's token details as a dictionary: `{'cache_read': 99000, 'audio': 0}`. */
+const countsPattern =
+  /^\{(?:["'](?:priority_|flex_)?(?:cache_read|cache_creation|audio|priority|flex|ephemeral_\d[mh]_input_tokens)["']: ?\d{1,15},? ?)*\}$/;
 
 const valueBytesMax = 256;
 const nameBytesMax = 128;
@@ -32,6 +37,7 @@ const [space, del] = [0x20, 0x7f];
 const labels = new AttributeNames(labelNames);
 const identifiers = new AttributeNames(identifierNames);
 const numerics = new AttributeNames(numericNames);
+const counts = new AttributeNames(factNames.inputDetails);
 const content = new AttributeNames(contentNames);
 const evaluations = new AttributeNames(['evaluations.*']);
 /** The conventions name these spans after the agent, whose name is kept anyway. */
@@ -42,6 +48,7 @@ const keptEvents = new AttributeNames(keptEventNames);
 export function keptTextOf(bytes: Uint8Array, at = 0, length = bytes.length): KeptText | null {
   if (labels.has(bytes, at, length)) return 'label';
   if (identifiers.has(bytes, at, length)) return 'identifier';
+  if (counts.has(bytes, at, length)) return 'counts';
   if (numerics.has(bytes, at, length)) return isPlainName(bytes, at, at + length) ? 'numeric' : null;
   const isEvaluation =
     evaluations.has(bytes, at, length) && evaluationLabelPattern.test(decodeLatin1(bytes.subarray(at, at + length)));
@@ -50,6 +57,7 @@ export function keptTextOf(bytes: Uint8Array, at = 0, length = bytes.length): Ke
 
 export function isKeptText(kind: KeptText, bytes: Uint8Array, start = 0, end = bytes.length): boolean {
   if (end - start > valueBytesMax) return false;
+  if (kind === 'counts') return countsPattern.test(decodeLatin1(bytes.subarray(start, end)));
   if (kind === 'numeric')
     return /^-?\d{1,20}(?:\.\d{1,20})?(?:e[-+]?\d{1,3})?$/i.test(decodeLatin1(bytes.subarray(start, end)));
   const lowest = kind === 'label' ? space : space + 1;
@@ -93,7 +101,7 @@ export function isKeptAttribute(bytes: Uint8Array, start: number, end: number, e
   const kind = keptTextOf(bytes, keyAt, keyLength);
   if (kind === null) return false;
   if (tag === textTag) return isKeptText(kind, bytes, reader.at, reader.end);
-  return kind !== 'numeric' && isKeptArray(kind, bytes.subarray(reader.at, reader.end));
+  return kind !== 'numeric' && kind !== 'counts' && isKeptArray(kind, bytes.subarray(reader.at, reader.end));
 }
 
 /** Only strings qualify. An array of numbers is an embedding or a list of token IDs, from which text can be recovered. */

@@ -100,7 +100,8 @@ export const identifierNames: readonly string[] = [
     'gen_ai.tool.status',
     'gen_ai.task.status',
   ],
-  ...['request', 'response'].flatMap((of) => [`openai.${of}.service_tier`, `gen_ai.openai.${of}.service_tier`]),
+  ...factNames.serviceTier,
+  'langsmith.metadata.ls_provider',
   ...['llm.system', 'llm.provider', 'llm.finish_reason', 'embedding.model_name', 'reranker.model_name'],
   ...['ai.model.provider', 'ai.response.id', 'ai.response.model', 'ai.response.finishReason'],
   ...[
@@ -125,10 +126,12 @@ export const identifierNames: readonly string[] = [
 export const numericNames: readonly string[] = [
   ...factNames.read,
   ...factNames.cached,
+  ...factNames.cacheWritten,
+  ...factNames.uncached,
   ...factNames.written,
   ...factNames.cost,
   ...inNamespaces(['gen_ai.usage', 'gen_ai.aggregated_usage', 'llm.token_count', 'llm.usage', 'llm.cost', 'ai.usage']),
-  ...['input_tokens', 'cache_creation_tokens', 'gen_ai.evaluation.score.value'],
+  'gen_ai.evaluation.score.value',
   ...['max_tokens', 'temperature', 'top_p', 'top_k'].map((name) => `gen_ai.request.${name}`),
   ...['http.response.status_code', 'http.status_code', 'server.port'],
 ];

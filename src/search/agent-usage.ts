@@ -1,26 +1,26 @@
 /**
- * What AI agents used: calls, failures, time, tokens and money, by model, tool, agent, user or conversation. Agents report the sum of
- * their calls again, so only the calls of models count; for tools, theirs. They are counted one by one, the newest first.
+ * What AI agents used: calls, failures, time, tokens and money, by model, tool, agent, user or conversation. Model calls are counted
+ * trace by trace, because only a whole trace shows which spans report the same tokens. The newest traces come first.
  */
-import type { Usage } from '../http-answers.ts';
 import { limits } from '../limits.ts';
-import { type CallFacts, readFacts, type Tokens } from '../otlp/agents/call.ts';
-import type { ReadSpan } from '../otlp/read-trace.ts';
-import { durationOf } from '../otlp/span-outcome.ts';
-import { callsOf } from './agent-words.ts';
-import { AgentsAbove } from './agents-above.ts';
-import type { SpanCondition, TraceCondition } from './query.ts';
+import { overlaps, type ReportingSpan } from '../otlp/agents/model-calls.ts';
+import { SpanFields } from '../otlp/span-fields.ts';
+import { callsOf, usageReports } from './agent-words.ts';
 import type { TakeSpan } from './block-scan.ts';
 import { countedSpans, isOnlyAboutSpans } from './counted-spans.ts';
 import { isOfTrace } from './of-whole-trace.ts';
+import type { SpanCondition, TraceCondition } from './query.ts';
 import { scanSpans } from './scan-spans.ts';
 import { search, type SearchOptions } from './search.ts';
 import { SeenSpans } from './seen-spans.ts';
+import { compileSpanCondition, type SpanMatcher } from './span-matcher.ts';
 import { SpansOfTraces } from './spans-over-time.ts';
 import { stepAt, type TimeSteps } from './time-steps.ts';
 import type { TimeSpan } from './trace-check.ts';
+import { type CostOf, findTraceCalls, readCallSpans, toCallSpan, toUsage, type TraceCall } from './trace-calls.ts';
+import type { FoundSpan } from './trace-spans.ts';
 import { readShort } from './traceql/stored-span.ts';
-import { keptValue, type SummedUsage, together, UsageSums } from './usage-sums.ts';
+import { type SummedUsage, UsageSums } from './usage-sums.ts';
 
 /** By what calls are counted together. */
 export const usageKeys = ['model', 'tool', 'agent', 'user', 'conversation', 'trace'] as const;
@@ -29,6 +29,8 @@ export type UsageKey = (typeof usageKeys)[number];
 export interface AgentUsage extends SummedUsage {
   /** All calls that began later are counted: ns since the Unix epoch. null: all are. */
   readonly searchedToNs: bigint | null;
+  /** With `defersTotals`: the traces whose totals were left out. */
+  readonly deferredTraces?: readonly string[];
 }
 
 /** Which calls count. */
@@ -63,104 +65,106 @@ export interface AskedUsage {
   readonly steps: TimeSteps;
   readonly by: UsageKey;
   readonly costOf: CostOf;
+  /** For one of several cells. Another cell may have the calls that an agent's total includes, so the gateway counts totals itself. */
+  readonly defersTotals?: boolean;
 }
 
-/** What a call costs if its span does not say it; null: nobody knows. */
-export type CostOf = (model: string, tokens: Tokens) => number | null;
-
-const errorStatus = 2;
 const nsPerMs = 1_000_000n;
-
-/** Calls that wait for the agent above them, which can be in another block. */
-const waitingMax = 50_000;
+const deferredTracesMax = 10_000;
 
 export async function agentUsage(asked: AskedUsage, options: SearchOptions): Promise<AgentUsage> {
-  const { calls, steps, by } = asked;
-  const kind = by === 'tool' ? 'tool' : 'model';
+  if (asked.by === 'tool') return countToolCalls(asked, options);
+  const { calls, steps, defersTotals = false } = asked;
   const sums = new UsageSums(steps.count);
-  const agents = new AgentsAbove();
-  const waiting: { readonly usage: Usage; readonly step: number; readonly span: CallPlace }[] = [];
-  const seen = new SeenSpans(limits.countedSpansToldApart);
-  const searchedToNs = await lookAt({ ...calls, condition: countedCalls(asked) }, steps.time, options, (...found) => {
-    if (!seen.isNew(...found)) return;
-    const [scope, bytes, { start, end, statusCode, durationNs, startNs }] = found;
-    const span = readShort({ scope, bytes, start, end });
-    const facts = readFacts(span);
-    if (facts?.kind === 'agent' && isSaidAbove(by) && facts[by] !== null) agents.add(span, keptValue(facts[by]));
-    if (facts?.kind !== kind) return;
-    const value = by === 'trace' ? span.traceId : by === 'tool' ? facts.toolName : facts[by];
-    const usage = usageOf(facts, asked.costOf, { value, isError: statusCode === errorStatus, tookNs: durationNs });
-    const step = stepAt(steps, Number(startNs / nsPerMs));
-    if (usage.value !== null || !isSaidAbove(by) || waiting.length >= waitingMax) sums.addCall(usage, step);
-    else waiting.push({ usage, step, span: { traceId: span.traceId, parentSpanId: span.parentSpanId } });
+  const deferred = new Set<string>();
+  const counter = new ModelCallCounter(asked, sums, (call, traceId) => {
+    if (!defersTotals || !call.isTotal) return true;
+    if (deferred.size < deferredTracesMax) deferred.add(traceId);
+    else sums.markIncomplete();
+    return false;
   });
-  for (const { usage, step, span } of waiting) sums.addCall({ ...usage, value: agents.of(span) }, step);
+  const traces = calls.traces ?? { kind: 'some', spans: { kind: 'and', of: [calls.condition, usageReports] } };
+  const searchedToNs = await visitTraces(traces, steps.time, {
+    ...options,
+    visit: (traceId, spans) => counter.add(traceId, spans),
+  });
+  return { ...sums.answer(), searchedToNs, ...(defersTotals && { deferredTraces: [...deferred] }) };
+}
+
+/** Adds the model calls of traces to `sums`: those that `accepts` returns true for, if one of their spans meets the condition. */
+export class ModelCallCounter {
+  readonly #asked: AskedUsage;
+  readonly #sums: UsageSums;
+  readonly #accepts: (call: TraceCall<FoundSpan>, traceId: string) => boolean;
+  readonly #matcher: SpanMatcher;
+  readonly #fields = new SpanFields();
+  /** Two instrumentations without a common parent span put the same call into two traces. */
+  readonly #responses = new Map<string, Pick<ReportingSpan, 'name' | 'startNs' | 'endNs'>>();
+
+  constructor(asked: AskedUsage, sums: UsageSums, accepts: (call: TraceCall<FoundSpan>, traceId: string) => boolean) {
+    this.#asked = asked;
+    this.#sums = sums;
+    this.#accepts = accepts;
+    this.#matcher = compileSpanCondition(asked.calls.condition);
+  }
+
+  /** A job that can pause. */
+  *add(traceId: string, spans: readonly FoundSpan[]): Generator<void, void, void> {
+    const { steps, by, costOf } = this.#asked;
+    for (const call of findTraceCalls(yield* readCallSpans(spans))) {
+      const [{ startNs }] = call.spans;
+      if (startNs < steps.time.fromNs || startNs > steps.time.toNs) continue;
+      if (
+        !call.spans.some(({ source }) => this.#matches(source)) ||
+        !this.#accepts(call, traceId) ||
+        this.#isRepeated(call)
+      )
+        continue;
+      const value = by === 'trace' ? traceId : by === 'tool' ? null : call[by];
+      this.#sums.addCall(toUsage(call, value, costOf), stepAt(steps, Number(startNs / nsPerMs)));
+      yield;
+    }
+  }
+
+  #matches({ scope, bytes, start, end }: FoundSpan): boolean {
+    this.#fields.read(bytes, start, end);
+    return this.#matcher.forScope(scope).matches(bytes, this.#fields);
+  }
+
+  #isRepeated({ responseId, spans: [{ name, startNs, endNs }] }: TraceCall<FoundSpan>): boolean {
+    if (responseId === null) return false;
+    const known = this.#responses.get(responseId);
+    if (known !== undefined && known.name !== name && overlaps(known, { startNs, endNs })) return true;
+    if (this.#responses.size < limits.countedSpansToldApart) this.#responses.set(responseId, { name, startNs, endNs });
+    return false;
+  }
+}
+
+async function countToolCalls({ calls, steps, costOf }: AskedUsage, options: SearchOptions): Promise<AgentUsage> {
+  const { time } = steps;
+  const sums = new UsageSums(steps.count);
+  const seen = new SeenSpans(limits.countedSpansToldApart);
+  const addSpan: TakeSpan = (scope, bytes, fields) => {
+    if (!seen.isNew(scope, bytes, fields)) return;
+    const span = toCallSpan(readShort({ scope, bytes, start: fields.start, end: fields.end }), null);
+    if (span.facts?.kind !== 'tool') return;
+    const usage = toUsage({ ...span.facts, isTotal: false, spans: [span] }, span.facts.toolName, costOf);
+    sums.addCall(usage, stepAt(steps, Number(span.startNs / nsPerMs)));
+  };
+  const condition: SpanCondition = { kind: 'and', of: [calls.condition, callsOf('tool')] };
+  const spans = new SpansOfTraces({ kind: 'some', spans: condition }, time, { addSpan });
+  const searchedToNs =
+    calls.traces === null
+      ? (await scanSpans({ condition, time }, options, addSpan)).searchedToNs
+      : await visitTraces(calls.traces, time, { ...options, visit: (_, found) => spans.add(found) });
   return { ...sums.answer(), searchedToNs };
 }
 
-/** Takes the spans, the newest first. Resolves with the time down to which all were taken, or null. */
-async function lookAt(
-  { condition, traces }: WantedCalls,
-  time: TimeSpan,
-  options: SearchOptions,
-  take: TakeSpan,
-): Promise<bigint | null> {
-  if (traces === null) return (await scanSpans({ condition, time }, options, take)).searchedToNs;
-  const spans = new SpansOfTraces({ kind: 'some', spans: condition }, time, { addSpan: take });
-  const visit = (_: string, found: Parameters<SpansOfTraces['add']>[0]): Iterable<void, void> => spans.add(found);
-  const found = search({ traces, time, limit: Infinity, after: null }, { ...options, visit });
+/** Resolves with the time down to which all matching traces were visited, or null if none are left. */
+async function visitTraces(traces: TraceCondition, time: TimeSpan, options: SearchOptions): Promise<bigint | null> {
+  const found = search({ traces, time, limit: Infinity, after: null }, options);
   for (;;) {
     const step = await found.next();
     if (step.done === true) return step.value.searchedToNs;
   }
 }
-
-/** What the calls of models in a trace used, all together; null: it has none. */
-export function usageOfTrace(spans: readonly ReadSpan[], costOf: CostOf): Usage | null {
-  return spans.reduce<Usage | null>((sum, span) => {
-    const facts = readFacts(span);
-    if (facts?.kind !== 'model') return sum;
-    const isError = span.status.code === errorStatus;
-    const usage = usageOf(facts, costOf, { value: facts.model, isError, tookNs: Number(durationOf(span)) });
-    return sum === null ? usage : together(sum, usage);
-  }, null);
-}
-
-type CallPlace = Pick<ReadSpan, 'traceId' | 'parentSpanId'>;
-
-/** Some SDKs say it only on the span of the agent that makes the call. */
-const isSaidAbove = (by: UsageKey): by is 'agent' | 'user' | 'conversation' =>
-  by === 'agent' || by === 'user' || by === 'conversation';
-
-/** The calls that count, and the agents above them if these are needed. */
-function countedCalls({ calls: { condition }, by }: AskedUsage): SpanCondition {
-  const ofKind = callsOf(by === 'tool' ? 'tool' : 'model');
-  const counted: SpanCondition = { kind: 'and', of: [condition, ofKind] };
-  if (!isSaidAbove(by)) return counted;
-  return { kind: 'or', of: [counted, { kind: 'and', of: [callsOf('agent'), { kind: 'not', of: ofKind }] }] };
-}
-
-interface CountedCall {
-  readonly value: string | null;
-  readonly isError: boolean;
-  readonly tookNs: number;
-}
-
-function usageOf(facts: CallFacts, costOf: CostOf, { value, isError, tookNs }: CountedCall): Usage {
-  const { model, tokens } = facts;
-  const used = { calls: 1, ...tokens };
-  const cost = costOfCall(facts, costOf);
-  return {
-    ...{ value: value && keptValue(value), model: model && keptValue(model), ...used, errors: isError ? 1 : 0, tookNs },
-    ...{ cost, unpriced: cost === null && !isFree(tokens) ? used : nothing, overTime: null },
-  };
-}
-
-/** A call that was refused has no tokens, and costs nothing. */
-const isFree = ({ read, written }: Tokens): boolean => read + written === 0;
-
-/** null: it is free, or nobody knows. */
-export const costOfCall = ({ cost, model, tokens }: CallFacts, costOf: CostOf): number | null =>
-  cost ?? (model === null || isFree(tokens) ? null : costOf(model, tokens));
-
-const nothing = { calls: 0, read: 0, cached: 0, written: 0 };

@@ -43,6 +43,15 @@ export const callsOf = (kind: 'model' | 'tool' | 'agent'): SpanCondition => ({
   ],
 });
 
+/** Spans that may be a model call or report tokens. */
+export const usageReports: SpanCondition = {
+  kind: 'or',
+  of: [
+    callsOf('model'),
+    ...[...factNames.read, ...factNames.uncached, ...factNames.written].map((key) => has(key, { kind: 'exists' })),
+  ],
+};
+
 /** The word that stands for this condition, with its test; null if none does. */
 export function agentWordOf(condition: SpanCondition): { readonly word: AgentWord; readonly test: WordTest } | null {
   const first = condition.kind === 'or' ? condition.of[0] : undefined;

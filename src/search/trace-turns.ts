@@ -3,13 +3,14 @@
  * the names of attributes.
  */
 import type { FoundTurn } from '../http-answers.ts';
-import { type CallFacts, readCall, readFacts } from '../otlp/agents/call.ts';
+import { type CallFacts, readCall } from '../otlp/agents/call.ts';
+import { hasTokens } from '../otlp/agents/model-calls.ts';
 import type { ReadSpan } from '../otlp/read-trace.ts';
 import { SpanFields } from '../otlp/span-fields.ts';
 import { hasFailed, whyFailed } from '../otlp/span-outcome.ts';
-import { costOfCall, type CostOf } from './agent-usage.ts';
-import { callsOf } from './agent-words.ts';
+import { callsOf, usageReports } from './agent-words.ts';
 import { compileSpanCondition } from './span-matcher.ts';
+import { type CallSpan, type CostOf, findTraceCalls, priceCall, toCallSpan } from './trace-calls.ts';
 import type { FoundSpan } from './trace-spans.ts';
 import { readShort, readStored } from './traceql/stored-span.ts';
 
@@ -20,7 +21,7 @@ const spansMax = 5_000;
 const [askedSpansMax, askedBytesMax] = [4, 1024 * 1024];
 const charactersMax = 300;
 
-const calls = compileSpanCondition({ kind: 'or', of: [callsOf('model'), callsOf('tool')] });
+const calls = compileSpanCondition({ kind: 'or', of: [usageReports, callsOf('tool')] });
 
 /** A call of a model, a tool or an agent. Its texts are read again when they are needed. */
 interface FoundCall {
@@ -47,14 +48,17 @@ export class TraceTurns {
   *#reading(traceId: string, spans: readonly FoundSpan[]): Generator<void, void, void> {
     if (spans.length > spansMax || !(yield* this.#hasCalls(spans))) return;
     const all: FoundCall[] = [];
+    const tree: CallSpan<null>[] = [];
     for (const found of spans) {
       const span = readShort(found);
-      const facts = readFacts(span);
+      const callSpan = toCallSpan(span, null);
+      tree.push(callSpan);
+      const { facts } = callSpan;
       if (facts !== null) all.push(foundCall(found, span, facts));
       yield;
     }
     all.sort((a, b) => (a.startNs < b.startNs ? -1 : a.startNs > b.startNs ? 1 : 0));
-    this.#found.set(traceId, { ...(yield* asked(all)), ...this.#summed(all) });
+    this.#found.set(traceId, { ...(yield* asked(all)), ...this.#summed(all, tree) });
   }
 
   *#hasCalls(spans: readonly FoundSpan[]): Generator<void, boolean, void> {
@@ -66,15 +70,19 @@ export class TraceTurns {
     return false;
   }
 
-  #summed(all: readonly FoundCall[]): Omit<FoundTurn, 'asked' | 'first'> {
-    const models = all.flatMap(({ facts }) => (facts.kind === 'model' ? facts : []));
-    const costs = models.flatMap((facts) => costOfCall(facts, this.#costOf) ?? []);
+  #summed(all: readonly FoundCall[], tree: readonly CallSpan<null>[]): Omit<FoundTurn, 'asked' | 'first'> {
+    const models = findTraceCalls(tree);
+    const costs = models.flatMap((call) => priceCall(call, this.#costOf) ?? []);
+    const unpricedCalls = models.filter(
+      (call) => hasTokens(call.tokens) && priceCall(call, this.#costOf) === null,
+    ).length;
     const firstOf = (fact: 'agent' | 'conversation'): string | null =>
       all.find(({ facts }) => facts[fact] !== null)?.facts[fact] ?? null;
     return {
       ...{ agent: firstOf('agent'), conversation: firstOf('conversation'), failed: failureIn(all) },
       tokens: models.reduce((sum, { tokens }) => sum + tokens.read + tokens.written, 0),
       cost: costs.length === 0 ? null : costs.reduce((sum, cost) => sum + cost, 0),
+      ...(costs.length > 0 && unpricedCalls > 0 && { unpricedCalls }),
     };
   }
 

@@ -57,6 +57,10 @@ export class UsageSums {
     this.#hasMore ||= hasMore;
   }
 
+  markIncomplete(): void {
+    this.#hasMore = true;
+  }
+
   answer(): SummedUsage {
     const all = [...this.#sums.values()].toSorted((a, b) => tokensOf(b) - tokensOf(a) || b.calls - a.calls);
     const hasMore = this.#hasMore || all.length > answeredMax;

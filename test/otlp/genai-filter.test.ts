@@ -306,3 +306,11 @@ describe('what a deletion cannot rely on', () => {
     ]);
   });
 });
+
+test("LangSmith's cache counts are kept, but no other text under their name", () => {
+  const [key] = factNames.inputDetails;
+  const counts = "{'cache_read': 99000, 'cache_creation': 0}";
+  expect(redact({ span: [attribute(key, counts)] }).span.includes(counts)).toBe(true);
+  for (const value of [marker, `{'${marker}': 1}`, `{'cache_read': '${marker}'}`])
+    expect(hasMarker({ span: [attribute(key, value)] })).toBe(false);
+});

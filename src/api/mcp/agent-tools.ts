@@ -4,7 +4,8 @@ import { badRequest, QuorateError } from '../../errors.ts';
 import { limits } from '../../limits.ts';
 import { Conversation } from '../../otlp/agents/conversation.ts';
 import { agentCondition } from '../../search/agent-words.ts';
-import { usageKeys, usageOfTrace, wantedCalls } from '../../search/agent-usage.ts';
+import { usageKeys, wantedCalls } from '../../search/agent-usage.ts';
+import { sumTraceUsage } from '../../search/trace-calls.ts';
 import { formatQuery } from '../../search/format-query.ts';
 import type { Query } from '../../search/query.ts';
 import { mayBeNumber } from '../../search/query-words.ts';
@@ -92,7 +93,7 @@ export function addAgentTools({ tool, reads, read, clock, executor, prices = noP
         if (left <= 0) all.add('Its later traces are left out, as all are very large: find_traces names them.');
         if (left <= 0 || page.isFull) break;
         const { spans, bytes, notes: its } = await read(one, reader);
-        page.add(spans, await executor.run(said.reading(spans)), usageOfTrace(spans, costOf));
+        page.add(spans, await executor.run(said.reading(spans)), sumTraceUsage(spans, costOf));
         for (const note of its) all.add(note);
         left -= bytes;
       }

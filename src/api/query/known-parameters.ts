@@ -31,7 +31,7 @@ const known: Readonly<Record<string, readonly string[]>> = {
   '/api/v1/traces/histogram': ['q', ...inSteps],
   '/api/v1/groups': ['by', 'q', 'limit', 'over', 'upTo', ...inSteps],
   '/api/v1/turns': ['q', 'after', 'over', 'upTo', ...common],
-  '/api/v1/usage': ['by', 'q', ...inSteps],
+  '/api/v1/usage': ['by', 'deferTotals', 'q', ...inSteps],
   '/api/v1/prices': ['model', 'consistency'],
   '/api/v1/usual': ['q', 'at', ...common],
   '/api/v1/services': ['by', ...inSteps],

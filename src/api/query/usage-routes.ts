@@ -9,7 +9,7 @@ import { usageKeys, wantedCalls } from '../../search/agent-usage.ts';
 import type { ApiOptions, Queried } from '../api-options.ts';
 import { noPrices } from '../prices.ts';
 import { consistencyIn, freshnessHeaders } from './freshness.ts';
-import { allIn, type Parameters, textIn } from './parameters.ts';
+import { allIn, booleanIn, type Parameters, textIn } from './parameters.ts';
 import { parseQueryText } from './query-text.ts';
 import { parseRange, stepsIn } from './time-range.ts';
 
@@ -28,12 +28,22 @@ export async function usageRoutes(
     if (calls === null) throw badRequest('usage is counted span by span: leave out braces and conditions about traces');
     const steps = stepsIn(query, parseRange(query, clock.nowMs(), lastMs));
     const { searches } = store.readsFor(principal.services);
-    const asked = { calls, steps, by, costOf: prices.costOf.bind(prices) };
-    const { usage, overTime, searchedToNs, hasMore, ...freshness } = await searches.usage(asked, consistencyIn(query));
+    const asked = {
+      calls,
+      steps,
+      by,
+      costOf: prices.costOf.bind(prices),
+      defersTotals: booleanIn(query, 'deferTotals'),
+    };
+    const { usage, overTime, searchedToNs, hasMore, deferredTraces, ...freshness } = await searches.usage(
+      asked,
+      consistencyIn(query),
+    );
     void reply.headers(freshnessHeaders(store.id, freshness));
     const answer: UsageAnswer = {
       ...{ usage, fromMs: steps.fromMs, stepMs: steps.stepMs, overTime },
       searchedTo: searchedToNs === null ? null : String(searchedToNs),
+      ...(deferredTraces && { deferredTraces }),
       ...(hasMore ? { more: true } : {}),
     };
     return answer;

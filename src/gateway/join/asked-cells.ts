@@ -304,3 +304,6 @@ export const silentCell = (cell: string, { message }: Error): QuorateError =>
     'unavailable',
     `cell ${cell} does not answer, and may have a part of what you ask for: retry, or ask with consistency=stale for what the other cells have (${message})`,
   );
+
+/** Formats a time as a parameter. Nanoseconds are recognized by having 17 digits or more. */
+export const timeText = (ns: bigint): string => String(ns).padStart(17, '0');

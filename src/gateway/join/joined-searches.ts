@@ -5,10 +5,9 @@
  *
  * All pages of a search are about the logs as they were at its first page. The token of a page names the last entry of each.
  */
-import { latest } from '../../api/tempo/progress.ts';
 import type { FileFault } from '../../archive-faults.ts';
 import { QuorateError } from '../../errors.ts';
-import type { ArchiveReach, UsageAnswer } from '../../http-answers.ts';
+import type { ArchiveReach } from '../../http-answers.ts';
 import { limits } from '../../limits.ts';
 import type { Services } from '../../otlp/services.ts';
 import type { Codec } from '../../platform/codec.ts';
@@ -23,7 +22,6 @@ import type { TimeSteps } from '../../search/time-steps.ts';
 import type { TimeSpan } from '../../search/trace-check.ts';
 import { sampleTraces, type TraceSample } from '../../search/trace-sample.ts';
 import type { FoundSpan } from '../../search/trace-spans.ts';
-import { UsageSums } from '../../search/usage-sums.ts';
 import { now } from '../../store/log/disk-reads.ts';
 import type { Consistency, Freshness } from '../../traces/consistency.ts';
 import {
@@ -41,13 +39,13 @@ import {
 import type { LargeLookups } from '../../traces/large-lookups.ts';
 import { matchesOnPartialTrace } from '../../traces/partial-match.ts';
 import type { TraceReads } from '../../traces/trace-store.ts';
-import { AskedCells, type AskOptions, type CellAnswer, type Parameters } from './asked-cells.ts';
+import { AskedCells, type AskOptions, type CellAnswer, type Parameters, timeText } from './asked-cells.ts';
+import { joinUsage } from './joined-usage.ts';
 import { locateFaults, readWhole } from './read-page.ts';
 
 const everySpan: SpanCondition = { kind: 'and', of: [] };
 /** Traces that a cell is asked for at first. Later pages are larger. */
 const idsMin = 20;
-const nsPerMs = 1_000_000n;
 
 type NodeSearches = TraceReads['searches'];
 
@@ -137,20 +135,8 @@ export class JoinedSearches implements NodeSearches {
     return this.within(limits.sampleMs, asked, (options) => countOverTime(query, steps, options));
   }
 
-  /** Each cell counts its own calls, at its own prices. */
-  usage({ calls, steps, by }: AskedUsage, asked: Consistency | null): Promise<AgentUsage & Freshness> {
-    const { time, fromMs, stepMs, count } = steps;
-    const traces: TraceCondition = calls.traces ?? { kind: 'some', spans: calls.condition };
-    const q = formatQuery({ traces, lastMs: null });
-    const stepsFrom = timeText(BigInt(fromMs) * nsPerMs);
-    const parameters = { q, by, from: timeText(time.fromNs), to: timeText(time.toNs), step: stepMs, stepsFrom };
-    return AskedCells.during(this.#options, asked, async (cells) => {
-      const answers = await cells.json<UsageAnswer>('/api/v1/usage', parameters);
-      const sums = new UsageSums(count);
-      for (const { usage, overTime, more = false } of answers) sums.addAll({ usage, overTime, hasMore: more });
-      const searchedToNs = latest(answers.map(({ searchedTo }) => (searchedTo === null ? null : BigInt(searchedTo))));
-      return { ...sums.answer(), searchedToNs, ...cells.freshness };
-    });
+  usage(wanted: AskedUsage, asked: Consistency | null): Promise<AgentUsage & Freshness> {
+    return joinUsage(wanted, asked, { options: this.#options, within: this.within.bind(this) });
   }
 
   /** Some traces of a time, each whole. */
@@ -309,9 +295,6 @@ async function askPage(
 }
 
 const lacksArchive = (error: unknown): boolean => error instanceof QuorateError && error.code === 'bad-request';
-
-/** Times have 17 digits or more. */
-const timeText = (ns: bigint): string => String(ns).padStart(17, '0');
 
 /** What the query language can say of a condition: every span that meets the condition meets this, too. */
 function spoken(condition: SpanCondition): SpanCondition {

@@ -19,8 +19,12 @@ export interface CallFacts {
   readonly model: string | null;
   readonly conversation: string | null;
   readonly user: string | null;
-  /** As reported. Agents report those of their calls again: see own-tokens.ts. */
-  readonly tokens: Tokens;
+  /** As the SDK writes it, for example `aws.bedrock`. */
+  readonly provider: string | null;
+  readonly responseId: string | null;
+  readonly serviceTier: string | null;
+  /** As reported. Other spans may report the same tokens: see model-calls.ts. */
+  readonly tokens: BilledTokens;
   /** In US dollars, if the span says it. */
   readonly cost: number | null;
   /** null: no tool was called. */
@@ -41,6 +45,11 @@ export interface Tokens {
   /** Of `read`. */
   readonly cached: number;
   readonly written: number;
+}
+
+export interface BilledTokens extends Tokens {
+  /** The part of `read` that the provider wrote to its cache. */
+  readonly cacheWritten: number;
 }
 
 export interface ToolUse<Value = AttributeValue> {
@@ -70,7 +79,7 @@ export const readFacts = (span: CalledSpan): CallFacts | null => factsIn(span, a
 
 function factsIn({ name }: CalledSpan, attributes: ValueMap): CallFacts | null {
   const fact = (of: Fact): AttributeValue => entryOf(attributes, factNames[of]);
-  const tokens = tokensIn(attributes, fact);
+  const tokens = readTokens(fact);
   const kind = kindOf(attributes) ?? (fact('tool') === null ? null : 'tool');
   if (kind === null && tokens.read + tokens.written === 0) return null;
   const entity = textOf(attributes.get('traceloop.entity.name'));
@@ -80,6 +89,9 @@ function factsIn({ name }: CalledSpan, attributes: ValueMap): CallFacts | null {
     model: textOf(fact('model')),
     conversation: textOf(fact('conversation')),
     user: textOf(fact('user')),
+    provider: textOf(fact('provider')),
+    responseId: textOf(fact('responseId')) ?? (kind === 'model' ? findResponseId(attributes) : null),
+    serviceTier: textOf(fact('serviceTier')),
     tokens,
     cost: numberIn(fact('cost')),
     toolName: kind === 'tool' ? (textOf(fact('tool')) ?? entity ?? name) : null,
@@ -105,13 +117,30 @@ function kindOf(attributes: ValueMap): CallKind | null {
   return isNamed ? 'step' : null;
 }
 
-function tokensIn(attributes: ValueMap, fact: (name: Fact) => AttributeValue): Tokens {
-  const [read, cached, written] = (['read', 'cached', 'written'] as const).map((name) => numberIn(fact(name)) ?? 0);
-  // Only Claude Code counts apart what was in the cache, and what was written to it.
-  const apart = ['input_tokens', 'cache_read_tokens', 'cache_creation_tokens'].map(
-    (name) => numberIn(attributes.get(name)) ?? 0,
-  );
-  return { read: read || apart.reduce((sum, one) => sum + one, 0), cached: cached ?? 0, written: written ?? 0 };
+/** OpenInference has the ID only in its copy of the response. */
+function findResponseId(attributes: ValueMap): string | null {
+  const output = attributes.get('output.value');
+  return typeof output === 'string'
+    ? (/"id": ?"((?:chatcmpl-|resp_|msg_)[\w-]{8,100})"/.exec(output)?.[1] ?? null)
+    : null;
+}
+
+function readTokens(fact: (name: Fact) => AttributeValue): BilledTokens {
+  const count = (name: Fact): number | null => numberIn(fact(name));
+  const details = fact('inputDetails');
+  const cached = count('cached') ?? readDetail(details, 'cache_read');
+  const cacheWritten = count('cacheWritten') ?? readDetail(details, 'cache_creation');
+  const [input, written, inCache] = [count('read') ?? 0, count('written') ?? 0, cached + cacheWritten];
+  // Anthropic and Bedrock leave the cache out of the input count, and some SDKs pass that count on unchanged.
+  const excludesCache = inCache > input || count('total') === input + inCache + written;
+  const read = input === 0 ? (count('uncached') ?? 0) + inCache : excludesCache ? input + inCache : input;
+  return { read, cached, cacheWritten, written };
+}
+
+/** LangChain prefixes the name with the service tier, as in `priority_cache_read`. */
+function readDetail(details: AttributeValue, name: string): number {
+  if (isMap(details)) return numberIn(details.get(name)) ?? 0;
+  return typeof details === 'string' ? Number(new RegExp(`${name}['"]: ?(\\d{1,15})`).exec(details)?.[1] ?? 0) : 0;
 }
 
 function numberIn(value: AttributeValue | undefined): number | null {

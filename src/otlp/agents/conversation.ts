@@ -7,10 +7,13 @@ import { walkTree } from '../span-tree.ts';
 import { type Call, type CalledSpan, readCall, type Tokens, type ToolUse } from './call.ts';
 import { type Evaluation, evaluationsIn } from './evaluations.ts';
 import type { Message, Part } from './messages.ts';
-import { noTokens, ownTokens, type ReportedTokens } from './own-tokens.ts';
+import { findModelCalls, type ReportingSpan, sumTokens } from './model-calls.ts';
 
 export type TracedSpan = CalledSpan &
-  Pick<ReadSpan, 'spanId' | 'parentSpanId' | 'startTimeUnixNano' | 'droppedAttributesCount' | 'status'>;
+  Pick<
+    ReadSpan,
+    'spanId' | 'parentSpanId' | 'startTimeUnixNano' | 'endTimeUnixNano' | 'droppedAttributesCount' | 'status'
+  >;
 
 /** A call of a model or of a tool. Steps of frameworks are left out. */
 export interface Step {
@@ -47,8 +50,10 @@ export interface TraceSteps {
 type Draft = { -readonly [Key in keyof Step]: Step[Key] };
 
 /** A span of the tree, in its order. */
-interface Counted extends ReportedTokens {
+interface Counted extends ReportingSpan {
   readonly step: Draft | null;
+  /** The step that shows the tokens of this span. */
+  readonly owner: Draft | null;
   readonly evaluations: readonly Evaluation[];
 }
 
@@ -96,7 +101,11 @@ export class Conversation {
       contexts[depth] = call === null ? above : contextIn(above, span, call, step);
       if (step !== null) steps.push(step);
       const evaluations = call === null ? [] : evaluationsIn(span);
-      counted.push({ depth, tokens: call?.tokens ?? noTokens, step, evaluations });
+      const { name, startTimeUnixNano: startNs, endTimeUnixNano: endNs } = span;
+      // Without the messages, which can be large.
+      const facts = call && { ...call, tool: null, input: [], output: [] };
+      const enclosing = above.inside?.tool === null ? above.inside : null;
+      counted.push({ name, startNs, endNs, depth, facts, step, owner: step ?? enclosing, evaluations });
       conversation ??= call?.conversation ?? null;
       isPartial ||= call !== null && span.droppedAttributesCount > 0;
       if (step === null && above.tool !== null && span.status.code === errorStatus && depth > above.tool.failedDepth) {
@@ -106,15 +115,16 @@ export class Conversation {
       yield;
     }
     judge(counted);
-    const { own, all } = ownTokens(counted);
-    for (const [at, { step }] of counted.entries()) if (step !== null) step.tokens = own[at] ?? noTokens;
-    return { steps, tokens: all, conversation, isPartial };
+    const modelCalls = findModelCalls(counted);
+    for (const [step, its] of Map.groupBy(modelCalls, ({ spans: [span] }) => span.owner))
+      if (step !== null) step.tokens = sumTokens(its);
+    return { steps, tokens: sumTokens(modelCalls), conversation, isPartial };
   }
 
   #stepOf(span: TracedSpan, call: Call, above: Context, calls: ToolCalls): Draft | null {
     const { inside } = above;
     const step: Draft = {
-      ...{ spanId: span.spanId, agents: agentsOf(above, span, call), model: call.model, tokens: noTokens },
+      ...{ spanId: span.spanId, agents: agentsOf(above, span, call), model: call.model, tokens: sumTokens([]) },
       ...{ said: [], earlier: 0, rewritten: null, tool: null, failedBelow: null, evaluations: [] },
     };
     if (call.tool !== null) {

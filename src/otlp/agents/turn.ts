@@ -35,8 +35,7 @@ export interface FailedCall {
   readonly error: string;
 }
 
-export type TurnSpan = TracedSpan &
-  Pick<ReadSpan, 'endTimeUnixNano'> & { readonly resource: Pick<ReadSpan['resource'], 'serviceName'> };
+export type TurnSpan = TracedSpan & { readonly resource: Pick<ReadSpan['resource'], 'serviceName'> };
 
 /** `spans`: those that the steps were made of. Each step can be long, so they come one by one. */
 export function* turnSteps(spans: readonly TurnSpan[], steps: readonly Step[]): Generator<TurnStep, void, void> {

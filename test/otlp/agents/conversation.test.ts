@@ -98,7 +98,13 @@ function rewrittenBy(...histories: readonly (readonly string[])[]): (Step['rewri
       ['gen_ai.operation.name', 'chat'],
       ['gen_ai.input.messages', JSON.stringify(messages)],
     ] as const;
-    const span = { spanId: `s${at}`, parentSpanId: '', startTimeUnixNano: BigInt(at), droppedAttributesCount: 0 };
+    const span = {
+      spanId: `s${at}`,
+      parentSpanId: '',
+      startTimeUnixNano: BigInt(at),
+      endTimeUnixNano: BigInt(at),
+      droppedAttributesCount: 0,
+    };
     const job = conversation.reading([
       { ...span, name: 'chat', attributes, events: [], status: { code: 0, message: '' } },
     ]);
@@ -117,7 +123,14 @@ test('a call that finds a title does not rewrite the history', () => {
 
 test('client and server of a tool are one step, and a failure below it is named', () => {
   const span = (spanId: string, parentSpanId: string, tool: string | null, code = 0): TracedSpan => ({
-    ...{ spanId, parentSpanId, startTimeUnixNano: BigInt(spanId), droppedAttributesCount: 0, events: [] },
+    ...{
+      spanId,
+      parentSpanId,
+      startTimeUnixNano: BigInt(spanId),
+      endTimeUnixNano: BigInt(spanId),
+      droppedAttributesCount: 0,
+      events: [],
+    },
     ...{ name: 'x', attributes: tool === null ? [] : [['gen_ai.tool.name', tool]], status: { code, message: '' } },
   });
   const spans = [span('1', '', 'pay', 2), span('2', '1', 'pay', 2), span('3', '2', null, 2), span('4', '3', null, 2)];

@@ -4,7 +4,14 @@ import { Conversation, type TracedSpan } from '../../../src/otlp/agents/conversa
 import { finish } from '../../../src/platform/executor.ts';
 
 const span = (spanId: string, parentSpanId: string, more: Partial<TracedSpan>): TracedSpan => ({
-  ...{ spanId, parentSpanId, startTimeUnixNano: BigInt(spanId), droppedAttributesCount: 0, name: 'x' },
+  ...{
+    spanId,
+    parentSpanId,
+    startTimeUnixNano: BigInt(spanId),
+    endTimeUnixNano: BigInt(spanId),
+    droppedAttributesCount: 0,
+    name: 'x',
+  },
   ...{ attributes: [['gen_ai.operation.name', 'chat']], events: [], status: { code: 0, message: '' } },
   ...more,
 });

@@ -7,7 +7,13 @@ import { finish } from '../../../src/platform/executor.ts';
 type Attribute = readonly [key: string, value: AttributeValue];
 
 const span = (id: number, parent: number, attributes: readonly Attribute[]): TracedSpan => ({
-  ...{ spanId: `s${id}`, parentSpanId: `s${parent}`, startTimeUnixNano: BigInt(id), droppedAttributesCount: 0 },
+  ...{
+    spanId: `s${id}`,
+    parentSpanId: `s${parent}`,
+    startTimeUnixNano: BigInt(id),
+    endTimeUnixNano: BigInt(id),
+    droppedAttributesCount: 0,
+  },
   ...{ name: 'x', events: [], status: { code: 0, message: '' }, attributes },
 });
 const chat: Attribute = ['gen_ai.operation.name', 'chat'];

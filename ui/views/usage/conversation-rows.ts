@@ -51,7 +51,9 @@ export function conversationsOf(traces: readonly Found[], used: readonly Row[]):
         failed: its.find(({ failed }) => failed !== null)?.failed ?? null,
         tokens: known ? all.read + all.written : tokens,
         cost: known ? all.cost : costs.length === 0 ? null : costs.reduce((sum, cost) => sum + cost, 0),
-        isPart: known ? all.unpriced > 0 : costs.length < its.length,
+        isPart: known
+          ? all.unpriced > 0
+          : costs.length < its.length || its.some(({ unpricedCalls }) => unpricedCalls !== undefined),
       };
     },
   );

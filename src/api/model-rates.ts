@@ -1,0 +1,82 @@
+/** The rates of one model in a LiteLLM price file, and the cost of a call at these rates. */
+import type { Price } from '../http-answers.ts';
+import type { BilledCall } from '../otlp/agents/model-calls.ts';
+
+export interface ModelRates {
+  /** US dollars per token, by the field's name in the file. */
+  readonly fields: Readonly<Record<string, number>>;
+  /** The input sizes above which other rates apply, in thousands of tokens, descending. */
+  readonly thresholds: readonly number[];
+}
+
+const names = {
+  input: 'input_cost_per_token',
+  output: 'output_cost_per_token',
+  cacheRead: 'cache_read_input_token_cost',
+  cacheWrite: 'cache_creation_input_token_cost',
+} as const;
+const fieldPattern = new RegExp(`^(?:${Object.values(names).join('|')})(?:_above_([\\d.]+)k_tokens)?(?:_[a-z]+)?$`);
+const standardTiers = new Set(['auto', 'default', 'standard', 'standard_only', 'on_demand']);
+
+type Fields = Readonly<Record<string, unknown>>;
+
+const isObject = (value: unknown): value is Fields => typeof value === 'object' && value !== null;
+
+/** Returns null if the entry has no price for input tokens. */
+export function parseRates(entry: unknown): ModelRates | null {
+  if (!isObject(entry)) return null;
+  const given = [...flattenTiers(entry['tiered_pricing']), ...Object.entries(entry)];
+  const fields = Object.fromEntries(
+    given.flatMap(([name, rate]) =>
+      fieldPattern.test(name) && typeof rate === 'number' && Number.isFinite(rate) && rate >= 0
+        ? [[name, rate] as const]
+        : [],
+    ),
+  );
+  if (fields[names.input] === undefined) return null;
+  const thresholds = new Set(Object.keys(fields).flatMap((name) => fieldPattern.exec(name)?.[1] ?? []));
+  return { fields, thresholds: Array.from(thresholds, Number).toSorted((a, b) => b - a) };
+}
+
+/** Rewrites a list of input ranges as fields with `_above_Nk_tokens`. */
+function flattenTiers(tiers: unknown): readonly (readonly [string, unknown])[] {
+  return (Array.isArray(tiers) ? tiers.filter(isObject) : []).flatMap(({ range, ...rates }) => {
+    const from = Array.isArray(range) ? Number(range[0]) : 0;
+    return Object.entries(rates).map(
+      ([name, rate]) => [from > 0 ? `${name}_above_${from / 1_000}k_tokens` : name, rate] as const,
+    );
+  });
+}
+
+export function getStandardPrice({ fields }: ModelRates): Price {
+  const read = fields[names.input] ?? 0;
+  return { read, cached: fields[names.cacheRead] ?? read, written: fields[names.output] ?? 0 };
+}
+
+/** Returns US dollars, or null if the file lacks a rate that the call needs. */
+export function computeCost(
+  { fields, thresholds }: ModelRates,
+  { tokens, serviceTier, isTotal }: BilledCall,
+): number | null {
+  const { read, cached, cacheWritten, written } = tokens;
+  // A long-context rate applies to the whole request, not only to the tokens above the threshold.
+  const exceeded = thresholds.filter((thousands) => read > thousands * 1_000);
+  // It is unknown how a total divides into requests.
+  if (isTotal && exceeded.length > 0) return null;
+  const tier = serviceTier?.toLowerCase() ?? 'standard';
+  const suffix = standardTiers.has(tier) ? '' : tier === 'batch' ? '_batches' : `_${tier}`;
+  const rateOf = (name: string): number | undefined => {
+    const long = exceeded.map((thousands) => `${name}_above_${thousands}k_tokens`).find((field) => field in fields);
+    return fields[(long ?? name) + suffix];
+  };
+  // A model without a cache rate bills these tokens as ordinary input.
+  const cacheRateOf = (name: string): number | undefined => rateOf(name in fields ? name : names.input);
+  const parts = [
+    [read - cached - cacheWritten, rateOf(names.input)],
+    [cached, cacheRateOf(names.cacheRead)],
+    [cacheWritten, cacheRateOf(names.cacheWrite)],
+    [written, rateOf(names.output)],
+  ] as const;
+  if (parts.some(([count, rate]) => count > 0 && rate === undefined)) return null;
+  return parts.reduce((sum, [count, rate = 0]) => sum + Math.max(0, count) * rate, 0);
+}

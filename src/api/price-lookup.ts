@@ -1,0 +1,101 @@
+/**
+ * Finds a model's entry in a price file, from the provider and model names that SDKs write. If several entries could be meant and their
+ * prices differ, there is no result: a wrong price is worse than none.
+ */
+
+export interface PriceEntry<Price> {
+  /** The name in the file, such as `azure/eu/gpt-4o`. */
+  readonly key: string;
+  readonly provider: string | null;
+  readonly price: Price;
+}
+
+interface Candidate<Price> extends PriceEntry<Price> {
+  /** How much of the key the name omits: 0 nothing, 1 the provider, 2 more than that. */
+  readonly rank: number;
+}
+
+/** The names that OpenTelemetry, the SDKs and LiteLLM have for the same provider. The first match applies. */
+const providerAliases: readonly (readonly [RegExp, string])[] = [
+  [/bedrock|^aws$/, 'bedrock'],
+  [/vertex/, 'vertex'],
+  [/^az(ure)?[._-]?ai([._-]?inference)?$/, 'azure_ai'],
+  [/^az(ure)?(\b|_|openai)/, 'azure'],
+  [/^(gcp|google|gemini)/, 'gemini'],
+  [/watsonx/, 'watsonx'],
+  [/^cohere/, 'cohere'],
+];
+
+function normalizeProvider(name: string): string {
+  const lower = name.toLowerCase();
+  const [base = ''] = lower.split('.');
+  return (
+    providerAliases.find(([pattern]) => pattern.test(lower))?.[1] ??
+    base.replaceAll(/[^a-z\d]/g, '').replace(/(?<=.)ai$/, '')
+  );
+}
+
+/** The OpenAI client is also used for other providers' endpoints. */
+const genericProvider = normalizeProvider('openai');
+
+/** Each step applies to the result of the previous one. */
+const simplifications: readonly (readonly [RegExp, string])[] = [
+  // Claude Code's context size, and Ollama's default tag.
+  [/\[\w+\]$|:latest$/, ''],
+  // The owner and the ID of a fine-tuned model.
+  [/^(ft:[^:]+):.*/, '$1'],
+  // `models/`, a provider, or the ARN of an inference profile.
+  [/^.*\//, ''],
+  // The release date. Vertex AI writes it after an `@`.
+  [/@(\d{8})$/, '-$1'],
+  [/-(\d{8}|\d{4}-\d\d-\d\d)$/, ''],
+];
+
+export class PriceIndex<Price> {
+  readonly #byName = new Map<string, Candidate<Price>[]>();
+  readonly #providers = new Set<string>();
+  readonly #isSame: (a: Price, b: Price) => boolean;
+
+  constructor(entries: readonly PriceEntry<Price>[], isSame: (a: Price, b: Price) => boolean) {
+    this.#isSame = isSame;
+    for (const { key, price, provider: given } of entries) {
+      const segments = key.toLowerCase().split('/');
+      const named = given ?? (segments.length > 1 ? (segments[0] as string) : null);
+      const provider = named === null ? null : normalizeProvider(named);
+      if (provider !== null) this.#providers.add(provider);
+      for (const at of segments.keys()) {
+        const name = segments.slice(at).join('/');
+        this.#byName.set(name, [...(this.#byName.get(name) ?? []), { key, provider, price, rank: Math.min(at, 2) }]);
+      }
+    }
+  }
+
+  find(model: string, reportedProvider: string | null): Price | null {
+    // `groq/llama` and `groq:llama` name the provider in the model.
+    const [, prefix = '', rest = ''] = /^([\w-]+)([/:].+)/.exec(model.toLowerCase()) ?? [];
+    const [reported, prefixed] = [reportedProvider ?? '', prefix]
+      .map(normalizeProvider)
+      .map((name) => (this.#providers.has(name) ? name : null));
+    const provider = (reported === genericProvider ? (prefixed ?? reported) : (reported ?? prefixed)) ?? null;
+    const given = prefixed !== null && rest.startsWith(':') ? rest.slice(1) : model.trim().toLowerCase();
+    const names = simplifications.reduce(
+      (all, [pattern, replacement]) => [...all, (all.at(-1) as string).replace(pattern, replacement)],
+      [given],
+    );
+    const byName = names.map((name) => this.#byName.get(name) ?? []);
+    const mayBeAnyProvider = provider === null || provider === genericProvider;
+    const choices = [
+      ...byName.map((candidates) =>
+        candidates.filter((one) => one.provider === null || (provider !== null && one.provider === provider)),
+      ),
+      ...byName.map((candidates) => candidates.filter(({ rank }) => rank === 0 || mayBeAnyProvider)),
+    ];
+    return this.#choose(choices.find((candidates) => candidates.length > 0) ?? []);
+  }
+
+  #choose(candidates: readonly Candidate<Price>[]): Price | null {
+    const rank = Math.min(...candidates.map((one) => one.rank));
+    const [first, ...others] = candidates.filter((one) => one.rank === rank);
+    return first !== undefined && others.every(({ price }) => this.#isSame(price, first.price)) ? first.price : null;
+  }
+}

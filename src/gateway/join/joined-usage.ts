@@ -1,0 +1,69 @@
+/**
+ * The usage of AI agents across cells. Each cell counts its own model calls, at its own prices. An agent's total may include calls that
+ * another cell has, so the cells defer totals, and the gateway counts what remains of them in the whole trace. It has no prices for that.
+ */
+import { latest } from '../../api/tempo/progress.ts';
+import type { UsageAnswer } from '../../http-answers.ts';
+import { limits } from '../../limits.ts';
+import { type AgentUsage, type AskedUsage, ModelCallCounter } from '../../search/agent-usage.ts';
+import { formatQuery } from '../../search/format-query.ts';
+import type { TraceCondition } from '../../search/query.ts';
+import type { SearchOptions } from '../../search/search.ts';
+import { spansInSlices } from '../../search/trace-spans.ts';
+import { UsageSums } from '../../search/usage-sums.ts';
+import type { Consistency, Freshness } from '../../traces/consistency.ts';
+import type { TraceReads } from '../../traces/trace-store.ts';
+import { AskedCells, type AskOptions, timeText } from './asked-cells.ts';
+
+const nsPerMs = 1_000_000n;
+const concurrentTraces = 16;
+
+export async function joinUsage(
+  wanted: AskedUsage,
+  consistency: Consistency | null,
+  { options, within }: { readonly options: AskOptions; readonly within: TraceReads['searches']['within'] },
+): Promise<AgentUsage & Freshness> {
+  const { calls, steps, by } = wanted;
+  const traces: TraceCondition = calls.traces ?? { kind: 'some', spans: calls.condition };
+  const parameters = {
+    q: formatQuery({ traces, lastMs: null }),
+    by,
+    from: timeText(steps.time.fromNs),
+    to: timeText(steps.time.toNs),
+    step: steps.stepMs,
+    stepsFrom: timeText(BigInt(steps.fromMs) * nsPerMs),
+  };
+  const { responses, freshness } = await AskedCells.during(options, consistency, async (cells) => {
+    // Releases before 0.7.0 reject this parameter, and count no totals.
+    const added = cells.names.length > 1 ? { deferTotals: 'true' } : {};
+    return {
+      responses: await cells.jsonWith<UsageAnswer>('/api/v1/usage', parameters, added),
+      freshness: cells.freshness,
+    };
+  });
+  const sums = new UsageSums(steps.count);
+  for (const { usage, overTime, more = false } of responses) sums.addAll({ usage, overTime, hasMore: more });
+  const deferred = [...new Set(responses.flatMap(({ deferredTraces = [] }) => deferredTraces))];
+  if (deferred.length > 0)
+    await within(limits.searchStreamMs, consistency, (search) => countTotals(deferred, { wanted, sums }, search));
+  const searchedToNs = latest(responses.map(({ searchedTo }) => (searchedTo === null ? null : BigInt(searchedTo))));
+  return { ...sums.answer(), searchedToNs, ...freshness };
+}
+
+async function countTotals(
+  traceIds: readonly string[],
+  { wanted, sums }: { readonly wanted: AskedUsage; readonly sums: UsageSums },
+  { remote, executor, clock, untilMs, services = null }: SearchOptions,
+): Promise<object> {
+  const counter = new ModelCallCounter(wanted, sums, ({ isTotal }) => isTotal);
+  const count = async (traceId: string): Promise<void> => {
+    const id = Buffer.from(traceId, 'hex');
+    const spans = await executor.run(spansInSlices((await remote?.read(id)) ?? [], id, services));
+    await executor.run(counter.add(traceId, spans));
+  };
+  let at = 0;
+  for (; at < traceIds.length && clock.monotonicMs() < untilMs; at += concurrentTraces)
+    await Promise.all(traceIds.slice(at, at + concurrentTraces).map(count));
+  if (at < traceIds.length) sums.markIncomplete();
+  return {};
+}

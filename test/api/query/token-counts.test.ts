@@ -1,0 +1,292 @@
+/** Each model call counts once, and the usage report, the conversation and the trace list agree on its tokens. */
+import { afterAll, beforeAll, expect, test } from 'vitest';
+import type { FoundTurn, TurnsAnswer, Usage, UsageAnswer } from '../../../src/http-answers.ts';
+import { JoinedCells } from '../../gateway/join/joined-cells.ts';
+import { getJson, type JsonSpan, sendSpans, toNs, traceIdOf, type Values } from '../../support/json-spans.ts';
+
+let cells: JoinedCells;
+let url = '';
+beforeAll(async () => {
+  cells = await JoinedCells.start(2);
+  url = cells.nodes[0]?.url ?? '';
+});
+afterAll(() => cells.stop());
+
+/** `path`: the names from the root down to the span. The times are in ms. */
+type Row = readonly [path: string, values: Values, from?: number, to?: number];
+
+const baseMs = Date.now() - 60_000;
+const build = (trace: string, rows: readonly Row[]): JsonSpan[] =>
+  rows.map(([path, values, from = 0, to = 100]) => {
+    const [id = '', parent] = path.split('/').toReversed();
+    return {
+      trace,
+      id,
+      name: id.replace(/\d$/, ''),
+      ...(parent !== undefined && { parent }),
+      startNs: toNs(baseMs + from),
+      endNs: toNs(baseMs + to),
+      values,
+    };
+  });
+
+const tokens = (read: number, written = 10): Values => ({
+  'gen_ai.usage.input_tokens': read,
+  'gen_ai.usage.output_tokens': written,
+});
+const model = { 'gen_ai.request.model': 'opal-4' };
+const chat = (more: Values = {}): Values => ({ 'gen_ai.operation.name': 'chat', ...model, ...more });
+const agent = (more: Values = {}): Values => ({
+  'gen_ai.operation.name': 'invoke_agent',
+  'gen_ai.agent.name': 'desk',
+  ...more,
+});
+const tool = { 'gen_ai.operation.name': 'execute_tool', 'gen_ai.tool.name': 'ask' };
+const response = (id: string): Values => ({ 'gen_ai.response.id': id });
+
+const getUsage = async (from: string, q: string, by = 'model'): Promise<readonly Usage[]> =>
+  (await getJson<UsageAnswer>(`${from}/api/v1/usage`, { q, by })).usage;
+const sum = (usage: readonly Usage[], name: 'calls' | 'read' | 'cached'): number =>
+  usage.reduce((total, one) => total + one[name], 0);
+
+test.for<[string, readonly Row[], calls: number, read: number]>([
+  [
+    'a framework around its client',
+    [
+      ['a', agent()],
+      ['a/f', chat(tokens(200))],
+      ['f/c', chat(tokens(200))],
+    ],
+    1,
+    200,
+  ],
+  [
+    'three layers with an HTTP span between them',
+    [
+      ['f', chat(tokens(200))],
+      ['f/c', chat(tokens(200))],
+      ['c/http', {}],
+      ['http/proxy', chat(tokens(200))],
+    ],
+    1,
+    200,
+  ],
+  [
+    'tokens on the outer layer only',
+    [
+      ['f', chat(tokens(200))],
+      ['f/c', chat()],
+    ],
+    1,
+    200,
+  ],
+  [
+    'tokens on the inner layer only',
+    [
+      ['f', chat()],
+      ['f/c', chat(tokens(200))],
+    ],
+    1,
+    200,
+  ],
+  [
+    'a retry below a framework',
+    [
+      ['f', chat(tokens(200))],
+      ['f/c1', chat(), 0, 40],
+      ['f/c2', chat(tokens(200)), 50, 90],
+    ],
+    2,
+    200,
+  ],
+  [
+    'siblings with one response ID',
+    [
+      ['r', {}],
+      ['r/x', chat({ ...tokens(200), ...response('m1') })],
+      ['r/y', chat({ ...tokens(190), ...response('m1') }), 1, 101],
+    ],
+    1,
+    200,
+  ],
+  [
+    'siblings from two libraries without IDs',
+    [
+      ['r', {}],
+      ['r/x', chat(tokens(200))],
+      ['r/y', chat(tokens(200)), 1, 99],
+    ],
+    1,
+    200,
+  ],
+  [
+    'equal parallel calls from one library',
+    [
+      ['r', {}],
+      ['r/x1', chat(tokens(200))],
+      ['r/x2', chat(tokens(200)), 1, 99],
+    ],
+    2,
+    400,
+  ],
+  [
+    'equal parallel calls with different IDs',
+    [
+      ['r', {}],
+      ['r/x', chat({ ...tokens(200), ...response('m2') })],
+      ['r/y', chat({ ...tokens(200), ...response('m3') })],
+    ],
+    2,
+    400,
+  ],
+  [
+    'a repeated ID in consecutive calls',
+    [
+      ['r', {}],
+      ['r/x', chat({ ...tokens(200), ...response('m4') }), 0, 40],
+      ['r/y', chat({ ...tokens(200), ...response('m4') }), 50, 90],
+    ],
+    2,
+    400,
+  ],
+  [
+    'an agent total above plain spans',
+    [
+      ['a', agent(tokens(500, 20))],
+      ['a/cycle', {}],
+      ['cycle/c1', chat(tokens(200))],
+      ['cycle/c2', chat(tokens(300))],
+    ],
+    2,
+    500,
+  ],
+  [
+    'an agent total with a lost call',
+    [
+      ['a', agent(tokens(500, 20))],
+      ['a/c', chat(tokens(200))],
+    ],
+    2,
+    500,
+  ],
+  [
+    'the running total of Strands',
+    [
+      ['a', agent({ ...tokens(900, 50), 'gen_ai.system': 'strands-agents' })],
+      ['a/c', chat(tokens(200))],
+    ],
+    1,
+    200,
+  ],
+  ['an agent without calls', [['a', agent({ ...model, ...tokens(500) })]], 1, 500],
+  [
+    'a call in a tool below a call',
+    [
+      ['c', chat(tokens(200))],
+      ['c/t', tool],
+      ['t/d', chat(tokens(300))],
+    ],
+    2,
+    500,
+  ],
+  ['embeddings', [['e', { 'gen_ai.operation.name': 'embeddings', ...model, ...tokens(500, 0) }]], 1, 500],
+  [
+    'embeddings of OpenInference',
+    [['e', { 'openinference.span.kind': 'EMBEDDING', 'embedding.model_name': 'e', 'llm.token_count.prompt': 500 }]],
+    1,
+    500,
+  ],
+  [
+    'embeddings of the AI SDK',
+    [
+      ['embed', { 'ai.model.id': 'e', 'ai.usage.tokens': 500 }],
+      ['embed/doEmbed', { 'ai.model.id': 'e', 'ai.usage.tokens': 500 }],
+    ],
+    1,
+    500,
+  ],
+  ['a call without an operation name', [['c', { ...model, ...tokens(500) }]], 1, 500],
+])('%s', async ([trace, rows, calls, read]) => {
+  await sendSpans(url, build(trace, rows));
+  const q = `trace:${traceIdOf(trace)}`;
+  for (const from of [url, cells.url])
+    for (const by of ['model', 'agent']) {
+      const usage = await getUsage(from, q, by);
+      expect([sum(usage, 'calls'), sum(usage, 'read')]).toEqual([calls, read]);
+    }
+  const [turn] = (await getJson<TurnsAnswer>(`${url}/api/v1/turns`, { q })).turns;
+  expect(turn?.tokens.read).toBe(read);
+  const { traces } = await getJson<{ traces: { turn: FoundTurn }[] }>(`${url}/api/v1/traces`, { q, turns: 'true' });
+  expect(traces[0]?.turn.tokens).toBe(read + (turn?.tokens.written ?? 0));
+});
+
+test.for<[Values, read: number, cached: number]>([
+  ...[
+    'cache_read.input_tokens',
+    'cache_read_tokens',
+    'cached_tokens',
+    'input_tokens.cached',
+    'details.cache_read_tokens',
+    'details.cache_read_input_tokens',
+  ].map((name): [Values, number, number] => [{ [`gen_ai.usage.${name}`]: 900 }, 1_000, 900]),
+  [{ 'gen_ai.usage.input_token_details': "{'cache_read': 900, 'cache_creation': 0}" }, 1_000, 900],
+  [{ 'gen_ai.usage.input_token_details': '{"priority_cache_read":900}' }, 1_000, 900],
+  [{ 'gen_ai.usage.cache_read_input_tokens': 4_000 }, 5_000, 4_000],
+  [{ 'gen_ai.usage.cache_read_input_tokens': 600, 'gen_ai.usage.cache_write_input_tokens': 600 }, 2_200, 600],
+  [{ 'gen_ai.usage.cache_read_input_tokens': 900, 'gen_ai.usage.total_tokens': 1_910 }, 1_900, 900],
+  [{ 'gen_ai.usage.cache_read_input_tokens': 900, 'gen_ai.usage.total_tokens': 1_010 }, 1_000, 900],
+])('1,000 input tokens with %j are %i, of which %i are cached', async ([values, read, cached]) => {
+  const trace = JSON.stringify(values);
+  await sendSpans(url, build(trace, [['c', chat({ ...tokens(1_000), ...values })]]));
+  expect(await getUsage(url, `trace:${traceIdOf(trace)}`)).toMatchObject([{ read, cached }]);
+});
+
+test('a filter that matches only the agent does not count its total again', async () => {
+  await sendSpans(
+    url,
+    build('filter', [
+      ['a', agent({ ...tokens(200), layer: 'agent' })],
+      ['a/c', chat(tokens(200))],
+    ]),
+  );
+  expect(await getUsage(url, 'layer=agent')).toEqual([]);
+});
+
+test('a call that two instrumentations put into two traces counts once', async () => {
+  const output = { 'output.value': '{"id": "chatcmpl-0123456789"}', split: 'yes' };
+  await sendSpans(url, [
+    ...build('one', [['x', chat({ ...tokens(200), ...output })]]),
+    ...build('two', [['y', chat({ ...tokens(200), ...output })]]),
+  ]);
+  expect(await getUsage(url, 'split=yes')).toMatchObject([{ calls: 1, read: 200 }]);
+});
+
+test('an agent total in one cell does not repeat the calls in another', async () => {
+  const spans = build('cells', [
+    ['a', agent(tokens(500, 20))],
+    ['a/c1', chat(tokens(200))],
+    ['a/c2', chat(tokens(300))],
+  ]);
+  await sendSpans(url, spans.slice(0, 2));
+  await sendSpans(cells.nodes[1]?.url ?? '', spans.slice(2));
+  expect(await getUsage(cells.url, `trace:${traceIdOf('cells')}`)).toMatchObject([{ calls: 2, read: 500 }]);
+});
+
+test('a call belongs to the nearest agent above it, or to the only one of its trace', async () => {
+  const other = agent({ 'gen_ai.agent.name': 'refunds', 'user.id': 'ada' });
+  await sendSpans(
+    url,
+    build('owners', [
+      ['r', {}],
+      ['r/a', agent()],
+      ['a/b', other],
+      ['b/step', {}],
+      ['step/c1', chat(tokens(300))],
+      ['a/c2', chat(tokens(200))],
+      ['r/c3', chat(tokens(100))],
+    ]),
+  );
+  const q = `trace:${traceIdOf('owners')}`;
+  expect((await getUsage(url, q, 'agent')).map(({ value }) => value)).toEqual(['refunds', 'desk', null]);
+  expect(await getUsage(url, q, 'user')).toMatchObject([{ value: 'ada', calls: 3 }]);
+});
