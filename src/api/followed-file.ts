@@ -3,8 +3,7 @@
  * read changes nothing: the last good one stays in force.
  */
 import { readFile } from 'node:fs/promises';
-import { ConfigError } from '../config/settings.ts';
-import { errorOf } from '../errors.ts';
+import { describeFileFault, invalidFileError } from '../config/settings.ts';
 import type { Logger } from '../logger.ts';
 import type { Clock } from '../platform/clock.ts';
 import { textOf } from '../platform/file-text.ts';
@@ -52,9 +51,7 @@ export class FollowedFile {
     try {
       return new FollowedFile(path, textOf(await readFile(path)), options);
     } catch (error) {
-      throw new ConfigError(`--${options.flag}: ${path} ${faultIn(error)}. Correct it, and start again.`, {
-        cause: error,
-      });
+      throw invalidFileError(options.flag, path, error);
     }
   }
 
@@ -75,7 +72,7 @@ export class FollowedFile {
       this.#text = text;
       this.#fault = '';
     } catch (error) {
-      const fault = faultIn(error);
+      const fault = describeFileFault(error);
       if (fault !== this.#fault)
         logger.error(
           { file: this.#path },
@@ -89,10 +86,4 @@ export class FollowedFile {
     this.#isClosed = true;
     this.#cancel();
   }
-}
-
-/** The end of a sentence about the file. Errors of the system would name its path again. */
-function faultIn(thrown: unknown): string {
-  const error = errorOf(thrown);
-  return 'code' in error ? `cannot be read (${String(error.code)})` : `is wrong (${error.message})`;
 }

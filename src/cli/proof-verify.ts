@@ -5,6 +5,7 @@ import { countDistinctSpans, decodeProofs, verifyProofs } from '../archive/proof
 import type { ProvenPart } from '../archive/proofs/trace-proof.ts';
 import { proofSettings } from '../config/command-flags.ts';
 import { errorOf } from '../errors.ts';
+import { textOf } from '../platform/file-text.ts';
 import { resourceSpansWith } from '../otlp/regroup-spans.ts';
 import { mergeTrace } from '../otlp/trace-merge.ts';
 import { command, CommandError } from './command.ts';
@@ -81,7 +82,7 @@ function describeGuarantee(proven: readonly ProvenPart[], checkpoints: readonly 
 }
 
 async function read<Found>(path: string, decode: (text: string) => Found): Promise<Found> {
-  const text = await readFile(path, 'utf8').catch((error: unknown) => {
+  const text = await readFile(path).then(textOf, (error: unknown) => {
     throw new CommandError(`${path} cannot be read: ${errorOf(error).message}.`);
   });
   try {

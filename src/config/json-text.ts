@@ -13,13 +13,23 @@ export interface JsonText {
 export function readJson(given: string): JsonText {
   const text = given.replace(/^\uFEFF/, '');
   const places = new Map<string, number>();
-  const value = new Reader(text, places).file();
+  const value = parseStrict(text) ?? new Reader(text, places).file();
   const lineOf = (path: string): number | null => {
+    if (places.size === 0) new Reader(text, places).file();
     const place = places.get(path);
     if (place !== undefined) return lineAt(text, place);
     return path === '' ? null : lineOf(path.replace(/(?:^|\.)[^.[]*$|\[\d+\]$/, ''));
   };
   return { value, lineOf };
+}
+
+/** A fast path for large generated files, such as a price list. Returns undefined unless the text is a plain JSON object. */
+function parseStrict(text: string): unknown {
+  try {
+    return text.startsWith('{') ? JSON.parse(text) : undefined;
+  } catch {
+    return undefined;
+  }
 }
 
 const lineAt = (text: string, place: number): number => text.slice(0, place).split(/\r\n|\r|\n/).length;

@@ -131,31 +131,29 @@ function variableOf(environment: SettingSources['environment'], name: string): s
   return kubernetesVariable.test(variable) && /^\w+:\/\//.test(text ?? '') ? undefined : text;
 }
 
+/** Completes a sentence about a configuration file. The message of a system error is left out, because it repeats the path. */
+export function describeFileFault(error: unknown): string {
+  const { code, message } = error as NodeJS.ErrnoException;
+  if (code !== undefined) return `cannot be read (${code})`;
+  return `is invalid (${error instanceof SyntaxError ? `the file is not JSON at ${message}` : message})`;
+}
+
+/** The error for any configuration file that prevents a start. */
+export const invalidFileError = (flag: string, path: string, cause: unknown): ConfigError =>
+  new ConfigError(`--${flag}: ${path} ${describeFileFault(cause)}. Correct it, and start again.`, { cause });
+
 function parseFile(
   file: string,
   readFile: (path: string) => string,
 ): JsonText & { readonly value: Record<string, unknown> } {
-  let text: string;
   try {
-    text = readFile(file);
+    const { value, lineOf } = readJson(readFile(file));
+    if (typeof value === 'object' && value !== null && !Array.isArray(value))
+      return { value: value as Record<string, unknown>, lineOf };
+    throw new Error('the file must be a JSON object, such as {"id": "n1", "data": "./data/n1"}');
   } catch (error) {
-    throw new ConfigError(
-      `--config: the file ${file} cannot be read (${(error as Error).message}). Give the path of a file that this user can read.`,
-    );
+    throw invalidFileError('config', file, error);
   }
-  let content: JsonText;
-  try {
-    content = readJson(text);
-  } catch (error) {
-    throw new ConfigError(`--config: the file ${file} is not JSON (${(error as Error).message}). Correct it.`);
-  }
-  const { value } = content;
-  if (typeof value !== 'object' || value === null || Array.isArray(value)) {
-    throw new ConfigError(
-      `--config: the file ${file} does not hold a JSON object. Write the settings as in {"id": "n1", "data": "./data/n1"}.`,
-    );
-  }
-  return { ...content, value: value as Record<string, unknown> };
 }
 
 export function assertParsed<Value>(value: Value | Refusal, name = '', text = '', origin = ''): Value {

@@ -174,7 +174,7 @@ test.each([
   writeFileSync(path, content);
   const options = { clock: hastyClock, logger: silentLogger, meters: new Meters() };
   const error: unknown = await openWebhook(path, options).catch((thrown: unknown) => thrown);
-  expect(String(error)).toContain(`--change-webhook: ${path} is wrong (${sentence}`);
+  expect(String(error)).toContain(`--change-webhook: ${path} is invalid (${sentence}`);
   expect(String(error)).not.toContain('s3cret');
 });
 

@@ -18,7 +18,7 @@ interface Given {
 }
 function read({ flags = {}, environment = {}, file }: Given): { config: NodeConfig; warnings: string[] } {
   const readFile = (path: string): string => {
-    if (file === undefined) throw new Error(`no file ${path}`);
+    if (file === undefined) throw Object.assign(new Error(`no file ${path}`), { code: 'ENOENT' });
     return typeof file === 'string' ? file : JSON.stringify(file);
   };
   return readNodeConfig({ flags, environment, readFile });
@@ -312,19 +312,19 @@ describe('a wrong value names itself and what is allowed', () => {
     [
       'a file that is not there',
       { flags: { config: '/q.json' } },
-      '--config: the file /q.json cannot be read (no file /q.json). Give the path of a file that this user can read.',
+      '--config: /q.json cannot be read (ENOENT). Correct it, and start again.',
     ],
     [
       'a file that is a list',
       { flags: { config: '/q.json' }, file: [] },
-      '--config: the file /q.json does not hold a JSON object. Write the settings as in {"id": "n1", "data": "./data/n1"}.',
+      '--config: /q.json is invalid (the file must be a JSON object, such as {"id": "n1", "data": "./data/n1"}). Correct it, and start again.',
     ],
   ];
   it.each(cases)('%s', (_title, given, sentence) => expect(mistake(given)).toBe(sentence));
 
   it('a file that is not JSON', () => {
     expect(mistake({ flags: { config: '/q.json' }, file: '{id' })).toMatch(
-      /^--config: the file \/q\.json is not JSON \(.+\)\. Correct it\.$/,
+      /^--config: \/q\.json is invalid \(the file is not JSON at line 1: .+\)/,
     );
   });
 

@@ -89,7 +89,10 @@ describe('in the file of --config', () => {
       '--data: ["a","b"] (from /q.json, line 3) is not DIR. Put the value in double quotes.',
     ],
     ['{"id": true}', '--id: true (from /q.json, line 1) is not ID.'],
-    ['{\r\n"retention": 7d\r\n}', '/q.json is not JSON (line 2: put the value in double quotes). Correct it.'],
+    [
+      '{\r\n"retention": 7d\r\n}',
+      '/q.json is invalid (the file is not JSON at line 2: put the value in double quotes).',
+    ],
   ])('%j is refused with its line', (text, sentence) => {
     expect(() => withFile(text, complete)).toThrow(sentence);
   });

@@ -1,0 +1,42 @@
+/** All JSON configuration files have the same tolerance, error format and exit code. */
+import { writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { expect, test } from 'vitest';
+import { run } from '../cli/run-quorate.ts';
+import { deepTest } from '../support/depth.ts';
+import { directoryForTest } from '../support/for-test.ts';
+import { freePorts } from '../../cluster/local-ports.ts';
+
+const flags = ['config', 'auth', 'oidc', 'prices', 'cells'] as const;
+
+/** Starts a node or a gateway with this file, and returns its error with the flag and the path replaced. */
+async function startWith(flag: (typeof flags)[number], content: Uint8Array | null): Promise<string> {
+  const directory = directoryForTest('config-files');
+  const [path, auth] = [join(directory, 'file.json'), join(directory, 'auth.json')];
+  if (content !== null) writeFileSync(path, content);
+  writeFileSync(auth, '{"people": [{"group": "sre", "roles": ["read"]}]}');
+  const [ports] = await freePorts(1);
+  const listening = ['--http', `127.0.0.1:${ports?.http}`, '--grpc', `127.0.0.1:${ports?.grpc}`];
+  const node = ['start', '--id', 'n1', '--data', join(directory, 'data'), '--cluster', `n1=127.0.0.1:${ports?.peer}`];
+  const { code, stderr } = await run([
+    ...(flag === 'cells' ? ['gateway'] : node),
+    ...listening,
+    `--${flag}`,
+    path,
+    ...(flag === 'oidc' ? ['--auth', auth] : []),
+  ]);
+  expect(code, stderr).toBe(78);
+  return stderr.trim().replace(`--${flag}: ${path}`, 'FILE');
+}
+
+test('every file may be UTF-16 with comments and trailing commas, and a syntax error names its line', async () => {
+  const content = Buffer.from('\ufeff{\r\n// a comment\r\n"list": [1, 2,],\r\n"key": hunter2\r\n}', 'utf16le');
+  const errors = await Promise.all(flags.map((flag) => startWith(flag, content)));
+  expect(errors).toEqual(flags.map(() => errors[0]));
+  expect(errors[0]).toMatch(/^FILE is invalid \(the file is not JSON at line 4: /);
+  expect(errors[0]).not.toContain('hunter2');
+});
+
+deepTest('a missing file gives the same error for every flag', async () => {
+  for (const flag of flags) expect(await startWith(flag, null)).toMatch(/^FILE cannot be read \(ENOENT\)/);
+});
