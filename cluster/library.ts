@@ -50,7 +50,8 @@ export async function startCluster(options: ClusterOptions = {}): Promise<Cluste
   const cluster = await LocalCluster.start({
     data,
     nodes: options.nodes ?? 1,
-    environment: { QUORATE_LOG_LEVEL: 'warn', ...options.environment },
+    // The application's NODE_OPTIONS often load its instrumentation, which would then trace the nodes.
+    environment: { QUORATE_LOG_LEVEL: 'warn', NODE_OPTIONS: '', ...options.environment },
   }).catch((error: unknown) => {
     removeData();
     throw error;
