@@ -88,15 +88,15 @@ export const limits = {
   watchedSpansPerSecond: 1_000,
   /** Bytes of memory for what it counts of them, with 1 MiB for traces that are not complete. */
   watchedCallsBytesMax: 8 * MiB,
-  /** Lists of services for Jaeger and Zipkin go further back than an hour only if that probably takes no longer than this. */
-  listingWorkMs: 500,
   /** Size of a request with spans of Zipkin, after decompression. Zipkin's reporters send less. */
   translatedBytesMax: 5 * MiB,
   /** Characters of a search query. */
-  queryCharactersMax: 4_096,
+  queryCharactersMax: 16_384,
+  /** Characters of a query that a response suggests, which must fit into a link. */
+  suggestedQueryCharactersMax: 2_048,
   /** Brackets inside brackets in a search query. */
   queryDepthMax: 32,
-  /** Characters of all patterns of a search query together. */
+  /** Characters of all patterns of a search query together. Lists of names, such as `^(cart|pay)$`, do not count. */
   patternCharactersMax: 1_024,
   /** Length of one pattern with its repetitions written out. */
   patternSizeMax: 500,
@@ -106,6 +106,8 @@ export const limits = {
   patternWorkMax: 512 * KiB,
   /** Services or operations in one answer with statistics. */
   statisticsSeriesMax: 1_000,
+  /** The same for a response without steps, such as the list of services for Jaeger and Zipkin. */
+  listedSeriesMax: 10_000,
   /** Series times steps in one answer with statistics. */
   statisticsCellsMax: 100_000,
   /** Spans that a node looks at one by one to count those that match a query. If more may match, it takes a sample. */

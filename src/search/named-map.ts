@@ -141,7 +141,7 @@ function edgeOf({ from, to, lines }: OpenEdge): MapEdge {
   const query = formatQuery({ traces: { kind: 'some', spans }, lastMs: null });
   return {
     ...{ from, to },
-    ...(query.length < limits.queryCharactersMax / 2 ? { query } : {}),
+    ...(query.length < limits.suggestedQueryCharactersMax ? { query } : {}),
     ...numbersOf(lines.map(({ series }) => series)),
   };
 }

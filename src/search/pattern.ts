@@ -17,8 +17,13 @@ export class PatternError extends Error {
   override readonly name = 'PatternError';
 }
 
+/** The share of `patternCharactersMax` that a pattern takes. */
+export const weighPattern = (pattern: string): number => (compileList(pattern) === null ? pattern.length : 0);
+
 /** Throws a PatternError. */
 export function compilePattern(pattern: string): Pattern {
+  const list = compileList(pattern);
+  if (list !== null) return list;
   if (writtenOut(pattern) > limits.patternSizeMax)
     throw new PatternError('This pattern is too large. Make it shorter, or use smaller numbers in `{...}`.');
   let compiled: RE2JS;
@@ -36,6 +41,37 @@ export function compilePattern(pattern: string): Pattern {
       : Math.min(limits.patternTextBytesMax, Math.floor(limits.patternWorkMax / compiled.programSize())),
     isIn: (text) => compiled.test(text),
   };
+}
+
+/** Text, dots and escaped punctuation, with at least one `|`. */
+const alternativesPattern = /^(?:[^\\+*?()[\]{}^$]|\\[!-/:-@[-^`{-~])*$/;
+/** The built-in engine is at least this much faster than RE2JS. */
+const nativeSpeedup = 16;
+
+/**
+ * Compiles a list of names, such as the `^(cart|pay)$` of a Grafana variable, or returns null for any other pattern. Without
+ * repetition there is no backtracking, so the built-in engine is safe, and the list can be as long as the query.
+ */
+function compileList(pattern: string): Pattern | null {
+  if (!pattern.includes('|')) return null;
+  const flags = pattern.startsWith('(?i)') ? 'iu' : 'u';
+  let inner = pattern.replace(/^\(\?i\)/, '');
+  let isAnchored = false;
+  for (let depth = 0; depth < 3; depth += 1) {
+    const [, anchored, plain] = /^(?:\^\((?:\?:)?(.*)\)\$|\((?:\?:)?(.*)\))$/s.exec(inner) ?? [];
+    isAnchored ||= anchored !== undefined;
+    inner = anchored ?? plain ?? inner;
+  }
+  if (!alternativesPattern.test(inner) || (!isAnchored && pattern.length <= limits.patternSizeMax)) return null;
+  const source = inner.replaceAll(/\\(.)|\./g, (_, escaped?: string) =>
+    escaped === undefined ? '[^\\n]' : `\\x${escaped.charCodeAt(0).toString(16)}`,
+  );
+  const compiled = new RegExp(isAnchored ? `^(?:${source})$` : source, flags);
+  const bytesMax = Math.min(
+    limits.patternTextBytesMax,
+    Math.floor((nativeSpeedup * limits.patternWorkMax) / pattern.length),
+  );
+  return { bytesMax: isAnchored ? Infinity : bytesMax, isIn: (text) => compiled.test(text) };
 }
 
 /**

@@ -40,6 +40,29 @@ interface WrittenTerm extends Range {
 
 const lastMsMax = 36_500 * 86_400_000;
 
+/** What other tools call `last:`, and their options. As attribute conditions, these would silently match nothing. */
+const lookbackWords: ReadonlySet<string> = new Set([
+  'since',
+  'from',
+  'after',
+  'within',
+  'past',
+  'lookback',
+  'earliest',
+  'newer_than',
+]);
+const optionWords: ReadonlySet<string> = new Set([
+  'until',
+  'before',
+  'latest',
+  'older_than',
+  'limit',
+  'sort',
+  'has',
+  'is',
+  '_exists_',
+]);
+
 export class TermReader {
   readonly #text: QueryText;
 
@@ -53,7 +76,7 @@ export class TermReader {
     const operator = this.#text.match(/[:=!<>~]*/y, key.end);
     if (operator.text === '') return this.#word(key, before);
     const meant = key.text === '' && operator.text === '!' ? '-' : foreignOperators.get(operator.text);
-    if (meant !== undefined) throw this.#foreignOperator(operator, meant);
+    if (meant !== undefined) throw this.#foreignOperator(operator, meant, this.#quoteLongerKey(key));
     const value = this.#text.value(operator.end, at);
     return this.#term({ at, end: value.end, key, operator: operator.text, value });
   }
@@ -209,7 +232,13 @@ export class TermReader {
     );
   }
 
-  #foreignOperator(operator: Word, meant: string): Mistake {
+  /** Returns the query with quotes around a key that contains operators, as `guid:x-request-id=7` does; null if it is no such key. */
+  #quoteLongerKey(key: Word): string | null {
+    const longer = this.#text.match(/[\w.@/-]+(?:[:~]+[\w.@-]+)+(?=[=<>]|!=)/y, key.at);
+    return key.isQuoted || longer.text === '' ? null : this.#text.with(longer, quote(longer.text));
+  }
+
+  #foreignOperator(operator: Word, meant: string, withQuotedKey: string | null): Mistake {
     const patternAt = this.#text.match(/\s*/y, operator.end).end;
     const pattern = operator.text.includes('~') ? this.#text.quoted(patternAt) : null;
     const slashed = `${meant}/${pattern?.text.replaceAll('/', String.raw`\/`)}/`;
@@ -217,9 +246,10 @@ export class TermReader {
       operator,
       `\`${operator.text}\` is not used here. Write \`${meant}\`${pattern === null ? '' : ', and the pattern as `/.../`'}.`,
       [
-        pattern === null
-          ? this.#text.with(operator, meant)
-          : this.#text.with({ ...operator, end: pattern.end }, slashed),
+        withQuotedKey ??
+          (pattern === null
+            ? this.#text.with(operator, meant)
+            : this.#text.with({ ...operator, end: pattern.end }, slashed)),
       ],
     );
   }
@@ -260,17 +290,28 @@ export class TermReader {
     );
   }
 
+  #fixUnknownField({ key, value }: WrittenTerm): readonly string[] {
+    const name = key.isQuoted ? '' : key.text.toLowerCase();
+    const withQuotedKey = this.#quoteLongerKey(key);
+    if (withQuotedKey !== null) return [withQuotedKey];
+    const [, age] = /^(?:now)?-?(\d+(?:\.\d+)?(?:ms|[smhdw]))$/.exec(value.text) ?? [];
+    if (age !== undefined && lookbackWords.has(name))
+      return [this.#text.with({ at: key.at, end: value.end }, `last:${age}`)];
+    if (lookbackWords.has(name) || optionWords.has(name)) return [];
+    const near = key.isQuoted ? undefined : misspeltName(name, [...fields, 'version']);
+    return [
+      ...(near === undefined ? [] : [this.#text.with(key, near)]),
+      this.#text.with({ at: key.end, end: value.at }, '='),
+    ];
+  }
+
   #attribute(written: WrittenTerm): SpanCondition {
     const { key, operator, value } = written;
     if (operator === ':') {
-      const near = key.isQuoted ? undefined : misspeltName(key.text.toLowerCase(), [...fields, 'version']);
       throw new Mistake(
         key,
         `There is no field ${shown(key.text)}. The fields are service, operation, kind, status, version, to and text, and for AI agents tool, model, agent, conversation and said. Write an attribute with \`=\`.`,
-        [
-          ...(near === undefined ? [] : [this.#text.with(key, near)]),
-          this.#text.with({ at: key.end, end: value.at }, '='),
-        ],
+        this.#fixUnknownField(written),
       );
     }
     const isAny = !key.isQuoted && key.text === '*';

@@ -3,7 +3,7 @@
  * in quotes and patterns.
  */
 import { limits } from '../limits.ts';
-import { compilePattern, PatternError } from './pattern.ts';
+import { compilePattern, PatternError, weighPattern } from './pattern.ts';
 import { escapes, quote } from './query-words.ts';
 
 /** A part of the text: offsets in UTF-16 units, `end` exclusive. */
@@ -140,7 +140,7 @@ export class QueryText {
   }
 
   #assertPattern(value: Value): void {
-    this.#patternCharacters += value.text.length;
+    this.#patternCharacters += weighPattern(value.text);
     if (this.#patternCharacters > limits.patternCharactersMax)
       throw new Mistake(
         value,

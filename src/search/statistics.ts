@@ -143,7 +143,10 @@ export class CallRates {
     this.#steps = steps;
     this.#grouping = grouping;
     const { statisticsSeriesMax, statisticsCellsMax } = limits;
-    this.#seriesMax = Math.min(statisticsSeriesMax, Math.ceil(statisticsCellsMax / steps.count));
+    this.#seriesMax =
+      steps.count === 1
+        ? limits.listedSeriesMax
+        : Math.min(statisticsSeriesMax, Math.ceil(statisticsCellsMax / steps.count));
   }
 
   /** There are more series than those, or spans whose labels are not known. */

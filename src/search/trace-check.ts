@@ -143,7 +143,7 @@ export class TraceChecker {
       this.#root = {
         service,
         name: textAt(bytes, fields.nameAt, fields.nameAt + fields.nameLength),
-        durationNs: endNs > startNs ? endNs - startNs : 0n,
+        durationNs: endNs > startNs && startNs !== 0n ? endNs - startNs : 0n,
         startNs,
       };
     const isInTime = startNs >= this.#time.fromNs && startNs <= this.#time.toNs;
@@ -235,11 +235,13 @@ export class TraceChecker {
   }
 }
 
-function widened(times: Times | null, startNs: bigint, endNs: bigint): Times {
+/** A span without a start time counts as an instant at its end. Without any time, it counts only if no other span has one. */
+function widened(times: Times | null, givenStartNs: bigint, endNs: bigint): Times {
+  const startNs = givenStartNs === 0n ? endNs : givenStartNs;
   // A span that ends before it starts has no duration.
   const lastNs = endNs > startNs ? endNs : startNs;
   if (times === null) return { startNs, endNs: lastNs };
-  if (startNs < times.startNs) times.startNs = startNs;
+  if (startNs !== 0n && (startNs < times.startNs || times.startNs === 0n)) times.startNs = startNs;
   if (lastNs > times.endNs) times.endNs = lastNs;
   return times;
 }

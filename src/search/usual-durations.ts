@@ -147,7 +147,7 @@ export function slowForTheirKind(operations: readonly UsualCalls[]): SpanConditi
       ],
     };
     characters += formatQuery({ traces: { kind: 'some', spans: condition }, lastMs: null }).length;
-    if (characters > limits.queryCharactersMax / 2) break;
+    if (characters > limits.suggestedQueryCharactersMax) break;
     slow.push(condition);
   }
   return { kind: 'or', of: slow };

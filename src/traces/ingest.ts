@@ -8,6 +8,7 @@ import { QuorateError } from '../errors.ts';
 import { type Limits, limits } from '../limits.ts';
 import type { ExportWithSpans, Redactor } from '../otlp/redactor.ts';
 import type { SpanFault, SpanLimits } from '../otlp/span-fault.ts';
+import { checkTimeUnit } from '../otlp/time-unit.ts';
 import { walkExport, type WalkedExport, walkingExport } from '../otlp/walk.ts';
 import { WireError } from '../otlp/wire.ts';
 import type { Clock } from '../platform/clock.ts';
@@ -52,6 +53,8 @@ export interface WriteResult {
   /** Why the first rejected span was rejected; null if no span was. */
   readonly firstReason: string | null;
   readonly byFault: ReadonlyMap<SpanFault, number>;
+  /** A likely mistake in spans that were stored. */
+  readonly warning?: string;
   /** What the acknowledgement means: `ap` if any part of the export is on the disk of this node alone so far. */
   readonly mode: Mode;
 }
@@ -129,7 +132,15 @@ export class Ingest {
     if (outcome === 'unknown') throw this.#options.unavailable();
     if (spanCount > 0) this.#checkTombstones({ request, walked }, deletedTo, outcome);
     const { count, firstReason, byFault } = rejected;
-    return { accepted: spanCount, rejected: count, firstReason, byFault, mode: outcome === 'alone' ? 'ap' : 'cp' };
+    const warning = checkTimeUnit(walked);
+    return {
+      accepted: spanCount,
+      rejected: count,
+      firstReason,
+      byFault,
+      ...(warning !== null && { warning }),
+      mode: outcome === 'alone' ? 'ap' : 'cp',
+    };
   }
 
   /**

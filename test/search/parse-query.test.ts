@@ -209,6 +209,13 @@ describe('mistakes', () => {
     ['role:admin', 'role', 'role=admin'],
     ['cost:5m', 'cost', 'cost=5m'],
     ['device:phone', 'device', 'device=phone'],
+    ['guid:x-request-id=r-17', 'guid', '"guid:x-request-id"=r-17'],
+    ['k8s:pod:restarts>3', 'k8s', '"k8s:pod:restarts">3'],
+    ['x~y=up', '~', '"x~y"=up'],
+    ['since:1h', 'since', 'last:1h'],
+    ['from:now-15m', 'from', 'last:15m'],
+    ['since:2026-12-01', 'since', null],
+    ['limit:10', 'limit', null],
     ['error=false', 'error=false', '-error'],
     ['!error', '!', '-error'],
     ['-{error}', '-', '!{error}'],
@@ -245,7 +252,9 @@ describe('mistakes', () => {
     expect(parseQuery(deep(limits.queryDepthMax)).traces).toEqual(some(error));
     expect(mistakeIn(deep(limits.queryDepthMax + 1)).message).toContain('deep');
     expect(parseQuery('error'.padEnd(limits.queryCharactersMax)).traces).toEqual(some(error));
-    expect(mistakeIn('error'.padEnd(limits.queryCharactersMax + 1)).message).toContain('4096 characters');
+    expect(mistakeIn('error'.padEnd(limits.queryCharactersMax + 1)).message).toContain(
+      `${limits.queryCharactersMax} characters`,
+    );
     const long = 'x'.repeat(limits.patternSizeMax);
     expect(parseQuery(`a=/${long}/ b=/${long}/`).traces).toMatchObject({ kind: 'some' });
     expect(mistakeIn(`a=/${long}/ b=/${long}/ c=/${long}/`).message).toContain('1024 characters');

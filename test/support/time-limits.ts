@@ -13,7 +13,7 @@ function extend(names: readonly (keyof Limits)[]): void {
 
 /** Extends the time after which a search or a sample returns a partial result. */
 export function extendSearchBudgets(): void {
-  extend(['searchWorkMs', 'searchStreamMs', 'listingWorkMs', 'sampleWorkMs', 'sampleMs', 'tailWorkMs']);
+  extend(['searchWorkMs', 'searchStreamMs', 'sampleWorkMs', 'sampleMs', 'tailWorkMs']);
 }
 
 /**

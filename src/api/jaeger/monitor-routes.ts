@@ -12,6 +12,7 @@ import { endOf, stepsBetween } from '../../search/time-steps.ts';
 import type { ApiOptions, Queried } from '../api-options.ts';
 import { freshnessHeaders, repeatedHeaders } from '../query/freshness.ts';
 import { allIn, booleanIn, integerIn, type Parameters, requiredIn } from '../query/parameters.ts';
+import { findPartialReasons, markPartial } from '../query/partial-list.ts';
 import { parseStep } from '../query/time-range.ts';
 import { storedService } from './service-names.ts';
 import { v1Body } from './v1-answer.ts';
@@ -53,6 +54,7 @@ export async function monitorRoutes(
         .readsFor(principal.services)
         .statistics.callRates(null, steps, groupingFor(storedService(service), kindsIn(query), isByOperation));
       void reply.headers({ ...freshnessHeaders(store.id, freshness), ...repeatedHeaders(mayBeTwice(answer)) });
+      markPartial(reply, ...findPartialReasons(answer));
       const ofService = { name: 'service_name', value: service };
       return {
         name: isByOperation ? name.replace('service', 'service_operation') : name,

@@ -2,7 +2,7 @@
  * Jaeger's first HTTP API, as its older UIs and Grafana's Jaeger data source call it (docs/integrations.md). All answers
  * have the same five fields. Errors have their code in the body, too.
  */
-import type { FastifyInstance } from 'fastify';
+import type { FastifyInstance, FastifyReply } from 'fastify';
 import { badRequest, QuorateError } from '../../errors.ts';
 import { answeringErrors } from '../answers.ts';
 import type { ApiOptions, Queried } from '../api-options.ts';
@@ -53,34 +53,35 @@ export async function jaegerV1Routes(server: FastifyInstance, { store, clock, js
 
   await monitorRoutes(server, { store, clock });
 
-  const listingsFor = ({ services }: Principal): Listings => new Listings(store.readsFor(services), clock);
+  const listingsFor = ({ services }: Principal, reply: FastifyReply): Listings =>
+    new Listings(store.readsFor(services), clock, reply);
 
-  server.get<Asked>('/api/services', read, async ({ principal }) => {
-    const services = await listingsFor(principal).services();
+  server.get<Asked>('/api/services', read, async ({ principal }, reply) => {
+    const services = await listingsFor(principal, reply).services();
     return v1Body(services.map(shownService));
   });
 
   // Grafana does not escape the slashes in a name.
-  server.get<Asked>('/api/services/*', read, async ({ params, principal }) => {
+  server.get<Asked>('/api/services/*', read, async ({ params, principal }, reply) => {
     const [, service] = /^(.+)\/operations$/s.exec(params['*']) ?? [];
     if (service === undefined)
       throw new QuorateError('no-such-path', 'there is nothing here: ask for /api/services/SERVICE/operations');
-    const operations = await listingsFor(principal).operations(storedService(service));
+    const operations = await listingsFor(principal, reply).operations(storedService(service));
     return v1Body([...new Set(operations.map(({ name }) => name))]);
   });
 
-  server.get<Asked>('/api/operations', read, async ({ query, principal }) => {
+  server.get<Asked>('/api/operations', read, async ({ query, principal }, reply) => {
     const kind = textIn(query, 'spanKind');
-    const operations = await listingsFor(principal).operations(storedService(requiredService(query)));
+    const operations = await listingsFor(principal, reply).operations(storedService(requiredService(query)));
     const wanted = operations.filter((one) => kind === null || one.kind === kind);
     return v1Body(wanted.map((one) => ({ name: one.name, spanKind: one.kind })));
   });
 
-  server.get<Asked>('/api/dependencies', read, async ({ query, principal }) => {
+  server.get<Asked>('/api/dependencies', read, async ({ query, principal }, reply) => {
     const toMs = integerIn(query, 'endTs') ?? clock.nowMs();
     const fromMs = toMs - (integerIn(query, 'lookback') ?? dependenciesMs);
     const service = textIn(query, 'service');
-    const found = await listingsFor(principal).dependencies(fromMs, toMs);
+    const found = await listingsFor(principal, reply).dependencies(fromMs, toMs);
     const shown = found.map(({ parent, child, calls }) => ({
       parent: shownService(parent),
       child: shownService(child),

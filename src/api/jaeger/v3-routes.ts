@@ -28,17 +28,17 @@ const depthDefault = 100;
 export async function jaegerV3Routes(server: FastifyInstance, { store, clock, json, logger }: Options): Promise<void> {
   server.setErrorHandler(answeringErrors(logger, (message, http) => ({ error: { httpCode: http, message } })));
 
-  server.get<Asked>('/services', read, async ({ principal }) => {
-    const services = await new Listings(store.readsFor(principal.services), clock).services();
+  server.get<Asked>('/services', read, async ({ principal }, reply) => {
+    const services = await new Listings(store.readsFor(principal.services), clock, reply).services();
     return { services: services.map(shownService) };
   });
 
-  server.get<Asked>('/operations', read, async ({ query, principal }) => {
+  server.get<Asked>('/operations', read, async ({ query, principal }, reply) => {
     const asked = plain(query);
     const kind = textIn(asked, 'spanKind');
     const service = textIn(asked, 'service');
     if (service === null) return { operations: [] };
-    const listings = new Listings(store.readsFor(principal.services), clock);
+    const listings = new Listings(store.readsFor(principal.services), clock, reply);
     const operations = await listings.operations(storedService(service));
     const wanted = operations.filter((one) => kind === null || one.kind === kind);
     // The UI refuses the whole answer if a kind is missing.

@@ -26,6 +26,7 @@ import type { TraceReads } from '../../traces/trace-store.ts';
 import { version } from '../../version.ts';
 import { asQuorateError } from '../answers.ts';
 import { noPrices } from '../prices.ts';
+import { findPartialReasons } from '../query/partial-list.ts';
 import { findDifferences } from '../query/difference-routes.ts';
 import { findGroups } from '../query/group-answer.ts';
 import { parseTraceId } from '../query/parameters.ts';
@@ -114,8 +115,8 @@ export function toolsFor(reads: TraceReads, options: McpOptions): McpServer {
       const time = { fromNs: nsOf(fromMs), toNs: nsOf(toMs) };
       const steps = stepsWithin(time, wholeStepMs(toMs - fromMs));
       const grouping = service === undefined ? byService : byOperation(service);
-      const { series, summarisedFrom } = (await reads.statistics.callRates(null, steps, grouping)).answer;
-      const reach = reachOf(summarisedFrom);
+      const { series, summarisedFrom, more } = (await reads.statistics.callRates(null, steps, grouping)).answer;
+      const reach = reachOf(summarisedFrom) + describeLimit(more);
       if (series.length === 0) {
         const asked = service === undefined ? null : ({ word: 'service', text: service } as const);
         const why = asked && (await unknownName(reads, asked, { lastMs: toMs - fromMs, nowMs: toMs }));
@@ -137,9 +138,9 @@ export function toolsFor(reads: TraceReads, options: McpOptions): McpServer {
     async ({ last: age, service = null }) => {
       const { fromMs, toMs } = lastOf(age);
       const time = { fromNs: nsOf(fromMs), toNs: nsOf(toMs) };
-      const { edges, summarisedFrom } = (await reads.statistics.serviceMap(null, time, { at: service, hops: 1 }))
+      const { edges, summarisedFrom, more } = (await reads.statistics.serviceMap(null, time, { at: service, hops: 1 }))
         .answer;
-      const reach = reachOf(summarisedFrom);
+      const reach = reachOf(summarisedFrom) + describeLimit(more);
       const wanted = edges.filter(({ from, to }) => service === null || from === service || to === service);
       if (wanted.length === 0) {
         const asked = service === null ? null : ({ word: 'service', text: service } as const);
@@ -161,20 +162,21 @@ export function toolsFor(reads: TraceReads, options: McpOptions): McpServer {
     async ({ key, service = null, last: age }) => {
       const time = lastOf(age);
       if (key === undefined) {
-        const { attributes } = (await reads.statistics.attributes(null, time, service)).answer;
+        const { attributes, ...coverage } = (await reads.statistics.attributes(null, time, service)).answer;
         return shortened(
-          'Attributes:',
+          findPartialReasons(coverage).length > 0 ? 'Attributes (the list is incomplete):' : 'Attributes:',
           attributes.map(({ name }) => `- ${textOf(name)}`),
           attributesMax,
         );
       }
       const wanted = { key, service, prefix: '', limit: valuesMax };
-      const { values, sample } = (await reads.statistics.attributeValues(null, time, wanted)).answer;
+      const { values, sample, more } = (await reads.statistics.attributeValues(null, time, wanted)).answer;
       if (values.length === 0)
         return `No span of the last ${age} has ${textOf(key)}${sample.blocks < sample.of ? ', as far as a sample tells' : ''}. Without key, this tool lists the names of attributes.`;
       return [
         `Values of ${textOf(key)}, and on how many spans of the sample:`,
         ...values.map(({ value, count }) => `- ${textOf(value)}: ${count}`),
+        ...(more === true ? ['… and rarer values'] : []),
       ].join('\n');
     },
   );
@@ -409,6 +411,9 @@ function share(part: number, whole: number): string {
 /** If not all of the time was counted: from when on. */
 const reachOf = (summarisedFrom: number | null): string =>
   summarisedFrom === null ? '' : `, but only since ${timeText(nsOf(summarisedFrom))}: ask for less time`;
+
+const describeLimit = (more: true | undefined): string =>
+  more === true ? ' (there are too many to list them all)' : '';
 
 const shortened = (title: string, lines: readonly string[], most: number): string =>
   [title, ...lines.slice(0, most), ...(lines.length > most ? [`… ${lines.length - most} more`] : [])].join('\n');

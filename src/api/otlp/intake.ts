@@ -138,7 +138,7 @@ export class Intake {
       }
       // All spans are copied into blocks, so the buffer can be reused. After an error it may still be in use.
       this.#buffers.release(bytes);
-      const { accepted, byFault, mode } = result;
+      const { accepted, byFault, mode, warning = null } = result;
       const rejected = result.rejected + before.count;
       const firstReason = before.firstReason ?? result.firstReason;
       meters.spans(accepted, byFault);
@@ -153,7 +153,8 @@ export class Intake {
         return { mode, rejectedSpans: 0, message };
       }
       // A hint without a rejection is a warning: the node ignored a part of the request that the client probably meant.
-      const message = joined(firstReason, hint);
+      const message = joined(firstReason, hint, warning);
+      if (warning !== null) this.#warn(client, 'a client sends timestamps in the wrong unit', { why: warning });
       // Many exporters do not show this message, so the node logs it. Nobody has to correct a client whose traces were deleted.
       if (rejected > (byFault.get('deleted') ?? 0)) this.#warnOfRejected(client, rejected, message);
       return { mode, rejectedSpans: rejected, message };

@@ -7,6 +7,7 @@ import { type RankedSummary, search, type SearchOptions, type SearchRequest } fr
 import type { Freshness } from '../../traces/consistency.ts';
 import type { TraceReads } from '../../traces/trace-store.ts';
 import { freshnessHeaders } from './freshness.ts';
+import { markPartial } from './partial-list.ts';
 
 export interface FoundAtOnce extends Freshness {
   /** In order: the newest first. */
@@ -42,5 +43,5 @@ export async function findAtOnce(
 /** Says in the headers how fresh the answer is, and whether there can be more traces. */
 export function describeFound(reply: FastifyReply, node: NodeId, found: FoundAtOnce): void {
   void reply.headers(freshnessHeaders(node, found));
-  if (found.isCut) void reply.header('quorate-partial', 'search');
+  if (found.isCut) markPartial(reply, 'search');
 }

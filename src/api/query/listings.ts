@@ -1,9 +1,14 @@
-/** Services, operations and dependencies for clients that give no time, or one of weeks. */
+/** Services, operations and dependencies for Jaeger and Zipkin. A list covers all stored spans, or its response says that it does not. */
+import { QuorateError } from '../../errors.ts';
 import { limits } from '../../limits.ts';
+import { isIp } from '../../otlp/address-keys.ts';
 import type { Clock } from '../../platform/clock.ts';
-import { byOperation, byService, type CallSeries, type Grouping } from '../../search/statistics.ts';
+import type { SpanCondition } from '../../search/query.ts';
+import { search } from '../../search/search.ts';
+import { byAddress, byOperation, byService, type CallSeries, type Grouping } from '../../search/statistics.ts';
 import { oneStep } from '../../search/time-steps.ts';
 import type { TraceReads } from '../../traces/trace-store.ts';
+import { findPartialReasons, type HeaderSink, markPartial, type PartialReason } from './partial-list.ts';
 
 export interface Operation {
   readonly name: string;
@@ -23,15 +28,21 @@ const valuesMax = 1_000;
 const shownKinds: ReadonlySet<string> = new Set(['service', 'messaging']);
 const nsPerMs = 1_000_000n;
 const hourMs = 3_600_000;
-const longerHours = [24, 24 * 14, 24 * 366];
+const dayMs = 24 * hourMs;
+const allTime = { fromNs: 0n, toNs: 2n ** 63n - 1n };
 
 export class Listings {
   readonly #statistics: TraceReads['statistics'];
+  readonly #searches: TraceReads['searches'];
   readonly #clock: Clock;
+  readonly #reply: HeaderSink | null;
 
-  constructor({ statistics }: TraceReads, clock: Clock) {
+  /** `reply` gets the header `Quorate-Partial` if a list is incomplete. */
+  constructor({ statistics, searches }: TraceReads, clock: Clock, reply: HeaderSink | null = null) {
     this.#statistics = statistics;
+    this.#searches = searches;
     this.#clock = clock;
+    this.#reply = reply;
   }
 
   /** Names in the order of their characters; '' if there are spans without one. */
@@ -45,19 +56,51 @@ export class Listings {
     return series.map(({ name, kind = '' }) => ({ name, kind: kind === 'unspecified' ? '' : kind }));
   }
 
-  /** The names of attributes of the last hour. */
   async attributes(): Promise<string[]> {
-    const toMs = this.#clock.nowMs() + hourMs;
-    const { answer } = await this.#statistics.attributes(null, { fromMs: toMs - 2 * hourMs, toMs }, null);
-    return answer.attributes.map(({ name }) => name);
+    const { attributes } = await this.#readAll((fromMs, toMs) =>
+      this.#statistics.attributes(null, { fromMs, toMs }, null),
+    );
+    return attributes.map(({ name }) => name);
   }
 
-  /** The most frequent values of an attribute, of one service or of all, from a sample of the last day. */
+  /** The most frequent values of an attribute, of one service or of all. They come from a sample if there are many spans. */
   async values(key: string, service: string | null): Promise<string[]> {
-    const toMs = this.#clock.nowMs() + hourMs;
     const wanted = { key, service, prefix: '', limit: valuesMax };
-    const { answer } = await this.#statistics.attributeValues(null, { fromMs: toMs - 24 * hourMs, toMs }, wanted);
-    return answer.values.map(({ value }) => value);
+    const { values } = await this.#readAll((fromMs, toMs) =>
+      this.#statistics.attributeValues(null, { fromMs, toMs }, wanted),
+    );
+    return values.map(({ value }) => value);
+  }
+
+  /**
+   * The values of `peer.service` on the spans of a service. A sample can miss a rare one, but the index has the address of every call.
+   * So each address that the sample lacks is looked up as a value.
+   */
+  async remoteServices(service: string): Promise<string[]> {
+    const key = 'peer.service';
+    const names = new Set(await this.values(key, service));
+    const addresses = (await this.#series(byAddress)).flatMap(({ name, to = '' }) =>
+      name === service && !isIp(to) ? to : [],
+    );
+    await this.#searches.within(limits.searchStreamMs, null, async (options) => {
+      for (const text of new Set(addresses).difference(names)) {
+        const spans: SpanCondition = {
+          kind: 'and',
+          of: [
+            { kind: 'service', test: { kind: 'equals', text: service } },
+            { kind: 'attribute', key, test: { kind: 'equals', text, isText: true } },
+          ],
+        };
+        const found = search({ traces: { kind: 'some', spans }, time: allTime, limit: 1, after: null }, options);
+        for await (const _ of found) names.add(text);
+        if (this.#clock.monotonicMs() >= options.untilMs) {
+          this.#markPartial('time');
+          break;
+        }
+      }
+      return {};
+    });
+    return [...names];
   }
 
   /** Which services call which others, and which brokers. Times in ms. */
@@ -66,6 +109,10 @@ export class Listings {
     const time = { fromNs: nsOf(fromMs), toNs: nsOf(toMs) };
     if (time.fromNs >= time.toNs) return [];
     const { answer } = await this.#statistics.serviceMap(null, time, { at: null, hops: 1 });
+    const { sample, summarisedFrom, more } = answer;
+    this.#markPartial(
+      ...findPartialReasons({ summarisedFrom, ...(more && { more }), sample: { blocks: sample.spans, of: sample.of } }),
+    );
     const nodes = new Map(answer.nodes.map((node) => [node.name, node]));
     // A broker is one service there, whatever its queues are called.
     const nameOf = (name: string): string => nodes.get(name)?.system ?? name;
@@ -80,26 +127,29 @@ export class Listings {
     return [...found.values()];
   }
 
-  /**
-   * Those of the last hour, and of as long a time before it as the node can look through quickly: a busy cluster has
-   * thousands of windows a day.
-   */
   async #series(grouping: Grouping): Promise<readonly CallSeries[]> {
-    const clock = this.#clock;
-    const toMs = clock.nowMs() + hourMs;
-    const read = async (hours: number): Promise<readonly CallSeries[]> => {
-      const steps = oneStep(Math.max(0, toMs - (hours + 1) * hourMs), toMs);
-      return (await this.#statistics.callRates(null, steps, grouping)).answer.series;
-    };
-    let hours = 1;
-    let sinceMs = clock.monotonicMs();
-    let series = await read(hours);
-    for (const longer of longerHours) {
-      if (((clock.monotonicMs() - sinceMs) * longer) / hours > limits.listingWorkMs) break;
-      sinceMs = clock.monotonicMs();
-      hours = longer;
-      series = await read(hours);
-    }
-    return series;
+    return (await this.#readAll((fromMs, toMs) => this.#statistics.callRates(null, oneStep(fromMs, toMs), grouping)))
+      .series;
+  }
+
+  /** Reads the statistics of all time. If that times out, it reads those of the last day. */
+  async #readAll<Result extends Parameters<typeof findPartialReasons>[0]>(
+    read: (fromMs: number, toMs: number) => Promise<{ readonly answer: Result }>,
+  ): Promise<Result> {
+    // The index has sums of whole hours.
+    const hourStartMs = Math.floor(this.#clock.nowMs() / hourMs) * hourMs;
+    const toMs = hourStartMs + 366 * dayMs;
+    const { answer } = await read(0, toMs).catch(async (error: unknown) => {
+      if (!(error instanceof QuorateError) || error.code !== 'unavailable') throw error;
+      const recent = await read(Math.max(0, hourStartMs - dayMs), toMs);
+      this.#markPartial('time');
+      return recent;
+    });
+    this.#markPartial(...findPartialReasons(answer));
+    return answer;
+  }
+
+  #markPartial(...reasons: readonly PartialReason[]): void {
+    if (this.#reply !== null) markPartial(this.#reply, ...reasons);
   }
 }

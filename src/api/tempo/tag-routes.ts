@@ -14,6 +14,7 @@ import { finishedCondition } from '../../search/traceql/unfinished.ts';
 import type { ApiOptions } from '../api-options.ts';
 import { freshnessHeaders } from '../query/freshness.ts';
 import { type Parameters, textIn } from '../query/parameters.ts';
+import { markPartial } from '../query/partial-list.ts';
 import { countIn, timeIn } from './parameters.ts';
 
 interface Asked {
@@ -59,7 +60,7 @@ export async function tagRoutes(
   server: FastifyInstance,
   { clock, store }: Pick<ApiOptions, 'clock' | 'store'>,
 ): Promise<void> {
-  const namesFor = async ({ query, principal }: FastifyRequest<Asked>) => {
+  const namesFor = async ({ query, principal }: FastifyRequest<Asked>, reply: FastifyReply) => {
     const scope = textIn(query, 'scope') ?? 'none';
     if (!scopes.includes(scope)) throw badRequest(`invalid scope: ${scope}: it must be one of ${scopes.join(', ')}`);
     const time = timeIn(query, clock.nowMs());
@@ -67,7 +68,11 @@ export async function tagRoutes(
     const { searches } = store.readsFor(principal.services);
     return searches.within(limits.sampleMs, null, async (means) => {
       const hasNames = scope !== 'trace' && scope !== 'intrinsic';
-      const names = hasNames ? await tagNames(conditionIn(query), time, means) : [];
+      const names = hasNames
+        ? await tagNames(conditionIn(query), time, means, (reason) => markPartial(reply, reason))
+        : [];
+      if ([...names].some(([name, tags]) => (scope === 'none' || scope === name) && tags.size > limit))
+        markPartial(reply, 'limit');
       const found = [...names, ['intrinsic', intrinsicTags] as const].flatMap(([name, tags]): Scope[] =>
         (scope === 'none' || scope === name) && [...tags].length > 0
           ? [{ name, tags: [...tags].toSorted().slice(0, limit) }]
@@ -77,11 +82,12 @@ export async function tagRoutes(
     });
   };
   /** Those of the first field that has any. */
-  const valuesFor = ({ query, principal }: FastifyRequest<Asked>, fields: readonly Field[]) => {
+  const valuesFor = ({ query, principal }: FastifyRequest<Asked>, reply: FastifyReply, fields: readonly Field[]) => {
     const wanted = {
       condition: conditionIn(query) ?? everySpan,
       time: timeIn(query, clock.nowMs()),
       limit: listLimit(query),
+      onPartial: (reason: string) => markPartial(reply, reason),
     };
     const { searches } = store.readsFor(principal.services);
     return searches.within(limits.sampleMs, null, async (means) => {
@@ -92,12 +98,12 @@ export async function tagRoutes(
   };
 
   server.get<Asked>('/api/v2/search/tags', read, async (request, reply) => {
-    const { scopes: found, ...freshness } = await namesFor(request);
+    const { scopes: found, ...freshness } = await namesFor(request, reply);
     void reply.headers(freshnessHeaders(store.id, freshness));
     return { scopes: found, metrics: {} };
   });
   server.get<Asked>('/api/search/tags', read, async (request, reply) => {
-    const { scopes: found, ...freshness } = await namesFor(request);
+    const { scopes: found, ...freshness } = await namesFor(request, reply);
     void reply.headers(freshnessHeaders(store.id, freshness));
     const isAsked = textIn(request.query, 'scope') === 'intrinsic';
     const tags = found.filter(({ name }) => isAsked || name !== 'intrinsic').flatMap((scope) => scope.tags);
@@ -105,7 +111,7 @@ export async function tagRoutes(
   });
   serveValues<Parameters>(server, '/api/v2/search/tag', async (tag, request, reply) => {
     const fields = fieldsIn(tag);
-    const { values, ...freshness } = await valuesFor(request, fields);
+    const { values, ...freshness } = await valuesFor(request, reply, fields);
     void reply.headers(freshnessHeaders(store.id, freshness));
     const isWord = fields.some(({ type }) => type === 'status' || type === 'kind');
     const tagValuesBody = values.map((value) => ({
@@ -120,7 +126,7 @@ export async function tagRoutes(
       isStatus || Object.hasOwn(intrinsics, tag)
         ? fieldsIn(isStatus ? 'status' : tag)
         : spellings(tag).map(attributeNamed);
-    const { values, ...freshness } = await valuesFor(request, fields);
+    const { values, ...freshness } = await valuesFor(request, reply, fields);
     void reply.headers(freshnessHeaders(store.id, freshness));
     // The number of a status is its place in the list.
     const codes = isStatus ? statuses.map((_, code) => String(code)) : [];

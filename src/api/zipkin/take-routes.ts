@@ -43,7 +43,8 @@ export async function zipkinTakeRoutes(
       // Zipkin has no partial success. A reporter drops its batch after 400, and reads no answer after 202: people do.
       if (rejectedSpans > 0 && rejectedSpans >= sent) throw badRequest(message);
       void reply.code(202).header('quorate-mode', mode);
-      if (rejectedSpans === 0) return await reply.send();
+      if (rejectedSpans === 0)
+        return await (message === '' ? reply.send() : reply.type('text/plain').send(`${message}\n`));
       return await reply.type('text/plain').send(`${rejectedSpans} of ${sent} spans were not stored: ${message}\n`);
     } catch (error) {
       drain(raw, limits.requestBytesMax);

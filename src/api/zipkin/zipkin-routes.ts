@@ -32,7 +32,8 @@ export async function zipkinRoutes(
   { clock, json, logger, store }: Pick<ApiOptions, 'clock' | 'json' | 'logger'> & Queried,
 ): Promise<void> {
   server.setErrorHandler(answeringErrors(logger, (message) => message));
-  const listingsFor = ({ services }: Principal): Listings => new Listings(store.readsFor(services), clock);
+  const listingsFor = ({ services }: Principal, reply: FastifyReply): Listings =>
+    new Listings(store.readsFor(services), clock, reply);
   /** Lower case, sorted, each once, without ''. */
   const names = (all: readonly string[]): string[] =>
     [...new Set(all.map((name) => name.toLowerCase()))].filter((name) => name !== '').toSorted();
@@ -41,28 +42,32 @@ export async function zipkinRoutes(
     (await listings.services()).filter((name) => name.toLowerCase() === service.toLowerCase());
 
   server.get('/config.json', { config: { role: 'open' } }, async () => lensSettings);
-  server.get<Asked>('/api/v2/services', read, async ({ principal }) => names(await listingsFor(principal).services()));
-  server.get<Asked>('/api/v2/spans', read, async ({ query, principal }) => {
-    const listings = listingsFor(principal);
+  server.get<Asked>('/api/v2/services', read, async ({ principal }, reply) =>
+    names(await listingsFor(principal, reply).services()),
+  );
+  server.get<Asked>('/api/v2/spans', read, async ({ query, principal }, reply) => {
+    const listings = listingsFor(principal, reply);
     const stored = await spellings(requiredIn(query, 'serviceName'), listings);
     const operations = await Promise.all(stored.map((service) => listings.operations(service)));
     return names(operations.flat().map(({ name }) => name));
   });
-  server.get<Asked>('/api/v2/remoteServices', read, async ({ query, principal }) => {
-    const listings = listingsFor(principal);
+  server.get<Asked>('/api/v2/remoteServices', read, async ({ query, principal }, reply) => {
+    const listings = listingsFor(principal, reply);
     const stored = await spellings(requiredIn(query, 'serviceName'), listings);
-    return names((await Promise.all(stored.map((service) => listings.values('peer.service', service)))).flat());
+    return names((await Promise.all(stored.map((service) => listings.remoteServices(service)))).flat());
   });
-  server.get<Asked>('/api/v2/autocompleteKeys', read, async ({ principal }) => listingsFor(principal).attributes());
-  server.get<Asked>('/api/v2/autocompleteValues', read, async ({ query, principal }) =>
-    (await listingsFor(principal).values(requiredIn(query, 'key'), null)).toSorted(),
+  server.get<Asked>('/api/v2/autocompleteKeys', read, async ({ principal }, reply) =>
+    listingsFor(principal, reply).attributes(),
+  );
+  server.get<Asked>('/api/v2/autocompleteValues', read, async ({ query, principal }, reply) =>
+    (await listingsFor(principal, reply).values(requiredIn(query, 'key'), null)).toSorted(),
   );
 
-  server.get<Asked>('/api/v2/dependencies', read, async ({ query, principal }) => {
+  server.get<Asked>('/api/v2/dependencies', read, async ({ query, principal }, reply) => {
     const toMs = positiveIn(query, 'endTs');
     if (toMs === null) throw badRequest('the parameter endTs is missing');
     const fromMs = toMs - (positiveIn(query, 'lookback') ?? dayMs);
-    const found = await listingsFor(principal).dependencies(Math.max(0, fromMs), toMs);
+    const found = await listingsFor(principal, reply).dependencies(Math.max(0, fromMs), toMs);
     return found.map(({ parent, child, calls, errors }) => ({
       parent: parent.toLowerCase(),
       child: child.toLowerCase(),
@@ -87,7 +92,7 @@ export async function zipkinRoutes(
 
   server.get<Asked>('/api/v2/traces', read, async ({ query, principal }, reply) => {
     const reads = store.readsFor(principal.services);
-    const search = await parseSearch(query, clock.nowMs(), new Listings(reads, clock));
+    const search = await parseSearch(query, clock.nowMs(), new Listings(reads, clock, reply));
     const found = await findTraces(reads.searches, search);
     describeFound(reply, store.id, found);
     return send(reply, openingFound(reads, found));

@@ -11,7 +11,7 @@ import {
   intrinsics,
   type ValueType,
 } from './syntax.ts';
-import { textPattern } from './text-pattern.ts';
+import { textPattern, weighTextPattern } from './text-pattern.ts';
 import { type Sign, type Token, tokensOf, TraceqlError } from './tokens.ts';
 
 export const compareSigns: readonly string[] = ['=', '!=', '<', '<=', '>', '>='] satisfies CompareSign[];
@@ -245,7 +245,7 @@ export class ExpressionParser {
   #match(of: Expression, token: Extract<Token, { kind: 'sign' }>, pattern: Expression): Expression {
     if (pattern.kind !== 'constant' || typeof pattern.value !== 'string')
       return this.fail(`${token.sign} needs a pattern in quotes`, token);
-    this.#patternCharacters += pattern.value.length;
+    this.#patternCharacters += weighTextPattern(pattern.value);
     if (this.#patternCharacters > limits.patternCharactersMax)
       this.fail(
         `all patterns together have at most ${limits.patternCharactersMax} characters: make them shorter`,

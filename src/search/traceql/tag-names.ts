@@ -27,12 +27,20 @@ export async function tagNames(
   condition: SpanCondition | null,
   time: TimeSpan,
   options: SearchOptions,
+  onPartial: (reason: 'sample' | 'time') => void,
 ): Promise<ReadonlyMap<TagLevel, ReadonlySet<string>>> {
   const names = new Map(tagLevels.map((level) => [level, new Set<string>()]));
-  const look = async (of: SpanCondition, range: TimeSpan, batchesMax: number, isDone: () => boolean): Promise<void> => {
+  /** Returns whether it has read every span. */
+  const look = async (
+    of: SpanCondition,
+    range: TimeSpan,
+    batchesMax: number,
+    isDone: () => boolean,
+  ): Promise<boolean> => {
     const seen = new Map<Scope, Map<string, number>>();
     let batches = 0;
-    await scanSpans(
+    let isSample = false;
+    const { searchedToNs } = await scanSpans(
       { condition: of, time: range },
       options,
       (scope, bytes, fields) => {
@@ -42,23 +50,28 @@ export async function tagNames(
         const alike = ofScope.get(kind) ?? 0;
         ofScope.set(kind, alike + 1);
         if (alike < alikeMax) note(readStored({ scope, bytes, start: fields.start, end: fields.end }), names);
+        else isSample = true;
       },
       () => {
         batches += 1;
         return batches >= batchesMax || isDone();
       },
     );
+    return !isSample && searchedToNs === null && batches < batchesMax;
   };
   if (condition !== null) {
-    await look(condition, time, furtherBatches, () => false);
+    if (!(await look(condition, time, furtherBatches, () => false))) onPartial('sample');
     return names;
   }
   const range = rangeOfWindows(time, options);
-  await look(everySpan, range, newestBatches, () => false);
+  const isComplete = await look(everySpan, range, newestBatches, () => false);
   // The summaries have all names, but do not tell whose they are.
-  if ((options.services ?? null) !== null) return names;
+  if ((options.services ?? null) !== null) {
+    if (!isComplete) onPartial('sample');
+    return names;
+  }
   const isKnown = (name: string): boolean => [...names.values()].some((known) => known.has(name));
-  const left = (await allNames(time, options)).filter((name) => !isKnown(name));
+  const left = (await allNames(time, options, isComplete ? null : onPartial)).filter((name) => !isKnown(name));
   const sought = left
     .slice(0, soughtMax)
     .map((key): SpanCondition => ({ kind: 'attribute', key, test: { kind: 'exists' } }));
@@ -88,13 +101,20 @@ const windowsIn = (
 ): SearchOptions['logs'][number]['windows'][number][] =>
   logs.flatMap(({ windows }) => windows).filter(({ times }) => highestStart(times, time) !== null);
 
-async function allNames(time: TimeSpan, options: SearchOptions): Promise<string[]> {
+async function allNames(
+  time: TimeSpan,
+  options: SearchOptions,
+  onPartial: ((reason: 'sample' | 'time') => void) | null,
+): Promise<string[]> {
   const found = new Set<string>();
   for (const log of options.logs.toReversed())
     for (const window of windowsIn(time, { logs: [log] }).toReversed()) {
-      if (options.clock.monotonicMs() >= options.untilMs) return [...found];
-      if ((await log.hasDeletedNames?.(window)) === true) continue;
-      for (const name of (await window.summary(options.inTurn))?.names ?? []) found.add(name);
+      if (options.clock.monotonicMs() >= options.untilMs) {
+        onPartial?.('time');
+        return [...found];
+      }
+      if ((await log.hasDeletedNames?.(window)) === true) onPartial?.('sample');
+      else for (const name of (await window.summary(options.inTurn))?.names ?? []) found.add(name);
     }
   return [...found];
 }

@@ -20,6 +20,8 @@ export interface TagValues {
   readonly time: TimeSpan;
   /** Values, at most. */
   readonly limit: number;
+  /** Called if values may be missing. */
+  readonly onPartial?: (reason: 'limit' | 'sample' | 'time') => void;
 }
 
 /** Nobody types them. */
@@ -33,11 +35,12 @@ const everyTrace: Stage = { kind: 'filter', of: { kind: 'constant', value: true,
 
 /** In no order. If the values are many, some may be missing: those of the newest spans come first. */
 export async function tagValues(wanted: TagValues, options: SearchOptions): Promise<Scalar[]> {
-  const { field, condition, time, limit } = wanted;
+  const { field, condition, time, limit, onPartial } = wanted;
   if (field.name === 'status' && field.kind === 'intrinsic') return [...statuses];
   if (field.name === 'kind' && field.kind === 'intrinsic') return [...spanKinds];
   if (field.kind === 'intrinsic' && unlisted.includes(field.name)) return [];
   const names = await fromLabels(wanted, options);
+  if ((names?.length ?? 0) > limit) onPartial?.('limit');
   if (names !== null) return names.slice(0, limit);
   const found = new Map<string, Scalar>();
   const views = viewsFor([field]);
@@ -56,12 +59,15 @@ export async function tagValues(wanted: TagValues, options: SearchOptions): Prom
           add({ span: readStored(place.found), place, event: null, link: null });
         }
     });
-    for (let step = await traces.next(); step.done !== true && found.size < limit; step = await traces.next());
+    let step = await traces.next();
+    while (step.done !== true && found.size < limit) step = await traces.next();
+    if (step.done !== true) onPartial?.('limit');
+    else if (step.value.searchedToNs !== null) onPartial?.('time');
     await traces.return({ searchedToNs: null });
     return [...found.values()];
   }
   let batches = 0;
-  await scanSpans(
+  const { searchedToNs } = await scanSpans(
     { condition: { kind: 'and', of: [condition, ...exists(field)] }, time },
     options,
     (scope, bytes, { start, end }) =>
@@ -71,6 +77,9 @@ export async function tagValues(wanted: TagValues, options: SearchOptions): Prom
       return batches >= batchesMax || found.size >= limit;
     },
   );
+  if (searchedToNs !== null) onPartial?.('time');
+  else if (found.size >= limit) onPartial?.('limit');
+  else if (batches >= batchesMax) onPartial?.('sample');
   return [...found.values()];
 }
 
@@ -78,7 +87,10 @@ const exists = ({ kind, name }: Field): SpanCondition[] =>
   kind === 'attribute' && name !== 'service.name' ? [{ kind: 'attribute', key: name, test: { kind: 'exists' } }] : [];
 
 /** Names of services and spans, from the summaries of the index; null if these cannot tell. */
-async function fromLabels({ field, condition, time }: TagValues, options: SearchOptions): Promise<string[] | null> {
+async function fromLabels(
+  { field, condition, time, onPartial }: TagValues,
+  options: SearchOptions,
+): Promise<string[] | null> {
   const nameOf = labelFor(field);
   if (nameOf === null) return null;
   const { decide } = compilePruner(condition);
@@ -87,13 +99,17 @@ async function fromLabels({ field, condition, time }: TagValues, options: Search
     for (const window of windows.toReversed()) {
       if (highestStart(window.times, time) === null) continue;
       if ((await hasDeletedNames?.(window)) === true) return null;
-      if (options.clock.monotonicMs() >= options.untilMs) return [...names];
+      if (options.clock.monotonicMs() >= options.untilMs) {
+        onPartial?.('time');
+        return [...names];
+      }
       for (const labels of (await window.summary(options.inTurn))?.labels.slice(1) ?? []) {
         if (labels === null || !isAmong(options.services ?? null, labels.service)) continue;
         const isMet = decide(labels);
         if (isMet === null) return null;
         const name = isMet ? nameOf(labels) : null;
         if (name !== null) names.add(name);
+        else if (isMet) onPartial?.('limit');
       }
     }
   return [...names];

@@ -1,6 +1,9 @@
 /** Patterns of TraceQL. They fit whole texts. */
-import { compilePattern } from '../pattern.ts';
+import { compilePattern, weighPattern } from '../pattern.ts';
 import type { TextPattern } from './syntax.ts';
+
+export const weighTextPattern = (source: string): number =>
+  textsOf(source) === null ? weighPattern(`^(?:${source})$`) : 0;
 
 /** Throws a PatternError. */
 export function textPattern(source: string): TextPattern {
@@ -11,14 +14,14 @@ export function textPattern(source: string): TextPattern {
 }
 
 /**
- * Grafana writes `a|b` for several names, with a backslash before special characters, and `{a,b}` for a variable with several
+ * Grafana writes `a|b` or `(a|b)` for several names, with a backslash before special characters, and `{a,b}` for a variable with several
  * values.
  */
 function textsOf(source: string): string[] | null {
   const [, values] = /^\{([^{},]+(?:,[^{},]+)+)\}$/.exec(source) ?? [];
   if (values !== undefined) return [source, ...values.split(',')];
   const texts: string[] = [];
-  for (const part of source.split('|')) {
+  for (const part of source.replace(/^\(([^()?]*)\)$/, '$1').split('|')) {
     if (!/^(?:[^\\.+*?()[\]{}^$]|\\[^\w\s])*$/u.test(part)) return null;
     texts.push(part.replaceAll(/\\(.)/gu, '$1'));
   }

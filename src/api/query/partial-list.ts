@@ -1,0 +1,28 @@
+/** Marks a list as incomplete, for APIs whose responses have no field for that. */
+import type { FastifyReply } from 'fastify';
+import type { Sampled, Summarised } from '../../traces/statistics-answers.ts';
+
+/** `limit`: there are more items. `sample`: only some spans were read. `time`: only the newer spans were read. */
+export type PartialReason = 'limit' | 'sample' | 'time';
+
+export type HeaderSink = Pick<FastifyReply, 'getHeader' | 'header'>;
+
+/** Adds the reasons to the header `Quorate-Partial`. */
+export function markPartial(reply: HeaderSink, ...reasons: readonly string[]): void {
+  const all = new Set(
+    [...String(reply.getHeader('quorate-partial') ?? '').split(', '), ...reasons].filter((word) => word !== ''),
+  );
+  if (all.size > 0) void reply.header('quorate-partial', [...all].join(', '));
+}
+
+export function findPartialReasons({
+  more,
+  sample,
+  summarisedFrom = null,
+}: Partial<Sampled & Summarised>): PartialReason[] {
+  return [
+    ...(more === true ? ['limit' as const] : []),
+    ...(sample !== undefined && sample.blocks < sample.of ? ['sample' as const] : []),
+    ...(summarisedFrom === null ? [] : ['time' as const]),
+  ];
+}
