@@ -109,6 +109,15 @@ export class ArchiveIntegrity {
     return page;
   }
 
+  /** Verifies the files of these faults now, instead of after their backoff. Resolves when that is done, or after a few seconds. */
+  async recheckNow(faults: readonly FileFault[]): Promise<void> {
+    if (faults.length === 0) return;
+    const { promise, resolve } = Promise.withResolvers<void>();
+    const cancel = this.#node.parts.platform.clock.after(pageMs, resolve);
+    await Promise.race([this.#verifyAll(faults.flatMap(({ name }) => this.#faults.get(name) ?? [])), promise]);
+    cancel();
+  }
+
   /** `given` is the key of a file or of its filter, a path or URL that ends with one, or the bare name of the file. */
   async inspect(given: string): Promise<FileInspection> {
     const reader = this.#requireReader();
@@ -182,12 +191,16 @@ export class ArchiveIntegrity {
       known.backoffMs = Math.min(recheckMsMax, 2 * known.backoffMs);
       known.recheckAtMs = nowMs + known.backoffMs;
     }
+    await this.#verifyAll(due);
+    this.#scheduleRecheck();
+  }
+
+  async #verifyAll(faults: readonly KnownFault[]): Promise<void> {
     try {
       // The outcome arrives as an event.
-      for (const file of new Set(due.map((known) => known.file))) await this.#options.reader?.verify(file);
+      for (const file of new Set(faults.map((known) => known.file))) await this.#options.reader?.verify(file);
     } catch {
       // During an outage, the faults stay as they are.
     }
-    this.#scheduleRecheck();
   }
 }

@@ -50,7 +50,9 @@ async function compareTrace(context: Context, traceId: string, service: 'payment
   const lookup = `the lookup of ${formatTrace(traceId)} at ${deployment.url}`;
   const isAffected = corruption?.affects(traceId) === true;
   if (response.status !== 200 && response.status !== 404) {
-    const namesFile = isAffected && response.text.includes(basename(corruption.path).replace(/\.\w+$/, ''));
+    // A limited client does not get the trace ID in the name of a held copy.
+    const masked = service === null ? /\.\w+$/ : /(?:[\da-f]{32})?\.\w+$/;
+    const namesFile = isAffected && response.text.includes(basename(corruption.path).replace(masked, ''));
     if (namesFile) context.cover('lookup names a corrupt file');
     return namesFile ? null : `${lookup} fails with ${formatResponse(response)}`;
   }

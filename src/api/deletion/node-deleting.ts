@@ -74,6 +74,8 @@ export function nodeDeleting({ archive, cluster, store, deletions, redaction }: 
       const index = deletions.all.find(({ deletion }) => deletion === number)?.index;
       const found = all().find(({ deletion }) => deletion === number);
       if (found === undefined || index === undefined) throw bug(`deletion ${number} is not in the log`);
+      // The operator may just have restored a file, and be repeating the deletion as its result advised.
+      await archive.integrity.recheckNow(listUnsearchedFaults());
       const gaps = [
         ...findNodeGaps(found.nodes, deletions.nodesBehind(index)),
         ...findArchiveGaps(archive.status),

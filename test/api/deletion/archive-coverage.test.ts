@@ -74,23 +74,29 @@ test.each(
   expect([byId.traces, listBlockingReasons(byId)]).toEqual([1, [gap.reason]]);
 });
 
-deepTest('a file that is known to be corrupt is named although the log still has its spans', async () => {
-  const place = join(directoryForTest('archive-coverage'), 'archive');
-  const node = await OneNode.start({ archive: { place, everyMs: 1_000, keep: [], duckdb: null } });
-  onTestFinished(async () => node.stop());
-  const waitFor = (field: 'files' | 'faultyFiles'): Promise<unknown> =>
-    eventually(`a positive count of ${field}`, async () => {
-      const response = await fetch(`${node.url}/api/v1/cluster`);
-      return ((await response.json()) as { archive: Record<typeof field, number> }).archive[field] > 0;
-    });
-  await storeRecentTrace(node);
-  await waitFor('files');
-  flipBit(findParquetFile(place));
-  // The node finds the fault when it tries to rewrite the file.
-  await deleteById(node, recentId);
-  await waitFor('faultyFiles');
-  expect(listBlockingReasons(await deleteById(node, recentId))).toEqual(['archive-unreadable']);
-});
+deepTest(
+  'a file that is known to be corrupt is named although the log has its spans, until it is restored',
+  async () => {
+    const place = join(directoryForTest('archive-coverage'), 'archive');
+    const node = await OneNode.start({ archive: { place, everyMs: 1_000, keep: [], duckdb: null } });
+    onTestFinished(async () => node.stop());
+    const waitFor = (field: 'files' | 'faultyFiles'): Promise<unknown> =>
+      eventually(`a positive count of ${field}`, async () => {
+        const response = await fetch(`${node.url}/api/v1/cluster`);
+        return ((await response.json()) as { archive: Record<typeof field, number> }).archive[field] > 0;
+      });
+    await storeRecentTrace(node);
+    await waitFor('files');
+    const file = findParquetFile(place);
+    flipBit(file);
+    // The node finds the fault when it tries to rewrite the file.
+    await deleteById(node, recentId);
+    await waitFor('faultyFiles');
+    expect(listBlockingReasons(await deleteById(node, recentId))).toEqual(['archive-unreadable']);
+    flipBit(file);
+    expect(listBlockingReasons(await deleteById(node, recentId))).toEqual([]);
+  },
+);
 
 test.each([
   [{}, []],
