@@ -140,6 +140,8 @@ export class Member {
       // Without a handler, an error of a body that nobody reads would end the process. A reader of the body gets the error as well.
       answer.body.on('error', () => undefined);
       if (answer.statusCode === 503 && answer.headers[busyHeader] === undefined) this.lookSoon();
+      // It was asked because all members are out. Until its backoff ends, requests would also keep going to those that are still down.
+      else if (this.#isOut && answer.statusCode < 500) this.look();
       return { status: answer.statusCode, headers: answer.headers, body: answer.body };
     } catch (error) {
       this.inFlight -= 1;

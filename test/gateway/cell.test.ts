@@ -145,15 +145,17 @@ test('the only member may be busy: what it works on goes on, unless it says noth
     await eventually('the question how it is', async () => only.looks > looks);
     clock.pass(limits.memberAnswerMs);
     await knows();
-    if (isBusy) finish();
-    else {
+    if (isBusy) {
+      only.answerLook = answerLook;
+      finish();
+    } else {
       clock.pass(limits.memberOutMsMin);
       await eventually('the next question', async () => only.looks > looks + 1);
       clock.pass(limits.memberAnswerMs);
     }
     expect(await waiting).toEqual(isBusy ? '200 ok' : expect.objectContaining({ code: 'unavailable' }));
     only.answerLook = answerLook;
-    clock.pass(limits.memberOutMsMax);
+    if (!isBusy) clock.pass(limits.memberOutMsMax);
     await knows('n1');
   }
 });
@@ -164,6 +166,17 @@ test('if no member answers, the client is told to come back, and the members are
   clock.pass(limits.memberLookMs);
   await knows();
   await expect(ask()).rejects.toMatchObject({ code: 'unavailable' });
+});
+
+test('a member that is out returns as soon as it serves a request, without waiting for its backoff', async () => {
+  const [back] = members;
+  const { answerLook } = back;
+  for (const member of members) member.answer = member.answerLook = (request) => void request.socket.destroy();
+  clock.pass(limits.memberLookMs);
+  await knows();
+  Object.assign(back, { answerLook, answer: ((_, response) => void response.end('ok')) satisfies typeof answerLook });
+  await eventually('a request that reaches n1', async () => (await ask().catch(() => '')) === '200 ok');
+  await knows('n1');
 });
 
 test('questions about the cluster go to the leader', async () => {
