@@ -177,7 +177,7 @@ export class Issuer {
       undefined,
       clientSecret === null ? client.None() : createClientAuth(clientSecret, signIn?.clientAuth ?? null),
       {
-        [client.customFetch]: this.#fetch as never,
+        [client.customFetch]: (signIn?.clientAuth == null ? retryWithBasicAuth(this.#fetch) : this.#fetch) as never,
         timeout: patienceS,
         // Only addresses of this machine may be without TLS (src/config/oidc-file.ts).
         execute: [
@@ -280,6 +280,30 @@ function createClientAuth(secret: string, configured: SignInConfig['clientAuth']
     const acceptsPost = metadata.token_endpoint_auth_methods_supported?.includes('client_secret_post') ?? true;
     const usesBasic = configured === null ? !acceptsPost : configured === 'client_secret_basic';
     (usesBasic ? client.ClientSecretBasic : client.ClientSecretPost)(secret)(metadata, ...request);
+  };
+}
+
+/**
+ * Repeats a request with HTTP Basic if the provider rejects the secret in its body. Metadata lists the methods of the provider, but a
+ * client can be registered for only one of them. Rejected client authentication does not use up an authorization code.
+ */
+function retryWithBasicAuth(send: typeof fetch): typeof fetch {
+  return async (url, init = {}) => {
+    const response = await send(url, init);
+    const form = new URLSearchParams(init.body instanceof URLSearchParams ? init.body : '');
+    const secret = form.get('client_secret');
+    if (
+      secret === null ||
+      (response.status !== 401 &&
+        !(response.status === 400 && (await response.clone().text()).includes('invalid_client')))
+    )
+      return response;
+    await response.body?.cancel();
+    form.delete('client_secret');
+    const credentials = [form.get('client_id') ?? '', secret].map(encodeURIComponent).join(':');
+    const headers = new Headers(init.headers);
+    headers.set('authorization', `Basic ${btoa(credentials)}`);
+    return send(url, { ...init, headers, body: form });
   };
 }
 

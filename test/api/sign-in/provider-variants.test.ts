@@ -91,6 +91,22 @@ test.each([
   },
 );
 
+test.each([
+  [400, undefined, `Basic ${btoa('quorate:swordfish')}`],
+  [401, undefined, `Basic ${btoa('quorate:swordfish')}`],
+  [401, inBody, ''],
+])(
+  'after invalid_client with status %i and the setting %s, the last request has "%s"',
+  async (status, clientAuth, authorization) => {
+    const { url, requests } = await start({
+      settings: { clientAuth },
+      tokenError: [status, {}, { error: 'invalid_client' }],
+    });
+    await signIn(url);
+    expect(requests.get('/token')?.authorization).toBe(authorization);
+  },
+);
+
 test.each<[string, NonNullable<Variant['tokenError']>]>([
   ['invalid_grant', [400, {}, { error: 'invalid_grant' }]],
   ['account is locked', [400, {}, { error: 'access_denied', error_description: 'account is locked' }]],

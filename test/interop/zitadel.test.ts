@@ -1,0 +1,111 @@
+/** Sign-in with a second provider: Zitadel's OpenID Connect server library, with the storage and pages of its example. */
+import { spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { rmSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { text } from 'node:stream/consumers';
+import { expect, onTestFinished, test } from 'vitest';
+import { OneNode } from '../api/one-node.ts';
+import { cleanEnvironment, quorate, run } from '../cli/run-quorate.ts';
+import { directoryForTest } from '../support/for-test.ts';
+import { Visitor } from '../support/identity-provider.ts';
+import { eventually } from '../support/quorate-client.ts';
+import { writeAuthFile } from '../support/secrets.ts';
+import { freePort, writeFiles } from '../support/signed-in.ts';
+import { install, type Skip } from './peers.ts';
+
+const version = 'v3.53.0';
+/** The example's own program listens on all interfaces, and has no client for the device flow. */
+const program = `package main
+
+import (
+	"log"
+	"log/slog"
+	"net/http"
+	"os"
+
+	"github.com/zitadel/oidc/v3/example/server/exampleop"
+	"github.com/zitadel/oidc/v3/example/server/storage"
+)
+
+// The example's device page passes the user name where its storage expects the ID.
+type users struct{ storage.UserStore }
+
+func (u users) GetUserByID(string) *storage.User { return u.UserStore.GetUserByID("id1") }
+
+func main() {
+	address, callback := os.Args[1], os.Args[2]
+	issuer := "http://" + address + "/"
+	storage.RegisterClients(storage.WebClient("web", "secret", callback), storage.DeviceClient("device", "secret"))
+	router := exampleop.SetupServer(issuer, storage.NewStorage(users{storage.NewUserStore(issuer)}), slog.Default(), false)
+	log.Fatal(http.ListenAndServe(address, router))
+}
+`;
+const account = { username: 'test-user@127.0.0.1', password: 'verysecure' };
+const person = 'test-user@zitadel.ch';
+
+/** Starts the provider and a node that is its client, and returns their URLs. */
+async function start(clientId: string, skip: Skip): Promise<{ readonly url: string; readonly issuer: string }> {
+  const script = `go mod init provider && go get github.com/zitadel/oidc/v3/example/server/exampleop@${version} && go build -mod=mod -o provider .`;
+  const directory = await install(
+    {
+      name: `zitadel-oidc-${version}`,
+      command: 'sh',
+      args: ['-c', script],
+      files: { 'main.go': program },
+      timeoutMs: 900_000,
+    },
+    skip,
+  );
+  const [port, address] = [await freePort(), `127.0.0.1:${await freePort()}`];
+  const [url, issuer] = [`http://127.0.0.1:${port}`, `http://${address}`];
+  const provider = spawn(join(directory, 'provider'), [address, `${url}/sign-in/callback`], { stdio: 'ignore' });
+  onTestFinished(() => void provider.kill());
+  await eventually('the provider', async () => (await fetch(`${issuer}/healthz`).catch(() => null))?.ok === true);
+
+  const clientSecretFile = join(directoryForTest('zitadel'), 'secret');
+  writeFileSync(clientSecretFile, 'secret\n');
+  // The provider's issuer ends with a slash, which this setting omits.
+  const files = writeFiles(url, issuer, { clientId, clientSecretFile, scopes: 'openid email' });
+  onTestFinished(() => rmSync(files.directory, { recursive: true }));
+  writeAuthFile(files.auth, { people: [{ person, roles: ['read'] }] });
+  const node = await OneNode.start({ auth: files.auth, oidc: files.oidc, http: { host: '127.0.0.1', port } });
+  onTestFinished(() => node.stop());
+  return { url, issuer };
+}
+
+const post = (visitor: Visitor, url: string, fields: Readonly<Record<string, string>>): Promise<Response> =>
+  visitor.ask(url, { method: 'POST', body: new URLSearchParams(fields) });
+
+test('a browser signs in, although only the UserInfo endpoint has the email address', async ({ skip }) => {
+  const { url, issuer } = await start('web', skip);
+  const visitor = new Visitor('');
+  const login = await visitor.follow(`${url}/sign-in`, (at) => at.includes('/login/'));
+  const id = new URL(login.url).searchParams.get('authRequestID') ?? '';
+  const accepted = await post(visitor, `${issuer}/login/username`, { id, ...account });
+  const end = await visitor.follow(new URL(accepted.headers.get('location') ?? '', issuer).href);
+  expect(end.url, await end.answer.text()).toBe(`${url}/ui/`);
+  expect(await (await visitor.ask(`${url}/sign-in/session`)).json()).toMatchObject({
+    person: { name: person, roles: ['read'] },
+  });
+});
+
+test('`quorate login` signs in with the device flow', async ({ skip }) => {
+  const { url, issuer } = await start('device', skip);
+  const state = { XDG_STATE_HOME: directoryForTest('login') };
+  const login = spawn(quorate, ['login', '--url', url], { env: { ...cleanEnvironment(), ...state } });
+  onTestFinished(() => void login.kill());
+  const [errors, ended] = [text(login.stderr), once(login, 'close')];
+  let output = '';
+  login.stdout.on('data', (bytes) => (output += String(bytes)));
+  await eventually('a user code', async () => output.includes('user_code=') || login.exitCode !== null);
+  const visitor = new Visitor('');
+  await post(visitor, `${issuer}/device/login`, {
+    user_code: /user_code=([\w-]+)/.exec(output)?.[1] ?? '',
+    ...account,
+  });
+  await visitor.ask(`${issuer}/device/confirm?action=allowed`);
+  await ended;
+  expect([output, await errors]).toEqual([expect.stringContaining(person), '']);
+  expect(await run(['cluster', 'status', '--url', url], state)).toMatchObject({ code: 0 });
+});
