@@ -26,6 +26,8 @@ class Writers {
       const { body, traceId } = smallExport(random, { spans: 2 });
       if ((await client.export(body)).outcome === 'ok') this.acked.push(traceId);
       else await delay(20);
+      // Each walk covers all traces so far. At full speed, the writers would outpace the walkers on a slow machine.
+      if (this.acked.length > 1_500) await delay(200);
     }
   }
 
