@@ -38,6 +38,15 @@ nodeSelector: {}
 affinity: {}
 podAnnotations: {}
 
+# On OpenShift, which assigns these IDs itself, set runAsUser, runAsGroup and fsGroup to null.
+podSecurityContext:
+  runAsNonRoot: true
+  runAsUser: 65532
+  runAsGroup: 65532
+  fsGroup: 65532
+  fsGroupChangePolicy: OnRootMismatch
+  seccompProfile: { type: RuntimeDefault }
+
 # The volume of each member. Kubernetes refuses to change it later.
 storage:
   size: 50Gi

@@ -36,6 +36,10 @@ export function parseKeepRules(text: string): ArchiveConfig['keep'] | Refusal {
 /** A directory, or a bucket with the beginning of all keys. */
 export function parsePlace(text: string): string | Refusal {
   if (/^s3:\/\/[a-z\d][a-z\d.-]{1,62}(?:\/[\w!.*'()/-]*)?$/i.test(text)) return text.replace(/\/+$/, '');
+  if (/^s3:\/\/.*:.*@/s.test(text))
+    return new Refusal(
+      'must not contain credentials. Use s3://BUCKET/PREFIX, and set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY',
+    );
   return text === '' || /^[a-z\d]+:\/\//i.test(text)
     ? new Refusal('is no place for an archive. Use a directory, or a bucket such as s3://traces/quorate')
     : resolve(text);

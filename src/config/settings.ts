@@ -158,7 +158,9 @@ function parseFile(
 
 export function assertParsed<Value>(value: Value | Refusal, name = '', text = '', origin = ''): Value {
   if (!(value instanceof Refusal)) return value;
-  throw new ConfigError(`${name}: ${JSON.stringify(text)}${origin} ${value.sentence}.`);
+  // A URL can contain a password, and this error goes to the log.
+  const shown = text.replace(/(?<=:\/\/).*@/s, '***@');
+  throw new ConfigError(`${name}: ${JSON.stringify(shown)}${origin} ${value.sentence}.`);
 }
 
 function refuseUnknown(

@@ -103,6 +103,10 @@ const buildInherited = (get: (name: keyof Inherited) => string | null): Inherite
 export const priceCall = (call: BilledCall, costOf: CostOf): number | null =>
   call.cost ?? (hasTokens(call.tokens) ? costOf(call) : null);
 
+/** A call that failed without tokens is free. One that succeeded without them, as streams often do, has an unknown cost. */
+export const isBillable = ({ tokens, spans: [span] }: Pick<TraceCall<unknown>, 'tokens' | 'spans'>): boolean =>
+  hasTokens(tokens) || (!span.isError && span.facts?.kind === 'model');
+
 const nothing = { calls: 0, read: 0, cached: 0, written: 0 };
 
 /** `value` is the key by which the call is grouped. */
@@ -121,7 +125,7 @@ export function toUsage(
     errors: isError ? 1 : 0,
     tookNs: Math.max(0, Number(endNs - startNs)),
     cost,
-    unpriced: cost === null && hasTokens(call.tokens) ? used : nothing,
+    unpriced: cost === null && isBillable(call) ? used : nothing,
     overTime: null,
   };
 }

@@ -4,13 +4,12 @@
  */
 import type { FoundTurn } from '../http-answers.ts';
 import { type CallFacts, readCall } from '../otlp/agents/call.ts';
-import { hasTokens } from '../otlp/agents/model-calls.ts';
 import type { ReadSpan } from '../otlp/read-trace.ts';
 import { SpanFields } from '../otlp/span-fields.ts';
 import { hasFailed, whyFailed } from '../otlp/span-outcome.ts';
 import { callsOf, usageReports } from './agent-words.ts';
 import { compileSpanCondition } from './span-matcher.ts';
-import { type CallSpan, type CostOf, findTraceCalls, priceCall, toCallSpan } from './trace-calls.ts';
+import { type CallSpan, type CostOf, findTraceCalls, isBillable, priceCall, toCallSpan } from './trace-calls.ts';
 import type { FoundSpan } from './trace-spans.ts';
 import { readShort, readStored } from './traceql/stored-span.ts';
 
@@ -73,9 +72,7 @@ export class TraceTurns {
   #summed(all: readonly FoundCall[], tree: readonly CallSpan<null>[]): Omit<FoundTurn, 'asked' | 'first'> {
     const models = findTraceCalls(tree);
     const costs = models.flatMap((call) => priceCall(call, this.#costOf) ?? []);
-    const unpricedCalls = models.filter(
-      (call) => hasTokens(call.tokens) && priceCall(call, this.#costOf) === null,
-    ).length;
+    const unpricedCalls = models.filter((call) => isBillable(call) && priceCall(call, this.#costOf) === null).length;
     const firstOf = (fact: 'agent' | 'conversation'): string | null =>
       all.find(({ facts }) => facts[fact] !== null)?.facts[fact] ?? null;
     return {

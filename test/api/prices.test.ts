@@ -25,6 +25,7 @@ const file = {
   mini: entry('openai', 11),
   'ft:mini': entry('openai', 12),
   'together_ai/meta/Llama': entry('together_ai', 13),
+  'arn:aws:bedrock:eu-west-1:111122223333:application-inference-profile/k3x9': { input_cost_per_token: 14 },
   embed: { input_cost_per_token: 2 },
   full: {
     input_cost_per_token: 10,
@@ -86,6 +87,8 @@ test.each<[string | null, string, number | null]>([
   ['azure', 'mini', 11],
   ['openai', 'ft:mini:acme::abc123', 12],
   ['together', 'meta/llama', 13],
+  ['aws.bedrock', 'arn:aws:bedrock:eu-west-1:111122223333:application-inference-profile/k3x9', 14],
+  ['aws.bedrock', 'arn:aws:bedrock:eu-west-1:111122223333:application-inference-profile/other', null],
   ['openai', 'mini-audio', null],
   [null, 'constructor', null],
   [null, '', null],

@@ -154,3 +154,15 @@ test('members and gateways get variables, volumes, scheduling and authentication
   const { helm } = await startKubernetes(programs);
   expect(helm(['install', 'quorate', chart, ...flags])).toMatchObject({ status: 0, stderr: '' });
 });
+
+test('on OpenShift, no pod asks for a fixed user or group', async ({ skip }) => {
+  const ids = ['runAsUser', 'runAsGroup', 'fsGroup'].map((name) => `podSecurityContext.${name}=null`);
+  const text = template(
+    join(await installKubernetes(skip), 'helm'),
+    'quorate',
+    chart,
+    `--set=gateways=2,${ids.join(',')}`,
+  );
+  expect(text.match(/runAsNonRoot/g)).toHaveLength(2);
+  expect(text).not.toContain('65532');
+});

@@ -104,9 +104,7 @@ function naiveRank(trace: readonly NaiveSpan[], condition: TraceCondition, time:
 
 /** From the first start to the last end. */
 export function naiveTraceDuration(trace: readonly NaiveSpan[]): bigint {
-  const first = trace.map(startOf).reduce((a, b) => (a < b ? a : b));
-  const last = trace.map(endOf).reduce((a, b) => (a > b ? a : b));
-  return last - first;
+  return trace.map(endOf).reduce((a, b) => (a > b ? a : b)) - traceStartOf(trace);
 }
 
 /** What a search answers about a trace. A search may name any of `roots`, and lists services in the order of their starts. */
@@ -120,7 +118,7 @@ export function naiveSummary(trace: readonly NaiveSpan[]): NaiveSummary {
   const firstRoots = allRoots.filter((span) => startOf(span) === startOf(allRoots[0] as NaiveSpan));
   return {
     traceId: trace[0]?.traceId ?? '',
-    startNs: byStart.map(startOf)[0] ?? 0n,
+    startNs: traceStartOf(trace),
     durationNs: naiveTraceDuration(trace),
     roots:
       allRoots.length === 0
@@ -128,22 +126,31 @@ export function naiveSummary(trace: readonly NaiveSpan[]): NaiveSummary {
         : firstRoots.map((span) => ({
             service: naiveService(span),
             name: span.name ?? '',
-            durationNs: naiveDuration(span),
+            durationNs: startOf(span) === 0n ? 0n : naiveDuration(span),
           })),
     spans: trace.length,
     errors: trace.filter(({ status }) => status?.code === 2).length,
-    services: [...Map.groupBy(byStart, naiveService)].map(([name, spans]) => ({
-      name,
-      startNs: spans.map(startOf)[0] ?? 0n,
-      durationNs: naiveTraceDuration(spans),
-      spans: spans.length,
-      errors: spans.filter(({ status }) => status?.code === 2).length,
-    })),
+    services: [...Map.groupBy(byStart, naiveService)]
+      .map(([name, spans]) => ({
+        name,
+        startNs: traceStartOf(spans),
+        durationNs: naiveTraceDuration(spans),
+        spans: spans.length,
+        errors: spans.filter(({ status }) => status?.code === 2).length,
+      }))
+      .toSorted((a, b) => compare(a.startNs, b.startNs)),
   };
 }
 
 const startOf = (span: NaiveSpan): bigint => BigInt(span.startTimeUnixNano ?? 0);
 const endOf = (span: NaiveSpan): bigint => startOf(span) + naiveDuration(span);
+
+/** A span without a start time counts at its end, if it has one. */
+const traceStartOf = (spans: readonly NaiveSpan[]): bigint =>
+  spans
+    .map((span) => startOf(span) || endOf(span))
+    .filter((ns) => ns > 0n)
+    .toSorted(compare)[0] ?? 0n;
 
 function newest(spans: readonly NaiveSpan[]): bigint | null {
   return spans.map(startOf).sort(compare).at(-1) ?? null;

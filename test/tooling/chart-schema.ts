@@ -38,6 +38,7 @@ export function chartSchema(): string {
       nodeSelector: textMap,
       affinity: { type: 'object' },
       podAnnotations: textMap,
+      podSecurityContext: { type: 'object' },
       storage: object({ size: text, class: text }),
       resources: { type: 'object' },
       gateways: { type: 'integer', minimum: 0 },

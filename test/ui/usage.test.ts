@@ -13,7 +13,13 @@ const call: Usage = {
   overTime: { calls: [0, 2], errors: [0, 0], tokens: [0, 950], cost: [0, 0.25] },
 };
 /** It has no price. */
-const jade: Usage = { ...call, model: 'jade-1', errors: 1, cost: null, unpriced: { ...nothing, calls: 2 } };
+const jade: Usage = {
+  ...call,
+  model: 'jade-1',
+  errors: 1,
+  cost: null,
+  unpriced: { calls: 2, read: 900, cached: 100, written: 50 },
+};
 
 test('an agent is one row, whatever the models that it calls', () => {
   const [support, other] = rowsOf([call, { ...call, value: null }, jade]);

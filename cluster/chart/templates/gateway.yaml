@@ -34,11 +34,7 @@ spec:
     spec:
       {{- include "quorate.pod" . | nindent 6 }}
       enableServiceLinks: false
-      securityContext:
-        runAsNonRoot: true
-        runAsUser: 65532
-        runAsGroup: 65532
-        seccompProfile: { type: RuntimeDefault }
+      securityContext: {{ omit .Values.podSecurityContext "fsGroup" "fsGroupChangePolicy" | toJson }}
       topologySpreadConstraints:
         - maxSkew: 1
           topologyKey: kubernetes.io/hostname

@@ -34,7 +34,9 @@ export function costText({ cost, unpriced }: Pick<Usage, 'cost' | 'unpriced'>): 
 
 /** What to do for costs; empty: they are there. */
 export function priceNotes(usage: readonly Usage[]): string[] {
-  const models = [...new Set(usage.flatMap(({ unpriced, model }) => (unpriced.calls > 0 ? (model ?? []) : [])))];
+  const models = [
+    ...new Set(usage.flatMap(({ unpriced, model }) => (unpriced.read + unpriced.written > 0 ? (model ?? []) : []))),
+  ];
   return models.length === 0
     ? []
     : [`No price is known for ${models.slice(0, 5).map(quoted).join(', ')}. The operator can give one: --prices FILE.`];

@@ -134,7 +134,11 @@ function readTokens(fact: (name: Fact) => AttributeValue): BilledTokens {
   // Anthropic and Bedrock leave the cache out of the input count, and some SDKs pass that count on unchanged.
   const excludesCache = inCache > input || count('total') === input + inCache + written;
   const read = input === 0 ? (count('uncached') ?? 0) + inCache : excludesCache ? input + inCache : input;
-  return { read, cached, cacheWritten, written };
+  // Gemini bills thinking as output, but leaves it out of the output count. Some SDKs include it only in the total.
+  const [reasoning, unexplained] = [count('reasoning') ?? 0, Math.max(0, (count('total') ?? 0) - read - written)];
+  const isGemini = /gemini/i.test(textOf(fact('model')) ?? '');
+  const thinking = reasoning > written || reasoning === unexplained ? reasoning : isGemini ? unexplained : 0;
+  return { read, cached, cacheWritten, written: written + thinking };
 }
 
 /** LangChain prefixes the name with the service tier, as in `priority_cache_read`. */

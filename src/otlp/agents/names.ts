@@ -82,6 +82,13 @@ export const factNames = {
   inputDetails: ['gen_ai.usage.input_token_details'],
   /** Claude Code's input count, which excludes the cache. */
   uncached: ['input_tokens'],
+  reasoning: [
+    'gen_ai.usage.reasoning.output_tokens',
+    'gen_ai.usage.reasoning_tokens',
+    'gen_ai.usage.details.thoughts_tokens',
+    'llm.token_count.completion_details.reasoning',
+    'ai.usage.reasoningTokens',
+  ],
   total: ['gen_ai.usage.total_tokens', 'llm.usage.total_tokens', 'llm.token_count.total', 'ai.usage.totalTokens'],
   written: [
     'gen_ai.usage.output_tokens',

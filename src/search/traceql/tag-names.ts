@@ -18,6 +18,8 @@ const newestBatches = 5;
 const furtherBatches = 20;
 /** Spans of the same service, name and status nearly always have the same attributes. */
 const alikeMax = 4;
+/** Up to this many spans are all read, so that the names of a small store are complete. */
+const unsampledSpansMax = 2_000;
 /** Names that are looked for one by one. */
 const soughtMax = 200;
 const nsPerMs = 1_000_000n;
@@ -39,6 +41,7 @@ export async function tagNames(
   ): Promise<boolean> => {
     const seen = new Map<Scope, Map<string, number>>();
     let batches = 0;
+    let spans = 0;
     let isSample = false;
     const { searchedToNs } = await scanSpans(
       { condition: of, time: range },
@@ -49,7 +52,9 @@ export async function tagNames(
         const kind = `${fields.statusCode} ${textAt(bytes, fields.nameAt, fields.nameAt + fields.nameLength)}`;
         const alike = ofScope.get(kind) ?? 0;
         ofScope.set(kind, alike + 1);
-        if (alike < alikeMax) note(readStored({ scope, bytes, start: fields.start, end: fields.end }), names);
+        spans += 1;
+        if (alike < alikeMax || spans <= unsampledSpansMax)
+          note(readStored({ scope, bytes, start: fields.start, end: fields.end }), names);
         else isSample = true;
       },
       () => {

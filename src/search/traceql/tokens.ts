@@ -129,6 +129,8 @@ export function unquoted(written: string, at: number): string {
     if (short !== undefined) return String.fromCharCode(code);
     const character = code <= 0x10_ff_ff ? String.fromCodePoint(code) : escapes[letter];
     if (character !== undefined) return character;
+    // Grafana's regex format escapes punctuation for the pattern, but not for the quotes around it.
+    if (/[.*+?^$|()[\]{}-]/.test(letter)) return whole;
     throw new TraceqlError(`${whole} has no meaning in a text in quotes: write a backslash as \\\\`, at);
   });
 }

@@ -91,6 +91,7 @@ const escaped = selected.map((name) => name.replaceAll(/[.-]/g, String.raw`\$&`)
 test.for([
   ['Grafana, pipe format', '/tempo/api/search', `{ resource.service.name =~ "${selected.join('|')}" }`],
   ['Grafana, regex format', '/tempo/api/search', `{ resource.service.name =~ \`(${escaped})\` }`],
+  ['Grafana, regex format in quotes', '/tempo/api/search', `{ resource.service.name =~ "(${escaped})" }`],
   ['Grafana, glob format', '/tempo/api/search', `{ resource.service.name =~ "{${selected.join(',')}}" }`],
   ['an attribute in TraceQL', '/tempo/api/search', `{ span.tenant =~ "${selected.join('|')}" }`],
   [

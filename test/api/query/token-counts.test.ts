@@ -290,3 +290,29 @@ test('a call belongs to the nearest agent above it, or to the only one of its tr
   expect((await getUsage(url, q, 'agent')).map(({ value }) => value)).toEqual(['refunds', 'desk', null]);
   expect(await getUsage(url, q, 'user')).toMatchObject([{ value: 'ada', calls: 3 }]);
 });
+
+test.for<[Values, number]>([
+  [{ 'gen_ai.request.model': 'gemini-2.5-pro', 'llm.token_count.total': 1_900 }, 900],
+  [{ 'ai.usage.reasoningTokens': 50, 'ai.usage.totalTokens': 1_150 }, 150],
+  [{ 'gen_ai.usage.details.thoughts_tokens': 800 }, 900],
+  [{ 'gen_ai.usage.reasoning_tokens': 50, 'llm.usage.total_tokens': 1_100 }, 100],
+  [{ 'llm.usage.total_tokens': 1_900 }, 100],
+])('100 output tokens with %j are billed as %i', async ([values, written]) => {
+  const trace = JSON.stringify(values);
+  await sendSpans(url, build(trace, [['c', chat({ ...tokens(1_000, 100), ...values })]]));
+  expect(await getUsage(url, `trace:${traceIdOf(trace)}`)).toMatchObject([{ read: 1_000, written }]);
+});
+
+test('a streamed call without token counts is unpriced, not free', async () => {
+  await sendSpans(
+    url,
+    build('stream', [
+      ['r', {}],
+      ['r/c1', chat({ ...tokens(200), 'gen_ai.usage.cost': 0.5 })],
+      ['r/c2', chat()],
+    ]),
+  );
+  expect(await getUsage(url, `trace:${traceIdOf('stream')}`)).toMatchObject([
+    { calls: 2, cost: 0.5, unpriced: { calls: 1 } },
+  ]);
+});

@@ -8,6 +8,8 @@ import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
 import { loadAwsConfig } from '../../../src/archive/process/aws-config.ts';
 import { type BucketSettings, resolveBucketSettings } from '../../../src/archive/process/bucket-settings.ts';
+import { parsePlace } from '../../../src/config/archive-flags.ts';
+import { assertParsed } from '../../../src/config/settings.ts';
 import { directoryForTest } from '../../support/for-test.ts';
 import { errorResponse, MockBucket, type MockRequest } from './mock-bucket.ts';
 
@@ -143,4 +145,21 @@ test('a virtual-hosted bucket is reached through the proxy, unless NO_PROXY name
   bucket = new MockBucket();
   await upload({ ...viaProxy, NO_PROXY: '127.0.0.1' }, () => null, bucket);
   expect([...targets]).toEqual([`traces.s3.localhost:${port}`]);
+});
+
+test.for(['s3://traces/quorate/', 's3://traces//quorate', 's3://traces/quorate//'])(
+  '%s has no empty path segment in its keys',
+  async (location) => {
+    const bucket = new MockBucket();
+    onTestFinished(() => bucket.close());
+    await (await bucket.listen(directoryForTest('prefix'), {}, location)).putBytes('key', content);
+    expect(bucket.versions.map(({ key }) => key)).toEqual(['quorate/key']);
+  },
+);
+
+test('credentials in --archive are rejected without being repeated', () => {
+  const text = 's3://KEY:hunter2+/x@eu-west-1/traces';
+  expect(() => assertParsed(parsePlace(text), '--archive', text)).toThrow(
+    /^--archive: "s3:\/\/\*\*\*@eu-west-1\/traces" must not contain credentials/,
+  );
 });

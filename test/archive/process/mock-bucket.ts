@@ -72,9 +72,9 @@ export class MockBucket {
   }
 
   /** `variables` replace the default ones; undefined removes one. */
-  async listen(scratch: string, variables: NodeJS.ProcessEnv = {}): Promise<BucketPlace> {
+  async listen(scratch: string, variables: NodeJS.ProcessEnv = {}, location = 's3://traces'): Promise<BucketPlace> {
     await once(this.#server.listen(0, '127.0.0.1'), 'listening');
-    return new BucketPlace('s3://traces', scratch, {
+    return new BucketPlace(location, scratch, {
       AWS_ENDPOINT_URL: `http://127.0.0.1:${this.port}`,
       AWS_ACCESS_KEY_ID: 'key',
       AWS_SECRET_ACCESS_KEY: 'secret',
@@ -104,7 +104,7 @@ export class MockBucket {
   async #handle(request: IncomingMessage): Promise<MockResponse> {
     const body = await buffer(request);
     const { pathname, searchParams: query } = new URL(request.url ?? '', 'http://bucket');
-    const key = decodeURIComponent(pathname.replace(/^\/traces\/?/, ''));
+    const key = decodeURIComponent(pathname.replace(/^\/(?:traces\/?)?/, ''));
     const { method = '', headers } = request;
     const override = this.override({ method, key, query, headers });
     if (override !== null) return override;

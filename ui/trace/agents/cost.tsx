@@ -4,7 +4,9 @@ import { getJson } from '../../api.ts';
 import { dollarText } from '../../format.ts';
 import { useAnswer } from '../../parts/use-answer.ts';
 
-type Priced = Pick<Usage, 'model' | 'cost'> & { readonly unpriced: Pick<Usage['unpriced'], 'calls'> };
+type Priced = Pick<Usage, 'model' | 'cost'> & {
+  readonly unpriced: Pick<Usage['unpriced'], 'calls'> & Partial<Usage['unpriced']>;
+};
 
 export interface TracesUsage {
   /** `value`: the id of the trace. */
@@ -42,19 +44,27 @@ export function Cost(props: SomeTraces) {
   return <>{value === null ? null : costSentence(value.usage, value.isPart)}</>;
 }
 
+const lacksTokens = ({ read, written }: Priced['unpriced']): boolean => read === 0 && written === 0;
+
 /** `The tokens cost about $0.0071.` `isPart`: not all calls were counted in time. */
 export function costSentence(usage: readonly Priced[], isPart = false): string {
   const costs = usage.flatMap(({ cost }) => cost ?? []);
   const unpriced = [
-    ...new Set(usage.flatMap(({ model, unpriced: { calls } }) => (calls > 0 ? (model ?? 'a model') : []))),
+    ...new Set(
+      usage.flatMap(({ model, unpriced: one }) => (one.calls > 0 && !lacksTokens(one) ? (model ?? 'a model') : [])),
+    ),
   ];
+  const hasUncounted = usage.some(({ unpriced: one }) => one.calls > 0 && lacksTokens(one));
   const cost = costs.reduce((sum, one) => sum + one, 0);
   return [
     ...(costs.length === 0
       ? []
-      : [`The tokens cost ${unpriced.length === 0 && !isPart ? 'about' : 'more than'} ${dollarText(cost)}.`]),
+      : [
+          `The tokens cost ${unpriced.length === 0 && !isPart && !hasUncounted ? 'about' : 'more than'} ${dollarText(cost)}.`,
+        ]),
     ...(unpriced.length === 0
       ? []
       : [`No price is known for ${unpriced.join(', ')}: the file of --prices can have it.`]),
+    ...(hasUncounted ? ['Some calls reported no token counts.'] : []),
   ].join(' ');
 }

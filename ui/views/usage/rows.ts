@@ -64,7 +64,11 @@ function togetherOverTime(usage: readonly Usage[]): Row['overTime'] {
 
 /** Models whose price is missing. */
 export const unpricedModels = (usage: readonly Usage[]): string[] => [
-  ...new Set(usage.flatMap(({ model, unpriced }) => (unpriced.calls > 0 && model !== null ? [model] : []))),
+  ...new Set(
+    usage.flatMap(({ model, unpriced }) =>
+      unpriced.calls > 0 && unpriced.read + unpriced.written > 0 && model !== null ? [model] : [],
+    ),
+  ),
 ];
 
 interface Wanted {
