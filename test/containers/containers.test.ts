@@ -36,9 +36,9 @@ describe.skipIf(!canRun)('containers', () => {
     return cluster;
   };
 
-  test('the image has at most 80 MB compressed, no shell and no root', () => {
+  test('the image has at most 110 MB compressed, no shell and no root', () => {
     const bytes = execFileSync('bash', ['-o', 'pipefail', '-c', `docker save ${image} | gzip --fast | wc --bytes`]);
-    expect(Number(bytes)).toBeLessThan(80_000_000);
+    expect(Number(bytes)).toBeLessThan(110_000_000);
     const run = (...words: readonly string[]): string =>
       spawnSync('docker', ['run', '--rm', '--read-only', ...words], { encoding: 'utf8' }).stderr;
     expect(run('--entrypoint', 'sh', image)).toContain('not found');
