@@ -71,6 +71,8 @@ test('per-service retention rules apply to whole traces, although their spans ar
   await eventually(
     'all spans in the archives',
     async () => (await fetchArchive(a)).spans + (await fetchArchive(b)).spans >= 2 * traceIds.length,
+    // With rules, a file waits a minute. If the exports fall into two periods, the second file waits for the first, and then a minute more.
+    { timeoutMs: 300_000 },
   );
   expect(globSync('*/spans/*', { cwd: directory }).toSorted()).toEqual(['a/spans/keep=400d', 'b/spans/keep=400d']);
   for (const cell of ['a', 'b'])
