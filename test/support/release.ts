@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { zstdDecompressSync } from 'node:zlib';
 
 /** By release number, or by the commit of a build that had none. */
-export type Release = '0.2.0' | '862e87b' | 'a611b5d' | '0.3.1' | '0.4.0' | '0.5.0' | '0.6.0';
+export type Release = '0.2.0' | '862e87b' | 'a611b5d' | '0.3.1' | '0.4.0' | '0.5.0' | '0.6.0' | '0.7.0';
 
 /** The command of that version, and how to get rid of it. */
 export function unpackRelease(release: Release): { readonly program: string; readonly remove: () => void } {

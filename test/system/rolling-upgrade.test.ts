@@ -10,7 +10,7 @@ import { eventually } from '../support/quorate-client.ts';
 import { type Release, unpackRelease } from '../support/release.ts';
 import { Traffic } from '../support/traffic.ts';
 
-test.each<Release>(['0.2.0', 'a611b5d', '0.3.1', '0.4.0', '0.5.0', '0.6.0'])(
+test.each<Release>(['0.2.0', 'a611b5d', '0.3.1', '0.4.0', '0.5.0', '0.6.0', '0.7.0'])(
   'a rolling upgrade from %s under load, rolled back before the last node, and done again; then a member is added',
   { timeout: 600_000 },
   async (release) => {
