@@ -177,7 +177,9 @@ export class Cell {
   #choose(kind: CellRequest['kind'], tried: Member | null): Member | null {
     const left = this.members.filter((member) => member !== tried);
     const able = left.filter((member) => (kind === 'export' ? member.takesSpans : member.isReady));
-    const among = able.length > 0 ? able : left;
+    // One that was not ready a moment ago has a better chance than one that is unreachable.
+    const reachable = left.filter(({ isOut }) => !isOut);
+    const among = [able, reachable].find(({ length }) => length > 0) ?? left;
     const draw = (): Member | undefined => among[this.#options.random.below(Math.max(1, among.length))];
     const [one, other] = [draw(), draw()];
     if (one === undefined || other === undefined) return null;

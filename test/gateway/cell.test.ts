@@ -179,6 +179,16 @@ test('a member that is out returns as soon as it serves a request, without waiti
   await knows('n1');
 });
 
+test('a member that last reported that it is not ready is preferred to members that are out', async () => {
+  const [starting, ...down] = members;
+  starting.ready = false;
+  await Promise.all(down.map(async (member) => member.stop()));
+  clock.pass(limits.memberLookMs);
+  await knows('n1');
+  await eventually('its status', async () => cell.members.every(({ isReady }) => !isReady));
+  for (let request = 0; request < 20; request += 1) expect(await ask('change')).toBe('200 ok');
+});
+
 test('questions about the cluster go to the leader', async () => {
   const [, leader] = members;
   leader.role = 'leader';
