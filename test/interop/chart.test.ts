@@ -166,3 +166,11 @@ test('on OpenShift, no pod asks for a fixed user or group', async ({ skip }) => 
   expect(text.match(/runAsNonRoot/g)).toHaveLength(2);
   expect(text).not.toContain('65532');
 });
+
+test('without the values that 0.6.0 lacks, as with --reuse-values, the objects are the same', async ({ skip }) => {
+  const helm = join(await installKubernetes(skip), 'helm');
+  const absent = '--set=serviceAccount=null,podSecurityContext=null,gatewaySettings=null,env=null,volumes=null';
+  expect(template(helm, 'quorate', chart, ...allComponents, absent)).toBe(
+    template(helm, 'quorate', chart, ...allComponents),
+  );
+});

@@ -37,13 +37,19 @@ csi:
     csi.cert-manager.io/fs-group: '65532'
 {{- end }}
 
+{{/* `helm upgrade --reuse-values` ignores the defaults of a newer chart, so values that 0.6.0 lacks may be absent. */}}
+{{- define "quorate.podSecurityContext" -}}
+{{- $default := dict "runAsNonRoot" true "runAsUser" 65532 "runAsGroup" 65532 "fsGroup" 65532 "fsGroupChangePolicy" "OnRootMismatch" "seccompProfile" (dict "type" "RuntimeDefault") -}}
+{{- .Values.podSecurityContext | default $default | toJson -}}
+{{- end }}
+
 {{- define "quorate.serviceAccount" -}}
-{{- .Values.serviceAccount.name | default (.Values.serviceAccount.create | ternary (include "quorate.name" .) "") -}}
+{{- (.Values.serviceAccount).name | default ((.Values.serviceAccount).create | default false | ternary (include "quorate.name" .) "") -}}
 {{- end }}
 
 {{/* The fields of a pod's spec that members and gateways share. */}}
 {{- define "quorate.pod" -}}
-automountServiceAccountToken: {{ .Values.serviceAccount.automountToken }}
+automountServiceAccountToken: {{ (.Values.serviceAccount).automountToken | default false }}
 {{- range $field, $value := pick .Values.AsMap "imagePullSecrets" "tolerations" "nodeSelector" "affinity" }}
 {{- with $value }}
 {{ $field }}: {{ toJson . }}

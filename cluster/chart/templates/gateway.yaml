@@ -8,7 +8,7 @@
 {{- end }}
 {{- /* Not `token-file`: that of the members has the role admin. */}}
 {{- $inherited := pick .Values.settings "auth" "oidc" "cors-origins" "request-bytes-max" "inflation-ratio-max" "spans-per-request-max" }}
-{{- $settings := merge dict .Values.gatewaySettings $inherited }}
+{{- $settings := merge dict (.Values.gatewaySettings | default dict) $inherited }}
 {{- if not $settings.cells }}
 {{- $settings = merge $settings (dict "members" (join "," $members)) }}
 {{- end }}
@@ -34,7 +34,7 @@ spec:
     spec:
       {{- include "quorate.pod" . | nindent 6 }}
       enableServiceLinks: false
-      securityContext: {{ omit .Values.podSecurityContext "fsGroup" "fsGroupChangePolicy" | toJson }}
+      securityContext: {{ omit (include "quorate.podSecurityContext" . | fromJson) "fsGroup" "fsGroupChangePolicy" | toJson }}
       topologySpreadConstraints:
         - maxSkew: 1
           topologyKey: kubernetes.io/hostname
