@@ -1,9 +1,13 @@
 /** Groups of spans, against a full scan: how many spans each value has, and that the query of a group finds exactly these. */
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import type { CountedGroup, GroupsAnswer } from '../../../src/http-answers.ts';
+import { limits } from '../../../src/limits.ts';
+import { tracesToJson } from '../../../src/otlp/json-encode.ts';
+import { walkExport } from '../../../src/otlp/walk.ts';
 import { formatQuery } from '../../../src/search/format-query.ts';
 import { parseQuery } from '../../../src/search/parse-query.ts';
 import type { SpanCondition } from '../../../src/search/query.ts';
+import { storedSpans } from '../../fuzz/stored-spans.ts';
 import {
   type AnyValue,
   naiveAttributes,
@@ -11,6 +15,7 @@ import {
   naiveMatches,
   naiveAddress,
   naiveService,
+  naiveSpans,
   naiveVersion,
   type NaiveSpan,
 } from '../../search/naive-search.ts';
@@ -27,6 +32,14 @@ const spans = log.traces(0, log.entries.length).flat();
 const startOf = ({ startTimeUnixNano = '0' }: NaiveSpan): bigint => BigInt(startTimeUnixNano);
 /** All but those of wrong clocks. */
 const starts = spans.map(startOf).filter((ns) => ns > 1_749_990_000_000_000_000n && ns < 1_750_500_000_000_000_000n);
+
+const exportIdentities = [...new Set(log.exports)].map((request) => {
+  const ids = naiveSpans(tracesToJson(storedSpans(request, walkExport(request, limits)))).map(
+    ({ traceId, spanId }) => `${traceId}/${spanId}`,
+  );
+  return `${ids.length} ${ids[0]} ${ids.at(-1)}`;
+});
+const hasLookalikeExports = new Set(exportIdentities).size < exportIdentities.length;
 
 let node: OneNode;
 beforeAll(async () => {
@@ -123,7 +136,13 @@ test(`groups have the spans of a full scan, and so have their queries (SEED=${fr
       (span) => startOf(span) >= from && startOf(span) <= to && naiveMatches(span, condition),
     );
     const answer = await groupsOf({ q, by, from: String(from), to: String(to), limit: '1000' });
-    expect(answer, about).toMatchObject({ counted: 'all', summarisedFrom: null });
+    expect(answer.summarisedFrom, about).toBeNull();
+    // Two exports whose first and last spans have the same IDs look like a retry. The count is then reported as a range.
+    const { counted: accuracy } = answer;
+    if (accuracy !== 'all') {
+      expect(hasLookalikeExports, about).toBe(true);
+      expect(accuracy, about).toMatchObject({ atMost: counted.length });
+    }
     const found = answer.groups.map(({ value, calls }) => [value, sumOf(calls)]);
     const grouped = counted.map((span) => ({ span, texts: naiveGroups(span, by) }));
     const each = grouped.flatMap(({ span, texts }) => Array.from(texts ?? [], (text) => ({ span, text })));
