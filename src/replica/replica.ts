@@ -145,6 +145,9 @@ export class Replica {
     const replica = new Replica(options, await restoreCore(options, applied));
     // After a crash the log may hold a batch that was not promised. Promise it before it is acknowledged.
     await replica.#writeHardState();
+    // A damaged disk can lose the base record of a trim that the index has already passed, and that is never replayed (rule F1).
+    const trim = options.log.opened.trims.findLast(({ index }) => index <= applied);
+    if (trim !== undefined) replica.#core.trimTo(decodeTrim(trim.payload));
     replica.#scheduleTick();
     replica.#wake();
     return replica;

@@ -92,6 +92,7 @@ const nothingOpened: OpenedLog = {
   holes: [],
   configurations: [],
   raises: [],
+  trims: [],
 };
 
 export class BlockLog {

@@ -4,6 +4,7 @@
  * entries are kept. Entries behind the verified end are deleted, synced, and reported. The rest of the log is checked
  * when it is read.
  */
+import { limits } from '../../limits.ts';
 import type { KeyValue } from '../../platform/key-value.ts';
 import type { Entry, LogIndex, LogPosition } from '../../raft/types.ts';
 import { asIndex } from '../../raft/types.ts';
@@ -29,6 +30,8 @@ export interface OpenedLog {
   readonly configurations: readonly Entry[];
   /** The verified entries that raise the format level, lowest first. */
   readonly raises: readonly Entry[];
+  /** The newest trim entries, lowest first. Their base records may be among what the disk lost (rule F1). */
+  readonly trims: readonly Entry[];
 }
 
 export interface Opening {
@@ -69,6 +72,8 @@ export async function openEntries(keyValue: KeyValue, { base, promise, verifyByt
   if (reachedBase) tail.reachedBase();
 
   const { end, reason, holes, strangers, configurations, raises } = tail;
+  const mayLackTrim = tail.lostSyncedEntries && !reachedBase;
+  const trims = [...(mayLackTrim ? await findOlderTrim(keyValue, base, asIndex(next)) : []), ...tail.trims];
   const verifiedEnd = end === null ? base.position : positionOf(end);
   const timeMs = end === null ? base.timeMs : end.timeMs;
   if (strangers.length > 0) {
@@ -78,7 +83,23 @@ export async function openEntries(keyValue: KeyValue, { base, promise, verifyByt
     );
   }
   const dropped = await deleteEntriesAbove(keyValue, verifiedEnd.index);
-  return { verifiedEnd, timeMs, dropped, reason, holes, configurations, raises };
+  return { verifiedEnd, timeMs, dropped, reason, holes, configurations, raises, trims };
+}
+
+/**
+ * Returns the newest trim at or below `last`, as a list of at most one. A base record is written when its trim is applied, which
+ * can be `uncommittedBytesMax` after the entry. Damaged entries are skipped: this search never shortens the log.
+ */
+async function findOlderTrim(keyValue: KeyValue, base: BaseRecord, last: LogIndex): Promise<Entry[]> {
+  let bytes = 0;
+  for await (const [key, value] of entriesBackwards(keyValue, base, entryKey(last + 1))) {
+    const index = indexOfKey(key);
+    const entry = tryDecode(index === null ? null : asIndex(index), value);
+    if (!('fault' in entry) && entry.kind === 'trim') return [entry];
+    bytes += value.length;
+    if (bytes > limits.uncommittedBytesMax) break;
+  }
+  return [];
 }
 
 /** The verified entry, or what is wrong with it. */
@@ -95,9 +116,13 @@ function tryDecode(index: LogIndex | null, value: Uint8Array): Entry | { readonl
 }
 
 /** Entries above the base, newest first, read in pieces of about `readBytesTarget`. */
-async function* entriesBackwards(keyValue: KeyValue, base: BaseRecord): AsyncGenerator<[Uint8Array, Uint8Array]> {
+async function* entriesBackwards(
+  keyValue: KeyValue,
+  base: BaseRecord,
+  end: Uint8Array = entriesEnd,
+): AsyncGenerator<[Uint8Array, Uint8Array]> {
   const gte = entryKey(base.position.index + 1);
-  let lt = entriesEnd;
+  let lt = end;
   let limit = 1;
   for (;;) {
     const pairs = await keyValue.range({ gte, lt, reverse: true, limit });

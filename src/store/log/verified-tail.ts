@@ -44,6 +44,7 @@ export class VerifiedTail {
   /** Highest first. */
   #configurations: Entry[] = [];
   #raises: Entry[] = [];
+  #trims: Entry[] = [];
   /** Indices where an intact entry stands that does not belong there. */
   #strangers: LogIndex[] = [];
 
@@ -76,6 +77,15 @@ export class VerifiedTail {
   /** The trusted entries that raise the format level, lowest first. */
   get raises(): readonly Entry[] {
     return this.#raises.toReversed();
+  }
+  /** The trusted trim entries, lowest first. */
+  get trims(): readonly Entry[] {
+    return this.#trims.toReversed();
+  }
+
+  /** Whether the disk lost entries that it had synced. It may then have lost the base record of a trim as well. */
+  get lostSyncedEntries(): boolean {
+    return this.#promise !== null && !this.#holdsPromise;
   }
 
   /** Takes the next key downwards, with its entry or fault. Returns false at a fault, and when faults became holes. */
@@ -121,6 +131,7 @@ export class VerifiedTail {
     this.#above = entry;
     if (entry.kind === 'configuration') this.#configurations.push(entry);
     if (entry.kind === 'format-level') this.#raises.push(entry);
+    if (entry.kind === 'trim') this.#trims.push(entry);
     const tail = this.#promise?.tail;
     if (entry.index === tail?.index) this.#holdsPromise = entry.term === tail.term && entry.hash === tail.hash;
   }
@@ -153,6 +164,7 @@ export class VerifiedTail {
     this.#strangers = [];
     this.#configurations = [];
     this.#raises = [];
+    this.#trims = [];
   }
 
   /**
