@@ -9,6 +9,7 @@ import type { TimeSpan, TraceSummary } from '../../src/search/trace-check.ts';
 
 /** A span with what stands around it, as OTLP JSON has it: defaults are left out. */
 export interface NaiveSpan extends Attributed {
+  readonly spanId?: string;
   readonly traceId: string;
   readonly parentSpanId?: string;
   readonly kind?: number;
