@@ -1,4 +1,4 @@
-/** The lint rules, all of them errors. Rules of our own are in test/tooling/house-rules.ts; lint.test.ts proves each. */
+/** The lint rules, all of them errors. Rules of our own are in test/tooling/lint-rules.ts; lint.test.ts proves each. */
 import { defineConfig } from 'oxlint';
 
 /** Time and chance come through src/platform where the simulator runs the same code (rule I1). */
@@ -18,13 +18,13 @@ const impureGlobals = [
 
 export default defineConfig({
   plugins: ['typescript', 'unicorn', 'oxc', 'import', 'node', 'promise', 'vitest'],
-  jsPlugins: ['./test/tooling/house-rules.ts'],
+  jsPlugins: ['./test/tooling/lint-rules.ts'],
   // AssemblyScript has types that TypeScript does not know. Its compiler checks them.
   ignorePatterns: ['src/store/blocks/wasm/**'],
   options: { typeAware: true, denyWarnings: true, reportUnusedDisableDirectives: 'error' },
   categories: { correctness: 'error', suspicious: 'error' },
   rules: {
-    'house/import-direction': 'error',
+    'quorate/import-direction': 'error',
 
     'typescript/no-floating-promises': 'error',
     'typescript/no-misused-promises': 'error',
@@ -85,7 +85,7 @@ export default defineConfig({
   },
   overrides: [
     {
-      files: ['src/{raft,store,replica,upkeep,members,ap,group,transport,otlp,changes,traces,offline,api}/**'],
+      files: ['src/{raft,otlp,store,replication,query,service,api}/**', 'src/cli/offline/**'],
       rules: {
         'no-restricted-globals': ['error', ...impureGlobals],
         'no-restricted-properties': ['error', { object: 'Math', property: 'random' }],
@@ -95,6 +95,7 @@ export default defineConfig({
       files: ['ui/**'],
       plugins: ['typescript', 'unicorn', 'oxc', 'import', 'promise', 'react', 'jsx-a11y'],
       rules: {
+        'import/no-cycle': ['error', { ignoreTypes: false }],
         // JSX is compiled for Preact, which needs no name in scope.
         'react/react-in-jsx-scope': 'off',
         // These are for React's compiler. Preact has signals and refs that are written.
@@ -115,14 +116,17 @@ export default defineConfig({
     },
     // Matchers inside an expectation are typed any.
     { files: ['test/**'], rules: { 'typescript/no-unsafe-assignment': 'off', 'typescript/unbound-method': 'off' } },
-    { files: ['src/raft/**'], rules: { 'house/pure-core': 'error' } },
-    { files: ['src/{traces,search,changes,api}/**'], rules: { 'house/no-raw-log': 'error' } },
+    { files: ['src/raft/**'], rules: { 'quorate/pure-core': 'error' } },
+    {
+      files: ['src/{query,api}/**', 'src/service/*.ts', 'src/service/changes/**'],
+      rules: { 'quorate/no-raw-log': 'error' },
+    },
     {
       files: ['src/cli/**', 'cluster/**', 'packaging/**', 'bench/**', 'demo/**', 'test/**'],
       rules: { 'no-console': 'off' },
     },
     {
-      files: ['*.config.ts', 'ui/vite.config.ts', 'test/tooling/house-rules.ts', 'test/tooling/*-reporter.ts'],
+      files: ['*.config.ts', 'ui/vite.config.ts', 'test/tooling/lint-rules.ts', 'test/tooling/*-reporter.ts'],
       rules: { 'import/no-default-export': 'off' },
     },
   ],

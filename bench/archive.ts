@@ -11,7 +11,7 @@ import { spansKey } from '../src/archive/file-name.ts';
 import { placeAt } from '../src/archive/process/open-place.ts';
 import { readTrace } from '../src/archive/process/read-trace.ts';
 import { archiveProcess } from '../src/archive/process/writing-process.ts';
-import { limits } from '../src/limits.ts';
+import { limits } from '../src/common/limits.ts';
 import { walkExport } from '../src/otlp/walk.ts';
 import { realCodec } from '../src/platform/real/codec.ts';
 import { asIndex, asTerm, type Entry, zeroHash } from '../src/raft/types.ts';

@@ -4,7 +4,7 @@
  */
 import { performance } from 'node:perf_hooks';
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { DeletableTraces, Deletion } from '../src/http-answers.ts';
+import type { DeletableTraces, Deletion } from '../src/common/http-answers.ts';
 import { run } from '../test/cli/run-quorate.ts';
 import { smallExport } from '../test/support/otlp-workload.ts';
 import { bytesField, fixed64Field, messageField } from '../test/support/protobuf-writer.ts';

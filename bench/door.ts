@@ -3,9 +3,9 @@
  * that the node sees for the first time. The door is alone here, because over a connection the difference is lost in the rest.
  */
 import { rmSync } from 'node:fs';
-import { openAuth } from '../src/api/door/auth-watch.ts';
+import { openAuth } from '../src/api/auth/auth-watch.ts';
 import { Meters } from '../src/api/meters.ts';
-import { silentLogger as logger } from '../src/logger.ts';
+import { silentLogger as logger } from '../src/common/logger.ts';
 import { realClock as clock } from '../src/platform/real/clock.ts';
 import { IdentityProvider } from '../test/support/identity-provider.ts';
 import { testToken } from '../test/support/secrets.ts';

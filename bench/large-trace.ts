@@ -1,7 +1,7 @@
 /** Stores one trace of 100,000 realistic spans, and then reads it repeatedly while other load goes on (rule D4). */
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { walkExport } from '../src/otlp/walk.ts';
-import { limits } from '../src/limits.ts';
+import { limits } from '../src/common/limits.ts';
 import { type HttpAnswer, HttpClient } from '../test/support/http.ts';
 import { OtlpWorkload } from '../test/support/otlp-workload.ts';
 

@@ -7,7 +7,7 @@ import { mkdirSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { parseArgs } from 'node:util';
-import { limits } from '../src/limits.ts';
+import { limits } from '../src/common/limits.ts';
 import { measureArchive } from './archive.ts';
 import { measureBadSearch } from './bad-search.ts';
 import { measureBesideArchive } from './beside-archive.ts';

@@ -7,9 +7,9 @@ import type { KeyValue } from '../src/platform/key-value.ts';
 import type { Platform } from '../src/platform/platform.ts';
 import { openRealPlatform } from '../src/platform/real/platform.ts';
 import { asIndex, type LogIndex } from '../src/raft/types.ts';
-import { compilePruner } from '../src/search/pruning.ts';
-import type { SpanCondition } from '../src/search/query.ts';
-import { search, type SearchedLog } from '../src/search/search.ts';
+import { compilePruner } from '../src/query/filter/pruning.ts';
+import type { SpanCondition } from '../src/query/language/query.ts';
+import { search, type SearchedLog } from '../src/query/search/search.ts';
 import type { TimeRange } from '../src/store/blocks/block-summary.ts';
 import {
   decodeFlushRecord,

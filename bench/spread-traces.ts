@@ -4,7 +4,7 @@
  * lookup has left in a cache.
  */
 import { walkExport } from '../src/otlp/walk.ts';
-import { limits } from '../src/limits.ts';
+import { limits } from '../src/common/limits.ts';
 import { HttpClient } from '../test/support/http.ts';
 import { OtlpWorkload } from '../test/support/otlp-workload.ts';
 import { SeededRandom } from '../test/support/seeded-random.ts';

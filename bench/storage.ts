@@ -4,7 +4,7 @@
  */
 import { setTimeout as delay } from 'node:timers/promises';
 import type { LocalNode } from '../cluster/local-node.ts';
-import { limits } from '../src/limits.ts';
+import { limits } from '../src/common/limits.ts';
 import { HttpClient } from '../test/support/http.ts';
 import { dropPageCache, memoryMiB, storedBytes, writtenBytes } from './measure.ts';
 import type { QuorateContender } from './quorate-contender.ts';

@@ -5,19 +5,19 @@
  *   node --expose-gc bench/watcher.ts
  */
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import { findingChanges } from '../src/changes/call-changes.ts';
-import { Watched } from '../src/changes/watcher.ts';
-import { limits } from '../src/limits.ts';
+import { findingChanges } from '../src/service/changes/call-changes.ts';
+import { Watched } from '../src/service/changes/watcher.ts';
+import { limits } from '../src/common/limits.ts';
 import { exportFromJson } from '../src/otlp/json-decode.ts';
 import { walkExport } from '../src/otlp/walk.ts';
 import { finish } from '../src/platform/executor.ts';
 import { realCodec } from '../src/platform/real/codec.ts';
 import { asIndex, asTerm, type Entry, zeroHash } from '../src/raft/types.ts';
-import { minuteMs } from '../src/search/time-steps.ts';
+import { minuteMs } from '../src/query/scan/time-steps.ts';
 import { BlockBuilder } from '../src/store/blocks/block-builder.ts';
 import { payloadHashOf, sealEntry } from '../src/store/log/entry.ts';
-import { BankRound, roundMinutes, roundStartMs } from '../test/changes/bank-round.ts';
-import { exportOf } from '../test/changes/span-export.ts';
+import { BankRound, roundMinutes, roundStartMs } from '../test/service/changes/bank-round.ts';
+import { exportOf } from '../test/service/changes/span-export.ts';
 
 const blockMs = 5_000;
 

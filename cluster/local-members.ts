@@ -5,7 +5,7 @@
  */
 import { existsSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
-import { storedState } from '../src/offline/stored-state.ts';
+import { storedState } from '../src/cli/offline/stored-state.ts';
 import { openRealPlatform } from '../src/platform/real/platform.ts';
 import { halvesOf, replicasOf } from '../src/raft/configuration.ts';
 import { majority } from '../src/raft/quorum.ts';

@@ -12,7 +12,7 @@ export interface Library {
   readonly purl?: string;
 }
 
-/** These are compiled into the web UI and the WebAssembly, which the bundler only copies. The house rules allow the UI no others. */
+/** These are compiled into the web UI and the WebAssembly, which the bundler only copies. The import rules allow the UI no others. */
 const compiledIn = ['preact', '@preact/signals', '@preact/signals-core', 'assemblyscript'];
 
 /** Packages that name their licence but have no file of it: who wrote them. */

@@ -1,6 +1,6 @@
 /** Requests to the node that served this page. They use only the public API (docs/http.md). */
 
-import { type SentEvent, sentEvents } from '../src/sent-events.ts';
+import { type SentEvent, sentEvents } from '../src/common/sent-events.ts';
 import { proxyPath } from './proxy-path.ts';
 
 /** An answer that is an error, in the node's words; or no answer at all. */

@@ -1,7 +1,7 @@
 /** Turns failures into answers, so that every route answers the same error code with the same words. */
 import type { FastifyReply, FastifyRequest } from 'fastify';
-import { badRequest, errorCodes, errorOf, QuorateError, statusesForExport } from '../errors.ts';
-import type { Logger } from '../logger.ts';
+import { badRequest, errorCodes, errorOf, QuorateError, statusesForExport } from '../common/errors.ts';
+import type { Logger } from '../common/logger.ts';
 import type { RpcStatus } from '../otlp/responses.ts';
 import type { SpanIds } from './request-span.ts';
 

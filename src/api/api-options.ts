@@ -1,23 +1,23 @@
 import type { Archive } from '../archive/archive.ts';
-import type { Deletions } from '../deletion/deletions.ts';
-import type { ClusterAdmin } from '../group/cluster-admin.ts';
-import type { ClientLimits } from '../limits.ts';
-import type { Logger } from '../logger.ts';
+import type { Deletions } from '../service/deletion/deletions.ts';
+import type { ClusterAdmin } from '../replication/cluster-admin.ts';
+import type { ClientLimits } from '../common/limits.ts';
+import type { Logger } from '../common/logger.ts';
 import type { RedactionRules } from '../otlp/redaction-rules.ts';
 import type { Clock } from '../platform/clock.ts';
 import type { Executor } from '../platform/executor.ts';
-import type { QueryService, TraceService } from '../traces/trace-store.ts';
-import type { Audit } from './door/audit.ts';
-import type { ClientWarnings } from './door/client-warnings.ts';
-import type { Door } from './door/door.ts';
-import type { ClientTls } from './door/tls.ts';
+import type { QueryService, TraceService } from '../service/trace-store.ts';
+import type { Audit } from './auth/audit.ts';
+import type { ClientWarnings } from './http/client-warnings.ts';
+import type { Door } from './auth/door.ts';
+import type { ClientTls } from './http/tls.ts';
 import type { Intake } from './otlp/intake.ts';
 import type { JsonWork } from './json/json-work.ts';
 import type { LoopDelay } from './admin/loop-delay.ts';
 import type { Meters } from './meters.ts';
 import type { PriceList } from './prices.ts';
 import type { SelfTraces } from './self-traces.ts';
-import type { SignInPlugin } from './sign-in/sign-in-plugin.ts';
+import type { SignInPlugin } from './auth/sign-in/sign-in-plugin.ts';
 
 /** What the servers need, of a node and of a gateway alike. */
 export interface ServerOptions {

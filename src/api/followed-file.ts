@@ -4,7 +4,7 @@
  */
 import { readFile } from 'node:fs/promises';
 import { describeFileFault, invalidFileError } from '../config/settings.ts';
-import type { Logger } from '../logger.ts';
+import type { Logger } from '../common/logger.ts';
 import type { Clock } from '../platform/clock.ts';
 import { textOf } from '../platform/file-text.ts';
 import type { Meters } from './meters.ts';

@@ -1,5 +1,5 @@
 /** A span for each change of the leader, with `--self-traces`. The node that leads from then on makes it. */
-import type { ClusterAdmin } from '../group/cluster-admin.ts';
+import type { ClusterAdmin } from '../replication/cluster-admin.ts';
 import type { Clock } from '../platform/clock.ts';
 import type { NodeId } from '../raft/types.ts';
 import type { SelfTraces } from './self-traces.ts';

@@ -1,6 +1,6 @@
 /** Counts requests and answers in one place, so that HTTP and gRPC count alike. */
 import { Counter, Gauge, type OpenMetricsContentType, Registry } from 'prom-client';
-import type { ErrorCode, QuorateError } from '../errors.ts';
+import type { ErrorCode, QuorateError } from '../common/errors.ts';
 import type { OtlpEncoding } from '../otlp/responses.ts';
 import { spanFaults, type SpanFault } from '../otlp/span-fault.ts';
 import type { DurationCounts } from '../platform/duration-counts.ts';

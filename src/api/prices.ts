@@ -4,7 +4,7 @@
  */
 import { isDeepStrictEqual } from 'node:util';
 import { readParts } from '../config/json-file.ts';
-import type { PricesAnswer } from '../http-answers.ts';
+import type { PricesAnswer } from '../common/http-answers.ts';
 import type { BilledCall } from '../otlp/agents/model-calls.ts';
 import { FollowedFile, type FollowedFileOptions } from './followed-file.ts';
 import { computeCost, getStandardPrice, type ModelRates, parseRates } from './model-rates.ts';

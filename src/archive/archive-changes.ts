@@ -1,9 +1,9 @@
 /** What operators change about the archive: to give up what cannot be archived, to hold a trace, to release it, and to take over the archive. The leader does it. */
-import type { RaftNode } from '../group/raft-node.ts';
+import type { RaftNode } from '../replication/raft-node.ts';
 import { formatLevelOfTakeOver } from '../raft/format-level.ts';
 import { asIndex } from '../raft/types.ts';
 import { archiveOf } from '../store/log/log-facts.ts';
-import type { ArchiveChange, ArchiveChangeResult } from '../transport/transport.ts';
+import type { ArchiveChange, ArchiveChangeResult } from '../replication/transport/transport.ts';
 import type { Archivist, ArchiveStep } from './archivist.ts';
 import { heldIn, heldSentence, holdsAfter, isNotHeld, refused } from './held-traces.ts';
 

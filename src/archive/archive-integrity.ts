@@ -4,14 +4,14 @@
  * A fault is known from the moment any operation meets it until the file passes verification or leaves the archive.
  * Faulty files are rechecked with backoff, so the alert ends without a restart after a file has been restored.
  */
-import { QuorateError } from '../errors.ts';
-import type { RaftNode } from '../group/raft-node.ts';
+import { QuorateError } from '../common/errors.ts';
+import type { RaftNode } from '../replication/raft-node.ts';
 import type { ArchivedFile } from '../store/log/archive-record.ts';
 import type { ArchiveReader, StoredContents } from './archive-reader.ts';
 import type { IntegrityStatus } from './archive-status.ts';
 import type { ArchiveWorker } from './archive-worker.ts';
 import { FileAcceptance } from './file-acceptance.ts';
-import { type ArchiveEvent, type FileFault, maskHeldTrace } from '../archive-faults.ts';
+import { type ArchiveEvent, type FileFault, maskHeldTrace } from '../common/archive-faults.ts';
 import { filterKey, spansKey } from './file-name.ts';
 
 export interface IntegrityOptions {

@@ -2,9 +2,9 @@
  * The seam between a node and what reads the files of its archive: a table on the disk of the node, and a process of its own for all
  * that needs the files. A search never shares a process with the writer.
  */
-import { QuorateError } from '../errors.ts';
+import { QuorateError } from '../common/errors.ts';
 import type { ArchivedFile } from '../store/log/archive-record.ts';
-import { type ArchiveListener, type FileFault, skippedFilesOf } from '../archive-faults.ts';
+import { type ArchiveListener, type FileFault, skippedFilesOf } from '../common/archive-faults.ts';
 import { spansKey } from './file-name.ts';
 
 /** A file that may have spans of a trace, and its row groups that may. */

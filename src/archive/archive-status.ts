@@ -1,10 +1,10 @@
 /** What operators see of the archive: `archive` in `GET /api/v1/cluster`. */
-import { longDuration } from '../duration-text.ts';
-import { limits } from '../limits.ts';
+import { longDuration } from '../common/duration-text.ts';
+import { limits } from '../common/limits.ts';
 import type { LogIndex } from '../raft/types.ts';
 import type { ArchiveSettings } from '../store/log/archive-record.ts';
 import type { WindowSeen } from '../store/index/trace-index.ts';
-import type { FileFault } from '../archive-faults.ts';
+import type { FileFault } from '../common/archive-faults.ts';
 
 /** What only the leader knows. */
 export interface ArchiveWork {

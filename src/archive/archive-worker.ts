@@ -4,7 +4,7 @@
  */
 import type { Entry, LogIndex } from '../raft/types.ts';
 import type { ArchivedFile, KeepRule } from '../store/log/archive-record.ts';
-import type { ArchiveListener } from '../archive-faults.ts';
+import type { ArchiveListener } from '../common/archive-faults.ts';
 import type { RangeInName } from './file-name.ts';
 import type { SweepTask } from './sweep.ts';
 

@@ -1,14 +1,14 @@
 /** The archive of the cluster, as each node knows it from its log. A node with --archive also sees to it (archivist.ts). */
-import { errorOf, QuorateError } from '../errors.ts';
-import type { LogGroup } from '../group/log-group.ts';
-import type { RaftNode } from '../group/raft-node.ts';
-import { limits } from '../limits.ts';
+import { errorOf, QuorateError } from '../common/errors.ts';
+import type { LogGroup } from '../replication/log-group.ts';
+import type { RaftNode } from '../replication/raft-node.ts';
+import { limits } from '../common/limits.ts';
 import { Pause, within } from '../platform/pause.ts';
 import { type ArchiveFact, emptyLog, type LogIndex } from '../raft/types.ts';
 import type { ArchivedFile, ArchiveSettings, Hold } from '../store/log/archive-record.ts';
 import type { JournalEntry } from '../store/log/journal.ts';
 import { archiveOf } from '../store/log/log-facts.ts';
-import type { ArchiveChange, ArchiveChangeResult } from '../transport/transport.ts';
+import type { ArchiveChange, ArchiveChangeResult } from '../replication/transport/transport.ts';
 import { beginChange, isLate, noAnswer, noLeader } from './archive-changes.ts';
 import { ArchiveIntegrity } from './archive-integrity.ts';
 import { abandonedWork, alarmOf, type ArchiveStatus, type ArchiveWork, fullInMs, noWork } from './archive-status.ts';

@@ -15,10 +15,10 @@
  *
  * Writes and reads never wait for the place of the archive: while it is away, the log grows.
  */
-import { errorOf } from '../errors.ts';
-import type { LogGroup } from '../group/log-group.ts';
-import type { RaftNode } from '../group/raft-node.ts';
-import { limits } from '../limits.ts';
+import { errorOf } from '../common/errors.ts';
+import type { LogGroup } from '../replication/log-group.ts';
+import type { RaftNode } from '../replication/raft-node.ts';
+import { limits } from '../common/limits.ts';
 import { Pause } from '../platform/pause.ts';
 import {
   type ArchiveFact,

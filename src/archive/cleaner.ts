@@ -7,17 +7,17 @@
  * - What the log does not name is deleted before that, an hour later and every day, because an upload may end late (sweep.ts).
  * - A file with a fault is never rewritten unless an operator accepts it. It keeps the deletion unfinished, but all other files are cleaned.
  */
-import { errorOf } from '../errors.ts';
-import type { LogGroup } from '../group/log-group.ts';
-import type { RaftNode } from '../group/raft-node.ts';
-import { limits } from '../limits.ts';
+import { errorOf } from '../common/errors.ts';
+import type { LogGroup } from '../replication/log-group.ts';
+import type { RaftNode } from '../replication/raft-node.ts';
+import { limits } from '../common/limits.ts';
 import { type ArchiveFact, emptyLog, type LogIndex } from '../raft/types.ts';
 import type { ArchivedFile } from '../store/log/archive-record.ts';
 import { type ErasePart, idsDeleted } from '../store/log/erase-record.ts';
 import { type ArchiveReader, UnknownFilesError } from './archive-reader.ts';
 import type { ArchiveWorker } from './archive-worker.ts';
 import type { FileAcceptance } from './file-acceptance.ts';
-import { ArchiveFileError, type FileFault, skippedFilesOf } from '../archive-faults.ts';
+import { ArchiveFileError, type FileFault, skippedFilesOf } from '../common/archive-faults.ts';
 import { cleanToOf, keptFiles, type UncleanFile, uncleanFiles } from './kept-files.ts';
 import { findAdoptedFiles } from './ownership.ts';
 

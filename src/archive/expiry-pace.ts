@@ -6,7 +6,7 @@
  *   time begins at the newest archived span, or where the first file expires if that is earlier
  *   time grows by at most `expiryPaceMax` a second
  */
-import { limits } from '../limits.ts';
+import { limits } from '../common/limits.ts';
 import type { ArchivedFile } from '../store/log/archive-record.ts';
 import { expiresAtMs } from './kept-files.ts';
 

@@ -4,8 +4,8 @@
  * The leader's cleaner rewrites the accepted contents under a new name with a new filter, and records that in a `clean`
  * entry, exactly as for a deletion (rule J4). This class hands one request at a time to the cleaner and waits for the entry.
  */
-import { QuorateError } from '../errors.ts';
-import type { RaftNode } from '../group/raft-node.ts';
+import { QuorateError } from '../common/errors.ts';
+import type { RaftNode } from '../replication/raft-node.ts';
 import { waitUntil } from '../platform/pause.ts';
 import { formatLevelOfDeletion } from '../raft/format-level.ts';
 import type { ArchivedFile } from '../store/log/archive-record.ts';

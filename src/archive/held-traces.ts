@@ -1,12 +1,12 @@
 /** Legal holds: what `quorate trace hold` and `release` change, and what a held trace would lose. */
 import type { LogIndex } from '../raft/types.ts';
-import { limits } from '../limits.ts';
+import { limits } from '../common/limits.ts';
 import { fingerprintOf } from '../store/blocks/fingerprint.ts';
 import type { TraceIndexer } from '../store/index/trace-indexer.ts';
 import type { Hold } from '../store/log/archive-record.ts';
 import { nextHolds } from '../store/log/hold-list.ts';
 import type { Journal } from '../store/log/journal.ts';
-import type { ArchiveChange, ArchiveChangeResult } from '../transport/transport.ts';
+import type { ArchiveChange, ArchiveChangeResult } from '../replication/transport/transport.ts';
 
 type HoldChange = Extract<ArchiveChange, { readonly what: 'hold' | 'release' }>;
 type Refused = Extract<ArchiveChangeResult, { readonly outcome: 'refused' }>;

@@ -1,7 +1,7 @@
 /** Proofs of archived traces, and the checkpoints that an auditor keeps for them (docs/proofs.md). */
 import { fullSha256 } from '../platform/digest.ts';
-import { QuorateError } from '../errors.ts';
-import type { RaftNode } from '../group/raft-node.ts';
+import { QuorateError } from '../common/errors.ts';
+import type { RaftNode } from '../replication/raft-node.ts';
 import { asIndex } from '../raft/types.ts';
 import { epochOf } from '../store/epoch.ts';
 import type { ArchivedFile } from '../store/log/archive-record.ts';

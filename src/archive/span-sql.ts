@@ -4,9 +4,9 @@
  *
  * `may` holds for every span that meets the condition, and `must` for none that does not. `not` needs both.
  */
-import type { SingleCondition, SpanCondition, TextTest, ValueTest } from '../search/query.ts';
-import type { TimeSpan } from '../search/trace-check.ts';
-import { integerIn, numberIn, standsForOther } from '../search/value-check.ts';
+import type { SingleCondition, SpanCondition, TextTest, ValueTest } from '../query/language/query.ts';
+import type { TimeSpan } from '../query/filter/trace-check.ts';
+import { integerIn, numberIn, standsForOther } from '../query/filter/value-check.ts';
 
 interface Bounds {
   readonly may: string;

@@ -2,10 +2,10 @@
  * Mirrors the holds, the deletions and the file records into the archive's location whenever they change. A cluster that is restored from
  * an older backup learns them there when it takes over the archive. A failure delays no other work.
  */
-import { errorOf } from '../errors.ts';
-import type { LogGroup } from '../group/log-group.ts';
-import type { RaftNode } from '../group/raft-node.ts';
-import { limits } from '../limits.ts';
+import { errorOf } from '../common/errors.ts';
+import type { LogGroup } from '../replication/log-group.ts';
+import type { RaftNode } from '../replication/raft-node.ts';
+import { limits } from '../common/limits.ts';
 import { formatLevelOfTakeOver } from '../raft/format-level.ts';
 import { epochOf } from '../store/epoch.ts';
 import { encodeDeletions } from '../store/log/deletion-list.ts';

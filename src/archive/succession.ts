@@ -1,10 +1,10 @@
 /** The requests through which an archive passes to a restored or recovered cluster: a copy of the journal for backups, and the take-over. */
-import { errorOf, QuorateError } from '../errors.ts';
-import type { RaftNode } from '../group/raft-node.ts';
+import { errorOf, QuorateError } from '../common/errors.ts';
+import type { RaftNode } from '../replication/raft-node.ts';
 import { epochOf } from '../store/epoch.ts';
 import { encodeJournal } from '../store/log/journal-chain.ts';
 import { archiveOf } from '../store/log/log-facts.ts';
-import type { ArchiveChange } from '../transport/transport.ts';
+import type { ArchiveChange } from '../replication/transport/transport.ts';
 import type { LocationControl } from './location-control.ts';
 import { previewTakeOver, type TakeOverOptions, type TakeOverPreview } from './take-over-plan.ts';
 

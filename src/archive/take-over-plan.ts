@@ -1,6 +1,6 @@
 /** Surveys the archive's location, and reports what a take-over would do. Any node can do this, and it changes nothing. */
-import { QuorateError } from '../errors.ts';
-import type { RaftNode } from '../group/raft-node.ts';
+import { QuorateError } from '../common/errors.ts';
+import type { RaftNode } from '../replication/raft-node.ts';
 import { isSameLineage } from '../raft/cluster-epoch.ts';
 import { formatLevelOfTakeOver, formatReleases } from '../raft/format-level.ts';
 import { epochOf } from '../store/epoch.ts';

@@ -7,10 +7,10 @@
  *
  * Every step is derived from the journal and the location, so after a failure or a change of leader the take-over simply runs again.
  */
-import { errorOf } from '../errors.ts';
-import type { LogGroup } from '../group/log-group.ts';
-import type { RaftNode } from '../group/raft-node.ts';
-import { limits } from '../limits.ts';
+import { errorOf } from '../common/errors.ts';
+import type { LogGroup } from '../replication/log-group.ts';
+import type { RaftNode } from '../replication/raft-node.ts';
+import { limits } from '../common/limits.ts';
 import { waitUntil } from '../platform/pause.ts';
 import { type ArchiveFact, asIndex, emptyLog, type LogIndex } from '../raft/types.ts';
 import { epochOf } from '../store/epoch.ts';

@@ -5,7 +5,7 @@
  */
 import { asIndex, type Entry, type LogIndex } from '../raft/types.ts';
 import type { WindowSeen } from '../store/index/trace-index.ts';
-import { spansFollow } from '../upkeep/spans-follow.ts';
+import { spansFollow } from '../replication/maintenance/spans-follow.ts';
 import type { FileRange } from './next-files.ts';
 
 export interface AroundOptions {

@@ -3,13 +3,13 @@
  * writes the same bytes (rule J1), and the leader appends the records in order (rule J2). So a follower that is away, slow or wrong costs
  * only time: the leader believes what it finds in the place, and writes all else itself.
  */
-import type { RaftNode } from '../group/raft-node.ts';
-import { limits } from '../limits.ts';
+import type { RaftNode } from '../replication/raft-node.ts';
+import { limits } from '../common/limits.ts';
 import type { NodeId } from '../raft/types.ts';
 import { type ArchivedFile, archivedFile } from '../store/log/archive-record.ts';
 import { list } from '../store/shape.ts';
-import type { Hello, PeerMessage } from '../transport/transport.ts';
-import { version } from '../version.ts';
+import type { Hello, PeerMessage } from '../replication/transport/transport.ts';
+import { version } from '../common/version.ts';
 import type { ArchiveWorker } from './archive-worker.ts';
 import { rangeInName } from './file-name.ts';
 import type { FileRange } from './next-files.ts';

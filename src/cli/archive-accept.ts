@@ -1,5 +1,5 @@
 /** `quorate archive accept`: makes the cluster trust an archive file that differs from its record in the log. */
-import { describeFault } from '../archive-faults.ts';
+import { describeFault } from '../common/archive-faults.ts';
 import { acceptTimeoutMs } from '../archive/file-acceptance.ts';
 import type { FileInspection } from '../archive/archive-integrity.ts';
 import { filterKey, spansKey } from '../archive/file-name.ts';

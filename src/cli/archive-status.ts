@@ -1,5 +1,5 @@
 /** What commands say of the archive. */
-import { describeFault, uniqueFaults } from '../archive-faults.ts';
+import { describeFault, uniqueFaults } from '../common/archive-faults.ts';
 import type { ArchiveStatus } from '../archive/archive-status.ts';
 import { formatAge } from '../config/flag-values.ts';
 import { askCluster, askMember, type ClusterStatus } from './ask-cluster.ts';

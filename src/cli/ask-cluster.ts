@@ -1,8 +1,8 @@
 /** Asks a node about its cluster: the answer of `GET /api/v1/cluster`, as far as commands read it. */
 import type { ArchiveStatus } from '../archive/archive-status.ts';
-import type { HealthStatus } from '../group/cluster-admin.ts';
-import type { MemberStatus } from '../members/status.ts';
-import type { RetentionStatus } from '../upkeep/expiry.ts';
+import type { HealthStatus } from '../replication/cluster-admin.ts';
+import type { MemberStatus } from '../replication/membership/status.ts';
+import type { RetentionStatus } from '../replication/maintenance/expiry.ts';
 import { CommandError } from './command.ts';
 import { fetchJson } from './fetch-json.ts';
 

@@ -6,9 +6,9 @@
  */
 import { readFile, rename, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { errorOf } from '../errors.ts';
-import { type BackupFile, openFile } from '../offline/backup-file.ts';
-import { BackupCleaner } from '../offline/clean-backup.ts';
+import { errorOf } from '../common/errors.ts';
+import { type BackupFile, openFile } from './offline/backup-file.ts';
+import { BackupCleaner } from './offline/clean-backup.ts';
 import { realCodec } from '../platform/real/codec.ts';
 import { syncDirectory } from '../platform/real/slot-file.ts';
 import { diskErrorOf, ignoreAbsent } from '../platform/real/system-error.ts';

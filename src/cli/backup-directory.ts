@@ -5,7 +5,7 @@
 import { createReadStream, rmSync } from 'node:fs';
 import { type FileHandle, mkdir, open, readdir, rename, rm, stat } from 'node:fs/promises';
 import { join } from 'node:path';
-import { type BackupFile, type FileRange, inOrder, nameOfFile, rangeOfFile } from '../offline/backup-file.ts';
+import { type BackupFile, type FileRange, inOrder, nameOfFile, rangeOfFile } from './offline/backup-file.ts';
 import { syncDirectory } from '../platform/real/slot-file.ts';
 import { diskErrorOf } from '../platform/real/system-error.ts';
 import { CommandError } from './command.ts';

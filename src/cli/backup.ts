@@ -5,7 +5,7 @@
 import type { FileHandle } from 'node:fs/promises';
 import { resolve } from 'node:path';
 import { backupSettings } from '../config/command-flags.ts';
-import { checkFile, type FileRange } from '../offline/backup-file.ts';
+import { checkFile, type FileRange } from './offline/backup-file.ts';
 import { DamagedError } from '../store/damaged.ts';
 import { positionOf } from '../store/log/entry.ts';
 import { readPiece } from '../store/log/log-piece.ts';

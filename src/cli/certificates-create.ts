@@ -12,7 +12,7 @@ import { diskErrorOf } from '../platform/real/system-error.ts';
 import type { KeyPair } from './certificate-authority.ts';
 import { command, CommandError } from './command.ts';
 import { formatTable } from './table.ts';
-import { manualPage } from '../own-files.ts';
+import { manualPage } from '../common/own-files.ts';
 
 const dayMs = 86_400_000;
 const authorityDays = 3_650;

@@ -5,7 +5,7 @@ import { askCluster, type ClusterStatus } from './ask-cluster.ts';
 import { command, CommandError } from './command.ts';
 import { fetchJson, RefusalError } from './fetch-json.ts';
 import { uncopiedText } from './uncopied.ts';
-import { manualPage } from '../own-files.ts';
+import { manualPage } from '../common/own-files.ts';
 
 const meanings: Readonly<Record<Mode, string>> = {
   cp: 'an acknowledged export is on the disks of a majority of the nodes, and every lookup finds it',

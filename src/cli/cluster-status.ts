@@ -1,6 +1,6 @@
 /** `quorate cluster status`: the nodes, the leader, and how far each node is. */
 import { nodeAccess } from '../config/command-flags.ts';
-import type { MemberStatus } from '../members/status.ts';
+import type { MemberStatus } from '../replication/membership/status.ts';
 import { archiveText, differencesText, mergeArchiveStatus } from './archive-status.ts';
 import { askCluster, askMember, type ClusterStatus, WrongNodeError } from './ask-cluster.ts';
 import { command } from './command.ts';
@@ -10,7 +10,7 @@ import { renderHealth } from './node-health.ts';
 import { renderRetention } from './retention-status.ts';
 import { formatTable } from './table.ts';
 import { uncopiedText } from './uncopied.ts';
-import { manualPage } from '../own-files.ts';
+import { manualPage } from '../common/own-files.ts';
 
 const columnsExplained = `What the columns say of a node:
   APPLIED   the last log entry that can be looked up there

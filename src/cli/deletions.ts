@@ -1,6 +1,6 @@
 /** `quorate deletions`: what was deleted by whom, and which disks still have it. */
 import { deletionsSettings } from '../config/command-flags.ts';
-import type { CleanedFiles, CleanedNode, Deletion } from '../http-answers.ts';
+import type { CleanedFiles, CleanedNode, Deletion } from '../common/http-answers.ts';
 import { exportDeletions } from './backup-deletions.ts';
 import { command, CommandError } from './command.ts';
 import { fetchJson } from './fetch-json.ts';

@@ -4,7 +4,7 @@
  */
 import { setTimeout as delay } from 'node:timers/promises';
 import { exportSettings } from '../config/command-flags.ts';
-import { exportOwnLog } from '../offline/export-own-log.ts';
+import { exportOwnLog } from './offline/export-own-log.ts';
 import { withDirectoryCopy } from '../platform/real/directory-copy.ts';
 import { openRealPlatform } from '../platform/real/platform.ts';
 import { authorization } from './node-access.ts';

@@ -1,6 +1,6 @@
 /** Asks a node over HTTP. Every failure becomes an error of one sentence. */
-import { limits } from '../limits.ts';
-import { errorOf } from '../errors.ts';
+import { limits } from '../common/limits.ts';
+import { errorOf } from '../common/errors.ts';
 import { faultOf } from '../platform/certificates.ts';
 import { authorization } from './node-access.ts';
 import { CommandError, isForOperator } from './command.ts';

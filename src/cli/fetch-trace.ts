@@ -3,11 +3,11 @@
  * span that was sent twice and is on two pages appears once. The result is complete or an error, except for spans that
  * have expired, or that the archive did not give: `missing` says it.
  */
-import { type FileFault, parseSkippedHeader } from '../archive-faults.ts';
+import { type FileFault, parseSkippedHeader } from '../common/archive-faults.ts';
 import { mergeTrace } from '../otlp/trace-merge.ts';
 import { WireError } from '../otlp/wire.ts';
 import { CommandError } from './command.ts';
-import { limits } from '../limits.ts';
+import { limits } from '../common/limits.ts';
 import { fetchAnswer, notANode, patienceMs } from './fetch-json.ts';
 
 const protobuf = 'application/x-protobuf';

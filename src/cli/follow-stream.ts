@@ -1,6 +1,6 @@
 /** Reads a stream of server-sent events, from one node after the other: any of them goes on where the one before ended. */
-import { limits } from '../limits.ts';
-import { sentEvents } from '../sent-events.ts';
+import { limits } from '../common/limits.ts';
+import { sentEvents } from '../common/sent-events.ts';
 import { askCluster } from './ask-cluster.ts';
 import { CommandError } from './command.ts';
 import { openAnswer, RefusalError } from './fetch-json.ts';

@@ -1,5 +1,5 @@
 /** What `quorate recover` and `quorate restore` print about the state that the new cluster inherits. */
-import { type InheritedArchive, listInheritedFiles } from '../offline/inherited-archive.ts';
+import { type InheritedArchive, listInheritedFiles } from './offline/inherited-archive.ts';
 
 export const formatCount = (count: number, noun: string): string =>
   `${count.toLocaleString('en-GB')} ${noun}${count === 1 ? '' : 's'}`;

@@ -37,7 +37,7 @@ import { traceProve } from './trace-prove.ts';
 import { traceSearch } from './trace-search.ts';
 import { traceTail } from './trace-tail.ts';
 import { verify } from './verify.ts';
-import { version } from '../version.ts';
+import { version } from '../common/version.ts';
 
 /** Methods of yargs that its types lack. */
 declare module 'yargs' {

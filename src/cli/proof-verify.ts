@@ -4,7 +4,7 @@ import { type CheckpointAt, checkpointsIn } from '../archive/proofs/checkpoint.t
 import { countDistinctSpans, decodeProofs, verifyProofs } from '../archive/proofs/proof-set.ts';
 import type { ProvenPart } from '../archive/proofs/trace-proof.ts';
 import { proofSettings } from '../config/command-flags.ts';
-import { errorOf } from '../errors.ts';
+import { errorOf } from '../common/errors.ts';
 import { textOf } from '../platform/file-text.ts';
 import { resourceSpansWith } from '../otlp/regroup-spans.ts';
 import { mergeTrace } from '../otlp/trace-merge.ts';

@@ -10,14 +10,14 @@ import { withDirectoryCopy } from '../platform/real/directory-copy.ts';
 import { RealPipeNetwork } from '../platform/real/pipe.ts';
 import { openRealPlatform } from '../platform/real/platform.ts';
 import { asNodeId, type LogPosition, nodeIdOf } from '../raft/types.ts';
-import { type CarryOver, planCarryOver } from '../offline/compliance-state.ts';
-import { recoverDirectory } from '../offline/recover-directory.ts';
-import { planRecovery, type RecoveryPlan } from '../offline/recovery-plan.ts';
-import { readRecoverySource, type RecoverySource } from '../offline/recovery-source.ts';
+import { type CarryOver, planCarryOver } from './offline/compliance-state.ts';
+import { recoverDirectory } from './offline/recover-directory.ts';
+import { planRecovery, type RecoveryPlan } from './offline/recovery-plan.ts';
+import { readRecoverySource, type RecoverySource } from './offline/recovery-source.ts';
 import { command, CommandError } from './command.ts';
 import { describeKeptState, takeOverSteps } from './inherited-state.ts';
 import { formatTable } from './table.ts';
-import { manualPage } from '../own-files.ts';
+import { manualPage } from '../common/own-files.ts';
 
 /** A voter that does not answer within this time counts as stopped. docs/recover.md asks the operator to make sure. */
 const answerMs = 3_000;

@@ -1,7 +1,7 @@
 /** `quorate reindex`: rebuilds the index of a stopped node from its log. After Ctrl-C the finished part is kept. */
 import { reindexSettings } from '../config/command-flags.ts';
 import { openRealPlatform } from '../platform/real/platform.ts';
-import { reindexDirectory } from '../offline/reindex-directory.ts';
+import { reindexDirectory } from './offline/reindex-directory.ts';
 import { command } from './command.ts';
 import { assertDataDirectory } from '../platform/real/directory-copy.ts';
 import { ProgressBar } from './progress-bar.ts';

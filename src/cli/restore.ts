@@ -1,6 +1,6 @@
 /** `quorate restore`: makes the data directory of the first node of a new cluster from a backup. */
 import { restoreSettings } from '../config/command-flags.ts';
-import { restoreBackup } from '../offline/restore-backup.ts';
+import { restoreBackup } from './offline/restore-backup.ts';
 import { withNewDirectory } from '../platform/real/new-directory.ts';
 import { openRealPlatform } from '../platform/real/platform.ts';
 import { asNodeId } from '../raft/types.ts';

@@ -1,6 +1,6 @@
 /** The lines of `quorate cluster status` about retention and clock alarms, as the nodes report them. */
 import { formatAge, formatBytes } from '../config/flag-values.ts';
-import type { RetentionStatus } from '../upkeep/expiry.ts';
+import type { RetentionStatus } from '../replication/maintenance/expiry.ts';
 import type { ClusterStatus } from './ask-cluster.ts';
 
 /**

@@ -2,8 +2,8 @@
  * The table of `quorate trace search`. Each row is printed when its trace is found, so the widths of the columns depend
  * on the terminal alone.
  */
-import type { FoundTrace } from '../http-answers.ts';
-import { formatDuration } from '../duration-text.ts';
+import type { FoundTrace } from '../common/http-answers.ts';
+import { formatDuration } from '../common/duration-text.ts';
 import { dayOf, localTime, shortTime } from './local-time.ts';
 import { sparkline, squeeze, sumOf } from './sparkline.ts';
 import { clean, columnsOf, fit, painter } from './terminal-text.ts';

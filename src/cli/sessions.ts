@@ -5,7 +5,7 @@
 import { mkdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs';
 import { homedir } from 'node:os';
 import { join } from 'node:path';
-import { errorOf } from '../errors.ts';
+import { errorOf } from '../common/errors.ts';
 import { CommandError } from './command.ts';
 
 export interface Session {

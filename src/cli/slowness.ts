@@ -1,10 +1,10 @@
 /** How slow the request of a trace was for its kind: a sentence for people, so it may be missing. */
-import { shorterThan } from '../duration-quantile.ts';
-import { slowerText, usualCallsMin } from '../duration-text.ts';
-import type { UsualCalls } from '../http-answers.ts';
+import { shorterThan } from '../common/duration-quantile.ts';
+import { slowerText, usualCallsMin } from '../common/duration-text.ts';
+import type { UsualCalls } from '../common/http-answers.ts';
 import { type ReadSpan, readingSpans } from '../otlp/read-trace.ts';
-import { formatQuery } from '../search/format-query.ts';
-import { spanKinds } from '../search/query-words.ts';
+import { formatQuery } from '../query/language/format-query.ts';
+import { spanKinds } from '../query/language/query-words.ts';
 import { fetchJson } from './fetch-json.ts';
 import { clean } from './terminal-text.ts';
 import { queryString } from './trace-pages.ts';

@@ -2,7 +2,7 @@
 import { existsSync, readFileSync } from 'node:fs';
 import type { CommandModule } from 'yargs';
 import { flagGroups, readNodeConfig, startSettings } from '../config/node-flags.ts';
-import { limits } from '../limits.ts';
+import { limits } from '../common/limits.ts';
 import type { RunningNode } from '../node.ts';
 import { textOf } from '../platform/file-text.ts';
 import { makeRoomWhileIngesting } from '../platform/real/heap-growth.ts';

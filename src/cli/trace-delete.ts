@@ -5,10 +5,10 @@
 import { readGaps, summarizeGaps } from '../api/deletion/gaps.ts';
 import { deleteSettings, type Given } from '../config/command-flags.ts';
 import { ConfigError } from '../config/settings.ts';
-import type { DeletablePart, DeletableTraces, DeletionGap, DeletionResult } from '../http-answers.ts';
-import { limits } from '../limits.ts';
+import type { DeletablePart, DeletableTraces, DeletionGap, DeletionResult } from '../common/http-answers.ts';
+import { limits } from '../common/limits.ts';
 import { notATraceId, traceIdIn } from '../otlp/trace-id.ts';
-import { TraceIdList } from '../traces/trace-id-list.ts';
+import { TraceIdList } from '../service/trace-id-list.ts';
 import { ask } from './ask-user.ts';
 import { command, CommandError } from './command.ts';
 import { counted, tracesText } from './deletions.ts';

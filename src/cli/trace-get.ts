@@ -1,5 +1,5 @@
 /** `quorate trace get`: one trace as a tree to read, or as OTLP JSON. */
-import { describeFaults } from '../archive-faults.ts';
+import { describeFaults } from '../common/archive-faults.ts';
 import { clientSettings } from '../config/command-flags.ts';
 import { encodingJson } from '../otlp/json-encode.ts';
 import { notATraceId, traceIdIn } from '../otlp/trace-id.ts';

@@ -1,9 +1,9 @@
 /** `quorate trace search --by KEY`: the matching spans by the values of a field or an attribute. */
 import type { Given, searchSettings } from '../config/command-flags.ts';
-import { countedText } from '../counted-text.ts';
-import { formatDuration } from '../duration-text.ts';
-import { callsOf, errorsOf, groupOrders } from '../group-orders.ts';
-import type { CountedGroup, GroupsAnswer } from '../http-answers.ts';
+import { countedText } from '../common/counted-text.ts';
+import { formatDuration } from '../common/duration-text.ts';
+import { callsOf, errorsOf, groupOrders } from '../common/group-orders.ts';
+import type { CountedGroup, GroupsAnswer } from '../common/http-answers.ts';
 import { fetchJson } from './fetch-json.ts';
 import { shortTime } from './local-time.ts';
 import { printAll } from './print.ts';

@@ -2,10 +2,10 @@
  * The traces that match a query, newest first, from as many requests as it takes: a node ends an answer at its time
  * limit, and says where to go on.
  */
-import { type FileFault, uniqueFaults } from '../archive-faults.ts';
+import { type FileFault, uniqueFaults } from '../common/archive-faults.ts';
 import { CommandError } from './command.ts';
-import type { ArchiveReach, FoundTrace } from '../http-answers.ts';
-import { limits } from '../limits.ts';
+import type { ArchiveReach, FoundTrace } from '../common/http-answers.ts';
+import { limits } from '../common/limits.ts';
 import { brokenOff, fetchJson, fetchLines, patienceMs } from './fetch-json.ts';
 
 /** The last line. */

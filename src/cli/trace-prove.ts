@@ -1,5 +1,5 @@
 /** `quorate trace prove`: a file by which an auditor can check an archived trace without a node. */
-import { describeFaults, type FileFault } from '../archive-faults.ts';
+import { describeFaults, type FileFault } from '../common/archive-faults.ts';
 import { nodeAccess } from '../config/command-flags.ts';
 import { notATraceId, traceIdIn } from '../otlp/trace-id.ts';
 import { command, CommandError } from './command.ts';

@@ -1,6 +1,6 @@
 /** `quorate trace search`: the traces that match a query, as a table that fills while they are found. */
-import { describeFaults } from '../archive-faults.ts';
-import type { FoundTrace } from '../http-answers.ts';
+import { describeFaults } from '../common/archive-faults.ts';
+import type { FoundTrace } from '../common/http-answers.ts';
 import { type Given, searchSettings } from '../config/command-flags.ts';
 import { ConfigError } from '../config/settings.ts';
 import { ask } from './ask-user.ts';

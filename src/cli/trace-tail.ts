@@ -6,7 +6,7 @@ import { printAll } from './print.ts';
 import { tellMistake, widthWithoutTerminal } from './query-mistake.ts';
 import { SearchTable } from './search-table.ts';
 import { jsonLine, wantsColour } from './terminal-text.ts';
-import type { FoundTrace } from '../http-answers.ts';
+import type { FoundTrace } from '../common/http-answers.ts';
 import { count } from './trace-tree.ts';
 
 const examples = `Examples:

@@ -1,5 +1,5 @@
 /** Spans that are on the disk of one node alone, in mode ap, as commands show them. */
-import type { Uncopied } from '../transport/transport.ts';
+import type { Uncopied } from '../replication/transport/transport.ts';
 
 /** For example `only on n2 so far: 0.8 MB, oldest 112 ms`; null if there is nothing to say. */
 export function uncopiedText(id: string, uncopied: Uncopied | null | undefined): string | null {

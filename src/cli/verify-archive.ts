@@ -1,5 +1,5 @@
 /** The part of `quorate verify --url` that has a node download every archive file and compare it with the log. */
-import type { FileFault } from '../archive-faults.ts';
+import type { FileFault } from '../common/archive-faults.ts';
 import type { VerificationPage } from '../archive/archive-integrity.ts';
 import { acceptTimeoutMs } from '../archive/file-acceptance.ts';
 import { askAllMembers } from './archive-status.ts';

@@ -1,6 +1,6 @@
 /** Compares the data of the nodes of a running cluster at one log index, by digests that each node computes. */
 import { setTimeout as delay } from 'node:timers/promises';
-import type { MemberStatus } from '../members/status.ts';
+import type { MemberStatus } from '../replication/membership/status.ts';
 import { askCluster, askMember, WrongNodeError } from './ask-cluster.ts';
 import { CommandError } from './command.ts';
 import { fetchJson } from './fetch-json.ts';

@@ -5,13 +5,13 @@
 import { fork } from 'node:child_process';
 import { verifySettings } from '../config/command-flags.ts';
 import { ConfigError } from '../config/settings.ts';
-import { verifyWorker } from '../own-files.ts';
+import { verifyWorker } from '../common/own-files.ts';
 import { DiskError } from '../platform/disk-error.ts';
 import { withDirectoryCopy } from '../platform/real/directory-copy.ts';
 import { checkLevelFiles, levelBytes } from '../platform/real/level-files.ts';
-import { ownStores } from '../ap/own-log.ts';
+import { ownStores } from '../replication/ap/own-log.ts';
 import type { Finding } from '../store/finding.ts';
-import type { VerifiedDirectory } from '../offline/verify-directory.ts';
+import type { VerifiedDirectory } from './offline/verify-directory.ts';
 import { command, CommandError } from './command.ts';
 import { ProgressBar } from './progress-bar.ts';
 import { formatTable } from './table.ts';

@@ -1,8 +1,8 @@
 /** The flags of all commands but `quorate start`, `gateway` and `dev`, and how a command reads them. */
 import { resolve } from 'node:path';
 import { roles as allRoles } from './client-roles.ts';
-import { groupOrderNames } from '../group-orders.ts';
-import { limits } from '../limits.ts';
+import { groupOrderNames } from '../common/group-orders.ts';
+import { limits } from '../common/limits.ts';
 import { isNodeId } from '../raft/types.ts';
 import {
   parseAge,

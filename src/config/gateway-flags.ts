@@ -1,5 +1,5 @@
 /** Every flag of `quorate gateway`. Those that a node has, too, mean the same. */
-import type { ClientLimits } from '../limits.ts';
+import type { ClientLimits } from '../common/limits.ts';
 import type { Address } from '../platform/pipe.ts';
 import { parseUrl, partsOf } from './flag-values.ts';
 import { accessSettings, type NodeAccess, readNodeAccess } from './node-access.ts';

@@ -1,5 +1,5 @@
 /** Reads the parts of a JSON file that an operator wrote. Errors name the place of a mistake and never quote a value. */
-import { nearestName } from '../nearest-name.ts';
+import { nearestName } from '../common/nearest-name.ts';
 import { type JsonText, readJson } from './json-text.ts';
 import { ConfigError } from './settings.ts';
 

@@ -3,7 +3,7 @@
  * docs/configuration.md are all made from this table.
  */
 import { resolve } from 'node:path';
-import { type ClientLimits, defaultFreeSpaceMin, type FreeSpaceMin, type RetentionLimits } from '../limits.ts';
+import { type ClientLimits, defaultFreeSpaceMin, type FreeSpaceMin, type RetentionLimits } from '../common/limits.ts';
 import { hostsOverlap, isLiteral, isLoopback, isWildcard, listeningFor } from '../platform/hosts.ts';
 import { type Address, formatAddress } from '../platform/pipe.ts';
 import { type Mode, modes } from '../raft/types.ts';
@@ -46,7 +46,7 @@ import {
   peerTlsOf,
   tlsSettings,
 } from './tls-flags.ts';
-import { manualPage } from '../own-files.ts';
+import { manualPage } from '../common/own-files.ts';
 
 /** The settings of `quorate start`, checked. */
 export interface NodeConfig extends AsGiven<typeof access>, AsGiven<typeof telemetry> {

@@ -4,7 +4,7 @@
  * of the file is refused, with the nearest known name. An unknown variable is only warned of, because it may belong to
  * another program. The tables are in node-flags.ts and command-flags.ts.
  */
-import { nearestName } from '../nearest-name.ts';
+import { nearestName } from '../common/nearest-name.ts';
 import { type JsonText, readJson } from './json-text.ts';
 import { meantByJson, meantByVariable, meantText } from './meant-text.ts';
 

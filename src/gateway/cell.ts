@@ -7,8 +7,8 @@
  */
 import { busyHeader } from '../api/answers.ts';
 import type { CellConfig, CellState } from '../config/cells-file.ts';
-import { QuorateError } from '../errors.ts';
-import { limits } from '../limits.ts';
+import { QuorateError } from '../common/errors.ts';
+import { limits } from '../common/limits.ts';
 import type { Random } from '../platform/random.ts';
 import { Member, type MemberAnswer, type MemberOptions, type MemberRequest, type SocketAnswer } from './member.ts';
 import { SecondTries } from './second-tries.ts';

@@ -6,9 +6,9 @@
  * A cell that fails, is full or is slow costs no export: another one gets it, too. If both store it, its spans are shown once.
  */
 import { busyHeader } from '../api/answers.ts';
-import { secondTryHeader } from '../api/door/door.ts';
+import { secondTryHeader } from '../api/auth/door.ts';
 import type { CellConfig } from '../config/cells-file.ts';
-import { limits } from '../limits.ts';
+import { limits } from '../common/limits.ts';
 import { Pause } from '../platform/pause.ts';
 import { Cell, type CellOptions, type CellRequest } from './cell.ts';
 import type { MemberAnswer } from './member.ts';

@@ -1,7 +1,7 @@
 /** Ends what a gateway asks for a client when that client leaves. */
 import type { FastifyReply } from 'fastify';
 import { whenCancelled } from '../api/long-answer.ts';
-import { QuorateError } from '../errors.ts';
+import { QuorateError } from '../common/errors.ts';
 
 /** It is aborted when the connection of the client has closed, with an error that is no fault of the gateway. */
 export function clientSignal({ raw }: FastifyReply): AbortSignal {

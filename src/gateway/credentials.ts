@@ -3,9 +3,9 @@
  * what it sends. They cannot see the certificate of a client. If the door of the gateway lets such a client in, the gateway
  * speaks for it, with its own token.
  */
-import { type Door, gatewayHeader, type Principal } from '../api/door/door.ts';
-import type { PeopleReader } from '../api/door/people.ts';
-import { badRequest, QuorateError } from '../errors.ts';
+import { type Door, gatewayHeader, type Principal } from '../api/auth/door.ts';
+import type { PeopleReader } from '../api/auth/people.ts';
+import { badRequest, QuorateError } from '../common/errors.ts';
 
 /** Keeps the token or session of each client, and refuses other gateways. */
 export function gatewayDoor(door: Door, people: PeopleReader | null = null): Door {

@@ -4,7 +4,7 @@
  */
 import type { FastifyInstance } from 'fastify';
 import type { ServerOptions } from '../api/api-options.ts';
-import { checkStillAllowed } from '../api/door/still-allowed.ts';
+import { checkStillAllowed } from '../api/auth/still-allowed.ts';
 
 const everyMs = 1_000;
 

@@ -11,12 +11,12 @@
  * and gets its own answer. No span is shown twice because of that.
  */
 import type { Acknowledgement } from '../api/otlp/intake.ts';
-import { errorCodes, QuorateError } from '../errors.ts';
-import { limits } from '../limits.ts';
+import { errorCodes, QuorateError } from '../common/errors.ts';
+import { limits } from '../common/limits.ts';
 import { walkExport } from '../otlp/walk.ts';
 import { WireError } from '../otlp/wire.ts';
 import type { Clock } from '../platform/clock.ts';
-import { ReturningSenders } from '../returning-senders.ts';
+import { ReturningSenders } from '../platform/returning-senders.ts';
 
 export interface ExportJoinerOptions {
   readonly clock: Clock;

@@ -4,9 +4,9 @@
  */
 import { buffer } from 'node:stream/consumers';
 import type { Acknowledgement, ExportingClient } from '../api/otlp/intake.ts';
-import { secondTryHeader } from '../api/door/door.ts';
-import { QuorateError } from '../errors.ts';
-import { limits } from '../limits.ts';
+import { secondTryHeader } from '../api/auth/door.ts';
+import { QuorateError } from '../common/errors.ts';
+import { limits } from '../common/limits.ts';
 import { contentTypeOf, readExportResponse } from '../otlp/responses.ts';
 import type { Clock } from '../platform/clock.ts';
 import type { Cells } from './cells.ts';

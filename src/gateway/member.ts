@@ -10,10 +10,10 @@ import type { IncomingHttpHeaders } from 'node:http';
 import type { Duplex, Readable } from 'node:stream';
 import { Pool } from 'undici';
 import { busyHeader } from '../api/answers.ts';
-import { gatewayHeader } from '../api/door/door.ts';
-import { errorOf, QuorateError } from '../errors.ts';
-import { limits } from '../limits.ts';
-import type { Logger } from '../logger.ts';
+import { gatewayHeader } from '../api/auth/door.ts';
+import { errorOf, QuorateError } from '../common/errors.ts';
+import { limits } from '../common/limits.ts';
+import type { Logger } from '../common/logger.ts';
 import type { Clock } from '../platform/clock.ts';
 
 /** How the gateway gets into a member. */

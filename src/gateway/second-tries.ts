@@ -2,7 +2,7 @@
  * How many requests may go to a second member. Without this bound, a gateway would double the load of a cluster just when
  * the cluster cannot bear what it has.
  */
-import { limits } from '../limits.ts';
+import { limits } from '../common/limits.ts';
 
 export class SecondTries {
   #left: number = limits.secondTriesSaved;

@@ -2,7 +2,7 @@
  * Notices exports that a client sends again. Another cell may have stored the first copy, so the next cell must say that these spans may
  * count twice. Only what this gateway has sent in the last ten minutes is known, and at most `recentExportsMax` exports twice over.
  */
-import { limits } from '../limits.ts';
+import { limits } from '../common/limits.ts';
 import type { Clock } from '../platform/clock.ts';
 import { crc32 } from '../platform/digest.ts';
 

@@ -7,8 +7,8 @@
  */
 import type { Acknowledgement } from '../api/otlp/intake.ts';
 import type { Meters } from '../api/meters.ts';
-import { errorCodes, QuorateError } from '../errors.ts';
-import { type ClientLimits, limits } from '../limits.ts';
+import { errorCodes, QuorateError } from '../common/errors.ts';
+import { type ClientLimits, limits } from '../common/limits.ts';
 import { noSpanLimits, type SpanLimits } from '../otlp/span-fault.ts';
 import { type WalkedExport, walkingExport } from '../otlp/walk.ts';
 import { WireError } from '../otlp/wire.ts';

@@ -9,8 +9,8 @@
  * key occurs twice, only the last occurrence counts: the bytes and the errors of the others are dropped. No 64-bit
  * integer passes through a Number that cannot hold it.
  */
-import { bug } from '../errors.ts';
-import { limits } from '../limits.ts';
+import { bug } from '../common/errors.ts';
+import { limits } from '../common/limits.ts';
 import { FieldSegments } from './field-segments.ts';
 import { ForwardWriter } from './forward-writer.ts';
 import { fieldNamed, type JsonField, type JsonMessage, jsonMessageOf, nameBytesMax } from './json-fields.ts';

@@ -3,7 +3,7 @@
  * Most writers always put keys in the same order. So each field remembers which field came after it the last time, and
  * one comparison confirms this guess.
  */
-import { bug } from '../errors.ts';
+import { bug } from '../common/errors.ts';
 import { type FieldSchema, type MessageSchema, wireTypeOf } from './schema.ts';
 import { tagOf } from './wire.ts';
 

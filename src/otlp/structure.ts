@@ -5,7 +5,7 @@
  *
  * Always holds: any protobuf parser can read a range that passed, up to the depth that was checked.
  */
-import { bug } from '../errors.ts';
+import { bug } from '../common/errors.ts';
 import { anyValue, keyValue, wireTypeOf, type MessageSchema } from './schema.ts';
 import type { SpanFault, SpanLimits } from './span-fault.ts';
 import { boolTag, doubleTag, integerTag, keyTag, textTag, valueTag } from './span-tags.ts';

@@ -8,7 +8,7 @@
  * - Duplicates appear once, even if their attributes are in a different order.
  * - Spans with the same id but different content, or under a different resource or scope, all appear.
  */
-import { bug } from '../errors.ts';
+import { bug } from '../common/errors.ts';
 import { sha256 } from '../platform/digest.ts';
 import { withSortedAttributes } from './attribute-order.ts';
 import { FoundSpans } from './found-spans.ts';

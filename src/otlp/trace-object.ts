@@ -3,7 +3,7 @@
  * for 64-bit integers, base64, defaults left out, unknown fields dropped. If a message occurs twice, both are merged,
  * as protobuf prescribes. If a scalar occurs twice, the last one counts.
  */
-import { bug } from '../errors.ts';
+import { bug } from '../common/errors.ts';
 import { wireTypeOf, type FieldSchema, type MessageSchema } from './schema.ts';
 import { tagOf, WireError, WireReader, wireTypes } from './wire.ts';
 

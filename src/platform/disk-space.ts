@@ -22,6 +22,6 @@ export interface SpaceSeen {
   readonly ballastBytes: number;
 }
 
-/** From much free space to little; src/upkeep/space-marks.ts says what the levels mean. */
+/** From much free space to little; src/replication/maintenance/space-marks.ts says what the levels mean. */
 export const spaceLevels = ['ample', 'low', 'reserve'] as const;
 export type SpaceLevel = (typeof spaceLevels)[number];

@@ -39,7 +39,7 @@ export const formatLevelOfJoinedBlocks = 2;
 /** From this level on, blocks say how many of their spans started in each minute (span-rows.ts). */
 export const formatLevelOfRows = 3;
 
-/** From this level on, the log says what was told (src/traces/told-changes.ts). */
+/** From this level on, the log says what was told (src/service/changes/told-changes.ts). */
 const formatLevelOfNotices = 3;
 
 /** From this level on, the log says what is in the archive. */

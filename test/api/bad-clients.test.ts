@@ -7,7 +7,7 @@ import { once } from 'node:events';
 import { connect, type Socket } from 'node:net';
 import { deflateSync, gzipSync, zstdCompressSync } from 'node:zlib';
 import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest';
-import { limits } from '../../src/limits.ts';
+import { limits } from '../../src/common/limits.ts';
 import { attributeOf, exportOf, nestedAnyValue } from '../otlp/bytes.ts';
 import { referenceObject } from '../otlp/reference.ts';
 import { bytesField, fixed64Field, messageField, varintField } from '../support/protobuf-writer.ts';

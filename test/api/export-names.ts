@@ -1,4 +1,4 @@
-import { limits } from '../../src/limits.ts';
+import { limits } from '../../src/common/limits.ts';
 import { walkExport } from '../../src/otlp/walk.ts';
 import { exportsIn } from '../../src/store/blocks/export-list.ts';
 

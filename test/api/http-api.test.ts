@@ -2,8 +2,8 @@
 import { connect } from 'node:net';
 import { gzipSync } from 'node:zlib';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { limits } from '../../src/limits.ts';
-import { silentLogger } from '../../src/logger.ts';
+import { limits } from '../../src/common/limits.ts';
+import { silentLogger } from '../../src/common/logger.ts';
 import { type HttpAnswer, HttpClient, type HttpRequest } from '../support/http.ts';
 import { smallExport } from '../support/otlp-workload.ts';
 import { SeededRandom } from '../support/seeded-random.ts';

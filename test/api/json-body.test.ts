@@ -1,6 +1,6 @@
 /** Every route that can receive a body bounds its size and nesting before parsing it. */
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { limits } from '../../src/limits.ts';
+import { limits } from '../../src/common/limits.ts';
 import { type BodyRoute, recordBodyRoutes } from '../support/route-table.ts';
 import { OneNode } from './one-node.ts';
 

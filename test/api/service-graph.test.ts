@@ -3,7 +3,7 @@ import { readFileSync } from 'node:fs';
 import { expect, test } from 'vitest';
 import { Meters } from '../../src/api/meters.ts';
 import { ServiceGraph } from '../../src/api/service-graph.ts';
-import { limits } from '../../src/limits.ts';
+import { limits } from '../../src/common/limits.ts';
 import { walkExport } from '../../src/otlp/walk.ts';
 import { realClock as clock } from '../../src/platform/real/clock.ts';
 import { realCodec as codec } from '../../src/platform/real/codec.ts';

@@ -1,9 +1,9 @@
 /** What expires and what is archived depend on each other, also right after a change of the leader. */
 import { afterEach, expect, test, vi } from 'vitest';
 import { asIndex, emptyLog, type LogBase } from '../../src/raft/types.ts';
-import { Replica } from '../../src/replica/replica.ts';
+import { Replica } from '../../src/replication/replica/replica.ts';
 import { epochOf } from '../../src/store/epoch.ts';
-import { type ClusterNode, StoreCluster } from '../traces/store-cluster.ts';
+import { type ClusterNode, StoreCluster } from '../service/store-cluster.ts';
 import { MemoryWorker } from './memory-worker.ts';
 
 const settings = { everyMs: 5_000, keep: [] };

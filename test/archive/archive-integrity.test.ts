@@ -1,10 +1,10 @@
 /** How a node tracks faulty archive files, and pages through a verification. */
 import { expect, test } from 'vitest';
-import type { ArchiveListener, FileFault } from '../../src/archive-faults.ts';
+import type { ArchiveListener, FileFault } from '../../src/common/archive-faults.ts';
 import { ArchiveIntegrity } from '../../src/archive/archive-integrity.ts';
 import { spansKey } from '../../src/archive/file-name.ts';
-import type { RaftNode } from '../../src/group/raft-node.ts';
-import { silentLogger } from '../../src/logger.ts';
+import type { RaftNode } from '../../src/replication/raft-node.ts';
+import { silentLogger } from '../../src/common/logger.ts';
 import type { ArchivedFile } from '../../src/store/log/archive-record.ts';
 import { ManualClock } from '../support/manual-clock.ts';
 

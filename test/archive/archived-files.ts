@@ -6,12 +6,12 @@ import type {
   ReadableArchive,
   TracePlace,
 } from '../../src/archive/archive-reader.ts';
-import { ArchiveFileError, type FileFault } from '../../src/archive-faults.ts';
+import { ArchiveFileError, type FileFault } from '../../src/common/archive-faults.ts';
 import { spansKey } from '../../src/archive/file-name.ts';
 import { tracesToJson } from '../../src/otlp/json-encode.ts';
 import { asIndex } from '../../src/raft/types.ts';
 import type { ArchivedFile } from '../../src/store/log/archive-record.ts';
-import { naiveSpans, type NaiveSpan } from '../search/naive-search.ts';
+import { naiveSpans, type NaiveSpan } from '../query/naive-search.ts';
 
 export interface FileRange {
   readonly first: number;

@@ -3,14 +3,14 @@ import { expect, test } from 'vitest';
 import type { Archive } from '../../src/archive/archive.ts';
 import type { ArchiveStatus } from '../../src/archive/archive-status.ts';
 import type { ArchiveOptions } from '../../src/archive/archivist.ts';
-import { errorOf } from '../../src/errors.ts';
+import { errorOf } from '../../src/common/errors.ts';
 import { finish } from '../../src/platform/executor.ts';
 import { asIndex, type Entry } from '../../src/raft/types.ts';
-import { walkingSpans } from '../../src/search/block-spans.ts';
+import { walkingSpans } from '../../src/query/scan/block-spans.ts';
 import { BlockReader } from '../../src/store/blocks/block-reader.ts';
 import { simCodec } from '../sim/platform/codec.ts';
 import { traceIdOf } from '../store/exports.ts';
-import { type ClusterNode, StoreCluster, type StoreClusterOptions } from '../traces/store-cluster.ts';
+import { type ClusterNode, StoreCluster, type StoreClusterOptions } from '../service/store-cluster.ts';
 import { MemoryWorker } from './memory-worker.ts';
 
 const everyMs = 5_000;

@@ -1,16 +1,16 @@
 /** The entries that the cleaner proposes for a given journal (rule J5). */
 import { expect, test } from 'vitest';
-import { ArchiveFileError } from '../../src/archive-faults.ts';
+import { ArchiveFileError } from '../../src/common/archive-faults.ts';
 import { UnknownFilesError } from '../../src/archive/archive-reader.ts';
 import type { CleanTask } from '../../src/archive/archive-worker.ts';
 import { Cleaner, type CleanerOptions, type CleanStep } from '../../src/archive/cleaner.ts';
 import { nameOfClean } from '../../src/archive/file-name.ts';
 import { cleanedFor, uncleanFiles } from '../../src/archive/kept-files.ts';
 import type { SweepTask } from '../../src/archive/sweep.ts';
-import type { LogGroup } from '../../src/group/log-group.ts';
-import type { RaftNode } from '../../src/group/raft-node.ts';
-import { limits } from '../../src/limits.ts';
-import { silentLogger } from '../../src/logger.ts';
+import type { LogGroup } from '../../src/replication/log-group.ts';
+import type { RaftNode } from '../../src/replication/raft-node.ts';
+import { limits } from '../../src/common/limits.ts';
+import { silentLogger } from '../../src/common/logger.ts';
 import { type ArchiveFact, asIndex } from '../../src/raft/types.ts';
 import type { ArchivedFile } from '../../src/store/log/archive-record.ts';
 import type { JournalEntry } from '../../src/store/log/journal.ts';

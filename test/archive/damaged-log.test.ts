@@ -4,7 +4,7 @@ import type { ArchiveStatus } from '../../src/archive/archive-status.ts';
 import { asIndex } from '../../src/raft/types.ts';
 import { journalKey } from '../../src/store/log/log-keys.ts';
 import { keyOf } from '../sim/platform/ordered-bytes.ts';
-import { StoreCluster } from '../traces/store-cluster.ts';
+import { StoreCluster } from '../service/store-cluster.ts';
 import { MemoryWorker } from './memory-worker.ts';
 
 async function started(

@@ -1,7 +1,7 @@
 /** A wrong clock must not delete the archive, even where no other clock tells that it is wrong. */
 import { expect, test } from 'vitest';
 import { ExpiryPace } from '../../src/archive/expiry-pace.ts';
-import { limits } from '../../src/limits.ts';
+import { limits } from '../../src/common/limits.ts';
 import type { ArchivedFile } from '../../src/store/log/archive-record.ts';
 
 const dayMs = 86_400_000;

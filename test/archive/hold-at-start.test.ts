@@ -2,7 +2,7 @@
 import { expect, test } from 'vitest';
 import { beginChange } from '../../src/archive/archive-changes.ts';
 import type { Archivist } from '../../src/archive/archivist.ts';
-import type { RaftNode } from '../../src/group/raft-node.ts';
+import type { RaftNode } from '../../src/replication/raft-node.ts';
 import { emptyLog } from '../../src/raft/types.ts';
 
 const newLeader = {

@@ -2,7 +2,7 @@
 import { expect, test } from 'vitest';
 import { hasTrace, MemoryWorker } from './memory-worker.ts';
 import { traceIdOf } from '../store/exports.ts';
-import { StoreCluster } from '../traces/store-cluster.ts';
+import { StoreCluster } from '../service/store-cluster.ts';
 
 const idOf = (trace: number): string => Buffer.from(traceIdOf(trace)).toString('hex');
 

@@ -1,13 +1,13 @@
 /** A held trace stays in the archive, whatever the rules say, until it is released. */
 import { expect, test } from 'vitest';
 import { traceInName } from '../../src/archive/file-name.ts';
-import { errorOf } from '../../src/errors.ts';
+import { errorOf } from '../../src/common/errors.ts';
 import { asIndex } from '../../src/raft/types.ts';
 import type { Hold } from '../../src/store/log/archive-record.ts';
 import { changesMax } from '../../src/store/log/hold-list.ts';
 import { indexOfKey, journalKey } from '../../src/store/log/log-keys.ts';
 import { traceIdOf } from '../store/exports.ts';
-import { type ClusterNode, StoreCluster, type StoreClusterOptions } from '../traces/store-cluster.ts';
+import { type ClusterNode, StoreCluster, type StoreClusterOptions } from '../service/store-cluster.ts';
 import { hasTrace, MemoryWorker } from './memory-worker.ts';
 
 const everyMs = 5_000;

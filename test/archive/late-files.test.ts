@@ -3,7 +3,7 @@ import { expect, test } from 'vitest';
 import type { CleanTask, WriteTask } from '../../src/archive/archive-worker.ts';
 import type { ArchivedFile } from '../../src/store/log/archive-record.ts';
 import { traceIdOf } from '../store/exports.ts';
-import { StoreCluster } from '../traces/store-cluster.ts';
+import { StoreCluster } from '../service/store-cluster.ts';
 import { hasTrace, MemoryWorker } from './memory-worker.ts';
 
 const traceId = Buffer.from(traceIdOf(1)).toString('hex');

@@ -7,7 +7,7 @@ import { asIndex, emptyLog, type Entry, type LogBase, type LogIndex } from '../.
 import { NotInLogError } from '../../src/store/log/block-log.ts';
 import { positionOf, weightOf } from '../../src/store/log/entry.ts';
 import type { WindowSeen } from '../../src/store/index/trace-index.ts';
-import { Retention } from '../../src/upkeep/retention.ts';
+import { Retention } from '../../src/replication/maintenance/retention.ts';
 import { entryAfter } from '../store/support.ts';
 
 const aroundMs = 2_000;

@@ -1,7 +1,7 @@
 /** A file is in the archive, its answer was lost, and so the log does not name it when a trace in it is deleted. */
 import { expect, test, vi } from 'vitest';
 import { traceIdOf } from '../store/exports.ts';
-import { StoreCluster } from '../traces/store-cluster.ts';
+import { StoreCluster } from '../service/store-cluster.ts';
 import { hasTrace, MemoryWorker } from './memory-worker.ts';
 
 test('the archive is not called clean while such a file has the trace', async () => {

@@ -1,7 +1,7 @@
 /** Spans that come late, and the numbers that lead to them: the first page, the chart, the map and one service. */
 import type { Page } from 'playwright-core';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import type { Change, ChangesAnswer } from '../../src/http-answers.ts';
+import type { Change, ChangesAnswer } from '../../src/common/http-answers.ts';
 import { OneNode } from '../api/one-node.ts';
 import { barriersOn, TestBrowser } from '../support/browser.ts';
 

@@ -3,7 +3,7 @@ import { X509Certificate } from 'node:crypto';
 import { readFileSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, expect, test } from 'vitest';
-import { silentLogger } from '../../src/logger.ts';
+import { silentLogger } from '../../src/common/logger.ts';
 import { namesIn } from '../../src/platform/certificates.ts';
 import { CertificateFiles } from '../../src/platform/real/certificate-files.ts';
 import { realClock } from '../../src/platform/real/clock.ts';

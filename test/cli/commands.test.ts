@@ -5,7 +5,7 @@ import { createServer } from 'node:http';
 import type { IncomingMessage, Server } from 'node:http';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { version } from '../../src/version.ts';
+import { version } from '../../src/common/version.ts';
 import { afterEach, describe, expect, it } from 'vitest';
 import { notATraceId } from '../../src/otlp/trace-id.ts';
 import { exportOf } from '../otlp/bytes.ts';

@@ -1,7 +1,7 @@
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { localTime } from '../../src/cli/local-time.ts';
 import { renderTrace } from '../../src/cli/trace-tree.ts';
-import { formatDuration } from '../../src/duration-text.ts';
+import { formatDuration } from '../../src/common/duration-text.ts';
 import { exportFromJson } from '../../src/otlp/json-decode.ts';
 import { deepTest } from '../support/depth.ts';
 

@@ -4,7 +4,7 @@ import { cpSync, mkdtempSync, readdirSync, readFileSync, rmSync, statSync, write
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest';
-import type { Logger } from '../../src/logger.ts';
+import type { Logger } from '../../src/common/logger.ts';
 import { copyDirectory } from '../../src/platform/real/directory-copy.ts';
 import { checkLevelFiles } from '../../src/platform/real/level-files.ts';
 import { openLevel } from '../../src/platform/real/key-value.ts';
@@ -15,8 +15,8 @@ import { bucketKey, openRecord, sealRecord } from '../../src/store/index/index-r
 import { entryKey } from '../../src/store/log/log-keys.ts';
 import { decodePostings, encodePostings } from '../../src/store/index/postings.ts';
 import type { KeyValue } from '../../src/platform/key-value.ts';
-import { reindexDirectory } from '../../src/offline/reindex-directory.ts';
-import { verifyDirectory } from '../../src/offline/verify-directory.ts';
+import { reindexDirectory } from '../../src/cli/offline/reindex-directory.ts';
+import { verifyDirectory } from '../../src/cli/offline/verify-directory.ts';
 import { OneNode } from '../api/one-node.ts';
 import { inflict, type FileDamage } from '../platform/damage/files.ts';
 import { smallExport } from '../support/otlp-workload.ts';

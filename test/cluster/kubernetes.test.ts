@@ -6,7 +6,7 @@ import { describe, expect, test } from 'vitest';
 import { unknownVariables } from '../../src/config/command-flags.ts';
 import { readGatewayConfig } from '../../src/config/gateway-flags.ts';
 import { readNodeConfig } from '../../src/config/node-flags.ts';
-import { limits } from '../../src/limits.ts';
+import { limits } from '../../src/common/limits.ts';
 import { folder, manifestsIn, withAllComponents } from './kustomize.ts';
 import { faultsOf } from './manifest-schema.ts';
 import { podOf, type StatefulSet, waitMsOf } from './pod.ts';

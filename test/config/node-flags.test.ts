@@ -5,8 +5,8 @@ import { limitFlag } from '../../src/config/limit-flags.ts';
 import { type NodeConfig, nodeSettings, readNodeConfig } from '../../src/config/node-flags.ts';
 import { environmentName } from '../../src/config/settings.ts';
 import { formatAddress } from '../../src/platform/pipe.ts';
-import { limits, settableLimits } from '../../src/limits.ts';
-import { nearestName } from '../../src/nearest-name.ts';
+import { limits, settableLimits } from '../../src/common/limits.ts';
+import { nearestName } from '../../src/common/nearest-name.ts';
 
 const cluster = 'n1=10.0.0.1:4319,n2=10.0.0.2:4319,n3=10.0.0.3:4319';
 const complete = { id: 'n1', data: '/data/n1', cluster };

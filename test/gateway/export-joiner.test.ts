@@ -2,9 +2,9 @@
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { beforeEach, expect, test } from 'vitest';
 import type { Acknowledgement } from '../../src/api/otlp/intake.ts';
-import { type ErrorCode, QuorateError } from '../../src/errors.ts';
+import { type ErrorCode, QuorateError } from '../../src/common/errors.ts';
 import { ExportJoiner } from '../../src/gateway/export-joiner.ts';
-import { limits } from '../../src/limits.ts';
+import { limits } from '../../src/common/limits.ts';
 import { bytesField } from '../support/protobuf-writer.ts';
 import { smallExport } from '../support/otlp-workload.ts';
 import { SeededRandom } from '../support/seeded-random.ts';

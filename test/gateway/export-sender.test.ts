@@ -2,13 +2,13 @@
 import { Readable } from 'node:stream';
 import { expect, test } from 'vitest';
 import { busyHeader } from '../../src/api/answers.ts';
-import { secondTryHeader } from '../../src/api/door/door.ts';
+import { secondTryHeader } from '../../src/api/auth/door.ts';
 import type { CellRequest } from '../../src/gateway/cell.ts';
-import { QuorateError } from '../../src/errors.ts';
+import { QuorateError } from '../../src/common/errors.ts';
 import type { MemberAnswer } from '../../src/gateway/member.ts';
 import { ExportSender } from '../../src/gateway/export-sender.ts';
 import { SentExports } from '../../src/gateway/sent-exports.ts';
-import { limits } from '../../src/limits.ts';
+import { limits } from '../../src/common/limits.ts';
 import { ManualClock } from '../support/manual-clock.ts';
 import { smallExport } from '../support/otlp-workload.ts';
 import { SeededRandom } from '../support/seeded-random.ts';

@@ -3,7 +3,7 @@ import { once } from 'node:events';
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { Cell } from '../../src/gateway/cell.ts';
-import { silentLogger as logger } from '../../src/logger.ts';
+import { silentLogger as logger } from '../../src/common/logger.ts';
 import type { Clock } from '../../src/platform/clock.ts';
 import { SeededRandom } from '../support/seeded-random.ts';
 

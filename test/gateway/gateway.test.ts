@@ -4,7 +4,7 @@ import { createServer, get } from 'node:http';
 import { type AddressInfo, connect } from 'node:net';
 import { text } from 'node:stream/consumers';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { silentLogger } from '../../src/logger.ts';
+import { silentLogger } from '../../src/common/logger.ts';
 import { OneNode } from '../api/one-node.ts';
 import { GrpcClient } from '../support/grpc-client.ts';
 import { metric } from '../support/metrics.ts';

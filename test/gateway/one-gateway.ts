@@ -1,8 +1,8 @@
 /** One gateway in this process, on ports of its own, for tests of what clients see. */
 import type { GatewayConfig } from '../../src/config/gateway-flags.ts';
 import { type RunningGateway, startGateway } from '../../src/gateway.ts';
-import { limits } from '../../src/limits.ts';
-import type { Logger } from '../../src/logger.ts';
+import { limits } from '../../src/common/limits.ts';
+import type { Logger } from '../../src/common/logger.ts';
 import { LeakWatch } from '../support/secrets.ts';
 import { eventually } from '../support/quorate-client.ts';
 import { extendRequestDeadlines } from '../support/time-limits.ts';

@@ -12,7 +12,7 @@ import { join } from 'node:path';
 import { buffer } from 'node:stream/consumers';
 import { promisify } from 'node:util';
 import { expect, onTestFinished, test } from 'vitest';
-import { usageKeys } from '../../src/search/agent-usage.ts';
+import { usageKeys } from '../../src/query/analysis/agent-usage.ts';
 import { OneNode } from '../api/one-node.ts';
 import { wordsStored } from '../support/stored-bytes.ts';
 import { appEnvironment } from './agents/agent-apps.ts';

@@ -6,7 +6,7 @@
  * - Limits that only pace or delay work are changed. Nothing here affects what is stored, served, deleted or expired at a given time.
  */
 import { flushCompileCache, registerHooks } from 'node:module';
-import type { Limits } from '../../src/limits.ts';
+import type { Limits } from '../../src/common/limits.ts';
 
 const overrides: Partial<Record<keyof Limits, number>> = {
   // The clock guard would take a jump for a faulty clock, and spread the expiry of one day over hours (rule E3).

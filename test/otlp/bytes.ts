@@ -1,5 +1,5 @@
 /** Small helpers for exports written by hand in tests. Built on test/support/protobuf-writer, not on the product's writer. */
-import { limits } from '../../src/limits.ts';
+import { limits } from '../../src/common/limits.ts';
 import type { SpanLimits } from '../../src/otlp/span-fault.ts';
 import { walkExport, type WalkedExport } from '../../src/otlp/walk.ts';
 import { bytesField, bytesHeader, fixed64Field, messageField } from '../support/protobuf-writer.ts';

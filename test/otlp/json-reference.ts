@@ -3,7 +3,7 @@
  * was written, then the object tree from the top. It shares the schema with the product's decoder and no other code.
  */
 import { isDeepStrictEqual } from 'node:util';
-import { limits } from '../../src/limits.ts';
+import { limits } from '../../src/common/limits.ts';
 import { exportFromJson, JsonError } from '../../src/otlp/json-decode.ts';
 import { anyValue, type FieldSchema, keyValue, type MessageSchema, span, tracesData } from '../../src/otlp/schema.ts';
 import { bytesField, doubleField, fixed32Field, fixed64Field } from '../support/protobuf-writer.ts';

@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { limits } from '../../src/limits.ts';
+import { limits } from '../../src/common/limits.ts';
 import type { SpanFault } from '../../src/otlp/span-fault.ts';
 import { walkingExport } from '../../src/otlp/walk.ts';
 import { WireError } from '../../src/otlp/wire.ts';

@@ -4,7 +4,7 @@ import { once } from 'node:events';
 import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
-import { version } from '../../src/version.ts';
+import { version } from '../../src/common/version.ts';
 import { smallExport } from '../support/otlp-workload.ts';
 import { eventually, QuorateClient } from '../support/quorate-client.ts';
 import { SeededRandom } from '../support/seeded-random.ts';

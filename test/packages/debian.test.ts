@@ -2,7 +2,7 @@
 import { execFileSync } from 'node:child_process';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
-import { version } from '../../src/version.ts';
+import { version } from '../../src/common/version.ts';
 import { archiveSettings, checkArchiveSearch } from './archive-search.ts';
 import { DebianMachine } from './debian-machine.ts';
 import { freePort } from '../../cluster/local-ports.ts';

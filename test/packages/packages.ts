@@ -7,7 +7,7 @@ import { smallExport } from '../support/otlp-workload.ts';
 import { GrpcClient } from '../support/grpc-client.ts';
 import { eventually } from '../support/quorate-client.ts';
 import { SeededRandom } from '../support/seeded-random.ts';
-import { version } from '../../src/version.ts';
+import { version } from '../../src/common/version.ts';
 import { Bootstrap, freeBase } from '../system/bootstrap-process.ts';
 
 export const dist = join(import.meta.dirname, '../../dist');

@@ -3,8 +3,8 @@ import { mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'n
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
-import { limits } from '../../src/limits.ts';
-import { silentLogger } from '../../src/logger.ts';
+import { limits } from '../../src/common/limits.ts';
+import { silentLogger } from '../../src/common/logger.ts';
 import { AuditFile } from '../../src/platform/real/audit-file.ts';
 import { realClock as clock } from '../../src/platform/real/clock.ts';
 import { directoryForTest } from '../support/for-test.ts';

@@ -2,7 +2,7 @@
 import { rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeEach, expect, test } from 'vitest';
-import type { Logger } from '../../src/logger.ts';
+import type { Logger } from '../../src/common/logger.ts';
 import { CertificateFiles } from '../../src/platform/real/certificate-files.ts';
 import { expired, TestAuthority, writeCertificates } from '../support/certificates.ts';
 import { directoryForTest } from '../support/for-test.ts';

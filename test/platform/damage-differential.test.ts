@@ -6,7 +6,7 @@ import { cpSync, existsSync, mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { limits } from '../../src/limits.ts';
+import { limits } from '../../src/common/limits.ts';
 import { openLevel } from '../../src/platform/real/key-value.ts';
 import { bytesOf } from '../sim/platform/ordered-bytes.ts';
 import { deepTest, isDeep } from '../support/depth.ts';

@@ -1,5 +1,5 @@
 /** What a client can rely on in an answer: the fields and their types, and the headers of Quorate. */
-import { sentEvents } from '../../src/sent-events.ts';
+import { sentEvents } from '../../src/common/sent-events.ts';
 import { hangTimeoutMs } from '../support/timeouts.ts';
 
 /** Objects whose keys are data, such as the names of services. */

@@ -3,7 +3,7 @@ import { Client, StreamableHTTPClientTransport } from '@modelcontextprotocol/cli
 import { OTLPTraceExporter } from '@opentelemetry/exporter-trace-otlp-proto';
 import { Shop } from '../../demo/shop.ts';
 import { methodRoles } from '../../src/api/otlp/grpc-server.ts';
-import { errorCodes } from '../../src/errors.ts';
+import { errorCodes } from '../../src/common/errors.ts';
 import { OtherSignals } from '../../src/gateway/other-signals.ts';
 import { formatRange } from '../../src/raft/format-level.ts';
 import { freePort } from '../../cluster/local-ports.ts';

@@ -1,6 +1,6 @@
 /** What a replica's hard state says while a base is on its way to a slow disk (rules A1, G4). */
 import { expect, test } from 'vitest';
-import { silentLogger } from '../../src/logger.ts';
+import { silentLogger } from '../../src/common/logger.ts';
 import type { KeyValue } from '../../src/platform/key-value.ts';
 import { votersOnly } from '../../src/raft/configuration.ts';
 import type { Message } from '../../src/raft/message.ts';
@@ -17,7 +17,7 @@ import {
 } from '../../src/raft/types.ts';
 import { FactsOfLog } from '../../src/store/log/log-facts.ts';
 import { LogReader } from '../../src/store/log/log-reader.ts';
-import { Replica } from '../../src/replica/replica.ts';
+import { Replica } from '../../src/replication/replica/replica.ts';
 import { BlockLog } from '../../src/store/log/block-log.ts';
 import { encodeConfiguration } from '../../src/store/log/configuration-record.ts';
 import { payloadHashOf, positionOf, sealEntry } from '../../src/store/log/entry.ts';

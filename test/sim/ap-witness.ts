@@ -5,7 +5,7 @@
 import type { Entry, NodeId } from '../../src/raft/types.ts';
 import { ownBlockNameOf } from '../../src/store/blocks/block-format.ts';
 import { decodeMode, isUpTo } from '../../src/store/log/log-facts.ts';
-import type { Consistency } from '../../src/traces/consistency.ts';
+import type { Consistency } from '../../src/service/consistency.ts';
 import type { DiskView } from './disk-view.ts';
 import { demand } from './witness.ts';
 

@@ -1,7 +1,7 @@
 /** Compares what each node tells its peers about deleted traces with the log on its disk, at every report (invariants Y2 and Y3). */
 import { asIndex, type Entry, type LogIndex, type NodeId } from '../../src/raft/types.ts';
 import { decodeTrim } from '../../src/store/log/trim-record.ts';
-import type { PeerMessage } from '../../src/transport/transport.ts';
+import type { PeerMessage } from '../../src/replication/transport/transport.ts';
 import { DeletedTraces } from './deleted-traces.ts';
 import type { DiskView, EntryOnDisk } from './disk-view.ts';
 import { violation } from './witness.ts';

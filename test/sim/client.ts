@@ -1,5 +1,5 @@
 /** What every client of a simulated cluster has, and what it tells the simulation. */
-import type { TraceStore } from '../../src/traces/trace-store.ts';
+import type { TraceStore } from '../../src/service/trace-store.ts';
 import type { ApWitness } from './ap-witness.ts';
 import type { BrokenInvariant } from './invariants.ts';
 import type { SimProcess } from './platform/process.ts';

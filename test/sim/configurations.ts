@@ -11,7 +11,7 @@ import {
   promoted,
 } from '../../src/raft/configuration.ts';
 import { type Configuration, type ConfigurationAt, type Entry, type NodeId, nodeIdOf } from '../../src/raft/types.ts';
-import { limits } from '../../src/limits.ts';
+import { limits } from '../../src/common/limits.ts';
 import { decodeConfiguration } from '../../src/store/log/configuration-record.ts';
 import type { EntryOnDisk } from './disk-view.ts';
 

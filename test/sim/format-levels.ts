@@ -4,8 +4,8 @@
  * what is on their disks, what reaches them.
  */
 import { type FormatRange, formatRange } from '../../src/raft/format-level.ts';
-import { levelOfMessage } from '../../src/transport/message-level.ts';
-import type { PeerMessage } from '../../src/transport/transport.ts';
+import { levelOfMessage } from '../../src/replication/transport/message-level.ts';
+import type { PeerMessage } from '../../src/replication/transport/transport.ts';
 import type { EntryOnDisk } from './disk-view.ts';
 import type { SimNode } from './sim-node.ts';
 import { demand } from './witness.ts';

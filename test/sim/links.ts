@@ -3,7 +3,13 @@
  * messages as no stream would; `TcpLinks` runs the real transport over simulated streams.
  */
 import type { NodeId } from '../../src/raft/types.ts';
-import type { Channel, Hello, PeerMessage, Transport, TransportHandlers } from '../../src/transport/transport.ts';
+import type {
+  Channel,
+  Hello,
+  PeerMessage,
+  Transport,
+  TransportHandlers,
+} from '../../src/replication/transport/transport.ts';
 import type { CrashKind } from './platform/disk-io.ts';
 import type { SimProcess } from './platform/process.ts';
 import type { SimRandom } from './platform/random.ts';

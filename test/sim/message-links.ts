@@ -4,12 +4,12 @@
  * for bulk alone while heartbeats flow, or for what is large (rule I4). A cut is silent: the connection is noticed to be
  * down only after a while, as with TCP.
  */
-import { limits } from '../../src/limits.ts';
+import { limits } from '../../src/common/limits.ts';
 import type { NodeId } from '../../src/raft/types.ts';
-import { decodeMessage, encodeMessage, payloadBytesOf } from '../../src/transport/codec.ts';
-import { FrameReader } from '../../src/transport/frame.ts';
-import { formatRefusalOf } from '../../src/transport/handshake.ts';
-import { levelOfMessage } from '../../src/transport/message-level.ts';
+import { decodeMessage, encodeMessage, payloadBytesOf } from '../../src/replication/transport/codec.ts';
+import { FrameReader } from '../../src/replication/transport/frame.ts';
+import { formatRefusalOf } from '../../src/replication/transport/handshake.ts';
+import { levelOfMessage } from '../../src/replication/transport/message-level.ts';
 import type {
   Channel,
   Hello,
@@ -17,12 +17,12 @@ import type {
   Refusal,
   Transport,
   TransportHandlers,
-} from '../../src/transport/transport.ts';
+} from '../../src/replication/transport/transport.ts';
 import { type Cut, type NetworkFaults, noFaults, type SimLinks } from './links.ts';
 import type { SimProcess } from './platform/process.ts';
 import type { SimRandom } from './platform/random.ts';
 import type { SimScheduler } from './platform/scheduler.ts';
-import { FrameError } from '../../src/transport/fields.ts';
+import { FrameError } from '../../src/replication/transport/fields.ts';
 
 /** What a cut for large messages lets through. */
 const largeBytes = 256;

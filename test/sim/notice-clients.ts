@@ -2,16 +2,16 @@
  * Tells changes in a simulated cluster, as its nodes do once a minute with `--watch-changes`, and compares the log and the events
  * with what was told (invariant Q7). The changes are made up: each has a service of its own.
  */
-import { minutesKept } from '../../src/changes/call-table.ts';
-import { QuorateError } from '../../src/errors.ts';
-import type { Change } from '../../src/http-answers.ts';
+import { minutesKept } from '../../src/service/changes/call-table.ts';
+import { QuorateError } from '../../src/common/errors.ts';
+import type { Change } from '../../src/common/http-answers.ts';
 import { asIndex, type Entry } from '../../src/raft/types.ts';
-import { minuteMs } from '../../src/search/time-steps.ts';
+import { minuteMs } from '../../src/query/scan/time-steps.ts';
 import { NotInLogError } from '../../src/store/log/block-log.ts';
 import { decodeErase } from '../../src/store/log/erase-record.ts';
 import { decodeTrim } from '../../src/store/log/trim-record.ts';
-import type { EventPage } from '../../src/traces/events.ts';
-import type { TraceStore } from '../../src/traces/trace-store.ts';
+import type { EventPage } from '../../src/service/events.ts';
+import type { TraceStore } from '../../src/service/trace-store.ts';
 import type { ClientOptions, Target } from './client.ts';
 import { epochMs } from './platform/clock.ts';
 import type { SimRandom } from './platform/random.ts';

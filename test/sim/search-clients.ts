@@ -2,10 +2,10 @@
  * What clients of a simulated cluster see of its searches (invariants Q3 and Q4): a search for a span that was acknowledged
  * finds its trace, and pages from changing nodes hold every trace once. Spans that have expired may be missing.
  */
-import type { TraceCondition } from '../../src/search/query.ts';
-import type { TraceSummary } from '../../src/search/trace-check.ts';
-import type { Consistency } from '../../src/traces/consistency.ts';
-import type { Searches, SearchRequest } from '../../src/traces/searches.ts';
+import type { TraceCondition } from '../../src/query/language/query.ts';
+import type { TraceSummary } from '../../src/query/filter/trace-check.ts';
+import type { Consistency } from '../../src/service/consistency.ts';
+import type { Searches, SearchRequest } from '../../src/service/searches.ts';
 import type { ClientOptions, Target } from './client.ts';
 import type { SimRandom } from './platform/random.ts';
 

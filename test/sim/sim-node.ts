@@ -1,11 +1,11 @@
 /** One machine of a simulation: its disk and clock outlive its processes; each boot is a TraceStore of its own. */
 import type { ArchiveOptions } from '../../src/archive/archivist.ts';
-import { errorOf } from '../../src/errors.ts';
-import { limits } from '../../src/limits.ts';
-import { silentLogger, type Logger } from '../../src/logger.ts';
+import { errorOf } from '../../src/common/errors.ts';
+import { limits } from '../../src/common/limits.ts';
+import { silentLogger, type Logger } from '../../src/common/logger.ts';
 import { type FormatRange, formatRange } from '../../src/raft/format-level.ts';
 import { asNodeId, type Entry, type Mode, type NodeId } from '../../src/raft/types.ts';
-import { TraceStore } from '../../src/traces/trace-store.ts';
+import { TraceStore } from '../../src/service/trace-store.ts';
 import { logFollower } from '../support/log-follower.ts';
 import { DiskView, type EntryOnDisk } from './disk-view.ts';
 import { type SimLinks, type Watch, WatchedTransport } from './links.ts';

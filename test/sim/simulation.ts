@@ -3,11 +3,11 @@
  * majority, then none at all. Safety is checked after every step; afterwards all must converge, serve, and hold every
  * acknowledged span.
  */
-import { limits } from '../../src/limits.ts';
-import type { Logger } from '../../src/logger.ts';
+import { limits } from '../../src/common/limits.ts';
+import type { Logger } from '../../src/common/logger.ts';
 import { asIndex, asNodeId, type Mode, modes, type NodeId, nodeIdOf, replicaIdOf } from '../../src/raft/types.ts';
 import { indexOfKey } from '../../src/store/log/log-keys.ts';
-import type { PeerMessage } from '../../src/transport/transport.ts';
+import type { PeerMessage } from '../../src/replication/transport/transport.ts';
 import { checkHistory, HistoryRecorder } from '../support/history.ts';
 import { Configurations } from './configurations.ts';
 import { ApWitness } from './ap-witness.ts';

@@ -1,7 +1,7 @@
 /** The real TCP transport over simulated streams: handshakes, frames, pings and reconnection run as in production. */
 import type { NodeId } from '../../src/raft/types.ts';
-import { TcpTransport } from '../../src/transport/tcp.ts';
-import type { Transport } from '../../src/transport/transport.ts';
+import { TcpTransport } from '../../src/replication/transport/tcp.ts';
+import type { Transport } from '../../src/replication/transport/transport.ts';
 import { type Cut, type NetworkFaults, noFaults, type SimLinks } from './links.ts';
 import { SimClock, type ClockSkew } from './platform/clock.ts';
 import type { CrashKind } from './platform/disk-io.ts';

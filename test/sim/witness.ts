@@ -14,14 +14,14 @@ import {
   nodeIdOf,
   type ReplicaId,
 } from '../../src/raft/types.ts';
-import { limits } from '../../src/limits.ts';
-import type { ReplicaStatus } from '../../src/replica/replica.ts';
+import { limits } from '../../src/common/limits.ts';
+import type { ReplicaStatus } from '../../src/replication/replica/replica.ts';
 import { blockIdOf } from '../../src/store/blocks/block-format.ts';
 import { blockIdsOf } from '../../src/store/blocks/join-blocks.ts';
 import type { BaseRecord } from '../../src/store/log/base-record.ts';
 import type { HardState } from '../../src/store/log/hard-state.ts';
 import { decodeTrim } from '../../src/store/log/trim-record.ts';
-import type { PeerMessage } from '../../src/transport/transport.ts';
+import type { PeerMessage } from '../../src/replication/transport/transport.ts';
 import type { Configurations } from './configurations.ts';
 import type { DiskView, EntryOnDisk } from './disk-view.ts';
 import type { BrokenInvariant } from './invariants.ts';

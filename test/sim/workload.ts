@@ -3,14 +3,14 @@
  * collide. They come in bursts, and always when something has just broken. What they see goes into one history. A client waits
  * no longer than its patience; what it did not hear is unknown.
  */
-import { errorOf, QuorateError } from '../../src/errors.ts';
+import { errorOf, QuorateError } from '../../src/common/errors.ts';
 import { mergeTrace } from '../../src/otlp/trace-merge.ts';
 import { walkExport } from '../../src/otlp/walk.ts';
-import { limits } from '../../src/limits.ts';
+import { limits } from '../../src/common/limits.ts';
 import { asIndex, type LogIndex } from '../../src/raft/types.ts';
-import type { PageEnd } from '../../src/traces/lookup.ts';
-import type { Consistency } from '../../src/traces/consistency.ts';
-import type { TraceRead } from '../../src/traces/trace-store.ts';
+import type { PageEnd } from '../../src/service/lookup.ts';
+import type { Consistency } from '../../src/service/consistency.ts';
+import type { TraceRead } from '../../src/service/trace-store.ts';
 import type { HistoryRecorder } from '../support/history.ts';
 import { smallExport } from '../support/otlp-workload.ts';
 import { SeededRandom } from '../support/seeded-random.ts';

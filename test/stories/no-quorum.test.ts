@@ -1,6 +1,6 @@
 /** Without a majority a node says so inside its deadline; with one again it goes on by itself. */
 import { expect, onTestFinished, test } from 'vitest';
-import { limits } from '../../src/limits.ts';
+import { limits } from '../../src/common/limits.ts';
 import { isDeep } from '../support/depth.ts';
 import { clusterForTest } from '../support/for-test.ts';
 import { HttpClient } from '../support/http.ts';
@@ -23,7 +23,7 @@ test('two of three killed: writes and linearizable reads answer 503 in time, sta
 
   const http = new HttpClient(alone.url);
   onTestFinished(() => http.close());
-  // Only the deep tier bounds the response time, because it runs one file at a time. test/traces checks it in simulated time.
+  // Only the deep tier bounds the response time, because it runs one file at a time. test/service checks it in simulated time.
   const timeoutMs = isDeep ? Math.max(limits.writeDeadlineMs, limits.readDeadlineMs) + 2_000 : hangTimeoutMs;
   const refused = smallExport(random, { spans: 1, traceId: acked.traceId });
   const headers = { 'content-type': 'application/x-protobuf' };

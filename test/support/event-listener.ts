@@ -1,5 +1,5 @@
 /** A client of `GET /api/v1/events` that reads server-sent events. */
-import { sentEvents } from '../../src/sent-events.ts';
+import { sentEvents } from '../../src/common/sent-events.ts';
 
 export interface HeardEvent {
   readonly id: string;

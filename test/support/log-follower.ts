@@ -1,4 +1,4 @@
-import type { LogConsumer } from '../../src/replica/log-consumer.ts';
+import type { LogConsumer } from '../../src/replication/replica/log-consumer.ts';
 import type { Entry } from '../../src/raft/types.ts';
 
 /** Shows a test every committed entry, in log order, once a run. */

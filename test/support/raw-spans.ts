@@ -1,5 +1,5 @@
 /** The bytes of each span in an export or in an answer, to compare what was sent with what is given back. */
-import { limits } from '../../src/limits.ts';
+import { limits } from '../../src/common/limits.ts';
 import { walkExport } from '../../src/otlp/walk.ts';
 
 /** By trace id, then by span id: the span message in hex. `TracesData` is laid out like an export. */

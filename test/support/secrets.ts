@@ -2,7 +2,7 @@
 import { createHash } from 'node:crypto';
 import { writeFileSync } from 'node:fs';
 import { pino } from 'pino';
-import type { Logger } from '../../src/logger.ts';
+import type { Logger } from '../../src/common/logger.ts';
 
 /** The key of `--redact-hash` in tests. */
 export const testHashKey = 'k'.repeat(32);

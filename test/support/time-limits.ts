@@ -2,7 +2,7 @@
  * Extends the product's time limits in this process. A node that times out on a busy machine behaves correctly, but would fail a
  * test that expects a complete response. The limits themselves are tested in simulated time.
  */
-import { type Limits, limits } from '../../src/limits.ts';
+import { type Limits, limits } from '../../src/common/limits.ts';
 
 const factor = 20;
 const defaults: Limits = { ...limits };

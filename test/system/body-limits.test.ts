@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { LocalGateway } from '../../cluster/local-gateway.ts';
 import { freePort } from '../../cluster/local-ports.ts';
-import { limits } from '../../src/limits.ts';
+import { limits } from '../../src/common/limits.ts';
 import { OneNode } from '../api/one-node.ts';
 import { OneGateway } from '../gateway/one-gateway.ts';
 import { TestCluster } from '../support/cluster.ts';

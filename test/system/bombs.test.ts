@@ -5,7 +5,7 @@
 import { readFileSync } from 'node:fs';
 import { gzipSync, zstdCompressSync } from 'node:zlib';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { limits } from '../../src/limits.ts';
+import { limits } from '../../src/common/limits.ts';
 import { exportOf, spanFields } from '../otlp/bytes.ts';
 import { TestCluster } from '../support/cluster.ts';
 import { metric } from '../support/metrics.ts';

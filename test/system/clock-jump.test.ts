@@ -15,7 +15,7 @@ import { Traffic } from '../support/traffic.ts';
 import { WrongClocks } from './wrong-clock.ts';
 
 const guardTakenOut = {
-  file: 'src/upkeep/clock-guard.ts',
+  file: 'src/replication/maintenance/clock-guard.ts',
   find: 'const judgedMs = isSure ? Math.min(now.wallMs, bounds.lower) : null;',
   replace: 'const judgedMs = now.wallMs;',
 };

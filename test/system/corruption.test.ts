@@ -10,7 +10,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { LocalCluster } from '../../cluster/local-cluster.ts';
 import type { LocalNode } from '../../cluster/local-node.ts';
-import { limits } from '../../src/limits.ts';
+import { limits } from '../../src/common/limits.ts';
 import { fingerprintOf } from '../../src/store/blocks/fingerprint.ts';
 import { bucketCount, bucketOf } from '../../src/store/index/postings.ts';
 import { smallExport, type SmallExport } from '../support/otlp-workload.ts';

@@ -1,6 +1,6 @@
 /**
  * `kill -9` at random moments while a node trims, archives, removes deleted traces, flushes its index and catches up. After each kill,
- * `verify --data` must pass and the node must start without reporting damage. test/offline/crash-points.test.ts covers every point of
+ * `verify --data` must pass and the node must start without reporting damage. test/cli/offline/crash-points.test.ts covers every point of
  * these jobs on a simulated disk; this test adds real LevelDB files and the archive.
  */
 import { rmSync } from 'node:fs';

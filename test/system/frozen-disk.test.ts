@@ -7,7 +7,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { expect, onTestFinished, test } from 'vitest';
-import { limits } from '../../src/limits.ts';
+import { limits } from '../../src/common/limits.ts';
 import { TestCluster } from '../support/cluster.ts';
 import { LoopDisk } from '../support/loop-disk.ts';
 import { eventually } from '../support/quorate-client.ts';

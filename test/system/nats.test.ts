@@ -6,9 +6,9 @@ import { jetstream, jetstreamManager, type JetStreamManager, RetentionPolicy } f
 import { connect, type NatsConnection } from 'nats';
 import { expect, onTestFinished, test } from 'vitest';
 import type { NatsConfig } from '../../src/config/nats-flags.ts';
-import type { Logger } from '../../src/logger.ts';
-import { recoverDirectory } from '../../src/offline/recover-directory.ts';
-import { readRecoverySource } from '../../src/offline/recovery-source.ts';
+import type { Logger } from '../../src/common/logger.ts';
+import { recoverDirectory } from '../../src/cli/offline/recover-directory.ts';
+import { readRecoverySource } from '../../src/cli/offline/recovery-source.ts';
 import { openRealPlatform } from '../../src/platform/real/platform.ts';
 import { OneNode } from '../api/one-node.ts';
 import { NatsServer } from '../support/nats-server.ts';

@@ -11,7 +11,7 @@ import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { promisify } from 'node:util';
 import { expect, onTestFinished, test } from 'vitest';
-import { limits } from '../../src/limits.ts';
+import { limits } from '../../src/common/limits.ts';
 import { clusterForTest } from '../support/for-test.ts';
 import { LinkProxies, type CutKind } from '../support/link-proxies.ts';
 import { eventually } from '../support/quorate-client.ts';

@@ -10,7 +10,7 @@ import { Traffic } from '../support/traffic.ts';
 test('nodes whose reads do not ask the leader are found out by ordinary traffic', async () => {
   const cluster = await clusterForTest({
     plant: {
-      file: 'src/replica/read-gate.ts',
+      file: 'src/replication/replica/read-gate.ts',
       find: 'this.#joining.add(reader);',
       replace: 'reader.cancelDeadline(); resolve(this.#applied); return;',
     },

@@ -1,6 +1,6 @@
 /**
  * From released versions to this one and back, node by node and with writers on all of them (rule B4): nothing acked is
- * missing, whichever versions are mixed. What an old binary says of a newer format level: test/members/format-upgrade.test.ts.
+ * missing, whichever versions are mixed. What an old binary says of a newer format level: test/replication/membership/format-upgrade.test.ts.
  */
 import { expect, onTestFinished, test } from 'vitest';
 import { thisVersion } from '../../cluster/local-process.ts';

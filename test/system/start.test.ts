@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { afterEach, describe, expect, it } from 'vitest';
 import { LocalNode } from '../../cluster/local-node.ts';
 import { thisVersion } from '../../cluster/local-process.ts';
-import { limits } from '../../src/limits.ts';
+import { limits } from '../../src/common/limits.ts';
 import { freePort } from '../../cluster/local-ports.ts';
 
 const loader = join(import.meta.dirname, 'fake-node.ts');

@@ -8,7 +8,7 @@ const root = join(import.meta.dirname, '../..');
 export const deepOnlyFiles: readonly string[] = [
   'test/api/bad-clients.test.ts',
   'test/api/deletion/former-archive.test.ts',
-  'test/api/sign-in/live-streams.test.ts',
+  'test/api/auth/sign-in/live-streams.test.ts',
   'test/cli/backup-deletions.test.ts',
   'test/cli/login.test.ts',
   'test/platform/damage-differential.test.ts',

@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { expect, it } from 'vitest';
 import { gatewaySettings } from '../../src/config/gateway-flags.ts';
 import { flagGroups, startSettings } from '../../src/config/node-flags.ts';
-import { limits, settableLimits, shownLimits } from '../../src/limits.ts';
+import { limits, settableLimits, shownLimits } from '../../src/common/limits.ts';
 import { explainedLimits, generatedPages } from './generated-pages.ts';
 
 const root = join(import.meta.dirname, '../..');

@@ -6,7 +6,7 @@ import { gatewaySettings } from '../../src/config/gateway-flags.ts';
 import { accessSettings } from '../../src/config/node-access.ts';
 import { flagGroups, nodeSettings, startSettings } from '../../src/config/node-flags.ts';
 import type { Setting, Settings } from '../../src/config/settings.ts';
-import { limits, shownLimits } from '../../src/limits.ts';
+import { limits, shownLimits } from '../../src/common/limits.ts';
 import { chartSchema } from './chart-schema.ts';
 
 const root = join(import.meta.dirname, '../..');
@@ -111,9 +111,9 @@ function defaultOf({ placeholder, default: text }: Setting<unknown>): string {
   return /^<(.*)>$/.exec(text)?.[1] ?? code(text);
 }
 
-/** What src/limits.ts says of each of its entries: a comment holds for every entry up to the next comment or empty line. */
+/** What src/common/limits.ts says of each of its entries: a comment holds for every entry up to the next comment or empty line. */
 export function explainedLimits(): ReadonlyMap<string, string> {
-  const source = readFileSync(join(root, 'src/limits.ts'), 'utf8');
+  const source = readFileSync(join(root, 'src/common/limits.ts'), 'utf8');
   const explained = new Map<string, string>();
   let comment = '';
   const [, table = ''] = /^export const limits = {$(.*?)^}/ms.exec(source) ?? [];
@@ -134,7 +134,7 @@ function limitsPage(): string {
     // The rest of the comment, and the numbers of rules, are for those who read the code.
     explained.get(name)?.replace(/(?<=\.) .*/, '') ?? '',
   ]);
-  return `${notice('src/limits.ts')}
+  return `${notice('src/common/limits.ts')}
 
 # Limits
 

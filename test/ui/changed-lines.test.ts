@@ -1,6 +1,6 @@
 /** Whoever opens the first page must not take old news for all there is. */
 import { expect, test } from 'vitest';
-import type { Change } from '../../src/http-answers.ts';
+import type { Change } from '../../src/common/http-answers.ts';
 import { moreText, readingText } from '../../ui/views/traces/changed-lines.tsx';
 
 const nowMs = Date.UTC(2026, 11, 24, 3, 47, 9);

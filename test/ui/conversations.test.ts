@@ -1,7 +1,7 @@
 /** The list of conversations: traces put together, and what was used in each. */
 import { expect, test } from 'vitest';
-import type { FoundTurn } from '../../src/http-answers.ts';
-import { parseQuery } from '../../src/search/parse-query.ts';
+import type { FoundTurn } from '../../src/common/http-answers.ts';
+import { parseQuery } from '../../src/query/language/parse-query.ts';
 import {
   agentsQuery,
   conversationsOf,

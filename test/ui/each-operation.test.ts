@@ -1,7 +1,7 @@
 /** A reason that is lost among all operations is found within one of them. */
 import { expect, test } from 'vitest';
-import { joinedDurations, singleDuration } from '../../src/duration-quantile.ts';
-import type { GroupsAnswer } from '../../src/http-answers.ts';
+import { joinedDurations, singleDuration } from '../../src/common/duration-quantile.ts';
+import type { GroupsAnswer } from '../../src/common/http-answers.ts';
 import type { Difference, Differences } from '../../ui/views/traces/differences.ts';
 import { type CloserLook, lookCloser, type Questions } from '../../ui/views/traces/each-operation.ts';
 

@@ -1,7 +1,7 @@
 /** Exceptions are counted by service and type, and each leads to its traces. */
 import { expect, test } from 'vitest';
-import { parseQuery } from '../../src/search/parse-query.ts';
-import { parseTraceql } from '../../src/search/traceql/parse.ts';
+import { parseQuery } from '../../src/query/language/parse-query.ts';
+import { parseTraceql } from '../../src/query/traceql/parse.ts';
 import { exceptionsIn, metricsFor, type MetricAnswer, queryFor } from '../../ui/views/exceptions/ask-exceptions.ts';
 
 const stepMs = 60_000;

@@ -1,5 +1,5 @@
 /** The first sentence of the traces view counts what the list below it has: traces. */
-import type { RankedTrace } from '../../src/http-answers.ts';
+import type { RankedTrace } from '../../src/common/http-answers.ts';
 import { expect, test } from 'vitest';
 import { headline, type Known } from '../../ui/views/traces/headline.ts';
 

@@ -1,6 +1,6 @@
 /** What people take with them: their searches, and a list as a file. */
 import { expect, test } from 'vitest';
-import type { RankedTrace } from '../../src/http-answers.ts';
+import type { RankedTrace } from '../../src/common/http-answers.ts';
 import { keptFor } from '../../ui/box/completion.ts';
 import { type KeptSearch, withSearch } from '../../ui/box/searches.ts';
 import { csvOf } from '../../ui/views/traces/list-file.ts';

@@ -1,6 +1,6 @@
 /** The buttons for times change only `last:` in a query. */
 import { expect, test } from 'vitest';
-import { parseQuery } from '../../src/search/parse-query.ts';
+import { parseQuery } from '../../src/query/language/parse-query.ts';
 import { chartTime, isAboutTraces, lastOf, listTime, withLast, withSpans } from '../../ui/views/traces/last.ts';
 
 test.each([

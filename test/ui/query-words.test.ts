@@ -1,9 +1,9 @@
 /** Conditions that the UI writes mean what they should to the node, and suggestions replace the right word. */
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { parseQuery } from '../../src/search/parse-query.ts';
+import { parseQuery } from '../../src/query/language/parse-query.ts';
 import { wordBefore, ranked, ofKinds } from '../../ui/box/completion.ts';
-import { conditionKinds } from '../../src/search/condition-kinds.ts';
+import { conditionKinds } from '../../src/query/filter/condition-kinds.ts';
 import { attributeCondition, valueText } from '../../ui/box/condition.ts';
 
 const texts = fc.oneof(

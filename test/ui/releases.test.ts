@@ -1,6 +1,6 @@
 /** Releases are on the chart of a search that is about one service. */
 import { expect, test } from 'vitest';
-import { parseQuery } from '../../src/search/parse-query.ts';
+import { parseQuery } from '../../src/query/language/parse-query.ts';
 import { serviceIn } from '../../ui/views/traces/service-in.ts';
 
 test.each([

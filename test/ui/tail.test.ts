@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import { emptyTail, type Line, shareOf, withNews, withNote } from '../../ui/views/tail/follow.ts';
-import type { FoundTrace } from '../../src/http-answers.ts';
+import type { FoundTrace } from '../../src/common/http-answers.ts';
 
 const trace = (traceId: string, spans = 1, startNs = '1'): FoundTrace => ({
   traceId,

@@ -1,7 +1,7 @@
 /** The page of usage: rows of one value for all models, and queries that find their calls. */
 import { expect, test } from 'vitest';
-import type { Usage } from '../../src/http-answers.ts';
-import { parseQuery } from '../../src/search/parse-query.ts';
+import type { Usage } from '../../src/common/http-answers.ts';
+import { parseQuery } from '../../src/query/language/parse-query.ts';
 import { amountText, dollarText } from '../../ui/format.ts';
 import { kinds, queryFor, rowsOf, totalOf, unpricedModels } from '../../ui/views/usage/rows.ts';
 import { inOrder } from '../../ui/views/usage/usage-table.tsx';

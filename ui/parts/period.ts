@@ -27,7 +27,7 @@ export function msOf(length: string): number | null {
 
 /**
  * A time before now, from a whole minute on. So the node counts whole minutes, and a list that begins then has the same spans.
- * The node knows best when it was. A time with steps of hours begins with an hour (`usualSteps` in src/search/time-steps.ts).
+ * The node knows best when it was. A time with steps of hours begins with an hour (`usualSteps` in src/query/scan/time-steps.ts).
  */
 export function sinceWholeMinute(length: string): string {
   return `now-${length}/${(msOf(length) ?? 0) >= 30 * unitMs.h ? 'h' : 'm'}`;

@@ -1,7 +1,7 @@
 /** `/api/v1/cluster/archive/…`: verifies the archive's files against the log, and accepts one that differs from it. */
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify';
-import { badRequest, QuorateError } from '../../errors.ts';
-import { limits } from '../../limits.ts';
+import { badRequest, QuorateError } from '../../common/errors.ts';
+import { limits } from '../../common/limits.ts';
 import type { StatusOptions } from '../api-options.ts';
 import { givenIn, type Parameters } from '../query/parameters.ts';
 import { parseTicket } from './ticket.ts';

@@ -3,8 +3,8 @@
  * members, the leader and the mode. Any node takes these requests.
  */
 import type { FastifyInstance } from 'fastify';
-import { badRequest, QuorateError } from '../../errors.ts';
-import { limits } from '../../limits.ts';
+import { badRequest, QuorateError } from '../../common/errors.ts';
+import { limits } from '../../common/limits.ts';
 import { halvesOf, isJoint } from '../../raft/configuration.ts';
 import {
   asIndex,
@@ -16,7 +16,7 @@ import {
   type NodeId,
   nodeIdOf,
 } from '../../raft/types.ts';
-import type { ArchiveChange, ModeChange } from '../../transport/transport.ts';
+import type { ArchiveChange, ModeChange } from '../../replication/transport/transport.ts';
 import type { StatusOptions } from '../api-options.ts';
 import { parseLogIndex } from '../query/parameters.ts';
 import { registerTakeOverRoutes } from './take-over-routes.ts';

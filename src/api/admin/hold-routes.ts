@@ -1,9 +1,9 @@
 /** `/api/v1/cluster/holds`: legal holds, which keep traces in the archive. Any node takes these requests. */
 import type { FastifyInstance, FastifyRequest } from 'fastify';
-import { badRequest, QuorateError } from '../../errors.ts';
-import { limits } from '../../limits.ts';
+import { badRequest, QuorateError } from '../../common/errors.ts';
+import { limits } from '../../common/limits.ts';
 import type { StatusOptions } from '../api-options.ts';
-import type { Principal } from '../door/door.ts';
+import type { Principal } from '../auth/door.ts';
 import { givenIn, type Parameters, parseTraceId } from '../query/parameters.ts';
 import { parseTicket } from './ticket.ts';
 

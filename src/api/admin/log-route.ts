@@ -1,9 +1,9 @@
 /** For `quorate backup`: the committed log of this node, and all traces that were ever deleted. */
 import type { FastifyInstance } from 'fastify';
-import { QuorateError } from '../../errors.ts';
+import { QuorateError } from '../../common/errors.ts';
 import { encodeDeletions } from '../../store/log/deletion-list.ts';
 import type { ApiOptions } from '../api-options.ts';
-import type { Principal } from '../door/door.ts';
+import type { Principal } from '../auth/door.ts';
 import { sendText } from '../long-answer.ts';
 import { parseLogIndex } from '../query/parameters.ts';
 

@@ -1,6 +1,6 @@
 /** The metrics of a node, besides those that count requests (rules A5, E3, F4, G3). */
 import { spaceLevels } from '../../platform/disk-space.ts';
-import { handOverReasons } from '../../transport/transport.ts';
+import { handOverReasons } from '../../replication/transport/transport.ts';
 import type { StatusOptions } from '../api-options.ts';
 
 export function registerNodeMetrics({ archive, clock, cluster, loopDelay, meters }: StatusOptions): void {

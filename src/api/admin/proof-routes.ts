@@ -1,6 +1,6 @@
 /** `/api/v1/cluster/checkpoint` and `/api/v1/cluster/proofs`: what an auditor needs to believe a trace. */
 import type { FastifyInstance } from 'fastify';
-import { QuorateError } from '../../errors.ts';
+import { QuorateError } from '../../common/errors.ts';
 import { readTrace } from '../../otlp/read-trace.ts';
 import type { StatusOptions } from '../api-options.ts';
 import { parseTraceId } from '../query/parameters.ts';

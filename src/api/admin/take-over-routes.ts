@@ -1,8 +1,8 @@
 /** The routes through which an archive passes to a restored or recovered cluster. Any node takes these requests. */
 import type { FastifyInstance } from 'fastify';
 import type { Archive } from '../../archive/archive.ts';
-import { badRequest } from '../../errors.ts';
-import { limits } from '../../limits.ts';
+import { badRequest } from '../../common/errors.ts';
+import { limits } from '../../common/limits.ts';
 import { requireAllServices } from './hold-routes.ts';
 
 const path = '/api/v1/cluster/archive';

@@ -1,6 +1,6 @@
 /** Why somebody holds or deletes traces: a number of another system, which stays for ever. */
-import { badRequest } from '../../errors.ts';
-import { limits } from '../../limits.ts';
+import { badRequest } from '../../common/errors.ts';
+import { limits } from '../../common/limits.ts';
 
 /** Throws `bad-request`. */
 export function parseTicket(given: string): string {

@@ -2,12 +2,12 @@
  * `--watch-changes`: looks once a minute for what changed, and tells each new line: as an event, as a metric, and to a webhook. All
  * nodes look, so that the next leader can go on at once. Only the leader tells.
  */
-import { errorOf } from '../../errors.ts';
-import type { Change } from '../../http-answers.ts';
-import type { Logger } from '../../logger.ts';
+import { errorOf } from '../../common/errors.ts';
+import type { Change } from '../../common/http-answers.ts';
+import type { Logger } from '../../common/logger.ts';
 import type { Clock } from '../../platform/clock.ts';
-import type { Changes } from '../../traces/changes.ts';
-import type { ToldChanges } from '../../traces/told-changes.ts';
+import type { Changes } from '../../service/changes/service.ts';
+import type { ToldChanges } from '../../service/changes/told-changes.ts';
 import type { Meters } from '../meters.ts';
 
 export interface ChangeAlertsOptions {

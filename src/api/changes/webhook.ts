@@ -2,12 +2,12 @@
  * Calls a webhook for each change. Its URL and headers may be secrets, so they are in a file that the node follows, and never in the
  * log. Nothing waits for the receiver.
  */
-import { errorOf } from '../../errors.ts';
-import type { Logger } from '../../logger.ts';
+import { errorOf } from '../../common/errors.ts';
+import type { Logger } from '../../common/logger.ts';
 import type { Clock } from '../../platform/clock.ts';
 import { Pause } from '../../platform/pause.ts';
 import { FollowedFile, type FollowedFileOptions } from '../followed-file.ts';
-import { createOutboundFetch } from '../../outbound-fetch.ts';
+import { createOutboundFetch } from '../../platform/real/outbound-fetch.ts';
 
 interface Target {
   readonly url: string;

@@ -1,8 +1,8 @@
 /** What the routes of deletions need. A node does it itself, and a gateway asks its clusters. */
-import type { DeletionOrder } from '../../deletion/deletions.ts';
-import type { DeletableTraces, Deletion, DeletionResult } from '../../http-answers.ts';
-import type { ToDelete, TracesToDelete } from '../../traces/traces-to-delete.ts';
-import type { Principal } from '../door/door.ts';
+import type { DeletionOrder } from '../../service/deletion/deletions.ts';
+import type { DeletableTraces, Deletion, DeletionResult } from '../../common/http-answers.ts';
+import type { ToDelete, TracesToDelete } from '../../service/deletion/traces-to-delete.ts';
+import type { Principal } from '../auth/door.ts';
 
 /** `uncopied`, `gaps` and `unfinished` are cumulative: those of the last part apply to the whole search. */
 export type FoundToDelete = TracesToDelete & Pick<DeletableTraces, 'uncopied' | 'gaps' | 'unfinished'>;

@@ -1,17 +1,17 @@
 /** What a request wants to delete. */
-import type { DeletionOrder } from '../../deletion/deletions.ts';
+import type { DeletionOrder } from '../../service/deletion/deletions.ts';
 import { readGaps, summarizeGaps } from './gaps.ts';
-import { badRequest, QuorateError } from '../../errors.ts';
+import { badRequest, QuorateError } from '../../common/errors.ts';
 import type {
   DeletablePart,
   DeletableTraces,
   DeletionCoverage,
   DeletionGap,
   DeletionGapReason,
-} from '../../http-answers.ts';
-import { limits } from '../../limits.ts';
-import type { ToDelete } from '../../traces/traces-to-delete.ts';
-import { TraceIdList } from '../../traces/trace-id-list.ts';
+} from '../../common/http-answers.ts';
+import { limits } from '../../common/limits.ts';
+import type { ToDelete } from '../../service/deletion/traces-to-delete.ts';
+import { TraceIdList } from '../../service/trace-id-list.ts';
 import { parseTicket } from '../admin/ticket.ts';
 import { parseTraceId } from '../query/parameters.ts';
 import { parseSearch } from '../query/search-routes.ts';

@@ -5,11 +5,11 @@
 import type { FastifyInstance, FastifyReply } from 'fastify';
 import { anybody } from '../../config/auth-file.ts';
 import { readGaps, summarizeGaps } from './gaps.ts';
-import { badRequest, QuorateError } from '../../errors.ts';
-import type { DeletablePart, DeletableTraces, DeletionResult } from '../../http-answers.ts';
-import { limits } from '../../limits.ts';
+import { badRequest, QuorateError } from '../../common/errors.ts';
+import type { DeletablePart, DeletableTraces, DeletionResult } from '../../common/http-answers.ts';
+import { limits } from '../../common/limits.ts';
 import type { ApiOptions } from '../api-options.ts';
-import type { Principal } from '../door/door.ts';
+import type { Principal } from '../auth/door.ts';
 import { ndjson, sendText, whenCancelled } from '../long-answer.ts';
 import { integerIn, type Parameters, textIn } from '../query/parameters.ts';
 import type { Deleting } from './deleting.ts';

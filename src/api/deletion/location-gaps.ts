@@ -1,9 +1,9 @@
 /** The gaps of a deletion that come from where spans are stored: on other nodes, in the archive and in backups. */
-import { describeFaults, type FileFault } from '../../archive-faults.ts';
+import { describeFaults, type FileFault } from '../../common/archive-faults.ts';
 import type { Archive } from '../../archive/archive.ts';
-import type { SearchBarrier } from '../../deletion/deletions.ts';
-import type { CleanedNode, DeletionGap } from '../../http-answers.ts';
-import type { TimeSpan } from '../../search/trace-check.ts';
+import type { SearchBarrier } from '../../service/deletion/deletions.ts';
+import type { CleanedNode, DeletionGap } from '../../common/http-answers.ts';
+import type { TimeSpan } from '../../query/filter/trace-check.ts';
 import { latestNs } from '../query/time-range.ts';
 import { createGap } from './gaps.ts';
 

@@ -2,13 +2,13 @@
  * How a node deletes traces: it finds them in its log and in the archive, and the log hides them from all. Whatever either step could
  * not reach is reported as a gap (docs/deletion.md).
  */
-import type { FileFault } from '../../archive-faults.ts';
-import { bug, QuorateError } from '../../errors.ts';
-import type { Deletion, DeletionGap } from '../../http-answers.ts';
-import { limits } from '../../limits.ts';
-import type { TimeSpan } from '../../search/trace-check.ts';
-import type { Searches } from '../../traces/searches.ts';
-import { tracesToDelete } from '../../traces/traces-to-delete.ts';
+import type { FileFault } from '../../common/archive-faults.ts';
+import { bug, QuorateError } from '../../common/errors.ts';
+import type { Deletion, DeletionGap } from '../../common/http-answers.ts';
+import { limits } from '../../common/limits.ts';
+import type { TimeSpan } from '../../query/filter/trace-check.ts';
+import type { Searches } from '../../service/searches.ts';
+import { tracesToDelete } from '../../service/deletion/traces-to-delete.ts';
 import type { ApiOptions } from '../api-options.ts';
 import type { Deleting } from './deleting.ts';
 import {

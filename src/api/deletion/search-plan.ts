@@ -5,7 +5,7 @@
  * A deletion is irreversible, so the planned query selects only traces that are known to match. A test that cannot be decided from a
  * stored span counts as false, or as true where it is negated, and is reported as a gap.
  */
-import type { DeletionGap } from '../../http-answers.ts';
+import type { DeletionGap } from '../../common/http-answers.ts';
 import { addressKeys } from '../../otlp/address-keys.ts';
 import { AttributeNames } from '../../otlp/attribute-names.ts';
 import { withoutCards } from '../../otlp/card-numbers.ts';
@@ -18,9 +18,9 @@ import type {
   TextTest,
   TraceCondition,
   ValueTest,
-} from '../../search/query.ts';
-import { compileText } from '../../search/text-check.ts';
-import { integerIn, numberIn } from '../../search/value-check.ts';
+} from '../../query/language/query.ts';
+import { compileText } from '../../query/filter/text-check.ts';
+import { integerIn, numberIn } from '../../query/filter/value-check.ts';
 import { createGap } from './gaps.ts';
 
 /** A condition on a value that redaction can change. */

@@ -2,7 +2,7 @@
  * Jaeger's gRPC services: `api_v3.QueryService` for its clients, and the remote storage v2, by which a stock Jaeger keeps its
  * traces in Quorate (docs/integrations.md). All methods read; spans come in over OTLP.
  */
-import { badRequest, QuorateError } from '../../errors.ts';
+import { badRequest, QuorateError } from '../../common/errors.ts';
 import { readAttribute } from '../../otlp/read-trace.ts';
 import { splittingTraces } from '../../otlp/regroup-spans.ts';
 import { keyValue, type MessageSchema } from '../../otlp/schema.ts';
@@ -10,7 +10,7 @@ import { type JsonObject, readObject } from '../../otlp/trace-object.ts';
 import { plainText } from '../../otlp/value-text.ts';
 import { WireError, WireReader } from '../../otlp/wire.ts';
 import { writeObject } from '../../otlp/write-object.ts';
-import type { TraceReads } from '../../traces/trace-store.ts';
+import type { TraceReads } from '../../service/trace-store.ts';
 import type { ApiOptions } from '../api-options.ts';
 import { listOf, objectOf, textOf } from '../json-fields.ts';
 import { Listings } from '../query/listings.ts';

@@ -3,12 +3,12 @@
  * metric families, as Jaeger gets them from Prometheus.
  */
 import type { FastifyInstance } from 'fastify';
-import { type CountedDurations, joinedDurations, withinNs } from '../../duration-quantile.ts';
-import { badRequest } from '../../errors.ts';
-import { spanKinds } from '../../search/query-words.ts';
-import { mayBeTwice } from '../../search/repeated-spans.ts';
-import { type CallSeries, type Grouping, sumOf } from '../../search/statistics.ts';
-import { endOf, stepsBetween } from '../../search/time-steps.ts';
+import { type CountedDurations, joinedDurations, withinNs } from '../../common/duration-quantile.ts';
+import { badRequest } from '../../common/errors.ts';
+import { spanKinds } from '../../query/language/query-words.ts';
+import { mayBeTwice } from '../../query/aggregate/repeated-spans.ts';
+import { type CallSeries, type Grouping, sumOf } from '../../query/aggregate/statistics.ts';
+import { endOf, stepsBetween } from '../../query/scan/time-steps.ts';
 import type { ApiOptions, Queried } from '../api-options.ts';
 import { freshnessHeaders, repeatedHeaders } from '../query/freshness.ts';
 import { allIn, booleanIn, integerIn, type Parameters, requiredIn } from '../query/parameters.ts';

@@ -5,7 +5,7 @@ import { type JsonObject, readObject } from '../../otlp/trace-object.ts';
 import type { Scope } from '../../otlp/walk.ts';
 import { WireReader } from '../../otlp/wire.ts';
 import { writeObject } from '../../otlp/write-object.ts';
-import type { SpanCondition } from '../../search/query.ts';
+import type { SpanCondition } from '../../query/language/query.ts';
 
 /** What a stock Jaeger writes into spans without a name. */
 const missing = 'missing-service-name';

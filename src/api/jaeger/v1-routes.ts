@@ -3,10 +3,10 @@
  * have the same five fields. Errors have their code in the body, too.
  */
 import type { FastifyInstance, FastifyReply } from 'fastify';
-import { badRequest, QuorateError } from '../../errors.ts';
+import { badRequest, QuorateError } from '../../common/errors.ts';
 import { answeringErrors } from '../answers.ts';
 import type { ApiOptions, Queried } from '../api-options.ts';
-import type { Principal } from '../door/door.ts';
+import type { Principal } from '../auth/door.ts';
 import { sendJson } from '../long-answer.ts';
 import { describeFound } from '../query/find-at-once.ts';
 import { freshnessHeaders } from '../query/freshness.ts';

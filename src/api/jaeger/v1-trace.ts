@@ -7,7 +7,7 @@ import {
   readingSpans,
 } from '../../otlp/read-trace.ts';
 import { plainText } from '../../otlp/value-text.ts';
-import { spanKinds } from '../../search/query-words.ts';
+import { spanKinds } from '../../query/language/query-words.ts';
 import { shownService } from './service-names.ts';
 import { partingSharedIds } from './shared-span-ids.ts';
 import { findingWarnings } from './span-warnings.ts';

@@ -3,7 +3,7 @@
  * first API for a single trace.
  */
 import type { FastifyInstance, FastifyReply } from 'fastify';
-import { badRequest, QuorateError } from '../../errors.ts';
+import { badRequest, QuorateError } from '../../common/errors.ts';
 import { TracesText } from '../../otlp/json-encode.ts';
 import { answeringErrors } from '../answers.ts';
 import type { ApiOptions, Queried } from '../api-options.ts';

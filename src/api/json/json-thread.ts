@@ -3,9 +3,9 @@
  * question gets an error.
  */
 import { Worker } from 'node:worker_threads';
-import { bug, errorOf, QuorateError } from '../../errors.ts';
+import { bug, errorOf, QuorateError } from '../../common/errors.ts';
 import { type DecodedExport, JsonError } from '../../otlp/json-decode.ts';
-import { jsonWorker } from '../../own-files.ts';
+import { jsonWorker } from '../../common/own-files.ts';
 import {
   type Chunk,
   type DecodeLimits,

@@ -4,9 +4,9 @@
  * are idle. JSON costs about ten times as much as protobuf for the same spans, so a large answer made on the main
  * thread would delay heartbeats and other lookups.
  */
-import { QuorateError } from '../../errors.ts';
-import { limits } from '../../limits.ts';
-import type { Logger } from '../../logger.ts';
+import { QuorateError } from '../../common/errors.ts';
+import { limits } from '../../common/limits.ts';
+import type { Logger } from '../../common/logger.ts';
 import { type DecodedExport, exportFromJson } from '../../otlp/json-decode.ts';
 import { encodingJson, joining } from '../../otlp/json-encode.ts';
 import type { Clock } from '../../platform/clock.ts';

@@ -5,8 +5,8 @@
  */
 import { getPriority, platform, setPriority } from 'node:os';
 import { parentPort, workerData } from 'node:worker_threads';
-import { bug } from '../../errors.ts';
-import { limits } from '../../limits.ts';
+import { bug } from '../../common/errors.ts';
+import { limits } from '../../common/limits.ts';
 import { type DecodedExport, exportFromJson, JsonError } from '../../otlp/json-decode.ts';
 import { encodingJson } from '../../otlp/json-encode.ts';
 import { type Chunk, type FromWorker, owned, type ToWorker, type WorkerData } from './json-messages.ts';

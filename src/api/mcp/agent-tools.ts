@@ -1,16 +1,16 @@
 /** The tools about AI agents: what they said and did, and what they used. */
 import { z } from 'zod';
-import { badRequest, QuorateError } from '../../errors.ts';
-import { limits } from '../../limits.ts';
+import { badRequest, QuorateError } from '../../common/errors.ts';
+import { limits } from '../../common/limits.ts';
 import { Conversation } from '../../otlp/agents/conversation.ts';
-import { agentCondition } from '../../search/agent-words.ts';
-import { usageKeys, wantedCalls } from '../../search/agent-usage.ts';
-import { sumTraceUsage } from '../../search/trace-calls.ts';
-import { formatQuery } from '../../search/format-query.ts';
-import type { Query } from '../../search/query.ts';
-import { mayBeNumber } from '../../search/query-words.ts';
-import { oneStep, stepsWithin, wholeStepMs } from '../../search/time-steps.ts';
-import type { TraceReads } from '../../traces/trace-store.ts';
+import { agentCondition } from '../../query/language/agent-words.ts';
+import { usageKeys, wantedCalls } from '../../query/analysis/agent-usage.ts';
+import { sumTraceUsage } from '../../query/analysis/trace-calls.ts';
+import { formatQuery } from '../../query/language/format-query.ts';
+import type { Query } from '../../query/language/query.ts';
+import { mayBeNumber } from '../../query/language/query-words.ts';
+import { oneStep, stepsWithin, wholeStepMs } from '../../query/scan/time-steps.ts';
+import type { TraceReads } from '../../service/trace-store.ts';
 import { noPrices } from '../prices.ts';
 import { parseQueryText } from '../query/query-text.ts';
 import type { SpanReader } from '../query/read-spans.ts';

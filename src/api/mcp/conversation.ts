@@ -2,8 +2,8 @@
  * What agents said and did, as a text for other agents. Texts from outside begin each line with `| `, so they cannot pass for
  * words of this tool. No page is longer than `charactersMax`.
  */
-import { formatDuration } from '../../duration-text.ts';
-import type { Usage } from '../../http-answers.ts';
+import { formatDuration } from '../../common/duration-text.ts';
+import type { Usage } from '../../common/http-answers.ts';
 import type { Step, TraceSteps } from '../../otlp/agents/conversation.ts';
 import type { Part } from '../../otlp/agents/messages.ts';
 import type { AttributeValue, ReadSpan } from '../../otlp/read-trace.ts';

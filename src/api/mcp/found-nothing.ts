@@ -2,15 +2,15 @@
  * What to say if nothing was found. An agent believes each sentence: so it says which time was searched, which names do not exist, and
  * what else to ask.
  */
-import { nearestName } from '../../nearest-name.ts';
-import { allCalls } from '../../search/agent-usage.ts';
-import { type AgentWord, agentWordOf } from '../../search/agent-words.ts';
-import { formatQuery } from '../../search/format-query.ts';
-import { durationText } from '../../search/format-value.ts';
-import type { Query, SpanCondition, TraceCondition } from '../../search/query.ts';
-import { byService } from '../../search/statistics.ts';
-import { oneStep } from '../../search/time-steps.ts';
-import type { TraceReads } from '../../traces/trace-store.ts';
+import { nearestName } from '../../common/nearest-name.ts';
+import { allCalls } from '../../query/analysis/agent-usage.ts';
+import { type AgentWord, agentWordOf } from '../../query/language/agent-words.ts';
+import { formatQuery } from '../../query/language/format-query.ts';
+import { durationText } from '../../query/language/format-value.ts';
+import type { Query, SpanCondition, TraceCondition } from '../../query/language/query.ts';
+import { byService } from '../../query/aggregate/statistics.ts';
+import { oneStep } from '../../query/scan/time-steps.ts';
+import type { TraceReads } from '../../service/trace-store.ts';
 import { quoted } from './outline.ts';
 
 const hourMs = 3_600_000;

@@ -1,7 +1,7 @@
 /** `/mcp`: the Model Context Protocol, through which agents read traces. The node keeps nothing between requests. */
 import { createMcpHandler } from '@modelcontextprotocol/server';
 import type { FastifyInstance } from 'fastify';
-import { limits } from '../../limits.ts';
+import { limits } from '../../common/limits.ts';
 import type { Services } from '../../otlp/services.ts';
 import type { McpOptions } from './tool-means.ts';
 import { toolsFor } from './tools.ts';

@@ -1,10 +1,10 @@
 /** What calls of AI agents used, as a text for agents. */
-import { formatDuration } from '../../duration-text.ts';
-import { dollarText } from '../../dollar-text.ts';
-import type { Usage } from '../../http-answers.ts';
+import { formatDuration } from '../../common/duration-text.ts';
+import { dollarText } from '../../common/dollar-text.ts';
+import type { Usage } from '../../common/http-answers.ts';
 import type { Tokens } from '../../otlp/agents/call.ts';
-import type { UsageKey } from '../../search/agent-usage.ts';
-import { together } from '../../search/usage-sums.ts';
+import type { UsageKey } from '../../query/analysis/agent-usage.ts';
+import { together } from '../../query/analysis/usage-sums.ts';
 import { quoted } from './outline.ts';
 
 /** One line for each value. Tools that failed most come first, and otherwise what used most tokens. */

@@ -2,8 +2,8 @@
 import { readFile } from 'node:fs/promises';
 import { JetStreamApiCodes, JetStreamApiError, type JetStreamManager } from '@nats-io/jetstream';
 import { type Authenticator, AuthorizationError, connect, type NatsConnection } from 'nats';
-import { errorOf } from '../../errors.ts';
-import type { Logger } from '../../logger.ts';
+import { errorOf } from '../../common/errors.ts';
+import type { Logger } from '../../common/logger.ts';
 import type { Clock } from '../../platform/clock.ts';
 import { textOf } from '../../platform/file-text.ts';
 import { Pause } from '../../platform/pause.ts';

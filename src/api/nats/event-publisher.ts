@@ -12,10 +12,10 @@ import {
   type JetStreamManager,
 } from '@nats-io/jetstream';
 import { headers } from 'nats';
-import { QuorateError } from '../../errors.ts';
+import { QuorateError } from '../../common/errors.ts';
 import type { LogIndex } from '../../raft/types.ts';
-import type { BlockEvent } from '../../traces/block-event.ts';
-import type { Events } from '../../traces/events.ts';
+import type { BlockEvent } from '../../service/block-event.ts';
+import type { Events } from '../../service/events.ts';
 import { Broker, type BrokerOptions } from './broker.ts';
 import { othersHeader, SubjectReader } from './stream-end.ts';
 import { gapMs, Turns, turnMs } from './turns.ts';

@@ -3,8 +3,8 @@
  * stored, so the stream keeps what comes while the cluster takes no spans. All nodes share one consumer.
  */
 import { AckPolicy, jetstream, jetstreamManager, type JsMsg } from '@nats-io/jetstream';
-import { errorCodes, QuorateError } from '../../errors.ts';
-import type { Events } from '../../traces/events.ts';
+import { errorCodes, QuorateError } from '../../common/errors.ts';
+import type { Events } from '../../service/events.ts';
 import type { Intake } from '../otlp/intake.ts';
 import { Broker, type BrokerOptions, streamOf } from './broker.ts';
 import { addConsumer, consumerOf } from './own-consumer.ts';

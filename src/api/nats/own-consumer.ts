@@ -8,7 +8,7 @@
 import { type ConsumerConfig, type ConsumerInfo, JetStreamApiError, type JetStreamManager } from '@nats-io/jetstream';
 import type { Clock } from '../../platform/clock.ts';
 import { Pause } from '../../platform/pause.ts';
-import type { Events } from '../../traces/events.ts';
+import type { Events } from '../../service/events.ts';
 
 export const consumerOf = (epoch: string): string => `quorate-${epoch}`;
 

@@ -7,7 +7,7 @@
 import type { JetStreamManager, StoredMsg, StreamInfo } from '@nats-io/jetstream';
 import type { Clock } from '../../platform/clock.ts';
 import { asIndex, type LogIndex } from '../../raft/types.ts';
-import type { Events } from '../../traces/events.ts';
+import type { Events } from '../../service/events.ts';
 import { streamOf } from './broker.ts';
 import type { Turns } from './turns.ts';
 

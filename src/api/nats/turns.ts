@@ -6,7 +6,7 @@
  * Version 0.3.0 takes no turns: it publishes its whole log again after each event of another cluster. So it is never interrupted,
  * and each time it has to be silent for longer.
  */
-import type { Logger } from '../../logger.ts';
+import type { Logger } from '../../common/logger.ts';
 import type { Clock } from '../../platform/clock.ts';
 
 /** The newest event on the subject, which is of another cluster. */

@@ -8,7 +8,7 @@
  */
 import { Buffer } from 'node:buffer';
 import type { ServerHttp2Stream } from 'node:http2';
-import { badRequest } from '../../errors.ts';
+import { badRequest } from '../../common/errors.ts';
 import { type RpcStatus, statusBody } from '../../otlp/responses.ts';
 
 /** One flag byte and four bytes of length stand before each message. */

@@ -1,6 +1,6 @@
 /** `grpc.health.v1.Health`: whether this node can serve, for load balancers and Kubernetes. */
 import type { ServerHttp2Stream } from 'node:http2';
-import { badRequest, QuorateError } from '../../errors.ts';
+import { badRequest, QuorateError } from '../../common/errors.ts';
 import { tagOf, WireError, WireReader, wireTypes } from '../../otlp/wire.ts';
 import type { Clock } from '../../platform/clock.ts';
 import { beginAnswer, frameOf } from './grpc-framing.ts';

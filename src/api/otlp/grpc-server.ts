@@ -10,27 +10,27 @@ import {
   type ServerHttp2Stream,
 } from 'node:http2';
 import { pipeline } from 'node:stream/promises';
-import { errorCodes, QuorateError } from '../../errors.ts';
-import { limits as fixedLimits } from '../../limits.ts';
+import { errorCodes, QuorateError } from '../../common/errors.ts';
+import { limits as fixedLimits } from '../../common/limits.ts';
 import { exportResponse } from '../../otlp/responses.ts';
 import type { Clock } from '../../platform/clock.ts';
 import type { Address } from '../../platform/pipe.ts';
 import type { Services } from '../../otlp/services.ts';
-import type { TraceReads, TraceService } from '../../traces/trace-store.ts';
+import type { TraceReads, TraceService } from '../../service/trace-store.ts';
 import { asQuorateError, exportRefusal, rpcStatusOf, tracesOnly } from '../answers.ts';
 import type { ServerOptions } from '../api-options.ts';
-import { boundConnections } from '../door/connections.ts';
-import { issuerOf } from '../door/audit.ts';
-import type { Principal, RequestHead, Role } from '../door/door.ts';
-import { streamingAdvice } from '../door/grpc-refusal.ts';
-import { linger, lookFirst, type Spoken } from '../door/first-bytes.ts';
-import { requireTls, useTls } from '../door/tls.ts';
+import { boundConnections } from '../http/connections.ts';
+import { issuerOf } from '../auth/audit.ts';
+import type { Principal, RequestHead, Role } from '../auth/door.ts';
+import { streamingAdvice } from '../http/grpc-refusal.ts';
+import { linger, lookFirst, type Spoken } from '../http/first-bytes.ts';
+import { requireTls, useTls } from '../http/tls.ts';
 import { type JaegerMeans, jaegerMethods, type JaegerMethod } from '../jaeger/grpc-methods.ts';
 import type { Meters } from '../meters.ts';
 import { answerCall, beginAnswer, failCall, frameOf, isOpen, readMessageHead, timeoutMsOf } from './grpc-framing.ts';
 import { checkHealth, type HealthOptions, type Watch, watchHealth } from './grpc-health.ts';
 import { type Body, bytesOf, codingNames, codingOf, readBody } from './request-body.ts';
-import { endWith } from '../door/wrong-endpoint.ts';
+import { endWith } from '../http/wrong-endpoint.ts';
 
 const KiB = 1024;
 const traceService = 'opentelemetry.proto.collector.trace.v1.TraceService';

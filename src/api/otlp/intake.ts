@@ -2,19 +2,19 @@
  * Takes every export, over HTTP and gRPC alike: admission, body, JSON, storing, counting. The two protocols differ only
  * in how they read a request and write an answer.
  */
-import { badRequest } from '../../errors.ts';
-import { type ClientLimits, limits as fixedLimits } from '../../limits.ts';
+import { badRequest } from '../../common/errors.ts';
+import { type ClientLimits, limits as fixedLimits } from '../../common/limits.ts';
 import { type DecodedExport, JsonError } from '../../otlp/json-decode.ts';
 import { noSpansSentence } from '../../otlp/no-spans.ts';
 import type { OtlpEncoding } from '../../otlp/responses.ts';
 import type { WalkedExport } from '../../otlp/walk.ts';
-import type { WriteResult } from '../../traces/ingest.ts';
+import type { WriteResult } from '../../service/ingest.ts';
 import type { ExportOrigin } from '../../store/blocks/export-list.ts';
-import type { TraceService } from '../../traces/trace-store.ts';
+import type { TraceService } from '../../service/trace-store.ts';
 import type { Mode } from '../../raft/types.ts';
-import { Admission, type Reservation } from '../door/admission.ts';
-import type { ClientWarnings } from '../door/client-warnings.ts';
-import type { Principal } from '../door/door.ts';
+import { Admission, type Reservation } from '../http/admission.ts';
+import type { ClientWarnings } from '../http/client-warnings.ts';
+import type { Principal } from '../auth/door.ts';
 import type { JsonWork } from '../json/json-work.ts';
 import type { ExportProtocol, Meters } from '../meters.ts';
 import { type Body, noRoom, readBody, type ReadBody, tooLarge, unannouncedBytes } from './request-body.ts';

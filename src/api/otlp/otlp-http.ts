@@ -6,16 +6,16 @@ import { promisify } from 'node:util';
 import { gzip } from 'node:zlib';
 import type { IncomingHttpHeaders, IncomingMessage, ServerResponse } from 'node:http';
 import type { FastifyInstance, FastifyReply } from 'fastify';
-import { QuorateError } from '../../errors.ts';
+import { QuorateError } from '../../common/errors.ts';
 import { contentTypeOf, exportResponse, type OtlpEncoding, statusBody } from '../../otlp/responses.ts';
 import { asQuorateError, exportRefusal } from '../answers.ts';
 import type { ServerOptions } from '../api-options.ts';
 import { acceptedCoding } from '../compression.ts';
-import { gatewayHeader, type Principal, secondTryHeader } from '../door/door.ts';
+import { gatewayHeader, type Principal, secondTryHeader } from '../auth/door.ts';
 import type { ExportOrigin } from '../../store/blocks/export-list.ts';
 import type { Client } from './intake.ts';
 import { type Body, bytesOf, codingNames, codingOf, type Coding, fillFrom } from './request-body.ts';
-import { noSuchPath } from '../door/wrong-endpoint.ts';
+import { noSuchPath } from '../http/wrong-endpoint.ts';
 
 const gzipAsync = promisify(gzip);
 /** Compression makes a shorter answer no smaller. */

@@ -3,7 +3,7 @@ import type { Readable, Transform } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { constants, createGunzip, createInflate, createZstdDecompress } from 'node:zlib';
-import { badRequest, errorOf, QuorateError } from '../../errors.ts';
+import { badRequest, errorOf, QuorateError } from '../../common/errors.ts';
 import { openSnappy } from './snappy-body.ts';
 
 export interface Body {

@@ -6,7 +6,7 @@
  * A caller gives a buffer back only when it knows that nothing points into it any more. A buffer that is not given back
  * is garbage collected.
  */
-import { limits } from '../../limits.ts';
+import { limits } from '../../common/limits.ts';
 import type { Reserve } from './request-body.ts';
 
 /**

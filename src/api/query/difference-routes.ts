@@ -1,14 +1,21 @@
 /** `GET /api/v1/traces/differences`: why some traces are slow, or different in another way (docs/http.md). */
 import type { FastifyInstance } from 'fastify';
-import { badRequest } from '../../errors.ts';
-import { countedSpans, narrowed, opposite, outcomeIn, tookSo, withOperand } from '../../search/counted-spans.ts';
-import { formatQuery } from '../../search/format-query.ts';
-import { isFailureItself } from '../../search/failure-itself.ts';
-import type { SpanCondition, TraceCondition } from '../../search/query.ts';
-import type { RepeatedCalls } from '../../search/trace-differences.ts';
-import { slowForTheirKind } from '../../search/usual-durations.ts';
-import type { Consistency, Freshness } from '../../traces/consistency.ts';
-import type { TraceReads } from '../../traces/trace-store.ts';
+import { badRequest } from '../../common/errors.ts';
+import {
+  countedSpans,
+  narrowed,
+  opposite,
+  outcomeIn,
+  tookSo,
+  withOperand,
+} from '../../query/language/counted-spans.ts';
+import { formatQuery } from '../../query/language/format-query.ts';
+import { isFailureItself } from '../../query/language/failure-itself.ts';
+import type { SpanCondition, TraceCondition } from '../../query/language/query.ts';
+import type { RepeatedCalls } from '../../query/analysis/trace-differences.ts';
+import { slowForTheirKind } from '../../query/aggregate/usual-durations.ts';
+import type { Consistency, Freshness } from '../../service/consistency.ts';
+import type { TraceReads } from '../../service/trace-store.ts';
 import type { ApiOptions, Queried } from '../api-options.ts';
 import { consistencyIn, freshnessHeaders } from './freshness.ts';
 import { parseQueryText } from './query-text.ts';

@@ -3,14 +3,14 @@
  * that ask again and again. `GET /api/v1/tail`: the traces that match a query, as their spans come in.
  */
 import type { FastifyInstance, FastifyReply } from 'fastify';
-import { badRequest } from '../../errors.ts';
-import { limits } from '../../limits.ts';
+import { badRequest } from '../../common/errors.ts';
+import { limits } from '../../common/limits.ts';
 import type { LogIndex } from '../../raft/types.ts';
-import type { EventFilter } from '../../traces/block-event.ts';
-import type { EventPage, Events } from '../../traces/events.ts';
+import type { EventFilter } from '../../service/block-event.ts';
+import type { EventPage, Events } from '../../service/events.ts';
 import type { ApiOptions } from '../api-options.ts';
-import { checkStillAllowed } from '../door/still-allowed.ts';
-import { isUpgrade } from '../door/web-sockets.ts';
+import { checkStillAllowed } from '../auth/still-allowed.ts';
+import { isUpgrade } from '../http/web-sockets.ts';
 import {
   lastAnswer,
   type Listener,

@@ -3,13 +3,13 @@
  * that does not read costs no memory: the node reads the log no further for it.
  */
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify';
-import { badRequest, errorOf } from '../../errors.ts';
-import { limits } from '../../limits.ts';
+import { badRequest, errorOf } from '../../common/errors.ts';
+import { limits } from '../../common/limits.ts';
 import { waitUntil } from '../../platform/pause.ts';
 import type { LogIndex } from '../../raft/types.ts';
-import type { Events } from '../../traces/events.ts';
+import type { Events } from '../../service/events.ts';
 import type { ApiOptions } from '../api-options.ts';
-import { isUpgrade, openSocket } from '../door/web-sockets.ts';
+import { isUpgrade, openSocket } from '../http/web-sockets.ts';
 import { sendText } from '../long-answer.ts';
 
 /** A message of the stream, without its line ends. */

@@ -1,11 +1,11 @@
 /** Searches for clients whose protocol has no pages: the whole answer is one. */
 import type { FastifyReply } from 'fastify';
-import { QuorateError } from '../../errors.ts';
-import { limits } from '../../limits.ts';
+import { QuorateError } from '../../common/errors.ts';
+import { limits } from '../../common/limits.ts';
 import type { NodeId } from '../../raft/types.ts';
-import { type RankedSummary, search, type SearchOptions, type SearchRequest } from '../../search/search.ts';
-import type { Freshness } from '../../traces/consistency.ts';
-import type { TraceReads } from '../../traces/trace-store.ts';
+import { type RankedSummary, search, type SearchOptions, type SearchRequest } from '../../query/search/search.ts';
+import type { Freshness } from '../../service/consistency.ts';
+import type { TraceReads } from '../../service/trace-store.ts';
 import { freshnessHeaders } from './freshness.ts';
 import { markPartial } from './partial-list.ts';
 

@@ -1,7 +1,7 @@
 /** How fresh an answer must be, as requests say it, and how fresh it is, as answers say it. */
-import { badRequest } from '../../errors.ts';
+import { badRequest } from '../../common/errors.ts';
 import type { NodeId } from '../../raft/types.ts';
-import type { Consistency, Freshness } from '../../traces/consistency.ts';
+import type { Consistency, Freshness } from '../../service/consistency.ts';
 
 /** null: the client leaves it to the mode of the cluster. Throws `bad-request`. */
 export function consistencyIn({ consistency }: { readonly consistency?: unknown }): Consistency | null {

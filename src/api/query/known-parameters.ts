@@ -3,8 +3,8 @@
  * header, unless it is clearly meant as a real one: ignoring `?query=error` would return every trace as if all had failed.
  */
 import type { FastifyInstance } from 'fastify';
-import { badRequest } from '../../errors.ts';
-import { misspeltName } from '../../nearest-name.ts';
+import { badRequest } from '../../common/errors.ts';
+import { misspeltName } from '../../common/nearest-name.ts';
 
 /** Programs send these to all routes that answer about a time, also where nothing depends on them. */
 const common = ['consistency', 'from', 'to', 'step'];

@@ -1,13 +1,13 @@
 /** Services, operations and dependencies for Jaeger and Zipkin. A list covers all stored spans, or its response says that it does not. */
-import { QuorateError } from '../../errors.ts';
-import { limits } from '../../limits.ts';
+import { QuorateError } from '../../common/errors.ts';
+import { limits } from '../../common/limits.ts';
 import { isIp } from '../../otlp/address-keys.ts';
 import type { Clock } from '../../platform/clock.ts';
-import type { SpanCondition } from '../../search/query.ts';
-import { search } from '../../search/search.ts';
-import { byAddress, byOperation, byService, type CallSeries, type Grouping } from '../../search/statistics.ts';
-import { oneStep } from '../../search/time-steps.ts';
-import type { TraceReads } from '../../traces/trace-store.ts';
+import type { SpanCondition } from '../../query/language/query.ts';
+import { search } from '../../query/search/search.ts';
+import { byAddress, byOperation, byService, type CallSeries, type Grouping } from '../../query/aggregate/statistics.ts';
+import { oneStep } from '../../query/scan/time-steps.ts';
+import type { TraceReads } from '../../service/trace-store.ts';
 import { findPartialReasons, type HeaderSink, markPartial, type PartialReason } from './partial-list.ts';
 
 export interface Operation {

@@ -1,8 +1,8 @@
 /** The parameters of requests. All functions throw `bad-request`. */
-import { badRequest } from '../../errors.ts';
+import { badRequest } from '../../common/errors.ts';
 import { notATraceId, traceIdIn } from '../../otlp/trace-id.ts';
 import { asIndex, type LogIndex } from '../../raft/types.ts';
-import { units } from '../../search/query-words.ts';
+import { units } from '../../query/language/query-words.ts';
 
 export type Parameters = Readonly<Record<string, unknown>>;
 

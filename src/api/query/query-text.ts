@@ -1,7 +1,7 @@
 /** The parameter `q` of requests: a query in the language of docs/search.md. */
-import { badRequest } from '../../errors.ts';
-import { parseQuery, QueryError } from '../../search/parse-query.ts';
-import type { Query } from '../../search/query.ts';
+import { badRequest } from '../../common/errors.ts';
+import { parseQuery, QueryError } from '../../query/language/parse-query.ts';
+import type { Query } from '../../query/language/query.ts';
 
 /** Without `q`, everything matches. Throws `bad-request`, which says where the mistake is and what was probably meant. */
 export function parseQueryText(q: unknown): Query {

@@ -2,11 +2,11 @@
  * The spans of traces as objects, for answers that look at all spans of a trace at once. Of a very large trace, they are the first
  * ones. Only some answers with large traces are made at the same time, so their memory has a bound.
  */
-import { limits } from '../../limits.ts';
+import { limits } from '../../common/limits.ts';
 import { type ReadSpan, readingSpans } from '../../otlp/read-trace.ts';
 import type { Clock } from '../../platform/clock.ts';
 import type { Executor } from '../../platform/executor.ts';
-import { LargeLookups } from '../../traces/large-lookups.ts';
+import { LargeLookups } from '../../service/large-lookups.ts';
 import type { WholeTrace } from './whole-trace.ts';
 
 /** To sort this many spans into a tree keeps the node from everything else for about 50 ms. */

@@ -3,14 +3,14 @@
  * whole; as NDJSON it comes trace by trace, as they are found.
  */
 import type { FastifyInstance, FastifyReply } from 'fastify';
-import { badRequest } from '../../errors.ts';
-import { limits } from '../../limits.ts';
-import { narrowed, tookSo } from '../../search/counted-spans.ts';
-import { namesItsTraces } from '../../search/by-id.ts';
-import type { RankedSummary } from '../../search/search.ts';
-import type { TraceSummary } from '../../search/trace-check.ts';
-import type { ArchiveReach } from '../../http-answers.ts';
-import type { FoundTraces, SearchPageEnd, SearchRequest } from '../../traces/searches.ts';
+import { badRequest } from '../../common/errors.ts';
+import { limits } from '../../common/limits.ts';
+import { narrowed, tookSo } from '../../query/language/counted-spans.ts';
+import { namesItsTraces } from '../../query/language/by-id.ts';
+import type { RankedSummary } from '../../query/search/search.ts';
+import type { TraceSummary } from '../../query/filter/trace-check.ts';
+import type { ArchiveReach } from '../../common/http-answers.ts';
+import type { FoundTraces, SearchPageEnd, SearchRequest } from '../../service/searches.ts';
 import type { ApiOptions, Queried } from '../api-options.ts';
 import { ndjson, sendText, whenCancelled, whenGone } from '../long-answer.ts';
 import { consistencyIn, freshnessHeaders } from './freshness.ts';

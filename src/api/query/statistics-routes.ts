@@ -1,8 +1,8 @@
 /** Listings and statistics: services, their operations and attributes, how often they call one another, and spans over time. */
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify';
-import { joinedDurations, withinNs } from '../../duration-quantile.ts';
-import { badRequest } from '../../errors.ts';
-import { countedSpans, isOnlyAboutSpans } from '../../search/counted-spans.ts';
+import { joinedDurations, withinNs } from '../../common/duration-quantile.ts';
+import { badRequest } from '../../common/errors.ts';
+import { countedSpans, isOnlyAboutSpans } from '../../query/language/counted-spans.ts';
 import {
   byAddress,
   byCall,
@@ -12,11 +12,11 @@ import {
   type CallSeries,
   inAll,
   sumOf,
-} from '../../search/statistics.ts';
-import type { TimeSteps } from '../../search/time-steps.ts';
-import type { TimeSpan } from '../../traces/readable-windows.ts';
-import type { TraceReads } from '../../traces/trace-store.ts';
-import type { StatisticsRead } from '../../traces/statistics-answers.ts';
+} from '../../query/aggregate/statistics.ts';
+import type { TimeSteps } from '../../query/scan/time-steps.ts';
+import type { TimeSpan } from '../../service/readable-windows.ts';
+import type { TraceReads } from '../../service/trace-store.ts';
+import type { StatisticsRead } from '../../service/statistics-answers.ts';
 import type { ApiOptions, Queried } from '../api-options.ts';
 import { ndjson, sendParts } from '../long-answer.ts';
 import { countedBetween } from './counted-between.ts';

@@ -1,8 +1,8 @@
 /** The parameters `from`, `to`, `step`, `over` and `upTo` of requests that ask about a time, or about durations. */
-import { badRequest } from '../../errors.ts';
-import type { DurationRange } from '../../search/counted-spans.ts';
-import { units } from '../../search/query-words.ts';
-import { stepsWithin, type TimeSteps, usualStepMs, usualSteps } from '../../search/time-steps.ts';
+import { badRequest } from '../../common/errors.ts';
+import type { DurationRange } from '../../query/language/counted-spans.ts';
+import { units } from '../../query/language/query-words.ts';
+import { stepsWithin, type TimeSteps, usualStepMs, usualSteps } from '../../query/scan/time-steps.ts';
 
 /** ns since the Unix epoch; `fromNs < toNs`. */
 export interface AskedRange {

@@ -2,12 +2,12 @@
  * What a list says of each trace if it is asked to: the values of some attributes (`columns`), the spans that match, and what an AI
  * agent did (`turns`).
  */
-import { badRequest } from '../../errors.ts';
-import { MatchingSpans, type SpanOrder } from '../../search/matching-spans.ts';
-import type { TraceCondition } from '../../search/query.ts';
-import { TraceColumns } from '../../search/trace-columns.ts';
-import { TraceTurns } from '../../search/trace-turns.ts';
-import type { SearchRequest } from '../../traces/searches.ts';
+import { badRequest } from '../../common/errors.ts';
+import { MatchingSpans, type SpanOrder } from '../../query/search/matching-spans.ts';
+import type { TraceCondition } from '../../query/language/query.ts';
+import { TraceColumns } from '../../query/search/trace-columns.ts';
+import { TraceTurns } from '../../query/analysis/trace-turns.ts';
+import type { SearchRequest } from '../../service/searches.ts';
 import type { PriceList } from '../prices.ts';
 import { booleanIn, type Parameters } from './parameters.ts';
 

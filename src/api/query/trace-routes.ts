@@ -4,11 +4,11 @@
  * links to the next one (rule D4). When a part of the trace has expired, the answer says so (rule D3).
  */
 import type { FastifyInstance } from 'fastify';
-import { formatSkippedHeader } from '../../archive-faults.ts';
-import { badRequest, QuorateError } from '../../errors.ts';
+import { formatSkippedHeader } from '../../common/archive-faults.ts';
+import { badRequest, QuorateError } from '../../common/errors.ts';
 import { DurationCounts } from '../../platform/duration-counts.ts';
 import { asIndex } from '../../raft/types.ts';
-import type { PageEnd } from '../../traces/lookup.ts';
+import type { PageEnd } from '../../service/lookup.ts';
 import type { ApiOptions, Queried } from '../api-options.ts';
 import { sendText, whenGone } from '../long-answer.ts';
 import { consistencyIn, freshnessHeaders } from './freshness.ts';

@@ -3,12 +3,12 @@
  * sent before the next one is read, because they can be large.
  */
 import type { FastifyInstance } from 'fastify';
-import { badRequest } from '../../errors.ts';
-import { limits } from '../../limits.ts';
+import { badRequest } from '../../common/errors.ts';
+import { limits } from '../../common/limits.ts';
 import { Conversation } from '../../otlp/agents/conversation.ts';
 import { turnSteps } from '../../otlp/agents/turn.ts';
-import type { TraceSummary } from '../../search/trace-check.ts';
-import type { TraceReads } from '../../traces/trace-store.ts';
+import type { TraceSummary } from '../../query/filter/trace-check.ts';
+import type { TraceReads } from '../../service/trace-store.ts';
 import type { ApiOptions, Queried } from '../api-options.ts';
 import { sendJson } from '../long-answer.ts';
 import { consistencyIn, freshnessHeaders } from './freshness.ts';

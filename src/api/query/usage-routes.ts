@@ -3,9 +3,9 @@
  * `GET /api/v1/prices?model=opal-4`.
  */
 import type { FastifyInstance } from 'fastify';
-import { badRequest } from '../../errors.ts';
-import type { UsageAnswer } from '../../http-answers.ts';
-import { usageKeys, wantedCalls } from '../../search/agent-usage.ts';
+import { badRequest } from '../../common/errors.ts';
+import type { UsageAnswer } from '../../common/http-answers.ts';
+import { usageKeys, wantedCalls } from '../../query/analysis/agent-usage.ts';
 import type { ApiOptions, Queried } from '../api-options.ts';
 import { noPrices } from '../prices.ts';
 import { consistencyIn, freshnessHeaders } from './freshness.ts';

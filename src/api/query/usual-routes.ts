@@ -1,8 +1,8 @@
 /** `GET /api/v1/usual`: how long calls usually take, by operation, so that one of them can be called slow (docs/http.md). */
 import type { FastifyInstance } from 'fastify';
-import { withinNs } from '../../duration-quantile.ts';
-import type { UsualCalls } from '../../http-answers.ts';
-import type { TimeSpan } from '../../traces/readable-windows.ts';
+import { withinNs } from '../../common/duration-quantile.ts';
+import type { UsualCalls } from '../../common/http-answers.ts';
+import type { TimeSpan } from '../../service/readable-windows.ts';
 import type { ApiOptions, Queried } from '../api-options.ts';
 import { consistencyIn, freshnessHeaders } from './freshness.ts';
 import { givenIn, type Parameters } from './parameters.ts';

@@ -1,7 +1,7 @@
 /** A trace for clients whose protocol has no pages: all pages of a lookup, one after the other. */
-import { ArchiveFileError, describeFaults, type FileFault } from '../../archive-faults.ts';
-import type { Consistency, Freshness } from '../../traces/consistency.ts';
-import type { TraceRead, TraceReads } from '../../traces/trace-store.ts';
+import { ArchiveFileError, describeFaults, type FileFault } from '../../common/archive-faults.ts';
+import type { Consistency, Freshness } from '../../service/consistency.ts';
+import type { TraceRead, TraceReads } from '../../service/trace-store.ts';
 
 /** Explains `lacksArchive` to a user. */
 export const describeArchiveGap = (skippedFiles: readonly FileFault[]): string =>

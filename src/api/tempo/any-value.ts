@@ -1,6 +1,6 @@
 /** Values in Tempo's JSON. */
-import type { Note } from '../../search/traceql/run.ts';
-import type { Scalar } from '../../search/traceql/syntax.ts';
+import type { Note } from '../../query/traceql/run.ts';
+import type { Scalar } from '../../query/traceql/syntax.ts';
 
 /** The form of OTLP JSON. A duration is text, such as `1m0.5s`. */
 export function anyValue({ value, type }: Pick<Note, 'value' | 'type'>): object {

@@ -6,9 +6,9 @@
  * steps are whole minutes.
  */
 import { Packr } from 'msgpackr';
-import { badRequest } from '../../errors.ts';
-import { metricsIn } from '../../search/traceql/metrics.ts';
-import type { SeriesCounts } from '../../search/traceql/series.ts';
+import { badRequest } from '../../common/errors.ts';
+import { metricsIn } from '../../query/traceql/metrics.ts';
+import type { SeriesCounts } from '../../query/traceql/series.ts';
 import { type Parameters, textIn } from '../query/parameters.ts';
 import { countIn } from './parameters.ts';
 import type { CountSpans, MetricQuestion, SpanCounts } from './span-counts.ts';

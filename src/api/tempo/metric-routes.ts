@@ -1,13 +1,13 @@
 /** Metrics from TraceQL: as series of samples, and as one value for the whole time. */
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify';
-import { badRequest } from '../../errors.ts';
-import { limits } from '../../limits.ts';
-import { calculateSeries } from '../../search/traceql/calculate-series.ts';
-import { compareSpans } from '../../search/traceql/compare.ts';
-import type { Progress } from '../../search/traceql/find-traces.ts';
-import { areSame, type Grid, type Series } from '../../search/traceql/series.ts';
-import type { Operand } from '../../search/traceql/syntax.ts';
-import type { Freshness } from '../../traces/consistency.ts';
+import { badRequest } from '../../common/errors.ts';
+import { limits } from '../../common/limits.ts';
+import { calculateSeries } from '../../query/traceql/calculate-series.ts';
+import { compareSpans } from '../../query/traceql/compare.ts';
+import type { Progress } from '../../query/traceql/find-traces.ts';
+import { areSame, type Grid, type Series } from '../../query/traceql/series.ts';
+import type { Operand } from '../../query/traceql/syntax.ts';
+import type { Freshness } from '../../service/consistency.ts';
 import type { ApiOptions, Queried } from '../api-options.ts';
 import { freshnessHeaders, repeatedHeaders } from '../query/freshness.ts';
 import { type Asked, type Parameters, textIn } from '../query/parameters.ts';

@@ -1,10 +1,10 @@
 /** The parameters of requests in the form of Tempo's API. All functions throw `bad-request`. */
-import { badRequest } from '../../errors.ts';
-import { limits } from '../../limits.ts';
-import type { TimeSpan } from '../../search/trace-check.ts';
-import { parseTraceql } from '../../search/traceql/parse.ts';
-import type { TraceqlQuery } from '../../search/traceql/syntax.ts';
-import { durationIn, TraceqlError, unquoted } from '../../search/traceql/tokens.ts';
+import { badRequest } from '../../common/errors.ts';
+import { limits } from '../../common/limits.ts';
+import type { TimeSpan } from '../../query/filter/trace-check.ts';
+import { parseTraceql } from '../../query/traceql/parse.ts';
+import type { TraceqlQuery } from '../../query/traceql/syntax.ts';
+import { durationIn, TraceqlError, unquoted } from '../../query/traceql/tokens.ts';
 import { type Parameters, textIn } from '../query/parameters.ts';
 import { parseTime } from '../query/time-range.ts';
 

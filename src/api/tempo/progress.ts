@@ -1,8 +1,8 @@
 /** What an answer says if the time was up before everything was searched. */
 import type { FastifyReply } from 'fastify';
-import { QuorateError } from '../../errors.ts';
-import type { TimeSpan } from '../../search/trace-check.ts';
-import type { Progress } from '../../search/traceql/find-traces.ts';
+import { QuorateError } from '../../common/errors.ts';
+import type { TimeSpan } from '../../query/filter/trace-check.ts';
+import type { Progress } from '../../query/traceql/find-traces.ts';
 
 export const noneInTime = (): QuorateError =>
   new QuorateError(

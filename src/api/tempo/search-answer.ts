@@ -1,8 +1,8 @@
 /** A search in the form of Tempo's SearchResponse. Grafana refuses an answer with a field that it does not know. */
-import type { TraceSummary } from '../../search/trace-check.ts';
-import type { AnsweredSet, AnsweredSpan } from '../../search/traceql/answer.ts';
-import type { FoundTrace } from '../../search/traceql/find-traces.ts';
-import type { Note } from '../../search/traceql/run.ts';
+import type { TraceSummary } from '../../query/filter/trace-check.ts';
+import type { AnsweredSet, AnsweredSpan } from '../../query/traceql/answer.ts';
+import type { FoundTrace } from '../../query/traceql/find-traces.ts';
+import type { Note } from '../../query/traceql/run.ts';
 import { anyValue } from './any-value.ts';
 
 /** What Tempo calls a root that it does not have. */

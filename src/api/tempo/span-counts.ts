@@ -1,6 +1,6 @@
 /** The spans that a metric of TraceQL is about, counted on one node. */
-import { limits } from '../../limits.ts';
-import { repeatedSpans } from '../../search/scan-spans.ts';
+import { limits } from '../../common/limits.ts';
+import { repeatedSpans } from '../../query/scan/scan-spans.ts';
 import {
   bytesIn,
   type CountedMetric,
@@ -11,11 +11,11 @@ import {
   sampleMetric,
   spanCondition,
   timeOf,
-} from '../../search/traceql/metrics.ts';
-import type { Grid } from '../../search/traceql/series.ts';
-import type { Calculation, Comparison, Metric, Stage } from '../../search/traceql/syntax.ts';
-import type { Freshness } from '../../traces/consistency.ts';
-import type { NodeReads } from '../../traces/trace-store.ts';
+} from '../../query/traceql/metrics.ts';
+import type { Grid } from '../../query/traceql/series.ts';
+import type { Calculation, Comparison, Metric, Stage } from '../../query/traceql/syntax.ts';
+import type { Freshness } from '../../service/consistency.ts';
+import type { NodeReads } from '../../service/trace-store.ts';
 import type { AskedTime } from './parameters.ts';
 import { noneInTime } from './progress.ts';
 

@@ -1,16 +1,16 @@
 /** Names and values of attributes, which Grafana offers while people type: in the present form, and in that of before 2024. */
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify';
-import { badRequest, QuorateError } from '../../errors.ts';
-import { limits } from '../../limits.ts';
-import type { SpanCondition } from '../../search/query.ts';
-import { statuses } from '../../search/query-words.ts';
-import { parseField } from '../../search/traceql/parse-expression.ts';
-import { aliases, type Field, intrinsics, type Scalar } from '../../search/traceql/syntax.ts';
-import { tagNames } from '../../search/traceql/tag-names.ts';
-import { tagValues } from '../../search/traceql/tag-values.ts';
-import { TraceqlError } from '../../search/traceql/tokens.ts';
-import { exactCondition, translate } from '../../search/traceql/translate.ts';
-import { finishedCondition } from '../../search/traceql/unfinished.ts';
+import { badRequest, QuorateError } from '../../common/errors.ts';
+import { limits } from '../../common/limits.ts';
+import type { SpanCondition } from '../../query/language/query.ts';
+import { statuses } from '../../query/language/query-words.ts';
+import { parseField } from '../../query/traceql/parse-expression.ts';
+import { aliases, type Field, intrinsics, type Scalar } from '../../query/traceql/syntax.ts';
+import { tagNames } from '../../query/traceql/tag-names.ts';
+import { tagValues } from '../../query/traceql/tag-values.ts';
+import { TraceqlError } from '../../query/traceql/tokens.ts';
+import { exactCondition, translate } from '../../query/traceql/translate.ts';
+import { finishedCondition } from '../../query/traceql/unfinished.ts';
 import type { ApiOptions } from '../api-options.ts';
 import { freshnessHeaders } from '../query/freshness.ts';
 import { type Parameters, textIn } from '../query/parameters.ts';

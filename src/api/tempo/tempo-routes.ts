@@ -3,9 +3,9 @@
  * shows.
  */
 import type { FastifyInstance } from 'fastify';
-import { badRequest, QuorateError } from '../../errors.ts';
-import { limits } from '../../limits.ts';
-import { findTraces } from '../../search/traceql/find-traces.ts';
+import { badRequest, QuorateError } from '../../common/errors.ts';
+import { limits } from '../../common/limits.ts';
+import { findTraces } from '../../query/traceql/find-traces.ts';
 import { answeringErrors } from '../answers.ts';
 import type { ApiOptions, Queried } from '../api-options.ts';
 import { freshnessHeaders } from '../query/freshness.ts';

@@ -3,11 +3,11 @@
  * of the trace is missing, and Grafana shows that.
  */
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify';
-import { QuorateError } from '../../errors.ts';
-import { limits } from '../../limits.ts';
+import { QuorateError } from '../../common/errors.ts';
+import { limits } from '../../common/limits.ts';
 import { bytesField, tagOf, wireTypes } from '../../otlp/wire.ts';
-import type { PageEnd } from '../../traces/lookup.ts';
-import type { TraceRead, TraceReads } from '../../traces/trace-store.ts';
+import type { PageEnd } from '../../service/lookup.ts';
+import type { TraceRead, TraceReads } from '../../service/trace-store.ts';
 import type { ApiOptions, Queried } from '../api-options.ts';
 import { sendText, whenGone } from '../long-answer.ts';
 import { freshnessHeaders } from '../query/freshness.ts';

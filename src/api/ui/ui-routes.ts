@@ -5,11 +5,11 @@
  */
 import { fileURLToPath } from 'node:url';
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify';
-import { QuorateError } from '../../errors.ts';
-import { builtUi } from '../../own-files.ts';
+import { QuorateError } from '../../common/errors.ts';
+import { builtUi } from '../../common/own-files.ts';
 import type { ServerOptions } from '../api-options.ts';
 import { acceptedCoding } from '../compression.ts';
-import { noSuchPath } from '../door/wrong-endpoint.ts';
+import { noSuchPath } from '../http/wrong-endpoint.ts';
 import { type BuiltFile, builtFile, readBuiltFiles } from './built-files.ts';
 import { policyFor } from './security-policy.ts';
 

@@ -2,11 +2,11 @@
  * Zipkin's searches, translated into Quorate's conditions. In Zipkin each criterion can hold on another span, and if the
  * search names a service, on another span of that service.
  */
-import { badRequest } from '../../errors.ts';
+import { badRequest } from '../../common/errors.ts';
 import { SpanFields } from '../../otlp/span-fields.ts';
-import type { SpanCondition, TextTest, TraceCondition } from '../../search/query.ts';
-import type { TimeSpan } from '../../search/trace-check.ts';
-import type { TraceReads } from '../../traces/trace-store.ts';
+import type { SpanCondition, TextTest, TraceCondition } from '../../query/language/query.ts';
+import type { TimeSpan } from '../../query/filter/trace-check.ts';
+import type { TraceReads } from '../../service/trace-store.ts';
 import { anySpan, checked } from '../jaeger/search.ts';
 import { findAtOnce, type FoundAtOnce } from '../query/find-at-once.ts';
 import type { Listings } from '../query/listings.ts';

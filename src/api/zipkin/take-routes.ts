@@ -1,6 +1,6 @@
 /** Zipkin's API v2 for its reporters, which write spans (docs/integrations.md). */
 import type { FastifyInstance, FastifyRequest } from 'fastify';
-import { badRequest, QuorateError } from '../../errors.ts';
+import { badRequest, QuorateError } from '../../common/errors.ts';
 import { asQuorateError, exportRefusal } from '../answers.ts';
 import type { ApiOptions, ServerOptions } from '../api-options.ts';
 import { bodyOf, clientOf, drain } from '../otlp/otlp-http.ts';

@@ -3,7 +3,7 @@
  * name that the OpenTelemetry Collector gives it, so that `show-spans.ts` can give the same span back.
  */
 import { isIPv4, isIPv6 } from 'node:net';
-import { badRequest } from '../../errors.ts';
+import { badRequest } from '../../common/errors.ts';
 import { tracesData } from '../../otlp/schema.ts';
 import type { SpanFault } from '../../otlp/span-fault.ts';
 import { type JsonObject, type JsonValue, messageTag, nestedRanges, readObject } from '../../otlp/trace-object.ts';

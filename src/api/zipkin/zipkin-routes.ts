@@ -1,9 +1,9 @@
 /** Zipkin's API v2 for its UI (Lens) and other tools that read spans (docs/integrations.md). */
 import type { FastifyInstance, FastifyReply } from 'fastify';
-import { badRequest, QuorateError } from '../../errors.ts';
+import { badRequest, QuorateError } from '../../common/errors.ts';
 import { answeringErrors } from '../answers.ts';
 import type { ApiOptions, Queried } from '../api-options.ts';
-import type { Principal } from '../door/door.ts';
+import type { Principal } from '../auth/door.ts';
 import { sendJson } from '../long-answer.ts';
 import { describeFound } from '../query/find-at-once.ts';
 import { Listings } from '../query/listings.ts';

@@ -1,8 +1,8 @@
 /** Sends signed requests to an S3-compatible store, and retries transient failures. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { AwsClient } from 'aws4fetch';
-import { errorOf } from '../../errors.ts';
-import { createOutboundFetch } from '../../outbound-fetch.ts';
+import { errorOf } from '../../common/errors.ts';
+import { createOutboundFetch } from '../../platform/real/outbound-fetch.ts';
 import { type AwsConfig, type Environment, loadAwsConfig } from './aws-config.ts';
 import { BucketCredentials } from './bucket-credentials.ts';
 import { isCredentialRejection, refusalOf } from './bucket-errors.ts';

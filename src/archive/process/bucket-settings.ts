@@ -2,7 +2,7 @@
 import { readFile } from 'node:fs/promises';
 import { isIP } from 'node:net';
 import { partition } from '@aws-sdk/core/client';
-import { errorOf } from '../../errors.ts';
+import { errorOf } from '../../common/errors.ts';
 import type { AwsConfig } from './aws-config.ts';
 import { PlaceError } from './place.ts';
 

@@ -6,12 +6,12 @@
  */
 import { openAsBlob } from 'node:fs';
 import { open, rm } from 'node:fs/promises';
-import { errorOf } from '../../errors.ts';
+import { errorOf } from '../../common/errors.ts';
 import { fingerprintOf } from '../../store/blocks/fingerprint.ts';
 import { traceSetOf } from '../../store/erased-traces.ts';
 import type { ArchivedFile } from '../../store/log/archive-record.ts';
 import type { AcceptedContents, CleanTask } from '../archive-worker.ts';
-import { skippedFilesOf } from '../../archive-faults.ts';
+import { skippedFilesOf } from '../../common/archive-faults.ts';
 import { nameOfClean, spansKey, traceInName } from '../file-name.ts';
 import { FilterReader } from '../filter-file.ts';
 import { leavesOf } from './file-leaves.ts';

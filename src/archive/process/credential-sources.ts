@@ -4,7 +4,7 @@
  */
 import { readFile } from 'node:fs/promises';
 import { Readable } from 'node:stream';
-import { errorOf } from '../../errors.ts';
+import { errorOf } from '../../common/errors.ts';
 import { type AwsConfig, cleanValue } from './aws-config.ts';
 import { maskSecrets } from './bucket-errors.ts';
 import { UnreachableError } from './place.ts';

@@ -7,8 +7,8 @@ import { createRequire } from 'node:module';
 import { text } from 'node:stream/consumers';
 import { fileURLToPath } from 'node:url';
 import type * as DuckDb from '@duckdb/node-bindings';
-import { errorOf } from '../../errors.ts';
-import { duckDbBinding } from '../../own-files.ts';
+import { errorOf } from '../../common/errors.ts';
+import { duckDbBinding } from '../../common/own-files.ts';
 
 try {
   const duckdb = createRequire(import.meta.url)(fileURLToPath(duckDbBinding)) as typeof DuckDb;

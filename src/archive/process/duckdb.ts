@@ -9,8 +9,8 @@ import { homedir } from 'node:os';
 import { delimiter, join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { fileURLToPath } from 'node:url';
-import { QuorateError } from '../../errors.ts';
-import { duckDbBinding, duckDbWorker } from '../../own-files.ts';
+import { QuorateError } from '../../common/errors.ts';
+import { duckDbBinding, duckDbWorker } from '../../common/own-files.ts';
 
 const memoryLimitMb = 150;
 /** Where DuckDB's own installer puts it. */

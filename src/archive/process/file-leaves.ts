@@ -1,6 +1,6 @@
 /** Reads the hash tree of a file of the archive. Its leaves are at the end of the filter. */
 import type { ArchivedFile } from '../../store/log/archive-record.ts';
-import { ArchiveFileError } from '../../archive-faults.ts';
+import { ArchiveFileError } from '../../common/archive-faults.ts';
 import { hashBytes, treeOf } from '../proofs/hash-tree.ts';
 import { filterObject, type VerifiedFiles } from './verified-files.ts';
 

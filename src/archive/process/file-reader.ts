@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { parquetMetadataAsync } from 'hyparquet';
 import type { ArchivedFile } from '../../store/log/archive-record.ts';
 import type { ArchiveReader, Proposal, ProposalTask, StoredContents, TracePlace } from '../archive-reader.ts';
-import { ArchiveFileError, type FileFault, skippedFilesOf } from '../../archive-faults.ts';
+import { ArchiveFileError, type FileFault, skippedFilesOf } from '../../common/archive-faults.ts';
 import { FilterReader } from '../filter-file.ts';
 import { leavesOf } from './file-leaves.ts';
 import { askDuckDb, findDuckDb } from './duckdb.ts';

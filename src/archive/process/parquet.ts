@@ -2,8 +2,8 @@
 import { readFile } from 'node:fs/promises';
 import type { ReadableStream } from 'node:stream/web';
 import type * as ParquetWasm from 'parquet-wasm/esm';
-import { errorOf } from '../../errors.ts';
-import { parquetWasm } from '../../own-files.ts';
+import { errorOf } from '../../common/errors.ts';
+import { parquetWasm } from '../../common/own-files.ts';
 
 type Library = typeof ParquetWasm;
 

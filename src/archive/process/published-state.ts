@@ -3,7 +3,7 @@
  * `EPOCH-KIND-CHECKSUM`, so it is written only when its content changes, and is verified when it is read. New objects are written before
  * old ones are removed. File records are split by day, so a new file rewrites only one small object.
  */
-import { errorOf } from '../../errors.ts';
+import { errorOf } from '../../common/errors.ts';
 import { sha256Hex } from '../../platform/digest.ts';
 import { archivedFile, type SkippedFile, storedHold } from '../../store/log/archive-record.ts';
 import { list, shape, text, wholeNumber } from '../../store/shape.ts';

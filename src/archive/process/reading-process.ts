@@ -4,11 +4,16 @@
  */
 import { type ChildProcess, fork } from 'node:child_process';
 import { join } from 'node:path';
-import { type ErrorCode, QuorateError } from '../../errors.ts';
-import { archiveReader } from '../../own-files.ts';
+import { type ErrorCode, QuorateError } from '../../common/errors.ts';
+import { archiveReader } from '../../common/own-files.ts';
 import type { ArchivedFile } from '../../store/log/archive-record.ts';
 import type { ArchiveReader, Proposal, ProposalTask, StoredContents, TracePlace } from '../archive-reader.ts';
-import { type ArchiveEvent, ArchiveFileError, type ArchiveListener, type FileFault } from '../../archive-faults.ts';
+import {
+  type ArchiveEvent,
+  ArchiveFileError,
+  type ArchiveListener,
+  type FileFault,
+} from '../../common/archive-faults.ts';
 import { TraceFilters } from './trace-filters.ts';
 
 type Call =

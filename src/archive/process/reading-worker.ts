@@ -3,8 +3,8 @@
  */
 import { rmSync } from 'node:fs';
 import { constants, setPriority } from 'node:os';
-import { errorOf, QuorateError } from '../../errors.ts';
-import { skippedFilesOf } from '../../archive-faults.ts';
+import { errorOf, QuorateError } from '../../common/errors.ts';
+import { skippedFilesOf } from '../../common/archive-faults.ts';
 import { FileReader } from './file-reader.ts';
 import { placeAt } from './open-place.ts';
 import type { Asked, Told } from './reading-process.ts';

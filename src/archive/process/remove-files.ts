@@ -1,5 +1,5 @@
 /** Deletes archive files that have expired or were replaced, including their old versions in a versioned bucket. */
-import { errorOf } from '../../errors.ts';
+import { errorOf } from '../../common/errors.ts';
 import type { ArchivedFile } from '../../store/log/archive-record.ts';
 import { filterKey, spansKey, traceInName } from '../file-name.ts';
 import { removeStrays } from './held-copies.ts';

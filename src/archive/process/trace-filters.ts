@@ -13,13 +13,13 @@
 import { mkdir, readdir, readFile, rename, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { performance } from 'node:perf_hooks';
-import { errorOf, QuorateError } from '../../errors.ts';
+import { errorOf, QuorateError } from '../../common/errors.ts';
 import { fingerprintOf } from '../../store/blocks/fingerprint.ts';
 import { DamagedError } from '../../store/damaged.ts';
 import type { ArchivedFile } from '../../store/log/archive-record.ts';
 import { decodeJsonRecord, encodeJsonRecord } from '../../store/record.ts';
 import { type TracePlace, UnknownFilesError } from '../archive-reader.ts';
-import { ArchiveFileError, type FileFault, skippedFilesOf } from '../../archive-faults.ts';
+import { ArchiveFileError, type FileFault, skippedFilesOf } from '../../common/archive-faults.ts';
 import { FilterReader } from '../filter-file.ts';
 import { entriesOf, groupsIn, lengthOf, openRun, type Run, writeRun } from './trace-run.ts';
 

@@ -9,11 +9,11 @@
  */
 import { createHash } from 'node:crypto';
 import { performance } from 'node:perf_hooks';
-import { errorOf } from '../../errors.ts';
+import { errorOf } from '../../common/errors.ts';
 import { fullSha256 } from '../../platform/digest.ts';
 import type { ArchivedFile } from '../../store/log/archive-record.ts';
 import { DiskReads } from '../../store/log/disk-reads.ts';
-import { ArchiveFileError, type ArchiveListener, type FileFault, skippedFilesOf } from '../../archive-faults.ts';
+import { ArchiveFileError, type ArchiveListener, type FileFault, skippedFilesOf } from '../../common/archive-faults.ts';
 import { filterKey, spansKey } from '../file-name.ts';
 import { BlockDigests, blockBytes, digestBytes } from './block-digests.ts';
 import { type ArchivePlace, ColdStorageError, UnreachableError } from './place.ts';

@@ -4,11 +4,16 @@
  */
 import { type ChildProcess, fork } from 'node:child_process';
 import { mkdir } from 'node:fs/promises';
-import { archiveWriter } from '../../own-files.ts';
+import { archiveWriter } from '../../common/own-files.ts';
 import type { Entry } from '../../raft/types.ts';
 import type { ArchivedFile } from '../../store/log/archive-record.ts';
 import type { ArchiveWorker, CleanTask, WriteTask } from '../archive-worker.ts';
-import { type ArchiveEvent, ArchiveFileError, type ArchiveListener, type FileFault } from '../../archive-faults.ts';
+import {
+  type ArchiveEvent,
+  ArchiveFileError,
+  type ArchiveListener,
+  type FileFault,
+} from '../../common/archive-faults.ts';
 import type { RangeInName } from '../file-name.ts';
 import {
   createLocationControl,

@@ -3,7 +3,7 @@ import { readdirSync } from 'node:fs';
 import { setPriority } from 'node:os';
 import { realCodec } from '../../platform/real/codec.ts';
 import type { ArchivedFile } from '../../store/log/archive-record.ts';
-import { ArchiveFileError, skippedFilesOf } from '../../archive-faults.ts';
+import { ArchiveFileError, skippedFilesOf } from '../../common/archive-faults.ts';
 import { filterKey } from '../file-name.ts';
 import type { OwnerClaim } from '../location-control.ts';
 import { removeRanges, sweep, type SweepStore } from '../sweep.ts';

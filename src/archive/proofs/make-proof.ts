@@ -1,12 +1,12 @@
 /** Makes the proof of a trace from the files of the archive and the `archive` entries that name them. */
 import { fullSha256 } from '../../platform/digest.ts';
-import { QuorateError } from '../../errors.ts';
-import { limits } from '../../limits.ts';
+import { QuorateError } from '../../common/errors.ts';
+import { limits } from '../../common/limits.ts';
 import { readTrace } from '../../otlp/read-trace.ts';
 import { noSpanLimits } from '../../otlp/span-fault.ts';
 import { walkExport } from '../../otlp/walk.ts';
 import { type ArchivedFile, decodeArchive } from '../../store/log/archive-record.ts';
-import type { FileFault } from '../../archive-faults.ts';
+import type { FileFault } from '../../common/archive-faults.ts';
 import { type ArchiveReader, UnknownFilesError } from '../archive-reader.ts';
 import { spansKey } from '../file-name.ts';
 import { chainBegin, chainHash } from './checkpoint.ts';

@@ -4,7 +4,7 @@
  */
 import { storedService } from '../../api/jaeger/service-names.ts';
 import type { JsonObject, JsonValue } from '../../otlp/trace-object.ts';
-import { spanKinds, units } from '../../search/query-words.ts';
+import { spanKinds, units } from '../../query/language/query-words.ts';
 
 interface Tag {
   readonly key: string;

@@ -4,7 +4,7 @@
  */
 import { PassThrough, Readable, type Transform } from 'node:stream';
 import { createGunzip, createZstdDecompress } from 'node:zlib';
-import { errorOf } from '../../errors.ts';
+import { errorOf } from '../../common/errors.ts';
 
 /** Why a source cannot be read further. It continues a sentence that begins with the name of the source. */
 export class SourceError extends Error {

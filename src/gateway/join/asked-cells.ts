@@ -8,13 +8,13 @@ import { createHash } from 'node:crypto';
 import type { IncomingHttpHeaders } from 'node:http';
 import type { Readable } from 'node:stream';
 import { buffer, text } from 'node:stream/consumers';
-import { skippedFilesOf } from '../../archive-faults.ts';
-import { limits } from '../../limits.ts';
+import { skippedFilesOf } from '../../common/archive-faults.ts';
+import { limits } from '../../common/limits.ts';
 import type { Clock } from '../../platform/clock.ts';
-import type { LargeLookups } from '../../traces/large-lookups.ts';
-import { type ErrorCode, errorCodes, errorOf, isErrorCode, QuorateError } from '../../errors.ts';
+import type { LargeLookups } from '../../service/large-lookups.ts';
+import { type ErrorCode, errorCodes, errorOf, isErrorCode, QuorateError } from '../../common/errors.ts';
 import { asIndex, asNodeId, type Mode, type NodeId } from '../../raft/types.ts';
-import type { Consistency, Freshness } from '../../traces/consistency.ts';
+import type { Consistency, Freshness } from '../../service/consistency.ts';
 
 /** A cell, as far as the joins need it: see `Cell`. */
 export interface AskedCell {

@@ -4,7 +4,7 @@
  */
 import type { Readable } from 'node:stream';
 import { json, text } from 'node:stream/consumers';
-import { type ErrorCode, errorCodes, errorOf, QuorateError } from '../../errors.ts';
+import { type ErrorCode, errorCodes, errorOf, QuorateError } from '../../common/errors.ts';
 import type { Cell } from '../cell.ts';
 import { errorIn } from './asked-cells.ts';
 

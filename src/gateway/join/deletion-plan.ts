@@ -3,9 +3,9 @@
  */
 import { buffer } from 'node:stream/consumers';
 import { createGap } from '../../api/deletion/gaps.ts';
-import { badRequest, QuorateError } from '../../errors.ts';
-import type { DeletableTraces, DeletionGap } from '../../http-answers.ts';
-import { limits } from '../../limits.ts';
+import { badRequest, QuorateError } from '../../common/errors.ts';
+import type { DeletableTraces, DeletionGap } from '../../common/http-answers.ts';
+import { limits } from '../../common/limits.ts';
 import type { Executor } from '../../platform/executor.ts';
 import { traceSetOf } from '../../store/erased-traces.ts';
 import { decodeDeletions } from '../../store/log/deletion-list.ts';

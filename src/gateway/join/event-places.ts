@@ -2,7 +2,7 @@
  * Where a listener stands in the logs of all cells, as one id: `a:687f40c2-12,b:03bd91aa-7`. A cell that is not in it is new, and
  * the listener has none of its events yet.
  */
-import { badRequest, QuorateError } from '../../errors.ts';
+import { badRequest, QuorateError } from '../../common/errors.ts';
 
 /** By cell: the id of the last event that the listener has. */
 export type Places = ReadonlyMap<string, string>;

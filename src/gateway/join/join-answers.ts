@@ -4,16 +4,16 @@ import {
   fromDoublingBuckets,
   joinedDurations,
   scaledDurations,
-} from '../../duration-quantile.ts';
-import type { Counted, MapEdge } from '../../http-answers.ts';
-import type { Sample } from '../../search/block-sample.ts';
-import type { NamedCondition } from '../../search/named-conditions.ts';
-import { addTo, type CallSeries, sumOf, typeOrder } from '../../search/statistics.ts';
-import { countedOnce, mayBeTwice } from '../../search/repeated-spans.ts';
-import type { CountedOverTime } from '../../search/step-sum.ts';
-import { busiest, keyOf as keyOfCalls } from '../../search/usual-durations.ts';
-import type { JoinedAnswer } from '../../traces/statistics-answers.ts';
-import type { TraceReads } from '../../traces/trace-store.ts';
+} from '../../common/duration-quantile.ts';
+import type { Counted, MapEdge } from '../../common/http-answers.ts';
+import type { Sample } from '../../query/scan/block-sample.ts';
+import type { NamedCondition } from '../../query/aggregate/named-conditions.ts';
+import { addTo, type CallSeries, sumOf, typeOrder } from '../../query/aggregate/statistics.ts';
+import { countedOnce, mayBeTwice } from '../../query/aggregate/repeated-spans.ts';
+import type { CountedOverTime } from '../../query/aggregate/step-sum.ts';
+import { busiest, keyOf as keyOfCalls } from '../../query/aggregate/usual-durations.ts';
+import type { JoinedAnswer } from '../../service/statistics-answers.ts';
+import type { TraceReads } from '../../service/trace-store.ts';
 
 type NodeStatistics = TraceReads['statistics'];
 type AnswerOf<Name extends keyof NodeStatistics> = Awaited<ReturnType<NodeStatistics[Name]>>['answer'];

@@ -1,8 +1,8 @@
 /** How the groups of several cells become one list. */
-import { joinedDurations } from '../../duration-quantile.ts';
-import { groupsMax, type SpanSeries } from '../../search/grouped-spans.ts';
-import { sumOf } from '../../search/statistics.ts';
-import type { SpanGroupsAnswer } from '../../traces/statistics-answers.ts';
+import { joinedDurations } from '../../common/duration-quantile.ts';
+import { groupsMax, type SpanSeries } from '../../query/aggregate/grouped-spans.ts';
+import { sumOf } from '../../query/aggregate/statistics.ts';
+import type { SpanGroupsAnswer } from '../../service/statistics-answers.ts';
 import { added, joinCounted, joined, moreIn, summarisedIn } from './join-answers.ts';
 
 export type Groups = SpanGroupsAnswer;

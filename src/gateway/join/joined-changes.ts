@@ -1,10 +1,10 @@
 /** What changed in several cells. Each finds its own changes, and a change of several cells is one line. */
-import type { Change, ChangesAnswer } from '../../http-answers.ts';
-import { parseQuery } from '../../search/parse-query.ts';
-import { byEnd } from '../../traces/changes.ts';
-import { countChange } from '../../traces/count-change.ts';
-import { isSameChange } from '../../traces/same-change.ts';
-import type { QueryService } from '../../traces/trace-store.ts';
+import type { Change, ChangesAnswer } from '../../common/http-answers.ts';
+import { parseQuery } from '../../query/language/parse-query.ts';
+import { byEnd } from '../../service/changes/service.ts';
+import { countChange } from '../../service/changes/count-change.ts';
+import { isSameChange } from '../../service/changes/same-change.ts';
+import type { QueryService } from '../../service/trace-store.ts';
 import { AskedCells } from './asked-cells.ts';
 import { JoinedReads, type JoinOptions } from './joined-reads.ts';
 

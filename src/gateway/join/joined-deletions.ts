@@ -9,8 +9,8 @@
 import type { Readable } from 'node:stream';
 import type { Deleting, FoundToDelete } from '../../api/deletion/deleting.ts';
 import { createGap, readGaps } from '../../api/deletion/gaps.ts';
-import type { Principal } from '../../api/door/door.ts';
-import { badRequest, errorCodes, QuorateError } from '../../errors.ts';
+import type { Principal } from '../../api/auth/door.ts';
+import { badRequest, errorCodes, QuorateError } from '../../common/errors.ts';
 import type {
   CleanedFiles,
   DeletablePart,
@@ -18,13 +18,13 @@ import type {
   Deletion,
   DeletionGap,
   DeletionResult,
-} from '../../http-answers.ts';
-import { limits } from '../../limits.ts';
+} from '../../common/http-answers.ts';
+import { limits } from '../../common/limits.ts';
 import type { Clock } from '../../platform/clock.ts';
 import type { Executor } from '../../platform/executor.ts';
 import { Pause } from '../../platform/pause.ts';
-import { isOnlyAboutSpans } from '../../search/counted-spans.ts';
-import { formatQuery } from '../../search/format-query.ts';
+import { isOnlyAboutSpans } from '../../query/language/counted-spans.ts';
+import { formatQuery } from '../../query/language/format-query.ts';
 import { credentialsOf } from '../credentials.ts';
 import {
   type AdminCell,

@@ -6,7 +6,7 @@ import type { IncomingHttpHeaders } from 'node:http';
 import { Readable } from 'node:stream';
 import { text } from 'node:stream/consumers';
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify';
-import { isUpgrade } from '../../api/door/web-sockets.ts';
+import { isUpgrade } from '../../api/http/web-sockets.ts';
 import {
   eventBatch,
   type EventQuerystring,
@@ -27,15 +27,15 @@ import {
 } from '../../api/query/event-stream.ts';
 import { parseQueryText } from '../../api/query/query-text.ts';
 import { traceBody } from '../../api/query/search-routes.ts';
-import { errorCodes, errorOf, QuorateError } from '../../errors.ts';
+import { errorCodes, errorOf, QuorateError } from '../../common/errors.ts';
 import { Pause } from '../../platform/pause.ts';
-import { countedSpans, isOnlyAboutSpans } from '../../search/counted-spans.ts';
-import { formatQuery } from '../../search/format-query.ts';
-import type { TraceCondition } from '../../search/query.ts';
-import { ranked } from '../../search/ranking.ts';
-import { TraceChecker } from '../../search/trace-check.ts';
-import { spansInSlices } from '../../search/trace-spans.ts';
-import { sentEvents } from '../../sent-events.ts';
+import { countedSpans, isOnlyAboutSpans } from '../../query/language/counted-spans.ts';
+import { formatQuery } from '../../query/language/format-query.ts';
+import type { TraceCondition } from '../../query/language/query.ts';
+import { ranked } from '../../query/search/ranking.ts';
+import { TraceChecker } from '../../query/filter/trace-check.ts';
+import { spansInSlices } from '../../query/scan/trace-spans.ts';
+import { sentEvents } from '../../common/sent-events.ts';
 import { clientSignal } from '../client-signal.ts';
 import { AskedCells, type Parameters, silentCell } from './asked-cells.ts';
 import { inAllCells, placesIn, type Places, textOf } from './event-places.ts';

@@ -3,8 +3,8 @@
  * them. Placing and releasing are idempotent per cell, so a request that failed in some cells can be repeated.
  */
 import type { Hold } from '../../api/admin/hold-routes.ts';
-import { skippedFilesOf } from '../../archive-faults.ts';
-import { QuorateError } from '../../errors.ts';
+import { skippedFilesOf } from '../../common/archive-faults.ts';
+import { QuorateError } from '../../common/errors.ts';
 import {
   type AdminCell,
   type CellAdmin,

@@ -7,10 +7,10 @@ import { type CellCounts, countsType, unpackCounts } from '../../api/tempo/cell-
 import { metricRoutes, type MetricOptions } from '../../api/tempo/metric-routes.ts';
 import { latest } from '../../api/tempo/progress.ts';
 import type { CountSpans, MetricQuestion } from '../../api/tempo/span-counts.ts';
-import { QuorateError } from '../../errors.ts';
-import { limits } from '../../limits.ts';
-import { measureSpans, metricsIn, spanCondition } from '../../search/traceql/metrics.ts';
-import { areSame, MetricSeries } from '../../search/traceql/series.ts';
+import { QuorateError } from '../../common/errors.ts';
+import { limits } from '../../common/limits.ts';
+import { measureSpans, metricsIn, spanCondition } from '../../query/traceql/metrics.ts';
+import { areSame, MetricSeries } from '../../query/traceql/series.ts';
 import { AskedCells, type AskOptions, type CellAnswer, type Parameters } from './asked-cells.ts';
 
 export async function joinedMetricRoutes(

@@ -1,6 +1,6 @@
 /** Prices of AI models, from the `--prices` of several cells. */
 import type { PriceList } from '../../api/prices.ts';
-import type { PricesAnswer } from '../../http-answers.ts';
+import type { PricesAnswer } from '../../common/http-answers.ts';
 import { AskedCells, type AskOptions } from './asked-cells.ts';
 
 export const joinedPrices = (options: AskOptions): PriceList => ({

@@ -2,8 +2,8 @@
  * Checkpoints and proofs across cells. Each cell has its own hash chain, so a checkpoint has one line per cell, and a proof is the
  * concatenation of the proofs of all cells that store the trace.
  */
-import type { FileFault } from '../../archive-faults.ts';
-import { QuorateError } from '../../errors.ts';
+import type { FileFault } from '../../common/archive-faults.ts';
+import { QuorateError } from '../../common/errors.ts';
 import { type CellAdmin, type CellFailure, createCellsError } from './cell-admin.ts';
 import { locateFaults } from './read-page.ts';
 

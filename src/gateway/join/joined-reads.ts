@@ -2,16 +2,16 @@
  * Everything that can be read, from several cells at once. Exports can go to any cell, so the spans of a trace can lie in
  * all of them. A trace is put together here by the identity of its spans, as a node does it with the blocks of its log.
  */
-import { badRequest } from '../../errors.ts';
-import { limits } from '../../limits.ts';
+import { badRequest } from '../../common/errors.ts';
+import { limits } from '../../common/limits.ts';
 import { mergingTrace } from '../../otlp/trace-merge.ts';
 import type { Services } from '../../otlp/services.ts';
 import { asIndex } from '../../raft/types.ts';
-import { CalledNames } from '../../search/called-names.ts';
-import type { Consistency } from '../../traces/consistency.ts';
-import { LargeLookups } from '../../traces/large-lookups.ts';
-import type { PageEnd } from '../../traces/lookup.ts';
-import type { ReadOptions, TraceRead, TraceReads } from '../../traces/trace-store.ts';
+import { CalledNames } from '../../query/analysis/called-names.ts';
+import type { Consistency } from '../../service/consistency.ts';
+import { LargeLookups } from '../../service/large-lookups.ts';
+import type { PageEnd } from '../../service/lookup.ts';
+import type { ReadOptions, TraceRead, TraceReads } from '../../service/trace-store.ts';
 import { type AskedCell, AskedCells } from './asked-cells.ts';
 import { JoinedSearches, type JoinedSearchOptions } from './joined-searches.ts';
 import { joinedStatistics } from './joined-statistics.ts';

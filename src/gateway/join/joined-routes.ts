@@ -6,7 +6,7 @@ import { compressAnswer } from '../../api/compression.ts';
 import { readingRoutes } from '../../api/node-routes.ts';
 import { tempoTraceRoutes } from '../../api/tempo/tempo-routes.ts';
 import { asNodeId } from '../../raft/types.ts';
-import type { QueryService } from '../../traces/trace-store.ts';
+import type { QueryService } from '../../service/trace-store.ts';
 import { cancelSignal, clientSignal } from '../client-signal.ts';
 import { askingFor, type AskingClient } from './asked-cells.ts';
 import { joinedChanges } from './joined-changes.ts';

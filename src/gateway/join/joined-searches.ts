@@ -1,29 +1,29 @@
 /**
  * Searches over several cells. The spans that make a trace match can lie in different cells, so no cell can tell alone. Each cell
  * finds traces with a span that every match must have. Then the whole trace is put together from all cells and checked here, by
- * the search that nodes use (src/search/search.ts).
+ * the search that nodes use (src/query/search/search.ts).
  *
  * All pages of a search are about the logs as they were at its first page. The token of a page names the last entry of each.
  */
-import type { FileFault } from '../../archive-faults.ts';
-import { QuorateError } from '../../errors.ts';
-import type { ArchiveReach } from '../../http-answers.ts';
-import { limits } from '../../limits.ts';
+import type { FileFault } from '../../common/archive-faults.ts';
+import { QuorateError } from '../../common/errors.ts';
+import type { ArchiveReach } from '../../common/http-answers.ts';
+import { limits } from '../../common/limits.ts';
 import type { Services } from '../../otlp/services.ts';
 import type { Codec } from '../../platform/codec.ts';
 import type { Executor } from '../../platform/executor.ts';
 import { asIndex, type LogIndex } from '../../raft/types.ts';
-import type { AgentUsage, AskedUsage } from '../../search/agent-usage.ts';
-import { type ComparedSamples, type ComparedTraces, compareTraces } from '../../search/compare-traces.ts';
-import { formatQuery } from '../../search/format-query.ts';
-import type { SpanCondition, TraceCondition } from '../../search/query.ts';
-import { type FoundIds, type RankedSummary, search, type SearchOptions } from '../../search/search.ts';
-import type { TimeSteps } from '../../search/time-steps.ts';
-import type { TimeSpan } from '../../search/trace-check.ts';
-import { sampleTraces, type TraceSample } from '../../search/trace-sample.ts';
-import type { FoundSpan } from '../../search/trace-spans.ts';
+import type { AgentUsage, AskedUsage } from '../../query/analysis/agent-usage.ts';
+import { type ComparedSamples, type ComparedTraces, compareTraces } from '../../query/analysis/compare-traces.ts';
+import { formatQuery } from '../../query/language/format-query.ts';
+import type { SpanCondition, TraceCondition } from '../../query/language/query.ts';
+import { type FoundIds, type RankedSummary, search, type SearchOptions } from '../../query/search/search.ts';
+import type { TimeSteps } from '../../query/scan/time-steps.ts';
+import type { TimeSpan } from '../../query/filter/trace-check.ts';
+import { sampleTraces, type TraceSample } from '../../query/search/trace-sample.ts';
+import type { FoundSpan } from '../../query/scan/trace-spans.ts';
 import { now } from '../../store/log/disk-reads.ts';
-import type { Consistency, Freshness } from '../../traces/consistency.ts';
+import type { Consistency, Freshness } from '../../service/consistency.ts';
 import {
   type Continuation,
   continuationOf,
@@ -35,10 +35,10 @@ import {
   noPage,
   type SearchRequest,
   tokenOf,
-} from '../../traces/searches.ts';
-import type { LargeLookups } from '../../traces/large-lookups.ts';
-import { matchesOnPartialTrace } from '../../traces/partial-match.ts';
-import type { TraceReads } from '../../traces/trace-store.ts';
+} from '../../service/searches.ts';
+import type { LargeLookups } from '../../service/large-lookups.ts';
+import { matchesOnPartialTrace } from '../../service/partial-match.ts';
+import type { TraceReads } from '../../service/trace-store.ts';
 import { AskedCells, type AskOptions, type CellAnswer, type Parameters, timeText } from './asked-cells.ts';
 import { joinUsage } from './joined-usage.ts';
 import { locateFaults, readWhole } from './read-page.ts';

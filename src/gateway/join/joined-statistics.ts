@@ -1,20 +1,20 @@
 /** Listings and statistics of several cells. Each cell counts its own spans, and the counts are added here. */
-import { bug } from '../../errors.ts';
-import { limits } from '../../limits.ts';
+import { bug } from '../../common/errors.ts';
+import { limits } from '../../common/limits.ts';
 import type { Services } from '../../otlp/services.ts';
-import { formatQuery } from '../../search/format-query.ts';
-import { groupKeyText } from '../../search/group-key.ts';
-import { spanKinds } from '../../search/query-words.ts';
-import type { CalledNames } from '../../search/called-names.ts';
-import { ServiceMap } from '../../search/service-map.ts';
-import { byOperation, type Grouping, sumOf } from '../../search/statistics.ts';
-import { oneStep, stepsWithin, type TimeSteps, usualSteps } from '../../search/time-steps.ts';
-import type { Consistency } from '../../traces/consistency.ts';
-import type { TimeSpan } from '../../search/trace-check.ts';
-import type { TimeSpan as MsSpan } from '../../traces/readable-windows.ts';
-import { readServiceMap } from '../../traces/service-map.ts';
-import type { JoinedAnswer, StatisticsRead } from '../../traces/statistics-answers.ts';
-import type { TraceReads } from '../../traces/trace-store.ts';
+import { formatQuery } from '../../query/language/format-query.ts';
+import { groupKeyText } from '../../query/language/group-key.ts';
+import { spanKinds } from '../../query/language/query-words.ts';
+import type { CalledNames } from '../../query/analysis/called-names.ts';
+import { ServiceMap } from '../../query/analysis/service-map.ts';
+import { byOperation, type Grouping, sumOf } from '../../query/aggregate/statistics.ts';
+import { oneStep, stepsWithin, type TimeSteps, usualSteps } from '../../query/scan/time-steps.ts';
+import type { Consistency } from '../../service/consistency.ts';
+import type { TimeSpan } from '../../query/filter/trace-check.ts';
+import type { TimeSpan as MsSpan } from '../../service/readable-windows.ts';
+import { readServiceMap } from '../../service/service-map.ts';
+import type { JoinedAnswer, StatisticsRead } from '../../service/statistics-answers.ts';
+import type { TraceReads } from '../../service/trace-store.ts';
 import { AskedCells, type AskOptions, markOf, type Parameters } from './asked-cells.ts';
 import {
   type Attributes,

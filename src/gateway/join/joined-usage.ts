@@ -3,16 +3,16 @@
  * another cell has, so the cells defer totals, and the gateway counts what remains of them in the whole trace. It has no prices for that.
  */
 import { latest } from '../../api/tempo/progress.ts';
-import type { UsageAnswer } from '../../http-answers.ts';
-import { limits } from '../../limits.ts';
-import { type AgentUsage, type AskedUsage, ModelCallCounter } from '../../search/agent-usage.ts';
-import { formatQuery } from '../../search/format-query.ts';
-import type { TraceCondition } from '../../search/query.ts';
-import type { SearchOptions } from '../../search/search.ts';
-import { spansInSlices } from '../../search/trace-spans.ts';
-import { UsageSums } from '../../search/usage-sums.ts';
-import type { Consistency, Freshness } from '../../traces/consistency.ts';
-import type { TraceReads } from '../../traces/trace-store.ts';
+import type { UsageAnswer } from '../../common/http-answers.ts';
+import { limits } from '../../common/limits.ts';
+import { type AgentUsage, type AskedUsage, ModelCallCounter } from '../../query/analysis/agent-usage.ts';
+import { formatQuery } from '../../query/language/format-query.ts';
+import type { TraceCondition } from '../../query/language/query.ts';
+import type { SearchOptions } from '../../query/search/search.ts';
+import { spansInSlices } from '../../query/scan/trace-spans.ts';
+import { UsageSums } from '../../query/analysis/usage-sums.ts';
+import type { Consistency, Freshness } from '../../service/consistency.ts';
+import type { TraceReads } from '../../service/trace-store.ts';
 import { AskedCells, type AskOptions, timeText } from './asked-cells.ts';
 
 const nsPerMs = 1_000_000n;

@@ -1,5 +1,5 @@
 /** Requests that are about one cluster, and not about the spans of all: `?cell=NAME` says which. */
-import { badRequest } from '../../errors.ts';
+import { badRequest } from '../../common/errors.ts';
 import type { Cell, CellRequest } from '../cell.ts';
 import type { MemberAnswer } from '../member.ts';
 

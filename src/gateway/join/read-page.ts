@@ -5,8 +5,8 @@ import {
   parseSkippedHeader,
   skippedFilesOf,
   uniqueFaults,
-} from '../../archive-faults.ts';
-import { QuorateError } from '../../errors.ts';
+} from '../../common/archive-faults.ts';
+import { QuorateError } from '../../common/errors.ts';
 import type { LogIndex } from '../../raft/types.ts';
 import type { AskedCells, CellAnswer } from './asked-cells.ts';
 

@@ -2,6 +2,7 @@
  * A trace as a turn of a conversation, in texts and numbers alone, so it can be sent as JSON or between the threads of a browser.
  * Times are ns as decimal digits. Maps and lists are written as JSON, with all digits of their numbers.
  */
+import type { FoundTrace } from '../../common/http-answers.ts';
 import type { AttributeValue, ReadSpan } from '../read-trace.ts';
 import { durationOf, hasFailed, whyFailed } from '../span-outcome.ts';
 import { valueText } from '../value-text.ts';
@@ -15,6 +16,15 @@ type Text = string | null;
 export interface Turn extends Omit<TraceSteps, 'steps'> {
   /** Empty: the trace has no call of a model or a tool. */
   readonly steps: readonly TurnStep[];
+}
+
+/** The answer of `GET /api/v1/turns`: traces as turns of a conversation, the oldest first. */
+export interface TurnsAnswer {
+  readonly turns: readonly (FoundTrace & Turn)[];
+  /** `after` of the next request; null: there are no more. */
+  readonly next: string | null;
+  /** The time was up before the oldest traces were surely found. */
+  readonly truncated: boolean;
 }
 
 export interface TurnStep extends Omit<Step, 'said' | 'tool' | 'failedBelow'> {

@@ -4,9 +4,9 @@
  * file later says how many are missing. No request waits for it.
  */
 import { open, stat } from 'node:fs/promises';
-import { errorOf } from '../../errors.ts';
-import { limits } from '../../limits.ts';
-import type { Logger } from '../../logger.ts';
+import { errorOf } from '../../common/errors.ts';
+import { limits } from '../../common/limits.ts';
+import type { Logger } from '../../common/logger.ts';
 import type { Clock } from '../clock.ts';
 
 export interface AuditFileOptions {

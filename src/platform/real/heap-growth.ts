@@ -6,7 +6,7 @@
  * else to 370.
  */
 import { setFlagsFromString } from 'node:v8';
-import { limits } from '../../limits.ts';
+import { limits } from '../../common/limits.ts';
 import type { KeyValueOperation } from '../key-value.ts';
 
 const setPercent = (percent: number): void => setFlagsFromString(`--heap-growing-percent=${percent}`);

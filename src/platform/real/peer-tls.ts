@@ -6,7 +6,7 @@ import { AsyncLocalStorage } from 'node:async_hooks';
 import type { X509Certificate } from 'node:crypto';
 import { isIP, type Socket } from 'node:net';
 import { connect, type TLSSocket } from 'node:tls';
-import { limits } from '../../limits.ts';
+import { limits } from '../../common/limits.ts';
 import { faultOf, namesIn, namesShown, purposes } from '../certificates.ts';
 import type { Proof } from '../pipe.ts';
 import type { CertificateFiles } from './certificate-files.ts';

@@ -1,7 +1,7 @@
 /** `PipeNetwork` on TCP. Small writes are not delayed. All that is written in one turn leaves in one system call. */
 import { connect, createServer, type Socket } from 'node:net';
 import { networkInterfaces } from 'node:os';
-import { errorOf } from '../../errors.ts';
+import { errorOf } from '../../common/errors.ts';
 import { cannotResolve, everywhere, isLiteral } from '../hosts.ts';
 import type { Address, Pipe, PipeListener, PipeNetwork, Proof } from '../pipe.ts';
 import { Names } from './names.ts';

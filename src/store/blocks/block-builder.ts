@@ -4,7 +4,7 @@
  *
  *   exports come in -> spans are chained per trace -> seal: a slice per trace fills frames, and these are compressed
  */
-import { limits } from '../../limits.ts';
+import { limits } from '../../common/limits.ts';
 import type { Codec } from '../../platform/codec.ts';
 import { finish } from '../../platform/executor.ts';
 import { blockIdFrom, sectionTags } from './block-format.ts';

@@ -2,7 +2,7 @@
  * Joins small blocks, of several nodes, to one: every node then indexes and stores one block instead of several. The joined
  * block keeps the ids of all of them, so the node that built one still finds it in its log (rule C2).
  */
-import { limits } from '../../limits.ts';
+import { limits } from '../../common/limits.ts';
 import type { Codec } from '../../platform/codec.ts';
 import { digestBytes } from '../../platform/digest.ts';
 import { DamagedError } from '../damaged.ts';

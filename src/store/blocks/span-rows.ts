@@ -5,7 +5,7 @@
  */
 import type { Labels } from './series-labels.ts';
 
-export { coarseBucketOf, fineBucketOf, fineBuckets } from '../../duration-buckets.ts';
+export { coarseBucketOf, fineBucketOf, fineBuckets } from '../../common/duration-buckets.ts';
 
 /** What the spans of a series have in common. */
 export interface RowLabels extends Labels {

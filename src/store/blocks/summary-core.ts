@@ -1,5 +1,5 @@
 /** Runs wasm/summarise.ts, which says what its functions do. */
-import { summariseWasm } from '../../own-files.ts';
+import { summariseWasm } from '../../common/own-files.ts';
 import { webAssembly } from '../../platform/web-assembly.ts';
 import { viewOf } from '../record.ts';
 

@@ -1,5 +1,5 @@
 /** Counts the spans of blocks by minute, also of those whose version did not say it. */
-import { limits } from '../../limits.ts';
+import { limits } from '../../common/limits.ts';
 import type { Executor } from '../../platform/executor.ts';
 import type { Platform } from '../../platform/platform.ts';
 import { invariant } from '../../raft/invariant.ts';

@@ -6,7 +6,7 @@
  * - a synced flush record names a later first window;
  * - every lookup that began while the window was there has finished its reads.
  */
-import { limits } from '../../limits.ts';
+import { limits } from '../../common/limits.ts';
 import type { Executor } from '../../platform/executor.ts';
 import type { KeyValue } from '../../platform/key-value.ts';
 import { firstKey, windowKey, windowOfKey } from './index-records.ts';

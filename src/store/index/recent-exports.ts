@@ -6,7 +6,7 @@
  *
  * So it depends on the log alone, and all nodes say the same, whenever they started.
  */
-import { limits } from '../../limits.ts';
+import { limits } from '../../common/limits.ts';
 import { asIndex, emptyLog, type LogIndex } from '../../raft/types.ts';
 import { grown } from '../blocks/columns.ts';
 import { decodeExports } from '../blocks/export-list.ts';

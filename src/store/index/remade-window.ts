@@ -2,7 +2,7 @@
  * Makes a window of the index again, after deleted traces were taken out of its entries. A window depends only on its entries, so nothing
  * of these traces is left. Entries that have expired are no longer in the log: there, the index keeps what it knew of all other traces.
  */
-import { limits } from '../../limits.ts';
+import { limits } from '../../common/limits.ts';
 import type { Platform } from '../../platform/platform.ts';
 import { asIndex, type LogIndex, zeroHash } from '../../raft/types.ts';
 import { BlockReader } from '../blocks/block-reader.ts';

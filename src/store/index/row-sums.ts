@@ -5,7 +5,7 @@
  *
  * Sums of hours are made here, too: `add` also takes the rows of windows (hour-sums.ts).
  */
-import { fineBuckets } from '../../duration-buckets.ts';
+import { fineBuckets } from '../../common/duration-buckets.ts';
 import type { BlockRows } from '../blocks/block-rows.ts';
 import { grown } from '../blocks/columns.ts';
 import { NameTable } from '../blocks/name-table.ts';

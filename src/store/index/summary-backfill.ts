@@ -6,9 +6,9 @@
  * - Blocks of 0.3 do not say how many spans started in each minute. Until their window is counted, statistics lack their spans,
  *   and name the time from which on they are complete.
  */
-import { errorOf } from '../../errors.ts';
-import { limits } from '../../limits.ts';
-import type { Logger } from '../../logger.ts';
+import { errorOf } from '../../common/errors.ts';
+import { limits } from '../../common/limits.ts';
+import type { Logger } from '../../common/logger.ts';
 import { Pause } from '../../platform/pause.ts';
 import type { Platform } from '../../platform/platform.ts';
 import { asIndex, type LogIndex } from '../../raft/types.ts';

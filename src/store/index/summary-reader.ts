@@ -1,5 +1,5 @@
 /** Reads the summaries, filters and rows of index windows on disk, for searches and statistics. */
-import { limits } from '../../limits.ts';
+import { limits } from '../../common/limits.ts';
 import type { Codec } from '../../platform/codec.ts';
 import type { InTurn } from '../log/disk-reads.ts';
 import { DamagedError } from '../damaged.ts';

@@ -10,7 +10,7 @@
  *   then from the store. A lookup sees every window that exists when it is called, and their keys stay until it has
  *   finished (rule D3).
  */
-import { limits } from '../../limits.ts';
+import { limits } from '../../common/limits.ts';
 import type { Codec } from '../../platform/codec.ts';
 import type { Clock } from '../../platform/clock.ts';
 import { DiskError } from '../../platform/disk-error.ts';

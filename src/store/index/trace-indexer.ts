@@ -8,9 +8,9 @@
  *
  *   index.applied <= applied,  index.first - 1 <= log.base
  */
-import { errorOf, QuorateError } from '../../errors.ts';
-import { limits } from '../../limits.ts';
-import type { Logger } from '../../logger.ts';
+import { errorOf, QuorateError } from '../../common/errors.ts';
+import { limits } from '../../common/limits.ts';
+import type { Logger } from '../../common/logger.ts';
 import { DiskError } from '../../platform/disk-error.ts';
 import type { KeyValue } from '../../platform/key-value.ts';
 import { Pause } from '../../platform/pause.ts';

@@ -10,8 +10,8 @@
  * - A write error is final: every later call fails, nothing is tried again (rule A5).
  * - A missing or damaged entry inside the log is a `DamagedEntryError`, never an empty answer; `repair` puts it back.
  */
-import { QuorateError } from '../../errors.ts';
-import { limits } from '../../limits.ts';
+import { QuorateError } from '../../common/errors.ts';
+import { limits } from '../../common/limits.ts';
 import { DiskError } from '../../platform/disk-error.ts';
 import type { KeyValue, KeyValueOperation } from '../../platform/key-value.ts';
 import { formatRange } from '../../raft/format-level.ts';

@@ -13,7 +13,7 @@
  * So a step first reads the entries that it deletes, and as many behind them, because a table of LevelDB may reach
  * beyond the step. If a read fails, nothing is deleted, and the log stays usable.
  */
-import { limits } from '../../limits.ts';
+import { limits } from '../../common/limits.ts';
 import type { KeyValue } from '../../platform/key-value.ts';
 import type { LogIndex } from '../../raft/types.ts';
 import { entriesEnd, entryKey } from './log-keys.ts';

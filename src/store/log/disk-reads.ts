@@ -5,7 +5,7 @@
  *
  *   under way <= atOnce
  */
-import { QuorateError } from '../../errors.ts';
+import { QuorateError } from '../../common/errors.ts';
 import type { Clock } from '../../platform/clock.ts';
 
 /** Calls `read` when its turn comes, and resolves or rejects as `read` does. */

@@ -2,8 +2,8 @@
  * Finds entries of a journal, also those that the log has trimmed: in memory, on this disk, or on another node. A journal names them by their
  * hashes, so it trusts no copy.
  */
-import { QuorateError } from '../../errors.ts';
-import { limits } from '../../limits.ts';
+import { QuorateError } from '../../common/errors.ts';
+import { limits } from '../../common/limits.ts';
 import type { Clock } from '../../platform/clock.ts';
 import type { Entry, LogIndex, NamedEntry, NodeId } from '../../raft/types.ts';
 import type { BlockLog } from './block-log.ts';

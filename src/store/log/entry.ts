@@ -10,7 +10,7 @@
  * If deleted traces were taken out of the payload, the highest bit of its length is set, and a mark follows it: the hash of the payload
  * as it is now, and the newest `erase` entry that it respects, u64. The payload must then have that hash, and not the one in the header.
  */
-import { limits } from '../../limits.ts';
+import { limits } from '../../common/limits.ts';
 import { digestBytes, sha256Hex } from '../../platform/digest.ts';
 import {
   asHash,

@@ -4,7 +4,7 @@
  * entries are kept. Entries behind the verified end are deleted, synced, and reported. The rest of the log is checked
  * when it is read.
  */
-import { limits } from '../../limits.ts';
+import { limits } from '../../common/limits.ts';
 import type { KeyValue } from '../../platform/key-value.ts';
 import type { Entry, LogIndex, LogPosition } from '../../raft/types.ts';
 import { asIndex } from '../../raft/types.ts';

@@ -6,7 +6,7 @@
  * The base says where the piece begins, so each piece can be restored without those before it. No entry is returned
  * unless its checksum, both of its hashes and its place in the hash chain are right.
  */
-import { limits } from '../../limits.ts';
+import { limits } from '../../common/limits.ts';
 import { asIndex, type Entry, type LogPosition } from '../../raft/types.ts';
 import { DamagedError } from '../damaged.ts';
 import { viewOf } from '../record.ts';

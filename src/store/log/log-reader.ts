@@ -11,9 +11,9 @@
  * until it has the entry. When a peer cannot give the entry, this node asks the next peer at once: otherwise a long run
  * of missing entries would take a retry time for each.
  */
-import { errorOf, QuorateError } from '../../errors.ts';
-import { limits } from '../../limits.ts';
-import type { Logger } from '../../logger.ts';
+import { errorOf, QuorateError } from '../../common/errors.ts';
+import { limits } from '../../common/limits.ts';
+import type { Logger } from '../../common/logger.ts';
 import type { Clock } from '../../platform/clock.ts';
 import { DiskError } from '../../platform/disk-error.ts';
 import { Pause } from '../../platform/pause.ts';

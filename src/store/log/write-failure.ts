@@ -2,7 +2,7 @@
  * The error with which a node stops after a failed write: nothing is tried again (rule A5). Requests that are still in
  * flight fail with the same error, so it is retryable: another node can serve them.
  */
-import { QuorateError } from '../../errors.ts';
+import { QuorateError } from '../../common/errors.ts';
 import { DiskError } from '../../platform/disk-error.ts';
 
 /** @param what could not be written: `the log`, `the hard state` */

@@ -3,7 +3,7 @@
  * whenever it may have missed one.
  */
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
-import type { DeletionGapReason } from '../../../src/http-answers.ts';
+import type { DeletionGapReason } from '../../../src/common/http-answers.ts';
 import type { RedactionRules } from '../../../src/otlp/redaction-rules.ts';
 import { OneNode } from '../one-node.ts';
 import { findTraces, listBlockingReasons, postJson } from './deletion-client.ts';

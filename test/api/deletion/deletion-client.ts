@@ -1,6 +1,6 @@
 /** Requests to the deletion routes of a real node. */
 import { expect } from 'vitest';
-import type { DeletablePart, DeletionCoverage, DeletionGapReason } from '../../../src/http-answers.ts';
+import type { DeletablePart, DeletionCoverage, DeletionGapReason } from '../../../src/common/http-answers.ts';
 import type { OneNode } from '../one-node.ts';
 
 export function postJson(

@@ -1,7 +1,7 @@
 /** Answers over gRPC to Jaeger's clients, and to a stock Jaeger that keeps its traces in Quorate, compared with a real Jaeger's. */
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { answers, requests } from '../../../src/api/jaeger/grpc-messages.ts';
-import { limits } from '../../../src/limits.ts';
+import { limits } from '../../../src/common/limits.ts';
 import { type MessageSchema, tracesData } from '../../../src/otlp/schema.ts';
 import { type JsonObject, readObject } from '../../../src/otlp/trace-object.ts';
 import { WireReader } from '../../../src/otlp/wire.ts';

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { writingTraces } from '../../../src/api/jaeger/v1-answer.ts';
 import { openingTraces } from '../../../src/api/query/whole-trace.ts';
-import type { TraceReads } from '../../../src/traces/trace-store.ts';
+import type { TraceReads } from '../../../src/service/trace-store.ts';
 
 test('a client that goes away frees the place of a large trace', async () => {
   let held = 0;

@@ -10,14 +10,14 @@ import type { ToWorker, WorkerData } from '../../../src/api/json/json-messages.t
 import { JsonWork } from '../../../src/api/json/json-work.ts';
 import { Meters } from '../../../src/api/meters.ts';
 import { traceRoutes } from '../../../src/api/query/trace-routes.ts';
-import { limits } from '../../../src/limits.ts';
-import { silentLogger } from '../../../src/logger.ts';
+import { limits } from '../../../src/common/limits.ts';
+import { silentLogger } from '../../../src/common/logger.ts';
 import { exportFromJson, JsonError } from '../../../src/otlp/json-decode.ts';
 import { tracesToJson } from '../../../src/otlp/json-encode.ts';
 import { realClock } from '../../../src/platform/real/clock.ts';
 import { openRealExecutor } from '../../../src/platform/real/executor.ts';
 import { asIndex } from '../../../src/raft/types.ts';
-import type { TraceService } from '../../../src/traces/trace-store.ts';
+import type { TraceService } from '../../../src/service/trace-store.ts';
 import { smallExport } from '../../support/otlp-workload.ts';
 import { eventually } from '../../support/quorate-client.ts';
 import { SeededRandom } from '../../support/seeded-random.ts';

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { unknownName } from '../../../src/api/mcp/found-nothing.ts';
-import type { Usage } from '../../../src/http-answers.ts';
-import type { TraceReads } from '../../../src/traces/trace-store.ts';
+import type { Usage } from '../../../src/common/http-answers.ts';
+import type { TraceReads } from '../../../src/service/trace-store.ts';
 
 /** Reads that know these tools. `searchedToNs`: see `AgentUsage`. */
 const readsWith = (tools: readonly string[], searchedToNs: bigint | null): TraceReads => {

@@ -4,7 +4,7 @@ import { expect, test } from 'vitest';
 import { othersHeader, SubjectReader } from '../../../src/api/nats/stream-end.ts';
 import { Turns, turnMs } from '../../../src/api/nats/turns.ts';
 import { asIndex } from '../../../src/raft/types.ts';
-import { silentLogger } from '../../../src/logger.ts';
+import { silentLogger } from '../../../src/common/logger.ts';
 import { ManualClock } from '../../support/manual-clock.ts';
 
 const subject = 'quorate.events.committed';

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import { gapMs, type OtherEvent, Turns, turnMs } from '../../../src/api/nats/turns.ts';
-import { silentLogger } from '../../../src/logger.ts';
+import { silentLogger } from '../../../src/common/logger.ts';
 import { ManualClock } from '../../support/manual-clock.ts';
 
 function begin() {

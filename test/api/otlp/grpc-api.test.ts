@@ -4,8 +4,8 @@ import { type ClientHttp2Session, connect, constants, type IncomingHttpHeaders }
 import { connect as connectTcp } from 'node:net';
 import { deflateSync, gzipSync, zstdCompressSync } from 'node:zlib';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { limits } from '../../../src/limits.ts';
-import { silentLogger } from '../../../src/logger.ts';
+import { limits } from '../../../src/common/limits.ts';
+import { silentLogger } from '../../../src/common/logger.ts';
 import { encodeReference, referenceObject } from '../../otlp/reference.ts';
 import { GrpcClient } from '../../support/grpc-client.ts';
 import { smallExport } from '../../support/otlp-workload.ts';

@@ -2,15 +2,15 @@
 import { once } from 'node:events';
 import { type ClientHttp2Session, connect, type IncomingHttpHeaders } from 'node:http2';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { Audit } from '../../../src/api/door/audit.ts';
-import { ClientWarnings } from '../../../src/api/door/client-warnings.ts';
-import { unguardedDoor as door } from '../../../src/api/door/door.ts';
+import { Audit } from '../../../src/api/auth/audit.ts';
+import { ClientWarnings } from '../../../src/api/http/client-warnings.ts';
+import { unguardedDoor as door } from '../../../src/api/auth/door.ts';
 import { createGrpcServer, type GrpcServer } from '../../../src/api/otlp/grpc-server.ts';
 import { Intake } from '../../../src/api/otlp/intake.ts';
 import { Meters } from '../../../src/api/meters.ts';
-import { QuorateError } from '../../../src/errors.ts';
-import { limits } from '../../../src/limits.ts';
-import { silentLogger as logger } from '../../../src/logger.ts';
+import { QuorateError } from '../../../src/common/errors.ts';
+import { limits } from '../../../src/common/limits.ts';
+import { silentLogger as logger } from '../../../src/common/logger.ts';
 import { realClock as clock } from '../../../src/platform/real/clock.ts';
 
 const unconfirmed = new QuorateError('unavailable', 'no majority: sending it again is safe');

@@ -2,7 +2,7 @@ import { PassThrough } from 'node:stream';
 import { describe, expect, test } from 'vitest';
 import { fillFrom } from '../../../src/api/otlp/request-body.ts';
 import { RequestBuffers } from '../../../src/api/otlp/request-buffers.ts';
-import { limits } from '../../../src/limits.ts';
+import { limits } from '../../../src/common/limits.ts';
 
 const KiB = 1024;
 const always = (): boolean => true;

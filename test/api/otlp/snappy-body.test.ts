@@ -1,7 +1,7 @@
 /** Bodies in snappy as the reference implementation writes them, and damaged ones. */
 import { describe, expect, test } from 'vitest';
 import { codingOf, readBody, type ReadBody } from '../../../src/api/otlp/request-body.ts';
-import { limits } from '../../../src/limits.ts';
+import { limits } from '../../../src/common/limits.ts';
 
 const text = Buffer.concat([Buffer.from('hello snappy '.repeat(8)), Buffer.from([...Array(20).keys()])]);
 const block = '7c3068656c6c6f20736e6170707920fe0d006a0d004c000102030405060708090a0b0c0d0e0f10111213';

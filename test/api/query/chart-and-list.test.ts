@@ -1,12 +1,12 @@
 /** A chart has as many spans as a full scan finds, whatever the query and the time, and however late the spans came. */
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import type { Counted } from '../../../src/http-answers.ts';
-import { formatQuery } from '../../../src/search/format-query.ts';
-import { parseQuery } from '../../../src/search/parse-query.ts';
-import type { SpanCondition } from '../../../src/search/query.ts';
-import { naiveMatches, type NaiveSpan } from '../../search/naive-search.ts';
-import { RandomLog } from '../../search/random-log.ts';
-import { spanConditionOf } from '../../search/random-query.ts';
+import type { Counted } from '../../../src/common/http-answers.ts';
+import { formatQuery } from '../../../src/query/language/format-query.ts';
+import { parseQuery } from '../../../src/query/language/parse-query.ts';
+import type { SpanCondition } from '../../../src/query/language/query.ts';
+import { naiveMatches, type NaiveSpan } from '../../query/naive-search.ts';
+import { RandomLog } from '../../query/random-log.ts';
+import { spanConditionOf } from '../../query/random-query.ts';
 import { isDeep } from '../../support/depth.ts';
 import { freshSeed, SeededRandom } from '../../support/seeded-random.ts';
 import { nameOfExport } from '../export-names.ts';

@@ -3,7 +3,7 @@
  * and one that got others in the same blocks, and then deleted their traces. The routes come from reading-routes.ts.
  */
 import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest';
-import type { Deletion } from '../../../src/http-answers.ts';
+import type { Deletion } from '../../../src/common/http-answers.ts';
 import { requests } from '../../../src/api/jaeger/grpc-messages.ts';
 import { jaegerMethods } from '../../../src/api/jaeger/grpc-methods.ts';
 import { readExportResponse } from '../../../src/otlp/responses.ts';
@@ -12,7 +12,7 @@ import { BlockReader } from '../../../src/store/blocks/block-reader.ts';
 import { faultOf } from '../../../src/store/log/entry.ts';
 import { readPiece } from '../../../src/store/log/log-piece.ts';
 import { writeObject } from '../../../src/otlp/write-object.ts';
-import { TraceCleaner } from '../../../src/upkeep/trace-cleaner.ts';
+import { TraceCleaner } from '../../../src/replication/maintenance/trace-cleaner.ts';
 import { GrpcClient } from '../../support/grpc-client.ts';
 import { eventually } from '../../support/quorate-client.ts';
 import { OneNode } from '../one-node.ts';

@@ -1,7 +1,7 @@
 /** `GET /api/v1/events`, as clients use it. */
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { limits } from '../../../src/limits.ts';
-import { sentEvents } from '../../../src/sent-events.ts';
+import { limits } from '../../../src/common/limits.ts';
+import { sentEvents } from '../../../src/common/sent-events.ts';
 import { type Heard, type HeardEvent, listen } from '../../support/event-listener.ts';
 import { bytesField, fixed64Field, messageField, varintField } from '../../support/protobuf-writer.ts';
 import { attribute } from '../../support/shop-model.ts';

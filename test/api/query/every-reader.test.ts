@@ -5,8 +5,8 @@
 import { Client, StreamableHTTPClientTransport } from '@modelcontextprotocol/client';
 import { isDeepStrictEqual } from 'node:util';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { gatewayHeader, secondTryHeader } from '../../../src/api/door/door.ts';
-import type { Counted, GroupsAnswer, MapEdge } from '../../../src/http-answers.ts';
+import { gatewayHeader, secondTryHeader } from '../../../src/api/auth/door.ts';
+import type { Counted, GroupsAnswer, MapEdge } from '../../../src/common/http-answers.ts';
 import { JoinedCells } from '../../gateway/join/joined-cells.ts';
 import { eventually } from '../../support/quorate-client.ts';
 import { freshSeed, SeededRandom } from '../../support/seeded-random.ts';

@@ -1,12 +1,12 @@
 /** Groups of spans, against a full scan: how many spans each value has, and that the query of a group finds exactly these. */
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import type { CountedGroup, GroupsAnswer } from '../../../src/http-answers.ts';
-import { limits } from '../../../src/limits.ts';
+import type { CountedGroup, GroupsAnswer } from '../../../src/common/http-answers.ts';
+import { limits } from '../../../src/common/limits.ts';
 import { tracesToJson } from '../../../src/otlp/json-encode.ts';
 import { walkExport } from '../../../src/otlp/walk.ts';
-import { formatQuery } from '../../../src/search/format-query.ts';
-import { parseQuery } from '../../../src/search/parse-query.ts';
-import type { SpanCondition } from '../../../src/search/query.ts';
+import { formatQuery } from '../../../src/query/language/format-query.ts';
+import { parseQuery } from '../../../src/query/language/parse-query.ts';
+import type { SpanCondition } from '../../../src/query/language/query.ts';
 import { storedSpans } from '../../fuzz/stored-spans.ts';
 import {
   type AnyValue,
@@ -18,9 +18,9 @@ import {
   naiveSpans,
   naiveVersion,
   type NaiveSpan,
-} from '../../search/naive-search.ts';
-import { RandomLog } from '../../search/random-log.ts';
-import { spanConditionOf } from '../../search/random-query.ts';
+} from '../../query/naive-search.ts';
+import { RandomLog } from '../../query/random-log.ts';
+import { spanConditionOf } from '../../query/random-query.ts';
 import { isDeep } from '../../support/depth.ts';
 import { eventually } from '../../support/quorate-client.ts';
 import { freshSeed, SeededRandom } from '../../support/seeded-random.ts';

@@ -101,7 +101,7 @@ const aboutAll = ['GET /api/v1/cluster/digest'];
 /** It names archive files, which contain the spans of all services. */
 const archiveVerification = 'GET /api/v1/cluster/archive/verification';
 
-/** Nothing has changed here: see test/traces/changes.test.ts. */
+/** Nothing has changed here: see test/service/changes/changes.test.ts. */
 const aboutChanges = ['GET /api/v1/changes'];
 
 /** It answers from the file of `--prices`. */

@@ -5,7 +5,7 @@ import { WholeTrace } from '../../../src/api/query/whole-trace.ts';
 import { exportFromJson } from '../../../src/otlp/json-decode.ts';
 import { finish } from '../../../src/platform/executor.ts';
 import { asIndex } from '../../../src/raft/types.ts';
-import type { TraceReads } from '../../../src/traces/trace-store.ts';
+import type { TraceReads } from '../../../src/service/trace-store.ts';
 import { Talk } from '../../support/agents/talk.ts';
 import { ManualClock } from '../../support/manual-clock.ts';
 import { SeededRandom } from '../../support/seeded-random.ts';

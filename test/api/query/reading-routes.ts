@@ -4,7 +4,7 @@
  */
 import { Client, StreamableHTTPClientTransport } from '@modelcontextprotocol/client';
 import { expect } from 'vitest';
-import { sentEvents } from '../../../src/sent-events.ts';
+import { sentEvents } from '../../../src/common/sent-events.ts';
 import { bytesField, type Encoded, fixed64Field, messageField, varintField } from '../../support/protobuf-writer.ts';
 import { attribute, kinds } from '../../support/shop-model.ts';
 import type { OneNode } from '../one-node.ts';

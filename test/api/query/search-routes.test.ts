@@ -4,12 +4,12 @@ import { once } from 'node:events';
 import { get } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { expect, onTestFinished, test } from 'vitest';
-import { unguardedDoor } from '../../../src/api/door/door.ts';
+import { unguardedDoor } from '../../../src/api/auth/door.ts';
 import { searchRoutes } from '../../../src/api/query/search-routes.ts';
 import { realClock as clock } from '../../../src/platform/real/clock.ts';
 import { asIndex, asNodeId } from '../../../src/raft/types.ts';
-import type { FoundTraces } from '../../../src/traces/searches.ts';
-import type { QueryService, TraceReads } from '../../../src/traces/trace-store.ts';
+import type { FoundTraces } from '../../../src/service/searches.ts';
+import type { QueryService, TraceReads } from '../../../src/service/trace-store.ts';
 import { eventually } from '../../support/quorate-client.ts';
 
 test('a search ends if its client leaves before the first trace is found', async () => {

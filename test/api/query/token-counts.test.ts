@@ -1,6 +1,7 @@
 /** Each model call counts once, and the usage report, the conversation and the trace list agree on its tokens. */
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import type { FoundTurn, TurnsAnswer, Usage, UsageAnswer } from '../../../src/http-answers.ts';
+import type { FoundTurn, Usage, UsageAnswer } from '../../../src/common/http-answers.ts';
+import type { TurnsAnswer } from '../../../src/otlp/agents/turn.ts';
 import { JoinedCells } from '../../gateway/join/joined-cells.ts';
 import { getJson, type JsonSpan, sendSpans, toNs, traceIdOf, type Values } from '../../support/json-spans.ts';
 

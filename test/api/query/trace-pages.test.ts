@@ -3,7 +3,7 @@ import { once } from 'node:events';
 import { get, type IncomingMessage } from 'node:http';
 import { gunzipSync, zstdDecompressSync } from 'node:zlib';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { limits } from '../../../src/limits.ts';
+import { limits } from '../../../src/common/limits.ts';
 import { tracesToJson } from '../../../src/otlp/json-encode.ts';
 import { readTrace } from '../../../src/otlp/read-trace.ts';
 import { mergeTrace } from '../../../src/otlp/trace-merge.ts';

@@ -1,6 +1,6 @@
 /** What Grafana, Kiali and people send to the Tempo API in other forms than those of `recorded.test.ts`. */
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { limits } from '../../../src/limits.ts';
+import { limits } from '../../../src/common/limits.ts';
 import { OneNode } from '../one-node.ts';
 
 const nowMs = Date.now();

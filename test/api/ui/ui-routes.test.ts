@@ -5,9 +5,9 @@ import { join } from 'node:path';
 import Fastify, { type FastifyInstance } from 'fastify';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { sendError } from '../../../src/api/answers.ts';
-import { ClientWarnings } from '../../../src/api/door/client-warnings.ts';
+import { ClientWarnings } from '../../../src/api/http/client-warnings.ts';
 import { uiRoutes } from '../../../src/api/ui/ui-routes.ts';
-import { silentLogger } from '../../../src/logger.ts';
+import { silentLogger } from '../../../src/common/logger.ts';
 import { realClock } from '../../../src/platform/real/clock.ts';
 
 const folder = mkdtempSync(join(tmpdir(), 'quorate-ui-'));

@@ -6,7 +6,7 @@ import { attributeHash, FilterReader } from '../../../src/archive/filter-file.ts
 import { writeFile } from '../../../src/archive/process/file-writer.ts';
 import { type FileBytes, readTrace } from '../../../src/archive/process/read-trace.ts';
 import { storedSpans } from '../../../src/archive/process/stored-spans.ts';
-import { limits } from '../../../src/limits.ts';
+import { limits } from '../../../src/common/limits.ts';
 import { mergeTrace } from '../../../src/otlp/trace-merge.ts';
 import { walkExport } from '../../../src/otlp/walk.ts';
 import { fingerprintOf } from '../../../src/store/blocks/fingerprint.ts';

@@ -1,6 +1,6 @@
 /** Blocks for tests of the archive, made from exports as a node makes them. */
 import { type Piece, spansOfBlocks } from '../../../src/archive/process/row-groups.ts';
-import { limits } from '../../../src/limits.ts';
+import { limits } from '../../../src/common/limits.ts';
 import { walkExport } from '../../../src/otlp/walk.ts';
 import { realCodec } from '../../../src/platform/real/codec.ts';
 import { BlockBuilder } from '../../../src/store/blocks/block-builder.ts';

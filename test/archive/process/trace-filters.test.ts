@@ -11,7 +11,7 @@ import {
 } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, afterEach, expect, test, vi } from 'vitest';
-import { ArchiveFileError } from '../../../src/archive-faults.ts';
+import { ArchiveFileError } from '../../../src/common/archive-faults.ts';
 import { FilterBuilder, FilterReader } from '../../../src/archive/filter-file.ts';
 import { TraceFilters } from '../../../src/archive/process/trace-filters.ts';
 import { asIndex } from '../../../src/raft/types.ts';

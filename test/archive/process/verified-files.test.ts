@@ -2,7 +2,7 @@
 import { readdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest';
-import { type ArchiveEvent, type FileProblem, skippedFilesOf } from '../../../src/archive-faults.ts';
+import { type ArchiveEvent, type FileProblem, skippedFilesOf } from '../../../src/common/archive-faults.ts';
 import { filterKey, spansKey, traceInName } from '../../../src/archive/file-name.ts';
 import { FilterReader } from '../../../src/archive/filter-file.ts';
 import { blockBytes } from '../../../src/archive/process/block-digests.ts';

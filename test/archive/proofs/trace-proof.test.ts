@@ -1,7 +1,7 @@
 /** Proofs of archived traces: whatever is changed in the trace, the proof, the archive or the checkpoint is noticed. */
 import { fullSha256 } from '../../../src/platform/digest.ts';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { ArchiveFileError } from '../../../src/archive-faults.ts';
+import { ArchiveFileError } from '../../../src/common/archive-faults.ts';
 import { type ArchiveReader, UnknownFilesError } from '../../../src/archive/archive-reader.ts';
 import { FilterReader } from '../../../src/archive/filter-file.ts';
 import { cleanFile } from '../../../src/archive/process/clean-file.ts';

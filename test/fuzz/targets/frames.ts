@@ -5,14 +5,14 @@
 import { isDeepStrictEqual } from 'node:util';
 import { crc32 } from 'node:zlib';
 import fc from 'fast-check';
-import { decodeMessage, encodeMessage } from '../../../src/transport/codec.ts';
-import { FrameReader } from '../../../src/transport/frame.ts';
-import type { PeerMessage } from '../../../src/transport/transport.ts';
+import { decodeMessage, encodeMessage } from '../../../src/replication/transport/codec.ts';
+import { FrameReader } from '../../../src/replication/transport/frame.ts';
+import type { PeerMessage } from '../../../src/replication/transport/transport.ts';
 import type { SeededRandom } from '../../support/seeded-random.ts';
-import { anyMessage } from '../../transport/samples.ts';
+import { anyMessage } from '../../replication/transport/samples.ts';
 import { mutateBytes, reduceBytes } from '../mutate-bytes.ts';
 import type { Finding, Target } from '../target.ts';
-import { FrameError } from '../../../src/transport/fields.ts';
+import { FrameError } from '../../../src/replication/transport/fields.ts';
 
 /** Far less than nodes take: a length in a damaged frame costs no memory here. */
 const frameBytesMax = 1 << 16;

@@ -4,7 +4,7 @@
  * bytes. Spans as the store keeps them give JSON that is decoded, and the same JSON again.
  */
 import { isDeepStrictEqual } from 'node:util';
-import { limits } from '../../../src/limits.ts';
+import { limits } from '../../../src/common/limits.ts';
 import { tracesToJson } from '../../../src/otlp/json-encode.ts';
 import { walkExport } from '../../../src/otlp/walk.ts';
 import { WireError } from '../../../src/otlp/wire.ts';

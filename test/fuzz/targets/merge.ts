@@ -1,5 +1,5 @@
 /** A trace out of many slices: however its spans are spread, repeated and ordered, the answer is the same bytes. */
-import { limits } from '../../../src/limits.ts';
+import { limits } from '../../../src/common/limits.ts';
 import { withSortedAttributes } from '../../../src/otlp/attribute-order.ts';
 import { tracesData } from '../../../src/otlp/schema.ts';
 import { mergeTrace } from '../../../src/otlp/trace-merge.ts';

@@ -3,7 +3,7 @@
  * the same order with the same ids and times, the same bytes around them, and the walk rejects those, and only those,
  * that a limit or a wrong id forbids. Where they may differ is listed here, each with its proof; all else is a finding.
  */
-import { limits } from '../../../src/limits.ts';
+import { limits } from '../../../src/common/limits.ts';
 import { noSpanLimits, type SpanLimits } from '../../../src/otlp/span-fault.ts';
 import { walkExport, type WalkedExport } from '../../../src/otlp/walk.ts';
 import { WireError } from '../../../src/otlp/wire.ts';

@@ -1,9 +1,9 @@
 /** The answers of several cells, joined to one. */
 import { expect, test } from 'vitest';
-import { joinedDurations, singleDuration } from '../../../src/duration-quantile.ts';
+import { joinedDurations, singleDuration } from '../../../src/common/duration-quantile.ts';
 import { joinAttributes, joinCounted, joinRates } from '../../../src/gateway/join/join-answers.ts';
-import type { Counted } from '../../../src/http-answers.ts';
-import type { CallSeries } from '../../../src/search/statistics.ts';
+import type { Counted } from '../../../src/common/http-answers.ts';
+import type { CallSeries } from '../../../src/query/aggregate/statistics.ts';
 
 test('the types of an attribute come in the order of one node, whichever cell has which', () => {
   const cells = [['integer'], ['bool', 'text'], ['integer', 'double']].map((types) => ({

@@ -1,7 +1,8 @@
 /** The turns of a conversation lie in two cells, and the gateway answers about agents as if they were one. */
 import { Client, StreamableHTTPClientTransport } from '@modelcontextprotocol/client';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import type { FoundTurn, TurnsAnswer, UsageAnswer } from '../../../src/http-answers.ts';
+import type { FoundTurn, UsageAnswer } from '../../../src/common/http-answers.ts';
+import type { TurnsAnswer } from '../../../src/otlp/agents/turn.ts';
 import { model } from '../../support/agents/forms.ts';
 import { Talk, type TurnTrace } from '../../support/agents/talk.ts';
 import { SeededRandom } from '../../support/seeded-random.ts';

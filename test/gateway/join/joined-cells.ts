@@ -3,7 +3,7 @@ import Fastify, { type FastifyInstance } from 'fastify';
 import { Readable } from 'node:stream';
 import { setTimeout as delay } from 'node:timers/promises';
 import { sendError } from '../../../src/api/answers.ts';
-import { unguardedDoor } from '../../../src/api/door/door.ts';
+import { unguardedDoor } from '../../../src/api/auth/door.ts';
 import { JsonWork } from '../../../src/api/json/json-work.ts';
 import { Meters } from '../../../src/api/meters.ts';
 import type { AskedCell } from '../../../src/gateway/join/asked-cells.ts';

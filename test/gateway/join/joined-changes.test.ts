@@ -1,8 +1,8 @@
 /** What changed in several cells: a change that both have is one line, with the spans of both. */
 import { expect, onTestFinished, test } from 'vitest';
-import type { Change, ChangesAnswer } from '../../../src/http-answers.ts';
-import { noParent, type WatchedSpan } from '../../../src/changes/watched-span.ts';
-import { exportOf } from '../../changes/span-export.ts';
+import type { Change, ChangesAnswer } from '../../../src/common/http-answers.ts';
+import { noParent, type WatchedSpan } from '../../../src/service/changes/watched-span.ts';
+import { exportOf } from '../../service/changes/span-export.ts';
 import { JoinedCells } from './joined-cells.ts';
 
 const minuteMs = 60_000;

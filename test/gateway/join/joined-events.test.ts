@@ -1,6 +1,6 @@
 /** Events of several cells, as listeners get them from a gateway. */
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { type SentEvent, sentEvents } from '../../../src/sent-events.ts';
+import { type SentEvent, sentEvents } from '../../../src/common/sent-events.ts';
 import { type Heard, listen } from '../../support/event-listener.ts';
 import { JoinedCells } from './joined-cells.ts';
 

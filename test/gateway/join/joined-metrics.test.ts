@@ -2,7 +2,7 @@
 import { Packr } from 'msgpackr';
 import { afterAll, afterEach, beforeAll, expect, test } from 'vitest';
 import { unpackCounts } from '../../../src/api/tempo/cell-counts.ts';
-import { limits } from '../../../src/limits.ts';
+import { limits } from '../../../src/common/limits.ts';
 import { OneNode } from '../../api/one-node.ts';
 import { eventually } from '../../support/quorate-client.ts';
 import { SeededRandom } from '../../support/seeded-random.ts';

@@ -1,14 +1,14 @@
 /** Several cells answer as one node that has all their spans, however the exports went to them. */
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
-import { gatewayHeader, secondTryHeader } from '../../../src/api/door/door.ts';
-import type { Counted, GroupsAnswer } from '../../../src/http-answers.ts';
-import { limits } from '../../../src/limits.ts';
-import { formatQuery } from '../../../src/search/format-query.ts';
+import { gatewayHeader, secondTryHeader } from '../../../src/api/auth/door.ts';
+import type { Counted, GroupsAnswer } from '../../../src/common/http-answers.ts';
+import { limits } from '../../../src/common/limits.ts';
+import { formatQuery } from '../../../src/query/language/format-query.ts';
 import { OneNode } from '../../api/one-node.ts';
-import { naiveSpans } from '../../search/naive-search.ts';
+import { naiveSpans } from '../../query/naive-search.ts';
 import { nameOfExport } from '../../api/export-names.ts';
-import { RandomLog } from '../../search/random-log.ts';
-import { traceConditionOf } from '../../search/random-query.ts';
+import { RandomLog } from '../../query/random-log.ts';
+import { traceConditionOf } from '../../query/random-query.ts';
 import { deepTest, isDeep } from '../../support/depth.ts';
 import { freshSeed, SeededRandom } from '../../support/seeded-random.ts';
 import { eventually } from '../../support/quorate-client.ts';

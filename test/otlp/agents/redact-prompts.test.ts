@@ -1,6 +1,6 @@
 /** `--redact-prompts` in the forms of ten SDKs: nothing that was said is left, and the tokens are still right. */
 import { expect, test } from 'vitest';
-import { limits } from '../../../src/limits.ts';
+import { limits } from '../../../src/common/limits.ts';
 import { Conversation } from '../../../src/otlp/agents/conversation.ts';
 import { exportFromJson } from '../../../src/otlp/json-decode.ts';
 import { readTrace } from '../../../src/otlp/read-trace.ts';

@@ -1,6 +1,6 @@
 /** Operators who ask for another leader, of any node, whatever else is going on. */
-import { errorOf, QuorateError } from '../../../src/errors.ts';
-import { limits } from '../../../src/limits.ts';
+import { errorOf, QuorateError } from '../../../src/common/errors.ts';
+import { limits } from '../../../src/common/limits.ts';
 import { anyNode, type FaultContext } from './context.ts';
 
 /** The deadline, by a clock that runs a tenth too slow, and a little. */

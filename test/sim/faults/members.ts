@@ -1,5 +1,5 @@
 /** Operators who change the members while everything else goes wrong, as far as the fault atlas allows. */
-import { QuorateError } from '../../../src/errors.ts';
+import { QuorateError } from '../../../src/common/errors.ts';
 import type { ConfigurationChange } from '../../../src/raft/configuration.ts';
 import { type Configuration, nodeIdOf, type ReplicaId, replicaIdOf } from '../../../src/raft/types.ts';
 import type { SimNode } from '../sim-node.ts';

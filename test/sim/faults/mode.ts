@@ -1,7 +1,7 @@
 /** What only matters where a cluster is in mode AP at times: operators who switch, nodes that are left alone, damaged own logs. */
-import { errorOf, QuorateError } from '../../../src/errors.ts';
-import { ownStores } from '../../../src/ap/own-log.ts';
-import { limits } from '../../../src/limits.ts';
+import { errorOf, QuorateError } from '../../../src/common/errors.ts';
+import { ownStores } from '../../../src/replication/ap/own-log.ts';
+import { limits } from '../../../src/common/limits.ts';
 import { modes } from '../../../src/raft/types.ts';
 import { anyNode, type Fault, type FaultContext } from './context.ts';
 import { damageWhileDown } from './damage.ts';

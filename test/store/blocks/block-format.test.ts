@@ -4,7 +4,7 @@ import { walkExport } from '../../../src/otlp/walk.ts';
 import type { Codec } from '../../../src/platform/codec.ts';
 import { realCodec } from '../../../src/platform/real/codec.ts';
 import { blockIdOf, readBlockHeader } from '../../../src/store/blocks/block-format.ts';
-import { limits } from '../../../src/limits.ts';
+import { limits } from '../../../src/common/limits.ts';
 import { BlockBuilder, type SealedBlock } from '../../../src/store/blocks/block-builder.ts';
 import { BlockReader, type OpenSlices } from '../../../src/store/blocks/block-reader.ts';
 import { DamagedError, UnsupportedFormatError } from '../../../src/store/damaged.ts';

@@ -1,6 +1,6 @@
 /** The rows of a block against a full scan of its spans (acceptance test 1 of issue 35). */
 import { describe, expect, test, vi } from 'vitest';
-import { limits } from '../../../src/limits.ts';
+import { limits } from '../../../src/common/limits.ts';
 import { walkExport } from '../../../src/otlp/walk.ts';
 import { finish } from '../../../src/platform/executor.ts';
 import { realCodec } from '../../../src/platform/real/codec.ts';

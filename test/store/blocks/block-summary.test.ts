@@ -3,7 +3,7 @@
  * from the frames as JSON, which has nothing in common with how a summary is made.
  */
 import { describe, expect, test } from 'vitest';
-import { limits } from '../../../src/limits.ts';
+import { limits } from '../../../src/common/limits.ts';
 import { tracesToJson } from '../../../src/otlp/json-encode.ts';
 import { walkExport } from '../../../src/otlp/walk.ts';
 import { WireError } from '../../../src/otlp/wire.ts';
@@ -41,7 +41,7 @@ import {
   naiveService,
   type NaiveSpan,
   naiveSpans,
-} from '../../search/naive-search.ts';
+} from '../../query/naive-search.ts';
 import { isDeep } from '../../support/depth.ts';
 import { OtlpWorkload } from '../../support/otlp-workload.ts';
 import { bytesField, doubleField, fixed64Field, messageField, varintField } from '../../support/protobuf-writer.ts';

@@ -4,7 +4,7 @@
  */
 import { createHash } from 'node:crypto';
 import { expect, test } from 'vitest';
-import { limits } from '../../../src/limits.ts';
+import { limits } from '../../../src/common/limits.ts';
 import { walkExport } from '../../../src/otlp/walk.ts';
 import { realCodec } from '../../../src/platform/real/codec.ts';
 import { BlockBuilder } from '../../../src/store/blocks/block-builder.ts';

@@ -1,7 +1,7 @@
 /** Small blocks of several nodes, joined to one (rules C1, C2). */
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { limits } from '../../../src/limits.ts';
+import { limits } from '../../../src/common/limits.ts';
 import { walkExport } from '../../../src/otlp/walk.ts';
 import { realCodec } from '../../../src/platform/real/codec.ts';
 import { BlockBuilder, type SealedBlock } from '../../../src/store/blocks/block-builder.ts';

@@ -3,7 +3,7 @@ import { expect, test } from 'vitest';
 import { BlockReader } from '../../../src/store/blocks/block-reader.ts';
 import { encodeSummary } from '../../../src/store/blocks/block-summary.ts';
 import { Summariser } from '../../../src/store/blocks/summariser.ts';
-import { RandomLog } from '../../search/random-log.ts';
+import { RandomLog } from '../../query/random-log.ts';
 import { simCodec } from '../../sim/platform/codec.ts';
 import { SeededRandom } from '../../support/seeded-random.ts';
 

@@ -1,7 +1,7 @@
 /** Traces are taken out of stored blocks, and all else stays (deletion). */
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { limits } from '../../../src/limits.ts';
+import { limits } from '../../../src/common/limits.ts';
 import { walkExport } from '../../../src/otlp/walk.ts';
 import { finish } from '../../../src/platform/executor.ts';
 import { realCodec } from '../../../src/platform/real/codec.ts';

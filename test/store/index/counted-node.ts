@@ -1,6 +1,6 @@
 /** The log of a node with its index, and how many spans started in each minute: by the index, and by a full scan of the exports. */
-import { limits } from '../../../src/limits.ts';
-import { silentLogger } from '../../../src/logger.ts';
+import { limits } from '../../../src/common/limits.ts';
+import { silentLogger } from '../../../src/common/logger.ts';
 import { walkExport } from '../../../src/otlp/walk.ts';
 import { votersOnly } from '../../../src/raft/configuration.ts';
 import { asIndex, asReplicaId, emptyLog, type LogIndex } from '../../../src/raft/types.ts';

@@ -1,7 +1,7 @@
 /** Rows of a window of which only a part counts are made from the log, which can be damaged. */
 import { expect, test } from 'vitest';
-import { QuorateError } from '../../../src/errors.ts';
-import { limits } from '../../../src/limits.ts';
+import { QuorateError } from '../../../src/common/errors.ts';
+import { limits } from '../../../src/common/limits.ts';
 import { asIndex } from '../../../src/raft/types.ts';
 import type { CountedLog } from '../../../src/store/index/counted-blocks.ts';
 import { PartialRows } from '../../../src/store/index/partial-rows.ts';

@@ -1,6 +1,6 @@
 /** Exports that were sent twice: the index says how many spans came again, as a scan of all exports does (issue 35, step 7). */
 import { describe, expect, test } from 'vitest';
-import { limits } from '../../../src/limits.ts';
+import { limits } from '../../../src/common/limits.ts';
 import { walkExport } from '../../../src/otlp/walk.ts';
 import { realCodec } from '../../../src/platform/real/codec.ts';
 import { asIndex } from '../../../src/raft/types.ts';

@@ -1,8 +1,8 @@
 /** The index of one node over its log, when what it stands on breaks. */
 import { describe, expect, test } from 'vitest';
-import { QuorateError } from '../../../src/errors.ts';
-import { silentLogger } from '../../../src/logger.ts';
-import { limits } from '../../../src/limits.ts';
+import { QuorateError } from '../../../src/common/errors.ts';
+import { silentLogger } from '../../../src/common/logger.ts';
+import { limits } from '../../../src/common/limits.ts';
 import { walkExport } from '../../../src/otlp/walk.ts';
 import { votersOnly } from '../../../src/raft/configuration.ts';
 import { asIndex, asReplicaId, emptyLog, type Entry, type LogPosition } from '../../../src/raft/types.ts';

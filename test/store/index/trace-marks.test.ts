@@ -5,7 +5,7 @@ import { fingerprintOf } from '../../../src/store/blocks/fingerprint.ts';
 import { asIndex } from '../../../src/raft/types.ts';
 import { marksKey } from '../../../src/store/index/index-records.ts';
 import { isDeep } from '../../support/depth.ts';
-import { naiveSpans } from '../../search/naive-search.ts';
+import { naiveSpans } from '../../query/naive-search.ts';
 import { CountedNode } from './counted-node.ts';
 
 /** Each entry is a window, and no filter may stay in memory. */

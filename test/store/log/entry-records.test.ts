@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { limits } from '../../../src/limits.ts';
+import { limits } from '../../../src/common/limits.ts';
 import { emptyLog } from '../../../src/raft/types.ts';
 import { decodeEntry, encodeEntry, recordOf, rememberRecord } from '../../../src/store/log/entry.ts';
 import { entriesAfter, entryAfter } from '../support.ts';

@@ -1,8 +1,8 @@
 /** Damaged entries of one log, and the other nodes as a list of questions and whatever the test answers. */
 import { describe, expect, test } from 'vitest';
 import { votersOnly } from '../../../src/raft/configuration.ts';
-import { limits } from '../../../src/limits.ts';
-import { silentLogger } from '../../../src/logger.ts';
+import { limits } from '../../../src/common/limits.ts';
+import { silentLogger } from '../../../src/common/logger.ts';
 import {
   asIndex,
   asNodeId,

@@ -1,6 +1,6 @@
 /** What a dead leader never replicated leaves the disk, too, and so does a damaged entry: real LevelDB, read byte by byte. */
 import { expect, test } from 'vitest';
-import { silentLogger } from '../../../src/logger.ts';
+import { silentLogger } from '../../../src/common/logger.ts';
 import { openRealPlatform } from '../../../src/platform/real/platform.ts';
 import { votersOnly } from '../../../src/raft/configuration.ts';
 import { asIndex, asNodeId, asReplicaId, type Entry, emptyLog } from '../../../src/raft/types.ts';

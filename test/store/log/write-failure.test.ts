@@ -7,7 +7,7 @@ import { positionOf } from '../../../src/store/log/entry.ts';
 import { traceIdOf } from '../exports.ts';
 import { Machine } from '../machine.ts';
 import { chain } from '../support.ts';
-import { readyStage } from '../../traces/store-cluster.ts';
+import { readyStage } from '../../service/store-cluster.ts';
 
 const configuration = votersOnly([asReplicaId('n1#a')]);
 const [first, second, third] = chain(3) as [Entry, Entry, Entry];

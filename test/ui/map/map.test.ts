@@ -1,7 +1,7 @@
 /** What the map shows around a service, where the arrow keys lead, and what finds a service and the traces behind a line. */
-import type { MapNode } from '../../../src/http-answers.ts';
+import type { MapNode } from '../../../src/common/http-answers.ts';
 import { expect, test } from 'vitest';
-import { parseQuery } from '../../../src/search/parse-query.ts';
+import { parseQuery } from '../../../src/query/language/parse-query.ts';
 import { alarm, alarmColour } from '../../../ui/views/map/alarm.ts';
 import { found } from '../../../ui/views/map/find-service.ts';
 import { placed } from '../../../ui/views/map/layout.ts';

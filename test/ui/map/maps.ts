@@ -1,5 +1,5 @@
 /** Maps for tests. */
-import type { MapEdge, MapNode } from '../../../src/http-answers.ts';
+import type { MapEdge, MapNode } from '../../../src/common/http-answers.ts';
 import type { ServiceMap } from '../../../ui/views/map/service-map.ts';
 
 /** `a>b:30/2`: a calls b 30 times, and two of these calls fail. */

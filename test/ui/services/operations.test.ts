@@ -1,6 +1,6 @@
 /** The rows of a service: one for each operation, and for each server that it called. */
 import { expect, test } from 'vitest';
-import { parseQuery } from '../../../src/search/parse-query.ts';
+import { parseQuery } from '../../../src/query/language/parse-query.ts';
 import { choiceOf, chosenRow, operationRows } from '../../../ui/views/services/operations.ts';
 import { callText, type Rates, type Series } from '../../../ui/views/services/rates.ts';
 import { queryFor } from '../../../ui/views/services/traces-of.ts';

@@ -1,6 +1,6 @@
 /** Rates, errors and durations, and what stands out among them. */
 import { expect, test } from 'vitest';
-import { parseQuery } from '../../../src/search/parse-query.ts';
+import { parseQuery } from '../../../src/query/language/parse-query.ts';
 import { failingVersion } from '../../../ui/views/services/failing-version.ts';
 import {
   type CallRates,

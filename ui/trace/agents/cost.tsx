@@ -1,5 +1,5 @@
 /** What the calls of models cost in some traces, if anybody knows: the spans themselves, or the node by its `--prices`. */
-import type { Usage, UsageAnswer } from '../../../src/http-answers.ts';
+import type { Usage, UsageAnswer } from '../../../src/common/http-answers.ts';
 import { getJson } from '../../api.ts';
 import { dollarText } from '../../format.ts';
 import { useAnswer } from '../../parts/use-answer.ts';

@@ -1,7 +1,7 @@
 /** Deletes the trace for ever, for those who may. The reader types the number of its spans first. */
 import './deletion.css';
 import { useEffect, useRef, useState } from 'preact/hooks';
-import type { DeletionResult } from '../../../src/http-answers.ts';
+import type { DeletionResult } from '../../../src/common/http-answers.ts';
 import { go } from '../../address.ts';
 import { request } from '../../api.ts';
 import { counted } from '../../format.ts';

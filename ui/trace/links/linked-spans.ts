@@ -2,7 +2,7 @@
  * Links between spans of different traces: who took a message links to who sent it. A link stands only on the span that took it, so
  * the way back is a search.
  */
-import type { FoundTrace } from '../../../src/http-answers.ts';
+import type { FoundTrace } from '../../../src/common/http-answers.ts';
 import { getJson } from '../../api.ts';
 import { toMs, toNs } from '../../format.ts';
 

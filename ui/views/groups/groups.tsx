@@ -2,8 +2,8 @@
 import '../services/rates.css';
 import './groups.css';
 import { useMemo, useRef, useState } from 'preact/hooks';
-import { type GroupOrder, callsOf, errorsOf, groupOrders } from '../../../src/group-orders.ts';
-import type { CountedGroup, GroupsAnswer } from '../../../src/http-answers.ts';
+import { type GroupOrder, callsOf, errorsOf, groupOrders } from '../../../src/common/group-orders.ts';
+import type { CountedGroup, GroupsAnswer } from '../../../src/common/http-answers.ts';
 import { amend, go, goWith, place } from '../../address.ts';
 import { getJson } from '../../api.ts';
 import { useBox } from '../../box/box.tsx';

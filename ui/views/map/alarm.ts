@@ -1,5 +1,5 @@
 /** How red a line of the map is. Nearly every system has some failures, so red begins where they are more than usual, and grows. */
-import type { MapEdge } from '../../../src/http-answers.ts';
+import type { MapEdge } from '../../../src/common/http-answers.ts';
 import { mostFailing, surelyFailing } from '../services/stands-out.ts';
 
 const usualShare = 0.01;

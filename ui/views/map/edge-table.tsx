@@ -1,8 +1,8 @@
 /** The map as a table: one row for each pair of services. Enter shows the traces. */
-import type { MapEdge } from '../../../src/http-answers.ts';
+import type { MapEdge } from '../../../src/common/http-answers.ts';
 import '../services/rates.css';
 import { useRef, useState } from 'preact/hooks';
-import { type CountedDurations, withinNs } from '../../../src/duration-quantile.ts';
+import { type CountedDurations, withinNs } from '../../../src/common/duration-quantile.ts';
 import { go } from '../../address.ts';
 import { durationText } from '../../format.ts';
 import { useRowKeys } from '../../keys.ts';

@@ -1,5 +1,5 @@
 /** Services by a part of their names. */
-import type { MapNode } from '../../../src/http-answers.ts';
+import type { MapNode } from '../../../src/common/http-answers.ts';
 
 /** The nearest first: the whole name, its beginning, the beginning of a word in it, and then any part. Services come before others. */
 export function found(nodes: readonly MapNode[], text: string): readonly MapNode[] {

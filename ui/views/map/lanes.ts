@@ -1,5 +1,5 @@
 /** What stands in the layers of a map: services, lines that pass between them, and words on lines. */
-import type { MapEdge, MapNode } from '../../../src/http-answers.ts';
+import type { MapEdge, MapNode } from '../../../src/common/http-answers.ts';
 import type { Place } from './arrange.ts';
 import { type Member, setLayers } from './layers.ts';
 

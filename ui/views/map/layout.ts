@@ -2,7 +2,7 @@
  * Where the services of a map stand: callers at the left of what they call, or above it on a narrow screen. A map of few calls has
  * room for words on each line. On a larger one, the lines of a service share their way.
  */
-import type { MapEdge, MapNode } from '../../../src/http-answers.ts';
+import type { MapEdge, MapNode } from '../../../src/common/http-answers.ts';
 import { arrange, type Place } from './arrange.ts';
 import { lanesOf } from './lanes.ts';
 

@@ -1,5 +1,5 @@
 /** What stands out on the map, in words. */
-import type { MapEdge } from '../../../src/http-answers.ts';
+import type { MapEdge } from '../../../src/common/http-answers.ts';
 import { textOf } from '../../address.ts';
 import { counted } from '../../format.ts';
 import { periodParameters } from '../../parts/period.ts';

@@ -2,7 +2,7 @@
  * Which services call which: everything, or one service with its callers and what it calls. The width of a line is the number of
  * calls, and red grows with the share that failed.
  */
-import type { MapEdge } from '../../../src/http-answers.ts';
+import type { MapEdge } from '../../../src/common/http-answers.ts';
 import './map.css';
 import { signal } from '@preact/signals';
 import { useEffect, useMemo, useState } from 'preact/hooks';

@@ -1,5 +1,5 @@
 /** The calls between services, as the map and its table show them. */
-import type { MapEdge, MapNode } from '../../../src/http-answers.ts';
+import type { MapEdge, MapNode } from '../../../src/common/http-answers.ts';
 import { getJson, type Parameters } from '../../api.ts';
 import { askRates } from '../services/ask-rates.ts';
 import { untilNow } from '../services/rates.ts';

@@ -1,5 +1,5 @@
 /** What is chosen on the map, in words, and what Enter does there. */
-import type { MapNode } from '../../../src/http-answers.ts';
+import type { MapNode } from '../../../src/common/http-answers.ts';
 import { counted } from '../../format.ts';
 import { alarm } from './alarm.ts';
 import type { PlacedEdge } from './layout.ts';

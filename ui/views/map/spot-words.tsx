@@ -1,6 +1,6 @@
 /** Calls between two services in words: the same that the map shows as a line. */
-import type { MapEdge } from '../../../src/http-answers.ts';
-import { withinNs } from '../../../src/duration-quantile.ts';
+import type { MapEdge } from '../../../src/common/http-answers.ts';
+import { withinNs } from '../../../src/common/duration-quantile.ts';
 import { durationText } from '../../format.ts';
 import { perSecondText, shareText } from '../services/rates.ts';
 

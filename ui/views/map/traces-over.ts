@@ -1,5 +1,5 @@
 /** The search for traces that went from one service to another, or to a database or broker; or only for those that failed there. */
-import type { MapEdge, MapNode } from '../../../src/http-answers.ts';
+import type { MapEdge, MapNode } from '../../../src/common/http-answers.ts';
 import { keyText, valueText } from '../../box/condition.ts';
 
 const service = (name: string): string => `service:${valueText(name)}`;

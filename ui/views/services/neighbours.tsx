@@ -1,5 +1,5 @@
 /** Which services a service is called by, and which it calls: links that lead on. */
-import type { MapEdge } from '../../../src/http-answers.ts';
+import type { MapEdge } from '../../../src/common/http-answers.ts';
 import { textOf } from '../../address.ts';
 import { counted } from '../../format.ts';
 import type { ServiceMap } from '../map/service-map.ts';

@@ -1,6 +1,6 @@
 /** Rate, errors and durations over time, side by side, with one cursor. Dragging leads to the traces. */
 import type { Signal } from '@preact/signals';
-import { joinedDurations, withinNs } from '../../../src/duration-quantile.ts';
+import { joinedDurations, withinNs } from '../../../src/common/duration-quantile.ts';
 import { go } from '../../address.ts';
 import { drawBars, drawCells, drawDecades, drawDurations } from '../../charts/bars.ts';
 import { cellGrid, type Durations, rowStart } from '../../charts/cell-grid.ts';

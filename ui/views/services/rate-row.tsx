@@ -1,7 +1,7 @@
 /** A service or an operation as a row: rate, errors and durations, and how they changed over time. */
 import './rates.css';
 import { useMemo } from 'preact/hooks';
-import { withinNs } from '../../../src/duration-quantile.ts';
+import { withinNs } from '../../../src/common/duration-quantile.ts';
 import { SmallLine } from '../../charts/small-line.tsx';
 import { serviceColour } from '../../colours.ts';
 import { counted, countText, durationText } from '../../format.ts';

@@ -1,6 +1,6 @@
 /** Calls, errors and durations of services or operations, from what the node counted (docs/http.md, statistics). */
-import { type CountedDurations, joinedDurations, withinNs } from '../../../src/duration-quantile.ts';
-import type { Counted } from '../../../src/http-answers.ts';
+import { type CountedDurations, joinedDurations, withinNs } from '../../../src/common/duration-quantile.ts';
+import type { Counted } from '../../../src/common/http-answers.ts';
 import { counted, countText } from '../../format.ts';
 
 export interface Series {

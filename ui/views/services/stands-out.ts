@@ -1,5 +1,5 @@
 /** What somebody should look at first: who fails most, and who got slower. Too few calls prove nothing. */
-import { joinedDurations, withinNs } from '../../../src/duration-quantile.ts';
+import { joinedDurations, withinNs } from '../../../src/common/duration-quantile.ts';
 import { type Rate, sumOf } from './rates.ts';
 
 /** 95 % sure, on both sides. */

@@ -1,7 +1,7 @@
 /** The traces of a search as one story, the oldest first: a conversation, or all that happened to an order. */
 import './story.css';
 import { useRef, useState } from 'preact/hooks';
-import type { TurnsAnswer } from '../../../src/http-answers.ts';
+import type { TurnsAnswer } from '../../../src/otlp/agents/turn.ts';
 import { go, place, textOf } from '../../address.ts';
 import { getJson } from '../../api.ts';
 import { useBox } from '../../box/box.tsx';

@@ -1,5 +1,5 @@
 /** A turn in short: what was asked, which tools ran, and what was answered. */
-import type { TurnsAnswer } from '../../../src/http-answers.ts';
+import type { TurnsAnswer } from '../../../src/otlp/agents/turn.ts';
 import type { Tokens } from '../../../src/otlp/agents/call.ts';
 import type { Evaluation } from '../../../src/otlp/agents/evaluations.ts';
 import type { TurnStep } from '../../../src/otlp/agents/turn.ts';

@@ -4,7 +4,7 @@
  */
 import { signal } from '@preact/signals';
 import { ApiError, getEvents } from '../../api.ts';
-import type { FoundTrace } from '../../../src/http-answers.ts';
+import type { FoundTrace } from '../../../src/common/http-answers.ts';
 
 /** A message of `GET /api/v1/tail`. */
 export interface Tailed {

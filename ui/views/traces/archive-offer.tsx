@@ -1,5 +1,5 @@
 /** The button that goes on in the archive. It first says what that would read. */
-import type { ArchiveReach } from '../../../src/http-answers.ts';
+import type { ArchiveReach } from '../../../src/common/http-answers.ts';
 import { amend } from '../../address.ts';
 import { getJson } from '../../api.ts';
 import { bytesText, counted } from '../../format.ts';

@@ -4,8 +4,8 @@
  */
 import { signal } from '@preact/signals';
 import { useEffect, useState } from 'preact/hooks';
-import { alternativeText, changeText } from '../../../src/change-text.ts';
-import type { Change, ChangesAnswer } from '../../../src/http-answers.ts';
+import { alternativeText, changeText } from '../../../src/common/change-text.ts';
+import type { Change, ChangesAnswer } from '../../../src/common/http-answers.ts';
 import { textOf } from '../../address.ts';
 import { getJson } from '../../api.ts';
 import { clockText, toMs, type Zone } from '../../format.ts';

@@ -2,9 +2,9 @@
  * What a comparison over all operations cannot see. A customer who waits for one of them has few of all slow traces, and that can
  * be chance. But he has many of the slow traces of that operation. So each operation is compared alone, too.
  */
-import { withinNs } from '../../../src/duration-quantile.ts';
-import { callsOf, errorsOf } from '../../../src/group-orders.ts';
-import type { CountedGroup, GroupsAnswer } from '../../../src/http-answers.ts';
+import { withinNs } from '../../../src/common/duration-quantile.ts';
+import { callsOf, errorsOf } from '../../../src/common/group-orders.ts';
+import type { CountedGroup, GroupsAnswer } from '../../../src/common/http-answers.ts';
 import { causesIn, comparedMin, type Difference, type Differences, enoughOf } from './differences.ts';
 
 /** What sets traces of one operation apart, and is not seen over all operations. */

@@ -2,7 +2,7 @@
  * Nothing was found, perhaps because spans have the attribute by another name: OpenTelemetry has renamed many, and people,
  * dashboards and older services go on with the old ones.
  */
-import { misspeltName } from '../../../src/nearest-name.ts';
+import { misspeltName } from '../../../src/common/nearest-name.ts';
 import { reserved } from '../../box/condition.ts';
 
 /** Old and new names. */

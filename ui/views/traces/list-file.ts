@@ -1,5 +1,5 @@
 /** The rows of a list as a file, for a spreadsheet or a script. */
-import type { RankedTrace } from '../../../src/http-answers.ts';
+import type { RankedTrace } from '../../../src/common/http-answers.ts';
 import { getLines } from '../../api.ts';
 import { toMs } from '../../format.ts';
 import { saveFile } from '../../parts/save-file.ts';

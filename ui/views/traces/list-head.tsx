@@ -1,5 +1,5 @@
 /** What stands right above the list: its order, and how new it is. */
-import type { FoundTrace } from '../../../src/http-answers.ts';
+import type { FoundTrace } from '../../../src/common/http-answers.ts';
 import { amend, place } from '../../address.ts';
 import { timeText } from '../../format.ts';
 import { act } from '../../keys.ts';

@@ -4,7 +4,7 @@ import { getJson } from '../../api.ts';
 import { valueText } from '../../box/condition.ts';
 import { useAnswer } from '../../parts/use-answer.ts';
 import { fieldMeant } from './field-meant.ts';
-import { nearestName } from '../../../src/nearest-name.ts';
+import { nearestName } from '../../../src/common/nearest-name.ts';
 import { keyMeant, keysIn } from './key-meant.ts';
 
 const named = /(^|[\s({-])service([:=])(?:"([^"\\]+)"|([^\s"(){}*/]+))(?=$|[\s)}])/;

@@ -1,5 +1,5 @@
 /** What a click on the chart opens. */
-import type { RankedTrace } from '../../../src/http-answers.ts';
+import type { RankedTrace } from '../../../src/common/http-answers.ts';
 import { getJson } from '../../api.ts';
 import type { Area } from '../../charts/cells.tsx';
 import { toNs } from '../../format.ts';

@@ -1,5 +1,5 @@
 /** The selected trace beside the list: which services took part at which time, and where the time went. */
-import type { FoundTrace } from '../../../src/http-answers.ts';
+import type { FoundTrace } from '../../../src/common/http-answers.ts';
 import { serviceColour } from '../../colours.ts';
 import { counted, durationText } from '../../format.ts';
 import { useTrace } from '../../trace/use-trace.ts';

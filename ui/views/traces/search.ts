@@ -7,7 +7,7 @@ import { hasAgents } from '../../agents.ts';
 import { ApiError, getLines, type Parameters } from '../../api.ts';
 import { noteFound } from '../../box/searches.ts';
 import { chartTime, listTime, withSpans } from './last.ts';
-import type { RankedTrace } from '../../../src/http-answers.ts';
+import type { RankedTrace } from '../../../src/common/http-answers.ts';
 
 interface PageEnd {
   readonly searchedTo: string | null;

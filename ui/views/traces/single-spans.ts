@@ -1,5 +1,5 @@
 /** Single spans in place of traces: those that match the search, in the order of the list. */
-import type { MatchingSpan, RankedTrace } from '../../../src/http-answers.ts';
+import type { MatchingSpan, RankedTrace } from '../../../src/common/http-answers.ts';
 import { textOf } from '../../address.ts';
 import { isOnlyPage, type Order, type Search } from './search.ts';
 

@@ -1,6 +1,6 @@
 /** Which traces of the list are slow for their kind. Others say nothing, so that these stand out. */
-import { shorterThan } from '../../../src/duration-quantile.ts';
-import type { FoundTrace } from '../../../src/http-answers.ts';
+import { shorterThan } from '../../../src/common/duration-quantile.ts';
+import type { FoundTrace } from '../../../src/common/http-answers.ts';
 import { toMs, toNs } from '../../format.ts';
 import { slownessText, usualCalls } from '../../parts/usual.ts';
 import { useAnswer } from '../../parts/use-answer.ts';

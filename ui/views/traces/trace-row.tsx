@@ -1,5 +1,5 @@
 /** A trace in a list: when, what, how long, and which services took part at which time. */
-import type { FoundTrace, RankedTrace } from '../../../src/http-answers.ts';
+import type { FoundTrace, RankedTrace } from '../../../src/common/http-answers.ts';
 import { serviceColour } from '../../colours.ts';
 import { counted, durationText, timeText, toMs, type Zone } from '../../format.ts';
 import { settings } from '../../settings.ts';

@@ -1,6 +1,6 @@
 /** Finding traces: a sentence and a chart about the time that is looked at, and the traces, newest first. */
 import './traces.css';
-import type { RankedTrace } from '../../../src/http-answers.ts';
+import type { RankedTrace } from '../../../src/common/http-answers.ts';
 import { signal } from '@preact/signals';
 import { useEffect, useMemo, useRef } from 'preact/hooks';
 import { amend, go, goWith, place, textOf } from '../../address.ts';

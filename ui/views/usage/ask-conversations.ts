@@ -1,5 +1,5 @@
 /** Asks for the traces of AI agents that a list of conversations is made of. They come as the node finds them. */
-import type { RankedTrace } from '../../../src/http-answers.ts';
+import type { RankedTrace } from '../../../src/common/http-answers.ts';
 import { getLines, type Parameters } from '../../api.ts';
 import { isTrace } from '../traces/search.ts';
 

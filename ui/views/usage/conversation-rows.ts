@@ -1,5 +1,5 @@
 /** Traces of AI agents as a list of conversations, the newest first. */
-import type { FoundTurn, RankedTrace } from '../../../src/http-answers.ts';
+import type { FoundTurn, RankedTrace } from '../../../src/common/http-answers.ts';
 import { textOf } from '../../address.ts';
 import { quoted, valueText } from '../../box/condition.ts';
 import { counted, countText } from '../../format.ts';

@@ -2,7 +2,7 @@
 import './conversations.css';
 import { useSignal } from '@preact/signals';
 import { useRef, useState } from 'preact/hooks';
-import type { UsageAnswer } from '../../../src/http-answers.ts';
+import type { UsageAnswer } from '../../../src/common/http-answers.ts';
 import { amend, go, place } from '../../address.ts';
 import { getJson } from '../../api.ts';
 import type { Pointed } from '../../charts/time-chart.tsx';

@@ -1,5 +1,5 @@
 /** What AI agents used, as rows of a table: one for each model, agent, user, conversation or tool (docs/agents.md). */
-import type { Usage, Used, UsedOverTime } from '../../../src/http-answers.ts';
+import type { Usage, Used, UsedOverTime } from '../../../src/common/http-answers.ts';
 import { factNames } from '../../../src/otlp/agents/names.ts';
 import { attributeCondition, keyText, valueText } from '../../box/condition.ts';
 

@@ -1,6 +1,6 @@
 /** What was used over time, side by side, with one cursor. Dragging chooses the time that the page is about. */
 import type { Signal } from '@preact/signals';
-import type { UsageAnswer, UsedOverTime } from '../../../src/http-answers.ts';
+import type { UsageAnswer, UsedOverTime } from '../../../src/common/http-answers.ts';
 import { goWith } from '../../address.ts';
 import { drawBars } from '../../charts/bars.ts';
 import { type Pointed, TimeChart } from '../../charts/time-chart.tsx';

@@ -1,7 +1,7 @@
 /** What AI agents used: calls, failures, tokens and cost, by model, agent, tool or user. */
 import { useSignal } from '@preact/signals';
 import { useMemo, useRef, useState } from 'preact/hooks';
-import type { UsageAnswer } from '../../../src/http-answers.ts';
+import type { UsageAnswer } from '../../../src/common/http-answers.ts';
 import { amend, go, place } from '../../address.ts';
 import { getJson } from '../../api.ts';
 import type { Pointed } from '../../charts/time-chart.tsx';

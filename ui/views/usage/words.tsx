@@ -1,5 +1,5 @@
 /** What the page of usage says above and below its table. */
-import type { UsageAnswer } from '../../../src/http-answers.ts';
+import type { UsageAnswer } from '../../../src/common/http-answers.ts';
 import { amountText, counted, countText, dollarText } from '../../format.ts';
 import { type Kind, type Total, unpricedModels } from './rows.ts';
 

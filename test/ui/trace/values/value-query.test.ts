@@ -1,6 +1,6 @@
 /** "search everywhere" finds the span that it was clicked on. */
 import { expect, test } from 'vitest';
-import { parseQuery } from '../../../../src/search/parse-query.ts';
+import { parseQuery } from '../../../../src/query/language/parse-query.ts';
 import { JsonText, whole } from '../../../../ui/trace/values/json-text.ts';
 import { partQuery, textQuery } from '../../../../ui/trace/values/value-query.ts';
 

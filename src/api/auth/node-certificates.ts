@@ -1,0 +1,56 @@
+/** The certificates of a node: one directory for its clients (`--tls`), and one for the other nodes (`--peer-tls`). */
+import type { ClientTls } from '../http/tls.ts';
+import type { Meters } from '../meters.ts';
+import type { NodeConfig } from '../../config/node-flags.ts';
+import type { Logger } from '../../common/logger.ts';
+import type { Clock } from '../../platform/clock.ts';
+import { CertificateFiles } from '../../platform/real/certificate-files.ts';
+import { PeerTls } from '../../platform/real/peer-tls.ts';
+
+interface Options {
+  readonly clock: Clock;
+  readonly logger: Logger;
+  readonly meters: Pick<Meters, 'counters' | 'gauges'>;
+}
+
+interface NodeCertificates {
+  /** null: clients connect without TLS. */
+  readonly tls: ClientTls | null;
+  /** null: nodes connect without TLS. */
+  readonly peerTls: PeerTls | null;
+  /** All of them, for those who follow the files. */
+  readonly files: readonly CertificateFiles[];
+}
+
+/** Reads the files that `config` names. Rejects with one sentence if they are wrong. */
+export async function openCertificates(
+  config: Pick<NodeConfig, 'id' | 'tls' | 'peerTls'>,
+  options: Options,
+): Promise<NodeCertificates> {
+  const { tls, peerTls } = config;
+  const trusts = tls?.clientCertificates === 'none' ? 'nobody' : 'clients';
+  const node = peerTls?.san == null ? config.id : null;
+  const clients = tls && (await CertificateFiles.open({ ...options, ...tls, flag: '--tls', trusts, node: null }));
+  const peers =
+    peerTls && (await CertificateFiles.open({ ...options, ...peerTls, flag: '--peer-tls', trusts: 'peers', node }));
+  const used = Object.entries({ clients, peers }).flatMap(([use, files]) => (files ? [{ use, files }] : []));
+  const byUse = (read: (files: CertificateFiles) => number) => () =>
+    Object.fromEntries(used.map(({ use, files }) => [use, read(files)]));
+  options.meters.gauges(
+    'use',
+    'quorate_tls_certificate_not_after_timestamp_seconds',
+    'Unix time, in seconds, at which the certificate of this node expires, by its use: clients or peers.',
+    byUse(({ expiresMs }) => expiresMs / 1_000),
+  );
+  options.meters.counters(
+    'use',
+    'quorate_tls_reload_failures_total',
+    'How many times new certificate files were wrong, so that the old ones stayed in force. The log says what is wrong.',
+    byUse(({ failures }) => failures),
+  );
+  return {
+    tls: tls && clients && { createServer: (given) => clients.createServer(given), allowsPlain: tls.mode === 'prefer' },
+    peerTls: peerTls && peers && new PeerTls({ ...peerTls, certificates: peers }),
+    files: used.map(({ files }) => files),
+  };
+}

@@ -1,0 +1,38 @@
+/** Builds the entries that a recovery appends to the log of the previous cluster. */
+import { asIndex, emptyLog, type Entry, type EntryKind, type LogPosition, type NamedEntry } from '../../raft/types.ts';
+import { payloadHashOf, sealEntry } from '../../store/log/entry.ts';
+import { encodeErase, type EraseRecord } from '../../store/log/erase-record.ts';
+
+export class AppendedEntries {
+  readonly #end: LogPosition;
+  readonly #header: Pick<Entry, 'term' | 'timeMs'>;
+  readonly #entries: Entry[] = [];
+
+  constructor(end: LogPosition, header: Pick<Entry, 'term' | 'timeMs'>) {
+    this.#end = end;
+    this.#header = header;
+  }
+
+  /** The last entry of the previous cluster. */
+  get end(): LogPosition {
+    return this.#end;
+  }
+
+  get entries(): readonly Entry[] {
+    return this.#entries;
+  }
+
+  append(kind: EntryKind, payload: Uint8Array): Entry {
+    const { index, hash } = this.#entries.at(-1) ?? this.#end;
+    const position = { index: asIndex(index + 1), previousHash: hash };
+    const entry = sealEntry({ ...this.#header, ...position, kind, payload, payloadHash: payloadHashOf(payload) });
+    this.#entries.push(entry);
+    return entry;
+  }
+
+  /** Starts a new journal of deletions with these parts, so the new cluster does not depend on entries that it may lack. */
+  appendDeletions(parts: readonly EraseRecord[]): void {
+    let previous: NamedEntry = emptyLog;
+    for (const part of parts) previous = this.append('erase', encodeErase({ ...part, previous }));
+  }
+}

@@ -1,0 +1,100 @@
+/**
+ * The archive and the legal holds that a recovered or restored cluster inherits (rule J8). If the previous journal is complete, the new
+ * cluster continues it, so checkpoints and proofs stay valid. Otherwise it starts a new journal with the files that are still known, and a
+ * take-over adopts the rest.
+ */
+import { keptFiles } from '../../archive/kept-files.ts';
+import { type ArchiveFact, emptyLog, type LogIndex, type NamedEntry } from '../../raft/types.ts';
+import { epochOf } from '../../store/epoch.ts';
+import { traceSetOf } from '../../store/erased-traces.ts';
+import {
+  type ArchivedFile,
+  archiveFactOf,
+  type ArchiveSettings,
+  decodeArchive,
+  encodeArchive,
+  type Hold,
+} from '../../store/log/archive-record.ts';
+import type { EraseRecord } from '../../store/log/erase-record.ts';
+import { holdsMissingFrom } from '../../store/log/hold-list.ts';
+import { type FindEntry, type JournalChain, readJournalChain } from '../../store/log/journal-chain.ts';
+import type { AppendedEntries } from './appended-entries.ts';
+
+export interface InheritedArchive extends Pick<ArchiveFact, 'to' | 'holdsBack'> {
+  /** The journal as of the end of the log, or null if not even its newest entry is available. */
+  readonly chain: JournalChain | null;
+  readonly settings: ArchiveSettings;
+  readonly holds: readonly Hold[];
+  /** False if the previous cluster may have had more holds. */
+  readonly hasAllHolds: boolean;
+}
+
+const defaultSettings: ArchiveSettings = { everyMs: 3_600_000, keep: [] };
+const filesPerEntry = 500;
+
+/**
+ * Returns the archive as of the entry `end`, with the holds of both that time and the newest fact. `facts` are those that are known, in any
+ * order. Returns null if there are none.
+ */
+export async function readInheritedArchive(
+  facts: readonly ArchiveFact[],
+  { base, end }: { readonly base: LogIndex; readonly end: LogIndex },
+  find: FindEntry,
+): Promise<InheritedArchive | null> {
+  const sorted = facts.toSorted((a, b) => a.newest.index - b.newest.index);
+  const [newest, atEnd] = [sorted.at(-1), sorted.findLast((fact) => fact.newest.index <= end)];
+  if (newest === undefined) return null;
+  const latest = await readArchiveAt(newest, find);
+  // The archive began later, or its earlier entries are not available.
+  if (atEnd === undefined) return { ...latest, chain: null, to: base };
+  if (atEnd === newest) return latest;
+  const restored = await readArchiveAt(atEnd, find);
+  const holds = [...restored.holds, ...holdsMissingFrom(restored.holds, latest.holds)];
+  return { ...restored, holds, hasAllHolds: latest.hasAllHolds };
+}
+
+async function readArchiveAt(fact: ArchiveFact, find: FindEntry): Promise<InheritedArchive> {
+  const newest = await find(fact.newest);
+  if (newest?.hash !== fact.newest.hash) {
+    const { to, holdsBack } = fact;
+    return { chain: null, to, holdsBack, settings: defaultSettings, holds: [], hasAllHolds: false };
+  }
+  const chain = await readJournalChain(newest, find);
+  const { to, holdsBack } = archiveFactOf(newest);
+  const { holds, hasAllHolds } = chain;
+  return { chain, to, holdsBack, settings: decodeArchive(newest.payload).settings, holds, hasAllHolds };
+}
+
+/**
+ * Returns the distinct holds whose traces are not deleted. A hold that was released after the end of the log stays in force otherwise:
+ * releasing it again is easy, while an expired trace is gone.
+ */
+export function filterHolds(holds: readonly Hold[], deletions: readonly EraseRecord[]): readonly Hold[] {
+  const deleted = traceSetOf(Buffer.concat(deletions.map(({ traceIds }) => traceIds)));
+  return holdsMissingFrom([], holds).filter(({ traceId }) => !deleted.has(Buffer.from(traceId, 'hex')));
+}
+
+export const listInheritedFiles = ({ chain }: InheritedArchive): readonly ArchivedFile[] =>
+  keptFiles((chain?.entries ?? []).map(({ index, payload }) => ({ ...decodeArchive(payload), index })));
+
+export function appendInheritance(
+  appended: AppendedEntries,
+  archive: InheritedArchive,
+  { previousCluster, cluster, nowMs }: { previousCluster: string; cluster: string; nowMs: number },
+): void {
+  const { chain, to, holdsBack, settings, holds } = archive;
+  const common = { epoch: epochOf(cluster), to, holdsBack, settings };
+  const isContinued = chain?.isComplete === true;
+  let previous: NamedEntry = (isContinued ? chain.entries.at(-1) : undefined) ?? emptyLog;
+  const { term, index } = appended.end;
+  const holdsAsOf = archive.hasAllHolds ? { holdsAsOf: { term, index } } : {};
+  const inherit = { what: 'inherit', cluster: previousCluster, atMs: Math.round(nowMs), ...holdsAsOf } as const;
+  previous = appended.append('archive', encodeArchive({ ...common, ...inherit, previous }));
+  const files = isContinued ? [] : listInheritedFiles(archive);
+  for (let at = 0; at < files.length; at += filesPerEntry) {
+    const adopt = { what: 'adopt', names: [], files: files.slice(at, at + filesPerEntry) } as const;
+    previous = appended.append('archive', encodeArchive({ ...common, ...adopt, previous }));
+  }
+  if (holds.length > 0 || (chain?.holdsEntries.length ?? 0) > 0)
+    appended.append('archive', encodeArchive({ ...common, what: 'holds', added: holds, ended: [], previous }));
+}

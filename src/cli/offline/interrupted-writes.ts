@@ -1,0 +1,101 @@
+/**
+ * Recognizes the states that a crash leaves between the steps of a write that spans several stores. The log, the hard state and the
+ * index then disagree although none is damaged, and the next start completes the write.
+ *
+ * Each state is accepted only with the evidence that its write leaves behind, so that `verify` still reports lost data.
+ */
+import { DiskError } from '../../platform/disk-error.ts';
+import type { KeyValue } from '../../platform/key-value.ts';
+import type { Entry, LogIndex, NamedEntry } from '../../raft/types.ts';
+import { DamagedError } from '../../store/damaged.ts';
+import type { FlushRecord } from '../../store/index/index-records.ts';
+import { cleanToOf, decodeCleaning } from '../../store/log/cleaning-record.ts';
+import type { HardState } from '../../store/log/hard-state.ts';
+import type { LogCheck } from '../../store/log/log-check.ts';
+import { cleaningKey, entryKey, journalKey } from '../../store/log/log-keys.ts';
+import { replacedIn } from '../../store/log/replaced-entries.ts';
+import { readStoredEntry } from './stored-deletions.ts';
+
+export interface StoredNode {
+  /** The store of the log. */
+  readonly keyValue: KeyValue;
+  readonly log: Pick<LogCheck, 'base' | 'last'>;
+  readonly state: HardState | null;
+}
+
+/** The founding record is written before the hard state names the cluster, and no entry is written in between. */
+export const isFoundingInterrupted = ({ log, state }: StoredNode): boolean =>
+  state?.clusterId === null && log.last === 0;
+
+/**
+ * Whether a new leader has replaced the tail that the hard state promises. The log is written first, so the promise is briefly that of
+ * the old tail. Only uncommitted entries can be replaced.
+ */
+export async function isPromiseReplaced(node: StoredNode): Promise<boolean> {
+  const { keyValue, log, state } = node;
+  if (state === null || state.promised.index <= state.commit || (await holds(node, state.promised))) return false;
+  const { promised, commit } = state;
+  const tail = log.last === log.base.position.index ? log.base.position : await readEntry(keyValue, log.last);
+  if (tail === null) return false;
+  if (tail.term > promised.term) return true;
+  // A leader can also replace entries by older ones (figure 8 of the Raft paper). The batch that does so leaves a note, and ends with
+  // an entry or a base. A log that was cut because of damage has such a note too, but nothing in the place of its entries.
+  const notes = (await replacedIn(keyValue).catch(ignoreDamage)) ?? [];
+  return notes.some(
+    ({ first, last }) =>
+      first > commit &&
+      first <= promised.index &&
+      promised.index <= last &&
+      (first <= log.last || first === log.base.position.index + 1),
+  );
+}
+
+/**
+ * Whether the index was flushed with entries that had not reached this node's log. A node applies entries as soon as a majority has
+ * them, and rebuilds such an index when it starts.
+ */
+export async function isIndexAhead(node: StoredNode, { applied, hash }: FlushRecord): Promise<boolean> {
+  const { state } = node;
+  if (state === null || applied <= state.commit || (await holds(node, { index: applied, hash }))) return false;
+  return (await holds(node, state.promised)) || isPromiseReplaced(node);
+}
+
+/**
+ * Whether the node has yet to finish removing the traces that were deleted up to this entry. It rewrites blocks first and their index
+ * windows afterward, so until then the index may describe a block as it was.
+ */
+export async function isCleaningPending({ keyValue }: StoredNode, erasedTo: LogIndex): Promise<boolean> {
+  const record = await keyValue
+    .get(cleaningKey)
+    .then((stored) => (stored === undefined ? null : decodeCleaning(stored)))
+    .catch(ignoreDamage);
+  return cleanToOf(record) < erasedTo;
+}
+
+/**
+ * Whether the `erase` entry at `index` is missing because the node has yet to fetch it. A node that is behind installs the leader's
+ * base first, and then requests the trimmed entries that the base names.
+ */
+export async function isErasureUnfetched(node: StoredNode, index: LogIndex): Promise<boolean> {
+  const { keyValue, log } = node;
+  if (index > log.base.position.index || !(await isCleaningPending(node, index))) return false;
+  const key = journalKey(index, 'erase');
+  // An intact copy with another hash is that of a replaced entry.
+  return (await keyValue.get(key)) === undefined || (await readStoredEntry(keyValue, key)) !== null;
+}
+
+/** An entry below the base has expired, and counts as held. */
+async function holds({ keyValue, log }: StoredNode, { index, hash }: NamedEntry): Promise<boolean> {
+  const { position } = log.base;
+  if (index < position.index) return true;
+  return (index === position.index ? position : await readEntry(keyValue, index))?.hash === hash;
+}
+
+const readEntry = (keyValue: KeyValue, index: LogIndex): Promise<Entry | null> =>
+  readStoredEntry(keyValue, entryKey(index)).catch(ignoreDamage);
+
+/** Damage is no evidence of a crash. The other checks report it. */
+function ignoreDamage(error: unknown): null {
+  if (error instanceof DiskError || error instanceof DamagedError) return null;
+  throw error;
+}

@@ -1,0 +1,102 @@
+/**
+ * Rebuilds the index of a stopped node from its log, up to the commit index of the hard state. Later entries are not
+ * known to be committed; the next start applies them. It can be stopped at any time: what is flushed by then is a valid
+ * index, and the next start continues from there.
+ */
+import { ownStores } from '../../replication/ap/own-log.ts';
+import { limits } from '../../common/limits.ts';
+import type { Platform } from '../../platform/platform.ts';
+import { asIndex, type LogIndex } from '../../raft/types.ts';
+import { BlockLog } from '../../store/log/block-log.ts';
+import { Summariser } from '../../store/blocks/summariser.ts';
+import { indexedBlock } from '../../store/blocks/indexed-block.ts';
+import { DamagedEntryError } from '../../store/damaged.ts';
+import { weightOf } from '../../store/log/entry.ts';
+import type { HardState } from '../../store/log/hard-state.ts';
+import { TraceIndex } from '../../store/index/trace-index.ts';
+import { openIndexStore } from '../../store/index/trace-indexer.ts';
+import { storedState } from './stored-state.ts';
+
+export interface ReindexOptions {
+  readonly platform: Platform;
+  readonly progress?: (index: LogIndex, last: LogIndex) => void;
+  /** Checked between two steps. */
+  readonly stopped: () => boolean;
+  /** The most entries of one step. */
+  readonly entriesAtOnce?: number;
+}
+
+export interface Reindexed {
+  readonly indexedTo: LogIndex;
+  /** The last entry that a complete run indexes. */
+  readonly last: LogIndex;
+}
+
+/** Rejects with one sentence when the directory is in use, or has no log to make an index from. */
+export async function reindexDirectory(options: ReindexOptions): Promise<Reindexed> {
+  const { disk } = options.platform;
+  const keyValue = await disk.openKeyValue('log');
+  const state = await storedState(disk);
+  const promise = state && { tail: state.promised, commit: state.commit };
+  let log: BlockLog;
+  try {
+    log = await BlockLog.open({ keyValue, promise });
+  } catch (error) {
+    await keyValue.close();
+    throw error;
+  }
+  try {
+    if (state === null || log.base === null || !(await log.holds(state.promised)))
+      throw new Error(
+        'the log lacks entries that this node had confirmed: start the node. It gets them from the other nodes, and rebuilds its index by itself',
+      );
+    // A start makes the index of the own log anew, from what is left there.
+    await disk.destroyKeyValue(ownStores.index);
+    return await replay(log, state, options);
+  } catch (error) {
+    if (!(error instanceof DamagedEntryError)) throw error;
+    throw new Error(
+      `${error.message}: start the node. It gets the entry from another node, and rebuilds its index by itself`,
+      { cause: error },
+    );
+  } finally {
+    await log.close();
+  }
+}
+
+async function replay(
+  log: BlockLog,
+  { incarnation, commit }: HardState,
+  { platform, progress, stopped, entriesAtOnce = Infinity }: ReindexOptions,
+): Promise<Reindexed> {
+  const { disk, clock, executor, codec } = platform;
+  if (log.base === null) throw new Error('this data directory has no log, so there is nothing to index');
+  const { clusterId, position } = log.base;
+  const index = await TraceIndex.open({
+    openStore: () => openIndexStore(disk, 'index'),
+    destroyStore: () => disk.destroyKeyValue('index'),
+    clock,
+    executor,
+    codec,
+    clusterId,
+    incarnation,
+  });
+  const summariser = new Summariser();
+  const last = asIndex(Math.max(position.index, Math.min(commit, log.last.index)));
+  try {
+    await index.reset({ applied: position.index, hash: position.hash });
+    while (index.applied < last && !stopped()) {
+      const end = asIndex(Math.min(last, index.applied + entriesAtOnce));
+      for (const entry of await log.readRange(asIndex(index.applied + 1), end, limits.appendBytesMax)) {
+        const block = indexedBlock(entry, { codec, summariser, whole: true });
+        index.apply(entry.index, entry.hash, block, weightOf(entry));
+      }
+      await index.maybeFlush();
+      progress?.(index.applied, last);
+      await executor.nextTurn();
+    }
+    return { indexedTo: index.applied, last };
+  } finally {
+    await index.close();
+  }
+}

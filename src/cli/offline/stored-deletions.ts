@@ -1,0 +1,49 @@
+/** The deleted traces that a stopped node knows of: it keeps every `erase` entry for ever, also when the log is trimmed. */
+import type { KeyValue } from '../../platform/key-value.ts';
+import { asIndex, emptyLog, type Entry, type LogIndex, type NamedEntry } from '../../raft/types.ts';
+import { DamagedError } from '../../store/damaged.ts';
+import type { BaseRecord } from '../../store/log/base-record.ts';
+import { decodeEntry } from '../../store/log/entry.ts';
+import { decodeErase, type ErasePart } from '../../store/log/erase-record.ts';
+import { entryKey, journalEnd, journalKey } from '../../store/log/log-keys.ts';
+
+/** Returns the `erase` entries in log order. If `missing` is not null, that entry and all before it are absent. */
+export async function readStoredErasures(
+  log: KeyValue,
+  base: BaseRecord,
+): Promise<{ readonly parts: readonly ErasePart[]; readonly missing: LogIndex | null }> {
+  const parts: ErasePart[] = [];
+  for (let at = await newestErase(log, base); at.index > 0;) {
+    const entry = await readStoredEntry(log, journalKey(at.index, 'erase'));
+    if (entry?.hash !== at.hash) return { parts: parts.toReversed(), missing: at.index };
+    const part: ErasePart = { ...decodeErase(entry.payload), index: at.index, hash: at.hash };
+    parts.push(part);
+    at = part.previous;
+  }
+  return { parts: parts.toReversed(), missing: null };
+}
+
+/** That of the log, or else the newest one that was trimmed. A copy of an entry that was truncated may still be there, too. */
+async function newestErase(log: KeyValue, base: BaseRecord): Promise<NamedEntry> {
+  const keys = await log.keys({
+    gte: journalKey(asIndex(base.position.index + 1), 'erase'),
+    lt: journalEnd,
+    reverse: true,
+  });
+  for (const key of keys) {
+    const copy = await readStoredEntry(log, key);
+    if (copy?.kind === 'erase' && (await readStoredEntry(log, entryKey(copy.index)))?.hash === copy.hash) return copy;
+  }
+  return base.facts?.erased?.newest ?? emptyLog;
+}
+
+/** Returns null if the entry is absent or damaged. */
+export async function readStoredEntry(log: KeyValue, key: Uint8Array): Promise<Entry | null> {
+  const record = await log.get(key);
+  try {
+    return record === undefined ? null : decodeEntry(record);
+  } catch (error) {
+    if (error instanceof DamagedError) return null;
+    throw error;
+  }
+}

@@ -1,0 +1,259 @@
+/**
+ * Calls whose caller names no address: which services call which others, and which databases and message brokers. Nothing is stored
+ * for them: the parents of spans are looked for among the spans of adjacent blocks, where nearly all of them are. All other calls
+ * are in rows (named-map.ts).
+ */
+import { DurationSum, scaledDurations, singleDuration } from '../../common/duration-quantile.ts';
+import type { MapEdge, MapNode } from '../../common/http-answers.ts';
+import { calledAddress } from '../../otlp/called-address.ts';
+import type { Services } from '../../otlp/services.ts';
+import { serviceName, type AttributeRanges, SpanFields } from '../../otlp/span-fields.ts';
+import type { BlockReader } from '../../store/blocks/block-reader.ts';
+import type { Fingerprint } from '../../store/blocks/fingerprint.ts';
+import type { Scope } from '../../store/blocks/scope-table.ts';
+import { bucketOf } from '../../store/blocks/summariser.ts';
+import { canonicalType, valueTypes } from '../../store/blocks/canonical-value.ts';
+import type { BlockPart } from '../scan/adjacent-blocks.ts';
+import { type StoredSpan, walkingTraces } from '../scan/block-spans.ts';
+import { SampledSpans, type SampledSeries, type SpanWeights } from './span-weights.ts';
+import { addTo } from '../aggregate/statistics.ts';
+import { isAt, textAt } from '../filter/text-check.ts';
+import type { TimeSpan } from '../filter/trace-check.ts';
+import type { FoundSpan } from '../scan/trace-spans.ts';
+
+/** What an edge needs to know of a span. */
+interface Call {
+  readonly isError: boolean;
+  readonly durationNs: number;
+}
+
+interface KnownSpan {
+  readonly service: string;
+  readonly series: SampledSeries;
+}
+
+interface CalledSpan extends Call, KnownSpan {
+  /** See `spanKey`. */
+  readonly parent: number;
+  /** The same of the span itself, if it serves a call. Some clients use one id for both sides. */
+  readonly served: number | null;
+}
+
+/** Calls between spans of the same series, while they are added up. */
+interface OpenEdge {
+  readonly from: string;
+  readonly to: string;
+  readonly series: readonly SampledSeries[];
+  calls: number;
+  errors: number;
+  readonly durations: number[];
+  readonly fineDurations: DurationSum;
+}
+
+const kinds = { server: 2, client: 3, producer: 4, consumer: 5 } as const;
+const errorStatus = 2;
+const spansPerStep = 64;
+const idBytes = 8;
+/** A sample counts every fourth trace. If it had all traces of fewer blocks, more parents would be in other blocks. */
+export const sampledTraces = 4;
+/** The attribute that names a system, with its older form. */
+export const systemKeys = {
+  database: [Buffer.from('db.system.name'), Buffer.from('db.system')],
+  messaging: [Buffer.from('messaging.system')],
+} as const;
+
+export interface JoinedCalls {
+  readonly nodes: readonly MapNode[];
+  readonly edges: readonly MapEdge[];
+}
+
+export class ServiceMap {
+  /** Spans of this time that were looked at. */
+  spans = 0;
+  /** The entry time of the first block with such spans. */
+  firstMs: number | null = null;
+  readonly sampled = new SampledSpans();
+  readonly #read: Services;
+  readonly #time: TimeSpan;
+  readonly #kinds = new Map<string, MapNode['kind']>();
+  readonly #edges = new Map<string, OpenEdge>();
+  /** Of the blocks since the last `join`, by `spanKey`. */
+  readonly #known = new Map<number, KnownSpan>();
+  /** Those that name the address that they called. */
+  readonly #addressed = new Set<number>();
+  #called: CalledSpan[] = [];
+
+  /** `services`: whose spans count, if they start in `time`. */
+  constructor(services: Services, time: TimeSpan) {
+    this.#read = services;
+    this.#time = time;
+  }
+
+  /** A job that can pause. */
+  *add(block: BlockReader, part: BlockPart, timeMs: number): Generator<void, void, void> {
+    const before = this.spans;
+    const names = new Map<Scope, string>();
+    const isMeant = (trace: Fingerprint): boolean => part === 'all' || trace % sampledTraces === 0;
+    yield* walkingTraces(block, this.#read, isMeant, (span) => {
+      let service = names.get(span.scope);
+      if (service === undefined) {
+        const name = serviceName(span.scope.resourceBytes);
+        service = textAt(name, 0, name.length);
+        names.set(span.scope, service);
+      }
+      this.#addSpan(span, service, part !== 'beside');
+    });
+    if (this.spans > before) this.firstMs = Math.min(this.firstMs ?? timeMs, timeMs);
+  }
+
+  /** The same for a whole trace. */
+  *addTrace(spans: readonly FoundSpan[]): Generator<void, void, void> {
+    const fields = new SpanFields();
+    for (const [at, { scope, bytes, start, end }] of spans.entries()) {
+      if (at % spansPerStep === 0) yield;
+      fields.read(bytes, start, end);
+      this.#addSpan({ bytes, fields, scope }, Buffer.from(serviceName(scope.resourceBytes)).toString(), true);
+    }
+    this.join();
+  }
+
+  /** `counts`: otherwise it is only known as a caller. */
+  #addSpan({ bytes, fields }: StoredSpan, service: string, counts: boolean): void {
+    const { traceIdAt, spanIdAt, parentSpanIdAt, parentSpanIdLength, kind, statusCode, attributes } = fields;
+    const key = spanKey(bytes, traceIdAt, spanIdAt);
+    const series = this.sampled.seriesOf(service, bytes, fields);
+    this.#known.set(key, { service, series });
+    const isAddressed = calledAddress(bytes, fields).length > 0;
+    if (isAddressed) this.#addressed.add(key);
+    if (!counts) return;
+    const { startNs } = fields;
+    if (startNs < this.#time.fromNs || startNs > this.#time.toNs) return;
+    this.spans += 1;
+    this.sampled.count(series);
+    this.#note(service, 'service');
+    const call = { isError: statusCode === errorStatus, durationNs: fields.durationNs };
+    const database = kind === kinds.client && !isAddressed ? systemIn(bytes, attributes, systemKeys.database) : null;
+    const broker =
+      !isAddressed && (kind === kinds.producer || kind === kinds.consumer)
+        ? systemIn(bytes, attributes, systemKeys.messaging)
+        : null;
+    if (database !== null) this.#count(service, this.#note(database, 'database'), [series], call);
+    if (broker !== null) {
+      this.#note(broker, 'messaging');
+      if (kind === kinds.producer) this.#count(service, broker, [series], call);
+      else this.#count(broker, service, [series], call);
+    } else if (parentSpanIdLength === idBytes && !(isAddressed && kind === kinds.consumer)) {
+      const served = kind === kinds.server || kind === kinds.consumer ? key : null;
+      this.#called.push({ ...call, service, series, parent: spanKey(bytes, traceIdAt, parentSpanIdAt), served });
+    }
+  }
+
+  /** Finds the callers of the spans that were added since the last call. */
+  join(): void {
+    for (const called of this.#called) {
+      if (this.#addressed.has(called.parent) || (called.served !== null && this.#addressed.has(called.served)))
+        continue;
+      const caller = this.#known.get(called.parent);
+      if (caller !== undefined && caller.service !== called.service)
+        this.#count(this.#note(caller.service, 'service'), called.service, [caller.series, called.series], called);
+    }
+    this.#known.clear();
+    this.#addressed.clear();
+    this.#called = [];
+  }
+
+  /** A service that has the name of a system is taken for that system. */
+  #note(name: string, kind: MapNode['kind']): string {
+    if (kind === 'service' || !this.#kinds.has(name)) this.#kinds.set(name, kind);
+    return name;
+  }
+
+  #count(from: string, to: string, series: readonly SampledSeries[], { isError, durationNs }: Call): void {
+    const key = [from, to, ...series.map(({ number }) => number)].join('\0');
+    const edge =
+      this.#edges.get(key) ??
+      ({ from, to, series, calls: 0, errors: 0, durations: [], fineDurations: new DurationSum() } satisfies OpenEdge);
+    this.#edges.set(key, edge);
+    edge.calls += 1;
+    if (isError) edge.errors += 1;
+    addTo(edge.durations, bucketOf(durationNs), 1);
+    edge.fineDurations.add(singleDuration(durationNs));
+  }
+
+  /** `weights`: what the spans stand for, if they are a sample. */
+  result(weights: SpanWeights | null = null): JoinedCalls {
+    const alike = Map.groupBy(this.#edges.values(), ({ from, to }) => `${from}\0${to}`);
+    const edges = Array.from(alike.values(), (same) => joinedEdge(same as [OpenEdge, ...OpenEdge[]], weights));
+    const nodes = Array.from(this.#kinds, ([name, kind]) => ({ name, kind }));
+    if (weights === null) return { nodes, edges };
+    // A sample also has spans of other times.
+    const called = edges.filter(({ calls }) => calls > 0);
+    const names = new Set(called.flatMap(({ from, to }) => [from, to]));
+    return { nodes: nodes.filter(({ name }) => names.has(name)), edges: called };
+  }
+}
+
+function joinedEdge(edges: readonly [OpenEdge, ...OpenEdge[]], weights: SpanWeights | null): MapEdge {
+  const [{ from, to }] = edges;
+  let [calls, errors] = [0, 0];
+  const durations: number[] = [];
+  const fineDurations = new DurationSum();
+  for (const edge of edges) {
+    const weight = weights?.of(edge.series) ?? 1;
+    calls += weight * edge.calls;
+    errors += weight * edge.errors;
+    for (const [bucket, count] of edge.durations.entries()) addTo(durations, bucket, weight * count);
+    const { longestNs, buckets, counts } = edge.fineDurations;
+    fineDurations.add({ longestNs, buckets, counts: counts.map((count) => weight * count) });
+  }
+  return {
+    ...{ from, to, calls: Math.round(calls), errors: Math.round(errors), durations: durations.map(Math.round) },
+    fineDurations: scaledDurations(fineDurations, 1),
+    ...(weights === null ? {} : { about: true }),
+  };
+}
+
+/** The names of all that is at most `hops` calls away. */
+export function nodesNear(
+  at: string,
+  hops: number,
+  edges: readonly Pick<MapEdge, 'from' | 'to'>[],
+): ReadonlySet<string> {
+  const near = new Set([at]);
+  for (let hop = 0; hop < hops; hop += 1) {
+    const before = new Set(near);
+    for (const { from, to } of edges) {
+      if (before.has(from)) near.add(to);
+      if (before.has(to)) near.add(from);
+    }
+  }
+  return near;
+}
+
+/** 53 bits made of a trace id and a span id. Two spans of a sample share them in about one sample of a million. */
+export function spanKey(bytes: Uint8Array, traceIdAt: number, spanIdAt: number): number {
+  const high = uint32At(bytes, spanIdAt) ^ Math.imul(uint32At(bytes, traceIdAt + 8), 0x85ebca6b);
+  const low = uint32At(bytes, spanIdAt + 4) ^ Math.imul(uint32At(bytes, traceIdAt + 12), 0x9e3779b1);
+  return (high & 0x1f_ffff) * 2 ** 32 + (low >>> 0);
+}
+
+function uint32At(bytes: Uint8Array, at: number): number {
+  return (
+    ((bytes[at] as number) << 24) |
+    ((bytes[at + 1] as number) << 16) |
+    ((bytes[at + 2] as number) << 8) |
+    (bytes[at + 3] as number)
+  );
+}
+
+/** The value of the first of these attributes that the span has, or null. */
+export function systemIn(bytes: Uint8Array, ranges: AttributeRanges, keys: readonly Uint8Array[]): string | null {
+  for (const key of keys)
+    for (let at = 0; at < ranges.length; at += 1) {
+      const [start, end] = [ranges.start[at] as number, ranges.end[at] as number];
+      if (bytes[start + 1] !== key.length || !isAt(key, bytes, start + 2)) continue;
+      // SDKs send short texts in this form, and it has two tags and two lengths before the text.
+      if (canonicalType(bytes, start, end) === valueTypes.text) return textAt(bytes, start + 2 + key.length + 4, end);
+    }
+  return null;
+}

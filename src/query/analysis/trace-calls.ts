@@ -1,0 +1,139 @@
+/** Finds the model calls in the stored spans of one trace, and prices them. */
+import type { Usage } from '../../common/http-answers.ts';
+import { type CallFacts, readFacts } from '../../otlp/agents/call.ts';
+import {
+  type BilledCall,
+  findModelCalls,
+  hasTokens,
+  type ModelCall,
+  type ReportingSpan,
+  sumTokens,
+} from '../../otlp/agents/model-calls.ts';
+import type { ReadSpan } from '../../otlp/read-trace.ts';
+import { SpanFields } from '../../otlp/span-fields.ts';
+import { walkTree } from '../../otlp/span-tree.ts';
+import { callsOf, usageReports } from '../language/agent-words.ts';
+import { compileSpanCondition } from '../filter/span-matcher.ts';
+import type { FoundSpan } from '../scan/trace-spans.ts';
+import { readShort } from '../traceql/stored-span.ts';
+import { keptValue, together } from './usage-sums.ts';
+
+/** Returns the cost in US dollars of a call whose spans report none, or null if it is unknown. */
+export type CostOf = (call: BilledCall) => number | null;
+
+/** Some SDKs put these only on the span of the agent that makes a call. */
+const inheritedFacts = ['agent', 'user', 'conversation'] as const;
+type Inherited = Pick<CallFacts, (typeof inheritedFacts)[number]>;
+
+export interface CallSpan<Source> extends Omit<ReportingSpan, 'depth'>, Pick<ReadSpan, 'spanId' | 'parentSpanId'> {
+  readonly source: Source;
+  readonly isError: boolean;
+}
+
+export type TraceCall<Source> = ModelCall<CallSpan<Source>> & Inherited;
+
+const spansPerStep = 16;
+const errorStatus = 2;
+const spanIdBytes = 8;
+const relevant = compileSpanCondition({ kind: 'or', of: [usageReports, callsOf('agent'), callsOf('tool')] });
+
+export const toCallSpan = <Source>(span: ReadSpan, source: Source): CallSpan<Source> => ({
+  source,
+  spanId: span.spanId,
+  parentSpanId: span.parentSpanId,
+  name: span.name,
+  startNs: span.startTimeUnixNano,
+  endNs: span.endTimeUnixNano,
+  isError: span.status.code === errorStatus,
+  facts: readFacts(span),
+});
+
+/** Decodes only the spans that can affect the calls. The others just connect the tree. A job that can pause. */
+export function* readCallSpans(spans: readonly FoundSpan[]): Generator<void, CallSpan<FoundSpan>[], void> {
+  const fields = new SpanFields();
+  const result: CallSpan<FoundSpan>[] = [];
+  for (const [at, source] of spans.entries()) {
+    if (at % spansPerStep === 0) yield;
+    const { scope, bytes, start, end } = source;
+    fields.read(bytes, start, end);
+    const { spanIdAt, parentSpanIdAt, parentSpanIdLength, startNs, endNs } = fields;
+    if (relevant.forScope(scope).matches(bytes, fields)) result.push(toCallSpan(readShort(source), source));
+    else {
+      const spanId = bytes.toString('hex', spanIdAt, spanIdAt + spanIdBytes);
+      const parentSpanId = bytes.toString('hex', parentSpanIdAt, parentSpanIdAt + parentSpanIdLength);
+      result.push({ source, spanId, parentSpanId, name: '', startNs, endNs, isError: false, facts: null });
+    }
+  }
+  return result;
+}
+
+/** A call inherits from the nearest agent above it, or else from the agents of its trace if they all agree. */
+export function findTraceCalls<Source>(spans: readonly CallSpan<Source>[]): readonly TraceCall<Source>[] {
+  const agents = spans.flatMap(({ facts }) => (facts?.kind === 'agent' ? facts : []));
+  const common = buildInherited((name) => {
+    const [value = null, ...others] = new Set(agents.flatMap((facts) => facts[name] ?? []));
+    return others.length === 0 ? value : null;
+  });
+  const contexts: Inherited[] = [];
+  const tree = Array.from(
+    walkTree(spans, ({ startNs }) => startNs),
+    ({ span, depth }) => {
+      const { facts } = span;
+      const above = contexts[depth - 1] ?? common;
+      const context = facts?.kind === 'agent' ? buildInherited((name) => facts[name] ?? above[name]) : above;
+      contexts[depth] = context;
+      return { ...span, depth, context };
+    },
+  );
+  return findModelCalls(tree).map((call) => ({
+    ...call,
+    ...buildInherited(
+      (name) => call.spans.flatMap(({ facts }) => facts?.[name] ?? [])[0] ?? call.spans[0].context[name],
+    ),
+  }));
+}
+
+const buildInherited = (get: (name: keyof Inherited) => string | null): Inherited => ({
+  agent: get('agent'),
+  user: get('user'),
+  conversation: get('conversation'),
+});
+
+/** Returns null if the call used no tokens, or has no known price. */
+export const priceCall = (call: BilledCall, costOf: CostOf): number | null =>
+  call.cost ?? (hasTokens(call.tokens) ? costOf(call) : null);
+
+/** A call that failed without tokens is free. One that succeeded without them, as streams often do, has an unknown cost. */
+export const isBillable = ({ tokens, spans: [span] }: Pick<TraceCall<unknown>, 'tokens' | 'spans'>): boolean =>
+  hasTokens(tokens) || (!span.isError && span.facts?.kind === 'model');
+
+const nothing = { calls: 0, read: 0, cached: 0, written: 0 };
+
+/** `value` is the key by which the call is grouped. */
+export function toUsage(
+  call: BilledCall & Pick<TraceCall<unknown>, 'spans'>,
+  value: string | null,
+  costOf: CostOf,
+): Usage {
+  const [{ startNs, endNs, isError }] = call.spans;
+  const used = { calls: 1, ...sumTokens([call]) };
+  const cost = priceCall(call, costOf);
+  return {
+    value: value && keptValue(value),
+    model: call.model && keptValue(call.model),
+    ...used,
+    errors: isError ? 1 : 0,
+    tookNs: Math.max(0, Number(endNs - startNs)),
+    cost,
+    unpriced: cost === null && isBillable(call) ? used : nothing,
+    overTime: null,
+  };
+}
+
+/** Returns the sum of all model calls in a trace, or null if it has none. */
+export function sumTraceUsage(spans: readonly ReadSpan[], costOf: CostOf): Usage | null {
+  const [first, ...others] = findTraceCalls(spans.map((span) => toCallSpan(span, null))).map((call) =>
+    toUsage(call, call.model, costOf),
+  );
+  return first === undefined ? null : others.reduce(together, first);
+}

@@ -1,0 +1,94 @@
+/**
+ * The way from a block to its spans, in the bytes they are stored in: for lookups, searches and statistics. See `SpanCursor`
+ * for the layout.
+ */
+import { isOfService, type Services } from '../../otlp/services.ts';
+import { SpanFields } from '../../otlp/span-fields.ts';
+import type { BlockReader, OpenSlices } from '../../store/blocks/block-reader.ts';
+import { type Fingerprint, fingerprintOf } from '../../store/blocks/fingerprint.ts';
+import { type Scope, scopeAt } from '../../store/blocks/scope-table.ts';
+import { SpanCursor } from '../../store/blocks/span-cursor.ts';
+
+export interface StoredSpan {
+  readonly bytes: Buffer;
+  readonly fields: SpanFields;
+  /** The same object for all spans of the block that have this resource and scope. */
+  readonly scope: Scope;
+}
+
+/** Patterns can take long for a single span. */
+const spansPerStep = 16;
+
+/**
+ * Calls `take` for each span of these services. The object that it gets holds the next span afterwards. A job that can pause.
+ * Throws `DamagedError` or `WireError`. With `room`, the bytes of a span may also be gone once `take` returns.
+ */
+export function walkingSpans(
+  block: BlockReader,
+  services: Services,
+  take: (span: StoredSpan) => void,
+  room?: Uint8Array,
+): Generator<void, void, void> {
+  return walking(block.frames(room), services, take);
+}
+
+/** The same for the spans of some traces. */
+export function walkingTraces(
+  block: BlockReader,
+  services: Services,
+  isMeant: (fingerprint: Fingerprint) => boolean,
+  take: (span: StoredSpan) => void,
+): Generator<void, void, void> {
+  const slices = function* (): Generator<OpenSlices, void, void> {
+    for (const slice of block.slices()) if (isMeant(slice.fingerprint)) yield slice;
+  };
+  return walking(slices(), services, take);
+}
+
+/** The same for the spans in some of the frames. */
+export function walkingFrames(
+  block: BlockReader,
+  frames: readonly number[],
+  take: (span: StoredSpan) => void,
+): Generator<void, void, void> {
+  const slices = function* (): Generator<OpenSlices, void, void> {
+    for (const frame of frames) yield { ...block.frame(frame), start: 0, scopes: block.scopes };
+  };
+  return walking(slices(), null, take);
+}
+
+/** The same for the spans of one trace. `opener`: see `BlockReader.slicesOf`. */
+export function walkingTrace(
+  block: BlockReader,
+  { traceId, services }: { readonly traceId: Uint8Array; readonly services: Services },
+  take: (span: StoredSpan) => void,
+  opener?: Pick<BlockReader, 'frame'>,
+): Generator<void, void, void> {
+  return walking(block.slicesOf(fingerprintOf(traceId), opener), services, (span) => {
+    const at = span.fields.traceIdAt;
+    // Two traces can share a fingerprint.
+    for (let byte = 0; byte < traceId.length; byte += 1) if (span.bytes[at + byte] !== traceId[byte]) return;
+    take(span);
+  });
+}
+
+function* walking(
+  slices: Iterable<OpenSlices>,
+  services: Services,
+  take: (span: StoredSpan) => void,
+): Generator<void, void, void> {
+  const fields = new SpanFields();
+  const areWanted: boolean[] = [];
+  for (const { raw, start, end, scopes } of slices) {
+    const bytes = Buffer.from(raw.buffer, raw.byteOffset, raw.length);
+    const cursor = new SpanCursor(raw, start, end);
+    for (let span = 1; cursor.next(); span += 1) {
+      if (span % spansPerStep === 0) yield;
+      const scope = scopeAt(scopes, cursor.scope);
+      if (services !== null && !(areWanted[cursor.scope] ??= isOfService(services, scope))) continue;
+      fields.read(bytes, cursor.start, cursor.end);
+      take({ bytes, fields, scope });
+    }
+    yield;
+  }
+}

@@ -1,0 +1,68 @@
+/** The spans of one trace, each once: what a lookup would answer, without putting it together. */
+import { FoundSpans } from '../../otlp/found-spans.ts';
+import type { Services } from '../../otlp/services.ts';
+import { SpanFields } from '../../otlp/span-fields.ts';
+import { findingSpans, groupingSpans } from '../../otlp/trace-merge.ts';
+import type { Scope } from '../../store/blocks/scope-table.ts';
+import { getUint32 } from '../../store/record.ts';
+import { type StoredSpan, walkingTrace } from './block-spans.ts';
+import type { OpenBlock } from './open-blocks.ts';
+
+/** The span message is bytes[start, end). */
+export interface FoundSpan {
+  readonly scope: Scope;
+  readonly bytes: Buffer;
+  readonly start: number;
+  readonly end: number;
+}
+
+/** Spans that are read again without a pause. */
+const spansPerStep = 256;
+
+/** Those of these services. A job that can pause (Executor.run). `blocks` are all blocks that may hold the trace. */
+export function* spansOfTrace(
+  blocks: readonly OpenBlock[],
+  traceId: Uint8Array,
+  services: Services,
+): Generator<void, FoundSpan[], void> {
+  const spans: FoundSpan[] = [];
+  const ids = new Set<number>();
+  const take = ({ scope, bytes, fields: { start, end, spanIdAt } }: StoredSpan): void => {
+    // 52 bits of the ID. A collision only costs time: the merge below compares whole IDs.
+    const high = getUint32(bytes, spanIdAt);
+    ids.add(((high >>> 12) ^ (high & 0xfff)) * 2 ** 32 + getUint32(bytes, spanIdAt + 4));
+    spans.push({ scope, bytes, start, end });
+  };
+  for (const block of blocks) yield* walkingTrace(block.reader, { traceId, services }, take, block);
+  if (ids.size === spans.length) return spans;
+  // Spans with the same id can be one that was sent twice. Only the merge of a lookup can tell.
+  const found = new FoundSpans();
+  const fields = new SpanFields();
+  for (const { scope, bytes, start, end } of spans) {
+    fields.read(bytes, start, end);
+    found.addCopy(scope, bytes, fields);
+    if (found.length % spansPerStep === 0) yield;
+  }
+  return yield* distinct(found);
+}
+
+/** The spans of a trace in TracesData messages, each once: those of these services. A job that can pause. */
+export function* spansInSlices(
+  messages: readonly Uint8Array[],
+  traceId: Uint8Array,
+  services: Services,
+): Generator<void, FoundSpan[], void> {
+  return yield* distinct(yield* findingSpans(messages, traceId, services));
+}
+
+function* distinct(found: FoundSpans): Generator<void, FoundSpan[], void> {
+  const resources = yield* groupingSpans(found);
+  return resources.flat().flatMap(({ scope, rows }) =>
+    rows.map((row) => ({
+      scope,
+      bytes: found.sliceOf(row),
+      start: found.start[row] as number,
+      end: found.end[row] as number,
+    })),
+  );
+}

@@ -1,0 +1,81 @@
+/**
+ * What this node knows of the deleted traces. It follows the log, and reads the entries that the log has trimmed from the journal, or from
+ * other nodes. Until it has all of them, the node is not ready.
+ */
+import { errorOf } from '../common/errors.ts';
+import type { Logger } from '../common/logger.ts';
+import { emptyLog, type Entry, type LogIndex } from '../raft/types.ts';
+import type { LogConsumer } from './replica/log-consumer.ts';
+import { type ErasedTraces, ErasedTraceTable } from '../store/erased-traces.ts';
+import { decodeErase } from '../store/log/erase-record.ts';
+import type { EraseJournal } from '../store/log/erase-journal.ts';
+import type { FactsOfLog } from '../store/log/log-facts.ts';
+
+export interface ErasuresOptions {
+  readonly eraseJournal: EraseJournal;
+  readonly facts: Pick<FactsOfLog, 'now'>;
+  readonly logger: Logger;
+}
+
+export class Erasures implements LogConsumer {
+  readonly name = 'list of deleted traces';
+  readonly applied = null;
+  readonly #options: ErasuresOptions;
+  readonly #table = new ErasedTraceTable();
+  #loading: Promise<void> | null = null;
+
+  constructor(options: ErasuresOptions) {
+    this.#options = options;
+  }
+
+  get traces(): ErasedTraces {
+    return this.#table;
+  }
+
+  get #newest(): LogIndex {
+    return this.#options.facts.now.erased?.newest.index ?? emptyLog.index;
+  }
+
+  get rebuilding(): boolean {
+    return this.#table.taken < this.#newest;
+  }
+
+  apply({ kind, index, payload }: Entry): void {
+    if (kind !== 'erase' || index <= this.#table.taken) return;
+    const record = decodeErase(payload);
+    // Otherwise entries before this one are missing, and `load` brings it with them. In a restored cluster, the list begins anew.
+    const { index: before } = record.previous;
+    if (before === this.#table.taken || before === emptyLog.index) this.#table.take({ ...record, index });
+  }
+
+  /** Gets what the journal lacks, and with it what is missing here. Called again until that succeeds. Never rejects. */
+  load(): Promise<void> {
+    const { eraseJournal, facts } = this.#options;
+    const { erased } = facts.now;
+    if (erased === undefined || eraseJournal.has(erased)) return Promise.resolve();
+    this.#loading ??= this.#load()
+      .catch((error: unknown) => this.#options.logger.debug({}, errorOf(error).message))
+      .finally(() => (this.#loading = null));
+    return this.#loading;
+  }
+
+  async #load(): Promise<void> {
+    const { eraseJournal, facts } = this.#options;
+    for (let { erased } = facts.now; erased !== undefined && !eraseJournal.has(erased); { erased } = facts.now) {
+      const entries = await eraseJournal.upTo(erased);
+      for (const entry of entries) if (entry.index > this.#table.taken) this.#table.take(entry);
+    }
+  }
+
+  trimTo(): void {
+    // Nothing is forgotten.
+  }
+
+  installBase(): void {
+    void this.load();
+  }
+
+  close(): Promise<void> {
+    return this.#loading ?? Promise.resolve();
+  }
+}

@@ -1,0 +1,15 @@
+/** Says why there is no leader, as far as one node can tell. For readiness and status (rule A2). */
+import type { ReplicaStatus } from '../replica/replica.ts';
+import type { NodeId } from '../../raft/types.ts';
+
+/** @param recovering connected members that report that their disks lost log entries they had promised */
+export function whyNoLeader({ lostPromise }: ReplicaStatus, recovering: readonly NodeId[]): string {
+  if (lostPromise !== null)
+    return (
+      `no leader: the disk of this node lost log entries that it had confirmed, up to entry ${lostPromise.index} of term ${lostPromise.term}. ` +
+      'Start all other nodes, so that it can get them back. Only if those are lost for good, use `quorate recover`'
+    );
+  if (recovering.length > 0)
+    return `no leader: the disk of ${recovering.join(' and ')} lost log entries that it had confirmed. Start all other nodes, so that it can get them back`;
+  return 'no leader: start the missing nodes if this lasts. A majority of the voters must run and reach each other';
+}

@@ -1,0 +1,819 @@
+/**
+ * Drives one `Raft`, the core: only this class connects it to the disk, the network and time.
+ *
+ * The order of effects (rules A1, C7):
+ *
+ *   write and sync the log -> write and sync the hard state, which promises it -> send what depends on both
+ *
+ * A message leaves once its ballot (term and vote) is durable. An acknowledgement leaves once the entries and the
+ * promise are durable. One batch of the log is written at a time; later writes join the next batch. That batch does not
+ * wait for the hard state of the one before.
+ *
+ *   applied <= commit <= last
+ */
+import { QuorateError } from '../../common/errors.ts';
+import { limits } from '../../common/limits.ts';
+import type { Logger } from '../../common/logger.ts';
+import type { Clock } from '../../platform/clock.ts';
+import type { Codec } from '../../platform/codec.ts';
+import type { Executor } from '../../platform/executor.ts';
+import type { Random } from '../../platform/random.ts';
+import type { ConfigurationChange } from '../../raft/configuration.ts';
+import { decodeFormatLevel, levelOfEntry, type OpenedFormatLevel } from '../../raft/format-level.ts';
+import { RaftLog } from '../../raft/log.ts';
+import type { Message, OutgoingMessage } from '../../raft/message.ts';
+import type { ChangeResult, ProposeResult, RaiseResult, Ready } from '../../raft/options.ts';
+import { Raft } from '../../raft/raft.ts';
+import {
+  asIndex,
+  type BootId,
+  type ConfigurationAt,
+  emptyLog,
+  type Entry,
+  type LogBase,
+  type LogIndex,
+  type LogPosition,
+  type NodeId,
+  nodeIdOf,
+  type OwnPlace,
+  type ReplicaId,
+  type Term,
+  type TermRun,
+  zeroHash,
+} from '../../raft/types.ts';
+import { blockIdsOf } from '../../store/blocks/join-blocks.ts';
+import { type ArchiveRecord, encodeArchive } from '../../store/log/archive-record.ts';
+import type { BaseRecord } from '../../store/log/base-record.ts';
+import { type BlockLog, NotInLogError } from '../../store/log/block-log.ts';
+import { decodeConfiguration, encodeConfiguration } from '../../store/log/configuration-record.ts';
+import { decodeErase } from '../../store/log/erase-record.ts';
+import { entryHash, payloadHashOf } from '../../store/log/entry.ts';
+import type { HardState, HardStateFile } from '../../store/log/hard-state.ts';
+import { archiveOf, encodeMode, expiresUpTo, factsToStore, type FactsOfLog } from '../../store/log/log-facts.ts';
+import type { OpenedLog } from '../../store/log/log-opening.ts';
+import type { LogReader } from '../../store/log/log-reader.ts';
+import { decodeTrim, encodeTrim } from '../../store/log/trim-record.ts';
+import type { PeerLink } from '../transport/peer-link.ts';
+import { AppendSender } from './append-sender.ts';
+import { FollowedWrite } from './followed-write.ts';
+import { type ArrivedBlock, Inbox } from './inbox.ts';
+import { LeaderChanges } from './leader-changes.ts';
+import type { LogConsumer } from './log-consumer.ts';
+import { Proposals, type ProposalOutcome, writeUnavailable } from './proposals.ts';
+import { ReadGate } from './read-gate.ts';
+import { WriteTimes } from './write-times.ts';
+
+export class Replica {
+  /**
+   * One turn of the loop. Messages, ticks, reads and blocks go into the core as they come. Each asks for a turn with
+   * `#wake`, and so does the disk when entries are durable.
+   */
+  #turn(): void {
+    const ready = this.#core.ready();
+    // Begin to save: term and vote in the hard state; entries in the log, and then their promise in the hard state.
+    this.#persist(ready);
+    // Send. Messages of a new term wait until the hard state has that term. New entries leave at once. The core gives out
+    // their acknowledgements in a later turn, after their promise.
+    this.#send(ready.messages);
+    for (const { requestId, index } of ready.reads) this.#reads.answered(requestId, index);
+    this.#announce();
+    // Give the index and the other consumers what is committed. That also resolves the proposals of this node.
+    this.#apply();
+  }
+
+  /** Hands the lead over. Also for callers that wait until another replica leads. */
+  readonly leaderChanges: LeaderChanges;
+  /** The blocks of this node. */
+  readonly proposals: Proposals;
+  readonly writeTimes: WriteTimes;
+  /** As leader, a recent write on its way to the disks. */
+  readonly followedWrite: FollowedWrite;
+  readonly #options: ReplicaOptions;
+  readonly #core: Raft;
+  readonly #reads: ReadGate;
+  readonly #inbox: Inbox;
+  readonly #sender: AppendSender;
+  /** Messages that wait for their ballot to be durable. */
+  #held: { readonly ballot: number; readonly message: OutgoingMessage }[] = [];
+  #ballot = 0;
+  #ballotDurable = 0;
+  #durableTail: LogPosition;
+  #applied: LogIndex;
+  /** The term of the last entry that was applied since this start. */
+  #appliedTerm: Term | null = null;
+  #baseSeen: LogIndex;
+  #configurationSeen: LogIndex | null = null;
+  #formatLevelSeen: number;
+  readonly #caughtUpAtMs = new Map<ReplicaId, number>();
+  /** The last trim, `archive` or `erase` entry that this replica appended as leader. */
+  #settling: LogPosition = emptyLog;
+  /** The last `erase` entry that was applied since this start. */
+  #erasedTo = emptyLog.index;
+  /** A turn was asked for, and has not begun. */
+  #isAwake = false;
+  #flushing: Promise<void> | null = null;
+  #applying: Promise<void> | null = null;
+  #stopped = false;
+  #caughtUp = false;
+  #announced: Announced | null = null;
+  /** When the last leader was lost; null while there is one. */
+  #leaderlessSinceMs: number | null;
+  #cancelTick: () => void = () => undefined;
+
+  private constructor(options: ReplicaOptions, core: Raft) {
+    this.#options = options;
+    this.#core = core;
+    this.writeTimes = new WriteTimes(options.clock);
+    this.followedWrite = new FollowedWrite(options.clock);
+    this.#leaderlessSinceMs = options.clock.monotonicMs();
+    this.#applied = appliedBy(options.consumers);
+    this.#durableTail = options.log.last;
+    this.#baseSeen = options.log.durableBase;
+    this.#formatLevelSeen = core.formatLevel;
+    options.entries.judgeBy({ committed: () => core.commit, termAt: (index) => core.termAt(index) });
+    this.#sender = new AppendSender({ ...options, core });
+    this.#inbox = new Inbox({ ...options, core, isWriting: () => this.#flushing !== null, due: this.#appendBlocks });
+    this.proposals = new Proposals({ ...options, inbox: this.#inbox });
+    this.leaderChanges = new LeaderChanges({ ...options, core, wake: this.#wake });
+    this.#reads = new ReadGate({ ...options, core, wake: this.#wake }, this.#applied);
+  }
+
+  /** Starts a replica of a founded cluster on an opened log and hard state. */
+  static async start(options: ReplicaOptions): Promise<Replica> {
+    const applied = appliedBy(options.consumers);
+    options.facts.continueAfter(applied);
+    const replica = new Replica(options, await restoreCore(options, applied));
+    // After a crash the log may hold a batch that was not promised. Promise it before it is acknowledged.
+    await replica.#writeHardState();
+    // A damaged disk can lose the base record of a trim that the index has already passed, and that is never replayed (rule F1).
+    const trim = options.log.opened.trims.findLast(({ index }) => index <= applied);
+    if (trim !== undefined) replica.#core.trimTo(decodeTrim(trim.payload));
+    replica.#scheduleTick();
+    replica.#wake();
+    return replica;
+  }
+
+  get status(): ReplicaStatus {
+    const { role, leader, term, commit, transferTarget, lostPromise, configuration, formatLevel } = this.#core;
+    const [applied, last] = [this.#applied, this.#core.last.index];
+    return { role, leader, term, commit, applied, last, transferTarget, lostPromise, configuration, formatLevel };
+  }
+
+  /** Another replica has applied a trim. This one cannot: an entry before it is damaged here, and expired elsewhere. */
+  learnBase(base: LogBase): void {
+    this.#guard(() => {
+      const { index, term } = base.position;
+      if (index > this.#core.commit || this.#core.termAt(index) !== term) return;
+      this.#core.trimTo(base);
+      this.#wake();
+    });
+  }
+
+  /** The base: the log begins after it. */
+  get base(): LogBase {
+    return this.#core.base;
+  }
+
+  /**
+   * Whether this replica has applied everything that was committed before it met its leader, or became the leader. Its
+   * own disk cannot know what was committed while the node was away (bug d8).
+   */
+  get caughtUp(): boolean {
+    return this.#caughtUp;
+  }
+
+  /** The configuration in force here, committed or not. */
+  get configuration(): ConfigurationAt {
+    return this.#core.configuration;
+  }
+
+  /** Begins a change of the members, as leader; see `Raft.changeConfiguration`. */
+  changeConfiguration(change: ConfigurationChange, expected: LogIndex): ChangeResult {
+    if (this.#stopped) return { outcome: 'not-leader' };
+    const result = this.#core.changeConfiguration(change, expected);
+    this.#wake();
+    return result;
+  }
+
+  /**
+   * As leader, proposes a trim. Each node drops its log up to `base` when it applies the trim (rule E1). `busy`: later, because the facts
+   * of the log do not allow it yet.
+   */
+  proposeTrim(base: LogBase): ProposeResult {
+    if (this.#stopped || this.#core.role !== 'leader') return 'not-leader';
+    const { index } = base.position;
+    const { facts } = this.#options;
+    if (index <= this.#core.base.position.index || index > this.#applied) return 'busy';
+    // The leader before may have left an `archive` entry, which holds back what expires once it is applied.
+    if (this.#appliedTerm !== this.#core.term) return 'busy';
+    if (index > expiresUpTo(facts.now, this.#options.log.clusterId) || this.#isSettling) return 'busy';
+    const payload = encodeTrim({ ...base, facts: factsToStore(facts.now) });
+    const result = this.#core.propose([{ kind: 'trim', payload, payloadHash: payloadHashOf(payload) }]);
+    if (result === 'appended') this.#settling = this.#core.last;
+    this.#wake();
+    return result;
+  }
+
+  /**
+   * As leader, proposes an `archive` entry. `after`: the newest one that it knows of, so it goes on where that ended (rule J2). `busy`:
+   * there is another one.
+   */
+  proposeArchive(record: ArchiveRecord, after: LogIndex): ProposeResult {
+    const { facts, log } = this.#options;
+    const newest = archiveOf(facts.now, log.clusterId)?.newest.index ?? 0;
+    if (after !== newest || this.#isSettling) return 'busy';
+    const result = this.#proposeLevelled('archive', encodeArchive(record));
+    if (result === 'appended') this.#settling = this.#core.last;
+    return result;
+  }
+
+  /** As leader, proposes an `erase` entry, which names the newest one. `busy`: it names another one, or that is not known yet. */
+  proposeErase(payload: Uint8Array): ProposeResult {
+    const newest = this.#options.facts.now.erased?.newest.hash ?? zeroHash;
+    if (decodeErase(payload).previous.hash !== newest || this.#isSettling) return 'busy';
+    const result = this.#proposeLevelled('erase', payload);
+    if (result === 'appended') this.#settling = this.#core.last;
+    return result;
+  }
+
+  /**
+   * As leader, whether a trim, an `archive` or an `erase` entry of this term is not applied yet. The next one depends on it: the archive
+   * begins where the log does, and from then on holds back what expires.
+   */
+  get #isSettling(): boolean {
+    return this.#settling.term === this.#core.term && this.#settling.index > this.#applied;
+  }
+
+  /** As leader, appends an entry without content, so that the log has a newer time. */
+  proposeTime(): ProposeResult {
+    if (this.#stopped || this.#core.role !== 'leader') return 'not-leader';
+    const payload = new Uint8Array(0);
+    const result = this.#core.propose([{ kind: 'noop', payload, payloadHash: payloadHashOf(payload) }]);
+    this.#wake();
+    return result;
+  }
+
+  /** As leader, proposes another epoch of the mode (rule H9). `busy`: see `#proposeLevelled`. */
+  proposeMode(epoch: number): ProposeResult {
+    return this.#proposeLevelled('mode', encodeMode(epoch));
+  }
+
+  /** As leader of this term, proposes a notice for all nodes. `busy`: see `#proposeLevelled`. */
+  proposeNotice(payload: Uint8Array, term: Term): ProposeResult {
+    return this.#core.term === term ? this.#proposeLevelled('notice', payload) : 'not-leader';
+  }
+
+  /** `busy`: the format level is too low, or this leader has not applied an entry of its own term yet. */
+  #proposeLevelled(kind: 'mode' | 'notice' | 'archive' | 'erase', payload: Uint8Array): ProposeResult {
+    if (this.#stopped || this.#core.role !== 'leader') return 'not-leader';
+    const isReadable = levelOfEntry({ kind, payload }) <= this.#core.formatLevel;
+    if (!isReadable || this.#appliedTerm !== this.#core.term) return 'busy';
+    const result = this.#core.propose([{ kind, payload, payloadHash: payloadHashOf(payload) }]);
+    this.#wake();
+    return result;
+  }
+
+  /**
+   * Sends an own block to the leader, which may be this replica. `after` is the own block before it, or null if that
+   * is in the log for certain. Returns false if the block cannot be sent now. It may also be lost on the way: the caller
+   * sends it again until it is applied (rule H2).
+   */
+  sendOwnBlock(payload: Uint8Array, after: OwnPlace | null): boolean {
+    return !this.#stopped && this.#inbox.send(this.#core.term, payload, after);
+  }
+
+  /** Writes the hard state again, because the end of the own log has moved (rule H12). */
+  saveHardState(): void {
+    this.#guard(() => void this.#writeHardState().catch(this.#fatal));
+  }
+
+  /** Raises the format level, as leader; see `Raft.raiseFormatLevel`. */
+  raiseFormatLevel(level: number): RaiseResult {
+    if (this.#stopped) return 'not-leader';
+    const result = this.#core.raiseFormatLevel(level);
+    this.#wake();
+    return result;
+  }
+
+  /** As leader, how far each replica holds the log; otherwise null. */
+  get followers(): ReadonlyMap<ReplicaId, FollowerStatus> | null {
+    const { progress, durable } = this.#core;
+    if (progress === null) return null;
+    const nowMs = this.#options.clock.monotonicMs();
+    const own = [this.#options.self, { match: durable, lagMs: 0 }] as const;
+    const others = [...progress].map(([peer, { match }]) => {
+      const caughtUpAt = this.#caughtUpAtMs.get(peer);
+      const lagMs = match >= this.#core.commit ? 0 : caughtUpAt === undefined ? null : Math.round(nowMs - caughtUpAt);
+      return [peer, { match, lagMs }] as const;
+    });
+    return new Map([own, ...others]);
+  }
+
+  /** Notes which followers hold everything that is committed now. */
+  #noteFollowers(): void {
+    for (const [peer, { match }] of this.#core.progress ?? []) {
+      if (match >= this.#core.commit) this.#caughtUpAtMs.set(peer, this.#options.clock.monotonicMs());
+    }
+  }
+
+  /** A message from a peer. */
+  receive(message: Message): void {
+    this.#guard(() => {
+      this.#core.step(message);
+      if (message.type === 'append-reply' && message.result.accepted)
+        this.followedWrite.onDisk(message.from, message.result.match);
+      this.#wake();
+    });
+  }
+
+  /** A block for the leader of its term. Any other replica drops it, and the sender notices (rules C2, H2). */
+  receiveBlock(block: ArrivedBlock): void {
+    if (!this.#stopped) this.#inbox.receive(block);
+  }
+
+  /** As leader, makes entries of the blocks in the inbox. */
+  readonly #appendBlocks = (): void =>
+    this.#guard(() => {
+      if (this.#inbox.append(this.#appliedTerm)) this.followedWrite.appended(this.#core.last.index);
+      this.#wake();
+    });
+
+  /** The connection to `node` broke. */
+  disconnected(node: NodeId): void {
+    for (const peer of this.#core.progress?.keys() ?? []) {
+      if (nodeIdOf(peer) === node) this.#core.unreachable(peer);
+    }
+  }
+
+  /** Whether there has been no leader for longer than an election takes. Then requests fail without waiting. */
+  get isLeaderless(): boolean {
+    const sinceMs = this.#leaderlessSinceMs;
+    return sinceMs !== null && this.#options.clock.monotonicMs() - sinceMs >= limits.leaderlessMs;
+  }
+
+  /** Proposes a block. Resolves once it is committed, or with `unknown`: at the write deadline, or without a leader. */
+  propose(blockId: string, payload: Uint8Array): Promise<ProposalOutcome> {
+    if (this.#stopped || this.isLeaderless) return Promise.resolve('unknown');
+    return this.proposals.submit(blockId, payload);
+  }
+
+  /**
+   * Resolves once this replica has applied everything committed before the call (rule D1). Rejects at the read deadline, or
+   * without a leader.
+   */
+  linearize(): Promise<LogIndex> {
+    if (this.isLeaderless) return Promise.reject(this.#reads.unavailable);
+    return this.#reads.pass();
+  }
+
+  /** Why a write could not be confirmed, for the client. */
+  unavailable(): QuorateError {
+    return writeUnavailable(this.#core);
+  }
+
+  stop(): void {
+    if (this.#stopped) return;
+    this.#stopped = true;
+    this.#cancelTick();
+    this.#inbox.endWait();
+    this.#sender.stop();
+    this.proposals.abandon();
+    this.#reads.close();
+    this.leaderChanges.close(new QuorateError('not-ready', 'this node is stopping: ask another node'));
+  }
+
+  /** Resolves when the log is neither being written nor applied. After `stop`, neither begins again. */
+  async idle(): Promise<void> {
+    await Promise.all([this.#flushing, this.#applying]);
+  }
+
+  #scheduleTick(): void {
+    const { clock, executor } = this.#options;
+    const due = clock.monotonicMs() + limits.tickMs;
+    this.#cancelTick = clock.after(limits.tickMs, () => {
+      // After a pause of this process, first take in the messages that arrived meanwhile (rule G1).
+      const late = clock.monotonicMs() - due > limits.tickMs;
+      void (late ? executor.nextTurn().then(() => executor.nextTurn()) : Promise.resolve()).then(() => this.#tick());
+    });
+  }
+
+  #tick(): void {
+    if (this.#stopped) return;
+    this.#guard(() => {
+      this.#core.tick();
+      this.proposals.tick();
+      if (this.isLeaderless) {
+        this.proposals.abandon();
+        this.#reads.abandon();
+      }
+      this.#noteFollowers();
+      this.#wake();
+    });
+    this.#scheduleTick();
+  }
+
+  /** Asks for a turn, once all messages that are here now were taken in. */
+  readonly #wake = (): void => {
+    if (this.#isAwake || this.#stopped) return;
+    this.#isAwake = true;
+    void Promise.resolve().then(() => {
+      this.#isAwake = false;
+      this.#guard(() => this.#turn());
+    });
+  };
+
+  #persist(ready: Ready): void {
+    if (ready.ballot !== null) {
+      this.#ballot += 1;
+      const ballot = this.#ballot;
+      this.#writeHardState().then(() => {
+        this.#ballotDurable = Math.max(this.#ballotDurable, ballot);
+        this.#releaseHeld();
+      }, this.#fatal);
+    }
+    for (const write of ready.writes) this.#options.log.stage(write);
+    if (ready.writes.length > 0) this.writeTimes.waits();
+    // Do this even without new writes: one may have been staged while the last flush was ending.
+    if (this.#options.log.hasStaged)
+      this.#flushing ??= this.#flush()
+        .catch(this.#fatal)
+        .finally(() => {
+          this.#flushing = null;
+          this.#guard(() => this.#inbox.gather());
+        });
+  }
+
+  /** Writes the log, batch after batch, each followed by the hard state that promises it. */
+  async #flush(): Promise<void> {
+    while (this.#options.log.hasStaged && !this.#stopped) {
+      // A start reads the hard state first, so an old binary stops before it meets entries that it cannot read
+      // (rule B4).
+      if (!this.#isFormatMarked) {
+        await this.#writeHardState();
+        continue;
+      }
+      const { position, sequence } = await this.writeTimes.measure(() => this.#options.log.flush());
+      if (this.#stopped) return;
+      this.#announceBase();
+      this.#durableTail = position;
+      this.#writeHardState().then(() => {
+        this.#guard(() => this.#core.logDurable(position.index, sequence));
+        this.#saveErased();
+        this.followedWrite.onDisk(this.#options.self, position.index);
+        this.#wake();
+      }, this.#fatal);
+      if (!this.#inbox.joinsNextWrite) continue;
+      this.#appendBlocks();
+      // Without a turn now, these blocks would miss the next batch.
+      this.#guard(() => this.#turn());
+    }
+  }
+
+  /** Whether the hard state on disk names the highest format level that the log may hold. */
+  get #isFormatMarked(): boolean {
+    return (this.#options.hardState.state?.formatLevelWritten ?? 0) >= this.#core.formatLevelWritten;
+  }
+
+  /**
+   * The end of the log that the next hard state promises. While the replica is recovering, a shorter log never replaces
+   * the promise (rule A2). A log that has caught up is promised before it is acknowledged.
+   */
+  #promise(): LogPosition {
+    const { lostPromise } = this.#core;
+    return lostPromise === null || RaftLog.upToDate(this.#durableTail, lostPromise) ? this.#durableTail : lostPromise;
+  }
+
+  #writeHardState(): Promise<void> {
+    const { hardState } = this.#options;
+    const { state } = hardState;
+    if (state === null) return Promise.reject(new Error('hard state is gone'));
+    // Not the index of the durable tail: it may include entries that are about to be replaced by committed ones.
+    const commit = asIndex(Math.max(state.commit, Math.min(this.#core.commit, this.#core.durable)));
+    const inForce = this.#core.configurationAsOf(commit);
+    // Write the configuration even when the base names it: the base may not be on disk yet. Never write an older one
+    // than a write that is under way.
+    const kept = hardState.requested?.configuration ?? null;
+    const isNewer = inForce.index <= commit && inForce.index > (kept?.index ?? 0);
+    return hardState.write({
+      ...state,
+      term: this.#core.term,
+      vote: this.#core.vote,
+      promised: this.#promise(),
+      commit,
+      modeEpoch: Math.max(state.modeEpoch, this.#options.facts.now.modeEpoch),
+      own: this.#options.ownEnd() ?? state.own,
+      configuration: isNewer ? inForce : kept,
+      formatLevel: Math.max(state.formatLevel, this.#core.formatLevel),
+      formatLevelWritten: Math.max(state.formatLevelWritten, this.#core.formatLevelWritten),
+    });
+  }
+
+  /** Sends messages once their ballot is durable. */
+  #send(messages: readonly OutgoingMessage[]): void {
+    for (const message of messages) this.#held.push({ ballot: this.#ballot, message });
+    this.#releaseHeld();
+  }
+
+  #releaseHeld(): void {
+    const released = this.#held.findIndex(({ ballot }) => ballot > this.#ballotDurable);
+    const messages = this.#held.splice(0, released < 0 ? this.#held.length : released);
+    for (const { message } of messages) {
+      if (message.type === 'append') this.#sender.send(message);
+      else this.#options.link.send(nodeIdOf(message.to), { kind: 'raft', message });
+    }
+  }
+
+  /** Tells all that follow the core what has changed. */
+  #announce(): void {
+    this.followedWrite.committed(this.#core.commit);
+    this.#inbox.noteCommit();
+    this.#announceLeader();
+    this.#announceConfiguration();
+    this.#announceFormatLevel();
+    this.leaderChanges.noteGivenUp();
+  }
+
+  #announceBase(): void {
+    const { durableBase } = this.#options.log;
+    if (durableBase === this.#baseSeen) return;
+    this.#baseSeen = durableBase;
+    this.#options.logger.info({ base: durableBase }, 'expired log entries were removed');
+    for (const consumer of this.#options.consumers) consumer.trimTo(durableBase);
+  }
+
+  #announceConfiguration(): void {
+    const { index, configuration } = this.#core.configuration;
+    if (this.#configurationSeen === index) return;
+    const isFirst = this.#configurationSeen === null;
+    this.#configurationSeen = index;
+    if (!isFirst) this.#options.logger.info({ index, ...configuration }, 'the members of the cluster changed');
+    this.#options.membersChanged();
+  }
+
+  #announceFormatLevel(): void {
+    const { formatLevel } = this.#core;
+    const before = this.#formatLevelSeen;
+    if (before === formatLevel) return;
+    this.#formatLevelSeen = formatLevel;
+    this.#options.logger.info({ level: formatLevel, before }, 'the format level was raised');
+    this.#options.formatLevelChanged(formatLevel);
+  }
+
+  /** Tells all waiting requests that there is another leader, or none. */
+  #announceLeader(): void {
+    const { term, leader, role } = this.#core;
+    if (this.#announced?.term === term && this.#announced.leader === leader) return;
+    this.#announced = { term, leader };
+    this.#options.logger.info({ term, role, leader }, leader === null ? 'no leader' : 'leader');
+    this.#leaderlessSinceMs = leader === null ? (this.#leaderlessSinceMs ?? this.#options.clock.monotonicMs()) : null;
+    this.#options.leaderChanged(leader, term);
+    if (role !== 'leader') this.followedWrite.forget();
+    this.proposals.leaderChanged(leader === null ? null : term);
+    this.#caughtUp = false;
+    if (leader === null) return;
+    this.#reads.retry();
+    this.leaderChanges.announced(term, leader);
+    void this.#catchUp(this.#announced);
+  }
+
+  /** Catches up by a read: that asks the leader how far the log is committed, and waits until all of it is applied. */
+  async #catchUp(met: Announced): Promise<void> {
+    while (!this.#stopped && this.#announced === met && !this.#caughtUp) {
+      const passed = await this.linearize().then(
+        () => true,
+        () => false,
+      );
+      if (this.#announced === met) this.#caughtUp = passed;
+    }
+  }
+
+  /** Gives committed entries to the consumers, in the background. */
+  #apply(): void {
+    if (this.#applied >= this.#core.commit) return;
+    this.#applying ??= this.#applyCommitted()
+      .catch(this.#fatal)
+      .finally(() => (this.#applying = null));
+  }
+
+  async #applyCommitted(): Promise<void> {
+    const { executor } = this.#options;
+    while (this.#applied < this.#core.commit && !this.#stopped) {
+      if (this.#applied < this.#core.base.position.index) this.#applyBase(this.#core.base);
+      else await this.#applySome();
+      if (this.#stopped) return;
+      this.#reads.appliedTo(this.#applied);
+      if (this.#applied < this.#core.commit) await executor.nextTurn();
+    }
+  }
+
+  /** This replica lacked entries that the leader no longer has, because they expired. Continues after the base. */
+  #applyBase(base: LogBase): void {
+    const { index, term } = base.position;
+    this.#options.logger.warn(
+      { applied: this.#applied, base: index },
+      'log entries that this node lacked have expired in the meantime, so its log continues after them; no action is needed',
+    );
+    this.#options.facts.merge(base.facts);
+    this.#options.facts.continueAfter(index);
+    for (const consumer of this.#options.consumers) consumer.installBase(base.position);
+    this.#applied = index;
+    this.#appliedTerm = term;
+    this.#saveMode();
+    this.proposals.baseInstalled(term);
+  }
+
+  async #applySome(): Promise<void> {
+    const { log, entries: reader } = this.#options;
+    const first = asIndex(this.#applied + 1);
+    const last = asIndex(Math.min(this.#core.commit, this.#applied + limits.appendEntriesMax));
+    try {
+      const entries = log.cached(first, last) ?? (await reader.readRange(first, last, limits.appendBytesMax));
+      if (this.#stopped) return;
+      for (const entry of entries) this.#applyEntry(entry);
+    } catch (error) {
+      // No error if a base beyond these entries was installed while they were read.
+      if (!(error instanceof NotInLogError) || first > this.#core.base.position.index) throw error;
+    }
+  }
+
+  /** This node acknowledges by the new mode once its hard state names it (rule H6). */
+  #saveMode(): void {
+    if (this.#options.facts.now.modeEpoch > (this.#options.hardState.requested?.modeEpoch ?? 0)) this.saveHardState();
+  }
+
+  /**
+   * After a restart, the node must still know that traces are deleted, so its hard state names that entry as committed. The others may have
+   * committed it before it is on this disk.
+   */
+  #saveErased(): void {
+    const { requested } = this.#options.hardState;
+    if (this.#erasedTo > (requested?.commit ?? 0) && this.#core.durable >= this.#erasedTo) this.saveHardState();
+  }
+
+  #applyEntry(entry: Entry): void {
+    // First: a consumer may write the facts to disk, together with this entry.
+    this.#options.facts.take(entry);
+    for (const consumer of this.#options.consumers) if (entry.index > (consumer.applied ?? 0)) consumer.apply(entry);
+    this.#applied = entry.index;
+    this.#appliedTerm = entry.term;
+    this.#saveMode();
+    if (entry.kind === 'erase') {
+      this.#erasedTo = entry.index;
+      this.#saveErased();
+    }
+    if (entry.kind === 'trim') {
+      this.#core.trimTo(decodeTrim(entry.payload));
+      this.#wake();
+    }
+    this.proposals.applied(entry.term, entry.kind === 'block' ? blockIdsOf(entry.payload) : []);
+  }
+
+  #guard(action: () => void): void {
+    if (this.#stopped) return;
+    try {
+      action();
+    } catch (error) {
+      this.#fatal(error);
+    }
+  }
+
+  readonly #fatal = (error: unknown): void => {
+    if (this.#stopped) return;
+    this.stop();
+    this.#options.fatal(error instanceof Error ? error : new Error(String(error)));
+  };
+}
+
+const appliedBy = (consumers: readonly LogConsumer[]): LogIndex =>
+  asIndex(Math.min(...consumers.map(({ applied }) => applied ?? Infinity)));
+
+export interface ReplicaOptions {
+  readonly self: ReplicaId;
+  readonly boot: BootId;
+  readonly clock: Clock;
+  readonly executor: Executor;
+  readonly codec: Codec;
+  readonly random: Random;
+  readonly logger: Logger;
+  readonly log: BlockLog;
+  readonly hardState: HardStateFile;
+  /** Where the terms of the log begin: `BlockLog.termRuns`. */
+  readonly terms: readonly TermRun[];
+  /**
+   * The time for a new entry: the leader's clock, as far as the other nodes confirm it. `beforeMs`: the last entry
+   * (rule E3).
+   */
+  readonly entryTimeMs: (beforeMs: number) => number;
+  /** Reads the log, and waits while a damaged entry is repaired. Its owner closes it when the replica stops. */
+  readonly entries: LogReader;
+  /** They get every committed entry. After a restart, the replica continues after the last one that all of them have. */
+  readonly consumers: readonly LogConsumer[];
+  /** The facts of the log at the last entry that the consumers have, or later (rule H3). */
+  readonly facts: FactsOfLog;
+  /** The end of the own log on disk, for the hard state; null while there is none (rule H12). */
+  readonly ownEnd: () => LogPosition | null;
+  /** Another configuration is in force. */
+  readonly membersChanged: () => void;
+  /** There is another leader, or none. */
+  readonly leaderChanged: (leader: ReplicaId | null, term: Term) => void;
+  /** The format level was raised, and that is committed. */
+  readonly formatLevelChanged: (level: number) => void;
+  readonly link: Pick<PeerLink, 'send'>;
+  /** Whether a leader may take blocks into its log now. Without this option, it always may. */
+  readonly takesBlocks?: () => boolean;
+  /** The node must stop: a write failed or an invariant broke (rule A5). Called at most once. */
+  readonly fatal: (error: Error) => void;
+}
+
+type CoreStatus = Pick<
+  Raft,
+  'role' | 'leader' | 'term' | 'commit' | 'transferTarget' | 'lostPromise' | 'configuration' | 'formatLevel'
+>;
+
+export interface ReplicaStatus extends Readonly<CoreStatus> {
+  readonly applied: LogIndex;
+  readonly last: LogIndex;
+}
+
+export interface FollowerStatus {
+  /** The index up to which the replica holds the log durably. */
+  readonly match: LogIndex;
+  /** How long ago the replica last held everything that was committed; null when it never did under this leader. */
+  readonly lagMs: number | null;
+}
+
+/** The leader that was announced last. */
+interface Announced {
+  readonly term: Term;
+  readonly leader: ReplicaId | null;
+}
+
+/** The core as it goes on after a start, from the log and the hard state on disk. `applied`: what all consumers have. */
+async function restoreCore(options: ReplicaOptions, applied: LogIndex): Promise<Raft> {
+  const { log, hardState, random, logger } = options;
+  const { base } = log;
+  const { state } = hardState;
+  if (base === null || state === null) throw new Error('a replica starts only after its cluster is founded');
+  const kept = await log.holds(state.promised);
+  // A log that lost promised entries may end in old entries, in whose place others were committed. The commit index
+  // of the hard state does not hold for those. Applied entries are right: they were compared by hash.
+  const core = new Raft({
+    self: options.self,
+    boot: options.boot,
+    ballot: { term: state.term, vote: state.vote },
+    log: {
+      base,
+      last: log.last,
+      runs: options.terms,
+      configurations: configurationsOf(base, state, log.opened),
+      formatLevel: formatLevelOf(base, state, log.opened),
+      commit: kept ? asIndex(Math.max(applied, Math.min(state.commit, log.last.index))) : applied,
+    },
+    lostPromise: kept ? null : state.promised,
+    electionTicksMin: limits.electionTicksMin,
+    electionTicksMax: limits.electionTicksMax,
+    window: { messagesMax: limits.inflightMessagesMax, bytesMax: limits.inflightBytesMax },
+    appendEntriesMax: limits.appendEntriesMax,
+    appendBytesMax: limits.appendBytesMax,
+    membersMax: limits.votersMax,
+    uncommittedBytesMax: limits.uncommittedBytesMax,
+    unsyncedBytesMax: limits.unsyncedBytesMax,
+    nowMs: () => options.entryTimeMs(log.lastTimeMs),
+    lastEntryTimeMs: log.lastTimeMs,
+    randomBelow: (bound) => random.below(bound),
+    seal: (draft) => entryHash(draft),
+    payloadHashOf,
+    encodeConfiguration,
+    decodeConfiguration: (payload) => decodeConfiguration(payload).configuration,
+  });
+  if (core.lostPromise !== null) {
+    logger.warn(
+      { promised: core.lostPromise.index, found: log.last.index },
+      'the disk of this node lost log entries that it had confirmed. This node gets them from the other nodes by itself. Check the disk if this happens again',
+    );
+  }
+  return core;
+}
+
+/** The configurations that may be in force: the newest one known to be committed, and the later ones in the log. */
+function configurationsOf(base: BaseRecord, state: HardState, opened: OpenedLog): ConfigurationAt[] {
+  const { configuration, configurationIndex } = base;
+  const kept = state.configuration;
+  const committed =
+    kept !== null && kept.index > configurationIndex ? kept : { index: configurationIndex, configuration };
+  const found = opened.configurations.map((entry) => ({
+    index: entry.index,
+    configuration: decodeConfiguration(entry.payload).configuration,
+  }));
+  const known = Math.max(committed.index, state.commit);
+  return [committed, ...found.filter(({ index }) => index > known)];
+}
+
+/** The format level that is known to be committed, and the entries that may have raised it since. */
+function formatLevelOf(base: BaseRecord, state: HardState, { raises }: OpenedLog): OpenedFormatLevel {
+  return {
+    level: Math.max(base.formatLevel, state.formatLevel),
+    written: Math.max(base.formatLevel, state.formatLevelWritten),
+    raises: raises.map(({ index, payload }) => ({ index, level: decodeFormatLevel(payload) })),
+  };
+}

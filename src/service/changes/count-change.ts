@@ -1,0 +1,63 @@
+/** Counts what the queries of a change find, so that its numbers agree with the lists that they link to. */
+import type { Change } from '../../common/http-answers.ts';
+import { countedSpans, isOnlyAboutSpans } from '../../query/language/counted-spans.ts';
+import type { TraceCondition } from '../../query/language/query.ts';
+import type { Counted } from '../../common/http-answers.ts';
+import { sumOf } from '../../query/aggregate/statistics.ts';
+import { minuteMs, stepsWithin, wholeStepMs } from '../../query/scan/time-steps.ts';
+import type { TimeSpan } from '../../query/filter/trace-check.ts';
+import type { Searches } from '../searches.ts';
+import type { Statistics } from '../statistics.ts';
+
+/** Counts what a client may see. */
+export interface Counters {
+  readonly searches: Pick<Searches, 'histogram'>;
+  readonly statistics: Pick<Statistics, 'histogram'>;
+}
+
+export interface CountedChange {
+  readonly such: TraceCondition;
+  readonly all: TraceCondition;
+  readonly time: TimeSpan;
+}
+
+export async function countChange(
+  { such, all, time }: CountedChange,
+  counters: Counters,
+): Promise<Pick<Change, 'spans' | 'of' | 'counted'>> {
+  const found = await countSpans(such, time, counters);
+  const of = await countSpans(all, time, counters);
+  return {
+    spans: found.spans,
+    of: Math.max(found.spans, of.spans),
+    counted: found.counted === 'all' ? of.counted : found.counted,
+  };
+}
+
+async function countSpans(
+  query: TraceCondition,
+  time: TimeSpan,
+  { searches, statistics }: Counters,
+): Promise<{ readonly spans: number; readonly counted: Counted }> {
+  // A busy node runs out of time after the newest spans. It is asked again for the others, as long as it gets further.
+  const ofSpans = async (spans: TraceCondition): Promise<{ readonly spans: number; readonly counted: Counted }> => {
+    let sum = 0;
+    for (let { toNs } = time; ;) {
+      const { answer } = await statistics.histogram(null, stepsWithin({ ...time, toNs }, minuteMs), spans);
+      const { counts, counted, fromMs, searchedTo } = answer;
+      const left = searchedTo === null ? 0 : Math.ceil((Number(BigInt(searchedTo) / 1_000_000n) - fromMs) / minuteMs);
+      const isStuck = left >= counts.length;
+      sum += sumOf(isStuck ? counts : counts.slice(Math.max(0, left)));
+      if (left <= 0 || isStuck) return { spans: sum, counted };
+      toNs = BigInt(fromMs + left * minuteMs) * 1_000_000n - 1n;
+    }
+  };
+  if (isOnlyAboutSpans(query)) return ofSpans(query);
+  const steps = stepsWithin(time, wholeStepMs(Number((time.toNs - time.fromNs) / 1_000_000n)));
+  const { counted, sample } = await searches.histogram(query, steps, null);
+  const spans = sumOf(counted.counts);
+  if (sample.isAll) return { spans, counted: 'all' };
+  // No more than these, whatever the rest of their traces is like.
+  const most = await ofSpans({ kind: 'some', spans: countedSpans(query) });
+  return { spans, counted: { atLeast: spans, atMost: Math.max(spans, most.spans) } };
+}

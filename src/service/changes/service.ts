@@ -1,0 +1,195 @@
+/**
+ * What changed in the last three hours: the lines at the top of the web UI's first page. The watcher finds them, and each gets its
+ * numbers from the query that it links to. A client that may only see some services gets the lines that it would get if there were
+ * no others.
+ */
+import { alternativesTo } from './alternatives.ts';
+import { findingChanges } from './call-changes.ts';
+import { minutesKept } from './call-table.ts';
+import { queriesFor } from './change-queries.ts';
+import { type ChangeLine, oneLineEach } from './one-line-each.ts';
+import { Watcher, type Watched, type WatchedLog } from './watcher.ts';
+import { errorOf } from '../../common/errors.ts';
+import type { NodeParts } from '../../replication/log-group.ts';
+import type { Change, ChangesAnswer } from '../../common/http-answers.ts';
+import { limits } from '../../common/limits.ts';
+import type { Services } from '../../otlp/services.ts';
+import { waitUntil } from '../../platform/pause.ts';
+import { asIndex } from '../../raft/types.ts';
+import type { SearchPace } from '../../query/scan/pace.ts';
+import { formatQuery } from '../../query/language/format-query.ts';
+import { minuteMs } from '../../query/scan/time-steps.ts';
+import { affectedBy } from './affected.ts';
+import { changeIn } from './change-event.ts';
+import { type Counters, countChange } from './count-change.ts';
+import type { Events } from '../events.ts';
+import type { Searches } from '../searches.ts';
+
+export interface ChangesOptions {
+  readonly parts: NodeParts;
+  readonly events: Pick<Events, 'now' | 'nowMs' | 'placeBefore'>;
+  readonly pace: SearchPace;
+  /** What counts for a client that may see these services. */
+  readonly countersFor: (services: Services) => Counters & { readonly searches: Pick<Searches, 'page'> };
+}
+
+/** What was found at one minute, for clients with the same rights. */
+interface Board {
+  answer: ChangesAnswer;
+  work: Promise<void> | null;
+}
+
+/** A change that lasts may seem to end a minute or two before now. */
+const stillMinutes = 2;
+const linesMax = 20;
+const boardsMax = 16;
+/** A question waits so long for new lines. */
+const patienceMs = 1_500;
+const lookEveryMs = 20;
+const nothing: ChangesAnswer = { changes: [], looked: null, isReading: true, share: 1 };
+
+/** What is over can wait. */
+export const byEnd = (one: Change, other: Change): number =>
+  Number(one.untilMs !== null) - Number(other.untilMs !== null);
+
+export class Changes {
+  readonly #options: ChangesOptions;
+  readonly #log: WatchedLog;
+  readonly #watcher: Watcher;
+  readonly #boards: () => Map<string, Board>;
+
+  constructor(options: ChangesOptions) {
+    this.#options = options;
+    const { parts, events, pace } = options;
+    const { clock, codec } = parts.platform;
+    this.#boards = parts.shown.keeping(() => new Map<string, Board>());
+    this.#log = {
+      get now() {
+        return events.now;
+      },
+      get nowMs() {
+        return events.nowMs;
+      },
+      get erasedTo() {
+        return parts.shown.erasedTo;
+      },
+      placeBefore: (timeMs) => events.placeBefore(timeMs),
+      entriesAfter: async (place) => {
+        const { now } = events;
+        if (now <= place) return [];
+        const untilMs = clock.monotonicMs() + limits.readDeadlineMs;
+        return parts.shown.readRange(asIndex(place + 1), now, limits.appendBytesMax, untilMs);
+      },
+    };
+    this.#watcher = new Watcher({ ...{ clock, codec, pace, logger: parts.logger }, log: this.#log });
+  }
+
+  /** What is known by now. The first question begins the search, and gets `isReading` until that has read everything. */
+  async read(services: Services): Promise<ChangesAnswer> {
+    const { clock } = this.#options.parts.platform;
+    // Nobody has asked for a while: what was found then may be over.
+    if (this.#watcher.watched === null) this.#boards().clear();
+    this.#watcher.wake();
+    const board = this.#boardOf(services);
+    const isDone = (): boolean => this.#isNewest(board);
+    const untilMs = clock.monotonicMs() + patienceMs;
+    await waitUntil(clock, () => isDone() || this.#watcher.isUpToDate, { untilMs, everyMs: lookEveryMs });
+    const { watched } = this.#watcher;
+    if (watched !== null && this.#watcher.isUpToDate && !isDone())
+      board.work ??= this.#look(board, watched, services).finally(() => (board.work = null));
+    await waitUntil(clock, () => board.work === null, { untilMs, everyMs: lookEveryMs });
+    return isDone() ? board.answer : { ...board.answer, isReading: true };
+  }
+
+  /** What was told in the last three hours; null: this node still reads. Rejects as `LogReader.readRange` does. */
+  async told(): Promise<readonly Change[] | null> {
+    const { watched, isUpToDate } = this.#watcher;
+    if (watched === null || !isUpToDate) return null;
+    const notices = [...watched.notices];
+    const { now } = this.#log;
+    // The watcher may be some seconds behind.
+    for (let { place } = watched; place < now;) {
+      const entries = await this.#log.entriesAfter(place);
+      notices.push(...entries.filter(({ kind }) => kind === 'notice'));
+      place = entries.at(-1)?.index ?? now;
+    }
+    return notices.map(changeIn);
+  }
+
+  close(): Promise<void> {
+    return this.#watcher.close();
+  }
+
+  #boardOf(services: Services): Board {
+    const key = services === null ? '' : JSON.stringify([...services].toSorted());
+    const boards = this.#boards();
+    const board = boards.get(key) ?? { answer: nothing, work: null };
+    boards.delete(key);
+    boards.set(key, board);
+    const [oldest] = boards.keys();
+    if (boards.size > boardsMax && oldest !== undefined) boards.delete(oldest);
+    return board;
+  }
+
+  /** Nothing has been counted since. */
+  #isNewest({ answer: { looked } }: Board): boolean {
+    const { watched, isUpToDate } = this.#watcher;
+    return isUpToDate && looked?.toMs === (watched?.endMinute ?? 0) * minuteMs;
+  }
+
+  async #look(board: Board, watched: Watched, services: Services): Promise<void> {
+    const { parts, pace } = this.#options;
+    const { table, callees } = watched.counter;
+    const end = watched.endMinute;
+    const begin = Math.min(table.firstMinute(services), end);
+    const looked = { fromMs: (end - minutesKept) * minuteMs, toMs: end * minuteMs };
+    try {
+      const found = begin < end ? await pace.run(findingChanges({ table, services, begin, end })) : [];
+      const lines = oneLineEach(found, callees, services).slice(0, linesMax);
+      const changes: Change[] = [];
+      for (const line of lines) {
+        const change = await this.#count(line, { begin, end }, services);
+        if (change.spans > 0) changes.push(change);
+      }
+      changes.sort(byEnd);
+      board.answer = { changes, looked, isReading: false, share: watched.share };
+    } catch (error) {
+      parts.logger.warn({ error: errorOf(error).message }, 'what changed could not be counted: it is tried again');
+    }
+  }
+
+  async #count(
+    line: ChangeLine,
+    { begin: first, end: last }: { readonly begin: number; readonly end: number },
+    services: Services,
+  ): Promise<Change> {
+    const { first: change } = line;
+    const { kind, operation, attribute, since, before, tookMs, usualMs } = change;
+    const atMs = (minute: number): number => (first + minute) * minuteMs;
+    const goesOn = first + change.end >= last - stillMinutes;
+    const time = { fromNs: nsOf(atMs(change.begin)), toNs: nsOf(atMs(change.end)) - 1n };
+    const { such, all } = queriesFor(change);
+    const reads = this.#options.countersFor(services);
+    const numbers = await countChange({ such, all, time }, reads);
+    return {
+      kind,
+      service: operation.service,
+      operation: operation.name,
+      to: operation.to?.value ?? null,
+      attribute: attribute === null ? null : { key: attribute.key, value: attribute.value },
+      sinceMs: [atMs(since[0]), atMs(since[1])],
+      untilMs: goesOn ? null : atMs(change.end),
+      q: formatQuery({ traces: such, lastMs: null }),
+      time: { from: String(time.fromNs), to: String(time.toNs) },
+      qOf: formatQuery({ traces: all, lastMs: null }),
+      ...numbers,
+      usual: before,
+      tookMs,
+      usualMs,
+      alternatives: alternativesTo(line),
+      affects: await affectedBy(such, time, reads.searches),
+    };
+  }
+}
+
+const nsOf = (ms: number): bigint => BigInt(ms) * 1_000_000n;

@@ -1,0 +1,77 @@
+/**
+ * Waits until a search on this node sees every span that the cluster acknowledged before the call. In mode cp, a read index is enough.
+ * In mode ap, and for a while afterward, each node can have acknowledged spans in its own log alone (docs/protocol.md, rules H).
+ */
+import { QuorateError } from '../../common/errors.ts';
+import type { LogGroup } from '../../replication/log-group.ts';
+import type { RaftNode } from '../../replication/raft-node.ts';
+import { limits } from '../../common/limits.ts';
+import { waitUntil } from '../../platform/pause.ts';
+import { type NodeId, nodeIdOf } from '../../raft/types.ts';
+import type { Uncopied } from '../../replication/transport/transport.ts';
+
+export interface SearchBarrier {
+  /** True if no leader confirmed that this node's log is current. Only possible in mode ap. */
+  readonly isStale: boolean;
+  /** Members that may have acknowledged spans that are not in the Raft log. */
+  readonly uncopied: readonly NodeId[];
+}
+
+const pollMs = 20;
+
+/** In mode cp, rejects like a linearizable read. */
+export async function awaitSearchBarrier(node: RaftNode): Promise<SearchBarrier> {
+  const group = node.requireGroup();
+  const { clock } = node.parts.platform;
+  const isCurrent = await catchUp(group);
+  if (group.ownWrites.modeEpoch === 0) return { isStale: !isCurrent, uncopied: [] };
+
+  const voters = group.replica.configuration.configuration.voters.map(nodeIdOf);
+  let pending = voters.map((id) => ({ id, hasDrained: watchDrain(node, group, id) }));
+  const isOver = (): boolean => {
+    pending = pending.filter(({ hasDrained }) => !hasDrained());
+    const canDrain = ({ id }: { readonly id: NodeId }): boolean =>
+      id === nodeIdOf(node.parts.self) || node.parts.peers.get(id)?.connected === true;
+    return !isCurrent || !pending.some(canDrain);
+  };
+  await waitUntil(clock, isOver, { untilMs: clock.monotonicMs() + limits.readDeadlineMs, everyMs: pollMs });
+  // What the members have copied is committed, but this node may not have applied it yet.
+  const isStale = !isCurrent || !(await catchUp(group));
+  return { isStale, uncopied: pending.map(({ id }) => id) };
+}
+
+/** Applies all committed entries. Returns false if that is impossible in mode ap, where reads need no leader. */
+async function catchUp({ replica, ownWrites }: LogGroup): Promise<boolean> {
+  try {
+    await replica.linearize();
+    return true;
+  } catch (error) {
+    if (error instanceof QuorateError && ownWrites.modeApplied === 'ap') return false;
+    throw error;
+  }
+}
+
+/** Returns a predicate to poll: whether the member has copied all spans that it acknowledged before this call. */
+function watchDrain(node: RaftNode, group: LogGroup, id: NodeId): () => boolean {
+  const { peers, self, platform } = node.parts;
+  const { ownWrites } = group;
+  const startMs = platform.clock.monotonicMs();
+  const elapsedMs = (): number => platform.clock.monotonicMs() - startMs;
+  let lastReport = peers.get(id)?.report ?? null;
+  /** When the previous report arrived, since the start. A report that arrives later was created after that. */
+  let previousReportMs: number | null = null;
+  return () => {
+    if (ownWrites.modeApplied === 'cp') return !group.unsettled.includes(id);
+    if (id === nodeIdOf(self)) return ownWrites.isCounted && isOnlyRecent(ownWrites.uncopied, elapsedMs());
+    const report = peers.get(id)?.report ?? null;
+    if (report === null || report === lastReport) return false;
+    const createdAfterMs = previousReportMs;
+    [lastReport, previousReportMs] = [report, elapsedMs()];
+    // The first report may have been in flight at the start. A node reports epoch 0 until it has opened its own log.
+    return createdAfterMs !== null && report.modeEpoch > 0 && isOnlyRecent(report.uncopied, createdAfterMs);
+  };
+}
+
+/** A busy node always has some uncopied spans, so it is enough that all are younger than `ageMs`. An age of 0 means unknown. */
+const isOnlyRecent = (uncopied: Uncopied, ageMs: number): boolean =>
+  uncopied.blocks === 0 || (uncopied.ageMs > 0 && uncopied.ageMs < ageMs);

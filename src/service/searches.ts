@@ -1,0 +1,427 @@
+/**
+ * Searches of one node: which logs they look into, how fresh they are, and the tokens that join pages (rules S3, S4).
+ *
+ * A page covers the log up to the entry that was applied when the first page began. All nodes have the same entries up to
+ * there, so any node can answer the next page, and nothing is kept for a client.
+ */
+import { type ReadableArchive, requireStillArchived } from '../archive/archive-reader.ts';
+import { type FileFault, maskHeldTrace, uniqueFaults } from '../common/archive-faults.ts';
+import { QuorateError } from '../common/errors.ts';
+import type { RaftNode } from '../replication/raft-node.ts';
+import type { ArchiveReach } from '../common/http-answers.ts';
+import { limits } from '../common/limits.ts';
+import { crc32 } from '../platform/digest.ts';
+import type { Services } from '../otlp/services.ts';
+import { asIndex, emptyLog, type LogIndex } from '../raft/types.ts';
+import { type AgentUsage, agentUsage, type AskedUsage } from '../query/analysis/agent-usage.ts';
+import type { Query, TraceCondition } from '../query/language/query.ts';
+import { hasChoices, ranked } from '../query/search/ranking.ts';
+import {
+  type RankedSummary,
+  search,
+  type SearchedLog,
+  type SearchOptions,
+  type SearchPosition,
+  type SearchResults,
+} from '../query/search/search.ts';
+import { SpansOfTraces } from '../query/aggregate/spans-over-time.ts';
+import { type CountedOverTime, StepSum } from '../query/aggregate/step-sum.ts';
+import type { TimeSteps } from '../query/scan/time-steps.ts';
+import type { TimeSpan } from '../query/filter/trace-check.ts';
+import { type ComparedSamples, type ComparedTraces, compareTraces } from '../query/analysis/compare-traces.ts';
+import { sampleSlices, sampleTraces, type TraceSample } from '../query/search/trace-sample.ts';
+import { formatQuery } from '../query/language/format-query.ts';
+import { finderIn, reachOf } from './archive-finder.ts';
+import type { ArchivedFile } from '../store/log/archive-record.ts';
+import { type Consistency, type FreshNode, type Freshness, readFresh } from './consistency.ts';
+import { matchesOnPartialTrace } from './partial-match.ts';
+import { readableLogs } from './readable-logs.ts';
+import type { SearchMeans } from './search-means.ts';
+import { TraceTail } from './trace-tail.ts';
+
+export interface SearchRequest {
+  readonly query: Query;
+  /** Spans that started in this time count. A later page takes the time of the first one. */
+  readonly time: TimeSpan;
+  /** Traces on a page, at most. */
+  readonly limit: number;
+  /** `next` of the page before; null for the first page. */
+  readonly after: string | null;
+  /** After this time the page ends early. */
+  readonly workMs: number;
+  /** Gets the spans of each trace before it is found: see `SearchOptions`. */
+  readonly visit?: NonNullable<SearchOptions['visit']>;
+  /** There if the archive is to be searched, too: ends the search when the client has gone. */
+  readonly archive?: AbortSignal;
+}
+
+export interface SearchPageEnd {
+  /** Asks for the next page; null if this is the last one. */
+  readonly next: string | null;
+  /** Every trace that ranks above this time was found (ranking.ts); null: every trace. */
+  readonly searchedToNs: bigint | null;
+  /** The page ended early: there can be more traces, although it has fewer than `limit`. */
+  readonly isCut: boolean;
+  /** A part of the time asked for has expired, and was not searched. */
+  readonly hasExpired: boolean;
+  /** Archive files that this page needed but could not read, so it may lack traces. Absent if there are none. */
+  readonly skippedFiles?: readonly FileFault[];
+}
+
+/** The traces of a page as they are found. To end it before its end, call `return`. */
+export type FoundTraces = AsyncGenerator<RankedSummary, SearchPageEnd, void>;
+
+export interface SampledOverTime {
+  readonly steps: TimeSteps;
+  readonly counted: CountedOverTime;
+  readonly sample: TraceSample;
+}
+
+/** What the token of a page says. */
+export interface Continuation {
+  /** The last entry of the log that the search covers. */
+  readonly upTo: LogIndex;
+  readonly time: TimeSpan;
+  readonly position: SearchPosition | null;
+}
+
+/** All readable spans of a trace, from the archive and the log. */
+export interface TraceEverywhere {
+  readonly slices: readonly Uint8Array[];
+  /** Some spans are from the archive. */
+  readonly isArchived: boolean;
+  /** Files that may have more spans. */
+  readonly skippedFiles: readonly FileFault[];
+}
+
+/** What a page has learned from the archive besides traces. */
+interface ArchiveFindings {
+  /** The IDs of traces that have spans there. */
+  readonly archived: Set<string>;
+  readonly skipped: Map<string, FileFault>;
+}
+
+/** What searches of the archive need besides the log. */
+export interface ArchivedTraces {
+  /** null: there is no archive. */
+  readonly archive: ReadableArchive | null;
+  readonly readEverywhere: (
+    traceId: Uint8Array,
+    services: Services,
+    /** Later entries of the log do not count. */
+    upTo: LogIndex,
+  ) => Promise<TraceEverywhere>;
+}
+
+export class Searches {
+  readonly #node: RaftNode;
+  readonly #means: SearchMeans;
+  readonly #services: Services;
+  readonly #archived: ArchivedTraces;
+
+  /** Searches find what they would find if the node only had spans of these services. */
+  constructor(node: RaftNode, means: SearchMeans, services: Services, archived: ArchivedTraces) {
+    this.#node = node;
+    this.#means = means;
+    this.#services = services;
+    this.#archived = archived;
+  }
+
+  /** Searches a whole page. Rejects with `bad-request` if `after` does not belong to the query, and like `readFresh`. */
+  page(
+    request: SearchRequest,
+    asked: Consistency | null,
+  ): Promise<{ readonly traces: readonly RankedSummary[]; readonly end: SearchPageEnd } & Freshness> {
+    const after = continuationOf(request);
+    return this.#read(request, asked, async (fresh) => {
+      const found = await this.#open(request, after, fresh);
+      const traces: RankedSummary[] = [];
+      for (;;) {
+        const step = await found.next();
+        if (step.done === true) return { traces, end: step.value };
+        traces.push(step.value);
+      }
+    });
+  }
+
+  /**
+   * The same, trace by trace. Resolves once the first trace is found, or the page is empty; until then it rejects like
+   * `page`. A later failure ends `found` with an error.
+   */
+  stream(request: SearchRequest, asked: Consistency | null): Promise<{ readonly found: FoundTraces } & Freshness> {
+    const after = continuationOf(request);
+    const look = async (fresh: FreshNode): Promise<{ readonly found: FoundTraces }> => {
+      const found = await this.#open(request, after, fresh);
+      return { found: resumed(await found.next(), found) };
+    };
+    return this.#read(request, asked, look, ({ found }) => void found.return({ ...wholeEnd, hasExpired: false }));
+  }
+
+  /** Follows the traces that match. Throws `bad-request` if a pattern of the query is wrong. */
+  tail(query: Query): TraceTail {
+    return new TraceTail(query, this.#node, this.#means, this.#services);
+  }
+
+  /** What traces that match `inside` have in common, and those that match `outside` have not, from a sample of both. */
+  differences(compared: ComparedTraces, asked: Consistency | null): Promise<ComparedSamples & Freshness> {
+    return this.within(limits.sampleMs, asked, (options) => compareTraces(compared, options));
+  }
+
+  /**
+   * The spans that a query counts, over time and duration, in traces that meet all of it: `Statistics.histogram` looks at
+   * single spans. If there are many traces, only a sample of them is counted. The steps can be longer than those asked for,
+   * so that the sample has something in each.
+   */
+  histogram(query: TraceCondition, steps: TimeSteps, asked: Consistency | null): Promise<SampledOverTime & Freshness> {
+    return this.within(limits.sampleMs, asked, (options) => countOverTime(query, steps, options));
+  }
+
+  /** What AI agents used, the newest calls first, as far as the time allows. */
+  usage(wanted: AskedUsage, asked: Consistency | null): Promise<AgentUsage & Freshness> {
+    return this.within(limits.searchStreamMs, asked, (options) => agentUsage(wanted, options));
+  }
+
+  get #scope(): Pick<SearchOptions, 'executor' | 'services'> {
+    return { executor: this.#means.pace, services: this.#services };
+  }
+
+  /** Waits for a turn, and gives `look` what it needs for searches that end after `workMs`. */
+  within<Result extends object>(
+    workMs: number,
+    asked: Consistency | null,
+    look: (options: SearchOptions) => Promise<Result>,
+  ): Promise<Result & Freshness> {
+    return readFresh(this.#node, asked, async (fresh) => {
+      const leave = await this.#means.turns.enter(fresh.untilMs);
+      const { platform } = this.#node.parts;
+      const inTurn = this.#means.reads.until(fresh.untilMs);
+      let release = (): void => undefined;
+      try {
+        const readable = readableLogs(this.#node.parts, fresh, inTurn);
+        ({ release } = readable);
+        const untilMs = Math.min(platform.clock.monotonicMs() + workMs, fresh.untilMs);
+        return await look({ ...platform, ...this.#scope, logs: readable.logs, inTurn, untilMs });
+      } finally {
+        release();
+        leave();
+      }
+    });
+  }
+
+  /** What a search of the archive may have to read. */
+  async reach(time: TimeSpan): Promise<ArchiveReach> {
+    const { archive } = this.#archived;
+    return { hasArchive: archive !== null, ...reachOf(await this.#expiredFiles(), time) };
+  }
+
+  /** Files with entries that the log no longer has, the oldest first. */
+  async #expiredFiles(): Promise<readonly ArchivedFile[]> {
+    const { base } = this.#node.parts.log;
+    const files = (await this.#archived.archive?.files()) ?? [];
+    return files.filter(({ first }) => first <= (base?.position.index ?? emptyLog.index));
+  }
+
+  /** When the oldest entry that the search covers was written; 0: it covers all that there ever was. */
+  #oldestMs([oldest]: readonly ArchivedFile[]): number {
+    if (oldest === undefined) return this.#node.parts.log.base?.timeMs ?? 0;
+    return oldest.first <= emptyLog.index + 1 ? 0 : oldest.firstMs;
+  }
+
+  /** As `readFresh`, but a search of the archive has more time. */
+  async #read<Result extends object>(
+    { archive }: SearchRequest,
+    asked: Consistency | null,
+    look: (fresh: FreshNode) => Promise<Result>,
+    dropped?: (result: Result) => void,
+  ): Promise<Result & Freshness> {
+    if (archive === undefined) return readFresh(this.#node, asked, look, dropped);
+    if (this.#archived.archive === null) throw withoutArchive();
+    const { fresh, ...freshness } = await readFresh(this.#node, asked, async (now) => ({ fresh: now }));
+    const untilMs = this.#node.parts.platform.clock.monotonicMs() + limits.archiveSearchMs;
+    return { ...(await look({ ...fresh, untilMs })), ...freshness };
+  }
+
+  /** The archive as a search sees it. */
+  #remoteFor(
+    { archive: signal, query }: SearchRequest,
+    files: readonly ArchivedFile[],
+    { archived, skipped }: ArchiveFindings,
+    upTo: LogIndex,
+  ): Pick<SearchOptions, 'remote'> {
+    const { archive, readEverywhere } = this.#archived;
+    if (signal === undefined || archive === null) return {};
+    const read = async (traceId: Uint8Array): Promise<readonly Uint8Array[]> => {
+      const { slices, isArchived, skippedFiles } = await readEverywhere(traceId, this.#services, upTo);
+      if (isArchived) archived.add(Buffer.from(traceId).toString('hex'));
+      for (const fault of skippedFiles) skipped.set(fault.name, fault);
+      return skippedFiles.length === 0 || matchesOnPartialTrace(query.traces) ? slices : [];
+    };
+    return { remote: { finders: [finderIn({ files, reader: archive.reader, skipped }, signal)], read } };
+  }
+
+  /** Waits for a turn, then begins the search. Everything is given back when the generator ends. */
+  async #open(request: SearchRequest, after: Continuation | null, fresh: FreshNode): Promise<FoundTraces> {
+    const { turns, archiveTurns } = this.#means;
+    const leave = await (request.archive === undefined ? turns : archiveTurns).enter(fresh.untilMs);
+    return this.#search(request, after, fresh, leave);
+  }
+
+  async *#search(request: SearchRequest, after: Continuation | null, fresh: FreshNode, leave: () => void): FoundTraces {
+    const { parts } = this.#node;
+    const { platform } = parts;
+    const { untilMs } = fresh;
+    const inTurn = this.#means.reads.until(untilMs);
+    let release = (): void => undefined;
+    try {
+      const readable = readableLogs(parts, fresh, inTurn);
+      ({ release } = readable);
+      const raftLog = readable.logs.at(-1) as SearchedLog;
+      const upTo = after?.upTo ?? raftLog.upTo;
+      if (upTo > raftLog.upTo) throw isBehind();
+      const time = after?.time ?? request.time;
+      const beginMs = platform.clock.monotonicMs();
+      const files = request.archive === undefined ? [] : await this.#expiredFiles();
+      const findings: ArchiveFindings = { archived: new Set(), skipped: new Map() };
+      const results = search(
+        { traces: request.query.traces, time, limit: request.limit, after: after?.position ?? null },
+        {
+          ...platform,
+          ...this.#scope,
+          ...(request.visit === undefined ? {} : { visit: request.visit }),
+          logs: [...readable.logs.slice(0, -1), { ...raftLog, upTo }],
+          ...this.#remoteFor(request, files, findings, upTo),
+          inTurn,
+          untilMs: Math.min(beginMs + request.workMs, untilMs),
+          emptyUntilMs: request.archive === undefined ? Math.min(beginMs + limits.searchStreamMs, untilMs) : untilMs,
+        },
+      );
+      const isDeleted = (traceId: string): boolean => parts.shown.for(Buffer.from(traceId, 'hex')) === null;
+      const { next, ...end } = yield* marking(results, findings.archived, isDeleted);
+      const skipped = [...findings.skipped.values()];
+      if (this.#archived.archive !== null) await requireStillArchived(this.#archived.archive, files, skipped);
+      const skippedFiles = this.#services === null ? skipped : uniqueFaults(skipped.map(maskHeldTrace));
+      const hasTrimmed = raftLog.above > emptyLog.index && this.#oldestMs(files) * nsPerMs > Number(time.fromNs);
+      return {
+        ...end,
+        next: next === null ? null : tokenOf(request.query, { upTo, time, position: next }),
+        hasExpired: next === null && hasTrimmed,
+        ...(skippedFiles.length === 0 ? {} : { skippedFiles }),
+      };
+    } finally {
+      release();
+      leave();
+    }
+  }
+}
+
+/** Marks the traces whose ids are in `archived` by the time they are found. Leaves out those that were deleted since the search began. */
+export async function* marking(
+  results: SearchResults,
+  archived: ReadonlySet<string>,
+  isDeleted: (traceId: string) => boolean = () => false,
+): SearchResults {
+  for (;;) {
+    const step = await results.next();
+    if (step.done === true) return step.value;
+    if (isDeleted(step.value.traceId)) continue;
+    yield archived.has(step.value.traceId) ? { ...step.value, isArchived: true } : step.value;
+  }
+}
+
+/** See `Searches.histogram`. */
+export async function countOverTime(
+  query: TraceCondition,
+  { fromMs, stepMs, count, time }: TimeSteps,
+  options: SearchOptions,
+): Promise<SampledOverTime> {
+  const joined = Math.ceil(count / sampleSlices);
+  const steps = { fromMs, stepMs: stepMs * joined, count: Math.ceil(count / joined), time };
+  const sum = new StepSum(steps);
+  const counter = new SpansOfTraces(query, time, sum);
+  const sample = await sampleTraces(
+    { traces: query, time, most: limits.sampleTracesMax, visit: (spans) => counter.add(spans) },
+    options,
+  );
+  return { steps, counted: sum.scaled(1), sample };
+}
+
+const withoutArchive = (): QuorateError =>
+  new QuorateError(
+    'bad-request',
+    'this node has no archive: search without archive=true, or start all nodes with --archive',
+  );
+
+export const isBehind = (): QuorateError =>
+  new QuorateError('not-ready', 'this node is behind the one that answered before: ask another node, or retry');
+
+const nsPerMs = 1_000_000;
+const wholeEnd = { next: null, searchedToNs: null, isCut: false } as const;
+
+/**
+ * The generator as it was before its first step. A new generator around it would not do: `return` passes over the body of
+ * one that has not begun, and so `rest` would never give its turn back.
+ */
+export function resumed(first: IteratorResult<RankedSummary, SearchPageEnd>, rest: FoundTraces): FoundTraces {
+  const next = rest.next.bind(rest);
+  let isFirst = true;
+  rest.next = () => {
+    if (!isFirst) return next();
+    isFirst = false;
+    return Promise.resolve(first);
+  };
+  return rest;
+}
+
+const tokenVersion = 1;
+const hashOf = (query: Query): number => crc32(Buffer.from(formatQuery({ ...query, lastMs: null })));
+
+export function tokenOf(
+  query: Query,
+  { upTo, time, position }: Continuation & { readonly position: SearchPosition },
+): string {
+  const { rankNs, traceId, driverToNs, choices } = position;
+  const fields = [
+    tokenVersion,
+    hashOf(query),
+    upTo,
+    time.fromNs,
+    time.toNs,
+    rankNs,
+    traceId,
+    driverToNs,
+    choices.join('.'),
+  ];
+  return Buffer.from(fields.join(' ')).toString('base64url');
+}
+
+/** Reads the token of a page. Throws `bad-request` if it is none, or belongs to another query. */
+export function continuationOf({ query, after }: Pick<SearchRequest, 'query' | 'after'>): Continuation | null {
+  if (after === null) return null;
+  const text = Buffer.from(after, 'base64url').toString('latin1');
+  const [, hash, upTo, from, to, rank, traceId = '', driverTo, choices = ''] =
+    /^1 (\d{1,10}) (\d{1,15}) (\d{1,20}) (\d{1,20}) (\d{1,20}) ([\da-f]{32})? (\d{1,20}) ((?:\d{1,4}(?:\.\d{1,4})*)?)$/.exec(
+      text,
+    ) ?? [];
+  if (hash === undefined || from === undefined || to === undefined || rank === undefined || driverTo === undefined)
+    throw noPage();
+  if (Number(hash) !== hashOf(query))
+    throw new QuorateError(
+      'bad-request',
+      'after belongs to another query: ask without it, or with the query of the page before',
+    );
+  const chosen = choices === '' ? [] : choices.split('.').map(Number);
+  if (!hasChoices(ranked(query.traces), chosen)) throw noPage();
+  return {
+    upTo: asIndex(Number(upTo)),
+    time: { fromNs: BigInt(from), toNs: BigInt(to) },
+    position: {
+      rankNs: BigInt(rank),
+      traceId,
+      driverToNs: BigInt(driverTo),
+      choices: chosen,
+    },
+  };
+}
+
+export const noPage = (): QuorateError =>
+  new QuorateError('bad-request', 'after is not the start of a page: take it from `next` of the page before');

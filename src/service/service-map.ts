@@ -1,0 +1,97 @@
+/** Reads the service map (named-map.ts). A node and a gateway do it in the same way, and count differently. */
+import { limits } from '../common/limits.ts';
+import type { Services } from '../otlp/services.ts';
+import type { CalledNames } from '../query/analysis/called-names.ts';
+import {
+  type Around,
+  linesIn,
+  type MapLine,
+  type NamedLine,
+  namedMap,
+  spansOfLine,
+} from '../query/analysis/named-map.ts';
+import { formatQuery } from '../query/language/format-query.ts';
+import { byAddress, type Grouping } from '../query/aggregate/statistics.ts';
+import type { TimeSteps } from '../query/scan/time-steps.ts';
+import type { TimeSpan } from '../query/filter/trace-check.ts';
+import type { Consistency } from './consistency.ts';
+import type { Searches } from './searches.ts';
+import type { CallRatesAnswer, JoinedAnswer, ServiceMapAnswer, StatisticsRead } from './statistics-answers.ts';
+
+interface MapSources {
+  readonly statistics: {
+    callRates(asked: Consistency | null, steps: TimeSteps, by: Grouping): Promise<StatisticsRead<CallRatesAnswer>>;
+    joinedCalls(asked: Consistency | null, time: TimeSpan): Promise<StatisticsRead<JoinedAnswer>>;
+  };
+  readonly searches: Pick<Searches, 'within'>;
+  readonly names: Pick<CalledNames, 'known' | 'answerers'>;
+  /** Those that the client may read. */
+  readonly services: Services;
+}
+
+const hourMs = 3_600_000;
+const hoursMax = 100;
+const searchesAtOnce = 4;
+const nsPerMs = 1_000_000n;
+
+export async function readServiceMap(
+  sources: MapSources,
+  asked: Consistency | null,
+  time: TimeSpan,
+  around: Around,
+): Promise<StatisticsRead<ServiceMapAnswer>> {
+  const hours = hoursOf(time);
+  const { statistics } = sources;
+  const [{ answer: rates, ...freshness }, { answer }] = await Promise.all([
+    statistics.callRates(asked, hours, byAddress),
+    statistics.joinedCalls(asked, time),
+  ]);
+  const { sample, firstMs, ...joined } = answer;
+  const { named, isCut } = await nameLines(linesIn(rates.series), hours, sources, asked);
+  const { hasMore, ...map } = namedMap(rates.series, named, joined, around);
+  const more = hasMore || isCut || rates.more === true ? { more: true as const } : {};
+  return { answer: { ...map, sample, firstMs, summarisedFrom: rates.summarisedFrom, ...more }, ...freshness };
+}
+
+/** A search has to wait for its turn, so there is none if all names are known. */
+async function nameLines(
+  lines: readonly MapLine[],
+  steps: TimeSteps,
+  { searches, names, services }: MapSources,
+  asked: Consistency | null,
+): Promise<{ readonly named: readonly NamedLine[]; readonly isCut: boolean }> {
+  const all = lines.map((line) => {
+    const spans = spansOfLine(line);
+    const hours = hoursWith(line, steps);
+    const name = formatQuery({ traces: { kind: 'some', spans }, lastMs: null });
+    return { line, name, calls: { spans, hours }, answerers: names.known(name, hours, services) };
+  });
+  const named = (): NamedLine[] => all.map(({ line, answerers = [] }) => ({ ...line, answerers }));
+  const unknown = all.filter(({ answerers }) => answerers === undefined);
+  if (unknown.length === 0) return { named: named(), isCut: false };
+  const { isCut } = await searches.within(limits.searchStreamMs, asked, async (options) => {
+    for (let at = 0; at < unknown.length; at += searchesAtOnce)
+      await Promise.all(
+        unknown.slice(at, at + searchesAtOnce).map(async (one) => {
+          one.answerers = await names.answerers(one.name, one.calls, options);
+        }),
+      );
+    return { isCut: options.clock.monotonicMs() >= options.untilMs };
+  });
+  return { named: named(), isCut };
+}
+
+/** Whole hours, or several of them if the time is long. Only the spans in `time` count. */
+function hoursOf(time: TimeSpan): TimeSteps {
+  const [firstMs, lastMs] = [Number(time.fromNs / nsPerMs), Number(time.toNs / nsPerMs)];
+  const fromMs = hourMs * Math.floor(firstMs / hourMs);
+  const stepMs = hourMs * Math.ceil((lastMs + 1 - fromMs) / hourMs / hoursMax);
+  return { fromMs, stepMs, count: Math.ceil((lastMs + 1 - fromMs) / stepMs), time };
+}
+
+function hoursWith({ series: { calls } }: MapLine, { fromMs, stepMs }: TimeSteps): TimeSpan[] {
+  const startOf = (step: number): bigint => BigInt(fromMs + stepMs * step) * nsPerMs;
+  return calls
+    .flatMap((count, step) => (count === 0 ? [] : { fromNs: startOf(step), toNs: startOf(step + 1) - 1n }))
+    .toReversed();
+}

@@ -1,0 +1,15 @@
+/** Which protocol the first bytes of a connection belong to. */
+import { expect, test } from 'vitest';
+import { spokenIn } from '../../../src/api/http/first-bytes.ts';
+
+test.each([
+  ['PRI * HTTP/2.0\r\n', 'http/2'],
+  ['POST /v1/traces HTTP/1.1\r\n', 'http/1'],
+  ['PUT', 'http/1'],
+  ['\u0016\u0003\u0001', 'tls'],
+  ['\u0000\u0001\u0002', 'unknown'],
+  ['PR', 'unknown'],
+  ['', 'unknown'],
+] as const)('%j is %s', (first, spoken) => {
+  expect(spokenIn(Buffer.from(first, 'latin1'))).toBe(spoken);
+});

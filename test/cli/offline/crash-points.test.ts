@@ -1,0 +1,125 @@
+/** No state that `kill -9` can leave is reported as damage. Each test drives one multi-step write through all of its states. */
+import { describe, expect, test } from 'vitest';
+import { hardStateSlots } from '../../../src/store/log/hard-state.ts';
+import { entryKey, journalKey } from '../../../src/store/log/log-keys.ts';
+import { cutOff } from '../../sim/faults/network.ts';
+import { keyOf } from '../../sim/platform/ordered-bytes.ts';
+import type { SimNode } from '../../sim/sim-node.ts';
+import { isDeep } from '../../support/depth.ts';
+import { CrashPointCluster, type CrashPointOptions, verifyDisk } from './crash-points.ts';
+
+interface Scene {
+  readonly cluster: CrashPointCluster;
+  readonly leader: SimNode;
+  readonly follower: SimNode;
+}
+
+async function startScene(options: CrashPointOptions): Promise<Scene> {
+  const cluster = new CrashPointCluster(options);
+  await cluster.start();
+  const leader = await cluster.findLeader();
+  // Founding has a test of its own.
+  cluster.findings.clear();
+  return { cluster, leader, follower: cluster.nodes.find((node) => node !== leader) as SimNode };
+}
+
+const lastIndexOf = ({ store }: SimNode): number => store?.cluster.replicaStatus?.last ?? 0;
+
+describe.each(isDeep ? [1, 2, 3, 4] : [1])('verify passes at every point (seed %i)', (seed) => {
+  test('of founding a cluster', async () => {
+    const cluster = new CrashPointCluster({ seed });
+    await cluster.start();
+    expect([...cluster.findings]).toEqual([]);
+  });
+
+  test('of removing deleted traces from the log and the index', async () => {
+    const { cluster, leader } = await startScene({ seed });
+    const traceIds = await cluster.write(leader, 6);
+    for (const deleted of [traceIds.slice(0, 2), traceIds.slice(4)]) {
+      await cluster.delete(leader, deleted);
+      await cluster.runFor(100);
+      await cluster.runUntil(() => cluster.nodes.every((node) => node.saysClean));
+    }
+    expect([...cluster.findings]).toEqual([]);
+  });
+
+  test('of replacing the uncommitted entries of a former leader', async () => {
+    const { cluster, leader } = await startScene({ seed });
+    cutOff(cluster.links, leader, cluster.nodes);
+    const committed = lastIndexOf(leader);
+    // Several blocks, so that the new log is also shorter.
+    for (let sent = 0; sent < 3; sent += 1) cluster.send(leader, 2_000);
+    await cluster.runUntil(() => lastIndexOf(leader) >= committed + 2);
+    const next = await cluster.findLeader(cluster.nodes.filter((node) => node !== leader));
+    cluster.links.heal();
+    await cluster.write(next, 3);
+    await cluster.runFor(2_000);
+    expect([...cluster.findings]).toEqual([]);
+  });
+
+  test('of flushing an index that is ahead of the log', async () => {
+    const { cluster, leader, follower } = await startScene({ seed });
+    follower.crash('process');
+    await cluster.write(leader, 26);
+    follower.disk.latency = { ...follower.disk.latency, syncMs: [1, 800] };
+    await cluster.start();
+    await cluster.write(leader, 26);
+    await cluster.runFor(3_000);
+    expect([...cluster.findings]).toEqual([]);
+  });
+
+  test('of trimming, and of catching up after the deletions have been trimmed', async () => {
+    const { cluster, leader, follower } = await startScene({ seed, retentionBytes: 4_000 });
+    const traceIds = await cluster.write(leader, 2);
+    follower.crash('process');
+    for (const traceId of traceIds) await cluster.delete(leader, [traceId]);
+    const deletedAt = lastIndexOf(leader);
+    await cluster.write(leader, 12);
+    await cluster.runUntil(() => leader.view.base > deletedAt);
+    await cluster.start();
+    await cluster.runUntil(() => cluster.nodes.every((node) => node.saysClean));
+    expect([...cluster.findings]).toEqual([]);
+  });
+
+  test('of writing and draining the own log in mode ap', async () => {
+    const { cluster, leader, follower } = await startScene({ seed, mode: 'ap' });
+    cutOff(cluster.links, follower, cluster.nodes);
+    const traceIds = await cluster.write(follower, 5);
+    cluster.links.heal();
+    await cluster.runFor(5_000);
+    await cluster.delete(leader, traceIds.slice(0, 1));
+    await cluster.runUntil(() => cluster.nodes.every((node) => node.saysClean));
+    expect([...cluster.findings]).toEqual([]);
+  });
+});
+
+test('verify passes if a kill falls between the two copies of the hard state', async () => {
+  const { cluster, leader } = await startScene({ seed: 1 });
+  await cluster.write(leader, 1);
+  const { slotBytes } = hardStateSlots;
+  const { first, bytes } = leader.disk.slotFiles.get('hard-state')?.before.at(-1) ?? expect.fail('nothing was written');
+  leader.disk.overwriteSlot('hard-state', first / slotBytes + 1, bytes.subarray(slotBytes));
+  expect(await verifyDisk(leader.disk)).toEqual([]);
+  leader.disk.overwriteSlot('hard-state', first / slotBytes + 1, new Uint8Array(slotBytes));
+  expect(await verifyDisk(leader.disk)).toEqual([expect.stringMatching(/one of two copies is damaged/)]);
+});
+
+describe('verify still reports damage that resembles a crash', () => {
+  test('an acknowledged entry that is lost', async () => {
+    const { cluster, leader, follower } = await startScene({ seed: 1 });
+    await cluster.write(leader, 2);
+    await cluster.runFor(500);
+    follower.disk.keyValue('log').contents.set(keyOf(entryKey(lastIndexOf(follower))), undefined);
+    expect(await verifyDisk(follower.disk)).toEqual([expect.stringMatching(/^hard state, the end of the log/)]);
+  });
+
+  test('a trimmed deletion that the node had applied', async () => {
+    const { cluster, leader } = await startScene({ seed: 1, retentionBytes: 4_000 });
+    await cluster.delete(leader, await cluster.write(leader, 1));
+    const index = leader.store?.deletions.all[0]?.index ?? expect.fail('nothing was deleted');
+    await cluster.write(leader, 12);
+    await cluster.runUntil(() => leader.view.base > index && leader.saysClean);
+    leader.disk.keyValue('log').contents.set(keyOf(journalKey(index, 'erase')), undefined);
+    expect(await verifyDisk(leader.disk)).toEqual([expect.stringMatching(/missing from the list of deleted traces/)]);
+  });
+});

@@ -1,0 +1,345 @@
+/** Holds, deletions and the archive survive every kind of recovery and restore, and a take-over catches up with the previous cluster. */
+import { describe, expect, test } from 'vitest';
+import { unknownHoldTicket } from '../../../src/archive/compliance-plan.ts';
+import { traceInName } from '../../../src/archive/file-name.ts';
+import { planCarryOver } from '../../../src/cli/offline/compliance-state.ts';
+import { recoverDirectory } from '../../../src/cli/offline/recover-directory.ts';
+import { readRecoverySource } from '../../../src/cli/offline/recovery-source.ts';
+import { restoreBackup, type RestoreOptions } from '../../../src/cli/offline/restore-backup.ts';
+import { asIndex, asNodeId } from '../../../src/raft/types.ts';
+import { decodeJournal } from '../../../src/store/log/journal-chain.ts';
+import { journalKey } from '../../../src/store/log/log-keys.ts';
+import { MemoryLocation } from '../../archive/memory-location.ts';
+import { hasTrace } from '../../archive/memory-worker.ts';
+import { SimDiskState } from '../../sim/platform/disk-state.ts';
+import { traceIdOf } from '../../store/exports.ts';
+import { type ClusterNode, StoreCluster } from '../../service/store-cluster.ts';
+import { alone, backup, machineFor } from './simulated-recovery.ts';
+
+const everyMs = 1_000;
+const idOf = (trace: number): string => Buffer.from(traceIdOf(trace)).toString('hex');
+
+type Backup = Pick<RestoreOptions, 'files' | 'journal' | 'deletions'>;
+
+class Disaster extends StoreCluster {
+  readonly location: MemoryLocation;
+  /** What the last recovery or restore reported. */
+  losses: readonly string[] = [];
+
+  constructor(location = new MemoryLocation()) {
+    super({
+      logVerifyBytes: 1e6,
+      archive: { place: 'memory', settings: { everyMs, keep: [{ service: '*', days: 2 }] }, worker: location },
+      retention: { ageMs: 2_000, bytes: null },
+      tuning: { archiveAroundMs: 200, archiveExpireEveryMs: 1_000, trimEveryMs: 1_000, retentionWindowBytesMin: 100 },
+    });
+    this.location = location;
+  }
+
+  /** Trace 1 is held, trace 2 is deleted, and traces 1 and 3 are archived. `early` is a backup without the file `archive`, from before any of that has expired. */
+  static async prepare(): Promise<readonly [cluster: Disaster, early: Backup]> {
+    const cluster = new Disaster();
+    await cluster.start(...cluster.nodes);
+    await cluster.caughtUp();
+    await cluster.until(() => cluster.first.opened.archive.status?.holdsBack === true);
+    await cluster.write(cluster.first, [1, 2, 3]);
+    await cluster.hold(cluster.first, 1);
+    await cluster.erase(cluster.first, 2);
+    const early = { ...(await cluster.backUp()), journal: [] };
+    for (const trace of [10, 11, 12]) await cluster.archiveAndTrim(cluster.first, trace);
+    return [cluster, early];
+  }
+
+  get first(): ClusterNode {
+    return this.nodes[0];
+  }
+
+  async archiveAndTrim(node: ClusterNode, ...traces: readonly number[]): Promise<void> {
+    await this.write(node, traces);
+    await this.runFor(4_000);
+  }
+
+  hold({ opened: { archive } }: ClusterNode, trace: number): Promise<void> {
+    const change = { what: 'hold', traceId: idOf(trace), ticket: 'case 12', by: 'ada', seen: archive.newest } as const;
+    return this.scheduler.complete(archive.change(change));
+  }
+
+  release({ opened }: ClusterNode, trace: number): Promise<void> {
+    return this.scheduler.complete(opened.archive.change({ what: 'release', traceId: idOf(trace), ticket: null }));
+  }
+
+  erase({ opened }: ClusterNode, trace: number): Promise<number> {
+    return this.scheduler.complete(
+      opened.deletions.erase({ traceIds: traceIdOf(trace), spans: 1, ticket: null, by: null }),
+    );
+  }
+
+  async backUp(): Promise<Backup> {
+    const { archive, cluster } = this.first.opened;
+    const files = [await backup(this, this.first)];
+    const journal = decodeJournal(await this.scheduler.complete(archive.succession.copyJournal()), 'the journal');
+    return { files, journal, deletions: await this.scheduler.complete(cluster.copyDeletions()) };
+  }
+
+  crashAll(): void {
+    for (const node of [...this.nodes, ...this.newcomers]) if (node.store !== null) node.crash();
+  }
+
+  async restore(options: Backup & Partial<RestoreOptions>): Promise<ClusterNode> {
+    this.crashAll();
+    const disk = new SimDiskState(this.random.fork('restored'));
+    const restoring = restoreBackup({
+      platform: machineFor(this, disk),
+      node: asNodeId('n7'),
+      until: null,
+      ...options,
+    });
+    ({ losses: this.losses } = await this.scheduler.complete(restoring));
+    return alone(this, 'n7', disk);
+  }
+
+  async recover(kept = this.first, ...others: readonly ClusterNode[]): Promise<ClusterNode> {
+    this.crashAll();
+    const read = ({ disk, id }: ClusterNode): ReturnType<typeof readRecoverySource> =>
+      this.scheduler.complete(readRecoverySource(machineFor(this, disk).disk, id));
+    const chosen = await read(kept);
+    const sources = [chosen];
+    for (const node of others) sources.push(await read(node));
+    const carried = planCarryOver(sources, chosen);
+    this.losses = carried.losses;
+    await this.scheduler.complete(recoverDirectory(machineFor(this, kept.disk), chosen, carried));
+    return alone(this, kept.id, kept.disk);
+  }
+
+  async takeOver({ opened: { archive } }: ClusterNode, acceptLoss = false): Promise<void> {
+    await this.scheduler.complete(archive.succession.takeOver({ acceptLoss, inPlace: false, by: 'ada' }));
+    await this.until(() => archive.status?.ownership === 'owned');
+  }
+
+  async heldTraces({ opened: { archive } }: ClusterNode): Promise<readonly string[]> {
+    await this.scheduler.complete(archive.whole());
+    return archive.holds.map(({ traceId }) => traceId).toSorted();
+  }
+
+  /** The traces among these that are in the given files, by default in any file of the location. */
+  archived(traces: readonly number[], names: Iterable<string> = this.location.files.keys()): readonly number[] {
+    const entries = [...names].flatMap((name) => this.location.files.get(name) ?? []);
+    return traces.filter((trace) => entries.some(({ payload }) => hasTrace(payload, idOf(trace))));
+  }
+
+  async passDays(days: number, node: ClusterNode): Promise<void> {
+    for (const { skew } of [...this.nodes, ...this.newcomers]) skew.offsetMs += days * 86_400_000;
+    await this.runFor(2_000);
+    await this.archiveAndTrim(node, 90 + days);
+    // A new leader does not pace the expiry from its earlier time.
+    const leader = this.leader as ClusterNode;
+    leader.crash();
+    await this.start(leader);
+    await this.runFor(6_000);
+  }
+}
+
+const namesIn = ({ opened }: ClusterNode): readonly string[] => opened.archive.files.map(({ name }) => name).toSorted();
+
+describe('the new cluster keeps the state, and changes the archive only after a take-over', () => {
+  const disasters: Record<string, (cluster: Disaster, early: Backup) => Promise<ClusterNode>> = {
+    recover: (cluster) => cluster.recover(),
+    'recover twice': async (cluster) => cluster.recover(await cluster.recover()),
+    restore: async (cluster) => cluster.restore(await cluster.backUp()),
+    'restore --until': async (cluster) => {
+      const saved = await cluster.backUp();
+      return cluster.restore({ ...saved, until: { index: (saved.files[0]?.first ?? 0) + 1 } });
+    },
+    'restore of an old backup that has no file `archive`': (cluster, early) => cluster.restore(early),
+  };
+
+  test.each(Object.entries(disasters))('%s', async (_, strike) => {
+    const [cluster, early] = await Disaster.prepare();
+    const node = await strike(cluster, early);
+    const before = [...cluster.location.files.keys()];
+    expect(cluster.losses).toEqual([]);
+    expect(await cluster.heldTraces(node)).toEqual([idOf(1)]);
+    expect(node.opened.deletions.all).toHaveLength(1);
+    await expect(cluster.erase(node, 1)).rejects.toMatchObject({ code: 'conflict' });
+
+    await cluster.erase(node, 3);
+    for (const trace of [20, 21]) await cluster.archiveAndTrim(node, trace);
+    expect([...cluster.location.files.keys()]).toEqual(before);
+    expect(await cluster.textsOf(node, 20)).toHaveLength(1);
+    expect(node.opened.archive.status).toMatchObject({ ownership: 'inherited', awaitsTakeOver: true });
+    expect(node.opened.archive.status?.alarm).toContain('quorate archive take-over');
+
+    await cluster.takeOver(node);
+    await cluster.runFor(8_000);
+    expect(namesIn(node)).toEqual([...cluster.location.files.keys()].toSorted());
+    expect(cluster.archived([1, 2, 3, 10, 11, 12, 20, 21])).toEqual([1, 10, 11, 12, 20, 21]);
+    expect(node.opened.archive.status).toMatchObject({ awaitsTakeOver: false, alarm: null, failure: null });
+  });
+});
+
+test('holds and deletions after --until stay in force, and a released hold returns', async () => {
+  const [cluster] = await Disaster.prepare();
+  await cluster.hold(cluster.first, 10);
+  const until = { index: (await cluster.write(cluster.first, [4, 5])).get(5) ?? 0 };
+  await cluster.hold(cluster.first, 4);
+  for (const trace of [1, 10]) await cluster.release(cluster.first, trace);
+  await cluster.erase(cluster.first, 10);
+  const saved = await cluster.backUp();
+  const node = await cluster.restore({ ...saved, until });
+  expect(await cluster.heldTraces(node)).toEqual([idOf(1), idOf(4)].toSorted());
+  expect(node.opened.deletions.all).toHaveLength(2);
+});
+
+test('a deletion after --until stays in force although the list of deletions is out of date', async () => {
+  const cluster = new Disaster();
+  await cluster.start(...cluster.nodes);
+  await cluster.caughtUp();
+  await cluster.erase(cluster.first, 2);
+  const { deletions } = await cluster.backUp();
+  await cluster.write(cluster.first, [4, 5]);
+  await cluster.caughtUp();
+  const until = { index: cluster.first.opened.cluster.replicaStatus?.applied ?? 0 };
+  await cluster.erase(cluster.first, 5);
+  const node = await cluster.restore({ ...(await cluster.backUp()), deletions: deletions ?? null, until });
+  expect([await cluster.textsOf(node, 4), await cluster.textsOf(node, 5)]).toEqual([['span of 4'], []]);
+  expect(node.opened.deletions.all).toHaveLength(2);
+});
+
+test('a backup that lacks the holds is restored only with --accept-loss', async () => {
+  const [cluster] = await Disaster.prepare();
+  const saved = { ...(await cluster.backUp()), journal: [] };
+  await expect(cluster.restore(saved)).rejects.toThrow('--accept-loss');
+  const node = await cluster.restore({ ...saved, acceptLoss: true });
+  expect(cluster.losses).toEqual([expect.stringContaining('legal holds'), expect.stringContaining('archived files')]);
+  await cluster.takeOver(node);
+  expect(await cluster.heldTraces(node)).toEqual([idOf(1)]);
+  expect(cluster.archived([1, 3, 12], namesIn(node))).toEqual([1, 3, 12]);
+});
+
+test('a recovery that keeps a shorter log carries over the holds and deletions of the longer one', async () => {
+  const [cluster] = await Disaster.prepare();
+  const behind = cluster.nodes.find((node) => node !== cluster.leader) as ClusterNode;
+  const ahead = cluster.leader as ClusterNode;
+  behind.crash();
+  await cluster.hold(ahead, 10);
+  await cluster.erase(ahead, 11);
+  const node = await cluster.recover(behind, ahead);
+  expect(await cluster.heldTraces(node)).toEqual([idOf(1), idOf(10)].toSorted());
+  expect(node.opened.deletions.all).toHaveLength(2);
+});
+
+test('a recovery lists the holds as lost if their entry is damaged, and still starts', async () => {
+  const [cluster] = await Disaster.prepare();
+  const { journal = [] } = await cluster.backUp();
+  cluster.crashAll();
+  const index = journal.at(-1)?.index ?? asIndex(0);
+  cluster.first.disk.flipBit('log', { gte: journalKey(index), lt: journalKey(asIndex(index + 1)) });
+  const node = await cluster.recover();
+  expect(cluster.losses).toEqual([expect.stringContaining('legal holds')]);
+  expect(await cluster.heldTraces(node)).toEqual([]);
+});
+
+describe('the previous cluster held a trace after the backup, and its file expired', () => {
+  test.each([
+    ['the published hold is added', true, 'case 12'],
+    ['without published state, the copy implies a hold', false, unknownHoldTicket],
+  ])('%s', async (_, hasState, ticket) => {
+    const [cluster] = await Disaster.prepare();
+    const saved = await cluster.backUp();
+    await cluster.hold(cluster.first, 10);
+    await cluster.passDays(3, cluster.first);
+    expect(cluster.archived([1, 3, 10, 11])).toEqual([1, 10]);
+    const node = await cluster.restore(saved);
+    if (!hasState) cluster.location.state.clear();
+    await cluster.takeOver(node);
+    await cluster.runFor(5_000);
+    expect(node.opened.archive.holds).toMatchObject([{ traceId: idOf(1) }, { traceId: idOf(10), ticket }]);
+    expect(namesIn(node)).toEqual([...cluster.location.files.keys()].toSorted());
+    expect(namesIn(node).flatMap((name) => traceInName(name) ?? [])).toEqual([idOf(1), idOf(10)]);
+  });
+});
+
+test('a take-over adds the deletions after the backup, also of a trace that was held then', async () => {
+  const [cluster] = await Disaster.prepare();
+  await cluster.write(cluster.first, [4]);
+  const saved = await cluster.backUp();
+  await cluster.release(cluster.first, 1);
+  for (const trace of [1, 4]) await cluster.erase(cluster.first, trace);
+  await cluster.runFor(4_000);
+  const node = await cluster.restore(saved);
+  await cluster.takeOver(node);
+  await cluster.runFor(4_000);
+  expect(await cluster.heldTraces(node)).toEqual([]);
+  expect(node.opened.deletions.all).toHaveLength(3);
+  expect(cluster.archived([1, 3, 4])).toEqual([3]);
+});
+
+test('a cluster whose log ends before the archive began finds that it must take over', async () => {
+  const cluster = new Disaster();
+  for (const node of cluster.nodes) node.archive = null;
+  await cluster.start(...cluster.nodes);
+  await cluster.caughtUp();
+  await cluster.write(cluster.first, [1]);
+  const saved = await cluster.backUp();
+  cluster.location.owner = cluster.first.opened.cluster.status.clusterId;
+  const node = await cluster.restore(saved);
+  await cluster.runFor(4_000);
+  expect(node.opened.archive.status).toMatchObject({ awaitsTakeOver: true, files: 0 });
+});
+
+test('a node that joins the restored cluster learns the inherited state, and can request the take-over', async () => {
+  const [cluster] = await Disaster.prepare();
+  const restored = await cluster.restore(await cluster.backUp());
+  const node = cluster.newcomer('n8');
+  await cluster.start(node);
+  await cluster.until(() => restored.opened.cluster.status.applicants.length > 0);
+  const change = { kind: 'add', node: node.id, replaces: null, expected: null } as const;
+  await cluster.scheduler.complete(restored.opened.cluster.changeMembers(change));
+  await cluster.until(() => node.opened.ready);
+  expect(await cluster.heldTraces(node)).toEqual([idOf(1)]);
+  expect(cluster.archived([1, 3, 12], namesIn(node))).toEqual([1, 3, 12]);
+  await cluster.takeOver(node);
+  expect(cluster.location.owner).toBe(node.opened.cluster.status.clusterId);
+});
+
+test('a take-over resumes after a crash, and reports a file that it cannot read', async () => {
+  const [cluster, early] = await Disaster.prepare();
+  const node = await cluster.restore(early);
+  const { location } = cluster;
+  location.state.delete('files');
+  const unreadable = [...location.files.keys()].at(-1);
+  let isInspecting = false;
+  location.beforeInspect = () => new Promise(() => void (isInspecting = true));
+  await cluster.scheduler.complete(
+    node.opened.archive.succession.takeOver({ acceptLoss: false, inPlace: false, by: 'ada' }),
+  );
+  await cluster.until(() => isInspecting);
+  node.crash();
+  location.beforeInspect = (name) => (name === unreadable ? Promise.reject(new Error('cold')) : Promise.resolve());
+  await cluster.start(node);
+  await cluster.until(() => node.opened.archive.status?.unadoptedFiles === 1);
+  await cluster.erase(node, 3);
+  await cluster.runFor(5_000);
+  expect(cluster.archived([3, 12])).toEqual([12]);
+
+  location.beforeInspect = () => Promise.resolve();
+  await cluster.takeOver(node);
+  expect(node.opened.archive.status?.unadoptedFiles).toBe(0);
+  expect(namesIn(node)).toContain(unreadable);
+});
+
+test('an empty location needs --accept-loss, and then gets the spans that the log still has', async () => {
+  const [cluster] = await Disaster.prepare();
+  await cluster.write(cluster.first, [4]);
+  await cluster.until(() => cluster.archived([4], namesIn(cluster.first)).length > 0);
+  const node = await cluster.recover();
+  const { location } = cluster;
+  location.owner = 'unrelated';
+  await expect(cluster.takeOver(node, true)).rejects.toThrow('unrelated');
+  location.owner = null;
+  for (const stored of [location.files, location.state]) stored.clear();
+  await expect(cluster.takeOver(node)).rejects.toThrow('--accept-loss');
+  await cluster.takeOver(node, true);
+  await cluster.runFor(4_000);
+  expect(cluster.archived([1, 4], namesIn(node))).toEqual([4]);
+});

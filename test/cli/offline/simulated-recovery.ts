@@ -1,0 +1,43 @@
+/** Backs up, restores and recovers a simulated cluster, as the commands do. */
+import { type BackupFile, nameOfFile } from '../../../src/cli/offline/backup-file.ts';
+import { asIndex, asNodeId } from '../../../src/raft/types.ts';
+import { positionOf } from '../../../src/store/log/entry.ts';
+import { readPiece } from '../../../src/store/log/log-piece.ts';
+import { ClockSkew } from '../../sim/platform/clock.ts';
+import type { SimDiskState } from '../../sim/platform/disk-state.ts';
+import { bootSimPlatform, type SimPlatform } from '../../sim/platform/platform.ts';
+import { ClusterNode, type StoreCluster } from '../../service/store-cluster.ts';
+
+/** The whole log of a node, as `quorate backup` stores it. */
+export async function backup(cluster: StoreCluster, { opened }: ClusterNode): Promise<BackupFile> {
+  return cluster.scheduler.complete(
+    (async () => {
+      const chunks: Uint8Array[] = [];
+      for await (const chunk of (await opened.cluster.copyLog(null)).piece) chunks.push(chunk);
+      return fileOf(chunks);
+    })(),
+  );
+}
+
+export async function fileOf(chunks: readonly Uint8Array[]): Promise<BackupFile> {
+  const read = async function* (): AsyncGenerator<Uint8Array, void, undefined> {
+    yield* chunks;
+  };
+  const { base, entries } = await readPiece(read());
+  let { index, hash } = base.position;
+  for await (const entry of entries) ({ index, hash } = positionOf(entry));
+  const range = { first: asIndex(base.position.index + 1), last: index, hash };
+  return { ...range, name: nameOfFile(range), read };
+}
+
+export const machineFor = ({ scheduler, random }: StoreCluster, disk: SimDiskState): SimPlatform =>
+  bootSimPlatform({ scheduler, disk, skew: new ClockSkew() }, random.fork(`command at ${scheduler.nowMs}`));
+
+/** Starts the only node of a directory. */
+export async function alone(cluster: StoreCluster, id: string, disk: SimDiskState): Promise<ClusterNode> {
+  const node = new ClusterNode(asNodeId(id), cluster, [asNodeId(id)], disk);
+  cluster.newcomers.push(node);
+  await cluster.start(node);
+  await cluster.until(() => node.opened.ready);
+  return node;
+}

@@ -1,0 +1,63 @@
+/** Spans that are looked at one by one give the rows that a full scan gives, and so those of whole minutes. */
+import { expect, test } from 'vitest';
+import { limits } from '../../../src/common/limits.ts';
+import { walkExport } from '../../../src/otlp/walk.ts';
+import { finish } from '../../../src/platform/executor.ts';
+import { realCodec } from '../../../src/platform/real/codec.ts';
+import { walkingSpans } from '../../../src/query/scan/block-spans.ts';
+import { ScannedRows } from '../../../src/query/aggregate/scanned-rows.ts';
+import { BlockBuilder } from '../../../src/store/blocks/block-builder.ts';
+import { BlockReader } from '../../../src/store/blocks/block-reader.ts';
+import type { RowLabels } from '../../../src/store/blocks/span-rows.ts';
+import { randomExport } from '../../store/blocks/random-spans.ts';
+import { bitsOf, nameOf, scannedRows } from '../../store/blocks/scanned-rows.ts';
+import { isDeep } from '../../support/depth.ts';
+import { bytesField, messageField, varintField } from '../../support/protobuf-writer.ts';
+import { SeededRandom } from '../../support/seeded-random.ts';
+import { attribute } from '../../support/shop-model.ts';
+
+function rowsOf(request: Uint8Array): ScannedRows {
+  const builder = new BlockBuilder({ codec: realCodec, bootId: 'ab'.repeat(16), frameRawBytesTarget: 4_000 });
+  builder.add(request, walkExport(request, limits));
+  const rows = new ScannedRows();
+  const block = new BlockReader(builder.seal(1, 1).payload, realCodec);
+  finish(walkingSpans(block, null, ({ scope, bytes, fields }) => rows.add(scope, bytes, fields)));
+  return rows;
+}
+
+test('with versions and called addresses, from fields in any order', () => {
+  const random = new SeededRandom(11);
+  for (let left = isDeep ? 1_000 : 40; left > 0; left -= 1) {
+    const options = { nowMs: 1_750_000_000_000, services: 3, versions: 3, operations: 4, addresses: 40 };
+    const request = randomExport(random, 60, options);
+    const { labels, rows } = rowsOf(request);
+    const found = Array.from(rows, ({ series, minute, buckets, counts }) => {
+      const { kind, status, isRoot, ...names } = labels[series] as RowLabels;
+      const name = nameOf({ ...names, minute, bits: bitsOf(kind, status, isRoot) });
+      return [name, Array.from(buckets, (bucket, at) => [bucket, counts[at]])] as const;
+    });
+    const due = [...scannedRows([request])].map(
+      ([name, { buckets }]) => [name, [...buckets].toSorted(([one], [other]) => one - other)] as const,
+    );
+    expect(new Map(found)).toEqual(new Map(due));
+    expect(found).toHaveLength(due.length);
+  }
+});
+
+test('what blocks do not keep is among the "others", as in whole minutes', () => {
+  const span = messageField(2, [
+    ...[bytesField(1, Buffer.alloc(16, 1)), bytesField(2, Buffer.alloc(8, 1)), bytesField(5, 'GET'), varintField(6, 3)],
+    attribute(9, 'server.address', 'a'.repeat(129)),
+  ]);
+  const resource = messageField(1, [attribute(1, 'service.name', 'shop')]);
+  expect(rowsOf(messageField(1, [resource, messageField(2, [span])])).labels).toEqual([
+    {
+      ...{ service: 'shop', version: '', operation: '', to: '' },
+      isCut: true,
+      isOthers: true,
+      kind: 3,
+      status: 0,
+      isRoot: true,
+    },
+  ]);
+});

@@ -1,0 +1,60 @@
+/** A busy node has no time to read as many traces as it wants to compare. What it says about them must still be true. */
+import { expect, test } from 'vitest';
+import { bytesField, messageField } from '../../../cluster/sample/protobuf-writer.ts';
+import { attribute } from '../../../cluster/sample/span-fields.ts';
+import { realCodec } from '../../../src/platform/real/codec.ts';
+import { openRealExecutor } from '../../../src/platform/real/executor.ts';
+import { compareTraces } from '../../../src/query/analysis/compare-traces.ts';
+import { formatQuery } from '../../../src/query/language/format-query.ts';
+import { parseQuery } from '../../../src/query/language/parse-query.ts';
+import type { RemoteTraces } from '../../../src/query/search/search.ts';
+
+const routes = ['a', 'b', 'c', 'd'];
+/** 200 traces of one span each, as many of each route. Every fourth round is slow. */
+const traces = Array.from({ length: 200 }, (_, at) => ({
+  id: `${at}`.padStart(16, 't'),
+  startNs: BigInt(at + 1),
+  route: routes[at % 4] as string,
+  isSlow: at % 16 < 4,
+}));
+const remote: RemoteTraces = {
+  finders: [
+    async function* (condition, { fromNs, toNs }) {
+      const text = formatQuery({ traces: { kind: 'some', spans: condition }, lastMs: null });
+      const route = /operation:(\w)/.exec(text)?.[1];
+      const found = traces.filter(
+        (one) =>
+          one.isSlow === text.includes('slow=yes') &&
+          (route === undefined || one.route === route) &&
+          one.startNs >= fromNs &&
+          one.startNs <= toNs,
+      );
+      yield { traces: found.toReversed().map(({ id, startNs }) => ({ id, newestNs: startNs })), searchedToNs: null };
+    },
+  ],
+  read: async (id) => {
+    const { route = '', isSlow } = traces.find((one) => one.id === Buffer.from(id).toString('latin1')) ?? {};
+    const span = [bytesField(1, id), bytesField(2, Buffer.alloc(8, 1)), bytesField(5, route)];
+    const attributes = [attribute(9, 'route', route), attribute(9, 'slow', isSlow ? 'yes' : 'no')];
+    const resource = messageField(1, [attribute(1, 'service.name', 'bank')]);
+    return [messageField(1, [resource, messageField(2, [messageField(2, [...span, ...attributes])])])];
+  },
+};
+
+test.each([60, 90, 1_000])('after %i steps, no route seems to be why traces are slow', async (untilMs) => {
+  let nowMs = 0;
+  const { differences } = await compareTraces(
+    {
+      ...{ inside: parseQuery('slow=yes').traces, outside: parseQuery('slow=no').traces },
+      ...{ time: { fromNs: 0n, toNs: 200n }, isAlike: true, isGiven: () => false },
+    },
+    {
+      ...{ clock: { monotonicMs: () => (nowMs += 1) }, untilMs, codec: realCodec, executor: openRealExecutor() },
+      ...{ logs: [], inTurn: (work) => work(), remote },
+    },
+  );
+  const texts = differences.map(
+    ({ condition }) => condition && formatQuery({ traces: { kind: 'some', spans: condition }, lastMs: null }),
+  );
+  expect(texts).toEqual(['slow=yes']);
+});

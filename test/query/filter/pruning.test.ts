@@ -1,0 +1,63 @@
+/** What the summary of a block must never deny (rule S1). The test of searches as a whole has all usual cases. */
+import { expect, test } from 'vitest';
+import { asIndex } from '../../../src/raft/types.ts';
+import { compilePruner } from '../../../src/query/filter/pruning.ts';
+import { finish } from '../../../src/platform/executor.ts';
+import { limits } from '../../../src/common/limits.ts';
+import { walkExport } from '../../../src/otlp/walk.ts';
+import { realCodec } from '../../../src/platform/real/codec.ts';
+import { BlockBuilder } from '../../../src/store/blocks/block-builder.ts';
+import { BlockReader } from '../../../src/store/blocks/block-reader.ts';
+import { noTime, type SummaryColumns } from '../../../src/store/blocks/block-summary.ts';
+import { valueTypes } from '../../../src/store/blocks/canonical-value.ts';
+import { Summariser } from '../../../src/store/blocks/summariser.ts';
+import { TextColumn } from '../../../src/store/varint.ts';
+import { WindowSummary } from '../../../src/store/index/window-summary.ts';
+import { spanFields } from '../../otlp/bytes.ts';
+import { bytesField, messageField } from '../../support/protobuf-writer.ts';
+import { attribute } from '../../support/shop-model.ts';
+
+test('attribute names that look the same once they are decoded can be different ones', () => {
+  const window = new WindowSummary();
+  const one = Uint8Array.of(1);
+  const texts = new TextColumn(Buffer.alloc(0), Uint32Array.of());
+  const columns: SummaryColumns = {
+    near: { min: 0, max: 0 },
+    far: noTime,
+    texts,
+    service: Uint16Array.of(0),
+    operation: Uint16Array.of(0),
+    bits: Uint8Array.of(0),
+    longest: one,
+    frames: one,
+    names: new TextColumn(Buffer.from([0xfe, 0xff]), Uint32Array.of(1, 2)),
+    nameFlags: Uint8Array.of(valueTypes.integer, valueTypes.text),
+    hasMoreNames: false,
+  };
+  window.add(asIndex(1), { columns, filter: { salt: 0, bytes: new Uint8Array(64).fill(0xff) } });
+  const isText = { kind: 'prefix', text: 'a' } as const;
+  const pruner = compilePruner({ kind: 'attribute', key: '\ufffd', test: isText });
+  expect(finish(pruner.candidates(window, null))).toHaveLength(1);
+});
+
+test('"others" of a service can be of any operation, and of no other service', () => {
+  const spans = Array.from({ length: 1_100 }, (_, number) => spanFields(bytesField(5, `operation ${number}`)));
+  const resource = messageField(1, [attribute(1, 'service.name', 'cart')]);
+  const made = spans.map((span) => bytesField(2, span));
+  const request = messageField(1, [resource, messageField(2, made)]);
+  const builder = new BlockBuilder({ codec: realCodec, bootId: 'ab'.repeat(16) });
+  builder.add(request, walkExport(request, limits));
+  const block = new BlockReader(builder.seal(1, 0, 2).payload, realCodec).summary(new Summariser(), 0);
+  const window = new WindowSummary();
+  window.add(asIndex(1), block);
+  const others = block.rows?.labels.findLast((labels) => labels?.isOthers === true) ?? null;
+  expect(others).toMatchObject({ service: 'cart' });
+  const named = (kind: 'service' | 'operation', text: string): [verdict: boolean | null, candidates: number] => {
+    const pruner = compilePruner({ kind, test: { kind: 'equals', text } });
+    return [pruner.decide(others), finish(pruner.candidates(window, null)).length];
+  };
+  expect(named('operation', 'operation 1099')).toEqual([null, 1]);
+  expect(named('operation', 'none has it')).toEqual([null, 1]);
+  expect(named('service', 'cart')).toEqual([true, 1]);
+  expect(named('service', 'shop')).toEqual([false, 0]);
+});

@@ -1,0 +1,76 @@
+/** A service whose name is longer than the index keeps must not make statistics read the spans of all others. */
+import { expect, test } from 'vitest';
+import { countCalls } from '../../../src/query/aggregate/count-calls.ts';
+import { groupedSpans } from '../../../src/query/aggregate/grouped-spans.ts';
+import { parseQuery } from '../../../src/query/language/parse-query.ts';
+import { spansOverTime } from '../../../src/query/aggregate/spans-over-time.ts';
+import { byService, inAll, sumOf } from '../../../src/query/aggregate/statistics.ts';
+import { stepsBetween } from '../../../src/query/scan/time-steps.ts';
+import { CountedNode, nowMs } from '../../store/index/counted-node.ts';
+import { bytesField, type Encoded, fixed64Field, messageField, varintField } from '../../support/protobuf-writer.ts';
+import { attribute } from '../../support/shop-model.ts';
+import { readable } from '../readable-windows.ts';
+
+const [entries, minuteMs] = [60, 60_000];
+/** Three bytes a character, so the name has fewer characters than the index keeps bytes. */
+const longName = '価'.repeat(50);
+/** Long, but the index has all of it. */
+const whole = 'w'.repeat(100);
+
+function exportOf(service: string, number: number): Encoded {
+  const startNs = BigInt(nowMs - minuteMs * (number % 7)) * 1_000_000n;
+  const span = messageField(2, [
+    bytesField(1, Buffer.alloc(16, number + 1)),
+    bytesField(2, Buffer.alloc(8, number + 1)),
+    bytesField(5, 'GET /'),
+    fixed64Field(7, startNs),
+    fixed64Field(8, startNs + 5_000_000n),
+    messageField(15, [varintField(3, number % 2 === 0 ? 2 : 0)]),
+  ]);
+  return messageField(1, [messageField(1, [attribute(1, 'service.name', service)]), messageField(2, [span])]);
+}
+
+test('only blocks with such a service are read', async () => {
+  const node = new CountedNode(1, { windowBytes: 4_000, flushWindows: 1, flushEntries: 1_000 });
+  await node.start();
+  const services = Array.from({ length: entries }, (_, at) =>
+    at % 20 === 2 ? longName : at % 20 === 3 ? whole : 'cart',
+  );
+  for (const [at, service] of services.entries()) await node.take([exportOf(service, at)]);
+  const steps = stepsBetween(nowMs - 60 * minuteMs, nowMs + minuteMs, minuteMs);
+  const { platform } = node.machine;
+  const count = (name: string): number => services.filter((one) => one === name).length;
+  const errors = services.filter((one, at) => one === longName && at % 2 === 0).length;
+
+  const read = { hours: 0, blocks: 0 };
+  const windows = readable(node, read);
+  const grouped = { key: { field: 'service' }, steps, limit: 10 } as const;
+  const found = await node.machine.wait(groupedSpans(parseQuery('').traces, grouped, windows, platform));
+  expect(found.groups.map(({ value, calls }) => [value, sumOf(calls)])).toEqual([
+    ['cart', count('cart')],
+    [whole, count(whole)],
+  ]);
+  expect([sumOf(found.others?.calls ?? []), sumOf(found.others?.errors ?? [])]).toEqual([count(longName), errors]);
+  expect(found.counted).toBe('all');
+  // Those with names that are nearly as long may be read, too.
+  expect(read.blocks).toBeLessThanOrEqual(count(longName) + count(whole));
+
+  const { rates } = await node.machine.wait(countCalls(steps, byService, windows, platform));
+  expect(rates.series.map(({ name, calls, errors: failed }) => [name, sumOf(calls), sumOf(failed)])).toEqual(
+    [...new Set(services)]
+      .toSorted((one, other) => count(other) - count(one) || (one < other ? -1 : 1))
+      .map((name) => [name, count(name), services.filter((one, at) => one === name && at % 2 === 0).length]),
+  );
+  expect(rates.hasMore).toBe(false);
+  const one = await node.machine.wait(countCalls(steps, inAll(longName), windows, platform));
+  expect(one.rates.calls).toBe(count(longName));
+
+  for (const [q, expected] of [
+    ['', entries],
+    ['service:cart', count('cart')],
+    [`service:${longName}`, count(longName)],
+  ] as const) {
+    const { counts } = await node.machine.wait(spansOverTime(parseQuery(q).traces, steps, windows, platform));
+    expect(sumOf(counts), q).toBe(expected);
+  }
+});

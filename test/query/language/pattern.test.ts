@@ -1,0 +1,37 @@
+/** Lists of names run in the built-in engine, and must match exactly what RE2 matches. */
+import fc from 'fast-check';
+import { RE2JS } from 're2js';
+import { expect, test } from 'vitest';
+import { compilePattern, weighPattern } from '../../../src/query/language/pattern.ts';
+
+const name = fc
+  .array(fc.constantFrom('a', 'B', '.', String.raw`\.`, String.raw`\|`, String.raw`\\`, '-', '/', 'é', '😀'), {
+    maxLength: 3,
+  })
+  .map((parts) => parts.join(''));
+const text = fc
+  .array(fc.constantFrom('a', 'b', 'B', '.', '|', '\\', '-', '/', 'é', 'É', '😀', '\n', '\r'), { maxLength: 3 })
+  .map((parts) => parts.join(''));
+
+test('a list matches the same texts as in RE2', () => {
+  fc.assert(
+    fc.property(
+      fc.array(name, { minLength: 2, maxLength: 5 }),
+      fc.constantFrom('^(X)$', '(?i)^(?:X)$', '^(?:(X))$', '^(?:^(X)$)$'),
+      fc.array(text, { minLength: 30, maxLength: 30 }),
+      (names, form, texts) => {
+        const pattern = form.replace('X', () => names.join('|'));
+        expect(weighPattern(pattern)).toBe(0);
+        const [list, reference] = [compilePattern(pattern), RE2JS.compile(pattern)];
+        expect(texts.filter(list.isIn)).toEqual(texts.filter((one) => reference.test(one)));
+      },
+    ),
+  );
+});
+
+test.for(['^(a)|(b)$', '^(a+|b)$', '^(a|[bc])$', String.raw`^(a|\d)$`, String.raw`^(a|b\)$`])(
+  '%s is not a list',
+  (pattern) => {
+    expect(weighPattern(pattern)).toBe(pattern.length);
+  },
+);

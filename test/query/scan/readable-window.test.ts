@@ -1,0 +1,10 @@
+import { expect, test } from 'vitest';
+import { completeFrom } from '../../../src/query/scan/readable-window.ts';
+import { noTime } from '../../../src/store/blocks/block-summary.ts';
+
+test('after an upgrade, each window of a month can be one that nobody has counted yet', () => {
+  const windows = Array.from({ length: 200_000 }, (_, at) => ({
+    times: { near: { min: at, max: at + 1 }, far: noTime },
+  }));
+  expect(completeFrom(windows)).toBe(240_000);
+});

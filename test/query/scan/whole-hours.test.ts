@@ -1,0 +1,87 @@
+/** Long times are counted by sums of hours: always what a scan of all exports counts (issue 35, point 3). */
+import { expect, test } from 'vitest';
+import { byService } from '../../../src/query/aggregate/statistics.ts';
+import { countCalls } from '../../../src/query/aggregate/count-calls.ts';
+import type { ReadableWindow } from '../../../src/query/scan/readable-window.ts';
+import { spansOverTime } from '../../../src/query/aggregate/spans-over-time.ts';
+import { stepsBetween, type TimeSteps } from '../../../src/query/scan/time-steps.ts';
+import { minuteSteps, minuteSum } from '../../../src/query/traceql/metrics.ts';
+import { parseTraceql } from '../../../src/query/traceql/parse.ts';
+import type { Metric } from '../../../src/query/traceql/syntax.ts';
+import { WholeHours } from '../../../src/query/scan/whole-hours.ts';
+import { addingRows } from '../../../src/query/scan/window-rows.ts';
+import type { SpanRows } from '../../../src/store/blocks/span-rows.ts';
+import { isDeep } from '../../support/depth.ts';
+import { CountedNode, nowMs } from '../../store/index/counted-node.ts';
+import { readable } from '../readable-windows.ts';
+
+const small = { windowBytes: 4_000, flushWindows: 1, flushEntries: 1_000 };
+const [minuteMs, hourMs] = [60_000, 3_600_000];
+const everySpan = { kind: 'some', spans: { kind: 'and', of: [] } } as const;
+
+/** What TraceQL counts in the same steps. */
+async function measured(
+  windows: readonly ReadableWindow[],
+  { fromMs, stepMs, count }: TimeSteps,
+  platform: CountedNode['machine']['platform'],
+): Promise<number[]> {
+  const [afterNs, stepNs] = [BigInt(fromMs) * 1_000_000n, BigInt(stepMs) * 1_000_000n];
+  const grid = { firstNs: afterNs + stepNs, stepNs, count, afterNs };
+  const { spans, metric } = parseTraceql('{} | count_over_time()');
+  const sum = minuteSum(spans, metric as Metric, grid);
+  const adding = function* ({ labels, rows }: SpanRows): Generator<void, boolean, void> {
+    yield;
+    for (const row of rows) sum?.add(labels[row.series] ?? null, row);
+    return true;
+  };
+  await addingRows(windows, platform, adding, WholeHours.of(minuteSteps(grid)));
+  return sum?.series.result(null)[0]?.samples.map(({ value }) => value) ?? [];
+}
+
+/** By a full scan: the spans in each step. */
+function scanned(node: CountedNode, { fromMs, stepMs, count }: TimeSteps): number[] {
+  const counts = Array.from({ length: count }, () => 0);
+  for (const { minute, spans } of node.scannedMinutes) {
+    const step = Math.floor((minute * minuteMs - fromMs) / stepMs);
+    if (step >= 0 && step < count) counts[step] = (counts[step] ?? 0) + spans;
+  }
+  return counts;
+}
+
+async function summed(node: CountedNode): Promise<void> {
+  const { scheduler } = node.machine;
+  for (let looks = 0; looks < 5; looks += 1) {
+    void node.indexer.maybeFlush();
+    await scheduler.run({ untilMs: scheduler.nowMs + 1_000, atRest: () => false });
+  }
+}
+
+test('after late spans, trims, restarts and rebuilds', async () => {
+  const read = { hours: 0, blocks: 0 };
+  for (let seed = 1; seed <= (isDeep ? 100 : 4); seed += 1) {
+    const node = new CountedNode(seed, small);
+    node.everyMs = 600_000;
+    await node.start();
+    const { random, machine } = node;
+    for (let round = 0; round < 4; round += 1) {
+      for (let at = 0; at < 12; at += 1) await node.take();
+      await summed(node);
+      if (random.below(3) === 0) await node.crash();
+      if (random.below(3) === 0) await node.trimTo(node.base + 1 + random.below(5));
+      for (const stepMs of [hourMs, 3 * hourMs, 95 * minuteMs]) {
+        const fromMs = Math.floor(nowMs / hourMs) * hourMs - hourMs * random.below(4) - minuteMs * 7 * random.below(2);
+        const steps = stepsBetween(fromMs, fromMs + 14 * hourMs, stepMs);
+        const windows = readable(node, read);
+        const { counts } = await machine.wait(spansOverTime(everySpan, steps, windows, machine.platform));
+        expect(counts, `seed ${seed}, round ${round}, steps of ${stepMs}`).toEqual(scanned(node, steps));
+        expect(await machine.wait(measured(windows, steps, machine.platform))).toEqual(counts);
+        const byMinute = windows.map((window) => ({ ...window, hour: null }));
+        const [sums, minutes] = await machine.wait(
+          Promise.all([windows, byMinute].map((some) => countCalls(steps, byService, some, machine.platform))),
+        );
+        expect(sums?.rates.series).toEqual(minutes?.rates.series);
+      }
+    }
+  }
+  expect(read.hours).toBeGreaterThan(50);
+});

@@ -1,0 +1,31 @@
+/** How a node brings its own log into the common one, where a block cannot be read any more. */
+import { expect, test } from 'vitest';
+import { Drain } from '../../../src/replication/ap/drain.ts';
+import type { OwnLog } from '../../../src/replication/ap/own-log.ts';
+import { silentLogger } from '../../../src/common/logger.ts';
+import { asIndex, emptyLog } from '../../../src/raft/types.ts';
+import { FactsOfLog } from '../../../src/store/log/log-facts.ts';
+import { Machine } from '../../store/machine.ts';
+
+test('who waits for a block that is damaged hears that it is lost, and never that it is stored', async () => {
+  const machine = new Machine(1);
+  const own: Pick<OwnLog, 'base' | 'end' | 'read'> = {
+    base: emptyLog.index,
+    end: { ...emptyLog, index: asIndex(1) },
+    read: async () => null,
+  };
+  const drain = new Drain({
+    ...machine.platform,
+    own: own as OwnLog,
+    replica: { sendOwnBlock: () => true },
+    facts: new FactsOfLog(),
+    logger: silentLogger,
+    fatal: (error) => {
+      throw error;
+    },
+  });
+  const stored = drain.whenCopied(asIndex(1));
+  drain.look();
+  expect(await machine.wait(stored)).toBe(false);
+  expect(drain.copied).toBe(1);
+});

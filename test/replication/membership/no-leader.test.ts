@@ -1,0 +1,26 @@
+/** A node that waits because what was promised is on no disk names the entry (rule A2). */
+import { expect, test } from 'vitest';
+import { asHash, asIndex, asNodeId, asTerm } from '../../../src/raft/types.ts';
+import type { ReplicaStatus } from '../../../src/replication/replica/replica.ts';
+import { whyNoLeader } from '../../../src/replication/membership/no-leader.ts';
+import { chain } from '../../store/support.ts';
+import { freshState, LoneNode, voters } from '../../service/lone-node.ts';
+
+test('the status of a node whose disk lost its promise', async () => {
+  const node = new LoneNode();
+  const promised = { index: asIndex(5), term: asTerm(1), hash: asHash('5'.repeat(32)) };
+  await node.disk({ ...freshState, term: asTerm(1), promised }, { voters, entries: chain(2) });
+  const store = await node.open(['n1', 'n2', 'n3']);
+  expect(store.cluster.status.waiting).toBe(
+    'no leader: the disk of this node lost log entries that it had confirmed, up to entry 5 of term 1. ' +
+      'Start all other nodes, so that it can get them back. Only if those are lost for good, use `quorate recover`',
+  );
+});
+
+test('a node that lost nothing points at those that did', () => {
+  const whole = { lostPromise: null } as ReplicaStatus;
+  expect(whyNoLeader(whole, ['n2', 'n3'].map(asNodeId))).toBe(
+    'no leader: the disk of n2 and n3 lost log entries that it had confirmed. Start all other nodes, so that it can get them back',
+  );
+  expect(whyNoLeader(whole, [])).toMatch(/^no leader: start the missing nodes/);
+});

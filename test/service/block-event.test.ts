@@ -1,0 +1,55 @@
+import { expect, test } from 'vitest';
+import { walkExport } from '../../src/otlp/walk.ts';
+import { realCodec as codec } from '../../src/platform/real/codec.ts';
+import { limits } from '../../src/common/limits.ts';
+import { asIndex, type Entry } from '../../src/raft/types.ts';
+import { BlockBuilder } from '../../src/store/blocks/block-builder.ts';
+import { BlockReader } from '../../src/store/blocks/block-reader.ts';
+import { type BlockEvent, eventOf, readingEvent, readingFacts } from '../../src/service/block-event.ts';
+import { OtlpWorkload } from '../support/otlp-workload.ts';
+
+function finish<Result>(job: Generator<void, Result, void>): Result {
+  for (;;) {
+    const step = job.next();
+    if (step.done === true) return step.value;
+  }
+}
+
+interface Data {
+  readonly spans: number;
+  readonly errors: number;
+  readonly services: readonly string[];
+  readonly traceIds: readonly string[];
+}
+function dataOf(event: BlockEvent | null): Data {
+  const { data } = JSON.parse(event?.json ?? '') as { readonly data: Data };
+  return { ...data, services: data.services.toSorted(), traceIds: data.traceIds.toSorted() };
+}
+
+test('the event of a large block, made from its summary, says what its spans say', () => {
+  const workload = new OtlpWorkload({ seed: 4, batches: 3, spansPerBatch: 512, startMs: 1_797_000_000_000 });
+  // Some traces do not fit into a frame, so they have several slices.
+  const builder = new BlockBuilder({ codec, bootId: 'ab'.repeat(16), frameRawBytesTarget: 4_096 });
+  for (let batch = 0; batch < 3; batch += 1) {
+    const body = workload.body(batch);
+    builder.add(body, walkExport(body, limits));
+  }
+  const { payload } = builder.seal(1, 1_797_000_000_000);
+  const block = new BlockReader(payload, codec);
+  expect(block.hasSummary).toBe(true);
+  const entry = { index: asIndex(7), timeMs: 1_797_000_000_000 } as Entry;
+  const name = { id: '00000000-7', source: '/clusters/1' };
+  const job = readingEvent(entry, block, name);
+  let pauses = 0;
+  let step = job.next();
+  for (; step.done !== true; step = job.next()) pauses += 1;
+  expect(pauses, 'one for each frame with spans, however few traces there are').toBe(
+    [...block.frames()].filter(({ end }) => end > 0).length,
+  );
+  const event = dataOf(step.value);
+  expect(event.errors).toBeGreaterThan(0);
+  expect(event).toMatchObject({ spans: 1_536 });
+  expect(event).toEqual(
+    dataOf(eventOf(finish(readingFacts(entry, block)), { services: null, onlyErrors: false }, name)),
+  );
+});

@@ -1,0 +1,31 @@
+/** What a node says of changes while it reads the log again. */
+import { ShownLog } from '../../../src/replication/shown-log.ts';
+import { expect, test } from 'vitest';
+import type { NodeParts } from '../../../src/replication/log-group.ts';
+import { silentLogger } from '../../../src/common/logger.ts';
+import { asIndex, type LogIndex } from '../../../src/raft/types.ts';
+import { Changes } from '../../../src/service/changes/service.ts';
+import { Machine } from '../../store/machine.ts';
+
+const never = (): Promise<never> => Promise.reject(new Error('nothing is read'));
+
+test('after a time without questions, nothing old is said while the log is read again', async () => {
+  const machine = new Machine(1);
+  const { platform } = machine;
+  const place = asIndex(1);
+  let placeBefore = async (): Promise<LogIndex> => place;
+  const shown = new ShownLog({ platform, entries: { read: never, readRange: never }, erased: () => null });
+  const changes = new Changes({
+    parts: { platform, shown, logger: silentLogger } as unknown as NodeParts,
+    events: { now: place, nowMs: 1e12, placeBefore: () => placeBefore() },
+    pace: { run: async () => [] } as never,
+    countersFor: () => {
+      throw new Error('there is nothing to count');
+    },
+  });
+  const read = () => machine.wait(changes.read(null));
+  expect(await read()).toMatchObject({ changes: [], isReading: false, looked: { toMs: expect.any(Number) } });
+  await machine.wait(new Promise<void>((resolve) => platform.clock.after(11 * 60_000, resolve)));
+  placeBefore = () => new Promise(() => undefined);
+  expect(await read()).toMatchObject({ changes: [], isReading: true, looked: null });
+});

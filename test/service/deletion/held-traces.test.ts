@@ -1,0 +1,31 @@
+/** Nobody deletes what is held. */
+import { expect, test } from 'vitest';
+import { errorOf } from '../../../src/common/errors.ts';
+import { MemoryWorker } from '../../archive/memory-worker.ts';
+import { traceIdOf } from '../../store/exports.ts';
+import { StoreCluster } from '../store-cluster.ts';
+
+test('a deletion of a held trace refuses with its ticket, hides nothing, and works once the trace is released', async () => {
+  const settings = { everyMs: 5_000, keep: [] };
+  const archive = { place: 'memory', settings, worker: new MemoryWorker() };
+  const cluster = new StoreCluster({ logVerifyBytes: 1e6, archive });
+  await cluster.start(...cluster.nodes);
+  await cluster.caughtUp();
+  await cluster.runFor(2_000);
+  const [{ opened: node }, { opened: other }] = cluster.nodes;
+  await cluster.write(cluster.nodes[0], [1, 2]);
+  const traceId = Buffer.from(traceIdOf(1)).toString('hex');
+  const hold = { what: 'hold', traceId, ticket: 'case 12', by: 'ada', seen: node.archive.newest } as const;
+  await cluster.scheduler.complete(node.archive.change(hold));
+
+  const order = { traceIds: Buffer.concat([traceIdOf(1), traceIdOf(2)]), spans: 2, ticket: null, by: 'bob' };
+  const erase = (): Promise<number | string> =>
+    cluster.scheduler.complete(other.deletions.erase(order).catch((error: unknown) => errorOf(error).message));
+  expect(await erase()).toContain(`nothing was deleted: ${traceId} is held for case 12.`);
+  expect(other.deletions.all).toEqual([]);
+  expect((await cluster.read(cluster.nodes[0], 2)).trace).not.toBeNull();
+
+  await cluster.scheduler.complete(other.archive.change({ what: 'release', traceId, ticket: null }));
+  expect(await erase()).toBe(1);
+  expect((await cluster.read(cluster.nodes[0], 1)).trace).toBeNull();
+});

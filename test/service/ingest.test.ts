@@ -1,0 +1,161 @@
+/** Exports on their way into blocks: what waits, what is refused, and in what slices large ones are walked. */
+import { expect, test } from 'vitest';
+import { limits } from '../../src/common/limits.ts';
+import { realCodec } from '../../src/platform/real/codec.ts';
+import type { Executor } from '../../src/platform/executor.ts';
+import type { ProposalOutcome } from '../../src/replication/replica/proposals.ts';
+import { QuorateError } from '../../src/common/errors.ts';
+import { formatLevelOfRows } from '../../src/raft/format-level.ts';
+import { BlockReader } from '../../src/store/blocks/block-reader.ts';
+import { Ingest } from '../../src/service/ingest.ts';
+import { exportOf, spanFields } from '../otlp/bytes.ts';
+import { ManualClock } from '../support/manual-clock.ts';
+import { bytesField } from '../support/protobuf-writer.ts';
+
+function setUp() {
+  const clock = new ManualClock();
+  let slices = 0;
+  const executor: Executor = {
+    nextTurn: async () => new Promise((resolve) => setImmediate(resolve)),
+    run: async (job) => {
+      for (;;) {
+        const step = job.next();
+        if (step.done === true) return step.value;
+        slices += 1;
+      }
+    },
+  };
+  const proposals: ((outcome: ProposalOutcome) => void)[] = [];
+  const payloads: Uint8Array[] = [];
+  const cluster = { formatLevel: formatLevelOfRows, lacksTombstones: false };
+  const ingest = new Ingest({
+    clock,
+    codec: realCodec,
+    executor,
+    limits,
+    redactor: null,
+    deleted: () => null,
+    lacksTombstones: () => cluster.lacksTombstones,
+    bootId: '0'.repeat(32),
+    propose: async (_, payload) => {
+      payloads.push(payload);
+      return new Promise((resolve) => proposals.push(resolve));
+    },
+    formatLevel: () => cluster.formatLevel,
+    confirmAlone: () => 'alone',
+    unavailable: () => new QuorateError('unavailable', 'no majority'),
+    acknowledged: () => undefined,
+  });
+  return { clock, ingest, proposals, payloads, cluster, slices: () => slices };
+}
+
+/** Fills a block by itself. */
+const large = exportOf(spanFields(bytesField(5, 'n'.repeat(limits.spanBytesMax - 100))));
+const turns = async (count = 40): Promise<void> => {
+  for (let turn = 0; turn < count; turn += 1) await new Promise((resolve) => setImmediate(resolve));
+};
+
+test('behind once the longest-waiting export has waited too long for a block, and no longer when it has one', async () => {
+  const { clock, ingest, proposals } = setUp();
+  const writes = Array.from({ length: limits.blocksInFlightMax + 3 }, async () => ingest.write(large));
+  await turns();
+  expect(ingest.isBehind).toBe(false);
+  clock.pass(limits.queueWaitMsMax + 1);
+  expect(ingest.isBehind).toBe(true);
+  for (let answered = 0; answered < writes.length; answered += 1) {
+    proposals[answered]?.('committed');
+    await turns();
+  }
+  expect(ingest.isBehind).toBe(false);
+  expect((await Promise.all(writes)).map(({ accepted }) => accepted)).toEqual(writes.map(() => 1));
+});
+
+test('a write that is in no block at its deadline leaves the queue with it', async () => {
+  const { clock, ingest } = setUp();
+  const writes = Array.from({ length: limits.blocksInFlightMax + 3 }, async () =>
+    ingest.write(large).catch((error: unknown) => error),
+  );
+  await turns();
+  clock.pass(limits.writeDeadlineMs);
+  for (const outcome of await Promise.all(writes)) expect(outcome).toMatchObject({ code: 'unavailable' });
+  expect(ingest.isBehind).toBe(false);
+});
+
+test.each([
+  ['small exports', exportOf(spanFields())],
+  ['exports of 100 KiB', exportOf(spanFields(bytesField(5, 'n'.repeat(100 * 1_024))))],
+])(
+  'clients with %s that were answered together share a block, and do not wait long for a late one',
+  async (_, body) => {
+    const { clock, ingest, proposals } = setUp();
+    const write = async (): Promise<unknown> => ingest.write(body);
+    const answerLast = async (): Promise<void> => {
+      proposals.at(-1)?.('committed');
+      await turns();
+    };
+    void [write(), write()];
+    await turns();
+    await answerLast();
+    void write();
+    await turns();
+    expect(proposals).toHaveLength(1);
+    void write();
+    await turns();
+    expect(proposals).toHaveLength(2);
+    await answerLast();
+    void write();
+    await turns();
+    expect(proposals).toHaveLength(2);
+    clock.pass(limits.returnMsMax);
+    await turns();
+    expect(proposals).toHaveLength(3);
+    await answerLast();
+    // It was answered alone.
+    void write();
+    await turns();
+    expect(proposals).toHaveLength(4);
+  },
+);
+
+test('a large export is walked in slices, a usual one at once', async () => {
+  const { ingest, proposals, slices } = setUp();
+  const small = ingest.write(exportOf(spanFields()));
+  await turns();
+  proposals[0]?.('committed');
+  await small;
+  expect(slices()).toBe(0);
+  const wide = ingest.write(exportOf(...Array.from({ length: 20_000 }, () => spanFields())));
+  await turns();
+  proposals[1]?.('committed');
+  expect(await wide).toMatchObject({ accepted: 20_000, rejected: 0, firstReason: null });
+  expect(slices()).toBeGreaterThan(5);
+});
+
+test('blocks have rows from the moment on in which the format level is raised (invariant U2)', async () => {
+  const { ingest, proposals, payloads, cluster } = setUp();
+  // Blocks of one frame have no summary.
+  const spans = Array.from({ length: 20 }, () => spanFields(bytesField(5, 'n'.repeat(10_000))));
+  for (const level of [formatLevelOfRows - 1, formatLevelOfRows]) {
+    cluster.formatLevel = level;
+    const written = ingest.write(exportOf(...spans));
+    await turns();
+    proposals.at(-1)?.('committed');
+    await written;
+  }
+  const summaries = payloads.map((payload) => new BlockReader(payload, realCodec).storedSummary);
+  expect(summaries.map((summary) => summary?.format)).toEqual([1, 2]);
+  expect(summaries.map((summary) => summary?.rows === null)).toEqual([true, false]);
+});
+
+test('a committed export is not acknowledged while the node still fetches tombstones, but one in mode ap is', async () => {
+  const { ingest, proposals, cluster } = setUp();
+  cluster.lacksTombstones = true;
+  const write = async (outcome: ProposalOutcome): Promise<unknown> => {
+    const result = ingest.write(exportOf(spanFields())).catch((error: unknown) => error);
+    await turns();
+    proposals.at(-1)?.(outcome);
+    return result;
+  };
+  expect(await write('committed')).toMatchObject({ code: 'unavailable' });
+  expect(await write('alone')).toMatchObject({ accepted: 1, mode: 'ap' });
+});

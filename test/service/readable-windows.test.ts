@@ -1,0 +1,107 @@
+/** Which windows an answer reads: those whose spans start in its time, and nothing twice in mode ap. */
+import { describe, expect, test } from 'vitest';
+import type { NodeParts } from '../../src/replication/log-group.ts';
+import { ShownLog } from '../../src/replication/shown-log.ts';
+import { asIndex, type LogIndex } from '../../src/raft/types.ts';
+import { now } from '../../src/store/log/disk-reads.ts';
+import type { FreshNode } from '../../src/service/consistency.ts';
+import { RecountedWindows } from '../../src/service/recounted-windows.ts';
+import { readableWindows, type WantedTime } from '../../src/service/readable-windows.ts';
+import { bytesField, fixed64Field, messageField } from '../support/protobuf-writer.ts';
+import { type Counted, CountedNode, nowMs, toldBy } from '../store/index/counted-node.ts';
+
+const minuteMs = 60_000;
+
+/** A request with one span that starts then. */
+const exportAt = (startMs: number): Uint8Array =>
+  messageField(1, [
+    messageField(2, [
+      messageField(2, [
+        bytesField(1, Buffer.alloc(16, 1)),
+        bytesField(2, Buffer.alloc(8, 1)),
+        bytesField(5, `span at ${startMs}`),
+        fixed64Field(7, BigInt(startMs) * 1_000_000n),
+        fixed64Field(8, BigInt(startMs + 5) * 1_000_000n),
+      ]),
+    ]),
+  ]);
+
+/** The node, and in mode ap its own log, of which all up to `copied` is in the common log, too. */
+interface Logs {
+  readonly common: CountedNode;
+  readonly own?: { readonly node: CountedNode; readonly copied: () => LogIndex };
+}
+
+async function counted({ common, own }: Logs, wanted: WantedTime): Promise<Counted> {
+  const { indexer, log, machine } = common;
+  const shelf =
+    own === undefined
+      ? null
+      : {
+          origin: 'own',
+          copied: own.copied(),
+          own: {
+            pin: () => own.node.log.pin(),
+            searchableAbove: (above: LogIndex) => own.node.indexer.searchableAbove(above),
+            end: own.node.log.last,
+            read: (index: LogIndex) => own.node.log.read(index),
+            exports: own.node.indexer.exports,
+            lookup: () => Promise.resolve([]),
+          },
+        };
+  const { platform } = machine;
+  const shown = new ShownLog({ platform, entries: log, erased: () => null });
+  const parts = { log, shown, platform } as unknown as NodeParts;
+  const clean = { known: async () => [] };
+  const group = { index: indexer, ownWrites: { shelf }, unclean: clean, uncleanOwn: clean };
+  const fresh = { group, consistency: 'stale', applied: indexer.applied, untilMs: Infinity } as unknown as FreshNode;
+  const { windows, release } = await readableWindows(parts, fresh, wanted, {
+    inTurn: now,
+    recounted: new RecountedWindows(platform),
+  });
+  let isRead = false;
+  const reads = Promise.all(windows.map((window) => window.rows())).finally(() => (isRead = true));
+  // Here, each log is on a machine of its own.
+  while (!isRead) for (const each of [machine, own?.node.machine]) await each?.events(1);
+  const rows = await reads;
+  release();
+  return toldBy(rows.filter((each) => each !== null));
+}
+
+const startedFrom = (fromMs: number, toMs: number): WantedTime => ({
+  started: { fromNs: BigInt(fromMs) * 1_000_000n, toNs: BigInt(toMs) * 1_000_000n },
+});
+const spansIn = (found: Counted): number =>
+  Object.values(found)
+    .flatMap(({ buckets }) => Object.values(buckets))
+    .reduce((sum, count) => sum + count, 0);
+
+/** Each block is a window by itself. */
+const tiny = { windowBytes: 1 };
+
+test('late-window-skipped: late spans are found in the time in which they started', async () => {
+  const common = new CountedNode(1, tiny);
+  await common.start();
+  const lateMs = nowMs - 180 * minuteMs;
+  for (const startMs of [nowMs, lateMs, nowMs + 1_000]) await common.take([exportAt(startMs)]);
+  expect(spansIn(await counted({ common }, startedFrom(lateMs, lateMs + 1)))).toBe(1);
+  expect(spansIn(await counted({ common }, startedFrom(nowMs, nowMs + minuteMs)))).toBe(2);
+  expect(spansIn(await counted({ common }, startedFrom(nowMs - 60 * minuteMs, nowMs - minuteMs)))).toBe(0);
+});
+
+describe('in mode ap', () => {
+  test.each([1, 400, 1e9])(
+    'a block that moves to the common log counts once, in windows of %s bytes',
+    async (bytes) => {
+      const [common, own] = [new CountedNode(1, { windowBytes: bytes }), new CountedNode(2, { windowBytes: bytes })];
+      await common.start();
+      await own.start();
+      for (let block = 0; block < 6; block += 1) await own.take([exportAt(nowMs + block)]);
+      for (let copied = 0; copied <= 6; copied += 1) {
+        const logs = { common, own: { node: own, copied: () => asIndex(copied) } };
+        expect(spansIn(await counted(logs, startedFrom(nowMs, nowMs + minuteMs)))).toBe(6);
+        if (copied < 6) await common.take(own.exports[copied] ?? []);
+      }
+    },
+  );
+});

@@ -1,0 +1,174 @@
+/**
+ * The import rules that the `quorate/import-direction` lint rule enforces. They apply to type imports too. The README of each module
+ * in src/ explains its part.
+ */
+import { isBuiltin } from 'node:module';
+import { dirname, join } from 'node:path';
+
+/** A module may import only the modules before it. */
+export const modules = [
+  'common',
+  'raft',
+  'platform',
+  'otlp',
+  'store',
+  'replication',
+  'query',
+  'archive',
+  'service',
+  'config',
+  'api',
+  'gateway',
+  'cli',
+] as const;
+
+/** The same rule within `replication`. The files directly in that directory assemble these parts. */
+const replicationLayers = ['transport', 'replica', 'maintenance', 'membership', 'ap'].map(
+  (name) => `src/replication/${name}`,
+);
+
+interface Rule {
+  /** Files and directories that may be imported, besides the rule's own path. */
+  readonly allow: readonly string[];
+  /** Exceptions to `allow`. The longest matching path wins. */
+  readonly deny?: readonly string[];
+  /** `node:*` matches every built-in module, and `*` every package. */
+  readonly packages: readonly string[];
+}
+
+/** Built-in modules that do no I/O, and so can run in the simulator. */
+const purePackages = ['node:assert', 'node:buffer', 'node:util'];
+/** The only parts of the Raft core that storage and queries need. */
+const raftTypes = ['src/raft/types.ts', 'src/raft/format-level.ts', 'src/raft/invariant.ts'];
+/** Code that does real I/O. The simulator replaces it. */
+const realIo = ['src/platform/real', 'src/archive/process'];
+
+const modulesBefore = (name: (typeof modules)[number]): string[] =>
+  modules.slice(0, modules.indexOf(name)).map((earlier) => `src/${earlier}`);
+
+/** A module that the simulator runs. */
+const simulated = (name: (typeof modules)[number], allow: string[] = [], deny: string[] = []): Rule => ({
+  allow: [...modulesBefore(name), ...allow],
+  deny: [...realIo, ...deny],
+  packages: purePackages,
+});
+
+const storePart = (...deny: string[]): Rule => simulated('store', ['src/store', ...raftTypes], ['src/raft', ...deny]);
+
+/** The rule with the longest matching path applies. Files without a rule may import anything. */
+const rules: Readonly<Record<string, Rule>> = {
+  src: { allow: [], packages: [] },
+  'src/common': { allow: [], packages: [] },
+  'src/raft': { allow: [], packages: [] },
+  'src/platform': {
+    allow: ['src/common'],
+    deny: realIo,
+    packages: ['node:crypto', 'node:zlib', ...purePackages],
+  },
+  // It loads a part of the program, not data.
+  'src/platform/web-assembly.ts': { allow: [], packages: ['node:fs'] },
+  'src/platform/real': {
+    allow: ['src/platform', 'src/common'],
+    packages: ['node:*', 'level', 'classic-level', 'undici'],
+  },
+  'src/otlp': { allow: ['src/common', 'src/platform/digest.ts'], packages: purePackages },
+  // Shared with the web UI.
+  'src/otlp/agents': {
+    allow: [
+      'src/common',
+      'src/otlp/read-trace.ts',
+      'src/otlp/span-tree.ts',
+      'src/otlp/value-text.ts',
+      'src/otlp/span-outcome.ts',
+    ],
+    packages: [],
+  },
+  'src/store': storePart(),
+  'src/store/blocks': storePart('src/store/log', 'src/store/index'),
+  'src/store/log': storePart('src/store/index'),
+  'src/replication': simulated('replication', [], ['src/otlp']),
+  ...Object.fromEntries(
+    replicationLayers.map((layer, index) => [
+      layer,
+      simulated('replication', replicationLayers.slice(0, index), ['src/otlp']),
+    ]),
+  ),
+  // Entries are sent in their on-disk encoding.
+  'src/replication/transport': {
+    ...simulated(
+      'replication',
+      ['src/store/shape.ts', 'src/store/log/entry.ts', 'src/store/log/trim-record.ts'],
+      ['src/otlp', 'src/store'],
+    ),
+    packages: ['msgpackr', ...purePackages],
+  },
+  'src/query': {
+    ...simulated('query', raftTypes, ['src/raft', 'src/replication']),
+    packages: ['re2js', ...purePackages],
+  },
+  'src/archive': simulated('archive'),
+  'src/archive/process': {
+    allow: [...modulesBefore('archive'), 'src/archive'],
+    deny: ['src/replication'],
+    packages: ['*'],
+  },
+  'src/service': simulated('service'),
+  'src/config': {
+    allow: ['src/common', 'src/platform', 'src/raft/types.ts', 'src/otlp/redaction-rules.ts'],
+    deny: realIo,
+    packages: ['node:path'],
+  },
+  'src/api': {
+    allow: [...modulesBefore('api'), 'src/platform/real/outbound-fetch.ts'],
+    deny: realIo,
+    packages: ['*'],
+  },
+  'src/api/auth/node-certificates.ts': { allow: [...modulesBefore('api'), 'src/api'], packages: [] },
+  'src/gateway': { allow: modulesBefore('gateway'), deny: [...realIo, 'src/replication'], packages: ['*'] },
+  'src/node.ts': { allow: modulesBefore('gateway'), packages: ['*'] },
+  'src/gateway.ts': { allow: modulesBefore('cli'), packages: ['*'] },
+  // `quorate dev` runs a cluster of local processes.
+  'src/cli': { allow: ['src', 'cluster'], packages: ['*'] },
+  'src/cli/offline': simulated('config'),
+  // The UI runs in browsers, so it shares only code that needs no built-in module.
+  ui: {
+    allow: [
+      'src/common',
+      'src/otlp/wire.ts',
+      'src/otlp/schema.ts',
+      'src/otlp/trace-id.ts',
+      'src/otlp/agents',
+      'src/otlp/span-outcome.ts',
+      'src/otlp/value-text.ts',
+      'src/otlp/address-keys.ts',
+    ],
+    deny: ['src/common/own-files.ts'],
+    packages: ['preact', '@preact/signals'],
+  },
+  'ui/vite.config.ts': { allow: ['ui/saved/build.ts'], packages: ['vite'] },
+  'ui/saved/build.ts': { allow: ['ui/saved/saved-trace.ts'], packages: ['vite', 'node:crypto'] },
+};
+
+const isUnder = (path: string, directory: string): boolean => path === directory || path.startsWith(`${directory}/`);
+
+/** Returns the longest of `directories` that contains `path`, or the empty string. */
+const findLongestMatch = (path: string, directories: readonly string[]): string =>
+  directories.reduce((best, each) => (isUnder(path, each) && each.length > best.length ? each : best), '');
+
+/** Returns an error message if `file`, relative to the repository root, must not import `specifier`. */
+export function checkImport(file: string, specifier: string): string | undefined {
+  const scope = findLongestMatch(file, Object.keys(rules));
+  const rule = rules[scope];
+  if (rule === undefined) return undefined;
+  if (!specifier.startsWith('.')) {
+    const name = isBuiltin(specifier) && !specifier.startsWith('node:') ? `node:${specifier}` : specifier;
+    const isAllowed = rule.packages.some(
+      (entry) => entry === '*' || isUnder(name, entry) || (entry === 'node:*' && name.startsWith('node:')),
+    );
+    return isAllowed ? undefined : `${scope} must not import ${name}: use an interface from src/platform.`;
+  }
+  const target = join(dirname(file), specifier);
+  const allowed = findLongestMatch(target, [scope, ...rule.allow]);
+  const denied = findLongestMatch(target, rule.deny ?? []);
+  return allowed.length > denied.length ? undefined : `${scope} must not import ${target} (test/tooling/layering.ts).`;
+}
