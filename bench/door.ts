@@ -4,7 +4,7 @@
  */
 import { rmSync } from 'node:fs';
 import { openAuth } from '../src/api/auth/auth-watch.ts';
-import { Meters } from '../src/api/meters.ts';
+import { Meters } from '../src/api/metrics/meters.ts';
 import { silentLogger as logger } from '../src/common/logger.ts';
 import { realClock as clock } from '../src/platform/real/clock.ts';
 import { IdentityProvider } from '../test/support/identity-provider.ts';

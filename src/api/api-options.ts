@@ -13,10 +13,10 @@ import type { Door } from './auth/door.ts';
 import type { ClientTls } from './http/tls.ts';
 import type { Intake } from './otlp/intake.ts';
 import type { JsonWork } from './json/json-work.ts';
-import type { LoopDelay } from './admin/loop-delay.ts';
-import type { Meters } from './meters.ts';
-import type { PriceList } from './prices.ts';
-import type { SelfTraces } from './self-traces.ts';
+import type { LoopDelay } from './metrics/loop-delay.ts';
+import type { Meters } from './metrics/meters.ts';
+import type { PriceList } from './prices/prices.ts';
+import type { SelfTraces } from './self-traces/self-traces.ts';
 import type { SignInPlugin } from './auth/sign-in/sign-in-plugin.ts';
 
 /** What the servers need, of a node and of a gateway alike. */

@@ -7,7 +7,7 @@ import { describeFileFault, invalidFileError } from '../config/settings.ts';
 import type { Logger } from '../common/logger.ts';
 import type { Clock } from '../platform/clock.ts';
 import { textOf } from '../platform/file-text.ts';
-import type { Meters } from './meters.ts';
+import type { Meters } from './metrics/meters.ts';
 
 const everyMs = 1_000;
 

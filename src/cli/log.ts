@@ -5,7 +5,7 @@
 import { pino } from 'pino';
 import type { Logger } from 'pino';
 import pretty from 'pino-pretty';
-import { logFieldsOf } from '../api/request-span.ts';
+import { logFieldsOf } from '../api/self-traces/request-span.ts';
 import type { LogLevel } from '../config/node-flags.ts';
 import { wantsColour } from './terminal-text.ts';
 

@@ -5,7 +5,7 @@
  * A cluster without a quorum is not a failure of one member. All its members say so, none is taken out, and the client gets
  * their 503 with its Retry-After.
  */
-import { busyHeader } from '../api/answers.ts';
+import { busyHeader } from '../api/http/error-responses.ts';
 import type { CellConfig, CellState } from '../config/cells-file.ts';
 import { QuorateError } from '../common/errors.ts';
 import { limits } from '../common/limits.ts';

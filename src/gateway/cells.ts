@@ -5,7 +5,7 @@
  *
  * A cell that fails, is full or is slow costs no export: another one gets it, too. If both store it, its spans are shown once.
  */
-import { busyHeader } from '../api/answers.ts';
+import { busyHeader } from '../api/http/error-responses.ts';
 import { secondTryHeader } from '../api/auth/door.ts';
 import type { CellConfig } from '../config/cells-file.ts';
 import { limits } from '../common/limits.ts';

@@ -1,6 +1,6 @@
 /** Ends what a gateway asks for a client when that client leaves. */
 import type { FastifyReply } from 'fastify';
-import { whenCancelled } from '../api/long-answer.ts';
+import { whenCancelled } from '../api/http/streaming.ts';
 import { QuorateError } from '../common/errors.ts';
 
 /** It is aborted when the connection of the client has closed, with an error that is no fault of the gateway. */

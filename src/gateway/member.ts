@@ -9,7 +9,7 @@
 import type { IncomingHttpHeaders } from 'node:http';
 import type { Duplex, Readable } from 'node:stream';
 import { Pool } from 'undici';
-import { busyHeader } from '../api/answers.ts';
+import { busyHeader } from '../api/http/error-responses.ts';
 import { gatewayHeader } from '../api/auth/door.ts';
 import { errorOf, QuorateError } from '../common/errors.ts';
 import { limits } from '../common/limits.ts';

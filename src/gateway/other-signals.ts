@@ -6,7 +6,7 @@ import { Readable } from 'node:stream';
 import { buffer } from 'node:stream/consumers';
 import type { FastifyInstance } from 'fastify';
 import { Agent } from 'undici';
-import { exportRefusal } from '../api/answers.ts';
+import { exportRefusal } from '../api/http/error-responses.ts';
 import { drain } from '../api/otlp/otlp-http.ts';
 import type { Body } from '../api/otlp/request-body.ts';
 import { QuorateError } from '../common/errors.ts';

@@ -1,6 +1,6 @@
 /** What a gateway answers itself: probes and metrics. */
 import type { FastifyInstance } from 'fastify';
-import { serveMetrics } from '../api/admin/metrics-routes.ts';
+import { serveMetrics } from '../api/metrics/metrics-routes.ts';
 import type { ServerOptions } from '../api/api-options.ts';
 import { answerProbes } from '../api/admin/health-routes.ts';
 import type { Cell } from './cell.ts';

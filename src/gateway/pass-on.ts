@@ -7,7 +7,7 @@ import type { Duplex, Readable } from 'node:stream';
 import Fastify, { type FastifyInstance, type FastifyReply, type FastifyRequest, type RouteOptions } from 'fastify';
 import type { ServerOptions, StatusOptions } from '../api/api-options.ts';
 import { isUpgrade, joinSocket } from '../api/http/web-sockets.ts';
-import { Meters } from '../api/meters.ts';
+import { Meters } from '../api/metrics/meters.ts';
 import { dataRoutes } from '../api/node-routes.ts';
 import type { Cell, CellRequest } from './cell.ts';
 import type { MemberAnswer } from './member.ts';

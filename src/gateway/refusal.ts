@@ -1,5 +1,5 @@
 /** What the client of a gateway gets when an OTLP endpoint behind the gateway refuses its export. */
-import { busyHeader } from '../api/answers.ts';
+import { busyHeader } from '../api/http/error-responses.ts';
 import { type ErrorCode, QuorateError } from '../common/errors.ts';
 import { readStatus } from '../otlp/responses.ts';
 import { WireError } from '../otlp/wire.ts';

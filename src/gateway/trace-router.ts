@@ -6,7 +6,7 @@
  * order, and are counted. An export is acknowledged only after all its parts are.
  */
 import type { Acknowledgement } from '../api/otlp/intake.ts';
-import type { Meters } from '../api/meters.ts';
+import type { Meters } from '../api/metrics/meters.ts';
 import { errorCodes, QuorateError } from '../common/errors.ts';
 import { type ClientLimits, limits } from '../common/limits.ts';
 import { noSpanLimits, type SpanLimits } from '../otlp/span-fault.ts';

@@ -6,7 +6,7 @@ import { Readable } from 'node:stream';
 import Fastify, { type FastifyInstance } from 'fastify';
 import { describe, expect, test } from 'vitest';
 import { boundConnections, type Connections } from '../../src/api/http/connections.ts';
-import { Meters } from '../../src/api/meters.ts';
+import { Meters } from '../../src/api/metrics/meters.ts';
 import { bytesOf } from '../../src/api/otlp/request-body.ts';
 import { realClock } from '../../src/platform/real/clock.ts';
 

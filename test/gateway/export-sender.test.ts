@@ -1,7 +1,7 @@
 /** What the client of a gateway is told of its export. */
 import { Readable } from 'node:stream';
 import { expect, test } from 'vitest';
-import { busyHeader } from '../../src/api/answers.ts';
+import { busyHeader } from '../../src/api/http/error-responses.ts';
 import { secondTryHeader } from '../../src/api/auth/door.ts';
 import type { CellRequest } from '../../src/gateway/cell.ts';
 import { QuorateError } from '../../src/common/errors.ts';

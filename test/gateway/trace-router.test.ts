@@ -1,7 +1,7 @@
 /** How a gateway splits exports by trace ID, and what it does when a cell fails. */
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { expect, test } from 'vitest';
-import { Meters } from '../../src/api/meters.ts';
+import { Meters } from '../../src/api/metrics/meters.ts';
 import type { Acknowledgement } from '../../src/api/otlp/intake.ts';
 import { QuorateError } from '../../src/common/errors.ts';
 import { createCellSelector, type WeightedCell } from '../../src/gateway/rendezvous-hash.ts';

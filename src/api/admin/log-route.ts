@@ -4,7 +4,7 @@ import { QuorateError } from '../../common/errors.ts';
 import { encodeDeletions } from '../../store/log/deletion-list.ts';
 import type { ApiOptions } from '../api-options.ts';
 import type { Principal } from '../auth/door.ts';
-import { sendText } from '../long-answer.ts';
+import { sendText } from '../http/streaming.ts';
 import { parseLogIndex } from '../query/parameters.ts';
 
 export async function logRoute(server: FastifyInstance, { cluster }: ApiOptions): Promise<void> {

@@ -9,7 +9,7 @@ import { limits } from '../../common/limits.ts';
 import type { Logger } from '../../common/logger.ts';
 import { traceIdIn } from '../../otlp/trace-id.ts';
 import type { Clock } from '../../platform/clock.ts';
-import { logFieldsOf } from '../request-span.ts';
+import { logFieldsOf } from '../self-traces/request-span.ts';
 import type { Principal } from './door.ts';
 import type { Person } from './people.ts';
 import { switchingProtocols } from '../http/web-sockets.ts';

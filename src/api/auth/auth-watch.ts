@@ -1,7 +1,7 @@
 /** The door that the files of `--auth` and `--oidc` describe. It follows them while the program runs. */
 import { parseAuthFile } from '../../config/auth-file.ts';
 import { FollowedFile, type FollowedFileOptions } from '../followed-file.ts';
-import type { Meters } from '../meters.ts';
+import type { Meters } from '../metrics/meters.ts';
 import type { SignInPlugin } from './sign-in/sign-in-plugin.ts';
 import type { PeopleReader } from './people.ts';
 import { GuardedDoor, type GuardedDoorOptions } from './guarded-door.ts';

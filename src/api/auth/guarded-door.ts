@@ -8,7 +8,7 @@ import type { AuthFile, Identity } from '../../config/auth-file.ts';
 import type { GivenRole } from '../../config/client-roles.ts';
 import { errorCodes, QuorateError } from '../../common/errors.ts';
 import type { Clock } from '../../platform/clock.ts';
-import type { Meters } from '../meters.ts';
+import type { Meters } from '../metrics/meters.ts';
 import { Allowance } from './allowance.ts';
 import { provenNames } from './client-certificate.ts';
 import type { ClientWarnings } from '../http/client-warnings.ts';

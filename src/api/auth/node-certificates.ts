@@ -1,6 +1,6 @@
 /** The certificates of a node: one directory for its clients (`--tls`), and one for the other nodes (`--peer-tls`). */
 import type { ClientTls } from '../http/tls.ts';
-import type { Meters } from '../meters.ts';
+import type { Meters } from '../metrics/meters.ts';
 import type { NodeConfig } from '../../config/node-flags.ts';
 import type { Logger } from '../../common/logger.ts';
 import type { Clock } from '../../platform/clock.ts';

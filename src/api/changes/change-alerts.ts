@@ -8,7 +8,7 @@ import type { Logger } from '../../common/logger.ts';
 import type { Clock } from '../../platform/clock.ts';
 import type { Changes } from '../../service/changes/service.ts';
 import type { ToldChanges } from '../../service/changes/told-changes.ts';
-import type { Meters } from '../meters.ts';
+import type { Meters } from '../metrics/meters.ts';
 
 export interface ChangeAlertsOptions {
   readonly changes: Pick<Changes, 'read'>;

@@ -10,7 +10,7 @@ import type { DeletablePart, DeletableTraces, DeletionResult } from '../../commo
 import { limits } from '../../common/limits.ts';
 import type { ApiOptions } from '../api-options.ts';
 import type { Principal } from '../auth/door.ts';
-import { ndjson, sendText, whenCancelled } from '../long-answer.ts';
+import { ndjson, sendText, whenCancelled } from '../http/streaming.ts';
 import { integerIn, type Parameters, textIn } from '../query/parameters.ts';
 import type { Deleting } from './deleting.ts';
 import { deletableParts, lastOf, orderIn, sumsOf, ticketIn, toDeleteIn } from './deletion-request.ts';

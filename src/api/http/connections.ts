@@ -7,7 +7,7 @@ import { type AddressInfo, createServer, type Server, type Socket } from 'node:n
 import { limits } from '../../common/limits.ts';
 import type { Clock } from '../../platform/clock.ts';
 import type { Address } from '../../platform/pipe.ts';
-import type { Meters, Protocol } from '../meters.ts';
+import type { Meters, Protocol } from '../metrics/meters.ts';
 
 export interface ConnectionsOptions {
   readonly clock: Clock;

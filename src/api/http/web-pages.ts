@@ -8,7 +8,7 @@ import type { IncomingMessage, ServerResponse } from 'node:http';
 import { isIP } from 'node:net';
 import type { FastifyRequest } from 'fastify';
 import { errorCodes, QuorateError } from '../../common/errors.ts';
-import { errorBody } from '../answers.ts';
+import { errorBody } from './error-responses.ts';
 import type { ApiOptions } from '../api-options.ts';
 import { wantsSocket } from './web-sockets.ts';
 

@@ -8,7 +8,7 @@ import type { Socket } from 'node:net';
 import type { FastifyRequest } from 'fastify';
 import { QuorateError } from '../../common/errors.ts';
 import { manualPage } from '../../common/own-files.ts';
-import { tracesOnly } from '../answers.ts';
+import { tracesOnly } from './error-responses.ts';
 import type { ClientWarnings } from './client-warnings.ts';
 import { spokenIn } from './first-bytes.ts';
 import { refuseGrpc } from './grpc-refusal.ts';

@@ -12,7 +12,7 @@ import { WireError, WireReader } from '../../otlp/wire.ts';
 import { writeObject } from '../../otlp/write-object.ts';
 import type { TraceReads } from '../../service/trace-store.ts';
 import type { ApiOptions } from '../api-options.ts';
-import { listOf, objectOf, textOf } from '../json-fields.ts';
+import { listOf, objectOf, textOf } from '../json/json-fields.ts';
 import { Listings } from '../query/listings.ts';
 import { type NamedTrace, openingFound, openingTraces, WholeTrace } from '../query/whole-trace.ts';
 import { answers, requests } from './grpc-messages.ts';

@@ -4,10 +4,10 @@
  */
 import type { FastifyInstance, FastifyReply } from 'fastify';
 import { badRequest, QuorateError } from '../../common/errors.ts';
-import { answeringErrors } from '../answers.ts';
+import { answeringErrors } from '../http/error-responses.ts';
 import type { ApiOptions, Queried } from '../api-options.ts';
 import type { Principal } from '../auth/door.ts';
-import { sendJson } from '../long-answer.ts';
+import { sendJson } from '../http/streaming.ts';
 import { describeFound } from '../query/find-at-once.ts';
 import { freshnessHeaders } from '../query/freshness.ts';
 import { openingFound, openingTraces, WholeTrace } from '../query/whole-trace.ts';

@@ -5,10 +5,10 @@
 import type { FastifyInstance, FastifyReply } from 'fastify';
 import { badRequest, QuorateError } from '../../common/errors.ts';
 import { TracesText } from '../../otlp/json-encode.ts';
-import { answeringErrors } from '../answers.ts';
+import { answeringErrors } from '../http/error-responses.ts';
 import type { ApiOptions, Queried } from '../api-options.ts';
 import type { JsonWork } from '../json/json-work.ts';
-import { sendJson } from '../long-answer.ts';
+import { sendJson } from '../http/streaming.ts';
 import { describeFound } from '../query/find-at-once.ts';
 import { parseTime } from '../query/time-range.ts';
 import { type NamedTrace, openingFound, openingTraces } from '../query/whole-trace.ts';

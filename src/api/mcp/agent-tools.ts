@@ -11,7 +11,7 @@ import type { Query } from '../../query/language/query.ts';
 import { mayBeNumber } from '../../query/language/query-words.ts';
 import { oneStep, stepsWithin, wholeStepMs } from '../../query/scan/time-steps.ts';
 import type { TraceReads } from '../../service/trace-store.ts';
-import { noPrices } from '../prices.ts';
+import { noPrices } from '../prices/prices.ts';
 import { parseQueryText } from '../query/query-text.ts';
 import type { SpanReader } from '../query/read-spans.ts';
 import { latestNs, parseRange } from '../query/time-range.ts';

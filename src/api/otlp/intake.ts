@@ -16,7 +16,7 @@ import { Admission, type Reservation } from '../http/admission.ts';
 import type { ClientWarnings } from '../http/client-warnings.ts';
 import type { Principal } from '../auth/door.ts';
 import type { JsonWork } from '../json/json-work.ts';
-import type { ExportProtocol, Meters } from '../meters.ts';
+import type { ExportProtocol, Meters } from '../metrics/meters.ts';
 import { type Body, noRoom, readBody, type ReadBody, tooLarge, unannouncedBytes } from './request-body.ts';
 import { RequestBuffers } from './request-buffers.ts';
 

@@ -8,9 +8,9 @@ import type { IncomingHttpHeaders, IncomingMessage, ServerResponse } from 'node:
 import type { FastifyInstance, FastifyReply } from 'fastify';
 import { QuorateError } from '../../common/errors.ts';
 import { contentTypeOf, exportResponse, type OtlpEncoding, statusBody } from '../../otlp/responses.ts';
-import { asQuorateError, exportRefusal } from '../answers.ts';
+import { asQuorateError, exportRefusal } from '../http/error-responses.ts';
 import type { ServerOptions } from '../api-options.ts';
-import { acceptedCoding } from '../compression.ts';
+import { acceptedCoding } from '../http/compression.ts';
 import { gatewayHeader, type Principal, secondTryHeader } from '../auth/door.ts';
 import type { ExportOrigin } from '../../store/blocks/export-list.ts';
 import type { Client } from './intake.ts';

@@ -10,7 +10,7 @@ import type { LogIndex } from '../../raft/types.ts';
 import type { Events } from '../../service/events.ts';
 import type { ApiOptions } from '../api-options.ts';
 import { isUpgrade, openSocket } from '../http/web-sockets.ts';
-import { sendText } from '../long-answer.ts';
+import { sendText } from '../http/streaming.ts';
 
 /** A message of the stream, without its line ends. */
 export interface Message {

@@ -18,7 +18,7 @@ import type { TimeSpan } from '../../service/readable-windows.ts';
 import type { TraceReads } from '../../service/trace-store.ts';
 import type { StatisticsRead } from '../../service/statistics-answers.ts';
 import type { ApiOptions, Queried } from '../api-options.ts';
-import { ndjson, sendParts } from '../long-answer.ts';
+import { ndjson, sendParts } from '../http/streaming.ts';
 import { countedBetween } from './counted-between.ts';
 import { consistencyIn, freshnessHeaders } from './freshness.ts';
 import { findGroups } from './group-answer.ts';

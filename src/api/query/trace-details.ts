@@ -8,7 +8,7 @@ import type { TraceCondition } from '../../query/language/query.ts';
 import { TraceColumns } from '../../query/search/trace-columns.ts';
 import { TraceTurns } from '../../query/analysis/trace-turns.ts';
 import type { SearchRequest } from '../../service/searches.ts';
-import type { PriceList } from '../prices.ts';
+import type { PriceList } from '../prices/prices.ts';
 import { booleanIn, type Parameters } from './parameters.ts';
 
 export interface TraceDetails {

@@ -10,7 +10,7 @@ import { DurationCounts } from '../../platform/duration-counts.ts';
 import { asIndex } from '../../raft/types.ts';
 import type { PageEnd } from '../../service/lookup.ts';
 import type { ApiOptions, Queried } from '../api-options.ts';
-import { sendText, whenGone } from '../long-answer.ts';
+import { sendText, whenGone } from '../http/streaming.ts';
 import { consistencyIn, freshnessHeaders } from './freshness.ts';
 import { parseLogIndex, parseTraceId } from './parameters.ts';
 

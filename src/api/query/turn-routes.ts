@@ -10,7 +10,7 @@ import { turnSteps } from '../../otlp/agents/turn.ts';
 import type { TraceSummary } from '../../query/filter/trace-check.ts';
 import type { TraceReads } from '../../service/trace-store.ts';
 import type { ApiOptions, Queried } from '../api-options.ts';
-import { sendJson } from '../long-answer.ts';
+import { sendJson } from '../http/streaming.ts';
 import { consistencyIn, freshnessHeaders } from './freshness.ts';
 import { orderedTraces } from './ordered-traces.ts';
 import { integerIn, type Parameters } from './parameters.ts';

@@ -7,7 +7,7 @@ import { badRequest } from '../../common/errors.ts';
 import type { UsageAnswer } from '../../common/http-answers.ts';
 import { usageKeys, wantedCalls } from '../../query/analysis/agent-usage.ts';
 import type { ApiOptions, Queried } from '../api-options.ts';
-import { noPrices } from '../prices.ts';
+import { noPrices } from '../prices/prices.ts';
 import { consistencyIn, freshnessHeaders } from './freshness.ts';
 import { allIn, booleanIn, type Parameters, textIn } from './parameters.ts';
 import { parseQueryText } from './query-text.ts';

@@ -6,7 +6,7 @@ import type { FastifyInstance } from 'fastify';
 import { badRequest, QuorateError } from '../../common/errors.ts';
 import { limits } from '../../common/limits.ts';
 import { findTraces } from '../../query/traceql/find-traces.ts';
-import { answeringErrors } from '../answers.ts';
+import { answeringErrors } from '../http/error-responses.ts';
 import type { ApiOptions, Queried } from '../api-options.ts';
 import { freshnessHeaders } from '../query/freshness.ts';
 import { type Asked, textIn } from '../query/parameters.ts';

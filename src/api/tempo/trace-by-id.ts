@@ -9,7 +9,7 @@ import { bytesField, tagOf, wireTypes } from '../../otlp/wire.ts';
 import type { PageEnd } from '../../service/lookup.ts';
 import type { TraceRead, TraceReads } from '../../service/trace-store.ts';
 import type { ApiOptions, Queried } from '../api-options.ts';
-import { sendText, whenGone } from '../long-answer.ts';
+import { sendText, whenGone } from '../http/streaming.ts';
 import { freshnessHeaders } from '../query/freshness.ts';
 import { type Asked, parseTraceId } from '../query/parameters.ts';
 import { describeArchiveGap } from '../query/whole-trace.ts';

@@ -8,7 +8,7 @@ import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify';
 import { QuorateError } from '../../common/errors.ts';
 import { builtUi } from '../../common/own-files.ts';
 import type { ServerOptions } from '../api-options.ts';
-import { acceptedCoding } from '../compression.ts';
+import { acceptedCoding } from '../http/compression.ts';
 import { noSuchPath } from '../http/wrong-endpoint.ts';
 import { type BuiltFile, builtFile, readBuiltFiles } from './built-files.ts';
 import { policyFor } from './security-policy.ts';

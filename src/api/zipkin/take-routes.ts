@@ -1,7 +1,7 @@
 /** Zipkin's API v2 for its reporters, which write spans (docs/integrations.md). */
 import type { FastifyInstance, FastifyRequest } from 'fastify';
 import { badRequest, QuorateError } from '../../common/errors.ts';
-import { asQuorateError, exportRefusal } from '../answers.ts';
+import { asQuorateError, exportRefusal } from '../http/error-responses.ts';
 import type { ApiOptions, ServerOptions } from '../api-options.ts';
 import { bodyOf, clientOf, drain } from '../otlp/otlp-http.ts';
 import { codingNames, codingOf } from '../otlp/request-body.ts';

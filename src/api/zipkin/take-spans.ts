@@ -10,8 +10,8 @@ import { type JsonObject, type JsonValue, messageTag, nestedRanges, readObject }
 import type { WalkedExport } from '../../otlp/walk.ts';
 import { WireError, WireReader } from '../../otlp/wire.ts';
 import { writeObject } from '../../otlp/write-object.ts';
-import { findNestingError } from '../json-body.ts';
-import { isObject, listOf, objectOf, textOf } from '../json-fields.ts';
+import { findNestingError } from '../http/json-body.ts';
+import { isObject, listOf, objectOf, textOf } from '../json/json-fields.ts';
 import { zipkinSpan } from './messages.ts';
 
 /** In the order of their numbers in protobuf, and as the kinds of OTLP. */

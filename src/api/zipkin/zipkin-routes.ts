@@ -1,10 +1,10 @@
 /** Zipkin's API v2 for its UI (Lens) and other tools that read spans (docs/integrations.md). */
 import type { FastifyInstance, FastifyReply } from 'fastify';
 import { badRequest, QuorateError } from '../../common/errors.ts';
-import { answeringErrors } from '../answers.ts';
+import { answeringErrors } from '../http/error-responses.ts';
 import type { ApiOptions, Queried } from '../api-options.ts';
 import type { Principal } from '../auth/door.ts';
-import { sendJson } from '../long-answer.ts';
+import { sendJson } from '../http/streaming.ts';
 import { describeFound } from '../query/find-at-once.ts';
 import { Listings } from '../query/listings.ts';
 import { type Asked, parseTraceId, positiveIn, requiredIn } from '../query/parameters.ts';

@@ -1,5 +1,5 @@
 /** Prices of AI models, from the `--prices` of several cells. */
-import type { PriceList } from '../../api/prices.ts';
+import type { PriceList } from '../../api/prices/prices.ts';
 import type { PricesAnswer } from '../../common/http-answers.ts';
 import { AskedCells, type AskOptions } from './asked-cells.ts';
 

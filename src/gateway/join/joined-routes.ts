@@ -1,8 +1,8 @@
 /** The routes of a node that read traces, over several cells: they are the same code, with another store. */
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify';
-import { answeringErrors } from '../../api/answers.ts';
+import { answeringErrors } from '../../api/http/error-responses.ts';
 import type { ApiOptions } from '../../api/api-options.ts';
-import { compressAnswer } from '../../api/compression.ts';
+import { compressAnswer } from '../../api/http/compression.ts';
 import { readingRoutes } from '../../api/node-routes.ts';
 import { tempoTraceRoutes } from '../../api/tempo/tempo-routes.ts';
 import { asNodeId } from '../../raft/types.ts';

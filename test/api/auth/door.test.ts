@@ -12,7 +12,7 @@ import { browserRoutes } from '../../../src/api/auth/sign-in/browser-routes.ts';
 import { deviceRoutes } from '../../../src/api/auth/sign-in/device-routes.ts';
 import { serveResourceMetadata } from '../../../src/api/auth/sign-in/resource-metadata.ts';
 import { SignIn } from '../../../src/api/auth/sign-in/sign-in.ts';
-import { Meters } from '../../../src/api/meters.ts';
+import { Meters } from '../../../src/api/metrics/meters.ts';
 import { createGrpcServer, type GrpcServer, methodRoles } from '../../../src/api/otlp/grpc-server.ts';
 import { createServer } from '../../../src/api/node-routes.ts';
 import type { HttpServer } from '../../../src/api/server.ts';

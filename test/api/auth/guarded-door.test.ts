@@ -6,7 +6,7 @@ import { connect, createServer, type TLSSocket } from 'node:tls';
 import { describe, expect, test } from 'vitest';
 import { gatewayHeader, type Principal, type RequestHead, type Role } from '../../../src/api/auth/door.ts';
 import { GuardedDoor } from '../../../src/api/auth/guarded-door.ts';
-import { Meters } from '../../../src/api/meters.ts';
+import { Meters } from '../../../src/api/metrics/meters.ts';
 import { parseAuthFile } from '../../../src/config/auth-file.ts';
 import { realClock as clock } from '../../../src/platform/real/clock.ts';
 import { TestAuthority } from '../../support/certificates.ts';

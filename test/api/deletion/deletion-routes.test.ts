@@ -4,7 +4,7 @@ import Fastify, { type FastifyInstance } from 'fastify';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { deletionRoutes } from '../../../src/api/deletion/deletion-routes.ts';
 import type { Principal } from '../../../src/api/auth/door.ts';
-import { errorBody } from '../../../src/api/answers.ts';
+import { errorBody } from '../../../src/api/http/error-responses.ts';
 import type { DeletionOrder } from '../../../src/service/deletion/deletions.ts';
 import { errorCodes, QuorateError } from '../../../src/common/errors.ts';
 import { realClock as clock } from '../../../src/platform/real/clock.ts';

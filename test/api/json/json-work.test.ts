@@ -8,7 +8,7 @@ import Fastify, { type FastifyInstance } from 'fastify';
 import { afterEach, describe, expect, test } from 'vitest';
 import type { ToWorker, WorkerData } from '../../../src/api/json/json-messages.ts';
 import { JsonWork } from '../../../src/api/json/json-work.ts';
-import { Meters } from '../../../src/api/meters.ts';
+import { Meters } from '../../../src/api/metrics/meters.ts';
 import { traceRoutes } from '../../../src/api/query/trace-routes.ts';
 import { limits } from '../../../src/common/limits.ts';
 import { silentLogger } from '../../../src/common/logger.ts';

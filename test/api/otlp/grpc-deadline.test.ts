@@ -7,7 +7,7 @@ import { ClientWarnings } from '../../../src/api/http/client-warnings.ts';
 import { unguardedDoor as door } from '../../../src/api/auth/door.ts';
 import { createGrpcServer, type GrpcServer } from '../../../src/api/otlp/grpc-server.ts';
 import { Intake } from '../../../src/api/otlp/intake.ts';
-import { Meters } from '../../../src/api/meters.ts';
+import { Meters } from '../../../src/api/metrics/meters.ts';
 import { QuorateError } from '../../../src/common/errors.ts';
 import { limits } from '../../../src/common/limits.ts';
 import { silentLogger as logger } from '../../../src/common/logger.ts';

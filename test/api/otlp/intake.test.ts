@@ -1,7 +1,7 @@
 /** The one door for exports: what is refused there before a byte of it is read, and that room is given back. */
 import { describe, expect, test } from 'vitest';
 import { type Acknowledgement, Intake } from '../../../src/api/otlp/intake.ts';
-import { Meters } from '../../../src/api/meters.ts';
+import { Meters } from '../../../src/api/metrics/meters.ts';
 import { QuorateError } from '../../../src/common/errors.ts';
 import { limits } from '../../../src/common/limits.ts';
 import { exportFromJson } from '../../../src/otlp/json-decode.ts';

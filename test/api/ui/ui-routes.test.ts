@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import Fastify, { type FastifyInstance } from 'fastify';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { sendError } from '../../../src/api/answers.ts';
+import { sendError } from '../../../src/api/http/error-responses.ts';
 import { ClientWarnings } from '../../../src/api/http/client-warnings.ts';
 import { uiRoutes } from '../../../src/api/ui/ui-routes.ts';
 import { silentLogger } from '../../../src/common/logger.ts';

@@ -2,10 +2,10 @@
 import Fastify, { type FastifyInstance } from 'fastify';
 import { Readable } from 'node:stream';
 import { setTimeout as delay } from 'node:timers/promises';
-import { sendError } from '../../../src/api/answers.ts';
+import { sendError } from '../../../src/api/http/error-responses.ts';
 import { unguardedDoor } from '../../../src/api/auth/door.ts';
 import { JsonWork } from '../../../src/api/json/json-work.ts';
-import { Meters } from '../../../src/api/meters.ts';
+import { Meters } from '../../../src/api/metrics/meters.ts';
 import type { AskedCell } from '../../../src/gateway/join/asked-cells.ts';
 import { boundedReads } from '../../../src/gateway/join/joined-reads.ts';
 import { joinedRoutes } from '../../../src/gateway/join/joined-routes.ts';

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { beforeEach, expect, onTestFinished, test } from 'vitest';
 import { type OpenAuth, openAuth } from '../../../../src/api/auth/auth-watch.ts';
 import type { Role } from '../../../../src/api/auth/door.ts';
-import { Meters } from '../../../../src/api/meters.ts';
+import { Meters } from '../../../../src/api/metrics/meters.ts';
 import { Seal } from '../../../../src/api/auth/sign-in/sealed.ts';
 import { silentLogger as logger } from '../../../../src/common/logger.ts';
 import { realClock as clock } from '../../../../src/platform/real/clock.ts';

@@ -1,6 +1,6 @@
 /** Metrics that are read at each scrape, and durations by labels, which become histograms. */
 import type { Metric, Registry } from 'prom-client';
-import { bucketEndsSeconds, bucketOf, DurationCounts } from '../platform/duration-counts.ts';
+import { bucketEndsSeconds, bucketOf, DurationCounts } from '../../platform/duration-counts.ts';
 
 interface Series {
   readonly labels: Readonly<Record<string, string>>;

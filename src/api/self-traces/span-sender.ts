@@ -1,6 +1,6 @@
 /** Sends the spans of `--self-traces URL` to a receiver of OTLP/HTTP. What it does not take is lost, and the log says so once. */
-import { errorOf } from '../common/errors.ts';
-import type { Logger } from '../common/logger.ts';
+import { errorOf } from '../../common/errors.ts';
+import type { Logger } from '../../common/logger.ts';
 
 const patienceMs = 5_000;
 /**

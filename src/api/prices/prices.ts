@@ -3,10 +3,10 @@
  * and never costs 0.
  */
 import { isDeepStrictEqual } from 'node:util';
-import { readParts } from '../config/json-file.ts';
-import type { PricesAnswer } from '../common/http-answers.ts';
-import type { BilledCall } from '../otlp/agents/model-calls.ts';
-import { FollowedFile, type FollowedFileOptions } from './followed-file.ts';
+import { readParts } from '../../config/json-file.ts';
+import type { PricesAnswer } from '../../common/http-answers.ts';
+import type { BilledCall } from '../../otlp/agents/model-calls.ts';
+import { FollowedFile, type FollowedFileOptions } from '../followed-file.ts';
 import { computeCost, getStandardPrice, type ModelRates, parseRates } from './model-rates.ts';
 import { PriceIndex } from './price-lookup.ts';
 

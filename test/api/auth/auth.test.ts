@@ -4,11 +4,11 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { gzipSync } from 'node:zlib';
 import { afterAll, beforeAll, expect, test, vi } from 'vitest';
-import { encodeReference } from '../otlp/reference.ts';
-import { GrpcClient } from '../support/grpc-client.ts';
-import { SdkSender, senderKinds } from '../support/sdk-sender.ts';
-import { testToken, tokenEntry, writeAuthFile } from '../support/secrets.ts';
-import { OneNode } from './one-node.ts';
+import { encodeReference } from '../../otlp/reference.ts';
+import { GrpcClient } from '../../support/grpc-client.ts';
+import { SdkSender, senderKinds } from '../../support/sdk-sender.ts';
+import { testToken, tokenEntry, writeAuthFile } from '../../support/secrets.ts';
+import { OneNode } from '../one-node.ts';
 
 const directory = mkdtempSync(join(tmpdir(), 'quorate-auth-'));
 const path = join(directory, 'auth.json');

@@ -1,13 +1,13 @@
 /** The histograms of /metrics: what each counts, and under which labels. */
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { registerNodeMetrics } from '../../src/api/admin/node-metrics.ts';
-import { DurationCounts } from '../../src/platform/duration-counts.ts';
-import type { StatusOptions } from '../../src/api/api-options.ts';
-import { Meters } from '../../src/api/meters.ts';
-import { GrpcClient } from '../support/grpc-client.ts';
-import { smallExport } from '../support/otlp-workload.ts';
-import { SeededRandom } from '../support/seeded-random.ts';
-import { OneNode } from './one-node.ts';
+import { registerNodeMetrics } from '../../../src/api/metrics/node-metrics.ts';
+import { DurationCounts } from '../../../src/platform/duration-counts.ts';
+import type { StatusOptions } from '../../../src/api/api-options.ts';
+import { Meters } from '../../../src/api/metrics/meters.ts';
+import { GrpcClient } from '../../support/grpc-client.ts';
+import { smallExport } from '../../support/otlp-workload.ts';
+import { SeededRandom } from '../../support/seeded-random.ts';
+import { OneNode } from '../one-node.ts';
 
 let node: OneNode;
 beforeAll(async () => {

@@ -1,8 +1,8 @@
 /** Answers that are sent while they are made. */
 import { PassThrough, Readable } from 'node:stream';
 import type { FastifyReply } from 'fastify';
-import { errorOf } from '../common/errors.ts';
-import { limits } from '../common/limits.ts';
+import { errorOf } from '../../common/errors.ts';
+import { limits } from '../../common/limits.ts';
 
 /**
  * Calls `end` when the connection of the client closes, also if it has closed already. Otherwise a trace that nobody reads

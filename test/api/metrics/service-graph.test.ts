@@ -1,19 +1,19 @@
 /** `--service-graph`: the metrics that Grafana draws its service graph from. */
 import { readFileSync } from 'node:fs';
 import { expect, test } from 'vitest';
-import { Meters } from '../../src/api/meters.ts';
-import { ServiceGraph } from '../../src/api/service-graph.ts';
-import { limits } from '../../src/common/limits.ts';
-import { walkExport } from '../../src/otlp/walk.ts';
-import { realClock as clock } from '../../src/platform/real/clock.ts';
-import { realCodec as codec } from '../../src/platform/real/codec.ts';
-import { openRealExecutor } from '../../src/platform/real/executor.ts';
-import { asTerm, emptyLog, type EntryKind, type LogPosition, type Term } from '../../src/raft/types.ts';
-import { BlockBuilder } from '../../src/store/blocks/block-builder.ts';
-import { eventually } from '../support/quorate-client.ts';
-import { exportFromJson } from '../../src/otlp/json-decode.ts';
-import { entryAfter } from '../store/support.ts';
-import { OneNode } from './one-node.ts';
+import { Meters } from '../../../src/api/metrics/meters.ts';
+import { ServiceGraph } from '../../../src/api/metrics/service-graph.ts';
+import { limits } from '../../../src/common/limits.ts';
+import { walkExport } from '../../../src/otlp/walk.ts';
+import { realClock as clock } from '../../../src/platform/real/clock.ts';
+import { realCodec as codec } from '../../../src/platform/real/codec.ts';
+import { openRealExecutor } from '../../../src/platform/real/executor.ts';
+import { asTerm, emptyLog, type EntryKind, type LogPosition, type Term } from '../../../src/raft/types.ts';
+import { BlockBuilder } from '../../../src/store/blocks/block-builder.ts';
+import { eventually } from '../../support/quorate-client.ts';
+import { exportFromJson } from '../../../src/otlp/json-decode.ts';
+import { entryAfter } from '../../store/support.ts';
+import { OneNode } from '../one-node.ts';
 
 const inputs = readFileSync(new URL('tempo/inputs.jsonl', import.meta.url), 'utf8')
   .trim()

@@ -5,7 +5,7 @@ import type { AddressInfo } from 'node:net';
 import { Readable } from 'node:stream';
 import Fastify from 'fastify';
 import { expect, test } from 'vitest';
-import { acceptedCoding, compressAnswer } from '../../src/api/compression.ts';
+import { acceptedCoding, compressAnswer } from '../../../src/api/http/compression.ts';
 
 test.each([
   ['gzip', 'gzip'],

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { oncePerTurn } from '../../../src/api/admin/once-per-turn.ts';
+import { oncePerTurn } from '../../../src/api/metrics/once-per-turn.ts';
 
 test('a thousand who ask at once cost one, and who asks later gets what is new', async () => {
   let made = 0;

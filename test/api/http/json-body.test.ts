@@ -1,8 +1,8 @@
 /** Every route that can receive a body bounds its size and nesting before parsing it. */
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { limits } from '../../src/common/limits.ts';
-import { type BodyRoute, recordBodyRoutes } from '../support/route-table.ts';
-import { OneNode } from './one-node.ts';
+import { limits } from '../../../src/common/limits.ts';
+import { type BodyRoute, recordBodyRoutes } from '../../support/route-table.ts';
+import { OneNode } from '../one-node.ts';
 
 /** These stream their bodies, within the limits for exports (test/system/body-limits.test.ts). */
 const exportRoutes = /^\/v1\/|\/api\/v2\/spans$/;

@@ -1,6 +1,6 @@
 /** The rates of one model in a LiteLLM price file, and the cost of a call at these rates. */
-import type { Price } from '../common/http-answers.ts';
-import type { BilledCall } from '../otlp/agents/model-calls.ts';
+import type { Price } from '../../common/http-answers.ts';
+import type { BilledCall } from '../../otlp/agents/model-calls.ts';
 
 export interface ModelRates {
   /** US dollars per token, by the field's name in the file. */

@@ -1,11 +1,11 @@
 /** Counts requests and answers in one place, so that HTTP and gRPC count alike. */
 import { Counter, Gauge, type OpenMetricsContentType, Registry } from 'prom-client';
-import type { ErrorCode, QuorateError } from '../common/errors.ts';
-import type { OtlpEncoding } from '../otlp/responses.ts';
-import { spanFaults, type SpanFault } from '../otlp/span-fault.ts';
-import type { DurationCounts } from '../platform/duration-counts.ts';
+import type { ErrorCode, QuorateError } from '../../common/errors.ts';
+import type { OtlpEncoding } from '../../otlp/responses.ts';
+import { spanFaults, type SpanFault } from '../../otlp/span-fault.ts';
+import type { DurationCounts } from '../../platform/duration-counts.ts';
 import { DurationsByLabels, registerHistogram, registerMetric } from './histogram.ts';
-import type { SpanIds } from './request-span.ts';
+import type { SpanIds } from '../self-traces/request-span.ts';
 
 export type Protocol = 'http' | 'grpc';
 /** How exports come in. */

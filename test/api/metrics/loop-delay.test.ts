@@ -1,6 +1,6 @@
 /** One sampler, two readers that do not take each other's samples away. */
 import { beforeEach, expect, test } from 'vitest';
-import { LoopDelay } from '../../../src/api/admin/loop-delay.ts';
+import { LoopDelay } from '../../../src/api/metrics/loop-delay.ts';
 import type { Clock } from '../../../src/platform/clock.ts';
 
 let nowMs = 0;

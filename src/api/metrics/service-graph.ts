@@ -8,21 +8,21 @@
  * As on the service map, each call to an address counts: under the name of the service that answers there, also if the span of
  * the other side is in another cell, or as an outside service.
  */
-import { limits } from '../common/limits.ts';
-import { calledAddress } from '../otlp/called-address.ts';
-import { serviceName } from '../otlp/span-fields.ts';
-import type { Clock } from '../platform/clock.ts';
-import type { Codec } from '../platform/codec.ts';
-import type { Executor } from '../platform/executor.ts';
-import type { Entry, Term } from '../raft/types.ts';
-import type { LogConsumer } from '../replication/replica/log-consumer.ts';
-import { type StoredSpan, walkingSpans } from '../query/scan/block-spans.ts';
-import { placeOf } from '../query/analysis/named-map.ts';
-import { spanKinds, statuses } from '../query/language/query-words.ts';
-import { spanKey, systemIn, systemKeys } from '../query/analysis/service-map.ts';
-import { textAt } from '../query/filter/text-check.ts';
-import { BlockReader } from '../store/blocks/block-reader.ts';
-import type { Scope } from '../store/blocks/scope-table.ts';
+import { limits } from '../../common/limits.ts';
+import { calledAddress } from '../../otlp/called-address.ts';
+import { serviceName } from '../../otlp/span-fields.ts';
+import type { Clock } from '../../platform/clock.ts';
+import type { Codec } from '../../platform/codec.ts';
+import type { Executor } from '../../platform/executor.ts';
+import type { Entry, Term } from '../../raft/types.ts';
+import type { LogConsumer } from '../../replication/replica/log-consumer.ts';
+import { type StoredSpan, walkingSpans } from '../../query/scan/block-spans.ts';
+import { placeOf } from '../../query/analysis/named-map.ts';
+import { spanKinds, statuses } from '../../query/language/query-words.ts';
+import { spanKey, systemIn, systemKeys } from '../../query/analysis/service-map.ts';
+import { textAt } from '../../query/filter/text-check.ts';
+import { BlockReader } from '../../store/blocks/block-reader.ts';
+import type { Scope } from '../../store/blocks/scope-table.ts';
 import { DurationsByLabels, registerHistogram, registerMetric } from './histogram.ts';
 import type { Meters } from './meters.ts';
 

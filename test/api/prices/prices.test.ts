@@ -1,8 +1,8 @@
 /** A call costs what the price file says for its provider, model, size and tier, or its cost is unknown. */
 import { expect, test } from 'vitest';
-import { Prices } from '../../src/api/prices.ts';
-import type { BilledTokens } from '../../src/otlp/agents/call.ts';
-import type { BilledCall } from '../../src/otlp/agents/model-calls.ts';
+import { Prices } from '../../../src/api/prices/prices.ts';
+import type { BilledTokens } from '../../../src/otlp/agents/call.ts';
+import type { BilledCall } from '../../../src/otlp/agents/model-calls.ts';
 
 /** The rates are whole numbers, so that the expected costs are exact. */
 const entry = (provider: string, rate: number): object => ({

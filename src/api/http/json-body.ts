@@ -3,8 +3,8 @@
  * deeply nested input takes about 50 times its size in memory. Exports are streamed, and have limits of their own.
  */
 import type { FastifyInstance } from 'fastify';
-import { badRequest, QuorateError } from '../common/errors.ts';
-import { limits } from '../common/limits.ts';
+import { badRequest, QuorateError } from '../../common/errors.ts';
+import { limits } from '../../common/limits.ts';
 
 /** Replaces Fastify's JSON parser. The size limit also holds on routes that allow larger bodies of other types. */
 export function limitJsonBodies(server: FastifyInstance): void {

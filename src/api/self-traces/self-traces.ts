@@ -6,12 +6,12 @@
 import { randomBytes } from 'node:crypto';
 import type { IncomingHttpHeaders } from 'node:http';
 import type { FastifyReply, FastifyRequest } from 'fastify';
-import { limits } from '../common/limits.ts';
-import { exportFromJson } from '../otlp/json-decode.ts';
-import type { Clock } from '../platform/clock.ts';
-import type { NodeId } from '../raft/types.ts';
-import { version } from '../common/version.ts';
-import type { Meters } from './meters.ts';
+import { limits } from '../../common/limits.ts';
+import { exportFromJson } from '../../otlp/json-decode.ts';
+import type { Clock } from '../../platform/clock.ts';
+import type { NodeId } from '../../raft/types.ts';
+import { version } from '../../common/version.ts';
+import type { Meters } from '../metrics/meters.ts';
 import type { SpanIds } from './request-span.ts';
 
 interface Ended {

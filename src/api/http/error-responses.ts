@@ -1,9 +1,9 @@
 /** Turns failures into answers, so that every route answers the same error code with the same words. */
 import type { FastifyReply, FastifyRequest } from 'fastify';
-import { badRequest, errorCodes, errorOf, QuorateError, statusesForExport } from '../common/errors.ts';
-import type { Logger } from '../common/logger.ts';
-import type { RpcStatus } from '../otlp/responses.ts';
-import type { SpanIds } from './request-span.ts';
+import { badRequest, errorCodes, errorOf, QuorateError, statusesForExport } from '../../common/errors.ts';
+import type { Logger } from '../../common/logger.ts';
+import type { RpcStatus } from '../../otlp/responses.ts';
+import type { SpanIds } from '../self-traces/request-span.ts';
 
 /** The answer to metrics, logs and profiles, which SDKs send by default. */
 export const tracesOnly =

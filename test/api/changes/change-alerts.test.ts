@@ -5,16 +5,16 @@ import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { expect, onTestFinished, test } from 'vitest';
-import { ChangeAlerts } from '../../src/api/changes/change-alerts.ts';
-import { openWebhook } from '../../src/api/changes/webhook.ts';
-import { Meters } from '../../src/api/meters.ts';
-import { changeText } from '../../src/common/change-text.ts';
-import { QuorateError } from '../../src/common/errors.ts';
-import type { Change } from '../../src/common/http-answers.ts';
-import { silentLogger } from '../../src/common/logger.ts';
-import type { Clock } from '../../src/platform/clock.ts';
-import { directoryForTest } from '../support/for-test.ts';
-import { eventually } from '../support/quorate-client.ts';
+import { ChangeAlerts } from '../../../src/api/changes/change-alerts.ts';
+import { openWebhook } from '../../../src/api/changes/webhook.ts';
+import { Meters } from '../../../src/api/metrics/meters.ts';
+import { changeText } from '../../../src/common/change-text.ts';
+import { QuorateError } from '../../../src/common/errors.ts';
+import type { Change } from '../../../src/common/http-answers.ts';
+import { silentLogger } from '../../../src/common/logger.ts';
+import type { Clock } from '../../../src/platform/clock.ts';
+import { directoryForTest } from '../../support/for-test.ts';
+import { eventually } from '../../support/quorate-client.ts';
 
 const nowMs = 1_800_000_000_000;
 const failing: Change = {

@@ -1,7 +1,7 @@
 /** A span for each change of the leader, with `--self-traces`. The node that leads from then on makes it. */
-import type { ClusterAdmin } from '../replication/cluster-admin.ts';
-import type { Clock } from '../platform/clock.ts';
-import type { NodeId } from '../raft/types.ts';
+import type { ClusterAdmin } from '../../replication/cluster-admin.ts';
+import type { Clock } from '../../platform/clock.ts';
+import type { NodeId } from '../../raft/types.ts';
 import type { SelfTraces } from './self-traces.ts';
 
 interface Options {

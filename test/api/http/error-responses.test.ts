@@ -1,7 +1,7 @@
 /** What exporters are told when an export is refused. */
 import { expect, test } from 'vitest';
-import { exportRefusal } from '../../src/api/answers.ts';
-import { type ErrorCode, errorCodes, QuorateError } from '../../src/common/errors.ts';
+import { exportRefusal } from '../../../src/api/http/error-responses.ts';
+import { type ErrorCode, errorCodes, QuorateError } from '../../../src/common/errors.ts';
 
 const refusalOf = (code: ErrorCode, facts: ConstructorParameters<typeof QuorateError>[2] = {}) =>
   exportRefusal(new QuorateError(code, 'a sentence', facts));
