@@ -15,7 +15,7 @@ import { exportFromJson } from '../../../src/otlp/json-decode.ts';
 import { entryAfter } from '../../store/support.ts';
 import { OneNode } from '../one-node.ts';
 
-const inputs = readFileSync(new URL('tempo/inputs.jsonl', import.meta.url), 'utf8')
+const inputs = readFileSync(new URL('../tempo/inputs.jsonl', import.meta.url), 'utf8')
   .trim()
   .split('\n');
 
