@@ -131,10 +131,10 @@ starts: build ## what a node costs until it is ready, from the sources and from 
 	@node bench/starts.ts $(call flag,ROUNDS,--rounds)
 
 profile: install ## where the leader's CPU goes at peak: a flame graph as one HTML file, functions as text; SECONDS=10, FORMAT=json
-	@node bench/profile.ts $(call flag,SECONDS,--seconds) $(call flag,FORMAT,--format) $(call flag,OUT,--out)
+	@node bench/profiling/profile.ts $(call flag,SECONDS,--seconds) $(call flag,FORMAT,--format) $(call flag,OUT,--out)
 
 tail: install ## why acks are late: what each node did meanwhile; RATE=MB/s, SECONDS=n, LATE_MS=25
-	@node bench/tail.ts $(call flag,RATE,--rate) $(call flag,SECONDS,--seconds) $(call flag,LATE_MS,--late-ms) $(call flag,DIR,--dir)
+	@node bench/profiling/tail.ts $(call flag,RATE,--rate) $(call flag,SECONDS,--seconds) $(call flag,LATE_MS,--late-ms) $(call flag,DIR,--dir)
 
 failover: install ## the leader killed KILLS=50 times: how long until each survivor acknowledges again
 	@node bench/failover.ts $(call flag,KILLS,--kills) $(if $(VERBOSE),--verbose)

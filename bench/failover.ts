@@ -6,12 +6,12 @@
 import { tmpdir } from 'node:os';
 import { parseArgs } from 'node:util';
 import type { LocalCluster } from '../cluster/local-cluster.ts';
-import { natural } from './command-line.ts';
-import type { Failover } from './failover-round.ts';
-import { killLeaders } from './kill-leaders.ts';
-import { machine } from './measure.ts';
-import { Stage } from './stage.ts';
-import { latency } from './statistics.ts';
+import { natural } from './harness/command-line.ts';
+import type { Failover } from './sections/failover-round.ts';
+import { killLeaders } from './sections/kill-leaders.ts';
+import { machine } from './harness/measure.ts';
+import { Stage } from './harness/stage.ts';
+import { latency } from './harness/statistics.ts';
 
 const { values } = parseArgs({
   options: {

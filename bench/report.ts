@@ -1,25 +1,25 @@
 /** Writes the result of a run as text: the conditions, the budget table, the load matrix, and all problems. */
-import { renderArchive } from './archive.ts';
-import { renderBadSearch } from './bad-search.ts';
+import { renderArchive } from './sections/archive.ts';
+import { renderBadSearch } from './sections/bad-search.ts';
 import { budgetRows, writtenRows } from './budget.ts';
 import type { BudgetRow } from './budget.ts';
-import type { Phase } from './phases.ts';
-import { renderCells } from './cells.ts';
+import type { Phase } from './harness/phases.ts';
+import { renderCells } from './sections/cells.ts';
 import type { BenchResult } from './result.ts';
-import { renderDoor } from './door.ts';
-import { renderBesideArchive } from './beside-archive.ts';
-import { renderDeletion } from './deletion.ts';
-import { renderEvents } from './events.ts';
-import { renderGateway } from './gateway.ts';
-import { renderLock } from './lock.ts';
-import { renderModes } from './modes.ts';
-import { peaks } from './rounds.ts';
-import { renderSearches } from './searches.ts';
-import { renderSmallExports } from './small-exports.ts';
-import { latency, spread } from './statistics.ts';
-import type { Spread } from './statistics.ts';
-import { figure, table } from './table.ts';
-import { renderUi } from './ui.ts';
+import { renderDoor } from './sections/door.ts';
+import { renderBesideArchive } from './sections/beside-archive.ts';
+import { renderDeletion } from './sections/deletion.ts';
+import { renderEvents } from './sections/events.ts';
+import { renderGateway } from './sections/gateway.ts';
+import { renderLock } from './sections/lock.ts';
+import { renderModes } from './sections/modes.ts';
+import { peaks } from './sections/rounds.ts';
+import { renderSearches } from './search/searches.ts';
+import { renderSmallExports } from './sections/small-exports.ts';
+import { latency, spread } from './harness/statistics.ts';
+import type { Spread } from './harness/statistics.ts';
+import { figure, table } from './harness/table.ts';
+import { renderUi } from './sections/ui.ts';
 
 export function render(result: BenchResult): string {
   const lines = [...conditions(result), '', ...budget(result)];

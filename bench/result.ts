@@ -1,22 +1,22 @@
 /** The result of one run of the bench, as written to JSON. Parts that were not asked for are absent. */
-import type { ArchiveResult } from './archive.ts';
-import type { BadSearchResult } from './bad-search.ts';
-import type { BesideArchiveResult } from './beside-archive.ts';
-import type { CellsResult } from './cells.ts';
-import type { DeletionResult } from './deletion.ts';
-import type { DoorResult } from './door.ts';
-import type { EventsResult } from './events.ts';
-import type { Failover } from './failover-round.ts';
-import type { LockResult } from './lock.ts';
-import type { Machine } from './measure.ts';
-import type { ModesResult } from './modes.ts';
-import type { Phase } from './phases.ts';
-import type { RoundsResult } from './rounds.ts';
-import type { SearchesResult } from './searches.ts';
-import type { SmallExportsCell } from './small-exports.ts';
-import type { StorageResult } from './storage.ts';
-import type { GatewayResult } from './gateway.ts';
-import type { UiResult } from './ui.ts';
+import type { ArchiveResult } from './sections/archive.ts';
+import type { BadSearchResult } from './sections/bad-search.ts';
+import type { BesideArchiveResult } from './sections/beside-archive.ts';
+import type { CellsResult } from './sections/cells.ts';
+import type { DeletionResult } from './sections/deletion.ts';
+import type { DoorResult } from './sections/door.ts';
+import type { EventsResult } from './sections/events.ts';
+import type { Failover } from './sections/failover-round.ts';
+import type { LockResult } from './sections/lock.ts';
+import type { Machine } from './harness/measure.ts';
+import type { ModesResult } from './sections/modes.ts';
+import type { Phase } from './harness/phases.ts';
+import type { RoundsResult } from './sections/rounds.ts';
+import type { SearchesResult } from './search/searches.ts';
+import type { SmallExportsCell } from './sections/small-exports.ts';
+import type { StorageResult } from './sections/storage.ts';
+import type { GatewayResult } from './sections/gateway.ts';
+import type { UiResult } from './sections/ui.ts';
 
 export const parts = [
   'load',

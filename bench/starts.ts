@@ -8,10 +8,10 @@ import { join } from 'node:path';
 import { parseArgs } from 'node:util';
 import { LocalCluster } from '../cluster/local-cluster.ts';
 import { thisVersion } from '../cluster/local-process.ts';
-import { natural } from './command-line.ts';
-import { cpuUs, memoryMiB } from './measure.ts';
-import { spread } from './statistics.ts';
-import { table } from './table.ts';
+import { natural } from './harness/command-line.ts';
+import { cpuUs, memoryMiB } from './harness/measure.ts';
+import { spread } from './harness/statistics.ts';
+import { table } from './harness/table.ts';
 
 const { values } = parseArgs({ options: { rounds: { type: 'string', default: '10' } } });
 const rounds = natural(values, 'rounds');

@@ -2,12 +2,12 @@
 import { describe, expect, test } from 'vitest';
 import { budgetRows } from '../../bench/budget.ts';
 import type { BudgetRow } from '../../bench/budget.ts';
-import type { ContenderName } from '../../bench/contender.ts';
-import type { LoadResult } from '../../bench/load-messages.ts';
-import type { Phase } from '../../bench/phases.ts';
+import type { ContenderName } from '../../bench/harness/contender.ts';
+import type { LoadResult } from '../../bench/load/load-messages.ts';
+import type { Phase } from '../../bench/harness/phases.ts';
 import { render } from '../../bench/report.ts';
 import type { BenchResult } from '../../bench/result.ts';
-import { loads, peaks } from '../../bench/rounds.ts';
+import { loads, peaks } from '../../bench/sections/rounds.ts';
 
 const MB = 1e6;
 const noLatency = { count: 0, p50: Number.NaN, p99: Number.NaN, max: Number.NaN };

@@ -1,7 +1,7 @@
 /** Percentiles and spreads against what a reader would count by hand, and over any samples. */
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { latency, percentile, ratios, spread } from '../../bench/statistics.ts';
+import { latency, percentile, ratios, spread } from '../../bench/harness/statistics.ts';
 
 test('percentile: nearest rank, so that every figure was really measured', () => {
   const hundred = Array.from({ length: 100 }, (_, n) => 100 - n);

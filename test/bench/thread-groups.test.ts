@@ -1,6 +1,6 @@
 /** What perf prints, line by line; and this process's own threads. */
 import { expect, test } from 'vitest';
-import { cpuUsByGroup, parsePerfReport } from '../../bench/thread-groups.ts';
+import { cpuUsByGroup, parsePerfReport } from '../../bench/profiling/thread-groups.ts';
 
 test('perf report: comments are skipped, addresses without a name are one symbol, the most comes first', () => {
   const text = [

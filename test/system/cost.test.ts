@@ -6,7 +6,7 @@ import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { beforeAll, expect, test } from 'vitest';
-import { storedBytes, writtenBytes } from '../../bench/measure.ts';
+import { storedBytes, writtenBytes } from '../../bench/harness/measure.ts';
 import { LocalCluster } from '../../cluster/local-cluster.ts';
 import type { LocalNode } from '../../cluster/local-node.ts';
 import { kernelSyncs, tracedInto } from '../support/kernel-trace.ts';

@@ -1,0 +1,245 @@
+/**
+ * Measures how far back a search for a rare value looks in two seconds, in a log of three billion spans: a week at 5,000 a
+ * second. Nobody can wait until a bench has stored so many. So the windows of the search store's index are copied, with
+ * later times, until they stand for all of them. The blocks are those of the search store, again and again.
+ */
+import type { KeyValue } from '../../src/platform/key-value.ts';
+import type { Platform } from '../../src/platform/platform.ts';
+import { openRealPlatform } from '../../src/platform/real/platform.ts';
+import { asIndex, type LogIndex } from '../../src/raft/types.ts';
+import { compilePruner } from '../../src/query/filter/pruning.ts';
+import type { SpanCondition } from '../../src/query/language/query.ts';
+import { search, type SearchedLog } from '../../src/query/search/search.ts';
+import type { TimeRange } from '../../src/store/blocks/block-summary.ts';
+import {
+  decodeFlushRecord,
+  decodeTimes,
+  filterKey,
+  firstKey,
+  keysEnd,
+  openRecord,
+  sealRecord,
+  type SpanTimes,
+  StoredWindow,
+  summaryKey,
+  timesKey,
+  windowKey,
+  windowOfFlushKey,
+} from '../../src/store/index/index-records.ts';
+import { SummaryReader } from '../../src/store/index/summary-reader.ts';
+import type { SearchableWindow } from '../../src/store/index/searchable-window.ts';
+import type { WindowSummary } from '../../src/store/index/window-summary.ts';
+import { checksumBytes } from '../../src/store/record.ts';
+import { BlockLog } from '../../src/store/log/block-log.ts';
+import { now } from '../../src/store/log/disk-reads.ts';
+import { type Spread, spread } from '../harness/statistics.ts';
+import { figure } from '../harness/table.ts';
+
+const spansWanted = 3e9;
+const spansPerSecond = 5_000;
+const searchMs = 2_000;
+const runs = 5;
+const nsPerMs = 1_000_000n;
+/** The part of the filters that is copied. */
+const shard = 0;
+const copyName = 'bench-windows';
+const recordsPerBatch = 64;
+
+export interface ReachResult {
+  /** What the windows stand for. */
+  readonly spans: number;
+  readonly windows: number;
+  /** Hours back from now that a search has looked at after two seconds. */
+  readonly hours: Spread;
+  /** CPU time that it got in these two seconds, ms. */
+  readonly cpuMs: Spread;
+  readonly blocksOpened: Spread;
+}
+
+interface SourceWindow {
+  readonly stored: StoredWindow;
+  readonly times: SpanTimes;
+  readonly summary: Uint8Array;
+  readonly filterShard: Uint8Array;
+}
+
+export interface ReachOptions {
+  /** Of the stopped node whose windows are copied. */
+  readonly data: string;
+  readonly spans: number;
+  readonly say: (what: string) => void;
+}
+
+/** Adds a store to the node's directory, and removes it afterwards. */
+export async function measureReach({ data, spans, say }: ReachOptions): Promise<ReachResult> {
+  const platform = await openRealPlatform({ dataDir: data });
+  const index = await platform.disk.openKeyValue('index');
+  const source = await windowsIn(index);
+  await index.close();
+  const copies = Math.ceil(spansWanted / spans);
+  say(`copying ${source.length} windows of the index ${copies} times`);
+  await platform.disk.destroyKeyValue(copyName);
+  const store = await platform.disk.openKeyValue(copyName);
+  const log = await BlockLog.open({ keyValue: await platform.disk.openKeyValue('log') });
+  try {
+    const made = await copiedWindows(store, { source, copies, platform, spans });
+    const hours: number[] = [];
+    const cpuMs: number[] = [];
+    const blocksOpened: number[] = [];
+    for (const value of soughtValues()) {
+      let opened = 0;
+      const searched: SearchedLog = {
+        name: '',
+        windows: made.windows,
+        above: asIndex(0),
+        upTo: made.last,
+        read: (at) => {
+          opened += 1;
+          return log.read(made.sourceOf(at));
+        },
+        lookup: async () => [],
+      };
+      const before = process.cpuUsage();
+      hours.push(await reachOf(value, searched, platform));
+      const { user, system } = process.cpuUsage(before);
+      cpuMs.push((user + system) / 1_000);
+      blocksOpened.push(opened);
+    }
+    return {
+      spans: copies * spans,
+      windows: made.windows.length,
+      hours: spread(hours),
+      cpuMs: spread(cpuMs),
+      blocksOpened: spread(blocksOpened),
+    };
+  } finally {
+    await log.close();
+    await store.close();
+    await platform.disk.destroyKeyValue(copyName);
+  }
+}
+
+export function renderReach({ spans, windows, hours, cpuMs, blocksOpened }: ReachResult): string[] {
+  const range = ({ median, min, max }: Spread): string => `${figure(median)} (${figure(min)}..${figure(max)})`;
+  return [
+    `A rare value in ${(spans / 1e9).toFixed(1)} billion spans, ${spansPerSecond.toLocaleString('en')} a second (${windows.toLocaleString('en')} windows made of copies): ` +
+      `in 2 s a search looks back ${range(hours)} hours, with ${range(cpuMs)} ms of CPU time and ${range(blocksOpened)} blocks opened`,
+  ];
+}
+
+/** Values that no span has. All are in the same part of the filters, so only that part has to be copied. */
+function soughtValues(): SpanCondition[] {
+  const conditions: SpanCondition[] = [];
+  for (let value = 0; conditions.length < runs; value += 1) {
+    const test = { kind: 'equals', text: `none${value}`, isText: true } as const;
+    const condition: SpanCondition = { kind: 'attribute', key: 'order.id', test };
+    if (compilePruner(condition).filterShards.join() === `${shard}`) conditions.push(condition);
+  }
+  return conditions;
+}
+
+/** Hours back from now that the search has looked at when its time is up. */
+async function reachOf(spans: SpanCondition, log: SearchedLog, platform: Platform): Promise<number> {
+  const nowNs = BigInt(platform.clock.nowMs()) * nsPerMs;
+  const found = search(
+    { traces: { kind: 'some', spans }, time: { fromNs: 0n, toNs: nowNs }, limit: 20, after: null },
+    { ...platform, logs: [log], inTurn: now, untilMs: platform.clock.monotonicMs() + searchMs },
+  );
+  const step = await found.next();
+  if (step.done !== true) throw new Error('a search found a value that no span has');
+  const backTo = step.value.searchedToNs ?? BigInt(log.windows[0]?.times.near.min ?? 0) * nsPerMs;
+  return Number((nowNs - backTo) / nsPerMs) / 3_600_000;
+}
+
+async function windowsIn(index: KeyValue): Promise<SourceWindow[]> {
+  const [[key, flush] = []] = await index.range({ gte: firstKey, lt: keysEnd, reverse: true, limit: 1 });
+  const last = key === undefined ? null : windowOfFlushKey(key);
+  if (key === undefined || flush === undefined || last === null) throw new Error('the index of the store is not whole');
+  const windows: SourceWindow[] = [];
+  for (let number = decodeFlushRecord(key, flush).firstWindow; number <= last; number += 1) {
+    const keys = [windowKey(number), timesKey(number), summaryKey(number), filterKey(number, shard)];
+    const [window, ...rest] = await index.getMany(keys);
+    // The last window can have no block, but only the entry that a new leader begins with.
+    if (rest.some((record) => record === undefined || record.length <= checksumBytes)) continue;
+    const [times, summary, filterShard] = rest.map((each, at) =>
+      openRecord(keys[at + 1] as Uint8Array, each as Uint8Array, `window ${number}`),
+    );
+    windows.push({
+      stored: StoredWindow.decode(number, window as Uint8Array),
+      times: decodeTimes(times as Uint8Array),
+      summary: summary as Uint8Array,
+      filterShard: filterShard as Uint8Array,
+    });
+  }
+  return windows;
+}
+
+interface CopyOptions {
+  readonly source: readonly SourceWindow[];
+  readonly copies: number;
+  readonly platform: Platform;
+  /** In the source. */
+  readonly spans: number;
+}
+
+interface CopiedWindows {
+  readonly windows: readonly SearchableWindow[];
+  readonly last: LogIndex;
+  readonly sourceOf: (index: LogIndex) => LogIndex;
+}
+
+async function copiedWindows(
+  store: KeyValue,
+  { source, copies, platform, spans }: CopyOptions,
+): Promise<CopiedWindows> {
+  const first = source[0]?.stored.first ?? 1;
+  const entries = (source.at(-1)?.stored.last ?? 0) - first + 1;
+  const count = copies * source.length;
+  const windowMs = ((spans / source.length) * 1_000) / spansPerSecond;
+  const nowMs = platform.clock.nowMs();
+  const reader = new SummaryReader({ codec: platform.codec, get: (keys) => store.getMany(keys) });
+  const windows: SearchableWindow[] = [];
+  for (let number = 0; number < count; number += 1) {
+    const from = source[number % source.length] as SourceWindow;
+    const laterBy = Math.floor(number / source.length) * entries;
+    const laterByMs = Math.round(nowMs - (count - 1 - number) * windowMs) - from.times.near.max;
+    const shift = (range: TimeRange): TimeRange => ({ min: range.min + laterByMs, max: range.max + laterByMs });
+    const shifted = new WeakSet<WindowSummary>();
+    windows.push({
+      first: asIndex(from.stored.first + laterBy),
+      last: asIndex(from.stored.last + laterBy),
+      weight: from.stored.weight,
+      times: { near: shift(from.times.near), far: shift(from.times.far) },
+      summary: async (inTurn) => {
+        const summary = await reader.summary({ number }, inTurn);
+        if (!shifted.has(summary))
+          for (const [at, block] of summary.blocks.entries())
+            summary.blocks[at] = {
+              ...block,
+              index: asIndex(block.index + laterBy),
+              near: shift(block.near),
+              far: shift(block.far),
+            };
+        shifted.add(summary);
+        return summary;
+      },
+      filterShard: (of, inTurn) => reader.filterShard({ number }, of, inTurn),
+      // Searches do not need them.
+      rows: async () => null,
+      repeated: [],
+      hour: null,
+      hasAllRows: false,
+    });
+    const records = [
+      [summaryKey(number), from.summary],
+      [filterKey(number, shard), from.filterShard],
+    ] as const;
+    const puts = records.map(([key, bytes]) => ({ type: 'put', key, value: sealRecord(key, bytes) }) as const);
+    await store.batch(puts, { sync: number % recordsPerBatch === 0 });
+  }
+  return {
+    windows,
+    last: asIndex(first - 1 + copies * entries),
+    sourceOf: (index) => asIndex(first + ((index - first) % entries)),
+  };
+}

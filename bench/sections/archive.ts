@@ -1,0 +1,179 @@
+/**
+ * What the archive costs: CPU, memory and bytes of the process that writes it, a lookup in its files, and queries of DuckDB. No node runs, because the
+ * writer gets the same blocks from one.
+ */
+import { execFile } from 'node:child_process';
+import { readdirSync, readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { performance } from 'node:perf_hooks';
+import { promisify } from 'node:util';
+import { spansKey } from '../../src/archive/file-name.ts';
+import { placeAt } from '../../src/archive/process/open-place.ts';
+import { readTrace } from '../../src/archive/process/read-trace.ts';
+import { archiveProcess } from '../../src/archive/process/writing-process.ts';
+import { limits } from '../../src/common/limits.ts';
+import { walkExport } from '../../src/otlp/walk.ts';
+import { realCodec } from '../../src/platform/real/codec.ts';
+import { asIndex, asTerm, type Entry, zeroHash } from '../../src/raft/types.ts';
+import { BlockBuilder } from '../../src/store/blocks/block-builder.ts';
+import type { ArchivedFile } from '../../src/store/log/archive-record.ts';
+import { OtlpWorkload } from '../../test/support/otlp-workload.ts';
+import { cpuUs, memoryMiB } from '../harness/measure.ts';
+import { spansPerBlock } from '../search/search-store.ts';
+import { latency, type Latency } from '../harness/statistics.ts';
+import { figure, table } from '../harness/table.ts';
+
+export interface ArchiveOptions {
+  readonly spans: number;
+  /** For the files. */
+  readonly directory: string;
+  readonly say: (what: string) => void;
+}
+
+export interface ArchiveResult {
+  readonly spans: number;
+  readonly files: number;
+  readonly otlpBytesPerSpan: number;
+  readonly bytesPerSpan: number;
+  readonly filterBytesPerSpan: number;
+  readonly cpuUsPerSpan: number;
+  readonly memoryMiB: number;
+  /** One trace by its id, in the file and row group that have it. */
+  readonly lookupMs: Latency;
+  /** null: DuckDB is not on the PATH. */
+  readonly queries: readonly { readonly what: string; readonly ms: number }[] | null;
+}
+
+const run = promisify(execFile);
+/** An hour at some 550 spans a second. */
+const spansPerFile = 2_000_000;
+/** The workload repeats its attributes after so many blocks, with new ids and later times. */
+const batches = 130;
+const startMs = Date.UTC(2026, 11, 17);
+const lookups = 20;
+
+export async function measureArchive({ spans, directory, say }: ArchiveOptions): Promise<ArchiveResult> {
+  const archive = join(directory, 'archive');
+  const worker = archiveProcess({ place: archive, directory: join(directory, 'scratch') });
+  const workload = new OtlpWorkload({ seed: 4_711, batches, spansPerBatch: spansPerBlock, startMs });
+  const blocks = Math.ceil(spans / spansPerBlock);
+  const perFile = Math.ceil(spansPerFile / spansPerBlock);
+  const files: ArchivedFile[] = [];
+  const traceIds: Buffer[] = [];
+  let [cpu, memory] = [0, 0];
+  try {
+    for (let from = 0; from < blocks; from += perFile) {
+      const end = Math.min(blocks, from + perFile);
+      const range = { first: asIndex(from + 1), last: asIndex(end) };
+      const task = { cluster: 'bench', isNew: from === 0, epoch: '00000000', keep: [], cleanTo: asIndex(0), ...range };
+      const entries = async function* (): AsyncGenerator<readonly Entry[], void, undefined> {
+        for (let block = from; block < end; block += 1) {
+          const body = workload.body(block);
+          if (from === 0 && traceIds.length < lookups) traceIds.push(body.subarray(...idIn(body)));
+          yield [entryOf(block, body)];
+          memory = Math.max(memory, ...childrenOf(process.pid).map(memoryMiB));
+        }
+      };
+      files.push(...(await worker.write({ ...task, blocks: entries, around: async function* () {} })));
+      say(`${files.reduce((sum, file) => sum + file.spans, 0).toLocaleString('en')} spans archived`);
+    }
+    cpu = childrenOf(process.pid).reduce((sum, pid) => sum + cpuUs(pid), 0);
+  } finally {
+    await worker.close();
+  }
+  const sum = (field: 'spans' | 'bytes' | 'filterBytes'): number =>
+    files.reduce((total, file) => total + file[field], 0);
+  return {
+    spans: sum('spans'),
+    files: files.length,
+    otlpBytesPerSpan: workload.averageBytes / spansPerBlock,
+    bytesPerSpan: sum('bytes') / sum('spans'),
+    filterBytesPerSpan: sum('filterBytes') / sum('spans'),
+    cpuUsPerSpan: cpu / sum('spans'),
+    memoryMiB: memory,
+    lookupMs: latency(await lookUp(archive, files[0] as ArchivedFile, traceIds)),
+    queries: await query(archive, traceIds[0]?.toString('hex') ?? ''),
+  };
+}
+
+function idIn(body: Uint8Array): [start: number, end: number] {
+  const at = walkExport(body, limits).spans.traceIdAt[0] as number;
+  return [at, at + 16];
+}
+
+function entryOf(block: number, body: Uint8Array): Entry {
+  const builder = new BlockBuilder({ codec: realCodec, bootId: '0'.repeat(32) });
+  builder.add(body, walkExport(body, limits));
+  const timeMs = startMs + block;
+  const hashes = { previousHash: zeroHash, payloadHash: zeroHash, hash: zeroHash };
+  return {
+    index: asIndex(block + 1),
+    term: asTerm(1),
+    kind: 'block',
+    timeMs,
+    ...hashes,
+    ...builder.seal(block, timeMs),
+  };
+}
+
+const childrenOf = (pid: number): number[] =>
+  readdirSync(`/proc/${pid}/task`).flatMap((thread) =>
+    readFileSync(`/proc/${pid}/task/${thread}/children`, 'utf8').trim().split(' ').filter(Boolean).map(Number),
+  );
+
+async function lookUp(archive: string, { name, bytes }: ArchivedFile, traceIds: readonly Buffer[]): Promise<number[]> {
+  const place = placeAt(archive);
+  const file = {
+    byteLength: bytes,
+    slice: async (start: number, end = bytes): Promise<ArrayBuffer> =>
+      new Uint8Array((await place.read(spansKey(name), start, end)) ?? []).buffer,
+  };
+  const times: number[] = [];
+  for (const traceId of traceIds) {
+    const beganMs = performance.now();
+    // All of them are in the first blocks.
+    if ((await readTrace(file, traceId, [0])) === null) throw new Error('the archive lacks a trace');
+    times.push(performance.now() - beganMs);
+  }
+  return times;
+}
+
+async function query(archive: string, traceId: string): Promise<ArchiveResult['queries']> {
+  const from = `FROM read_parquet('${archive}/spans/**/*.parquet')`;
+  const minute = `Timestamp BETWEEN '2026-12-17 00:00:10+00' AND '2026-12-17 00:01:10+00'`;
+  const newest = 'GROUP BY 1 ORDER BY max(Timestamp) DESC LIMIT 20';
+  const queries = {
+    'a trace by its id': `SELECT * ${from} WHERE TraceId = '${traceId}'`,
+    'the newest 20 traces of a service in a minute': `SELECT TraceId ${from} WHERE ServiceName = 'payment' AND ${minute} ${newest}`,
+    'the newest 20 failed traces of a service': `SELECT TraceId ${from} WHERE ServiceName = 'payment' AND StatusCode = 'Error' ${newest}`,
+    'the newest 20 traces with an attribute value': `SELECT TraceId ${from} WHERE SpanAttributes['user.id'] = 'u0' ${newest}`,
+  };
+  const measured = [];
+  for (const [what, sql] of Object.entries(queries)) {
+    const beganMs = performance.now();
+    try {
+      await run('duckdb', ['-csv', '-c', `SET threads = 1; ${sql}`], { maxBuffer: 2 ** 28 });
+    } catch (error) {
+      if ((error as NodeJS.ErrnoException).code === 'ENOENT') return null;
+      throw error;
+    }
+    measured.push({ what, ms: performance.now() - beganMs });
+  }
+  return measured;
+}
+
+export function renderArchive({ lookupMs, queries, ...result }: ArchiveResult): string[] {
+  const rows = [
+    ['bytes a span', figure(result.bytesPerSpan)],
+    ['bytes a span, of the filters', figure(result.filterBytesPerSpan)],
+    ['CPU us a span', figure(result.cpuUsPerSpan)],
+    ['memory of the process at most, MiB', figure(result.memoryMiB)],
+    ['a trace from its row group, p50 / max, ms', `${figure(lookupMs.p50)} / ${figure(lookupMs.max)}`],
+    ...(queries ?? []).map(({ what, ms }) => [`DuckDB with one thread: ${what}, ms`, figure(ms)]),
+  ];
+  return [
+    `Archive of ${result.spans.toLocaleString('en')} spans in ${result.files} files on the local disk:`,
+    ...table(['', ''], rows).slice(1),
+    ...(queries === null ? ['DuckDB is not on the PATH, so its queries were not measured.'] : []),
+  ];
+}

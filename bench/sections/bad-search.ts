@@ -1,0 +1,109 @@
+/**
+ * What one search that finds nothing and never ends takes from exports and lookups (rule F4). Each round measures the same load
+ * without and with it. The search is sent to the leader, which has the most other work.
+ */
+import { HttpClient } from '../../test/support/http.ts';
+import type { LoadOrder } from '../load/load-messages.ts';
+import { runPhase } from '../harness/phases.ts';
+import type { Phase } from '../harness/phases.ts';
+import type { QuorateContender } from '../harness/quorate-contender.ts';
+import { spansPerBatch } from './rounds.ts';
+import { ratios, type Spread, spread } from '../harness/statistics.ts';
+import { figure, table } from '../harness/table.ts';
+
+export interface BadSearchOptions {
+  readonly rounds: number;
+  readonly seconds: number;
+  readonly say: (what: string) => void;
+}
+
+/** Phases, round by round. */
+export interface BadSearchResult {
+  readonly without: readonly Phase[];
+  readonly beside: readonly Phase[];
+  /** Pages of the search that were answered. */
+  readonly pages: number;
+}
+
+/** A comparison helps no filter, so every span is read. User ids are texts, so none is larger than a number. */
+const query = 'user.id>5';
+const barOfRatio = 1.5;
+const timeoutMs = 30_000;
+/** Spans to search are stored for so many times the length of a phase. */
+const fillingPhases = 2;
+const idle = { lookupsInFlight: 0, lookupPauseMs: 0 } as const;
+
+export async function measureBadSearch(quorate: QuorateContender, options: BadSearchOptions): Promise<BadSearchResult> {
+  const { rounds, seconds, say } = options;
+  await quorate.sendBatchesOf(spansPerBatch);
+  say('storing spans to search');
+  const peak = await quorate.load({
+    seconds: fillingPhases * seconds,
+    ingest: { kind: 'closed', inFlight: 16 },
+    ...idle,
+  });
+  const order: LoadOrder = {
+    seconds,
+    ingest: { kind: 'open', bytesPerSecond: peak.bytesPerSecond / 2 },
+    lookupsInFlight: 3,
+    lookupPauseMs: 20,
+  };
+  const measure = async (name: string, round: number): Promise<Phase> => {
+    say(`round ${round} of ${rounds}: ${name}`);
+    const phase = await runPhase({ name, round }, quorate, order);
+    quorate.count({ spans: phase.load.spansAcked, otlpBytes: phase.load.bytesAcked });
+    return phase;
+  };
+  const without: Phase[] = [];
+  const beside: Phase[] = [];
+  let pages = 0;
+  for (let round = 1; round <= rounds; round += 1) {
+    without.push(await measure('half of the peak, with lookups', round));
+    const { leader } = await quorate.whoLeads();
+    let isOver = false;
+    const [answered, phase] = await Promise.all([
+      search(quorate.cluster.node(leader).http, () => isOver),
+      measure(`the same, and a search for ${query}`, round).finally(() => (isOver = true)),
+    ]);
+    pages += answered;
+    beside.push(phase);
+  }
+  return { without, beside, pages };
+}
+
+/** Searches back to the oldest span, and then again, until `isOver`. Resolves with the number of pages. */
+async function search(url: string, isOver: () => boolean): Promise<number> {
+  const client = new HttpClient(url);
+  let pages = 0;
+  try {
+    for (let after = ''; !isOver(); pages += 1) {
+      const path = `/api/v1/traces?${new URLSearchParams({ q: query, ...(after === '' ? {} : { after }) }).toString()}`;
+      const { status, body } = await client.send({ path, timeoutMs });
+      if (status !== 200) throw new Error(`a search was answered with ${status}: ${body.toString('utf8')}`);
+      after = (JSON.parse(body.toString('utf8')) as { next: string | null }).next ?? '';
+    }
+    return pages;
+  } finally {
+    client.close();
+  }
+}
+
+export function renderBadSearch({ without, beside, pages }: BadSearchResult): string[] {
+  const range = ({ median, min, max }: Spread): string => `${figure(median)} (${figure(min)}..${figure(max)})`;
+  const kinds: readonly (readonly [string, (phase: Phase) => number])[] = [
+    ['export p50', ({ load }) => load.ack.p50],
+    ['export p99', ({ load }) => load.ack.p99],
+    ['lookup p50', ({ load }) => load.lookup.p50],
+    ['lookup p99', ({ load }) => load.lookup.p99],
+  ];
+  const rows = kinds.map(([what, pick]) => {
+    const ratio = ratios(beside.map(pick), without.map(pick));
+    const verdict = what.endsWith('p99') ? (ratio.median <= barOfRatio ? 'holds' : 'MISSED') : '';
+    return [what, range(spread(without.map(pick))), range(spread(beside.map(pick))), range(ratio), verdict];
+  });
+  const elections = [...without, ...beside].reduce((sum, phase) => sum + phase.elections, 0);
+  return [
+    `Beside a search that never ends (${query}, ${pages} pages, ${elections} elections), ms; the p99 may rise to ${barOfRatio} times:`,
+    ...table(['', 'without', 'with', 'ratio', ''], rows),
+  ];
+}

@@ -1,0 +1,122 @@
+/**
+ * What an archive at work takes from exports, lookups and heartbeats. A linearizable lookup waits for a round of heartbeats, and the event
+ * loop of the leader sends them. A cluster with an archive and one without get the same load in two ways:
+ *
+ * - By turns. The ratio includes the CPU time that the writer takes from a small machine.
+ * - At the same time, half of the load each. Both share the machine with the writer, so the ratio shows what the nodes themselves pay.
+ */
+import { join } from 'node:path';
+import type { ArchiveStatus } from '../../src/archive/archive-status.ts';
+import { eventually } from '../../test/support/quorate-client.ts';
+import { type Phase, runPhase } from '../harness/phases.ts';
+import type { QuorateContender } from '../harness/quorate-contender.ts';
+import { spansPerBatch } from './rounds.ts';
+import type { Stage } from '../harness/stage.ts';
+import { ratios, type Spread, spread } from '../harness/statistics.ts';
+import { figure, table } from '../harness/table.ts';
+
+export interface BesideArchiveOptions {
+  readonly rounds: number;
+  readonly seconds: number;
+  readonly say: (what: string) => void;
+}
+
+/** Phases, round by round. */
+interface Compared {
+  readonly without: Phase[];
+  readonly beside: Phase[];
+}
+
+export interface BesideArchiveResult {
+  readonly byTurns: Compared;
+  readonly together: Compared;
+  /** Spans that got into the archive during its phases. */
+  readonly archived: number;
+}
+
+/** Some 14,000 spans a second: the writer works for about half of the time. */
+const whole = 4e6;
+const loadOf = (bytesPerSecond: number) =>
+  ({ ingest: { kind: 'open', bytesPerSecond }, lookupsInFlight: 3, lookupPauseMs: 20 }) as const;
+const fileEvery = '5s';
+const warmUpSeconds = 5;
+
+export async function measureBesideArchive(
+  stage: Stage,
+  { rounds, seconds, say }: BesideArchiveOptions,
+): Promise<BesideArchiveResult> {
+  say('starting a cluster with an archive, and one without');
+  const flags = { QUORATE_ARCHIVE: join(stage.directory, 'files'), QUORATE_ARCHIVE_EVERY: fileEvery };
+  const plain = await stage.startQuorate({}, { name: 'plain' });
+  const archiving = await stage.startQuorate(flags, { name: 'archiving' });
+  for (const one of [plain, archiving]) {
+    await one.sendBatchesOf(spansPerBatch);
+    await one.load({ seconds: warmUpSeconds, ...loadOf(whole) });
+  }
+  const measure = async (name: string, round: number, contender: QuorateContender, bytes: number): Promise<Phase> => {
+    say(`round ${round} of ${rounds}: ${name}`);
+    const phase = await runPhase({ name, round }, contender, { seconds, ...loadOf(bytes) });
+    contender.count({ spans: phase.load.spansAcked, otlpBytes: phase.load.bytesAcked });
+    return phase;
+  };
+  // Otherwise the writer would slow down the other cluster, too.
+  const caughtUp = (): Promise<boolean> =>
+    eventually('the archive has all spans', async () => (await spansIn(archiving)) >= archiving.acked.spans, {
+      timeoutMs: 120_000,
+    });
+  const byTurns: Compared = { without: [], beside: [] };
+  const together: Compared = { without: [], beside: [] };
+  let archived = 0;
+  for (let round = 1; round <= rounds; round += 1) {
+    await caughtUp();
+    byTurns.without.push(await measure('without an archive', round, plain, whole));
+    const before = await spansIn(archiving);
+    byTurns.beside.push(await measure('with an archive at work', round, archiving, whole));
+    const [without, beside] = await Promise.all([
+      measure('half of the load without an archive', round, plain, whole / 2),
+      measure('and half of it with one', round, archiving, whole / 2),
+    ]);
+    together.without.push(without);
+    together.beside.push(beside);
+    archived += (await spansIn(archiving)) - before;
+  }
+  await caughtUp();
+  await Promise.all([plain.cluster.stop(), archiving.cluster.stop()]);
+  return { byTurns, together, archived };
+}
+
+async function spansIn({ cluster }: QuorateContender): Promise<number> {
+  const answer = await fetch(`${cluster.nodes[0]?.http}/api/v1/cluster`);
+  return ((await answer.json()) as { readonly archive: ArchiveStatus | null }).archive?.spans ?? 0;
+}
+
+export function renderBesideArchive({ byTurns, together, archived }: BesideArchiveResult): string[] {
+  const all = [byTurns, together].flatMap(({ without, beside }) => [...without, ...beside]);
+  const sum = (pick: (phase: Phase) => number, of = all): number => of.reduce((total, one) => total + pick(one), 0);
+  const sent = sum(({ load }) => load.spansAcked, [...byTurns.beside, ...together.beside]);
+  return [
+    `Beside an archive at work, with a file every ${fileEvery}, ms:`,
+    ...tableOf('by turns', byTurns),
+    ...tableOf('at the same time', together),
+    `${archived.toLocaleString('en')} of ${sent.toLocaleString('en')} spans were archived meanwhile. ` +
+      `${sum(({ elections }) => elections)} elections, ${sum(({ load }) => load.lookupsWrong)} wrong lookups.`,
+  ];
+}
+
+function tableOf(name: string, { without, beside }: Compared): string[] {
+  const range = ({ median, min, max }: Spread): string => `${figure(median)} (${figure(min)}..${figure(max)})`;
+  const kinds: readonly (readonly [string, (phase: Phase) => number])[] = [
+    ['lookup p50', ({ load }) => load.lookup.p50],
+    ['lookup p99', ({ load }) => load.lookup.p99],
+    ['export p50', ({ load }) => load.ack.p50],
+    ['export p99', ({ load }) => load.ack.p99],
+    ["leader's loop delay p99", ({ leaderLoopDelayP99Ms }) => leaderLoopDelayP99Ms],
+  ];
+  const rows = kinds.map(([what, pick]) => [
+    what,
+    range(spread(without.map(pick))),
+    range(spread(beside.map(pick))),
+    range(ratios(beside.map(pick), without.map(pick))),
+  ]);
+  return table([name, 'without', 'with', 'ratio'], rows);
+}

@@ -1,0 +1,137 @@
+/**
+ * What a span costs with one, two and three cells behind a gateway, at the same steady load for each cell. Nine nodes on one
+ * machine say nothing of throughput. But the work that a span causes is the same on machines of their own.
+ */
+import { writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { LocalCluster } from '../../cluster/local-cluster.ts';
+import { freePort } from '../../cluster/local-ports.ts';
+import { LocalGateway } from '../../cluster/local-gateway.ts';
+import { Generator } from '../load/generator.ts';
+import { cpuUs } from '../harness/measure.ts';
+import { spansPerBatch } from './rounds.ts';
+import { type Spread, spread } from '../harness/statistics.ts';
+import { figure, table } from '../harness/table.ts';
+
+export interface CellsOptions {
+  readonly rounds: number;
+  readonly seconds: number;
+  /** For the data. */
+  readonly directory: string;
+  readonly say: (what: string) => void;
+}
+
+/** How the nodes worked with so many cells. */
+interface Round {
+  readonly spansPerSecond: number;
+  /** CPU time of all nodes of these cells. */
+  readonly cpuUsPerSpan: number;
+  /** CPU time of the busiest cell, as a multiple of the mean. */
+  readonly busiest: number;
+}
+
+export interface CellsResult {
+  /** For 1, 2, ... cells: the rounds. */
+  readonly rounds: readonly (readonly Round[])[];
+  readonly bytesPerSpan: number;
+}
+
+const cellsMax = 3;
+/** About 20 exports a second for each cell, far from what it can take. */
+const bytesPerSecond = 3_000_000;
+const warmUpSeconds = 2;
+/** The gateway looks at its file every second. */
+const rereadMs = 1_500;
+
+export async function measureCells({ rounds, seconds, directory, say }: CellsOptions): Promise<CellsResult> {
+  const file = join(directory, 'cells.json');
+  const environment = { QUORATE_LOG_LEVEL: 'warn' };
+  const clusters: LocalCluster[] = [];
+  const generator = new Generator();
+  const gateway = new LocalGateway({
+    ...{ id: 'gateway', behind: ['--cells', file], environment },
+    http: `127.0.0.1:${await freePort()}`,
+    grpc: `127.0.0.1:${await freePort()}`,
+  });
+  const stop = (): void => gateway.abandon();
+  process.once('exit', stop);
+  /** The first `count` cells take exports, and the others are left alone. */
+  const use = (count: number): void => {
+    const cells = clusters.map(({ nodes }, at) => ({
+      name: `c${at + 1}`,
+      state: at < count ? 'write' : 'gone',
+      urls: nodes.map((node) => node.http),
+    }));
+    writeFileSync(file, JSON.stringify({ cells }));
+  };
+  try {
+    for (let at = 1; at <= cellsMax; at += 1) {
+      say(`starting cell ${at} of ${cellsMax}`);
+      clusters.push(await LocalCluster.start({ data: join(directory, `cell-${at}`), environment }));
+    }
+    use(cellsMax);
+    await gateway.start();
+    await generator.setUp({
+      target: { kind: 'quorate', nodes: [{ http: gateway.http, grpc: gateway.grpc }], access: null },
+      ...{ batches: 96, spansPerBatch, seed: 14 },
+    });
+    const load = (count: number, forSeconds: number) =>
+      generator.run({
+        seconds: forSeconds,
+        ingest: { kind: 'open', bytesPerSecond: count * bytesPerSecond },
+        ...{ lookupsInFlight: 0, lookupPauseMs: 0 },
+      });
+    const found: Round[][] = Array.from({ length: cellsMax }, () => []);
+    for (let round = 1; round <= rounds; round += 1)
+      for (let count = 1; count <= cellsMax; count += 1) {
+        say(`round ${round} of ${rounds}: ${count} cells`);
+        use(count);
+        await new Promise((resolve) => setTimeout(resolve, rereadMs));
+        await load(count, warmUpSeconds);
+        const spent = (): number[] =>
+          clusters
+            .slice(0, count)
+            .map(({ nodes }) => nodes.reduce((sum, { process: one }) => sum + cpuUs(one?.pid ?? 0), 0));
+        const before = spent();
+        const { spansAcked } = await load(count, seconds);
+        const each = spent().map((us, at) => us - (before[at] ?? 0));
+        const all = each.reduce((sum, us) => sum + us, 0);
+        found[count - 1]?.push({
+          spansPerSecond: spansAcked / seconds,
+          cpuUsPerSpan: all / spansAcked,
+          busiest: (Math.max(...each) * count) / all,
+        });
+      }
+    return { rounds: found, bytesPerSpan: generator.bytesPerSpan };
+  } finally {
+    generator.stop();
+    await gateway.stop();
+    await Promise.all(clusters.map((cluster) => cluster.stop()));
+    process.removeListener('exit', stop);
+  }
+}
+
+export function renderCells({ rounds }: CellsResult): string[] {
+  const range = ({ median, min, max }: Spread): string => `${figure(median)} (${figure(min)}..${figure(max)})`;
+  const [single = []] = rounds;
+  const rows = rounds.map((own, at) => {
+    const all = (read: (round: Round) => number): string => range(spread(own.map(read)));
+    // A round is compared with the one beside it.
+    const efficiency = own.map(
+      ({ cpuUsPerSpan, busiest }, round) =>
+        (100 * (single[round]?.cpuUsPerSpan ?? Number.NaN)) / cpuUsPerSpan / busiest,
+    );
+    return [
+      String(at + 1),
+      all(({ spansPerSecond }) => spansPerSecond / 1_000),
+      all(({ cpuUsPerSpan }) => cpuUsPerSpan),
+      all(({ busiest }) => busiest),
+      `${range(spread(efficiency))} %`,
+    ];
+  });
+  return [
+    'Cells of three nodes behind a gateway, with the same steady load for each cell:',
+    ...table(['cells', '1,000 spans/s', 'CPU us a span', 'busiest cell, x the mean', 'efficiency'], rows),
+    'The efficiency is computed from CPU time, and not seen on nine machines.',
+  ];
+}

@@ -1,0 +1,83 @@
+/** What listeners to events cost: CPU time of the nodes for each span, by turns with ten listeners and with none. */
+import { runPhase } from '../harness/phases.ts';
+import type { Phase } from '../harness/phases.ts';
+import type { QuorateContender } from '../harness/quorate-contender.ts';
+import { ratios, spread } from '../harness/statistics.ts';
+import { figure, table } from '../harness/table.ts';
+
+export interface EventsOptions {
+  readonly rounds: number;
+  readonly seconds: number;
+  readonly say: (what: string) => void;
+}
+
+/** Phases, round by round. */
+export interface EventsResult {
+  readonly without: readonly Phase[];
+  readonly beside: readonly Phase[];
+  /** Bytes that all listeners got. */
+  readonly heardBytes: number;
+}
+
+const listeners = 10;
+const costMax = 1.25;
+const atPeak = { ingest: { kind: 'closed', inFlight: 16 }, lookupsInFlight: 0, lookupPauseMs: 0 } as const;
+const warmUpSeconds = 2;
+
+export async function measureEvents(
+  quorate: QuorateContender,
+  { rounds, seconds, say }: EventsOptions,
+): Promise<EventsResult> {
+  await quorate.load({ seconds: warmUpSeconds, ...atPeak });
+  const [without, beside]: [Phase[], Phase[]] = [[], []];
+  let heardBytes = 0;
+  const measure = async (name: string, round: number): Promise<Phase> => {
+    say(`round ${round} of ${rounds}: ${name}`);
+    const phase = await runPhase({ name, round }, quorate, { seconds, ...atPeak });
+    quorate.count({ spans: phase.load.spansAcked, otlpBytes: phase.load.bytesAcked });
+    return phase;
+  };
+  for (let round = 1; round <= rounds; round += 1) {
+    without.push(await measure('nobody listens to events', round));
+    const stop = new AbortController();
+    const listening = Array.from({ length: listeners }, async (_, at) => {
+      const { nodes } = quorate.cluster;
+      heardBytes += await listenTo(nodes[at % nodes.length]?.http ?? '', stop.signal);
+    });
+    beside.push(await measure(`${listeners} listeners to events`, round));
+    stop.abort();
+    await Promise.all(listening);
+  }
+  return { without, beside, heardBytes };
+}
+
+/** Resolves with the bytes that came until `signal` was aborted. */
+async function listenTo(url: string, signal: AbortSignal): Promise<number> {
+  let bytes = 0;
+  try {
+    const { body } = await fetch(`${url}/api/v1/events`, { headers: { accept: 'text/event-stream' }, signal });
+    for await (const chunk of (body ?? []) as AsyncIterable<Uint8Array>) bytes += chunk.length;
+  } catch (error) {
+    if (!signal.aborted) throw error;
+  }
+  return bytes;
+}
+
+export function renderEvents({ without, beside, heardBytes }: EventsResult): string[] {
+  const cost = ({ cpuUsPerSpan }: Phase): number => cpuUsPerSpan;
+  const { median, min, max } = ratios(beside.map(cost), without.map(cost));
+  return [
+    `CPU us a span at peak, beside ${listeners} listeners to events, which got ${figure(heardBytes / 1e6)} MB:`,
+    ...table(
+      ['nobody listens', `${listeners} listeners`, `ratio (bar ${costMax})`, ''],
+      [
+        [
+          figure(spread(without.map(cost)).median),
+          figure(spread(beside.map(cost)).median),
+          `${figure(median)} (${figure(min)}..${figure(max)})`,
+          median <= costMax ? 'holds' : 'MISSED',
+        ],
+      ],
+    ),
+  ];
+}

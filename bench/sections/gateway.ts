@@ -1,0 +1,161 @@
+/**
+ * What a gateway adds. While exports come in through it at half of its peak, pairs of exports measure the time: one to a node,
+ * and one through the gateway. The difference inside a pair hardly depends on other work of the machine.
+ */
+import { freePort } from '../../cluster/local-ports.ts';
+import { LocalGateway } from '../../cluster/local-gateway.ts';
+import { HttpClient } from '../../test/support/http.ts';
+import { smallExport } from '../../test/support/otlp-workload.ts';
+import { SeededRandom } from '../../test/support/seeded-random.ts';
+import { Generator } from '../load/generator.ts';
+import { cpuUs } from '../harness/measure.ts';
+import type { QuorateContender } from '../harness/quorate-contender.ts';
+import { spansPerBatch } from './rounds.ts';
+import { percentile, type Spread, spread } from '../harness/statistics.ts';
+import { figure, table } from '../harness/table.ts';
+
+export interface GatewayOptions {
+  readonly rounds: number;
+  readonly seconds: number;
+  readonly say: (what: string) => void;
+}
+
+/** Medians of the pairs, in ms. */
+interface Round {
+  readonly direct: number;
+  readonly through: number;
+  readonly added: number;
+  /** CPU time of the gateway, in us. */
+  readonly cpuUsPerSpan: number;
+}
+
+export interface GatewayResult {
+  readonly peakBytesPerSecond: number;
+  readonly rounds: readonly Round[];
+}
+
+const idle = { lookupsInFlight: 0, lookupPauseMs: 0 } as const;
+/** Of the exports whose time is taken. */
+const pairSpans = 50;
+const pairEveryMs = 20;
+const barMs = 3;
+
+export async function measureGateway(
+  quorate: QuorateContender,
+  { rounds, seconds, say }: GatewayOptions,
+): Promise<GatewayResult> {
+  const urls = quorate.cluster.nodes.map((node) => node.http);
+  say('starting a gateway');
+  const { gateway, stop } = await startGateway(quorate);
+  const generator = new Generator();
+  const clients = { direct: urls.map((url) => new HttpClient(url)), through: new HttpClient(gateway.http) };
+  try {
+    await generator.setUp({
+      target: { kind: 'quorate', nodes: [{ http: gateway.http, grpc: gateway.grpc }], access: null },
+      batches: 96,
+      spansPerBatch,
+      seed: 24,
+    });
+    const peak = await generator.run({ seconds, ingest: { kind: 'closed', inFlight: 16 }, ...idle });
+    const { bytesPerSecond: peakBytesPerSecond } = peak;
+    const measured: Round[] = [];
+    const pid = gateway.process?.pid ?? 0;
+    for (let round = 1; round <= rounds; round += 1) {
+      say(`round ${round} of ${rounds}: ${figure(peakBytesPerSecond / 2e6)} MB/s through the gateway`);
+      const before = cpuUs(pid);
+      const ending = new AbortController();
+      const [{ spansAcked }, pairs] = await Promise.all([
+        generator
+          .run({ seconds, ingest: { kind: 'open', bytesPerSecond: peakBytesPerSecond / 2 }, ...idle })
+          .finally(() => ending.abort()),
+        takePairs(clients, new SeededRandom(round), ending.signal),
+      ]);
+      const median = (read: (pair: Pair) => number): number => percentile(pairs.map(read), 0.5);
+      measured.push({
+        direct: median(({ direct }) => direct),
+        through: median(({ through }) => through),
+        added: median(({ direct, through }) => through - direct),
+        cpuUsPerSpan: (cpuUs(pid) - before) / (spansAcked + pairs.length * pairSpans),
+      });
+    }
+    return { peakBytesPerSecond, rounds: measured };
+  } finally {
+    generator.stop();
+    for (const client of [...clients.direct, clients.through]) client.close();
+    await stop();
+  }
+}
+
+/** A gateway in front of the nodes. It ends with this process at the latest. */
+export async function startGateway({
+  cluster,
+}: QuorateContender): Promise<{ readonly gateway: LocalGateway; readonly stop: () => Promise<void> }> {
+  const gateway = new LocalGateway({
+    id: 'gateway',
+    behind: ['--members', cluster.nodes.map((node) => node.http).join(',')],
+    http: `127.0.0.1:${await freePort()}`,
+    grpc: `127.0.0.1:${await freePort()}`,
+    environment: { QUORATE_LOG_LEVEL: 'warn' },
+  });
+  const abandon = (): void => gateway.abandon();
+  process.once('exit', abandon);
+  await gateway.start();
+  return {
+    gateway,
+    stop: async () => {
+      await gateway.stop();
+      process.removeListener('exit', abandon);
+    },
+  };
+}
+
+/** ms. */
+interface Pair {
+  readonly direct: number;
+  readonly through: number;
+}
+
+async function takePairs(
+  { direct, through }: { readonly direct: readonly HttpClient[]; readonly through: HttpClient },
+  random: SeededRandom,
+  signal: AbortSignal,
+): Promise<Pair[]> {
+  const pairs: Pair[] = [];
+  const timeOf = async (client: HttpClient): Promise<number> => {
+    const { body } = smallExport(random, { spans: pairSpans });
+    const headers = { 'content-type': 'application/x-protobuf' };
+    const sinceMs = performance.now();
+    const { status } = await client.send({ method: 'POST', path: '/v1/traces', headers, body, timeoutMs: 15_000 });
+    return status === 200 ? performance.now() - sinceMs : Number.NaN;
+  };
+  while (!signal.aborted) {
+    const node = random.pick(direct);
+    // The first of a pair is now the one and now the other.
+    const isDirectFirst = pairs.length % 2 === 0;
+    const first = await timeOf(isDirectFirst ? node : through);
+    const second = await timeOf(isDirectFirst ? through : node);
+    pairs.push(isDirectFirst ? { direct: first, through: second } : { direct: second, through: first });
+    await new Promise((resolve) => {
+      setTimeout(resolve, random.between(0, 2 * pairEveryMs));
+    });
+  }
+  return pairs.filter((pair) => Number.isFinite(pair.direct + pair.through));
+}
+
+export function renderGateway({ peakBytesPerSecond, rounds }: GatewayResult): string[] {
+  const all = (read: (round: Round) => number): Spread => spread(rounds.map(read));
+  const range = ({ median, min, max }: Spread): string => `${figure(median)} (${figure(min)}..${figure(max)})`;
+  const added = all((round) => round.added);
+  const row = [
+    range(all(({ direct }) => direct)),
+    range(all(({ through }) => through)),
+    range(added),
+    added.median < barMs ? 'holds' : 'MISSED',
+    range(all(({ cpuUsPerSpan }) => cpuUsPerSpan)),
+  ];
+  const head = ['ack ms, to a node', 'through the gateway', `added (bar ${barMs})`, '', 'CPU us a span of the gateway'];
+  return [
+    `A gateway at half of its peak, which is ${figure(peakBytesPerSecond / 1e6)} MB/s; medians of pairs of exports:`,
+    ...table(head, [row]),
+  ];
+}

@@ -1,0 +1,164 @@
+/**
+ * What the lock costs. First, a cluster with TLS everywhere, tokens and roles takes turns with one that has none of them.
+ * Then a client sends ten times as much as it may, without ever waiting, while others send as fast as they can.
+ */
+import { mkdirSync } from 'node:fs';
+import { join } from 'node:path';
+import { TestAuthority, trustForTests, writeCertificates } from '../../test/support/certificates.ts';
+import { testToken, tokenEntry, writeAuthFile } from '../../test/support/secrets.ts';
+import { Generator } from '../load/generator.ts';
+import type { LoadOrder } from '../load/load-messages.ts';
+import { runPhase } from '../harness/phases.ts';
+import type { Phase } from '../harness/phases.ts';
+import type { QuorateContender } from '../harness/quorate-contender.ts';
+import { spansPerBatch } from './rounds.ts';
+import type { Stage } from '../harness/stage.ts';
+import { ratios, type Spread, spread } from '../harness/statistics.ts';
+import { figure, table } from '../harness/table.ts';
+
+export interface LockOptions {
+  readonly rounds: number;
+  readonly seconds: number;
+  readonly say: (what: string) => void;
+}
+
+/** Phases, round by round. */
+export interface LockResult {
+  readonly price: readonly {
+    readonly load: string;
+    readonly open: readonly Phase[];
+    readonly locked: readonly Phase[];
+  }[];
+  /** The others, while the limited client sends as much as it may (`within`), and ten times as much (`above`). */
+  readonly others: readonly {
+    readonly load: string;
+    readonly within: readonly Phase[];
+    readonly above: readonly Phase[];
+  }[];
+  /** Exports of the limited client that were refused. */
+  readonly refused: number;
+  /** CPU cores that this client took from the servers, at most, because all share one machine. */
+  readonly greedyCores: number;
+}
+
+const idle = { lookupsInFlight: 0, lookupPauseMs: 0 } as const;
+const atPeak = { ingest: { kind: 'closed', inFlight: 16 }, ...idle } as const;
+const loads: readonly { readonly name: string; readonly order: Omit<LoadOrder, 'seconds'> }[] = [
+  { name: '16 exports in flight', order: atPeak },
+  { name: '5 MB/s', order: { ingest: { kind: 'open', bytesPerSecond: 5e6 }, ...idle } },
+];
+const othersLoads: typeof loads = [
+  { name: '10 MB/s', order: { ingest: { kind: 'open', bytesPerSecond: 10e6 }, ...idle } },
+  { name: '16 exports in flight', order: atPeak },
+];
+const warmUpSeconds = 2;
+/** Of the greedy client, at each node. */
+const limitBytes = 1e6;
+const excess = 10;
+const goodputMin = 0.9;
+
+export async function measureLock(stage: Stage, open: QuorateContender, options: LockOptions): Promise<LockResult> {
+  const { rounds, seconds, say } = options;
+  say('starting a cluster with TLS and tokens');
+  const locked = await startLocked(stage);
+  for (const one of [open, locked]) {
+    await one.sendBatchesOf(spansPerBatch);
+    await one.load({ seconds: warmUpSeconds, ...atPeak });
+  }
+  const measure = async (
+    name: string,
+    round: number,
+    contender: QuorateContender,
+    order: Omit<LoadOrder, 'seconds'>,
+  ) => {
+    say(`round ${round} of ${rounds}: ${name}`);
+    const phase = await runPhase({ name, round }, contender, { seconds, ...order });
+    contender.count({ spans: phase.load.spansAcked, otlpBytes: phase.load.bytesAcked });
+    return phase;
+  };
+  const price = loads.map(({ name }) => ({ load: name, open: [] as Phase[], locked: [] as Phase[] }));
+  for (let round = 1; round <= rounds; round += 1)
+    for (const [n, { name, order }] of loads.entries()) {
+      price[n]?.open.push(await measure(`${name}, open`, round, open, order));
+      price[n]?.locked.push(await measure(`${name}, with TLS and a token`, round, locked, order));
+    }
+
+  const greedy = new Generator();
+  const others = othersLoads.map(({ name }) => ({ load: name, within: [] as Phase[], above: [] as Phase[] }));
+  let refused = 0;
+  let greedyCores = 0;
+  try {
+    const target = locked.targetFor(testToken('greedy'));
+    await greedy.setUp({ target, batches: 96, spansPerBatch, seed: 1 });
+    for (let round = 1; round <= rounds; round += 1)
+      for (const [n, { name, order }] of othersLoads.entries())
+        for (const [key, times] of [
+          ['within', 1],
+          ['above', excess],
+        ] as const) {
+          const bytesPerSecond = times * limitBytes * locked.cluster.nodes.length;
+          const pace = { kind: 'open', bytesPerSecond, isCoarse: true } as const;
+          const [phase, sent] = await Promise.all([
+            measure(`${name}, beside a client at ${times} x its limit`, round, locked, order),
+            greedy.run({ seconds, ingest: pace, ...idle, refusalsAreFinal: true }),
+          ]);
+          others[n]?.[key].push(phase);
+          refused += sent.refused['503'] ?? 0;
+          greedyCores = Math.max(greedyCores, sent.generatorCores);
+        }
+  } finally {
+    greedy.stop();
+  }
+  return { price, others, refused, greedyCores };
+}
+
+async function startLocked(stage: Stage): Promise<QuorateContender> {
+  const authority = await TestAuthority.create();
+  trustForTests(authority);
+  const directory = join(stage.directory, 'lock');
+  mkdirSync(directory);
+  const pathOf = (id: string): string => join(directory, id);
+  for (const id of stage.ids) writeCertificates(pathOf(id), await authority.node(id), authority.certificate);
+  const tokens = [
+    tokenEntry('shop', ['write']),
+    tokenEntry('greedy', ['write'], { bytesPerSecond: `${limitBytes / 1e6}MB` }),
+  ];
+  // The bench itself reads who leads, and metrics.
+  const auth = writeAuthFile(join(directory, 'auth.json'), { tokens, anonymous: ['read', 'metrics'] });
+  return stage.startQuorate((id) => ({ QUORATE_TLS: pathOf(id), QUORATE_PEER_TLS: pathOf(id), QUORATE_AUTH: auth }), {
+    name: 'locked',
+    access: { token: testToken('shop'), trusted: authority.certificate },
+  });
+}
+
+const megabytes = ({ load }: Phase): number => load.bytesPerSecond / 1e6;
+
+export function renderLock({ price, others, refused, greedyCores }: LockResult): string[] {
+  const range = ({ median, min, max }: Spread): string => `${figure(median)} (${figure(min)}..${figure(max)})`;
+  const kinds: readonly (readonly [string, (phase: Phase) => number])[] = [
+    ['MB/s', megabytes],
+    ['CPU us a span', ({ cpuUsPerSpan }) => cpuUsPerSpan],
+    ['ack p50 ms', ({ load }) => load.ack.p50],
+    ['ack p99 ms', ({ load }) => load.ack.p99],
+  ];
+  const rows = price.flatMap(({ load, open, locked }) =>
+    kinds.map(([unit, pick]) => [
+      `${load}: ${unit}`,
+      figure(spread(open.map(pick)).median),
+      figure(spread(locked.map(pick)).median),
+      range(ratios(locked.map(pick), open.map(pick))),
+    ]),
+  );
+  const goodput = others.map(({ load, within, above }) => {
+    const ratio = ratios(above.map(megabytes), within.map(megabytes));
+    const median = (phases: readonly Phase[]): string => figure(spread(phases.map(megabytes)).median);
+    return [load, median(within), median(above), range(ratio), ratio.median >= goodputMin ? 'holds' : 'MISSED'];
+  });
+  return [
+    'TLS for clients and between nodes, and a token, beside neither:',
+    ...table(['', 'neither', 'both', 'ratio'], rows),
+    '',
+    `MB/s of the others, beside a client that keeps to its limit, and at ${excess} x its limit (${refused} exports refused; it took up to ${figure(greedyCores)} cores itself):`,
+    ...table(['', 'within', 'above', `ratio (bar ${goodputMin})`, ''], goodput),
+  ];
+}

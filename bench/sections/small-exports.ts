@@ -1,0 +1,207 @@
+/**
+ * The CPU time of an export by its size: to the nodes, and through a gateway, whose CPU time counts, too. Beside them are a
+ * Collector that decodes and drops (bench/sections/collector) and the floor (floor.ts). They take turns in short phases, so that other
+ * work on the machine affects all of them.
+ */
+import { type ChildProcess, spawn, spawnSync } from 'node:child_process';
+import { mkdirSync } from 'node:fs';
+import { connect } from 'node:net';
+import { join } from 'node:path';
+import { setTimeout as delay } from 'node:timers/promises';
+import { freePort, freePorts } from '../../cluster/local-ports.ts';
+import { startGateway } from './gateway.ts';
+import { Generator } from '../load/generator.ts';
+import { cpuUs } from '../harness/measure.ts';
+import type { QuorateContender } from '../harness/quorate-contender.ts';
+import { ratios, spread } from '../harness/statistics.ts';
+import { figure, table } from '../harness/table.ts';
+
+export interface SmallExportsOptions {
+  readonly rounds: number;
+  readonly seconds: number;
+  readonly directory: string;
+  readonly say: (what: string) => void;
+}
+
+type Name = 'Quorate' | 'gateway' | 'floor' | 'Collector';
+
+/** us of CPU an export, for each round. */
+export interface SmallExportsCell {
+  readonly spans: number;
+  readonly inFlight: number;
+  readonly cpuUs: Readonly<Partial<Record<Name, readonly number[]>>>;
+}
+
+interface Server {
+  readonly name: Name;
+  readonly pids: readonly number[];
+  readonly urls: readonly string[];
+  readonly generator: Generator;
+}
+
+/** At most so many times the CPU time of the Collector. */
+const bars: Readonly<Record<string, number>> = { '1x16': 4, '1x128': 2, '50x16': 2, '50x128': 1.2, '512x16': 1.5 };
+const sizes = [1, 50, 512];
+const inFlights = [1, 16, 128];
+const host = '127.0.0.1';
+const startPatienceMs = 20_000;
+/** A Node.js process that has just started takes twice the CPU time, until V8 has optimised its code. */
+const warmUp = { firstSeconds: 40, seconds: 5, inFlight: 16 } as const;
+/** Before each phase: a server that has waited for its turn has cold caches. */
+const runUpSeconds = 0.7;
+
+export async function measureSmallExports(
+  quorate: QuorateContender,
+  options: SmallExportsOptions,
+): Promise<SmallExportsCell[]> {
+  const { rounds, seconds, directory, say } = options;
+  const children: ChildProcess[] = [];
+  const stop = (): void => {
+    for (const child of children) child.kill('SIGKILL');
+  };
+  process.once('exit', stop);
+  const servers: Server[] = [];
+  const { gateway, stop: stopGateway } = await startGateway(quorate);
+  try {
+    const own = quorate.cluster.nodes.map(({ http }) => http);
+    const pids = (): number[] => quorate.servers.map(({ pid }) => pid);
+    servers.push(serverOf('Quorate', own, pids));
+    servers.push(serverOf('gateway', [gateway.http], () => [...pids(), gateway.process?.pid ?? 0]));
+    servers.push(await startFloor(directory, children));
+    const collector = await startCollector(children);
+    if (collector === null)
+      say(
+        'the Collector is missing, so its column stays empty: build it as bench/sections/collector/build.yaml says, and put otelcol into the PATH',
+      );
+    else servers.push(collector);
+    const cells: SmallExportsCell[] = [];
+    for (const spans of sizes) {
+      for (const [place, server] of servers.entries()) await prepare(server, spans, place);
+      for (const inFlight of inFlights) {
+        say(`${spans} spans an export, ${inFlight} in flight`);
+        const cost: Partial<Record<Name, number[]>> = {};
+        for (let round = 0; round < rounds; round += 1) {
+          for (const server of round % 2 === 0 ? servers : servers.toReversed())
+            (cost[server.name] ??= []).push(await costOf(server, { spans, inFlight, seconds }));
+        }
+        cells.push({ spans, inFlight, cpuUs: cost });
+      }
+    }
+    return cells;
+  } finally {
+    for (const { generator } of servers) generator.stop();
+    stop();
+    process.removeListener('exit', stop);
+    await stopGateway();
+  }
+}
+
+const serverOf = (name: Name, urls: readonly string[], pids: () => readonly number[]): Server => ({
+  name,
+  urls,
+  get pids() {
+    return pids();
+  },
+  generator: new Generator(),
+});
+
+async function prepare({ name, generator, urls }: Server, spansPerBatch: number, place: number): Promise<void> {
+  const nodes = urls.map((http) => ({ http, grpc: new URL(http).host }));
+  const seed = 100_000 + 10 * spansPerBatch + place;
+  await generator.setUp({
+    target: { kind: 'quorate', nodes, access: null },
+    batches: Math.max(32, Math.round(8_192 / spansPerBatch)),
+    spansPerBatch,
+    seed,
+  });
+  const { inFlight } = warmUp;
+  const seconds = spansPerBatch === sizes[0] && name !== 'Collector' ? warmUp.firstSeconds : warmUp.seconds;
+  await generator.run({ seconds, ingest: { kind: 'closed', inFlight }, lookupsInFlight: 0, lookupPauseMs: 0 });
+}
+
+async function costOf(
+  { generator, pids }: Server,
+  { spans, inFlight, seconds }: { readonly spans: number; readonly inFlight: number; readonly seconds: number },
+): Promise<number> {
+  const cpu = (): number => pids.reduce((sum, pid) => sum + cpuUs(pid), 0);
+  const order = { seconds, ingest: { kind: 'closed', inFlight }, lookupsInFlight: 0, lookupPauseMs: 0 } as const;
+  await generator.run({ ...order, seconds: runUpSeconds });
+  const before = cpu();
+  const { spansAcked } = await generator.run(order);
+  return ((cpu() - before) * spans) / spansAcked;
+}
+
+async function startFloor(directory: string, children: ChildProcess[]): Promise<Server> {
+  const ports = await freePorts(3);
+  const [leader = 0, ...followers] = ports.map(({ http }) => http);
+  mkdirSync(join(directory, 'floor'), { recursive: true });
+  const start = async (port: number, others: readonly number[]): Promise<ChildProcess> => {
+    const data = join(directory, 'floor', String(port));
+    const script = join(import.meta.dirname, 'floor.ts');
+    return started(spawn(process.execPath, [script, data, ...[port, ...others].map(String)]), port, children);
+  };
+  const nodes = [...(await Promise.all(followers.map((port) => start(port, [])))), await start(leader, followers)];
+  return serverOf('floor', [`http://${host}:${leader}`], () => nodes.map(({ pid = 0 }) => pid));
+}
+
+async function startCollector(children: ChildProcess[]): Promise<Server | null> {
+  if (spawnSync('otelcol', ['--version']).error !== undefined) return null;
+  const port = await freePort();
+  const settings = join(import.meta.dirname, 'collector', 'receive-and-drop.yaml');
+  const environment = { ...process.env, PORT: String(port) };
+  const collector = spawn('otelcol', ['--config', settings], { env: environment });
+  await started(collector, port, children);
+  return serverOf('Collector', [`http://${host}:${port}`], () => [collector.pid ?? 0]);
+}
+
+/** Waits until the process listens. */
+async function started(child: ChildProcess, port: number, children: ChildProcess[]): Promise<ChildProcess> {
+  children.push(child);
+  let said = '';
+  child.stdout?.resume();
+  child.stderr?.on('data', (text: Buffer) => (said = `${said}${text.toString()}`.slice(-2_000)));
+  const untilMs = performance.now() + startPatienceMs;
+  while (!(await listens(port))) {
+    if (child.exitCode !== null || performance.now() > untilMs)
+      throw new Error(`${child.spawnfile} does not start: ${said}`);
+    await delay(50);
+  }
+  return child;
+}
+
+const listens = (port: number): Promise<boolean> =>
+  new Promise((resolve) => {
+    const socket = connect({ port, host }, () => {
+      socket.destroy();
+      resolve(true);
+    });
+    socket.once('error', () => resolve(false));
+  });
+
+export function renderSmallExports(cells: readonly SmallExportsCell[]): string[] {
+  const rows = cells.map(({ spans, inFlight, cpuUs: { Quorate = [], gateway = [], floor = [], Collector = [] } }) => {
+    const bar = bars[`${spans}x${inFlight}`];
+    const ratio = ratios(Quorate, Collector).median;
+    const verdict = bar === undefined || Number.isNaN(ratio) ? '' : ratio <= bar ? 'holds' : 'MISSED';
+    return [
+      `${spans} ${spans === 1 ? 'span' : 'spans'}, ${inFlight} in flight`,
+      ...[Collector, floor, gateway, Quorate].map((rounds) =>
+        rounds.length === 0 ? '' : figure(spread(rounds).median),
+      ),
+      Number.isNaN(ratio) ? '' : figure(ratio),
+      bar === undefined ? '' : String(bar),
+      verdict,
+    ];
+  });
+  const head = [
+    'CPU us an export',
+    'Collector',
+    'floor',
+    'through a gateway',
+    'Quorate',
+    'Quorate : Collector',
+    'bar',
+    '',
+  ];
+  return table(head, rows);
+}

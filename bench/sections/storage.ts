@@ -1,0 +1,183 @@
+/**
+ * Measures a store with many spans: its size on disk, the bytes written for it, lookups of traces in ten blocks, warm
+ * and cold, and how long a node takes to restart.
+ */
+import { setTimeout as delay } from 'node:timers/promises';
+import type { LocalNode } from '../../cluster/local-node.ts';
+import { limits } from '../../src/common/limits.ts';
+import { HttpClient } from '../../test/support/http.ts';
+import { dropPageCache, memoryMiB, storedBytes, writtenBytes } from '../harness/measure.ts';
+import type { QuorateContender } from '../harness/quorate-contender.ts';
+import { peaks, spansPerBatch } from './rounds.ts';
+import { lookUp, passes, SpreadTraces } from './spread-traces.ts';
+import { latency } from '../harness/statistics.ts';
+import type { Latency } from '../harness/statistics.ts';
+
+export interface StorageOptions {
+  readonly rounds: number;
+  readonly seconds: number;
+  /** At least this many spans are stored before the first lookup. */
+  readonly spans: number;
+  readonly say: (what: string) => void;
+}
+
+export interface StorageResult {
+  readonly spans: number;
+  readonly otlpBytes: number;
+  /** Stored bytes of each node, without ballast files. */
+  readonly storedBytes: readonly number[];
+  /** Bytes written by each node since the cluster was founded. */
+  readonly writtenBytes: readonly number[];
+  /** Memory of each node, after all nodes had settled. */
+  readonly memoryMiB: readonly number[];
+  /** Once a round. */
+  readonly warm: readonly Latency[];
+  /** Once a round; empty when the page cache cannot be dropped. */
+  readonly cold: readonly Latency[];
+  readonly lookupsWrong: number;
+  /** Changes of the leader while the store was filled. Must be 0. */
+  readonly elections: number;
+  /** Time from the start of the process to its first 200 on /readyz, once a round. */
+  readonly restartMs: { readonly clean: readonly number[]; readonly killed: readonly number[] };
+}
+
+const spreadSeed = 977;
+const fillSeconds = 2;
+const readyPollMs = 5;
+const readyPatienceMs = 120_000;
+const settledForMs = 3_000;
+const settlePatienceMs = 60_000;
+/** Load before a kill, so that the end of the log is not yet in the index on disk. */
+const tailSeconds = 2;
+
+const order = {
+  seconds: fillSeconds,
+  ingest: { kind: 'closed', inFlight: peaks[0] },
+  lookupsInFlight: 0,
+  lookupPauseMs: 0,
+} as const;
+
+export async function measureStorage(quorate: QuorateContender, options: StorageOptions): Promise<StorageResult> {
+  const { rounds, seconds, say } = options;
+  const { cluster } = quorate;
+  await quorate.sendBatchesOf(spansPerBatch);
+  const traces = new SpreadTraces(spreadSeed);
+  const first = await quorate.whoLeads();
+  await fill(quorate, traces, options);
+  const elections = (await quorate.whoLeads()).term - first.term;
+
+  say('waiting until the stored bytes settle');
+  const stored = await settled(cluster.nodes.map(({ data }) => data));
+  const { spans, otlpBytes } = quorate.acked;
+  const written = quorate.servers.map(({ pid }) => writtenBytes(pid));
+  const memory = quorate.servers.map(({ pid }) => memoryMiB(pid));
+
+  say(`lookups of traces over ${passes} blocks, ${spans.toLocaleString('en')} spans stored`);
+  const warm: Latency[] = [];
+  let lookupsWrong = 0;
+  const look = async (chosen: Iterable<ReturnType<typeof traces.oneOfEachGroup>[number]>): Promise<Latency> => {
+    const clients = cluster.nodes.map(({ http }) => new HttpClient(http));
+    const { latenciesMs, wrong } = await lookUp(chosen, clients).finally(() => {
+      for (const client of clients) client.close();
+    });
+    lookupsWrong += wrong;
+    return latency(latenciesMs);
+  };
+  // First each node looks up each of these traces once, to warm its caches.
+  for (let n = 0; n < cluster.nodes.length; n += 1) await look(rotated(traces.oneOfEachGroup(0), n));
+  for (let round = 0; round < rounds; round += 1) warm.push(await look(forSeconds(seconds, traces.oneOfEachGroup(0))));
+
+  const restartMs = { clean: [] as number[], killed: [] as number[] };
+  const cold: Latency[] = [];
+  let mayDrop = true;
+  for (let round = 0; round < rounds; round += 1) {
+    const node = cluster.nodes[round % cluster.nodes.length] as LocalNode;
+    say(`round ${round + 1} of ${rounds}: ${node.id} stopped and started, killed and started`);
+    await node.stop();
+    restartMs.clean.push(await timeToReady(node));
+    await quorate.load({ ...order, seconds: tailSeconds });
+    await node.kill('SIGKILL');
+    restartMs.killed.push(await timeToReady(node));
+    if (!mayDrop) continue;
+    say(`round ${round + 1} of ${rounds}: cold lookups`);
+    await Promise.all(cluster.nodes.map(async (each) => each.stop()));
+    mayDrop = await dropPageCache();
+    await cluster.startAll();
+    // Trace 0 of each group was read before, so these lookups use other traces.
+    if (mayDrop) cold.push(await look(traces.oneOfEachGroup(round + 1)));
+  }
+  return {
+    spans,
+    otlpBytes,
+    storedBytes: stored,
+    writtenBytes: written,
+    memoryMiB: memory,
+    warm,
+    cold,
+    lookupsWrong,
+    elections,
+    restartMs,
+  };
+}
+
+/** Sends spans until enough are stored. The traces for the lookups arrive at ten moments during that time. */
+async function fill(quorate: QuorateContender, traces: SpreadTraces, { spans, say }: StorageOptions): Promise<void> {
+  const already = quorate.acked.spans;
+  const [first] = quorate.cluster.nodes;
+  for (let pass = 1; pass <= passes; pass += 1) {
+    const [, stored] = await Promise.all([quorate.load(order), traces.storePass(first?.http ?? '')]);
+    quorate.count(stored);
+    while (quorate.acked.spans < already + ((spans - already) * pass) / passes) await quorate.load(order);
+    say(`${quorate.acked.spans.toLocaleString('en')} spans stored`);
+  }
+}
+
+function rotated<T>(items: readonly T[], by: number): T[] {
+  return [...items.slice(by), ...items.slice(0, by)];
+}
+
+/** Repeats the items until the time is up. */
+function* forSeconds<T>(seconds: number, items: readonly T[]): Generator<T> {
+  const endMs = performance.now() + seconds * 1_000;
+  for (;;) {
+    for (const item of items) {
+      if (performance.now() > endMs) return;
+      yield item;
+    }
+  }
+}
+
+/** Starts the node and polls until it serves. Resolves with the time in ms. */
+async function timeToReady(node: LocalNode): Promise<number> {
+  const startedMs = performance.now();
+  node.spawn();
+  while (!(await node.isReady())) {
+    if (performance.now() - startedMs > readyPatienceMs) throw new Error(`${node.id} was not ready after two minutes`);
+    await delay(readyPollMs);
+  }
+  return performance.now() - startedMs;
+}
+
+/**
+ * The stored bytes of each directory, when the index had time to be flushed and nothing has changed for three seconds.
+ * Waits at most a minute.
+ */
+async function settled(directories: readonly string[]): Promise<number[]> {
+  const measure = (): number[] =>
+    directories.map((directory) => {
+      const { all, ballast } = storedBytes(directory);
+      return all - ballast;
+    });
+  const earliestMs = performance.now() + limits.indexFlushMs + 1_000;
+  const latestMs = performance.now() + settlePatienceMs;
+  let before = measure();
+  let quietSince = performance.now();
+  for (;;) {
+    await delay(500);
+    const now = measure();
+    if (now.join() !== before.join()) quietSince = performance.now();
+    before = now;
+    const quiet = performance.now() - quietSince > settledForMs && performance.now() > earliestMs;
+    if (quiet || performance.now() > latestMs) return now;
+  }
+}
