@@ -3,8 +3,7 @@
  * there, such as how much an answer to an agent shows (src/api/mcp/). Sizes are bytes, durations are ms, unless the name
  * says otherwise. docs/limits.md shows the first sentence of each comment in `shownLimits`.
  */
-export const KiB = 1024;
-export const MiB = 1024 * KiB;
+import { KiB, MiB } from './units.ts';
 
 export const limits = {
   /** Length of one tick, the unit of the heartbeats and election timeouts below (rule G1). */

@@ -1,5 +1,6 @@
 /** What the value of a flag may be: a size, an age, an address, and so on, from text and back. */
-import { type FreeSpaceMin, KiB, limits, MiB } from '../common/limits.ts';
+import { type FreeSpaceMin, limits } from '../common/limits.ts';
+import { KiB, MiB } from '../common/units.ts';
 import { isWildcard } from '../platform/hosts.ts';
 import { type Address, addressIn } from '../platform/pipe.ts';
 import { isNodeId } from '../raft/types.ts';

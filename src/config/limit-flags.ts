@@ -1,5 +1,6 @@
 /** The limits that an operator can set, as flags. */
-import { type ClientLimits, KiB, limits, MiB, settableLimits } from '../common/limits.ts';
+import { type ClientLimits, limits, settableLimits } from '../common/limits.ts';
+import { KiB, MiB } from '../common/units.ts';
 import { formatSize, parseAge, parseCount, parseSize, type Range } from './flag-values.ts';
 import { ConfigError, type Refusal, type Settings } from './settings.ts';
 

@@ -76,6 +76,7 @@ const rules: Readonly<Record<string, Rule>> = {
   'src/otlp/agents': {
     allow: [
       'src/common',
+      'src/otlp/constants.ts',
       'src/otlp/read-trace.ts',
       'src/otlp/span-tree.ts',
       'src/otlp/value-text.ts',
@@ -134,6 +135,7 @@ const rules: Readonly<Record<string, Rule>> = {
   ui: {
     allow: [
       'src/common',
+      'src/otlp/constants.ts',
       'src/otlp/wire.ts',
       'src/otlp/schema.ts',
       'src/otlp/trace-id.ts',

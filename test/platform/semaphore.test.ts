@@ -1,0 +1,57 @@
+import { setImmediate as settle } from 'node:timers/promises';
+import { expect, test, vi } from 'vitest';
+import { Semaphore } from '../../src/platform/semaphore.ts';
+import { ManualClock } from '../support/manual-clock.ts';
+
+const timeout = { code: 'unavailable', message: 'busy' };
+
+function createSemaphore(permits: number): { clock: ManualClock; semaphore: Semaphore } {
+  const clock = new ManualClock();
+  return { clock, semaphore: new Semaphore({ clock, permits, timeoutMessage: 'busy' }) };
+}
+
+test('grants permits in FIFO order, and ignores a second release', async () => {
+  const { semaphore } = createSemaphore(2);
+  const holders = new Map<string, () => void>();
+  for (const name of ['a', 'b', 'c', 'd'])
+    void semaphore.acquire(Infinity).then((release) => holders.set(name, release));
+  await settle();
+  expect([...holders.keys()]).toEqual(['a', 'b']);
+  holders.get('a')?.();
+  holders.get('a')?.();
+  await settle();
+  expect([...holders.keys()]).toEqual(['a', 'b', 'c']);
+});
+
+test('a waiter is rejected at its deadline, and the permit goes to the next one', async () => {
+  const { clock, semaphore } = createSemaphore(1);
+  const release = await semaphore.acquire(Infinity);
+  const expired = semaphore.acquire(clock.monotonicMs() + 100).catch((error: unknown) => error);
+  const next = semaphore.acquire(clock.monotonicMs() + 200);
+  clock.pass(100);
+  expect(await expired).toMatchObject(timeout);
+  release();
+  expect(await next).toBeTypeOf('function');
+});
+
+test('a limiter holds the permit until its task settles, even by failing', async () => {
+  const limit = createSemaphore(1).semaphore.limiter();
+  const first = Promise.withResolvers<never>();
+  const second = vi.fn<() => Promise<string>>().mockResolvedValue('done');
+  const results = Promise.allSettled([limit(() => first.promise), limit(second)]);
+  await settle();
+  expect(second).not.toHaveBeenCalled();
+  first.reject(new Error('failed'));
+  expect(await results).toMatchObject([{ reason: { message: 'failed' } }, { value: 'done' }]);
+});
+
+test('a limiter skips a task whose deadline expired in the queue', async () => {
+  const { clock, semaphore } = createSemaphore(1);
+  const release = await semaphore.acquire(Infinity);
+  const task = vi.fn<() => Promise<string>>().mockResolvedValue('done');
+  const results = Promise.allSettled([semaphore.limiter(clock.monotonicMs() + 100)(task), semaphore.limiter()(task)]);
+  clock.pass(100);
+  release();
+  expect(await results).toMatchObject([{ reason: timeout }, { value: 'done' }]);
+  expect(task).toHaveBeenCalledOnce();
+});
