@@ -3,7 +3,8 @@ import type { KnipConfig } from 'knip';
 
 const config: KnipConfig = {
   entry: [
-    'src/cli/{quorate,verify-worker}.ts!',
+    'src/cli/quorate.ts!',
+    'src/cli/commands/data/verify-worker.ts!',
     'src/api/json/json-worker.ts!',
     'src/archive/process/duckdb-worker.ts!',
     'src/archive/process/reading-worker.ts!',

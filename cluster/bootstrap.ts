@@ -8,7 +8,7 @@ import { readFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { getCACertificates, setDefaultCACertificates } from 'node:tls';
 import yargs from 'yargs';
-import { createCertificates } from '../src/cli/certificates-create.ts';
+import { createCertificates } from '../src/cli/commands/auth/certificates-create.ts';
 import { CommandError } from '../src/cli/command.ts';
 import { modes } from '../src/raft/types.ts';
 import { LocalCells, portsOfCells } from './cells.ts';

@@ -4,7 +4,7 @@
  */
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { formatTable } from '../src/cli/table.ts';
+import { formatTable } from '../src/cli/output/table.ts';
 import { LocalCluster, type LocalClusterOptions, portsAbove } from './local-cluster.ts';
 import { LocalGateway } from './local-gateway.ts';
 

@@ -5,7 +5,7 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import { prettyLine } from '../src/cli/log.ts';
 import { CommandError } from '../src/cli/command.ts';
-import { wantsColour } from '../src/cli/terminal-text.ts';
+import { wantsColour } from '../src/cli/output/terminal-text.ts';
 import { untilSignal } from '../src/cli/until-signal.ts';
 import { manualPage } from '../src/common/own-files.ts';
 import { DiskError } from '../src/platform/disk-error.ts';

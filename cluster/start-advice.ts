@@ -1,6 +1,6 @@
 /** What people read once a local cluster runs: where it is, what to copy, and what to do when data is missing. */
 import { join } from 'node:path';
-import { formatTable } from '../src/cli/table.ts';
+import { formatTable } from '../src/cli/output/table.ts';
 import { manualPage, program } from '../src/common/own-files.ts';
 import type { LocalCluster } from './local-cluster.ts';
 import type { LocalMembers } from './local-members.ts';

@@ -65,7 +65,7 @@ const bundle = await rolldown({
     gateway: 'src/gateway.ts',
     log: 'src/cli/log.ts',
     'json-worker': 'src/api/json/json-worker.ts',
-    'verify-worker': 'src/cli/verify-worker.ts',
+    'verify-worker': 'src/cli/commands/data/verify-worker.ts',
     'archive-reader': 'src/archive/process/reading-worker.ts',
     'archive-writer': 'src/archive/process/writing-worker.ts',
     'duckdb-worker': 'src/archive/process/duckdb-worker.ts',

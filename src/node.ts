@@ -30,7 +30,7 @@ import type { NodeConfig } from './config/node-flags.ts';
 import { limits as fixedLimits } from './common/limits.ts';
 import { errorOf } from './common/errors.ts';
 import type { Logger } from './common/logger.ts';
-import { Redactor } from './otlp/redactor.ts';
+import { Redactor } from './otlp/redaction/redactor.ts';
 import { openCertificates } from './api/auth/node-certificates.ts';
 import { type Address, formatAddress } from './platform/pipe.ts';
 import { AuditFile } from './platform/real/audit-file.ts';

@@ -1,7 +1,7 @@
 /** Sends exports to Quorate's nodes, over HTTP and gRPC and in every format, and looks up acked traces. */
 import { setDefaultCACertificates } from 'node:tls';
 import { gzipSync } from 'node:zlib';
-import { tracesToJson } from '../../src/otlp/json-encode.ts';
+import { tracesToJson } from '../../src/otlp/json/json-encode.ts';
 import { GrpcClient } from '../../test/support/grpc-client.ts';
 import { HttpClient } from '../../test/support/http.ts';
 import type { OtlpWorkload } from '../../test/support/otlp-workload.ts';

@@ -3,7 +3,7 @@ import type { Deletions } from '../service/deletion/deletions.ts';
 import type { ClusterAdmin } from '../replication/cluster-admin.ts';
 import type { ClientLimits } from '../common/limits.ts';
 import type { Logger } from '../common/logger.ts';
-import type { RedactionRules } from '../otlp/redaction-rules.ts';
+import type { RedactionRules } from '../otlp/redaction/redaction-rules.ts';
 import type { Clock } from '../platform/clock.ts';
 import type { Executor } from '../platform/executor.ts';
 import type { QueryService, TraceService } from '../service/trace-store.ts';

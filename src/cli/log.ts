@@ -7,7 +7,7 @@ import type { Logger } from 'pino';
 import pretty from 'pino-pretty';
 import { logFieldsOf } from '../api/self-traces/request-span.ts';
 import type { LogLevel } from '../config/node-flags.ts';
-import { wantsColour } from './terminal-text.ts';
+import { wantsColour } from './output/terminal-text.ts';
 
 export type { Logger } from 'pino';
 

@@ -6,7 +6,7 @@ const isBuilt = !import.meta.url.endsWith('.ts');
 const fileAt = (source: string, built: string): URL => new URL(isBuilt ? built : source, import.meta.url);
 
 export const jsonWorker = fileAt('../api/json/json-worker.ts', 'json-worker.js');
-export const verifyWorker = fileAt('../cli/verify-worker.ts', 'verify-worker.js');
+export const verifyWorker = fileAt('../cli/commands/data/verify-worker.ts', 'verify-worker.js');
 export const archiveReader = fileAt('../archive/process/reading-worker.ts', 'archive-reader.js');
 export const summariseWasm = fileAt('../store/blocks/wasm/summarise.wasm', 'summarise.wasm');
 export const archiveWriter = fileAt('../archive/process/writing-worker.ts', 'archive-writer.js');

@@ -92,7 +92,7 @@ export interface NodeConfig extends AsGiven<typeof access>, AsGiven<typeof telem
   readonly limits: ClientLimits;
 }
 
-/** See `RedactionRules` in src/otlp/redaction-rules.ts. */
+/** See `RedactionRules` in src/otlp/redaction/redaction-rules.ts. */
 export interface Redaction {
   readonly remove: readonly string[];
   readonly hash: readonly string[];

@@ -1,5 +1,5 @@
 /** If an export is not empty but no span was found in it, tells the sender what the mistake probably is. */
-import type { DecodedExport } from './json-decode.ts';
+import type { DecodedExport } from './json/json-decode.ts';
 
 /** The other signals of OTLP by their names in JSON. */
 const signals = new Map([

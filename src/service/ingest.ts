@@ -6,7 +6,7 @@
  */
 import { QuorateError } from '../common/errors.ts';
 import { type Limits, limits } from '../common/limits.ts';
-import type { ExportWithSpans, Redactor } from '../otlp/redactor.ts';
+import type { ExportWithSpans, Redactor } from '../otlp/redaction/redactor.ts';
 import type { SpanFault, SpanLimits } from '../otlp/span-fault.ts';
 import { checkTimeUnit } from '../otlp/time-unit.ts';
 import { walkExport, type WalkedExport, walkingExport } from '../otlp/walk.ts';

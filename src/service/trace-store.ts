@@ -10,7 +10,7 @@ import { QuorateError } from '../common/errors.ts';
 import { ClusterAdmin } from '../replication/cluster-admin.ts';
 import { RaftNode, type RaftNodeOptions } from '../replication/raft-node.ts';
 import type { Services } from '../otlp/services.ts';
-import type { Redactor } from '../otlp/redactor.ts';
+import type { Redactor } from '../otlp/redaction/redactor.ts';
 import { Deletions } from './deletion/deletions.ts';
 import { formatRange } from '../raft/format-level.ts';
 import { emptyLog, type LogIndex, type NodeId, nodeIdOf } from '../raft/types.ts';

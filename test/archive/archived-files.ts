@@ -8,7 +8,7 @@ import type {
 } from '../../src/archive/archive-reader.ts';
 import { ArchiveFileError, type FileFault } from '../../src/common/archive-faults.ts';
 import { spansKey } from '../../src/archive/file-name.ts';
-import { tracesToJson } from '../../src/otlp/json-encode.ts';
+import { tracesToJson } from '../../src/otlp/json/json-encode.ts';
 import { asIndex } from '../../src/raft/types.ts';
 import type { ArchivedFile } from '../../src/store/log/archive-record.ts';
 import { naiveSpans, type NaiveSpan } from '../query/naive-search.ts';

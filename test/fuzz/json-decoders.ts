@@ -1,6 +1,6 @@
 /** The decoders of OTLP JSON that must agree. */
-import { exportFromJson, JsonError } from '../../src/otlp/json-decode.ts';
-import { referenceFromJson } from '../otlp/json-reference.ts';
+import { exportFromJson, JsonError } from '../../src/otlp/json/json-decode.ts';
+import { referenceFromJson } from '../otlp/json/json-reference.ts';
 
 /** The bytes of the export in OTLP JSON text, or why it is refused. Throws what no text may cause. */
 export type JsonDecoder = (text: Uint8Array) => Uint8Array | JsonError;

@@ -126,7 +126,7 @@ export const plantedDecoderBugs: readonly PlantedDecoderBug[] = [
   {
     name: 'an object without fields of its own begins with a comma',
     target: 'json',
-    file: 'src/otlp/json-encode.ts',
+    file: 'src/otlp/json/json-encode.ts',
     find: "text === '{' ? '' : ','",
     replace: "','",
     inputs: 2_000,
@@ -135,7 +135,7 @@ export const plantedDecoderBugs: readonly PlantedDecoderBug[] = [
   {
     name: 'what stands behind a key that comes twice is taken for longer than it is',
     target: 'json',
-    file: 'src/otlp/field-segments.ts',
+    file: 'src/otlp/json/field-segments.ts',
     find: 'this.#starts[index] = this.#startOf(index + 1) - size;',
     replace: 'this.#starts[index] = this.#startOf(index + 2) - size;',
     inputs: 80_000,
@@ -144,7 +144,7 @@ export const plantedDecoderBugs: readonly PlantedDecoderBug[] = [
   {
     name: 'a later null does not take a value away',
     target: 'json',
-    file: 'src/otlp/json-decode.ts',
+    file: 'src/otlp/json/json-decode.ts',
     find: 'segments.remove(mark, field.number);',
     replace: 'if (reader.peek() !== ascii.n) segments.remove(mark, field.number);',
     inputs: 20_000,
@@ -153,7 +153,7 @@ export const plantedDecoderBugs: readonly PlantedDecoderBug[] = [
   {
     name: 'the largest negative integer is refused',
     target: 'json',
-    file: 'src/otlp/json-decode.ts',
+    file: 'src/otlp/json/json-decode.ts',
     find: 'if (high < twoTo31 || (isNegative && high === twoTo31 && low === 0)) {',
     replace: 'if (high < twoTo31) {',
     inputs: 50_000,
@@ -162,7 +162,7 @@ export const plantedDecoderBugs: readonly PlantedDecoderBug[] = [
   {
     name: 'keys in another order give other bytes',
     target: 'json',
-    file: 'src/otlp/json-decode.ts',
+    file: 'src/otlp/json/json-decode.ts',
     find: 'if (!isOrdered) segments.sort(mark);',
     replace: '',
     inputs: 5_000,

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { exportFromJson } from '../../src/otlp/json-decode.ts';
+import { exportFromJson } from '../../src/otlp/json/json-decode.ts';
 import { readTrace } from '../../src/otlp/read-trace.ts';
 
 test('a span in plain words', () => {

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { exportFromJson } from '../../src/otlp/json-decode.ts';
+import { exportFromJson } from '../../src/otlp/json/json-decode.ts';
 import { tracesData } from '../../src/otlp/schema.ts';
 import { readObject } from '../../src/otlp/trace-object.ts';
 import { WireReader } from '../../src/otlp/wire.ts';

@@ -2,7 +2,7 @@
  * A random log of real blocks, for searches: few services and values, so that queries find something; equal start times,
  * clocks that are wrong, and spans that were sent twice.
  */
-import { tracesToJson } from '../../src/otlp/json-encode.ts';
+import { tracesToJson } from '../../src/otlp/json/json-encode.ts';
 import { mergeTrace } from '../../src/otlp/trace-merge.ts';
 import { walkExport } from '../../src/otlp/walk.ts';
 import { WireError } from '../../src/otlp/wire.ts';

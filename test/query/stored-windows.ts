@@ -1,6 +1,6 @@
 /** Blocks of a realistic workload, as the windows of an index hold them, and the same spans in plain words. */
 import { limits } from '../../src/common/limits.ts';
-import { tracesToJson } from '../../src/otlp/json-encode.ts';
+import { tracesToJson } from '../../src/otlp/json/json-encode.ts';
 import { walkExport } from '../../src/otlp/walk.ts';
 import { realCodec } from '../../src/platform/real/codec.ts';
 import { openRealExecutor } from '../../src/platform/real/executor.ts';

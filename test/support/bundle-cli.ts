@@ -32,9 +32,9 @@ const sourceLocations: Plugin = {
 
 /** How long the command waits for a node or for optional output, by source file. A busy machine would exceed these times. */
 const waits: Readonly<Record<string, string>> = {
-  [join(root, 'src/cli/trace-search.ts')]: 'histogramMs',
-  [join(root, 'src/cli/fetch-json.ts')]: 'patienceMs',
-  [join(root, 'src/cli/slowness.ts')]: 'patienceMs',
+  [join(root, 'src/cli/commands/trace/trace-search.ts')]: 'histogramMs',
+  [join(root, 'src/cli/client/fetch-json.ts')]: 'patienceMs',
+  [join(root, 'src/cli/commands/trace/slowness.ts')]: 'patienceMs',
 };
 
 const longerWaits: Plugin = {

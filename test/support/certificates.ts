@@ -2,7 +2,12 @@
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { getCACertificates, setDefaultCACertificates } from 'node:tls';
-import { createAuthority, issue, type KeyPair, type Request } from '../../src/cli/certificate-authority.ts';
+import {
+  createAuthority,
+  issue,
+  type KeyPair,
+  type Request,
+} from '../../src/cli/commands/auth/certificate-authority.ts';
 
 const hourMs = 3_600_000;
 const inHours = (hours: number): Date => new Date(Date.now() + hours * hourMs);

@@ -1,7 +1,7 @@
 /** OTLP and health over gRPC as grpc-js speaks it: a client that shares nothing with the server under test. */
 import { getCACertificates } from 'node:tls';
 import { Client, credentials, Metadata, type ServiceError } from '@grpc/grpc-js';
-import type { KeyPair } from '../../src/cli/certificate-authority.ts';
+import type { KeyPair } from '../../src/cli/commands/auth/certificate-authority.ts';
 import { hangTimeoutMs } from './timeouts.ts';
 
 const asIs = (bytes: Buffer): Buffer => bytes;

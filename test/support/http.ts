@@ -1,7 +1,7 @@
 /** A small HTTP client over kept-alive connections to one node, with a deadline for each request. */
 import { Agent, type IncomingHttpHeaders, request } from 'node:http';
 import { Agent as TlsAgent, request as requestTls } from 'node:https';
-import type { KeyPair } from '../../src/cli/certificate-authority.ts';
+import type { KeyPair } from '../../src/cli/commands/auth/certificate-authority.ts';
 
 export interface HttpAnswer {
   readonly status: number;

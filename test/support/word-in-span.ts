@@ -1,5 +1,5 @@
 /** An export whose only span has a word in an attribute, to look for it afterwards. */
-import { exportFromJson } from '../../src/otlp/json-decode.ts';
+import { exportFromJson } from '../../src/otlp/json/json-decode.ts';
 
 export function exportWithWord(traceId: string, word: string): Buffer {
   const attributes = [{ key: 'user.name', value: { stringValue: word } }];

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { afterAll, expect, test } from 'vitest';
 import { spansKey } from '../../src/archive/file-name.ts';
-import { DirectoryPlace } from '../../src/archive/process/directory-place.ts';
+import { DirectoryPlace } from '../../src/archive/process/object-store/directory-place.ts';
 import { writeFiles } from '../../src/archive/process/range-writer.ts';
 import { ReadingProcess } from '../../src/archive/process/reading-process.ts';
 import { mergeTrace } from '../../src/otlp/trace-merge.ts';

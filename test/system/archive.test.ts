@@ -3,7 +3,7 @@ import { globSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { rangeInName } from '../../src/archive/file-name.ts';
-import { readTrace } from '../../src/archive/process/read-trace.ts';
+import { readTrace } from '../../src/archive/process/parquet/read-trace.ts';
 import { archiveProcess } from '../../src/archive/process/writing-process.ts';
 import { mergeTrace } from '../../src/otlp/trace-merge.ts';
 import type { Entry } from '../../src/raft/types.ts';

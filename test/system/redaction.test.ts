@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { jetstream, jetstreamManager } from '@nats-io/jetstream';
 import { connect } from 'nats';
 import { expect, onTestFinished, test } from 'vitest';
-import { exportFromJson } from '../../src/otlp/json-decode.ts';
+import { exportFromJson } from '../../src/otlp/json/json-decode.ts';
 import { OneNode } from '../api/one-node.ts';
 import { run } from '../cli/run-quorate.ts';
 import { OneGateway } from '../gateway/one-gateway.ts';

@@ -6,7 +6,7 @@ import { expect, onTestFinished, test } from 'vitest';
 import type { LocalNode } from '../../cluster/local-node.ts';
 import type { OwnershipStatus } from '../../src/archive/archive.ts';
 import type { ArchiveStatus } from '../../src/archive/archive-status.ts';
-import { placeAt } from '../../src/archive/process/open-place.ts';
+import { placeAt } from '../../src/archive/process/object-store/open-place.ts';
 import { readPublishedState } from '../../src/archive/process/published-state.ts';
 import { sha256Hex } from '../../src/platform/digest.ts';
 import { formatRange } from '../../src/raft/format-level.ts';

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
 import { LocalCluster } from '../../cluster/local-cluster.ts';
 import { LocalNode } from '../../cluster/local-node.ts';
-import type { KeyPair } from '../../src/cli/certificate-authority.ts';
+import type { KeyPair } from '../../src/cli/commands/auth/certificate-authority.ts';
 import { TestAuthority, trustForTests, writeCertificates } from '../support/certificates.ts';
 import { type Settings, TestCluster } from '../support/cluster.ts';
 import { smallExport } from '../support/otlp-workload.ts';

@@ -42,7 +42,7 @@ test.each([
   ['raft/a.ts', 'common/limits.ts', false],
   ['otlp/a.ts', 'platform/digest.ts', true],
   ['otlp/a.ts', 'platform/clock.ts', false],
-  ['otlp/agents/a.ts', 'otlp/redactor.ts', false],
+  ['otlp/agents/a.ts', 'otlp/redaction/redactor.ts', false],
   ['store/a.ts', 'raft/types.ts', true],
   ['store/a.ts', 'raft/message.ts', false],
   ['store/blocks/a.ts', 'store/log/entry.ts', false],
@@ -55,7 +55,7 @@ test.each([
   ['replication/maintenance/a.ts', 'replication/membership/peers.ts', false],
   ['query/a.ts', 'replication/log-group.ts', false],
   ['service/a.ts', 'replication/membership/peers.ts', true],
-  ['service/a.ts', 'archive/process/parquet.ts', false],
+  ['service/a.ts', 'archive/process/parquet/parquet.ts', false],
   ['api/a.ts', 'node.ts', false],
   ['node.ts', 'gateway/cell.ts', false],
 ])('%s importing %s is allowed: %s', (file, target, expected) => {

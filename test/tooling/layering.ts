@@ -115,7 +115,7 @@ const rules: Readonly<Record<string, Rule>> = {
   },
   'src/service': simulated('service'),
   'src/config': {
-    allow: ['src/common', 'src/platform', 'src/raft/types.ts', 'src/otlp/redaction-rules.ts'],
+    allow: ['src/common', 'src/platform', 'src/raft/types.ts', 'src/otlp/redaction/redaction-rules.ts'],
     deny: realIo,
     packages: ['node:path'],
   },

@@ -8,8 +8,13 @@
 import type { DeletionGap } from '../../common/http-answers.ts';
 import { addressKeys } from '../../otlp/address-keys.ts';
 import { AttributeNames } from '../../otlp/attribute-names.ts';
-import { withoutCards } from '../../otlp/card-numbers.ts';
-import { hashValue, mayRemoveAttribute, mayReplaceSpanName, type RedactionRules } from '../../otlp/redaction-rules.ts';
+import { withoutCards } from '../../otlp/redaction/card-numbers.ts';
+import {
+  hashValue,
+  mayRemoveAttribute,
+  mayReplaceSpanName,
+  type RedactionRules,
+} from '../../otlp/redaction/redaction-rules.ts';
 import type {
   PatternTest,
   Query,

@@ -4,7 +4,7 @@
  */
 import type { FastifyInstance, FastifyReply } from 'fastify';
 import { badRequest, QuorateError } from '../../common/errors.ts';
-import { TracesText } from '../../otlp/json-encode.ts';
+import { TracesText } from '../../otlp/json/json-encode.ts';
 import { answeringErrors } from '../http/error-responses.ts';
 import type { ApiOptions, Queried } from '../api-options.ts';
 import type { JsonWork } from '../json/json-work.ts';

@@ -1,5 +1,5 @@
 /** Messages between the main thread and a JSON worker. Every question with a `number` gets one answer. */
-import type { DecodedExport } from '../../otlp/json-decode.ts';
+import type { DecodedExport } from '../../otlp/json/json-decode.ts';
 
 /** Limits on the content of a JSON export. */
 export interface DecodeLimits {

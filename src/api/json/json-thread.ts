@@ -4,7 +4,7 @@
  */
 import { Worker } from 'node:worker_threads';
 import { bug, errorOf, QuorateError } from '../../common/errors.ts';
-import { type DecodedExport, JsonError } from '../../otlp/json-decode.ts';
+import { type DecodedExport, JsonError } from '../../otlp/json/json-decode.ts';
 import { jsonWorker } from '../../common/own-files.ts';
 import {
   type Chunk,

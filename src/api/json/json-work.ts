@@ -7,8 +7,8 @@
 import { QuorateError } from '../../common/errors.ts';
 import { limits } from '../../common/limits.ts';
 import type { Logger } from '../../common/logger.ts';
-import { type DecodedExport, exportFromJson } from '../../otlp/json-decode.ts';
-import { encodingJson, joining } from '../../otlp/json-encode.ts';
+import { type DecodedExport, exportFromJson } from '../../otlp/json/json-decode.ts';
+import { encodingJson, joining } from '../../otlp/json/json-encode.ts';
 import type { Clock } from '../../platform/clock.ts';
 import type { Executor } from '../../platform/executor.ts';
 import type { DecodeLimits } from './json-messages.ts';

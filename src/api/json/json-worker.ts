@@ -7,8 +7,8 @@ import { getPriority, platform, setPriority } from 'node:os';
 import { parentPort, workerData } from 'node:worker_threads';
 import { bug } from '../../common/errors.ts';
 import { limits } from '../../common/limits.ts';
-import { type DecodedExport, exportFromJson, JsonError } from '../../otlp/json-decode.ts';
-import { encodingJson } from '../../otlp/json-encode.ts';
+import { type DecodedExport, exportFromJson, JsonError } from '../../otlp/json/json-decode.ts';
+import { encodingJson } from '../../otlp/json/json-encode.ts';
 import { type Chunk, type FromWorker, owned, type ToWorker, type WorkerData } from './json-messages.ts';
 
 if (parentPort === null) throw bug('json-worker.ts was not started as a worker thread');

@@ -4,7 +4,7 @@
  */
 import { badRequest } from '../../common/errors.ts';
 import { type ClientLimits, limits as fixedLimits } from '../../common/limits.ts';
-import { type DecodedExport, JsonError } from '../../otlp/json-decode.ts';
+import { type DecodedExport, JsonError } from '../../otlp/json/json-decode.ts';
 import { noSpansSentence } from '../../otlp/no-spans.ts';
 import type { OtlpEncoding } from '../../otlp/responses.ts';
 import type { WalkedExport } from '../../otlp/walk.ts';

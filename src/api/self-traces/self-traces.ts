@@ -7,7 +7,7 @@ import { randomBytes } from 'node:crypto';
 import type { IncomingHttpHeaders } from 'node:http';
 import type { FastifyReply, FastifyRequest } from 'fastify';
 import { limits } from '../../common/limits.ts';
-import { exportFromJson } from '../../otlp/json-decode.ts';
+import { exportFromJson } from '../../otlp/json/json-decode.ts';
 import type { Clock } from '../../platform/clock.ts';
 import type { NodeId } from '../../raft/types.ts';
 import { version } from '../../common/version.ts';

@@ -8,7 +8,7 @@ import { filterKey, spansKey } from '../file-name.ts';
 import { FilterReader } from '../filter-file.ts';
 import type { FileContents } from '../location-control.ts';
 import { hashBytes, treeOf } from '../proofs/hash-tree.ts';
-import { type ArchivePlace, PlaceError } from './place.ts';
+import { type ArchivePlace, PlaceError } from './object-store/place.ts';
 
 const chunkBytes = 4 * 1024 * 1024;
 const nsPerUs = 1_000n;

@@ -15,10 +15,10 @@ import { skippedFilesOf } from '../../common/archive-faults.ts';
 import { nameOfClean, spansKey, traceInName } from '../file-name.ts';
 import { FilterReader } from '../filter-file.ts';
 import { leavesOf } from './file-leaves.ts';
-import { writeFile, type WrittenFile } from './file-writer.ts';
+import { writeFile, type WrittenFile } from './parquet/file-writer.ts';
 import { storeFile } from './range-writer.ts';
-import { storedSpans } from './stored-spans.ts';
-import { filterObject, spansObject, type VerifiedFiles } from './verified-files.ts';
+import { storedSpans } from './parquet/stored-spans.ts';
+import { filterObject, spansObject, type VerifiedFiles } from './object-store/verified-files.ts';
 
 /** See `ArchiveWorker.clean`. The same file and traces give the same bytes. */
 export async function cleanFile(files: VerifiedFiles, task: CleanTask): Promise<readonly ArchivedFile[]> {

@@ -1,8 +1,8 @@
 /** Runs the operations of location-control.ts in the writing process. */
 import type { LocationRequest, LocationSurvey, OwnerClaim } from '../location-control.ts';
 import { inspectFile, renameFile } from './adopt-file.ts';
-import { fencePlace, guardPlace, listNames, markerOf } from './open-place.ts';
-import type { ArchivePlace } from './place.ts';
+import { fencePlace, guardPlace, listNames, markerOf } from './object-store/open-place.ts';
+import type { ArchivePlace } from './object-store/place.ts';
 import { publishState, readPublishedState } from './published-state.ts';
 
 /** `place` is not guarded: a take-over has to write the marker before this cluster owns the location. */

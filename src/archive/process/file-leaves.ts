@@ -2,7 +2,7 @@
 import type { ArchivedFile } from '../../store/log/archive-record.ts';
 import { ArchiveFileError } from '../../common/archive-faults.ts';
 import { hashBytes, treeOf } from '../proofs/hash-tree.ts';
-import { filterObject, type VerifiedFiles } from './verified-files.ts';
+import { filterObject, type VerifiedFiles } from './object-store/verified-files.ts';
 
 /**
  * Returns the leaves, including those of deleted traces, or null if the file has no tree. They are verified by the root

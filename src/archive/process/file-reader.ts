@@ -8,9 +8,9 @@ import { ArchiveFileError, type FileFault, skippedFilesOf } from '../../common/a
 import { FilterReader } from '../filter-file.ts';
 import { leavesOf } from './file-leaves.ts';
 import { askDuckDb, findDuckDb } from './duckdb.ts';
-import { buildTraceFilter, type FileBytes, readTrace } from './read-trace.ts';
-import { copySparsely } from './sparse-copy.ts';
-import { filterObject, type RecordedObject, spansObject, type VerifiedFiles } from './verified-files.ts';
+import { buildTraceFilter, type FileBytes, readTrace } from './parquet/read-trace.ts';
+import { copySparsely } from './parquet/sparse-copy.ts';
+import { filterObject, type RecordedObject, spansObject, type VerifiedFiles } from './object-store/verified-files.ts';
 
 /** Row groups that were read last. Many traces of a search lie in the same one. */
 const keptBytesMax = 48 * 1024 * 1024;

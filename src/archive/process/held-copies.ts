@@ -9,10 +9,10 @@ import type { ArchivedFile } from '../../store/log/archive-record.ts';
 import { filterKey, nameOfHeld, spansKey, traceInName } from '../file-name.ts';
 import { FilterReader } from '../filter-file.ts';
 import { FileReader } from './file-reader.ts';
-import { writeFile } from './file-writer.ts';
+import { writeFile } from './parquet/file-writer.ts';
 import { storeFile } from './range-writer.ts';
-import { spansOfBlocks } from './row-groups.ts';
-import type { VerifiedFiles } from './verified-files.ts';
+import { spansOfBlocks } from './parquet/row-groups.ts';
+import type { VerifiedFiles } from './object-store/verified-files.ts';
 
 /** A trace that the file does not have gives no copy. The same file gives the same bytes. */
 export async function copyTraces(

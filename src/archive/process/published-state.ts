@@ -8,7 +8,7 @@ import { sha256Hex } from '../../platform/digest.ts';
 import { archivedFile, type SkippedFile, storedHold } from '../../store/log/archive-record.ts';
 import { list, shape, text, wholeNumber } from '../../store/shape.ts';
 import type { LocationSurvey, PublishedState } from '../location-control.ts';
-import type { ArchivePlace } from './place.ts';
+import type { ArchivePlace } from './object-store/place.ts';
 
 const folder = 'state/';
 const keyPattern = /^state\/([\da-f]{8})-(holds|files|deletions)-([\da-f]{32})$/;

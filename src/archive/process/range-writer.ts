@@ -6,10 +6,10 @@ import type { Fingerprint } from '../../store/blocks/fingerprint.ts';
 import type { ArchivedFile, KeepRule } from '../../store/log/archive-record.ts';
 import { filterKey, nameOfFile, spansKey } from '../file-name.ts';
 import { treeOf } from '../proofs/hash-tree.ts';
-import { writeFile, type WrittenFile } from './file-writer.ts';
+import { writeFile, type WrittenFile } from './parquet/file-writer.ts';
 import { keepName, KeptTraces } from './kept-traces.ts';
-import type { ArchivePlace } from './place.ts';
-import { spansOfBlocks } from './row-groups.ts';
+import type { ArchivePlace } from './object-store/place.ts';
+import { spansOfBlocks } from './parquet/row-groups.ts';
 
 /** What the writer needs of an entry. */
 export type BlockEntry = Pick<Entry, 'index' | 'kind' | 'timeMs' | 'payload'>;

@@ -6,9 +6,9 @@ import { constants, setPriority } from 'node:os';
 import { errorOf, QuorateError } from '../../common/errors.ts';
 import { skippedFilesOf } from '../../common/archive-faults.ts';
 import { FileReader } from './file-reader.ts';
-import { placeAt } from './open-place.ts';
+import { placeAt } from './object-store/open-place.ts';
 import type { Asked, Told } from './reading-process.ts';
-import { VerifiedFiles } from './verified-files.ts';
+import { VerifiedFiles } from './object-store/verified-files.ts';
 
 const [, , place = '', scratch = '', duckdb = '', digestDirectory = ''] = process.argv;
 const closing = new AbortController();

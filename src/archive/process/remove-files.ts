@@ -3,8 +3,8 @@ import { errorOf } from '../../common/errors.ts';
 import type { ArchivedFile } from '../../store/log/archive-record.ts';
 import { filterKey, spansKey, traceInName } from '../file-name.ts';
 import { removeStrays } from './held-copies.ts';
-import { PlaceError, UnreachableError } from './place.ts';
-import type { VerifiedFiles } from './verified-files.ts';
+import { PlaceError, UnreachableError } from './object-store/place.ts';
+import type { VerifiedFiles } from './object-store/verified-files.ts';
 
 /**
  * Returns a warning if old versions could not be deleted, or null. If a file cannot be deleted, the others still

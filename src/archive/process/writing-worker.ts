@@ -11,11 +11,11 @@ import { cleanFile } from './clean-file.ts';
 import { controlLocation } from './control-location.ts';
 import { FileReader } from './file-reader.ts';
 import { copyTraces } from './held-copies.ts';
-import { claimPlace, guardPlace, placeAt } from './open-place.ts';
-import type { ArchivePlace } from './place.ts';
+import { claimPlace, guardPlace, placeAt } from './object-store/open-place.ts';
+import type { ArchivePlace } from './object-store/place.ts';
 import { type BlockEntry, writeFiles } from './range-writer.ts';
 import { removeFiles } from './remove-files.ts';
-import { VerifiedFiles } from './verified-files.ts';
+import { VerifiedFiles } from './object-store/verified-files.ts';
 import type { Claimed, Task, Told } from './writing-process.ts';
 
 const niceness = 10;

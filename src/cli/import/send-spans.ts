@@ -7,8 +7,8 @@ import { splittingTraces } from '../../otlp/regroup-spans.ts';
 import { readExportResponse, readStatus } from '../../otlp/responses.ts';
 import { finish } from '../../platform/executor.ts';
 import { CommandError } from '../command.ts';
-import { noAnswer, notANode } from '../fetch-json.ts';
-import { authorization } from '../node-access.ts';
+import { noAnswer, notANode } from '../client/fetch-json.ts';
+import { authorization } from '../client/node-access.ts';
 import { count, walk } from './to-otlp.ts';
 
 const protobuf = 'application/x-protobuf';

@@ -1,7 +1,7 @@
 /** Turns pieces of files into OTLP exports, whichever program wrote them. */
 import { translatingSpans, zipkinKinds } from '../../api/zipkin/take-spans.ts';
 import { QuorateError } from '../../common/errors.ts';
-import { enumNames, exportFromJson, JsonError } from '../../otlp/json-decode.ts';
+import { enumNames, exportFromJson, JsonError } from '../../otlp/json/json-decode.ts';
 import { type MessageSchema, resourceSpans, scopeSpans, span as spanSchema, tracesData } from '../../otlp/schema.ts';
 import type { JsonObject, JsonValue } from '../../otlp/trace-object.ts';
 import { walkExport, type WalkedExport } from '../../otlp/walk.ts';

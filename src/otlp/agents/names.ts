@@ -1,6 +1,6 @@
 /**
  * What the instrumentations of AI agents call each fact, the best name first. Reading, searching and counting use this table. The
- * texts are in call.ts, and `--redact-prompts` keeps these facts (../genai-names.ts).
+ * texts are in call.ts, and `--redact-prompts` keeps these facts (../redaction/genai-names.ts).
  * Names change every few months: test/support/agents/forms.ts has a trace in each form.
  */
 export const factNames = {

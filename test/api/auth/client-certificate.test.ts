@@ -6,7 +6,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { provenNames } from '../../../src/api/auth/client-certificate.ts';
-import type { KeyPair } from '../../../src/cli/certificate-authority.ts';
+import type { KeyPair } from '../../../src/cli/commands/auth/certificate-authority.ts';
 import { expired, TestAuthority, trustForTests, writeCertificates } from '../../support/certificates.ts';
 import { GrpcClient } from '../../support/grpc-client.ts';
 import { HttpClient } from '../../support/http.ts';

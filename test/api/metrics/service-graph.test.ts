@@ -11,7 +11,7 @@ import { openRealExecutor } from '../../../src/platform/real/executor.ts';
 import { asTerm, emptyLog, type EntryKind, type LogPosition, type Term } from '../../../src/raft/types.ts';
 import { BlockBuilder } from '../../../src/store/blocks/block-builder.ts';
 import { eventually } from '../../support/quorate-client.ts';
-import { exportFromJson } from '../../../src/otlp/json-decode.ts';
+import { exportFromJson } from '../../../src/otlp/json/json-decode.ts';
 import { entryAfter } from '../../store/support.ts';
 import { OneNode } from '../one-node.ts';
 

@@ -4,7 +4,7 @@ import { type Acknowledgement, Intake } from '../../../src/api/otlp/intake.ts';
 import { Meters } from '../../../src/api/metrics/meters.ts';
 import { QuorateError } from '../../../src/common/errors.ts';
 import { limits } from '../../../src/common/limits.ts';
-import { exportFromJson } from '../../../src/otlp/json-decode.ts';
+import { exportFromJson } from '../../../src/otlp/json/json-decode.ts';
 import { exportOf, spanFields, walk } from '../../otlp/bytes.ts';
 import { bytesField, messageField } from '../../support/protobuf-writer.ts';
 

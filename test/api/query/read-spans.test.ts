@@ -2,7 +2,7 @@
 import { expect, test } from 'vitest';
 import { SpanReaders } from '../../../src/api/query/read-spans.ts';
 import { WholeTrace } from '../../../src/api/query/whole-trace.ts';
-import { exportFromJson } from '../../../src/otlp/json-decode.ts';
+import { exportFromJson } from '../../../src/otlp/json/json-decode.ts';
 import { finish } from '../../../src/platform/executor.ts';
 import { asIndex } from '../../../src/raft/types.ts';
 import type { TraceReads } from '../../../src/service/trace-store.ts';

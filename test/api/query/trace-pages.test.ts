@@ -4,7 +4,7 @@ import { get, type IncomingMessage } from 'node:http';
 import { gunzipSync, zstdDecompressSync } from 'node:zlib';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { limits } from '../../../src/common/limits.ts';
-import { tracesToJson } from '../../../src/otlp/json-encode.ts';
+import { tracesToJson } from '../../../src/otlp/json/json-encode.ts';
 import { readTrace } from '../../../src/otlp/read-trace.ts';
 import { mergeTrace } from '../../../src/otlp/trace-merge.ts';
 import { deepTest, sampleCases } from '../../support/depth.ts';

@@ -3,7 +3,7 @@ import { existsSync, globSync, readdirSync, readFileSync, rmSync, utimesSync, wr
 import { join } from 'node:path';
 import { afterAll, expect, test } from 'vitest';
 import { archiveProcess } from '../../../src/archive/process/writing-process.ts';
-import { exportFromJson } from '../../../src/otlp/json-decode.ts';
+import { exportFromJson } from '../../../src/otlp/json/json-decode.ts';
 import { asIndex, asTerm, type Entry, zeroHash } from '../../../src/raft/types.ts';
 import type { ArchivedFile } from '../../../src/store/log/archive-record.ts';
 import { directoryForTest } from '../../support/for-test.ts';

@@ -1,5 +1,5 @@
 /** Blocks for tests of the archive, made from exports as a node makes them. */
-import { type Piece, spansOfBlocks } from '../../../src/archive/process/row-groups.ts';
+import { type Piece, spansOfBlocks } from '../../../src/archive/process/parquet/row-groups.ts';
 import { limits } from '../../../src/common/limits.ts';
 import { walkExport } from '../../../src/otlp/walk.ts';
 import { realCodec } from '../../../src/platform/real/codec.ts';

@@ -7,7 +7,7 @@ import { promisify } from 'node:util';
 import { afterAll, expect, test } from 'vitest';
 import type { WriteTask } from '../../../src/archive/archive-worker.ts';
 import { archiveProcess } from '../../../src/archive/process/writing-process.ts';
-import { exportFromJson } from '../../../src/otlp/json-decode.ts';
+import { exportFromJson } from '../../../src/otlp/json/json-decode.ts';
 import { asIndex, asTerm, type Entry, zeroHash } from '../../../src/raft/types.ts';
 import { deepTest } from '../../support/depth.ts';
 import { directoryForTest } from '../../support/for-test.ts';

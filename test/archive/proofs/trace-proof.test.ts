@@ -6,9 +6,9 @@ import { type ArchiveReader, UnknownFilesError } from '../../../src/archive/arch
 import { FilterReader } from '../../../src/archive/filter-file.ts';
 import { cleanFile } from '../../../src/archive/process/clean-file.ts';
 import { FileReader } from '../../../src/archive/process/file-reader.ts';
-import { placeAt } from '../../../src/archive/process/open-place.ts';
+import { placeAt } from '../../../src/archive/process/object-store/open-place.ts';
 import { writeFiles } from '../../../src/archive/process/range-writer.ts';
-import { VerifiedFiles } from '../../../src/archive/process/verified-files.ts';
+import { VerifiedFiles } from '../../../src/archive/process/object-store/verified-files.ts';
 import {
   chainBegin,
   chainHash,

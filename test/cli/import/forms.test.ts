@@ -5,7 +5,7 @@ import { expect, test } from 'vitest';
 import { readPieces } from '../../../src/cli/import/read-pieces.ts';
 import { PieceError, translate } from '../../../src/cli/import/to-otlp.ts';
 import { SourceError, unpacked } from '../../../src/cli/import/unpack.ts';
-import { exportFromJson } from '../../../src/otlp/json-decode.ts';
+import { exportFromJson } from '../../../src/otlp/json/json-decode.ts';
 import { readingSpans } from '../../../src/otlp/read-trace.ts';
 import { listOfSpans } from '../../../src/api/zipkin/messages.ts';
 import { writeObject } from '../../../src/otlp/write-object.ts';

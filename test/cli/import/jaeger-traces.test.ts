@@ -1,7 +1,7 @@
 /** Recorded answers of Jaeger give back the spans that it was sent, but for what its JSON has no place for. */
 import { expect, test } from 'vitest';
 import { type JaegerTrace, otlpOfJaeger } from '../../../src/cli/import/jaeger-traces.ts';
-import { exportFromJson } from '../../../src/otlp/json-decode.ts';
+import { exportFromJson } from '../../../src/otlp/json/json-decode.ts';
 import { type ReadSpan, readingSpans } from '../../../src/otlp/read-trace.ts';
 import { tracesData } from '../../../src/otlp/schema.ts';
 import { writeObject } from '../../../src/otlp/write-object.ts';

@@ -5,7 +5,7 @@
  */
 import { isDeepStrictEqual } from 'node:util';
 import { limits } from '../../../src/common/limits.ts';
-import { tracesToJson } from '../../../src/otlp/json-encode.ts';
+import { tracesToJson } from '../../../src/otlp/json/json-encode.ts';
 import { walkExport } from '../../../src/otlp/walk.ts';
 import { WireError } from '../../../src/otlp/wire.ts';
 import { generateExport } from '../generate-export.ts';

@@ -2,9 +2,9 @@
 import { expect, test } from 'vitest';
 import { limits } from '../../../src/common/limits.ts';
 import { Conversation } from '../../../src/otlp/agents/conversation.ts';
-import { exportFromJson } from '../../../src/otlp/json-decode.ts';
+import { exportFromJson } from '../../../src/otlp/json/json-decode.ts';
 import { readTrace } from '../../../src/otlp/read-trace.ts';
-import { Redactor } from '../../../src/otlp/redactor.ts';
+import { Redactor } from '../../../src/otlp/redaction/redactor.ts';
 import { walkExport } from '../../../src/otlp/walk.ts';
 import { finish } from '../../../src/platform/executor.ts';
 import { formNames } from '../../support/agents/forms.ts';

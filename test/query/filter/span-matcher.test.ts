@@ -2,7 +2,7 @@
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { limits } from '../../../src/common/limits.ts';
-import { tracesToJson } from '../../../src/otlp/json-encode.ts';
+import { tracesToJson } from '../../../src/otlp/json/json-encode.ts';
 import { SpanFields } from '../../../src/otlp/span-fields.ts';
 import { walkExport } from '../../../src/otlp/walk.ts';
 import { WireError } from '../../../src/otlp/wire.ts';

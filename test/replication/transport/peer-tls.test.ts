@@ -6,7 +6,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { connect as connectTls } from 'node:tls';
 import { afterAll, afterEach, beforeEach, expect, test, vi } from 'vitest';
-import type { KeyPair } from '../../../src/cli/certificate-authority.ts';
+import type { KeyPair } from '../../../src/cli/commands/auth/certificate-authority.ts';
 import { limits } from '../../../src/common/limits.ts';
 import { silentLogger } from '../../../src/common/logger.ts';
 import { CertificateFiles } from '../../../src/platform/real/certificate-files.ts';

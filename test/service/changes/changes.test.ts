@@ -3,7 +3,7 @@ import { beforeAll, expect, test } from 'vitest';
 import { noParent, type Place, type WatchedSpan } from '../../../src/service/changes/watched-span.ts';
 import type { ChangesAnswer } from '../../../src/common/http-answers.ts';
 import { limits } from '../../../src/common/limits.ts';
-import { exportFromJson } from '../../../src/otlp/json-decode.ts';
+import { exportFromJson } from '../../../src/otlp/json/json-decode.ts';
 import type { Services } from '../../../src/otlp/services.ts';
 import { parseQuery } from '../../../src/query/language/parse-query.ts';
 import { exportOf } from './span-export.ts';

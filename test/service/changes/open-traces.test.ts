@@ -4,7 +4,7 @@ import { expect, test } from 'vitest';
 import { OpenTraces } from '../../../src/service/changes/open-traces.ts';
 import { noParent, type Place, unknownParent, type WatchedSpan } from '../../../src/service/changes/watched-span.ts';
 import { limits } from '../../../src/common/limits.ts';
-import { exportFromJson } from '../../../src/otlp/json-decode.ts';
+import { exportFromJson } from '../../../src/otlp/json/json-decode.ts';
 import { walkExport } from '../../../src/otlp/walk.ts';
 import { finish } from '../../../src/platform/executor.ts';
 import { realCodec } from '../../../src/platform/real/codec.ts';

@@ -4,7 +4,7 @@
  */
 import { describe, expect, test } from 'vitest';
 import { limits } from '../../../src/common/limits.ts';
-import { tracesToJson } from '../../../src/otlp/json-encode.ts';
+import { tracesToJson } from '../../../src/otlp/json/json-encode.ts';
 import { walkExport } from '../../../src/otlp/walk.ts';
 import { WireError } from '../../../src/otlp/wire.ts';
 import { realCodec } from '../../../src/platform/real/codec.ts';

@@ -1,6 +1,6 @@
 /** Lookups in old windows, whose filters are not in memory (rule F2): always the blocks that a scan of all exports finds. */
 import { expect, test } from 'vitest';
-import { tracesToJson } from '../../../src/otlp/json-encode.ts';
+import { tracesToJson } from '../../../src/otlp/json/json-encode.ts';
 import { fingerprintOf } from '../../../src/store/blocks/fingerprint.ts';
 import { asIndex } from '../../../src/raft/types.ts';
 import { marksKey } from '../../../src/store/index/index-records.ts';

@@ -1,5 +1,5 @@
 /** The spans of a turn, as a lookup reads them. */
-import { exportFromJson } from '../../../src/otlp/json-decode.ts';
+import { exportFromJson } from '../../../src/otlp/json/json-decode.ts';
 import { type ReadSpan, readTrace } from '../../../src/otlp/read-trace.ts';
 import type { TurnTrace } from './talk.ts';
 

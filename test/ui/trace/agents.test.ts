@@ -1,6 +1,6 @@
 /** What agents said and did, as the page shows it: the same lines, whichever SDK has sent the trace. */
 import { expect, test } from 'vitest';
-import { exportFromJson } from '../../../src/otlp/json-decode.ts';
+import { exportFromJson } from '../../../src/otlp/json/json-decode.ts';
 import type { AgentRun, Said } from '../../../ui/trace/agents/agent-run.ts';
 import { placeOf, toolsAround } from '../../../ui/trace/agents/places.ts';
 import { readRun } from '../../../ui/trace/agents/read-run.ts';

@@ -1,0 +1,137 @@
+/** Sends signed requests to an S3-compatible store, and retries transient failures. */
+import { setTimeout as sleep } from 'node:timers/promises';
+import { AwsClient } from 'aws4fetch';
+import { errorOf } from '../../../common/errors.ts';
+import { createOutboundFetch } from '../../../platform/real/outbound-fetch.ts';
+import { type AwsConfig, type Environment, loadAwsConfig } from './aws-config.ts';
+import { BucketCredentials } from './bucket-credentials.ts';
+import { isCredentialRejection, refusalOf } from './bucket-errors.ts';
+import { type BucketSettings, readCaBundle, resolveBucketSettings } from './bucket-settings.ts';
+import type { Credentials } from './credential-sources.ts';
+import { PlaceError, UnreachableError } from './place.ts';
+
+const responseTimeoutMs = 30_000;
+const attemptsMax = 4;
+const firstBackoffMs = 200;
+
+export interface BucketRequest {
+  readonly method?: 'PUT' | 'DELETE' | 'HEAD';
+  readonly headers?: Readonly<Record<string, string>>;
+  readonly body?: Blob;
+  readonly query?: string;
+  readonly signal?: AbortSignal | undefined;
+  /** Error statuses that the caller handles. */
+  readonly allowed?: readonly number[];
+}
+
+export interface BucketResponse extends Pick<Response, 'ok' | 'status' | 'headers'> {
+  readonly body: Uint8Array;
+}
+
+export class BucketClient {
+  readonly #location: string;
+  readonly #bucket: string;
+  readonly #environment: Environment;
+  readonly #credentials = new BucketCredentials();
+  #fetch: typeof fetch | null = null;
+
+  /** `location` names the archive in errors. */
+  constructor(location: string, bucket: string, environment: Environment) {
+    this.#location = location;
+    this.#bucket = bucket;
+    this.#environment = environment;
+  }
+
+  async readSettings(): Promise<BucketSettings> {
+    return resolveBucketSettings(this.#bucket, await loadAwsConfig(this.#environment));
+  }
+
+  /** `key` is empty for the bucket itself. Throws PlaceError for a status that is neither 2xx nor allowed. */
+  async send(key: string, request: BucketRequest = {}): Promise<BucketResponse> {
+    const { allowed = [], method, signal } = request;
+    for (let attempt = 1; ; attempt += 1) {
+      const config = await loadAwsConfig(this.#environment);
+      const { base, region } = resolveBucketSettings(this.#bucket, config);
+      const fetch = await this.#getFetch(config);
+      const credentials = await this.#credentials.get({ location: this.#location, config, region, fetch });
+      const url = base + key.split('/').map(encodeURIComponent).join('/') + (request.query ?? '');
+      const outcome = await this.#sendOnce(url, request, { credentials, region, fetch });
+      const canRetry = attempt < attemptsMax && signal?.aborted !== true;
+      if (canRetry && (outcome instanceof PlaceError || isTransient(outcome, allowed))) {
+        await sleep(firstBackoffMs * 4 ** (attempt - 1));
+        continue;
+      }
+      if (outcome instanceof PlaceError) throw outcome;
+      if (outcome.ok) return outcome;
+      const body = Buffer.from(outcome.body).toString();
+      const isRejected = isCredentialRejection(body);
+      if (isRejected && attempt === 1 && this.#credentials.invalidate()) continue;
+      // An allowed status describes the object, which these errors do not.
+      if (allowed.includes(outcome.status) && !isRejected && !body.includes('NoSuchBucket')) return outcome;
+      if (method === 'HEAD') {
+        // A response to HEAD has no body, so a GET fetches the reason. If that succeeds, it has renewed the credentials.
+        await this.send(key, { headers: { range: 'bytes=0-0' }, allowed: [416] });
+        if (attempt === 1) continue;
+      }
+      const secrets = [credentials.secretAccessKey, credentials.sessionToken ?? ''];
+      throw refusalOf({
+        place: this.#location,
+        bucket: this.#bucket,
+        region,
+        status: outcome.status,
+        body,
+        isUpload: method === 'PUT',
+        secrets,
+      });
+    }
+  }
+
+  async #getFetch(config: AwsConfig): Promise<typeof fetch> {
+    this.#fetch ??= createOutboundFetch(await readCaBundle(config), this.#environment);
+    return this.#fetch;
+  }
+
+  async #sendOnce(
+    url: string,
+    { method, headers = {}, body, signal = AbortSignal.timeout(responseTimeoutMs) }: BucketRequest,
+    { credentials, region, fetch }: { credentials: Credentials; region: string; fetch: typeof globalThis.fetch },
+  ): Promise<BucketResponse | PlaceError> {
+    const { accessKeyId, secretAccessKey, sessionToken } = credentials;
+    const signer = new AwsClient({
+      accessKeyId,
+      secretAccessKey,
+      ...(sessionToken && { sessionToken }),
+      region,
+      service: 's3',
+    });
+    const signed = await signer.sign(url, { method: method ?? 'GET', headers });
+    let response: Response;
+    try {
+      response = await fetch(signed.url, {
+        method: signed.method,
+        headers: [...signed.headers],
+        body: body ?? null,
+        redirect: 'manual',
+        signal,
+      });
+    } catch (error) {
+      const reason = signal.aborted ? 'the request timed out' : errorOf(errorOf(error).cause ?? error).message;
+      return new UnreachableError(
+        `${this.#location} cannot be reached at ${new URL(url).origin} (${reason}). Check the network, AWS_ENDPOINT_URL and the proxy variables.`,
+      );
+    }
+    try {
+      return {
+        ok: response.ok,
+        status: response.status,
+        headers: response.headers,
+        body: new Uint8Array(await response.arrayBuffer()),
+      };
+    } catch (error) {
+      return new PlaceError(`${this.#location} ended its response early (${errorOf(error).message}). Try again.`);
+    }
+  }
+}
+
+const isTransient = ({ status }: BucketResponse, allowed: readonly number[]): boolean =>
+  !allowed.includes(status) && (status >= 500 || status === 429);

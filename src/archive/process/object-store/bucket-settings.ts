@@ -1,0 +1,114 @@
+/** Resolves the address of a bucket, and the headers that its store needs. */
+import { readFile } from 'node:fs/promises';
+import { isIP } from 'node:net';
+import { partition } from '@aws-sdk/core/client';
+import { errorOf } from '../../../common/errors.ts';
+import type { AwsConfig } from './aws-config.ts';
+import { PlaceError } from './place.ts';
+
+export interface BucketSettings {
+  readonly region: string;
+  /** The URL below which the keys are. It ends with a slash. */
+  readonly base: string;
+  /** False for stores that reject the `x-amz-checksum-*` headers. */
+  readonly sendsChecksums: boolean;
+  /** The server-side encryption headers of an upload. */
+  readonly encryption: Readonly<Record<string, string>>;
+}
+
+/** Throws PlaceError for an invalid setting. */
+export function resolveBucketSettings(bucket: string, config: AwsConfig): BucketSettings {
+  const { variable, profile } = config;
+  const region = variable('AWS_REGION') ?? variable('AWS_DEFAULT_REGION') ?? profile('region') ?? 'us-east-1';
+  const checksumModes = ['request_checksum_calculation', 'response_checksum_validation'].map((name) =>
+    parseChoice(`AWS_${name.toUpperCase()}`, readSetting(config, name), ['when_supported', 'when_required']),
+  );
+  return {
+    region,
+    base: resolveBase(bucket, region, config),
+    sendsChecksums: !checksumModes.includes('when_required'),
+    encryption: resolveEncryption(config),
+  };
+}
+
+/** Returns the PEM certificates to trust instead of the default ones, or null. */
+export async function readCaBundle(config: AwsConfig): Promise<string | null> {
+  const path = readSetting(config, 'ca_bundle');
+  if (path === undefined) return null;
+  return readFile(path, 'utf8').catch((error: unknown) => {
+    throw new PlaceError(`AWS_CA_BUNDLE cannot be read: ${errorOf(error).message}.`);
+  });
+}
+
+/** Reads a setting that is `AWS_NAME` in the environment and `name` in a profile. */
+const readSetting = ({ variable, profile }: AwsConfig, name: string): string | undefined =>
+  variable(`AWS_${name.toUpperCase()}`) ?? profile(name);
+
+function parseChoice<Choice extends string>(
+  name: string,
+  value: string | undefined,
+  choices: readonly Choice[],
+): Choice | undefined {
+  const choice = choices.find((one) => one.toLowerCase() === value?.toLowerCase());
+  if (value !== undefined && choice === undefined)
+    throw new PlaceError(`${name} is ${JSON.stringify(value)}, but must be one of ${choices.join(', ')}.`);
+  return choice;
+}
+
+function resolveBase(bucket: string, region: string, config: AwsConfig): string {
+  const { variable, profile, service } = config;
+  const style = parseChoice(
+    'AWS_S3_ADDRESSING_STYLE',
+    variable('AWS_S3_ADDRESSING_STYLE') ?? profile('s3.addressing_style'),
+    ['auto', 'path', 'virtual'],
+  );
+  const custom =
+    variable('AWS_ENDPOINT_URL_S3') ??
+    variable('AWS_ENDPOINT_URL') ??
+    service('s3.endpoint_url') ??
+    profile('endpoint_url');
+  const url = custom === undefined ? buildAwsEndpoint(region, config) : parseEndpoint(custom);
+  const path = url.pathname.replace(/\/+$/, '');
+  // The wildcard certificate of AWS does not cover a bucket name with a dot.
+  const isVirtual = style === 'virtual' || (style !== 'path' && custom === undefined && !bucket.includes('.'));
+  if (!isVirtual) return `${url.origin}${path}/${bucket}/`;
+  if (isIP(url.hostname) !== 0 || url.hostname.startsWith('['))
+    throw new PlaceError(
+      `Virtual-hosted addressing needs a host name in AWS_ENDPOINT_URL, but ${url.hostname} is an IP address.`,
+    );
+  return `${url.protocol}//${bucket}.${url.host}${path}/`;
+}
+
+function buildAwsEndpoint(region: string, config: AwsConfig): URL {
+  if (!/^[a-z\d-]+$/i.test(region))
+    throw new PlaceError(`AWS_REGION is ${JSON.stringify(region)}, but must be a region such as eu-west-1.`);
+  const isOn = (name: string): boolean => readSetting(config, name)?.toLowerCase() === 'true';
+  const service = `s3${isOn('use_fips_endpoint') ? '-fips' : ''}${isOn('use_dualstack_endpoint') ? '.dualstack' : ''}`;
+  return new URL(`https://${service}.${region}.${partition(region).dnsSuffix}`);
+}
+
+function parseEndpoint(text: string): URL {
+  // The value is not repeated in this error, because it may contain a secret.
+  if (text.includes('@'))
+    throw new PlaceError(
+      'AWS_ENDPOINT_URL must not contain credentials. Set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY instead.',
+    );
+  if (!/^https?:\/\//i.test(text) || !URL.canParse(text))
+    throw new PlaceError(
+      `AWS_ENDPOINT_URL is ${text}, which is not a URL. Use for example https://s3.example.com:9000.`,
+    );
+  return new URL(text);
+}
+
+function resolveEncryption({ variable }: AwsConfig): BucketSettings['encryption'] {
+  const keyId = variable('AWS_SSE_KMS_KEY_ID');
+  const chosen = parseChoice('AWS_SERVER_SIDE_ENCRYPTION', variable('AWS_SERVER_SIDE_ENCRYPTION'), [
+    'AES256',
+    'aws:kms',
+    'aws:kms:dsse',
+  ]);
+  if (keyId === undefined) return chosen === undefined ? {} : { 'x-amz-server-side-encryption': chosen };
+  if (chosen === 'AES256')
+    throw new PlaceError('AWS_SSE_KMS_KEY_ID needs AWS_SERVER_SIDE_ENCRYPTION=aws:kms, not AES256.');
+  return { 'x-amz-server-side-encryption': chosen ?? 'aws:kms', 'x-amz-server-side-encryption-aws-kms-key-id': keyId };
+}

@@ -1,0 +1,172 @@
+/**
+ * The sources of temporary credentials, in the order of the AWS SDKs. The SDK's providers implement them, and are loaded on demand.
+ * Only STS and SSO requests use the proxy: container and instance endpoints are local to the machine.
+ */
+import { readFile } from 'node:fs/promises';
+import { Readable } from 'node:stream';
+import { errorOf } from '../../../common/errors.ts';
+import { type AwsConfig, cleanValue } from './aws-config.ts';
+import { maskSecrets } from './bucket-errors.ts';
+import { UnreachableError } from './place.ts';
+
+export interface Credentials {
+  readonly accessKeyId: string;
+  readonly secretAccessKey: string;
+  readonly sessionToken?: string | undefined;
+  readonly expiration?: Date | undefined;
+}
+
+export interface SourceContext {
+  /** The archive's location, for errors. */
+  readonly location: string;
+  readonly config: AwsConfig;
+  readonly region: string;
+  readonly fetch: typeof fetch;
+}
+
+export interface CredentialSource {
+  readonly name: string;
+  /** Rejects with UnreachableError, because no object of the bucket can be used without credentials. */
+  readonly load: () => Promise<Credentials>;
+}
+
+/** `secrets` collects the tokens that a provider sends, so that they can be masked in its errors. */
+type Loader = (context: SourceContext, secrets: string[]) => Promise<Credentials>;
+
+const requestTimeoutMs = 10_000;
+const profileSources = ['role_arn', 'credential_process', 'sso_session', 'sso_start_url', 'login_session'];
+
+/** Throws UnreachableError if no source is configured, and instance metadata is disabled. */
+export function findCredentialSource(context: SourceContext): CredentialSource {
+  const { location, config } = context;
+  const { variable, profile, profileName } = config;
+  const source = (
+    name: string,
+    load: Loader,
+    failure = `The credentials for ${location} cannot be loaded from ${name}`,
+  ): CredentialSource => ({
+    name,
+    async load() {
+      const secrets: string[] = [];
+      return load(context, secrets).catch((error: unknown) => {
+        throw new UnreachableError(`${failure}: ${maskSecrets(describeFailure(error), secrets)}.`);
+      });
+    },
+  });
+  if (profileSources.some((name) => profile(name) !== undefined))
+    return source(`the profile ${profileName}`, loadFromProfile);
+  if (variable('AWS_WEB_IDENTITY_TOKEN_FILE') !== undefined)
+    return source('AWS_WEB_IDENTITY_TOKEN_FILE', loadFromWebIdentity);
+  if (
+    (variable('AWS_CONTAINER_CREDENTIALS_RELATIVE_URI') ?? variable('AWS_CONTAINER_CREDENTIALS_FULL_URI')) !== undefined
+  )
+    return source('the container credentials endpoint', loadFromContainer);
+  const missing = `There are no credentials for ${location}: set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, configure the profile ${profileName} in ~/.aws, or attach an IAM role`;
+  if ((variable('AWS_EC2_METADATA_DISABLED') ?? 'false').toLowerCase() !== 'false')
+    throw new UnreachableError(`${missing}.`);
+  return source(
+    'the instance metadata service',
+    loadFromInstance,
+    `${missing}. The instance metadata service has none`,
+  );
+}
+
+function describeFailure(error: unknown): string {
+  const { name, message, cause } = errorOf(error);
+  // These errors quote a response or a command line, which may contain credentials.
+  if (/JSON|Command failed/.test(message))
+    return message.includes('Command failed') ? 'its credential_process failed' : 'the response is not valid JSON';
+  const detail = `${message}${cause instanceof Error ? ` (${cause.message})` : ''}`
+    .replaceAll(/\s+/g, ' ')
+    .replace(/\.$/, '');
+  return name.endsWith('Error') ? detail : `${name}: ${detail}`;
+}
+
+async function readToken(path: string, secrets: string[]): Promise<string> {
+  const token = cleanValue(await readFile(path, 'utf8'));
+  if (token === undefined) throw new Error(`${path} is empty`);
+  secrets.push(token);
+  return token;
+}
+
+const loadFromProfile: Loader = async (context) => {
+  const { fromIni } = await import('@aws-sdk/credential-provider-ini');
+  const { profileName: profile, files } = context.config;
+  const clientConfig = buildClientConfig(context);
+  // SSO has a region of its own, so the bucket's region is only a default.
+  const callerClientConfig = { region: async () => clientConfig.region, requestHandler: clientConfig.requestHandler };
+  return fromIni({
+    profile,
+    ...files,
+    ignoreCache: true,
+    clientConfig: { requestHandler: clientConfig.requestHandler },
+  })({ callerClientConfig });
+};
+
+const loadFromWebIdentity: Loader = async (context, secrets) => {
+  const { fromWebToken } = await import('@aws-sdk/credential-provider-web-identity');
+  const { variable } = context.config;
+  const roleArn = variable('AWS_ROLE_ARN');
+  if (roleArn === undefined) throw new Error('AWS_ROLE_ARN is not set');
+  return fromWebToken({
+    roleArn,
+    roleSessionName: variable('AWS_ROLE_SESSION_NAME') ?? 'quorate',
+    webIdentityToken: await readToken(variable('AWS_WEB_IDENTITY_TOKEN_FILE') ?? '', secrets),
+    clientConfig: buildClientConfig(context),
+  })();
+};
+
+const loadFromContainer: Loader = async ({ config: { variable } }, secrets) => {
+  const { fromHttp } = await import('@aws-sdk/credential-provider-http');
+  const tokenFile = variable('AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE');
+  const token =
+    tokenFile === undefined
+      ? (variable('AWS_CONTAINER_AUTHORIZATION_TOKEN') ?? '')
+      : await readToken(tokenFile, secrets);
+  secrets.push(token);
+  // Empty strings keep the provider from reading the variables itself, uncleaned.
+  return fromHttp({
+    awsContainerCredentialsRelativeUri: variable('AWS_CONTAINER_CREDENTIALS_RELATIVE_URI') ?? '',
+    awsContainerCredentialsFullUri: variable('AWS_CONTAINER_CREDENTIALS_FULL_URI') ?? '',
+    awsContainerAuthorizationToken: token,
+    awsContainerAuthorizationTokenFile: '',
+    timeout: requestTimeoutMs,
+    // The provider waits `timeout` between attempts. The archive retries with a backoff of its own.
+    maxRetries: 0,
+  })();
+};
+
+const loadFromInstance: Loader = async () => {
+  const { fromInstanceMetadata } = await import('@smithy/credential-provider-imds');
+  return fromInstanceMetadata({ timeout: 2_000, maxRetries: 1 })();
+};
+
+/** The parts of the SDK's `HttpRequest` that STS and SSO use. */
+interface SdkRequest {
+  readonly method: string;
+  readonly protocol: string;
+  readonly hostname: string;
+  readonly port?: number;
+  readonly path: string;
+  readonly query?: Readonly<Record<string, string>>;
+  readonly headers: Readonly<Record<string, string>>;
+  readonly body?: string | Uint8Array<ArrayBuffer>;
+}
+
+/** Makes the SDK's clients send their requests with the same `fetch` as the bucket, and so with its proxy and certificates. */
+function buildClientConfig({ region, fetch }: SourceContext) {
+  const handle = async ({ method, protocol, hostname, port, path, query, headers, body }: SdkRequest) => {
+    const url = new URL(`${protocol}//${hostname}${port === undefined ? '' : `:${port}`}${path}`);
+    url.search = String(new URLSearchParams(query));
+    const response = await fetch(url, {
+      method,
+      headers,
+      body: body ?? null,
+      redirect: 'manual',
+      signal: AbortSignal.timeout(requestTimeoutMs),
+    });
+    const content = Readable.from([Buffer.from(await response.arrayBuffer())]);
+    return { response: { statusCode: response.status, headers: Object.fromEntries(response.headers), body: content } };
+  };
+  return { region, requestHandler: { handle } };
+}

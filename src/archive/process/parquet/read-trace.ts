@@ -1,0 +1,177 @@
+/**
+ * Reads one trace from a Parquet file of the archive, with the very bytes that clients sent. The end of the file and each row group take one
+ * read, because each read of a bucket takes long.
+ */
+import { zstdDecompressSync } from 'node:zlib';
+import { type FileMetaData, parquetMetadataAsync, parquetReadObjects } from 'hyparquet';
+import { resourceSpansWith } from '../../../otlp/regroup-spans.ts';
+import { FilterBuilder } from '../../filter-file.ts';
+import { SpanColumns } from './span-columns.ts';
+import { SpanRebuilder } from './span-form.ts';
+import type { TextColumn } from './text-column.ts';
+
+/** The bytes of a file, wherever it is. */
+export interface FileBytes {
+  readonly byteLength: number;
+  slice(start: number, end?: number): Promise<ArrayBuffer>;
+}
+
+/** It has the index of all row groups, and where their pages are. */
+const endBytes = 512 * 1024;
+
+type Bytes = Uint8Array;
+interface SpanRow {
+  readonly Timestamp: bigint;
+  readonly StartNanos: number;
+  readonly Duration: bigint;
+  /** The list is its only field. Writers name it in different ways. */
+  readonly SpanAttributes: Readonly<Record<string, readonly { readonly key: Bytes; readonly value: Bytes }[]>>;
+  readonly Form: Bytes;
+  readonly Exact: Bytes;
+  readonly ResourcePart: Bytes;
+  readonly ScopePart: Bytes;
+}
+
+/** Columns of text, by their names in the file. */
+const texts = {
+  TraceState: 'traceState',
+  SpanName: 'name',
+  SpanKind: 'kind',
+  StatusCode: 'statusCode',
+  StatusMessage: 'statusMessage',
+  TraceId: 'traceId',
+  SpanId: 'spanId',
+  ParentSpanId: 'parentSpanId',
+} as const;
+const textNames = Object.keys(texts) as (keyof typeof texts)[];
+const others = ['Timestamp', 'StartNanos', 'Duration', 'SpanAttributes', 'Form', 'Exact', 'ResourcePart', 'ScopePart'];
+
+const parsers = {
+  stringFromBytes: (bytes: Uint8Array) => bytes,
+  timestampFromMicroseconds: (micros: bigint) => micros,
+};
+const compressors = { ZSTD: (input: Uint8Array): Uint8Array => zstdDecompressSync(input) };
+
+/** A TracesData message with the spans of this trace in these row groups; null: there are none. */
+export async function readTrace(
+  file: FileBytes,
+  traceId: Uint8Array,
+  rowGroups: readonly number[],
+): Promise<Uint8Array | null> {
+  const bytes = new CachedBytes(file);
+  await bytes.load(Math.max(0, file.byteLength - endBytes), file.byteLength);
+  const metadata = withoutMaps(await parquetMetadataAsync(bytes));
+  const id = Buffer.from(Buffer.from(traceId).toString('hex'));
+  const spans = new SpansOfScopes();
+  for (const group of rowGroups) {
+    const rowStart = metadata.row_groups.slice(0, group).reduce((sum, { num_rows: rows }) => sum + Number(rows), 0);
+    const rowEnd = rowStart + Number(metadata.row_groups[group]?.num_rows ?? 0);
+    await bytes.load(...rangeOf(metadata, group));
+    const options = { file: bytes, metadata, compressors, parsers, utf8: false, useOffsetIndex: true };
+    const ids = await parquetReadObjects({ ...options, columns: ['TraceId'], rowStart, rowEnd });
+    const isMeant = ({ TraceId: found }: Record<string, unknown>): boolean => id.equals(found as Uint8Array);
+    const first = ids.findIndex(isMeant);
+    if (first < 0) continue;
+    const range = { rowStart: rowStart + first, rowEnd: rowStart + ids.findLastIndex(isMeant) + 1 };
+    const columns = [...textNames, ...others];
+    for (const row of await parquetReadObjects({ ...options, ...range, columns })) spans.add(row as unknown as SpanRow);
+  }
+  return spans.finish();
+}
+
+/** Builds a filter that lists the traces of each row group, but no attributes. */
+export async function buildTraceFilter(file: FileBytes): Promise<Uint8Array> {
+  const metadata = await parquetMetadataAsync(file);
+  const filter = new FilterBuilder();
+  let rowStart = 0;
+  for (const { num_rows: rows } of metadata.row_groups) {
+    const rowEnd = rowStart + Number(rows);
+    const ids = await parquetReadObjects({ file, metadata, compressors, columns: ['TraceId'], rowStart, rowEnd });
+    filter.endGroup(ids.map(({ TraceId: id }) => ({ raw: Buffer.from(String(id), 'hex'), traceIdAt: 0 })));
+    rowStart = rowEnd;
+  }
+  return filter.finish();
+}
+
+class SpansOfScopes {
+  readonly #scopes = new Map<string, { readonly row: SpanRow; readonly spans: Uint8Array[] }>();
+  readonly #columns = new SpanColumns();
+  readonly #rebuilder = new SpanRebuilder();
+
+  add(row: SpanRow): void {
+    const key = [row.ResourcePart, row.ScopePart].map((part) => Buffer.from(part).toString('latin1')).join('\n\n');
+    const scope = this.#scopes.get(key) ?? { row, spans: [] };
+    this.#scopes.set(key, scope);
+    scope.spans.push(row.Form.length === 0 ? row.Exact : this.#rebuild(row));
+  }
+
+  finish(): Uint8Array | null {
+    const scopes = [...this.#scopes.values()].map(({ row, spans }) =>
+      resourceSpansWith({ resourceBytes: row.ResourcePart, scopeBytes: row.ScopePart }, spans),
+    );
+    return scopes.length === 0 ? null : Buffer.concat(scopes);
+  }
+
+  #rebuild(row: SpanRow): Uint8Array {
+    const columns = this.#columns;
+    columns.clear();
+    const copy = (value: Uint8Array, to: TextColumn): void => to.copy(value, 0, value.length);
+    for (const name of textNames)
+      copy((row as unknown as Record<string, Uint8Array>)[name] as Bytes, columns[texts[name]]);
+    for (const { key, value } of Object.values(row.SpanAttributes).flat()) {
+      copy(key, columns.attributes.keys);
+      copy(value, columns.attributes.values);
+    }
+    columns.attributes.end();
+    const startNs = BigInt.asUintN(64, row.Timestamp * 1000n + BigInt(row.StartNanos));
+    columns.addTimes(startNs, startNs + row.Duration);
+    return Buffer.from(this.#rebuilder.rebuild(Buffer.from(row.Form).toString('latin1'), columns, 0));
+  }
+}
+
+/** As an object, a map would lose the order of its keys. */
+function withoutMaps(metadata: FileMetaData): FileMetaData {
+  const schema = metadata.schema.map((element) => {
+    if (element.name !== 'SpanAttributes') return element;
+    const { converted_type: _, logical_type: __, ...struct } = element;
+    return struct;
+  });
+  return { ...metadata, schema };
+}
+
+/** The bytes of a row group. */
+function rangeOf({ row_groups: groups }: FileMetaData, number: number): [start: number, end: number] {
+  const chunks = (groups[number]?.columns ?? []).flatMap(({ meta_data: chunk }) =>
+    chunk === undefined ? [] : [chunk],
+  );
+  const starts = chunks.map((chunk) => Number(chunk.dictionary_page_offset ?? chunk.data_page_offset));
+  const ends = chunks.map((chunk, at) => (starts[at] as number) + Number(chunk.total_compressed_size));
+  return [Math.min(...starts), Math.max(...ends)];
+}
+
+/** Reads what was loaded before from memory. */
+class CachedBytes implements FileBytes {
+  readonly byteLength: number;
+  readonly #file: FileBytes;
+  #end: { readonly start: number; readonly bytes: ArrayBuffer } | null = null;
+  #loaded: { readonly start: number; readonly bytes: ArrayBuffer } | null = null;
+
+  constructor(file: FileBytes) {
+    this.#file = file;
+    this.byteLength = file.byteLength;
+  }
+
+  /** The last range that reaches the end of the file stays, and one other. */
+  async load(start: number, end: number): Promise<void> {
+    const loaded = { start, bytes: await this.slice(start, end) };
+    if (end === this.byteLength) this.#end = loaded;
+    else this.#loaded = loaded;
+  }
+
+  async slice(start: number, end = this.byteLength): Promise<ArrayBuffer> {
+    for (const range of [this.#loaded, this.#end])
+      if (range !== null && start >= range.start && end <= range.start + range.bytes.byteLength)
+        return range.bytes.slice(start - range.start, end - range.start);
+    return this.#file.slice(start, end);
+  }
+}

@@ -1,0 +1,125 @@
+/** `quorate archive take-over`: makes a restored or recovered cluster the owner of its archive. docs/recover.md is the runbook. */
+import { setTimeout as sleep } from 'node:timers/promises';
+import type { OwnershipStatus } from '../../../archive/archive.ts';
+import type { ArchiveStatus } from '../../../archive/archive-status.ts';
+import type { TakeOverPreview } from '../../../archive/take-over-plan.ts';
+import { takeOverSettings } from '../../../config/command-flags.ts';
+import { manualPage } from '../../../common/own-files.ts';
+import type { Hold, SkippedFile } from '../../../store/log/archive-record.ts';
+import { askArchive } from './archive-status.ts';
+import { command, CommandError } from '../../command.ts';
+import { fetchJson, RefusalError } from '../../client/fetch-json.ts';
+import { formatCount } from '../data/inherited-state.ts';
+import { ProgressBar } from '../../output/progress-bar.ts';
+
+const path = '/api/v1/cluster/archive/take-over';
+const pollMs = 250;
+/** The leader retries a failed take-over. The command stops waiting if the failure lasts this long. */
+const failureTimeoutMs = 30_000;
+
+export const archiveTakeOver = command({
+  command: 'take-over',
+  describe: 'After a restore or a recovery, fence off the previous cluster and adopt its archive',
+  settings: takeOverSettings,
+  epilogue: `${manualPage('recover')} explains the take-over.`,
+  run: async ({ url, yes, 'accept-loss': acceptLoss, 'in-place': inPlace }) => {
+    const fetchPreview = async (): Promise<TakeOverPreview> =>
+      (await fetchJson(url, `${path}?acceptLoss=${acceptLoss}&inPlace=${inPlace}`).catch((error: unknown) => {
+        if (!(error instanceof RefusalError && error.said.code === 'no-such-path')) throw error;
+        throw new CommandError(
+          `The node at ${url} cannot take over an archive. Upgrade all nodes to Quorate 0.7.0 or newer.`,
+        );
+      })) as TakeOverPreview;
+    const preview = await fetchPreview();
+    if (preview.refusal !== null) throw new CommandError(`Nothing was changed: ${preview.refusal}.`);
+    process.stdout.write(`${formatPreview(preview)}\n\n`);
+    if (!yes) {
+      process.stdout.write('Nothing was changed. Add --yes to take over the archive.\n');
+      return;
+    }
+    await fetchJson(url, path, { body: { acceptLoss, inPlace } });
+    const { files } = await waitUntilOwned(url);
+    const { last } = await fetchPreview();
+    const problems = formatProblems(last?.skippedFiles ?? [], last?.warnings ?? []);
+    process.stdout.write(
+      `${[`This cluster now owns the archive, which has ${formatCount(files, 'file')}.`, ...problems].join('\n')}\n`,
+    );
+    if (problems.length > 0)
+      throw new CommandError('The take-over is incomplete. Resolve the problems above, and run this command again.');
+  },
+});
+
+async function waitUntilOwned(url: string): Promise<ArchiveStatus> {
+  const bar = new ProgressBar();
+  try {
+    for (let healthyAtMs = performance.now(); ; await sleep(pollMs)) {
+      const status = (await askArchive(url)) as (ArchiveStatus & OwnershipStatus) | null;
+      if (status?.ownership === 'owned') return status;
+      bar.note(`taking over: ${formatCount(status?.files ?? 0, 'file')}`);
+      if (status?.failure == null) healthyAtMs = performance.now();
+      else if (performance.now() - healthyAtMs > failureTimeoutMs)
+        throw new CommandError(
+          `The take-over is failing. The leader keeps retrying, and \`quorate archive\` shows its progress. The last error: ${status.failure}`,
+        );
+    }
+  } finally {
+    bar.clear();
+  }
+}
+
+const formatSection = (title: string, items: readonly string[]): readonly string[] =>
+  items.length === 0 ? [] : [`${title} (${items.length}):`, ...items.map((item) => `  ${item}`)];
+
+const formatHold = ({ traceId, ticket }: Hold): string => `${traceId} ${JSON.stringify(ticket)}`;
+
+const formatProblems = (skipped: readonly SkippedFile[], warnings: readonly string[]): readonly string[] => [
+  ...formatSection(
+    'Files that cannot be adopted. They stay in place, but lookups and deletions do not cover them',
+    skipped.map(({ name, reason }) => `${name}: ${reason}`),
+  ),
+  ...warnings.map((warning) => `Warning: ${warning}.`),
+];
+
+function formatPreview(preview: TakeOverPreview): string {
+  const { owner, isOwner, hasState, deletedTraces, renamedFiles, unverifiedFiles } = preview;
+  const when = (condition: boolean, line: string): readonly string[] => (condition ? [line] : []);
+  return [
+    owner === null
+      ? 'The location has no quorate-archive.json. This cluster will become its owner.'
+      : isOwner
+        ? 'This cluster already owns the archive.'
+        : `The archive belongs to cluster ${owner}, which will be fenced off: it will no longer write, rewrite or delete files there.`,
+    ...formatSection('Files to adopt, which the log of this cluster does not name', preview.newFiles),
+    ...formatSection('Files to adopt in place of older revisions', preview.rewrittenFiles),
+    ...formatSection(
+      'Files that the previous cluster has expired or emptied, to be dropped from the list',
+      preview.removedFiles,
+    ),
+    ...formatSection(
+      'Missing files, to be dropped from the list. Their traces are lost unless the log still has them',
+      preview.missingFiles,
+    ),
+    ...formatSection('Holds to add', preview.addedHolds.map(formatHold)),
+    ...formatSection(
+      'Holds to release, because the previous cluster released and deleted their traces',
+      preview.endedHolds.map(formatHold),
+    ),
+    ...when(
+      deletedTraces > 0,
+      `${formatCount(deletedTraces, 'trace')} that the previous cluster deleted will be deleted here, too.`,
+    ),
+    ...when(
+      renamedFiles > 0,
+      `${formatCount(renamedFiles, 'file')} will be copied to a new name, because a cluster that runs 0.6.0 or older could otherwise still delete them. If it can never run again, --in-place skips this.`,
+    ),
+    ...when(
+      unverifiedFiles > 0,
+      `No checksum is recorded for ${formatCount(unverifiedFiles, 'file')}, so the current content will be trusted.`,
+    ),
+    ...when(
+      !hasState && !isOwner,
+      'The location has no record of holds and deletions. Any that were made after the restored log ends are lost: repeat them before you take over, because files expire afterward.',
+    ),
+    ...formatProblems(preview.skippedFiles, preview.warnings),
+  ].join('\n');
+}

@@ -1,0 +1,37 @@
+/** `quorate checkpoint`: a line that says what the archive has now. Who keeps it can check proofs of traces later. */
+import { nodeAccess } from '../../../config/command-flags.ts';
+import { command } from '../../command.ts';
+import { fetchJson } from '../../client/fetch-json.ts';
+import { getPartialResult } from '../../client/partial-result.ts';
+import { clean } from '../../output/terminal-text.ts';
+
+const notFound =
+  'No file of the archive has proofs yet. Start all nodes with --archive and --archive-proofs, and wait for the next file.';
+
+interface CheckpointResponse {
+  /** A gateway returns one line per cell. */
+  readonly checkpoint: string;
+  readonly cellsWithoutProofs?: readonly string[];
+}
+
+export const checkpoint = command({
+  command: 'checkpoint',
+  describe: 'Print a line for an auditor, which proves archived traces later',
+  settings: nodeAccess,
+  examples: { '$0 checkpoint >> auditor.txt': '' },
+  run: async ({ url }) => {
+    const response = await fetchJson(url, '/api/v1/cluster/checkpoint', { notFound }).catch((error: unknown) => {
+      const partial = getPartialResult<CheckpointResponse>(error).checkpoint ?? '';
+      if (partial !== '') printLines(partial);
+      throw error;
+    });
+    const { checkpoint: lines, cellsWithoutProofs = [] } = response as CheckpointResponse;
+    printLines(lines);
+    for (const cell of cellsWithoutProofs)
+      process.stderr.write(`Cell ${clean(cell)} has no archive file with proofs yet, so it has no checkpoint.\n`);
+  },
+});
+
+function printLines(lines: string): void {
+  process.stdout.write(`${lines.split('\n').map(clean).join('\n')}\n`);
+}

@@ -1,0 +1,93 @@
+/** `quorate proof verify`: checks a proof of `quorate trace prove` against the checkpoints of an auditor. It asks no node. */
+import { readFile } from 'node:fs/promises';
+import { type CheckpointAt, checkpointsIn } from '../../../archive/proofs/checkpoint.ts';
+import { countDistinctSpans, decodeProofs, verifyProofs } from '../../../archive/proofs/proof-set.ts';
+import type { ProvenPart } from '../../../archive/proofs/trace-proof.ts';
+import { proofSettings } from '../../../config/command-flags.ts';
+import { errorOf } from '../../../common/errors.ts';
+import { textOf } from '../../../platform/file-text.ts';
+import { resourceSpansWith } from '../../../otlp/regroup-spans.ts';
+import { mergeTrace } from '../../../otlp/trace-merge.ts';
+import { command, CommandError } from '../../command.ts';
+import { counted } from '../trace/deletions.ts';
+import { zonedTime } from '../../output/local-time.ts';
+import { printAll } from '../../output/print.ts';
+import { wantsColour } from '../../output/terminal-text.ts';
+import { renderTrace } from '../trace/trace-tree.ts';
+
+const widthWithoutTerminal = 120;
+const limitsOfProof = [
+  'It does not prove that the trace is complete: other archive files, other cells or the log may have more spans, which can be left out of a proof.',
+  'It does not prove that the spans were accurate or unchanged before the checkpoint, or that the trace is still stored.',
+  'It is evidence only if whoever made the proof could not alter the checkpoints.',
+];
+
+export const proofVerify = command({
+  command: 'verify <proof>',
+  describe: 'Check that the spans in a proof are unchanged since an auditor got a checkpoint',
+  args: { proof: 'The file that `quorate trace prove` has printed' },
+  settings: proofSettings,
+  examples: { '$0 proof verify trace.proof --checkpoint auditor.txt': '' },
+  run: async ({ checkpoint: path }, argv) => {
+    const file = String(argv['proof']);
+    const proofs = await read(file, decodeProofs);
+    const checkpoints = await read(path, checkpointsIn);
+    let parts: readonly ProvenPart[];
+    try {
+      parts = verifyProofs(proofs, checkpoints);
+    } catch (error) {
+      throw new CommandError(`${file} proves nothing: ${errorOf(error).message}.`);
+    }
+    const proven = parts.flatMap(({ checkpoint, ...part }) => (checkpoint === null ? [] : [{ ...part, checkpoint }]));
+    if (proven.length === 0)
+      throw new CommandError(
+        `No checkpoint in ${path} names this trace. It must be of the same cluster, from after the trace was archived and before the proof was made. For a newer checkpoint, run \`quorate trace prove\` again.`,
+      );
+    const isOfSeveral = new Set(checkpoints.map(({ epoch }) => epoch)).size > 1;
+    const lines = proven.map(({ checkpoint: { line, timeMs }, epoch, scopes, firstMs, lastMs }) => {
+      const spans = scopes.reduce((sum, { spans: own }) => sum + own.length, 0);
+      return `${counted(spans, 'span')}${isOfSeveral ? ` in cluster ${epoch}` : ''}, stored from ${zonedTime(firstMs)} to ${zonedTime(lastMs)}: unchanged since the checkpoint of ${zonedTime(timeMs)} (line ${line})`;
+    });
+    const trace = proven.flatMap(({ scopes }) =>
+      scopes.map(({ resource, scope, spans }) =>
+        resourceSpansWith({ resourceBytes: resource, scopeBytes: scope }, spans),
+      ),
+    );
+    const width = process.stdout.columns ?? widthWithoutTerminal;
+    const tree = renderTrace(mergeTrace(trace, proofs[0]?.traceId ?? new Uint8Array(0)), {
+      width,
+      colour: wantsColour(process.stdout),
+    });
+    await printAll([`${lines.join('\n')}\n\n${tree}\n\n${describeGuarantee(proven, checkpoints)}\n`]);
+    if (proven.length === parts.length) return;
+    process.stderr.write(`The proof has more spans of this trace, which no checkpoint in ${path} names.\n`);
+    process.exitCode = 1;
+  },
+});
+
+function describeGuarantee(proven: readonly ProvenPart[], checkpoints: readonly CheckpointAt[]): string {
+  const distinct = countDistinctSpans(proven);
+  const listed = proven.flatMap(({ scopes }) => scopes.flatMap(({ spans }) => spans)).length;
+  const absent = new Set(checkpoints.map(({ epoch }) => epoch)).difference(
+    new Set(proven.flatMap(({ epoch, checkpointEpochs }) => [epoch, ...checkpointEpochs])),
+  );
+  return [
+    `This proves that the archive held exactly these bytes for ${counted(distinct, 'span')} of this trace when the checkpoints above were made, and that no span was left out of the files above.`,
+    ...(listed > distinct ? ['A span that was stored in several files is counted and shown once.'] : []),
+    ...limitsOfProof,
+    ...(absent.size > 0
+      ? [`Nothing is proven about these clusters, which also have checkpoints: ${[...absent].join(', ')}.`]
+      : []),
+  ].join('\n');
+}
+
+async function read<Found>(path: string, decode: (text: string) => Found): Promise<Found> {
+  const text = await readFile(path).then(textOf, (error: unknown) => {
+    throw new CommandError(`${path} cannot be read: ${errorOf(error).message}.`);
+  });
+  try {
+    return decode(text);
+  } catch (error) {
+    throw new CommandError(`${path} cannot be trusted: ${errorOf(error).message}.`);
+  }
+}

@@ -1,0 +1,69 @@
+/** `quorate cluster add`, `replace` and `remove`: change the members while the cluster works. */
+import { leavingSettings, nodeAccess } from '../../../config/command-flags.ts';
+import { askCluster } from '../../client/ask-cluster.ts';
+import { command } from '../../command.ts';
+import { fetchJson, type FetchOptions } from '../../client/fetch-json.ts';
+import { uncopiedText } from './uncopied.ts';
+
+/** The answer to a change. */
+interface Members {
+  readonly voters: readonly string[];
+  readonly learners: readonly string[];
+}
+
+const membersPath = '/api/v1/cluster/members';
+
+export const clusterAdd = command({
+  command: 'add <id>',
+  describe: 'Add a node that was started with --join. It becomes a voter by itself once it has caught up',
+  args: { id: 'Id of the node to add' },
+  settings: nodeAccess,
+  ignored: ['force'],
+  examples: {
+    '$0 start --id n4 --data ./data/n4 --join 10.0.0.1:4319 --peer 10.0.0.4:4319': '',
+    '$0 cluster add n4': '',
+  },
+  run: ({ url }, { id }) => change(url, membersPath, { body: { id } }, `${String(id)} was added`),
+});
+
+export const clusterReplace = command({
+  command: 'replace <id> <by>',
+  describe: 'Replace a member by a node that was started with --join, once that node has caught up',
+  args: { id: 'Id of the member to remove', by: 'Id of the node that takes its place' },
+  settings: leavingSettings,
+  run: async ({ url, force }, { id, by }) => {
+    if (force) await tellLoss(url, String(id));
+    const body = { id: by, replaces: id, ...(force && { force }) };
+    await change(url, membersPath, { body }, `${String(by)} was added and will replace ${String(id)}`);
+  },
+});
+
+export const clusterRemove = command({
+  command: 'remove <id>',
+  describe: 'Remove a member. Afterwards stop that node and delete its --data',
+  args: { id: 'Id of the member to remove' },
+  settings: leavingSettings,
+  run: async ({ url, force }, argv) => {
+    const id = String(argv['id']);
+    if (force) await tellLoss(url, id);
+    const path = `${membersPath}/${encodeURIComponent(id)}${force ? '?force=true' : ''}`;
+    await change(url, path, { method: 'DELETE' }, `${id} was removed`);
+  },
+});
+
+async function change(url: string, path: string, request: FetchOptions, done: string): Promise<void> {
+  const { voters, learners } = (await fetchJson(url, path, request)) as Members;
+  const waiting = learners.length === 0 ? '' : `, catching up: ${learners.join(', ')}`;
+  process.stdout.write(`${done}; voters: ${voters.join(', ')}${waiting}\n`);
+}
+
+/** Names what is given up with a member that leaves before it has copied everything. */
+async function tellLoss(url: string, leaving: string): Promise<void> {
+  const { members } = await askCluster(url);
+  const { uncopied } = members.find(({ id }) => id === leaving) ?? {};
+  const text = uncopiedText(leaving, uncopied);
+  if (text !== null)
+    process.stdout.write(
+      `${text}, ${uncopied?.spans} spans. Keep its --data: \`quorate export\` sends them to the cluster.\n`,
+    );
+}

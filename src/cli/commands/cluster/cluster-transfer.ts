@@ -1,0 +1,24 @@
+/** `quorate cluster transfer`: makes another node the leader, without waiting for an election timeout. */
+import { transferSettings } from '../../../config/command-flags.ts';
+import { command, CommandError } from '../../command.ts';
+import { fetchJson } from '../../client/fetch-json.ts';
+
+export const clusterTransfer = command({
+  command: 'transfer',
+  describe: 'Make another node the leader',
+  settings: transferSettings,
+  run: async ({ url, to }) => {
+    const body = to === null ? {} : { to };
+    const { leader, term } = (await fetchJson(url, '/api/v1/cluster/leader', { body })) as Leader;
+    if (to !== null && leader !== to)
+      throw new CommandError(
+        `${to} did not become the leader; ${leader} is the leader now (term ${term}). Run the command again.`,
+      );
+    process.stdout.write(`${leader} is the leader now (term ${term})\n`);
+  },
+});
+
+interface Leader {
+  readonly leader: string;
+  readonly term: number;
+}

@@ -1,0 +1,56 @@
+/**
+ * The file `archive` of a backup: the list of archived files and the legal holds. The log drops these entries when it is trimmed, so the
+ * other files of a backup may lack them.
+ */
+import { readFile, rename, writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import { syncDirectory } from '../../../platform/real/slot-file.ts';
+import { diskErrorOf, ignoreAbsent } from '../../../platform/real/system-error.ts';
+import type { Entry } from '../../../raft/types.ts';
+import { DamagedError } from '../../../store/damaged.ts';
+import { decodeJournal } from '../../../store/log/journal-chain.ts';
+import { askCluster } from '../../client/ask-cluster.ts';
+import { CommandError } from '../../command.ts';
+import { fetchAnswer, RefusalError } from '../../client/fetch-json.ts';
+
+const fileName = 'archive';
+
+/** Replaces the file with the node's journal. Writes nothing if the cluster has no archive, or the node has no such route. */
+export async function backUpJournal(url: string, directory: string): Promise<void> {
+  const response = await fetchAnswer(url, '/api/v1/cluster/archive/journal', {
+    accept: 'application/octet-stream',
+  }).catch((error: unknown) => {
+    if (error instanceof RefusalError && error.said.code === 'no-such-path') return null;
+    throw error;
+  });
+  if (response === null) {
+    if ((await askCluster(url)).archive != null)
+      process.stdout.write(
+        'This node runs Quorate 0.6.0 or older, so the backup may lack legal holds and the list of archived files. Upgrade it, and back up again.\n',
+      );
+    return;
+  }
+  if (decodeJournal(response.body, `the archive journal from ${url}`).length === 0) return;
+  const path = join(directory, fileName);
+  try {
+    await writeFile(`${path}.new`, response.body, { flush: true });
+    await rename(`${path}.new`, path);
+    await syncDirectory(directory);
+  } catch (error) {
+    throw diskErrorOf(error, directory, '--to');
+  }
+}
+
+/** Returns no entries if the backup has no such file. Throws `CommandError` if the file is corrupt. */
+export async function readBackupJournal(directory: string): Promise<readonly Entry[]> {
+  const path = join(directory, fileName);
+  const bytes = await readFile(path).catch(ignoreAbsent);
+  try {
+    return bytes === undefined ? [] : decodeJournal(bytes, path);
+  } catch (error) {
+    if (!(error instanceof DamagedError)) throw error;
+    throw new CommandError(
+      `${error.message}. Delete that file: the next \`quorate backup\` writes it again, and a restore without it reports what is missing.`,
+    );
+  }
+}

@@ -1,0 +1,63 @@
+/**
+ * `quorate export`: sends a cluster the spans that a stopped node acknowledged in mode ap and had not copied yet. It is for
+ * the disk of a node that will not come back. Every other node copies them by itself once it runs.
+ */
+import { setTimeout as delay } from 'node:timers/promises';
+import { exportSettings } from '../../../config/command-flags.ts';
+import { exportOwnLog } from '../../offline/export-own-log.ts';
+import { withDirectoryCopy } from '../../../platform/real/directory-copy.ts';
+import { openRealPlatform } from '../../../platform/real/platform.ts';
+import { authorization } from '../../client/node-access.ts';
+import { command, CommandError } from '../../command.ts';
+import { ProgressBar } from '../../output/progress-bar.ts';
+
+const attemptsMax = 10;
+const retryMs = 1_000;
+const patienceMs = 30_000;
+
+export const exportSpans = command({
+  command: 'export',
+  describe: 'Send the spans that only a stopped node has (mode ap) to a cluster',
+  settings: exportSettings,
+  examples: { '$0 export --data ./data/n1 --url http://10.0.0.2:4318': '' },
+  run: async ({ data, url }) => {
+    const bar = new ProgressBar();
+    const { spans, blocks, damaged } = await withDirectoryCopy(data, async (path) =>
+      exportOwnLog({
+        platform: await openRealPlatform({ dataDir: path }),
+        send: (request) => send(url, request),
+        progress: (index, last) => bar.show('blocks', index, last),
+      }),
+    ).finally(() => bar.clear());
+    for (const what of damaged) process.stderr.write(`Not sent: ${what}.\n`);
+    process.stdout.write(
+      blocks + damaged.length === 0
+        ? `Nothing was sent: the other nodes have all spans that ${data} acknowledged.\n`
+        : `${spans} spans of ${blocks} blocks were sent to ${url}. Nothing in ${data} was changed.\n`,
+    );
+    if (damaged.length > 0) process.exitCode = 1;
+  },
+});
+
+/** Sends a request until it is acknowledged. */
+async function send(url: string, request: Uint8Array): Promise<void> {
+  for (let attempt = 1; ; attempt += 1) {
+    const answer = await fetch(`${url}/v1/traces`, {
+      method: 'POST',
+      headers: { ...(await authorization(url)), 'content-type': 'application/x-protobuf', accept: 'application/json' },
+      body: Buffer.from(request),
+      signal: AbortSignal.timeout(patienceMs),
+    }).catch((error: unknown) => error);
+    if (answer instanceof Response) {
+      await answer.arrayBuffer();
+      if (answer.status === 200) return;
+    }
+    const isPassing = !(answer instanceof Response) || [429, 502, 503, 504].includes(answer.status);
+    const why = answer instanceof Response ? `it answered ${answer.status}` : 'it did not answer';
+    if (!isPassing || attempt === attemptsMax)
+      throw new CommandError(
+        `The node at ${url} did not take the spans: ${why}. Run this command again; spans that are sent twice appear once.`,
+      );
+    await delay(retryMs);
+  }
+}

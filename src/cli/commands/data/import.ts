@@ -1,0 +1,80 @@
+/**
+ * `quorate import`: sends a cluster the traces in files of other programs, or those that a running Jaeger, Tempo, Zipkin or
+ * Quorate still has.
+ */
+import { globSync, statSync } from 'node:fs';
+import { join, resolve } from 'node:path';
+import { importSettings } from '../../../config/command-flags.ts';
+import { askCluster } from '../../client/ask-cluster.ts';
+import { command, CommandError, wordsOf } from '../../command.ts';
+import { RefusalError } from '../../client/fetch-json.ts';
+import { awayMsMax, type File, ImportRun } from '../../import/import-run.ts';
+import { RunningStore } from '../../import/running-store.ts';
+import { headersIn, StoreClient } from '../../import/store-client.ts';
+
+export const importTraces = command({
+  command: 'import [file..]',
+  describe: 'Send traces of the Collector, Jaeger, Tempo or Zipkin to a cluster',
+  args: { file: 'Files, or directories with files; - is the standard input' },
+  settings: importSettings,
+  examples: {
+    '$0 import traces*.json --url http://10.0.0.2:4318': '',
+    '$0 import --from http://jaeger:16686 --url http://10.0.0.2:4318': '',
+  },
+  run: async ({ url, from, 'from-headers': fromHeaders, last: lastMs }, argv) => {
+    const given = wordsOf(argv, 'file', 1);
+    if (given.length === 0 && from === null)
+      throw new CommandError('A file is missing. Run `quorate import FILE...`, or `quorate import --from URL`.');
+    if (given.length > 0 && from !== null)
+      throw new CommandError('Traces come either from files or from --from URL. Run the command once for each.');
+    const files = [...new Map(given.flatMap(filesAt).map((file) => [resolve(file.path), file])).values()];
+    const headers = headersIn(fromHeaders);
+    const run = new ImportRun(url, await clusterIdOf(url));
+    for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const) process.once(signal, () => run.stop());
+    try {
+      if (from === null) await run.files(files);
+      else await run.store(await RunningStore.open(new StoreClient(from, headers, awayMsMax)), from, lastMs);
+    } catch (error) {
+      run.interrupted();
+      throw error;
+    }
+    run.end();
+  },
+});
+
+/** The file at this path, or all files in this directory. Throws CommandError. */
+function filesAt(path: string): readonly File[] {
+  if (path === '-') return [{ path, bytes: 0, changedAtMs: 0, isFile: false }];
+  try {
+    const status = statSync(path);
+    if (status.isDirectory()) {
+      // A hidden file belongs to another program, and a link can lead nowhere.
+      const within = globSync('**/*', { cwd: path })
+        .toSorted()
+        .filter((name) => !/(^|\/)\./.test(name))
+        .map((name) => join(path, name))
+        .filter((file) => statSync(file, { throwIfNoEntry: false })?.isFile() === true);
+      if (within.length === 0) throw new CommandError(`The directory ${path} has no files. Nothing was sent.`);
+      return within.flatMap(filesAt);
+    }
+    return [{ path, bytes: status.size, changedAtMs: status.mtimeMs, isFile: status.isFile() }];
+  } catch (error) {
+    if (error instanceof CommandError) throw error;
+    const { code, message } = error as NodeJS.ErrnoException;
+    throw new CommandError(
+      code === 'ENOENT'
+        ? `There is no file ${path}. Nothing was sent.`
+        : `${path} cannot be read (${message}). Nothing was sent.`,
+    );
+  }
+}
+
+/** null if this client may not ask for it, or if a gateway has several clusters. Throws CommandError if no node answers. */
+async function clusterIdOf(url: string): Promise<string | null> {
+  try {
+    return (await askCluster(url)).clusterId ?? null;
+  } catch (error) {
+    if (error instanceof RefusalError && ['forbidden', 'no-such-path'].includes(String(error.said.code))) return null;
+    throw error;
+  }
+}

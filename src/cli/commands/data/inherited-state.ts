@@ -1,0 +1,25 @@
+/** What `quorate recover` and `quorate restore` print about the state that the new cluster inherits. */
+import { type InheritedArchive, listInheritedFiles } from '../../offline/inherited-archive.ts';
+
+export const formatCount = (count: number, noun: string): string =>
+  `${count.toLocaleString('en-GB')} ${noun}${count === 1 ? '' : 's'}`;
+
+/** Returns no lines if there are neither deletions nor an archive. */
+export function describeKeptState(archive: InheritedArchive | null, deletions: number): readonly string[] {
+  const kept = [
+    ...(deletions === 0 ? [] : [formatCount(deletions, 'deletion')]),
+    ...(archive === null
+      ? []
+      : [
+          formatCount(archive.holds.length, 'legal hold'),
+          formatCount(listInheritedFiles(archive).length, 'archived file'),
+        ]),
+  ];
+  return kept.length === 0 ? [] : [`preserved: ${kept.join(', ')}`];
+}
+
+export const takeOverSteps = `
+Start all nodes with the same --archive as before. The new cluster reads the archive, but does not write to it, and keeps all unarchived spans, until you take it over:
+
+  quorate archive take-over
+`;

@@ -1,0 +1,167 @@
+/**
+ * `quorate recover`: for a cluster that lost its quorum. It shows in one table what data is left. With --yes it makes a
+ * cluster of one node from the longest log. It reads copies of the directories, and refuses to work while anything
+ * answers at the address of a voter. docs/recover.md is the runbook.
+ */
+import { type Given, recoverSettings } from '../../../config/command-flags.ts';
+import { ConfigError } from '../../../config/settings.ts';
+import { addressIn, formatAddress } from '../../../platform/pipe.ts';
+import { withDirectoryCopy } from '../../../platform/real/directory-copy.ts';
+import { RealPipeNetwork } from '../../../platform/real/pipe.ts';
+import { openRealPlatform } from '../../../platform/real/platform.ts';
+import { asNodeId, type LogPosition, nodeIdOf } from '../../../raft/types.ts';
+import { type CarryOver, planCarryOver } from '../../offline/compliance-state.ts';
+import { recoverDirectory } from '../../offline/recover-directory.ts';
+import { planRecovery, type RecoveryPlan } from '../../offline/recovery-plan.ts';
+import { readRecoverySource, type RecoverySource } from '../../offline/recovery-source.ts';
+import { command, CommandError } from '../../command.ts';
+import { describeKeptState, takeOverSteps } from './inherited-state.ts';
+import { formatTable } from '../../output/table.ts';
+import { manualPage } from '../../../common/own-files.ts';
+
+/** A voter that does not answer within this time counts as stopped. docs/recover.md asks the operator to make sure. */
+const answerMs = 3_000;
+
+type RecoverSettings = Given<typeof recoverSettings>;
+type Source = Awaited<ReturnType<typeof readRecoverySource>>;
+
+export const recover = command({
+  command: 'recover',
+  describe: 'Last resort when a majority of the nodes is lost for good: go on with the data of one node',
+  settings: recoverSettings,
+  epilogue: `This command can lose acknowledged spans. Read ${manualPage('recover')} first: it says when to use it, step by step.`,
+  run: async (settings) => {
+    // yargs would take the last --data only, and silently ignore the others.
+    if (process.argv.filter((word) => /^--data(=|$)/.test(word)).length > 1)
+      throw new CommandError('--data is given more than once. Give it once, with commas between the directories.');
+    const { keep, 'accept-loss': acceptLoss } = settings;
+    if (acceptLoss && keep === null)
+      throw new ConfigError('--keep is missing. With --accept-loss, give --keep ID, the node whose data is kept.');
+    const sources: Source[] = [];
+    for (const directory of settings.data) sources.push(await readCopy(directory));
+    const plan = planRecovery(sources, { keep: keep === null ? null : asNodeId(keep), acceptLoss });
+    const carried = planCarryOver(sources, plan.chosen);
+    process.stdout.write(`${report(sources, plan, carried)}\n\n`);
+    if (plan.refusal !== null) throw new CommandError(`Nothing was changed: ${plan.refusal}.`);
+    if (plan.chosen.unfinished === null) await assertNobodyAnswers(plan, settings);
+    if (settings.yes) await carryOut(plan.chosen, carried);
+    else
+      process.stdout.write(
+        `Nothing was changed yet. To recover the cluster with the data of ${nameOf(plan.chosen)}, run:\n\n  ${commandOf(settings)} --yes\n`,
+      );
+  },
+});
+
+/** Reads a copy, because opening a damaged log changes it. A directory in use is refused. */
+function readCopy(directory: string): Promise<Source> {
+  return withDirectoryCopy(directory, async (path) => {
+    const { disk } = await openRealPlatform({ dataDir: path });
+    return readRecoverySource(disk, directory);
+  });
+}
+
+const positionText = ({ term, index }: LogPosition): string => `${term}/${index}`;
+const nameOf = ({ replica }: RecoverySource): string => (replica === null ? '?' : nodeIdOf(replica));
+
+function report(
+  sources: readonly RecoverySource[],
+  { chosen, longest, voters, losses }: RecoveryPlan,
+  carried: CarryOver,
+): string {
+  const rows = sources.map((source) => {
+    const { state, end, endTimeMs, holdsPromise, where } = source;
+    const missing = state === null ? 'its hard state' : holdsPromise ? '-' : `up to ${positionText(state.promised)}`;
+    return [
+      nameOf(source),
+      state?.incarnation.slice(0, 8) ?? '?',
+      String(state?.term ?? '?'),
+      state === null ? '?' : positionText(state.promised),
+      positionText(end),
+      new Date(endTimeMs).toISOString(),
+      String(state?.commit ?? '?'),
+      missing,
+      where,
+    ];
+  });
+  const header = ['NODE', 'INCARNATION', 'TERM', 'PROMISED', 'LOG END', 'WRITTEN AT', 'COMMIT', 'MISSING', 'DIRECTORY'];
+  const given = new Set(sources.map(({ replica }) => replica));
+  const members = voters.map((voter) => `${nodeIdOf(voter)}${given.has(voter) ? '' : ' (not given)'}`);
+  const lines = [
+    `cluster ${chosen.clusterId}; PROMISED is the last log entry that a node confirmed to the others, LOG END the last one on its disk, both as term/index`,
+    '',
+    formatTable(header, rows),
+    '',
+    `voters: ${members.join(', ')}`,
+    `longest log: ${nameOf(longest)}, ${positionText(longest.end)}${chosen === longest ? '' : `; kept: ${nameOf(chosen)}`}`,
+    ...describeKeptState(carried.archive, carried.deletionCount),
+    ...[...losses, ...(losses.length === 0 ? [] : [describeLaterChanges(carried)]), ...carried.losses].map(
+      (loss) => `may be lost: ${loss}`,
+    ),
+    ...(chosen.unfinished === null
+      ? []
+      : [`${nameOf(chosen)}: an earlier recovery of this directory was interrupted, and will be completed`]),
+  ];
+  return lines.join('\n');
+}
+
+const describeLaterChanges = ({ archive }: CarryOver): string =>
+  archive === null
+    ? 'deletions that no given directory has: repeat them after the recovery'
+    : 'deletions and legal holds that no given directory has: `quorate archive take-over` adds those that are recorded in the archive';
+
+/**
+ * Checks every voter, even one whose directory was given, because that may be a copy. Any accepted connection counts as
+ * a running node, because a paused node accepts connections, too.
+ */
+async function assertNobodyAnswers(plan: RecoveryPlan, { cluster }: RecoverSettings): Promise<void> {
+  const nodes = [...new Set(plan.voters.map(nodeIdOf))];
+  const addresses = nodes.map((node) => {
+    const address = cluster?.get(node) ?? addressIn(plan.addresses[node] ?? '');
+    if (address == null)
+      throw new CommandError(
+        `Nothing was changed. The log does not say where ${node} listens, so this command cannot check that ${node} is stopped. ` +
+          `Give --cluster ID=HOST:PORT,... with the addresses of ${nodes.join(', ')}, as \`quorate start\` had them.`,
+      );
+    return { node, address };
+  });
+  const network = new RealPipeNetwork();
+  await Promise.all(
+    addresses.map(async ({ node, address }) => {
+      const pipe = await network.connect(address, { timeoutMs: answerMs }).catch(() => null);
+      if (pipe === null) return;
+      pipe.close();
+      throw new CommandError(
+        `Nothing was changed. ${node} still runs: something answers at its address ${formatAddress(address)}. Stop it, and add its data directory to --data if it has one.`,
+      );
+    }),
+  );
+}
+
+async function carryOut(chosen: RecoverySource, carried: CarryOver): Promise<void> {
+  const platform = await openRealPlatform({ dataDir: chosen.where });
+  const { clusterId, replica, kept } = await recoverDirectory(platform, chosen, carried);
+  const node = nodeIdOf(replica);
+  process.stdout.write(
+    `${node} is now the only node of cluster ${clusterId}. It has every log entry up to ${kept.index}. ${nextSteps(node, chosen.where)}`,
+  );
+  if (carried.archive !== null) process.stdout.write(takeOverSteps);
+}
+
+/** What to do with the only node of a new cluster. */
+export const nextSteps = (node: string, data: string): string =>
+  `Start it, then add other nodes with empty data directories:
+
+  quorate start --id ${node} --data ${data} --cluster ${node}=HOST:PORT ...
+  quorate start --id ID --data EMPTY --join HOST:PORT --peer ...
+  quorate cluster add ID
+`;
+
+function commandOf({ data: directories, keep, cluster, 'accept-loss': acceptLoss }: RecoverSettings): string {
+  const members = [...(cluster ?? [])].map(([id, address]) => `${id}=${formatAddress(address)}`).join(',');
+  return [
+    `quorate recover --data ${directories.join(',')}`,
+    ...(members === '' ? [] : [`--cluster ${members}`]),
+    ...(keep === null ? [] : [`--keep ${keep}`]),
+    ...(acceptLoss ? ['--accept-loss'] : []),
+  ].join(' ');
+}

@@ -1,0 +1,31 @@
+/** `quorate reindex`: rebuilds the index of a stopped node from its log. After Ctrl-C the finished part is kept. */
+import { reindexSettings } from '../../../config/command-flags.ts';
+import { openRealPlatform } from '../../../platform/real/platform.ts';
+import { reindexDirectory } from '../../offline/reindex-directory.ts';
+import { command } from '../../command.ts';
+import { assertDataDirectory } from '../../../platform/real/directory-copy.ts';
+import { ProgressBar } from '../../output/progress-bar.ts';
+
+export const reindex = command({
+  command: 'reindex',
+  describe: 'Rebuild the index of a stopped node from its log',
+  settings: reindexSettings,
+  examples: { '$0 reindex --data ./data/n1': '' },
+  run: async ({ data: dataDir }) => {
+    await assertDataDirectory(dataDir);
+    let stopped = false;
+    for (const signal of ['SIGINT', 'SIGTERM']) process.once(signal, () => (stopped = true));
+    const bar = new ProgressBar();
+    const { indexedTo, last } = await reindexDirectory({
+      platform: await openRealPlatform({ dataDir }),
+      progress: (index, end) => bar.show('entries', index, end),
+      stopped: () => stopped,
+    }).finally(() => bar.clear());
+    if (indexedTo < last) {
+      process.stdout.write(
+        `Stopped at log entry ${indexedTo} of ${last}. The node indexes the rest when it starts, or run this command again.\n`,
+      );
+      process.exitCode = 130;
+    } else process.stdout.write(`The index of ${dataDir} is complete, up to log entry ${last}. Start the node.\n`);
+  },
+});

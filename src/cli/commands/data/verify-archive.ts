@@ -1,0 +1,76 @@
+/** The part of `quorate verify --url` that has a node download every archive file and compare it with the log. */
+import type { FileFault } from '../../../common/archive-faults.ts';
+import type { VerificationPage } from '../../../archive/archive-integrity.ts';
+import { acceptTimeoutMs } from '../../../archive/file-acceptance.ts';
+import { askAllMembers } from '../archive/archive-status.ts';
+import { askCluster } from '../../client/ask-cluster.ts';
+import { CommandError } from '../../command.ts';
+import { fetchJson, repairAdvice } from '../../client/fetch-json.ts';
+import { ProgressBar } from '../../output/progress-bar.ts';
+import { formatTable } from '../../output/table.ts';
+import { count } from '../trace/trace-tree.ts';
+
+export interface ArchiveVerdict {
+  /** The files that were checked, and their size including filters. */
+  readonly files: number;
+  readonly bytes: number;
+  readonly faults: readonly FileFault[];
+  /** Why some files were not checked, or null if all were. */
+  readonly incomplete: string | null;
+  /** An archive that was stopped, and that no node serves any more, is not checked and does not count as a finding. */
+  readonly sound: boolean;
+}
+
+const nothing = { files: 0, bytes: 0, faults: [] };
+
+/** Returns null if the cluster has no archive files. Throws CommandError if the cluster cannot be asked at all. */
+export async function verifyArchive(url: string): Promise<ArchiveVerdict | null> {
+  const status = await askCluster(url);
+  const { archive = null } = status;
+  if (archive === null || (archive.files === 0 && archive.archivedTo === 0)) return null;
+  const reports = await askAllMembers(url, status);
+  const readers = reports.filter((report) => report.status.archive?.place != null);
+  const reader = readers.find((report) => report.status.archive?.faults !== undefined);
+  if (reader !== undefined) return verifyAt(reader.url, archive.bytes);
+  if (readers.length > 0)
+    return { ...nothing, incomplete: 'this needs a node with version 0.7.0 or newer', sound: false };
+  if (archive.holdsBack) return { ...nothing, incomplete: 'no reachable node runs with --archive', sound: false };
+  return { ...nothing, incomplete: 'it was stopped, and no reachable node runs with --archive', sound: true };
+}
+
+async function verifyAt(url: string, totalBytes: number): Promise<ArchiveVerdict> {
+  const bar = new ProgressBar();
+  const found = { files: 0, bytes: 0, faults: [] as FileFault[] };
+  try {
+    let after: string | null = null;
+    do {
+      const path = `/api/v1/cluster/archive/verification${after === null ? '' : `?after=${after}`}`;
+      const page = (await fetchJson(url, path, { silenceMs: acceptTimeoutMs })) as VerificationPage;
+      found.files += page.files;
+      found.bytes += page.bytes;
+      found.faults.push(...page.faults);
+      bar.show('archive', Math.min(found.bytes, totalBytes), totalBytes);
+      after = page.next;
+    } while (after !== null);
+    return { ...found, incomplete: null, sound: found.faults.length === 0 };
+  } catch (error) {
+    if (!(error instanceof CommandError)) throw error;
+    return { ...found, incomplete: error.message.replace(/\.$/, ''), sound: false };
+  } finally {
+    bar.clear();
+  }
+}
+
+export function renderArchiveVerdict({ files, bytes, faults, incomplete }: ArchiveVerdict): string {
+  const extent = `${count(files, 'file')}, ${bytes} bytes`;
+  const result = faults.length === 0 ? 'sound' : count(faults.length, 'finding');
+  const head =
+    incomplete === null
+      ? `Archive: ${extent}: ${result}.`
+      : `The archive was ${files === 0 ? 'not verified' : `verified only in part (${extent})`}: ${incomplete}.`;
+  if (faults.length === 0) return head;
+  const rows = faults
+    .toSorted((a, b) => a.name.localeCompare(b.name))
+    .map(({ name, problem, reason }) => [name, problem, reason]);
+  return `${head}\n\n${formatTable(['FILE', 'PROBLEM', 'DETAIL'], rows)}\n\n${repairAdvice}`;
+}

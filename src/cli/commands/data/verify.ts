@@ -1,0 +1,153 @@
+/**
+ * `quorate verify`: checks whether the data of a stopped node is intact, or whether the nodes of a running cluster have
+ * the same data and its archive is intact. It prints one table. The exit code is 1 if there are findings.
+ */
+import { fork } from 'node:child_process';
+import { verifySettings } from '../../../config/command-flags.ts';
+import { ConfigError } from '../../../config/settings.ts';
+import { verifyWorker } from '../../../common/own-files.ts';
+import { DiskError } from '../../../platform/disk-error.ts';
+import { withDirectoryCopy } from '../../../platform/real/directory-copy.ts';
+import { checkLevelFiles, levelBytes } from '../../../platform/real/level-files.ts';
+import { ownStores } from '../../../replication/ap/own-log.ts';
+import type { Finding } from '../../../store/finding.ts';
+import type { VerifiedDirectory } from '../../offline/verify-directory.ts';
+import { command, CommandError } from '../../command.ts';
+import { ProgressBar } from '../../output/progress-bar.ts';
+import { formatTable } from '../../output/table.ts';
+import { renderArchiveVerdict, verifyArchive } from './verify-archive.ts';
+import { compareCluster, renderVerdict } from './verify-cluster.ts';
+import type { WorkerMessage } from './verify-worker.ts';
+
+export const verify = command({
+  command: 'verify',
+  describe: 'Check the data directory of a stopped node, or the nodes and the archive of a running cluster',
+  settings: verifySettings,
+  examples: {
+    '$0 verify --data ./data/n1': 'the files of a stopped node',
+    '$0 verify --url http://10.0.0.1:4318': 'the nodes and the archive of a running cluster',
+  },
+  run: async ({ data, url, json, 'skip-archive': skipsArchive }, argv) => {
+    if (argv['data'] !== undefined && argv['url'] !== undefined)
+      throw new ConfigError(
+        '--data and --url are both given. Give --data alone to check a directory, or --url alone to compare the nodes of a cluster.',
+      );
+    // A flag wins over the environment, also when one gives --data and the other --url.
+    if (url !== null && argv['data'] === undefined && (data === null || argv['url'] !== undefined))
+      await verifyCluster(url, { json, skipsArchive });
+    else if (data !== null) await verifyData(data, json);
+    else
+      throw new ConfigError(
+        '--data or --url is missing. Give --data DIR to check the directory of a stopped node, or --url URL to compare the nodes of a running cluster.',
+      );
+  },
+});
+
+async function verifyCluster(
+  url: string,
+  { json, skipsArchive }: { readonly json: boolean; readonly skipsArchive: boolean },
+): Promise<void> {
+  const verdict = await compareCluster(url);
+  // The archive can take hours.
+  if (!json) process.stdout.write(`${renderVerdict(verdict)}\n`);
+  const archive = skipsArchive ? null : await verifyArchive(url);
+  const sound = verdict.sound && archive?.sound !== false;
+  if (json) process.stdout.write(`${JSON.stringify({ ...verdict, sound, ...(archive && { archive }) })}\n`);
+  else if (archive !== null) process.stdout.write(`\n${renderArchiveVerdict(archive)}\n`);
+  if (!sound) process.exitCode = 1;
+}
+
+async function verifyData(data: string, json: boolean): Promise<void> {
+  const bar = new ProgressBar();
+  const { findings, verified } = await withDirectoryCopy(data, async (path) => {
+    const inFiles = await checkFiles(path, bar);
+    const contents = await checkContents(path, bar);
+    const inContents = contents.findings.map(({ what, ...rest }) => ({ ...rest, what: what.replaceAll(path, data) }));
+    return { findings: [...inFiles, ...inContents], verified: contents.verified };
+  })
+    .catch((error: unknown) => {
+      if (!(error instanceof DiskError) || error.code !== 'locked') throw error;
+      throw new CommandError(
+        `A node runs on ${data}. To compare the running nodes, use \`quorate verify --url http://HOST:4318\`. To check the files of this one, stop it first.`,
+      );
+    })
+    .finally(() => bar.clear());
+  if (json) process.stdout.write(`${JSON.stringify({ sound: findings.length === 0, data, ...verified, findings })}\n`);
+  else process.stdout.write(`${report(data, findings, verified)}\n`);
+  if (findings.length > 0) process.exitCode = 1;
+}
+
+/** Checks all checksums in the files of LevelDB, before LevelDB opens them. */
+async function checkFiles(path: string, bar: ProgressBar): Promise<Finding[]> {
+  const findings: Finding[] = [];
+  for (const store of ['log', 'index', ownStores.log]) {
+    const total = await levelBytes(`${path}/${store}`);
+    let done = 0;
+    const read = (bytes: number): void => bar.show(`files of the ${store}`, (done += bytes), total);
+    const faults = await checkLevelFiles(`${path}/${store}`, { read });
+    findings.push(...faults.map(({ file, what }): Finding => ({ part: 'files', where: `${store}/${file}`, what })));
+  }
+  return findings;
+}
+
+/** Reads the data in a process of its own, because some damage crashes LevelDB and its process. */
+async function checkContents(
+  path: string,
+  bar: ProgressBar,
+): Promise<{ findings: Finding[]; verified: VerifiedDirectory | null }> {
+  const findings: Finding[] = [];
+  let verified: VerifiedDirectory | null = null;
+  let failure: string | null = null;
+  const child = fork(verifyWorker, [path], {
+    stdio: ['ignore', 'ignore', 'pipe', 'ipc'],
+  });
+  let said = '';
+  child.stderr?.setEncoding('utf8').on('data', (text: string) => (said += text));
+  child.on('message', (message: WorkerMessage) => {
+    if (message.kind === 'finding') findings.push(message.finding);
+    else if (message.kind === 'progress') bar.show('entries', message.index, message.last);
+    else if (message.kind === 'failed') failure = message.sentence;
+    else ({ verified } = message);
+  });
+  const end = await new Promise<string>((resolve) => {
+    child.once('close', (code, signal) => resolve(signal ?? `exit code ${code}`));
+  });
+  if (failure !== null) throw new Error(failure);
+  if (verified === null) {
+    const assertion = /Assertion.*failed/.exec(said)?.[0] ?? said.trim().split('\n').at(-1) ?? '';
+    const what = `reading it crashes LevelDB (${end}: ${assertion}), so the data after it was not checked`;
+    findings.push({ part: 'files', where: 'a damaged table', what });
+  }
+  return { findings, verified };
+}
+
+function deletedText({ deletedTraces, uncleanBlocks, lacksDeletions }: VerifiedDirectory): string {
+  if (lacksDeletions)
+    return '\nThe list of deleted traces is incomplete, so blocks may still hold such traces. The node fetches it from the other nodes when it runs.';
+  if (deletedTraces === 0) return '';
+  const traces = `${deletedTraces} deleted ${deletedTraces === 1 ? 'trace' : 'traces'}`;
+  return uncleanBlocks === 0
+    ? `\nNo block has spans of the ${traces}.`
+    : `\n${uncleanBlocks} blocks still have spans of the ${traces}. The node removes them when it runs.`;
+}
+
+const advice =
+  'Start this node while the other nodes run: it repairs damage with their help, or says what else to do. Nothing was changed.';
+
+function report(data: string, findings: readonly Finding[], verified: VerifiedDirectory | null): string {
+  const extent =
+    verified === null
+      ? `${data}: checked in part`
+      : verified.entries === 0
+        ? `${data}: no entries`
+        : `${data}: entries ${verified.firstIndex} to ${verified.lastIndex}, ${verified.blocks} blocks, ` +
+          `${verified.bytes} bytes; index up to ${verified.indexedTo}`;
+  const own = verified?.ownBlocks ?? 0;
+  const alone =
+    own === 0 ? '' : `\n${own} blocks of spans may be on this disk alone. The node copies them when it runs.`;
+  const deleted = verified === null ? '' : deletedText(verified);
+  if (findings.length === 0) return `${extent}: sound.${alone}${deleted}`;
+  const rows = findings.map(({ part, where, what }) => [part, where, what]);
+  const count = `${findings.length} ${findings.length === 1 ? 'finding' : 'findings'}`;
+  return `${extent}: ${count}.\n\n${formatTable(['PART', 'WHERE', 'WHAT'], rows)}\n\n${advice}`;
+}

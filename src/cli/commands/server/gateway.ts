@@ -1,0 +1,41 @@
+/** `quorate gateway`: runs one gateway until SIGTERM. */
+import { readFileSync } from 'node:fs';
+import type { CommandModule } from 'yargs';
+import { gatewaySettings, readGatewayConfig } from '../../../config/gateway-flags.ts';
+import type { RunningGateway } from '../../../gateway.ts';
+import { textOf } from '../../../platform/file-text.ts';
+import { makeRoomForIngest } from '../../../platform/real/heap-growth.ts';
+import { flagsOf, optionsOf } from '../../command.ts';
+import { firstSignal, stop } from '../../until-signal.ts';
+
+export const gateway: CommandModule = {
+  command: 'gateway',
+  describe: 'Run a gateway: one address for all nodes',
+  builder: (parser) =>
+    parser
+      .options(optionsOf(gatewaySettings))
+      .example(
+        '$0 gateway --members http://10.0.0.1:4318,http://10.0.0.2:4318 \\\n  --http 0.0.0.0:4318 --grpc 0.0.0.0:4317',
+        '',
+      )
+      .epilogue(
+        'A gateway keeps nothing. Run as many as you need, for example one on each machine, or behind a load balancer.',
+      ),
+  handler: async (argv) => {
+    makeRoomForIngest();
+    const config = readGatewayConfig({
+      flags: flagsOf(argv),
+      environment: process.env,
+      readFile: (path) => textOf(readFileSync(path)),
+    });
+    // These modules are loaded late, so that errors in the settings do not wait for them.
+    const { createLogger } = await import('../../log.ts');
+    const log = createLogger({ id: 'gateway', level: config.logLevel });
+    let running: RunningGateway | null = null;
+    const rereads = config.auth !== null || config.cells !== null || config.tls !== null;
+    const signalled = firstSignal('this gateway', log, rereads ? () => void running?.reread() : null);
+    const { startGateway } = await import('../../../gateway.ts');
+    running = await startGateway(config, log);
+    await stop('this gateway', { running, signal: await signalled, log });
+  },
+};

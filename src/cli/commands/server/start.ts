@@ -1,0 +1,65 @@
+/** `quorate start`: runs one node until SIGTERM. */
+import { existsSync, readFileSync } from 'node:fs';
+import type { CommandModule } from 'yargs';
+import { flagGroups, readNodeConfig, startSettings } from '../../../config/node-flags.ts';
+import { limits } from '../../../common/limits.ts';
+import type { RunningNode } from '../../../node.ts';
+import { textOf } from '../../../platform/file-text.ts';
+import { makeRoomWhileIngesting } from '../../../platform/real/heap-growth.ts';
+import { flagsOf, optionsOf } from '../../command.ts';
+import { firstSignal, stop } from '../../until-signal.ts';
+
+export const start: CommandModule = {
+  command: 'start',
+  describe: 'Run one node',
+  builder: (parser) =>
+    Object.entries(flagGroups)
+      .reduce((grouped, [title, names]) => grouped.group(names, `${title}:`), parser.options(optionsOf(startSettings)))
+      .example(
+        '$0 start --id n1 --data ./data/n1 \\\n  --cluster n1=10.0.0.1:4319,n2=10.0.0.2:4319,n3=10.0.0.3:4319',
+        '',
+      )
+      .epilogue(
+        'Run the example on three machines, with --id n1, n2 and n3. `cluster/bootstrap` starts three nodes on this machine.',
+      ),
+  handler: async (argv) => {
+    // This must be set before anything uses the thread pool, so before src/node.ts is loaded (rule F4).
+    process.env['UV_THREADPOOL_SIZE'] ??= String(limits.threadPoolSize);
+    makeRoomWhileIngesting();
+    const { config, warnings } = readNodeConfig({
+      flags: flagsOf(argv),
+      environment: process.env,
+      readFile: (path) => textOf(readFileSync(path)),
+      exists: existsSync,
+    });
+    // These modules are loaded late, so that other commands and errors in the settings do not wait for them.
+    const { createLogger } = await import('../../log.ts');
+    const log = createLogger({ id: config.id, level: config.logLevel });
+    for (const warning of warnings) log.warn(warning);
+    process.on('uncaughtException', (error) => {
+      log.fatal(
+        error,
+        'this node stopped because of a bug in Quorate, to protect its data. Start it again, and report this line',
+      );
+      process.exit(1);
+    });
+    let running: RunningNode | null = null;
+    const rereads = [config.auth, config.audit, config.tls, config.peerTls].some((files) => files !== null);
+    const signalled = firstSignal('this node', log, rereads ? () => void running?.reread() : null);
+    const stopping = new AbortController();
+    void signalled.then(() => stopping.abort());
+    const { startNode } = await import('../../../node.ts');
+    const node = await startNode(config, log, stopping.signal).catch((error: unknown) => {
+      if (error !== stopping.signal.reason) throw error;
+      log.info('this node was told to stop before it had started, and has stopped');
+      process.exit(0);
+    });
+    running = node;
+    void signalled.then((signal) => stop('this node', { running: node, signal, log }));
+    void node.failed.then((error) => {
+      log.fatal(error, 'this node stopped, because it could not go on safely: its error says why, and what to do');
+      process.stderr.write(`${error.message}\n`);
+      process.exit(1);
+    });
+  },
+};

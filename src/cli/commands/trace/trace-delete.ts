@@ -1,0 +1,179 @@
+/**
+ * `quorate trace delete`: deletes one trace, or all that match a condition. For a condition, it first says what it found, and deletes exactly
+ * that once the user has typed the number. It prints every coverage gap, and exits with code 1 if a match may remain readable.
+ */
+import { readGaps, summarizeGaps } from '../../../api/deletion/gaps.ts';
+import { deleteSettings, type Given } from '../../../config/command-flags.ts';
+import { ConfigError } from '../../../config/settings.ts';
+import type { DeletablePart, DeletableTraces, DeletionGap, DeletionResult } from '../../../common/http-answers.ts';
+import { limits } from '../../../common/limits.ts';
+import { notATraceId, traceIdIn } from '../../../otlp/trace-id.ts';
+import { TraceIdList } from '../../../service/trace-id-list.ts';
+import { ask } from '../../output/ask-user.ts';
+import { command, CommandError } from '../../command.ts';
+import { counted, tracesText } from './deletions.ts';
+import { brokenOff, fetchJson, fetchLines, patienceMs } from '../../client/fetch-json.ts';
+import { shortTime } from '../../output/local-time.ts';
+import { ProgressBar } from '../../output/progress-bar.ts';
+import { tellMistake } from './query-mistake.ts';
+import { clean } from '../../output/terminal-text.ts';
+import { queryString } from '../../client/trace-pages.ts';
+
+type DeleteSettings = Given<typeof deleteSettings>;
+
+const path = '/api/v1/deletions';
+/** While a node reads the archive, it has nothing to say. The log has to take the ids of all traces. */
+const silenceMs = patienceMs + limits.archiveSearchMs;
+
+const examples = `Examples:
+  quorate trace delete 4bf92f3577b34da6a3ce929d0e0e4736          at once
+  quorate trace delete --where user.id=4711 --ticket DSR-812     first says what it found`;
+
+export const traceDelete = command({
+  command: 'delete [trace-id]',
+  describe: 'Delete a trace, or all traces that match --where, on every node and in the archive',
+  args: { 'trace-id': 'As any tool shows it: hex digits, a UUID, or a whole traceparent' },
+  settings: deleteSettings,
+  epilogue: examples,
+  run: async (settings, argv) => {
+    const given = typeof argv['trace-id'] === 'string' ? argv['trace-id'] : null;
+    const { where } = settings;
+    if ((given === null) === (where === null))
+      throw new ConfigError('Give a trace id, or --where CONDITION for all traces that match.');
+    if (where !== null) return deleteWhere(where, settings);
+    if (settings.from !== null || settings.to !== null || settings.confirm !== null)
+      throw new ConfigError(
+        '--from, --to and --confirm need --where. With a trace id, the whole trace is deleted at once.',
+      );
+    const traceId = traceIdIn(given ?? '');
+    if (traceId === null)
+      throw new CommandError(`${JSON.stringify(given)} ${notATraceId}. For a condition, use --where.`);
+    const { url, ticket } = settings;
+    // Only a server older than 0.7.0 responds with 404.
+    const notFound = `No span of trace ${traceId} was found. Check the trace id; the trace may also have expired.`;
+    const body = { traceId, ...(ticket === null ? {} : { ticket }) };
+    const result = (await fetchJson(url, path, { body, notFound, silenceMs })) as DeletionResult;
+    // Without an archive, the tombstone of an older server covers the whole cluster as well.
+    const { complete, gaps } = summarizeGaps(result.archive === null ? (result.gaps ?? []) : readGaps(result));
+    if (result.spans > 0) printResult(result, complete);
+    else
+      process.stdout.write(
+        `No span of trace ${traceId} was found. Its ID was recorded as deletion ${result.deletion}, so backups drop the trace and new spans of it are rejected. If you expected it to be stored, check the ID.\n`,
+      );
+    printGaps(gaps);
+    requireComplete(gaps);
+  },
+});
+
+async function deleteWhere(where: string, settings: DeleteSettings): Promise<void> {
+  const traceIds = new TraceIdList();
+  const found = await find(where, settings, traceIds).catch((error: unknown) => tellMistake(where, error));
+  if (found === undefined) return;
+  const { traces, spans, unfinished } = found;
+  const { url, ticket, confirm } = settings;
+  const searchGaps = readGaps(found);
+  const isEmpty = traces === 0 && unfinished === undefined;
+  if (confirm !== null && confirm !== traces && confirm !== unfinished?.confirm) {
+    printGaps(searchGaps);
+    throw new CommandError(
+      `${tracesText(traces)} match, not ${confirm}, so nothing was deleted. Look at them, then confirm their number.`,
+    );
+  }
+  process.stdout.write(`${isEmpty ? formatNoMatch(searchGaps) : formatFound(found)}\n`);
+  printGaps(searchGaps);
+  if (isEmpty || (confirm === null && !(await isConfirmed(traces === 0 ? (unfinished?.confirm ?? 0) : traces)))) {
+    requireComplete(searchGaps);
+    return;
+  }
+  const order = `${path}${queryString({ ticket, spans: String(spans) })}`;
+  const result = (await fetchJson(url, order, { body: traceIds.bytes, silenceMs })) as DeletionResult;
+  const { complete, gaps } = summarizeGaps([...searchGaps, ...readGaps(result)]);
+  printResult(result, complete);
+  const printed = new Set(searchGaps.map(formatGap));
+  printGaps(gaps.filter((gap) => !printed.has(formatGap(gap))));
+  requireComplete(gaps);
+}
+
+async function isConfirmed(traces: number): Promise<boolean> {
+  if (!process.stdin.isTTY || !process.stdout.isTTY) {
+    process.stdout.write(`Nothing was deleted. Add --confirm ${traces} to delete them.\n`);
+    return false;
+  }
+  if ((await ask(`Type ${traces} to go on: `)) === String(traces)) return true;
+  process.stdout.write('Nothing was deleted.\n');
+  return false;
+}
+
+/** What matches. `traceIds` gets the ids. */
+async function find(where: string, { url, from, to }: DeleteSettings, traceIds: TraceIdList): Promise<DeletableTraces> {
+  const progress = new ProgressBar();
+  const body = { where, ...(from === null ? {} : { from }), ...(to === null ? {} : { to }) };
+  try {
+    for await (const line of fetchLines(url, `${path}/found`, { body, silenceMs })) {
+      const part = line as DeletablePart | DeletableTraces;
+      if (!('traceIds' in part)) return part;
+      traceIds.add(part.traceIds);
+      if (traceIds.size > limits.deletionTracesMax)
+        throw new CommandError(
+          `More than ${limits.deletionTracesMax} traces match. Delete them in several parts, by --from and --to.`,
+        );
+      const reach = part.searchedTo === null ? '' : `, searched back to ${shortTime(Number(part.searchedTo) / 1e6)}`;
+      progress.note(`${tracesText(traceIds.size)}${reach}`);
+    }
+  } finally {
+    progress.clear();
+  }
+  throw brokenOff(url);
+}
+
+function formatNoMatch(gaps: readonly DeletionGap[]): string {
+  if (!summarizeGaps(gaps).complete) return 'No matching trace was found, but the search was incomplete.';
+  if (gaps.some(({ reason }) => reason === 'time-range')) return 'No trace matches in this time range.';
+  if (gaps.some(({ reason }) => reason === 'hash-key')) return 'No trace matches the value or its current hash.';
+  return 'No trace matches, so there is nothing to delete.';
+}
+
+function formatFound({ traces, spans, matching, unfinished }: DeletableTraces): string {
+  const lines: string[] = [];
+  if (traces > 0) {
+    const matches = `${counted(matching, 'span')} in ${tracesText(traces)} ${matching === 1 ? 'matches' : 'match'}.`;
+    const all = spans === 1 ? 'It' : `All ${counted(spans, 'span')} of ${traces === 1 ? 'this trace' : 'these traces'}`;
+    lines.push(`${matches} ${all} will be deleted.`);
+  }
+  if (unfinished !== undefined) {
+    const cells = `${unfinished.cells.length === 1 ? 'cell' : 'cells'} ${clean(unfinished.cells.join(', '))}`;
+    lines.push(
+      `An earlier deletion of ${tracesText(unfinished.traces)} is unfinished in ${cells}, and will be completed.`,
+    );
+  }
+  return lines.join('\n');
+}
+
+function printResult({ deletion, cell, traces, spans }: DeletionResult, isComplete: boolean): void {
+  const they = traces === 1 ? 'it' : 'them';
+  const hidden = isComplete ? ` Nobody can read ${they} any more.` : '';
+  // Each cell numbers its own deletions, so a number is ambiguous at a gateway.
+  const status = `quorate deletions${cell === undefined ? ` ${deletion}` : ''}`;
+  process.stdout.write(
+    `${tracesText(traces, spans)} ${traces === 1 ? 'was' : 'were'} deleted.${hidden} \`${status}\` says which disks still have ${they}.\n`,
+  );
+}
+
+function formatGap({ mayRemainReadable, cell, message }: DeletionGap): string {
+  return clean(
+    `${mayRemainReadable ? 'Incomplete' : 'Note'}${cell === undefined ? '' : ` (cell ${cell})`}: ${message}`,
+  );
+}
+
+function printGaps(gaps: readonly DeletionGap[]): void {
+  for (const gap of gaps) process.stdout.write(`${formatGap(gap)}\n`);
+}
+
+/** Throws if a match may remain readable, so that the command exits with code 1. */
+function requireComplete(gaps: readonly DeletionGap[]): void {
+  const reasons = new Set(gaps.filter((gap) => gap.mayRemainReadable).map(({ reason }) => reason));
+  if (reasons.size > 0)
+    throw new CommandError(
+      `Matching spans may remain readable in the cluster or its archive (${clean([...reasons].join(', '))}).`,
+    );
+}

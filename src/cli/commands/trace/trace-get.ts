@@ -1,0 +1,67 @@
+/** `quorate trace get`: one trace as a tree to read, or as OTLP JSON. */
+import { describeFaults } from '../../../common/archive-faults.ts';
+import { clientSettings } from '../../../config/command-flags.ts';
+import { encodingJson } from '../../../otlp/json/json-encode.ts';
+import { notATraceId, traceIdIn } from '../../../otlp/trace-id.ts';
+import { command, CommandError } from '../../command.ts';
+import { repairAdvice } from '../../client/fetch-json.ts';
+import { fetchTrace } from '../../client/fetch-trace.ts';
+import { printAll } from '../../output/print.ts';
+import { slownessSentence } from './slowness.ts';
+import { wantsColour } from '../../output/terminal-text.ts';
+import { renderTrace } from './trace-tree.ts';
+
+const widthWithoutTerminal = 120;
+const missingSentences = {
+  expired: 'A part of this trace has expired. These are the spans that are left.',
+  archive: 'The archive does not answer, and may have more of this trace. Run the command again later.',
+};
+
+export const traceGet = command({
+  command: 'get <trace-id>',
+  describe: 'Show one trace',
+  args: { 'trace-id': 'As any tool shows it: hex digits, a UUID, or a whole traceparent' },
+  settings: clientSettings,
+  run: async ({ url, consistency, format, json }, argv) => {
+    const given = String(argv['trace-id']);
+    const traceId = traceIdIn(given);
+    if (traceId === null) throw new CommandError(`${JSON.stringify(given)} ${notATraceId}.`);
+    await showTrace(url, { traceId, consistency, format: json ? 'json' : format });
+  },
+});
+
+export interface ShownTrace {
+  /** 32 hex digits. */
+  readonly traceId: string;
+  readonly consistency: 'linearizable' | 'stale' | null;
+  readonly format: 'tree' | 'json';
+}
+
+/** Fetches a trace and prints it. Sets the exit code 1 if a part of the archive could not be read. Throws CommandError. */
+export async function showTrace(url: string, { traceId, consistency, format }: ShownTrace): Promise<void> {
+  const { trace, missing, skippedFiles } = await fetchTrace(url, {
+    traceId,
+    consistency,
+    notFound:
+      consistency === 'stale'
+        ? `The node at ${url} has no span of trace ${traceId}. Other nodes may have some: ask without --consistency stale.`
+        : `No span of trace ${traceId} was found. Check the trace id; the trace may also have expired. In mode ap, another node may have it already.`,
+  });
+  const sentence =
+    skippedFiles.length > 0
+      ? `A part of this trace may be missing: ${describeFaults(skippedFiles)}. ${repairAdvice}`
+      : missing && missingSentences[missing];
+  if (missing === 'archive') process.exitCode = 1;
+  if (format === 'json') {
+    if (await printAll(encodingJson(trace))) await printAll(['\n']);
+    // This goes to stderr, because programs read stdout.
+    if (sentence !== null) process.stderr.write(`${sentence}\n`);
+    return;
+  }
+  const colour = wantsColour(process.stdout);
+  const width = process.stdout.columns ?? widthWithoutTerminal;
+  const tree = renderTrace(trace, { width, colour });
+  await printAll([`${tree}\n`]);
+  const slowness = await slownessSentence(url, trace, consistency);
+  await printAll([slowness === null ? '' : `\n${slowness}\n`, sentence === null ? '' : `\n${sentence}\n`]);
+}

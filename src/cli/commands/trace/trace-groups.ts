@@ -1,0 +1,98 @@
+/** `quorate trace search --by KEY`: the matching spans by the values of a field or an attribute. */
+import type { Given, searchSettings } from '../../../config/command-flags.ts';
+import { countedText } from '../../../common/counted-text.ts';
+import { formatDuration } from '../../../common/duration-text.ts';
+import { callsOf, errorsOf, groupOrders } from '../../../common/group-orders.ts';
+import type { CountedGroup, GroupsAnswer } from '../../../common/http-answers.ts';
+import { fetchJson } from '../../client/fetch-json.ts';
+import { shortTime } from '../../output/local-time.ts';
+import { printAll } from '../../output/print.ts';
+import { columnsFor, sparkline, sparkTitle, squeeze } from '../../output/sparkline.ts';
+import { formatTable } from '../../output/table.ts';
+import { clean, fit, jsonLine } from '../../output/terminal-text.ts';
+import { queryString, type SearchParameters } from '../../client/trace-pages.ts';
+import { count } from './trace-tree.ts';
+
+/** The most that a node lists. */
+const groupsMax = 1_000;
+const groupsByDefault = 100;
+/** What a row takes besides the value and the bars. */
+const figureColumns = 53;
+const nameColumnsMin = 10;
+
+/** For numbers that the node has not finished. */
+export const olderHint = ' Older spans are not counted yet: try a shorter time.';
+
+/** `1.0 %`. What is there is never 0 %. */
+export function failedText(failed: number, total: number): string {
+  const percent = (100 * failed) / total;
+  return failed === 0 ? '-' : percent < 0.1 ? '<0.1 %' : `${percent.toFixed(1)} %`;
+}
+
+type Settings = Pick<Given<typeof searchSettings>, 'url' | 'sort' | 'json' | 'limit'>;
+
+export async function showGroups(by: string, parameters: SearchParameters, settings: Settings): Promise<void> {
+  const { url, sort, json, limit } = settings;
+  const asked = String(Math.min(groupsMax, Math.max(groupsByDefault, limit)));
+  const path = `/api/v1/groups${queryString({ ...parameters, by, limit: asked })}`;
+  const answer = (await fetchJson(url, path)) as GroupsAnswer;
+  const { groups, others, without } = answer;
+  const shown = groups.toSorted(groupOrders[sort]).slice(0, limit);
+  if (json) {
+    const rest = [
+      { group: 'others', counted: others },
+      { group: 'without', counted: without },
+    ].flatMap(({ group, counted }) => (counted === null ? [] : [{ group, value: null, ...counted }]));
+    await printAll([...shown.map((one) => ({ group: 'value', ...one })), ...rest].map(summaryOf).map(jsonLine));
+    return;
+  }
+  const rows = [
+    ...shown.map((group) => rowOf(clean(group.value) || '(empty)', group)),
+    ...(others === null ? [] : [rowOf('(others)', others)]),
+    ...(without === null ? [] : [rowOf('(not set)', without)]),
+  ];
+  const fromMs = Math.max(answer.fromMs, answer.summarisedFrom ?? 0);
+  const time = `since ${shortTime(fromMs)}`;
+  if (rows.length === 0) {
+    await printAll([`No span matches ${time}. Try a longer time, for example last:1d.\n`]);
+    return;
+  }
+  const header = [
+    clean(by).toUpperCase(),
+    'CALLS',
+    'ERRORS',
+    'P50',
+    'P95',
+    'LONGEST',
+    ...(columnsFor({ nameColumnsMin, figureColumns }).isWide ? [sparkTitle] : []),
+  ];
+  await printAll([
+    `${formatTable(header, rows)}\n\n${reachOf(answer, shown.length)} ${time}.${fromMs > answer.fromMs ? olderHint : ''}\n`,
+  ]);
+}
+
+function summaryOf(group: CountedGroup): object {
+  const { fineDurations: _fine, calls: overTime, ...rest } = group;
+  return { ...rest, calls: callsOf(group), errors: errorsOf(group), overTime };
+}
+
+function rowOf(title: string, group: CountedGroup): string[] {
+  const { calls, longestNs, p50Ns, p95Ns } = group;
+  const [total, failed] = [callsOf(group), errorsOf(group)];
+  const { nameColumns, isWide } = columnsFor({ nameColumnsMin, figureColumns });
+  return [
+    fit(title, nameColumns),
+    String(total),
+    failedText(failed, total),
+    ...[p50Ns, p95Ns, longestNs].map((ns) => (ns === null ? '-' : formatDuration(BigInt(ns)))),
+    ...(isWide ? [sparkline(squeeze(calls, sparkTitle.length))] : []),
+  ];
+}
+
+/** `20 of 34 values, estimated from 12 % of the spans,` */
+function reachOf({ groups, counted, more }: GroupsAnswer, shown: number): string {
+  if (groups.length === 0) return 'No matching span has this key';
+  const values = `${shown === groups.length ? '' : `${shown} of `}${count(groups.length, 'value')}`;
+  const about = countedText(counted);
+  return `${values}${more === true ? ', some with more spans than were counted,' : ''}${about === '' ? '' : `, ${about},`}`;
+}

@@ -1,0 +1,96 @@
+/** `quorate trace hold`, `release` and `holds`: traces that do not expire from the archive. */
+import type { Hold } from '../../../store/log/archive-record.ts';
+import { holdSettings, holdsSettings, releaseSettings } from '../../../config/command-flags.ts';
+import { notATraceId, traceIdIn } from '../../../otlp/trace-id.ts';
+import { command, CommandError } from '../../command.ts';
+import { fetchJson, type FetchOptions } from '../../client/fetch-json.ts';
+import { shortTime } from '../../output/local-time.ts';
+import { getPartialResult } from '../../client/partial-result.ts';
+import { printAll } from '../../output/print.ts';
+import { formatTable } from '../../output/table.ts';
+import { clean } from '../../output/terminal-text.ts';
+
+interface HoldsResponse {
+  /** Only a gateway with --cells reports `cells`. */
+  readonly holds: readonly (Hold & { readonly cells?: readonly string[] })[];
+}
+
+const path = '/api/v1/cluster/holds';
+const args = { 'trace-id': 'As any tool shows it: hex digits, a UUID, or a whole traceparent' };
+
+export const traceHold = command({
+  command: 'hold <trace-id>',
+  describe: 'Keep a trace in the archive, whatever --archive-keep says, until it is released',
+  args,
+  settings: holdSettings,
+  run: async ({ url, ticket }, argv) => {
+    const traceId = traceIdOf(argv);
+    const notFound = `No span of trace ${traceId} was found. Check the trace id; the trace may also have expired.`;
+    const holds = await askHolds(url, path, { body: { traceId, ticket }, notFound });
+    process.stdout.write(`Trace ${traceId} is held for ${ticketsOf(holds)}.\n`);
+  },
+});
+
+export const traceRelease = command({
+  command: 'release <trace-id>',
+  describe: 'End the hold of a trace. It expires again as --archive-keep says',
+  args,
+  settings: releaseSettings,
+  run: async ({ url, ticket }, argv) => {
+    const traceId = traceIdOf(argv);
+    const query = ticket === null ? '' : `?ticket=${encodeURIComponent(ticket)}`;
+    const left = await askHolds(url, `${path}/${traceId}${query}`, {
+      method: 'DELETE',
+      notFound: `Trace ${traceId} is not held. \`quorate trace holds\` lists all that are.`,
+    });
+    process.stdout.write(
+      left.length === 0
+        ? `Trace ${traceId} is released.\n`
+        : `That hold has ended. Trace ${traceId} is still held for ${ticketsOf(left)}.\n`,
+    );
+  },
+});
+
+export const traceHolds = command({
+  command: 'holds',
+  describe: 'List the traces that are held',
+  settings: holdsSettings,
+  run: async ({ url, json }) => {
+    const holds = await askHolds(url, path, {}).catch(async (error: unknown) => {
+      await printHolds(getPartialResult<HoldsResponse>(error).holds ?? [], json);
+      throw error;
+    });
+    if (holds.length === 0 && !json) process.stdout.write('No trace is held.\n');
+    await printHolds(holds, json);
+  },
+});
+
+async function printHolds(holds: HoldsResponse['holds'], json: boolean): Promise<void> {
+  if (holds.length === 0) return;
+  if (json) {
+    await printAll(holds.map((hold) => `${JSON.stringify(hold)}\n`));
+    return;
+  }
+  const hasCells = holds.some(({ cells }) => cells !== undefined);
+  const rows = holds.map(({ traceId, sinceMs, by, ticket, cells = [] }) => [
+    traceId,
+    shortTime(sinceMs),
+    clean(by),
+    clean(ticket),
+    ...(hasCells ? [clean(cells.join(', '))] : []),
+  ]);
+  await printAll([`${formatTable(['TRACE', 'SINCE', 'BY', 'TICKET', ...(hasCells ? ['CELLS'] : [])], rows)}\n`]);
+}
+
+function traceIdOf(argv: Readonly<Record<string, unknown>>): string {
+  const given = String(argv['trace-id']);
+  const traceId = traceIdIn(given);
+  if (traceId === null) throw new CommandError(`${JSON.stringify(given)} ${notATraceId}.`);
+  return traceId;
+}
+
+const askHolds = async (url: string, at: string, options: FetchOptions): Promise<HoldsResponse['holds']> =>
+  ((await fetchJson(url, at, options)) as HoldsResponse).holds;
+
+const ticketsOf = (holds: readonly Hold[]): string =>
+  new Intl.ListFormat('en-GB').format(holds.map(({ ticket }) => JSON.stringify(clean(ticket))));

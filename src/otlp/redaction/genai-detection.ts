@@ -1,0 +1,163 @@
+/**
+ * Recognizes GenAI spans, by instrumentation scope and by the namespaces in genai-names.ts.
+ *
+ * The verdict depends only on the span and its scope, never on field order or on the other spans of an export. If a singular field
+ * occurs twice, every occurrence counts, because all of them would be stored.
+ */
+import { AttributeNames } from '../attribute-names.ts';
+import { decodeLatin1, readFields, readValues } from '../encoded-fields.ts';
+import { ambiguousContentNames, genAiNames, genAiScopePattern, genAiSpanTypes, notGenAiNames } from './genai-names.ts';
+import {
+  arrayTag,
+  attributesTag,
+  elementTag,
+  envelopeTag,
+  eventAttributesTag,
+  eventsTag,
+  keyTag,
+  linkAttributesTag,
+  linksTag,
+  nameTag,
+  scopeAttributesTag,
+  textTag,
+  valueTag,
+} from '../span-tags.ts';
+import { isPlainKeyValue } from '../structure.ts';
+import { tagOf, WireReader, wireTypes } from '../wire.ts';
+
+/** Ordered, so that the verdict on a span is the maximum of the verdicts on its parts. */
+export const verdicts = { ordinary: 0, hasAmbiguousContent: 1, genAi: 2 } as const;
+export type Verdict = (typeof verdicts)[keyof typeof verdicts];
+
+const scopeNameTag = tagOf(1, wireTypes.bytes);
+const eventNameTag = tagOf(2, wireTypes.bytes);
+const mapTag = tagOf(6, wireTypes.bytes);
+
+const isGenAiScopeName = (name: string): boolean => genAiScopePattern.test(name);
+
+/** Attributes whose value decides. Zipkin carries the scope in tags. */
+const valueTests: ReadonlyMap<string, (value: string) => boolean> = new Map([
+  ['span.type', (value) => genAiSpanTypes.has(value)],
+  ['otel.scope.name', isGenAiScopeName],
+  ['otel.library.name', isGenAiScopeName],
+]);
+
+const genAi = new AttributeNames(genAiNames);
+const notGenAi = new AttributeNames(notGenAiNames);
+const ambiguous = new AttributeNames(ambiguousContentNames);
+const relevant = new AttributeNames([...genAiNames, ...ambiguousContentNames, ...valueTests.keys()]);
+const noBytes = new Uint8Array(0);
+const dot = Buffer.from('.');
+
+export const isGenAiName = (bytes: Uint8Array, at = 0, length = bytes.length): boolean =>
+  genAi.has(bytes, at, length) && !notGenAi.has(bytes, at, length);
+
+/** `scopeBytes` holds the fields of a ScopeSpans message. */
+export function isGenAiScope(scopeBytes: Uint8Array): boolean {
+  return readValues(scopeBytes, envelopeTag).some((scope) =>
+    readFields(scope).some(({ tag, value }) =>
+      tag === scopeNameTag
+        ? isGenAiScopeName(decodeLatin1(value))
+        : tag === scopeAttributesTag && classifyAttribute(value, 0, value.length) === verdicts.genAi,
+    ),
+  );
+}
+
+/** Classifies the span in bytes[start, end), regardless of its scope. This runs on every span. */
+export const classifySpan = (bytes: Uint8Array, start: number, end: number): Verdict =>
+  classifyMessage(new WireReader(bytes, start, end), nameTag, attributesTag);
+
+/** Classifies a span, an event or a link, and leaves the reader anywhere in it. */
+function classifyMessage(reader: WireReader, ownNameTag: number | null, ownAttributesTag: number): Verdict {
+  const { bytes, end } = reader;
+  const isSpan = ownAttributesTag === attributesTag;
+  let verdict: Verdict = verdicts.ordinary;
+  while (reader.at < end && verdict !== verdicts.genAi) {
+    const tag = reader.readTag();
+    if ((tag & 7) !== wireTypes.bytes) {
+      reader.skip(tag);
+      continue;
+    }
+    const length = reader.readLength();
+    const { at } = reader;
+    if (tag === ownAttributesTag) verdict = max(verdict, classifyAttribute(bytes, at, at + length));
+    else if (tag === ownNameTag && hasGenAiName(bytes, at, at + length)) verdict = verdicts.genAi;
+    else if (isSpan && (tag === eventsTag || tag === linksTag)) {
+      reader.end = at + length;
+      const inner =
+        tag === eventsTag
+          ? classifyMessage(reader, eventNameTag, eventAttributesTag)
+          : classifyMessage(reader, null, linkAttributesTag);
+      verdict = max(verdict, inner);
+      reader.end = end;
+    }
+    reader.at = at + length;
+  }
+  return verdict;
+}
+
+const [openingBrace, quote] = [0x7b, 0x22];
+
+/** Zipkin exporters serialize a whole event into its name: `{"gen_ai.choice": {...}}`. */
+function hasGenAiName(bytes: Uint8Array, start: number, end: number): boolean {
+  let at = start;
+  if (at < end && bytes[at] === openingBrace) at += 1;
+  if (at < end && bytes[at] === quote) at += 1;
+  return isGenAiName(bytes, at, end - at);
+}
+
+/** Classifies the KeyValue in bytes[start, end), including the entries of maps in its value. */
+export function classifyAttribute(bytes: Uint8Array, start: number, end: number): Verdict {
+  if (isPlainKeyValue(bytes, start, end)) {
+    if (!relevant.has(bytes, start + 2, bytes[start + 1])) return verdicts.ordinary;
+    if (isGenAiName(bytes, start + 2, bytes[start + 1])) return verdicts.genAi;
+  } else if (isIrrelevantScalar(new WireReader(bytes, start, end))) return verdicts.ordinary;
+  return classifyEntry(bytes.subarray(start, end), noBytes);
+}
+
+/** Rules out long strings and large numbers without allocating a view for each field. */
+function isIrrelevantScalar(reader: WireReader): boolean {
+  if (reader.at === reader.end || reader.readTag() !== keyTag) return false;
+  const keyLength = reader.readLength();
+  if (relevant.has(reader.bytes, reader.at, keyLength)) return false;
+  reader.advance(keyLength);
+  if (reader.at === reader.end || reader.readTag() !== valueTag) return false;
+  if (reader.readLength() !== reader.end - reader.at || reader.at === reader.end) return false;
+  const tag = reader.readTag();
+  reader.skip(tag);
+  return tag !== arrayTag && tag !== mapTag && reader.at === reader.end;
+}
+
+/** `path` names the map that holds the entry, so a map `gen_ai` with the entry `prompt` counts as `gen_ai.prompt`. */
+function classifyEntry(entry: Uint8Array, path: Uint8Array): Verdict {
+  const values = readValues(entry, valueTag);
+  let verdict: Verdict = verdicts.ordinary;
+  let innerPath = path;
+  // A set, so that repeating both the key and the value does not take quadratic time.
+  const tests = new Set<(value: string) => boolean>();
+  for (const key of readValues(entry, keyTag)) {
+    const fullName = path.length === 0 ? key : Buffer.concat([path, dot, key]);
+    if (isGenAiName(key) || isGenAiName(fullName)) return verdicts.genAi;
+    if (ambiguous.has(key)) verdict = verdicts.hasAmbiguousContent;
+    const test = relevant.has(key) ? valueTests.get(decodeLatin1(key)) : undefined;
+    if (test !== undefined) tests.add(test);
+    // Truncated, because every entry of a map copies the path.
+    innerPath = fullName.subarray(0, relevant.longest + 1);
+  }
+  for (const test of tests)
+    if (values.some((value) => readValues(value, textTag).map(decodeLatin1).some(test))) return verdicts.genAi;
+  for (const value of values) verdict = max(verdict, classifyValue(value, innerPath));
+  return verdict;
+}
+
+function classifyValue(anyValue: Uint8Array, path: Uint8Array): Verdict {
+  let verdict: Verdict = verdicts.ordinary;
+  for (const { tag, value } of readFields(anyValue)) {
+    if (tag !== arrayTag && tag !== mapTag) continue;
+    for (const element of readValues(value, elementTag))
+      verdict = max(verdict, tag === mapTag ? classifyEntry(element, path) : classifyValue(element, path));
+  }
+  return verdict;
+}
+
+const max = (one: Verdict, other: Verdict): Verdict => (one > other ? one : other);

@@ -1,0 +1,138 @@
+/**
+ * `--redact-prompts`: reduces GenAI spans to their metadata.
+ *
+ * The filter fails closed. It is driven by the OTLP schema, and a string field that has no rule here is removed, as is any field that
+ * the schema does not define. Resources, other scopes and other spans lose only attributes that have GenAI names.
+ */
+import type { AttributeNames } from '../attribute-names.ts';
+import { decodeLatin1 } from '../encoded-fields.ts';
+import { isKeptAttribute, isKeptEventName, isKeptSpanName } from './genai-allowlist.ts';
+import { classifyAttribute, classifySpan, verdicts } from './genai-detection.ts';
+import { exemptNamesOf, type RedactionRules } from './redaction-rules.ts';
+import { keyValue, type MessageSchema, resourceSpans, scopeSpans, span } from '../schema.ts';
+import { bytesField, WireReader, wireTypes } from '../wire.ts';
+
+/** The new value of a field. null removes the field, and undefined leaves it unchanged. */
+type Replacement = Uint8Array | null | undefined;
+
+type TextRule = (text: Uint8Array) => Replacement;
+
+type FieldRule =
+  | { readonly kind: 'number' | 'id' | 'attribute' }
+  | { readonly kind: 'message'; readonly fields: FieldRules }
+  | { readonly kind: 'text'; readonly replace: TextRule };
+
+/** Indexed by field number. */
+type FieldRules = readonly (FieldRule | undefined)[];
+
+const redactedName = Buffer.from('redacted');
+const idBytesMax = 16;
+
+const keep: TextRule = () => undefined;
+const remove: TextRule = () => null;
+
+/** The string fields that are not simply removed, as `Status.message` is. */
+const textRules: Readonly<Record<string, TextRule>> = {
+  'ScopeSpans.schemaUrl': keep,
+  'InstrumentationScope.name': keep,
+  'InstrumentationScope.version': keep,
+  'Span.name': (name) => (isKeptSpanName(name) ? undefined : redactedName),
+  'Span.traceState': keepSamplingThreshold,
+  'Event.name': (name) => (isKeptEventName(name) ? undefined : redactedName),
+};
+
+const spanRules = compileRules(span);
+const scopeRules = compileRules(scopeSpans);
+const resourceRules = compileRules(resourceSpans);
+
+export class GenAiFilter {
+  readonly #exempt: AttributeNames;
+  readonly #counts: { removed: number };
+
+  /** Adds the number of removed attributes to `counts`. */
+  constructor(rules: RedactionRules, counts: { removed: number }) {
+    this.#exempt = exemptNamesOf(rules);
+    this.#counts = counts;
+  }
+
+  /** Filters the span in bytes[start, end). Like the other methods, it returns null if nothing changes. */
+  filterSpan(bytes: Uint8Array, start: number, end: number, hasGenAiScope: boolean): Uint8Array | null {
+    const verdict = hasGenAiScope ? verdicts.genAi : classifySpan(bytes, start, end);
+    if (verdict === verdicts.ordinary) return null;
+    return this.#filter(spanRules, bytes.subarray(start, end), verdict === verdicts.genAi);
+  }
+
+  filterScope(scopeBytes: Uint8Array, isGenAi: boolean): Uint8Array | null {
+    return this.#filter(scopeRules, scopeBytes, isGenAi);
+  }
+
+  /** A resource describes the process and is shared with its other spans, so the allowlist does not apply to all of it. */
+  filterResource(resourceBytes: Uint8Array): Uint8Array | null {
+    return this.#filter(resourceRules, resourceBytes, false);
+  }
+
+  #filter(rules: FieldRules, message: Uint8Array, isGenAi: boolean): Uint8Array | null {
+    const reader = new WireReader(message);
+    const pieces: Uint8Array[] = [];
+    let keptFrom = 0;
+    while (reader.at < message.length) {
+      const fieldAt = reader.at;
+      const tag = reader.readTag();
+      const rule = rules[tag >>> 3];
+      let replacement: Replacement;
+      if (rule === undefined || (tag & 7) !== wireTypes.bytes) {
+        reader.skip(tag);
+        if (rule === undefined && isGenAi) replacement = null;
+      } else {
+        const length = reader.readLength();
+        reader.advance(length);
+        replacement = this.#replace(rule, message, reader.at - length, reader.at, isGenAi);
+      }
+      if (replacement === undefined) continue;
+      if (fieldAt > keptFrom) pieces.push(message.subarray(keptFrom, fieldAt));
+      if (replacement !== null) pieces.push(bytesField(tag >>> 3, replacement));
+      keptFrom = reader.at;
+    }
+    return keptFrom === 0 ? null : Buffer.concat([...pieces, message.subarray(keptFrom)]);
+  }
+
+  #replace(rule: FieldRule, message: Uint8Array, start: number, end: number, isGenAi: boolean): Replacement {
+    switch (rule.kind) {
+      case 'attribute':
+        if (!isGenAi && classifyAttribute(message, start, end) === verdicts.ordinary) return undefined;
+        if (isKeptAttribute(message, start, end, this.#exempt)) return undefined;
+        this.#counts.removed += 1;
+        return null;
+      case 'message':
+        return this.#filter(rule.fields, message.subarray(start, end), isGenAi) ?? undefined;
+      case 'text':
+        return isGenAi ? rule.replace(message.subarray(start, end)) : undefined;
+      case 'id':
+        // Only the IDs of the span itself are validated on ingest.
+        return isGenAi && end - start > idBytesMax ? null : undefined;
+      default:
+        return undefined;
+    }
+  }
+}
+
+function compileRules(schema: MessageSchema): FieldRules {
+  const rules: (FieldRule | undefined)[] = [];
+  for (const { number, name, type, message } of schema.fields) {
+    if (message === keyValue) rules[number] = { kind: 'attribute' };
+    else if (message !== null) rules[number] = { kind: 'message', fields: compileRules(message) };
+    else if (type === 'string' || type === 'bytes')
+      rules[number] = { kind: 'text', replace: textRules[`${schema.name}.${name}`] ?? remove };
+    else rules[number] = { kind: type === 'id' ? 'id' : 'number' };
+  }
+  return rules;
+}
+
+/** Span counts are extrapolated from the threshold of the OpenTelemetry sampler, so that entry of the trace state is kept. */
+function keepSamplingThreshold(traceState: Uint8Array): Replacement {
+  const entry = decodeLatin1(traceState)
+    .split(',')
+    .find((one) => one.trimStart().startsWith('ot='));
+  const [threshold] = /(?<=[=;])th:[\da-f]{1,14}(?=[;\s]|$)/.exec(entry ?? '') ?? [];
+  return threshold === undefined ? null : Buffer.from(`ot=${threshold}`);
+}

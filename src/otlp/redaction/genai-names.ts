@@ -1,0 +1,185 @@
+/**
+ * The names behind `--redact-prompts`: those that identify a GenAI span, and those that survive on it. Text is removed unless its
+ * name is listed here, so a new content attribute of an SDK needs no change. A trailing `*` matches any suffix.
+ *
+ * docs/agents.md describes these lists to operators.
+ */
+import { addressKeys } from '../address-keys.ts';
+import { factNames, kindNames } from '../agents/names.ts';
+
+const inNamespaces = (namespaces: readonly string[]): string[] => namespaces.map((name) => `${name}.*`);
+
+/** Content attributes of SDKs that write outside any namespace of their own. */
+const bareContentNames = [
+  ...factNames.args,
+  ...factNames.result,
+  ...['input.value', 'output.value', 'all_messages_events', 'model_request_parameters'],
+  ...['user_prompt', 'user_system_prompt', 'system_prompt_preview', 'response.model_output'],
+];
+
+/** A span is a GenAI span if its name, or the name of one of its attributes or events, is among these. */
+export const genAiNames: readonly string[] = [
+  // Conventions and tracing libraries.
+  ...inNamespaces(['gen_ai', 'genai', 'llm', 'ai', 'mcp', 'openinference', 'traceloop', 'langsmith', 'langfuse']),
+  ...inNamespaces(['braintrust', 'langwatch', 'lmnr', 'openlit', 'opik', 'agentops']),
+  ...['mlflow.span*', 'retrieval.documents*', 'embedding.embeddings*', 'embedding.model_name', 'reranker.*'],
+  // Providers and frameworks.
+  ...inNamespaces(['openai', 'anthropic', 'aws.bedrock', 'gcp.vertex.agent', 'claude_code', 'copilot_chat']),
+  ...inNamespaces(['langchain', 'langgraph', 'llama_index', 'llamaindex', 'crewai', 'pydantic_ai', 'litellm']),
+  ...inNamespaces(['haystack', 'mastra', 'spring.ai']),
+  'genkit:*',
+  // Whatever makes the agent views show a span as a call.
+  ...factNames.tool,
+  ...['input_tokens', 'output_tokens', 'cache_read_tokens', 'cache_creation_tokens', 'tool.output'],
+  ...bareContentNames,
+];
+
+/** The context tags of Azure Application Insights share the `ai.` prefix with the AI SDK. */
+export const notGenAiNames: readonly string[] = inNamespaces(
+  ['application', 'cloud', 'device', 'internal', 'location', 'operation', 'session', 'user'].map((tag) => `ai.${tag}`),
+);
+
+/** Content attributes whose names other software may also use. They are removed from every span, but do not make it a GenAI span. */
+export const ambiguousContentNames: readonly string[] = ['final_result', 'full_command', 'new_context'];
+
+/** Datadog also writes `span.type`, so only these values identify a GenAI span. */
+export const genAiSpanTypes: ReadonlySet<string> = new Set([
+  ...kindNames.flatMap(([key, kinds]) => (key === 'span.type' ? Object.keys(kinds) : [])),
+  ...['llm', 'tool.execution', 'tool.blocked_on_user'],
+]);
+
+/** Words that identify a GenAI library wherever they occur in the name of an instrumentation scope. */
+const scopeWords = [
+  ...['gen[-_]?ai', 'llm', 'openinference', 'openllmetry', 'traceloop', 'langsmith', 'langfuse', 'langtrace'],
+  ...['langwatch', 'openlit', 'braintrust', 'lmnr', 'agentops', 'opik'],
+  ...['openai', 'anthropic', 'claude', 'mistralai', 'ollama', 'vertexai', 'vertex[._]agent', 'generativeai', 'watsonx'],
+  ...['langchain(?:4j)?', 'langgraph', 'llama[-_]?index', 'crewai', 'pydantic[-_]ai', 'strands', 'autogen', 'litellm'],
+  ...['semantic[-_]?kernel', 'agent[-_]framework', 'smolagents', 'dspy', 'genkit', 'mastra', 'vllm', 'copilot'],
+  ...[
+    '(?:extensions|agents|spring|springframework|azure)[._-]ai',
+    'livekit[-_.]agents',
+    'modelcontextprotocol',
+    'fastmcp',
+  ],
+];
+/** Words with other meanings, which count only as the name of an instrumentation. Vector stores record the retrieved documents. */
+const instrumentedWords = [
+  ...['mcp', 'bedrock', 'sagemaker', 'cohere', 'groq', 'together', 'replicate', 'writer', 'alephalpha', 'voyageai'],
+  ...['haystack', 'agno', 'transformers', 'chromadb', 'pinecone', 'qdrant', 'weaviate', 'milvus', 'lancedb', 'marqo'],
+];
+export const genAiScopePattern = new RegExp(
+  `^ai$|(?:(?<![a-z])(?:${scopeWords.join('|')})|instrumentation[._-](?:${instrumentedWords.join('|')}))(?![a-z])`,
+  'i',
+);
+
+/** Names that the application chooses. They may contain spaces. */
+export const labelNames: readonly string[] = [
+  ...factNames.agent,
+  ...factNames.model,
+  ...factNames.conversation,
+  ...factNames.user,
+  ...factNames.tool,
+  ...factNames.callId,
+  ...['gen_ai.agent.id', 'gen_ai.workflow.name', 'traceloop.entity.name', 'traceloop.workflow.name'],
+  ...['gen_ai.system', 'gen_ai.provider.name', 'openinference.project.name', 'service.name', 'service.version'],
+  ...['langsmith.metadata.session_id', 'langsmith.metadata.user_id', 'traceloop.association.properties.thread_id'],
+  ...['gen_ai.evaluation.name', 'gen_ai.evaluation.score.label'],
+];
+
+/** OpenInference numbers its evaluations. */
+export const evaluationLabelPattern = /^evaluations\.\d+\.evaluation\.(?:name|label|score)$/;
+
+/** Enumerations and machine-generated identifiers. A value that contains whitespace is not one of them. */
+export const identifierNames: readonly string[] = [
+  ...kindNames.map(([key]) => key),
+  ...['gen_ai.response.id', 'gen_ai.response.finish_reasons', 'gen_ai.output.type', 'gen_ai.tool.type'],
+  ...[
+    'gen_ai.agent.version',
+    'gen_ai.data_source.id',
+    'gen_ai.prompt.name',
+    'gen_ai.tool.status',
+    'gen_ai.task.status',
+  ],
+  ...factNames.serviceTier,
+  'langsmith.metadata.ls_provider',
+  ...['llm.system', 'llm.provider', 'llm.finish_reason', 'embedding.model_name', 'reranker.model_name'],
+  ...['ai.model.provider', 'ai.response.id', 'ai.response.model', 'ai.response.finishReason'],
+  ...[
+    'model',
+    'finish_reason',
+    'stop_reason',
+    'request_id',
+    'mcp.method.name',
+    'mcp.session.id',
+    'mcp.protocol.version',
+  ],
+  // General conventions, for errors and the service map.
+  ...addressKeys,
+  ...['error.type', 'exception.type'],
+  ...['http.request.method', 'http.method', 'http.route', 'rpc.system', 'rpc.method'],
+  ...['db.system', 'db.system.name', 'messaging.system'],
+  // Zipkin has no fields for these.
+  ...['otel.scope.name', 'otel.scope.version', 'otel.library.name', 'otel.library.version', 'otel.status_code'],
+];
+
+/** Numbers that are also kept as strings of digits, which is the only form that Zipkin has. */
+export const numericNames: readonly string[] = [
+  ...factNames.read,
+  ...factNames.cached,
+  ...factNames.cacheWritten,
+  ...factNames.uncached,
+  ...factNames.written,
+  ...factNames.cost,
+  ...inNamespaces(['gen_ai.usage', 'gen_ai.aggregated_usage', 'llm.token_count', 'llm.usage', 'llm.cost', 'ai.usage']),
+  'gen_ai.evaluation.score.value',
+  ...['max_tokens', 'temperature', 'top_p', 'top_k'].map((name) => `gen_ai.request.${name}`),
+  ...['http.response.status_code', 'http.status_code', 'server.port'],
+];
+
+/** A number under one of these names is itself content, such as the result of a tool, so it is removed like text. */
+export const contentNames: readonly string[] = [
+  ...bareContentNames,
+  ...ambiguousContentNames,
+  ...[
+    'gen_ai.input.messages',
+    'gen_ai.output.messages',
+    'gen_ai.system_instructions',
+    'gen_ai.prompt',
+    'gen_ai.completion',
+  ],
+  ...['gen_ai.task.input', 'gen_ai.task.output', 'gen_ai.retrieval.query', 'gen_ai.retrieval.documents'],
+  ...['gen_ai.evaluation.explanation', 'mcp.request.argument', 'mcp.response.value', 'pydantic_ai.all_messages'],
+  ...[
+    'llm.input_messages',
+    'llm.output_messages',
+    'llm.prompts',
+    'llm.prompt_template',
+    'llm.choices',
+    'llm.function_call',
+  ],
+  ...[
+    'retrieval.documents',
+    'embedding.embeddings',
+    'reranker.query',
+    'reranker.input_documents',
+    'reranker.output_documents',
+  ],
+  ...['traceloop.entity.input', 'traceloop.entity.output', 'tool.parameters', 'tool.result'],
+  ...[
+    'ai.prompt',
+    'ai.value',
+    'ai.values',
+    'ai.embedding',
+    'ai.embeddings',
+    'ai.documents',
+    'ai.toolCall.input',
+    'ai.toolCall.output',
+  ],
+  ...['ai.response.text', 'ai.response.object', 'ai.response.reasoning', 'ai.response.toolCalls'],
+  ...['langfuse.observation.input', 'langfuse.observation.output', 'langfuse.trace.input', 'langfuse.trace.output'],
+  // In events.
+  ...['content', 'message', 'output', 'tool_calls'],
+].flatMap((name) => [name, `${name}.*`]);
+
+/** Events that keep their name although it is in no GenAI namespace. */
+export const keptEventNames: readonly string[] = ['exception'];

@@ -1,0 +1,197 @@
+/** Every source of bucket credentials, against loopback mocks. The instance metadata address is redirected in all tests. */
+import { writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { afterEach, beforeEach, expect, test, vi } from 'vitest';
+import type { BucketPlace } from '../../../../src/archive/process/object-store/bucket-place.ts';
+import { directoryForTest } from '../../../support/for-test.ts';
+import { errorResponse, MockBucket } from './mock-bucket.ts';
+import { MockIdentity } from './mock-identity.ts';
+
+let [bucket, identity] = [new MockBucket(), new MockIdentity()];
+let [directory, identityUrl] = ['', ''];
+/** The access key ID and the session token of each request to the bucket. */
+let signers: string[] = [];
+
+beforeEach(async () => {
+  [bucket, identity, signers] = [new MockBucket(), new MockIdentity(), []];
+  [directory, identityUrl] = [directoryForTest('credentials'), await identity.listen()];
+  // The SDK reads these from the process.
+  vi.stubEnv('AWS_EC2_METADATA_SERVICE_ENDPOINT', identityUrl);
+  vi.stubEnv('AWS_ENDPOINT_URL_STS', identityUrl);
+  bucket.override = ({ headers }) => {
+    signers.push(
+      `${/Credential=([^/]+)/.exec(headers.authorization ?? '')?.[1]} ${String(headers['x-amz-security-token'] ?? '-')}`,
+    );
+    return null;
+  };
+});
+afterEach(() => {
+  vi.unstubAllEnvs();
+  vi.useRealTimers();
+  bucket.close();
+  identity.close();
+});
+
+function file(name: string, content: string): string {
+  writeFileSync(join(directory, name), content);
+  return join(directory, name);
+}
+
+const open = (variables: NodeJS.ProcessEnv): Promise<BucketPlace> =>
+  bucket.listen(directory, { AWS_ACCESS_KEY_ID: undefined, AWS_SECRET_ACCESS_KEY: undefined, ...variables });
+const use = (place: BucketPlace): Promise<unknown> => place.read('key', 0, 1);
+const errorOfUse = (place: BucketPlace): Promise<string> => use(place).then(() => 'no error', String);
+
+const role = 'arn:aws:iam::111122223333:role/quorate';
+const baseProfile = '[profile base]\naws_access_key_id = BASE\naws_secret_access_key = base-secret\n';
+const sources = {
+  'web identity': () => ({ AWS_WEB_IDENTITY_TOKEN_FILE: file('token', 'web-token\n'), AWS_ROLE_ARN: `${role}\n` }),
+  'EKS Pod Identity': () => ({
+    AWS_CONTAINER_CREDENTIALS_FULL_URI: `${identityUrl}/v1/credentials`,
+    AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE: file('token', 'pod-token\r\n'),
+  }),
+  'an instance role': () => ({ AWS_EC2_METADATA_DISABLED: 'false' }),
+  'an assumed role': () => ({
+    AWS_CONFIG_FILE: file('config', `[default]\nrole_arn = ${role}\nsource_profile = base\n${baseProfile}`),
+  }),
+  'a profile with web identity': () => ({
+    AWS_PROFILE: 'eks',
+    AWS_CONFIG_FILE: file(
+      'config',
+      `[profile eks]\nrole_arn = ${role}\nweb_identity_token_file = ${file('token', 'web-token')}\n`,
+    ),
+  }),
+};
+
+test.for([
+  ['web identity', 'web-token'],
+  ['EKS Pod Identity', 'pod-token'],
+  ['an instance role', 'instance-token'],
+  ['an assumed role', 'BASE'],
+  ['a profile with web identity', 'web-token'],
+] as const)('credentials from %s are cached, and renewed before they expire', async ([source, presented]) => {
+  vi.useFakeTimers({ toFake: ['Date'] });
+  const place = await open(sources[source]());
+  await Promise.all([use(place), use(place)]);
+  vi.advanceTimersByTime(54 * 60_000);
+  await use(place);
+  vi.advanceTimersByTime(2 * 60_000);
+  await use(place);
+  expect(signers).toEqual(['TEMP1 session-1', 'TEMP1 session-1', 'TEMP1 session-1', 'TEMP2 session-2']);
+  expect(identity.presented).toEqual([presented, presented]);
+});
+
+test('credential_process provides credentials, and its failure does not reveal its command', async () => {
+  const output = file('output', JSON.stringify({ Version: 1, AccessKeyId: 'PROCESS', SecretAccessKey: 'secret' }));
+  const config = file('config', '[default]\ncredential_process = sh -c false hunter2\n');
+  const place = await open({ AWS_CONFIG_FILE: config });
+  expect(await errorOfUse(place)).toMatch(/the profile default: its credential_process failed\.$/);
+  file('config', `[default]\ncredential_process = cat ${output}\n`);
+  await use(place);
+  expect(signers).toEqual(['PROCESS -']);
+});
+
+test('a failed renewal keeps the credentials until they expire, and a rotated token is read again', async () => {
+  vi.useFakeTimers({ toFake: ['Date'] });
+  const place = await open(sources['web identity']());
+  await use(place);
+  identity.failure = {
+    status: 400,
+    body: '<ErrorResponse><Error><Code>ExpiredTokenException</Code><Message>web-token is old</Message></Error></ErrorResponse>',
+  };
+  vi.advanceTimersByTime(57 * 60_000);
+  await use(place);
+  vi.advanceTimersByTime(4 * 60_000);
+  expect(await errorOfUse(place)).toMatch(/AWS_WEB_IDENTITY_TOKEN_FILE: ExpiredTokenException: \*\*\* is old/);
+  identity.failure = null;
+  file('token', 'rotated');
+  await use(place);
+  expect([signers, identity.presented.at(-1)]).toEqual([
+    ['TEMP1 session-1', 'TEMP1 session-1', 'TEMP2 session-2'],
+    'rotated',
+  ]);
+});
+
+test('credentials that the store rejects early are replaced, also where status 400 is expected', async () => {
+  const place = await open(sources['EKS Pod Identity']());
+  await place.putBytes('key', Buffer.from('spans'));
+  await place.remove('key');
+  bucket.override = ({ headers }) =>
+    headers['x-amz-security-token'] === 'session-1' ? errorResponse(400, 'ExpiredToken') : null;
+  await place.removeVersionsOf('key');
+  expect(bucket.versions).toEqual([]);
+});
+
+test('a broken source is reported, instead of falling back to the instance role', async () => {
+  const place = await open({
+    ...sources['an instance role'](),
+    AWS_WEB_IDENTITY_TOKEN_FILE: join(directory, 'absent'),
+    AWS_ROLE_ARN: role,
+  });
+  expect(await errorOfUse(place)).toMatch(/AWS_WEB_IDENTITY_TOKEN_FILE: ENOENT/);
+  expect([identity.presented, signers]).toEqual([[], []]);
+});
+
+test('without any source, no request is sent', async () => {
+  expect(await errorOfUse(await open({}))).toContain('There are no credentials for s3://traces: set AWS_ACCESS_KEY_ID');
+  expect([identity.presented, signers]).toEqual([[], []]);
+});
+
+test.for(['KEY\n', 'KEY\r\n', '\ufeffKEY', ' KEY ', '"KEY"', "'KEY'\n"])(
+  'the value %j works like a clean one',
+  async (value) => {
+    const variables = {
+      AWS_ACCESS_KEY_ID: value,
+      AWS_SECRET_ACCESS_KEY: value,
+      AWS_SESSION_TOKEN: value,
+      AWS_REGION: value.replace('KEY', 'eu-west-1'),
+    };
+    await use(await open(variables));
+    expect(signers).toEqual(['KEY KEY']);
+  },
+);
+
+test('a credentials file from a Windows editor works, and takes effect without a restart', async () => {
+  const write = (key: string): string =>
+    file('credentials', `\ufeff[default]\r\naws_access_key_id = "${key}" \r\naws_secret_access_key=secret\r\n`);
+  const place = await open({ AWS_SHARED_CREDENTIALS_FILE: write('FIRST') });
+  await use(place);
+  write('SECOND');
+  await use(place);
+  expect(signers).toEqual(['FIRST -', 'SECOND -']);
+});
+
+const keys = { AWS_ACCESS_KEY_ID: 'KEY', AWS_SECRET_ACCESS_KEY: 'hunter2' };
+test.for<[string, () => NodeJS.ProcessEnv, RegExp]>([
+  [
+    'a wrapped session token',
+    () => ({ ...keys, AWS_SESSION_TOKEN: 'hunter2\nhunter2' }),
+    /session token .* line break/,
+  ],
+  [
+    'a wrapped secret',
+    () => ({ ...keys, AWS_SECRET_ACCESS_KEY: 'hunter2\nhunter2' }),
+    /secret access key .* line break/,
+  ],
+  ['a key without a secret', () => ({ AWS_ACCESS_KEY_ID: 'hunter2' }), /no AWS_SECRET_ACCESS_KEY/],
+  [
+    'credentials in the endpoint',
+    () => ({ ...keys, AWS_ENDPOINT_URL: 'http://KEY:hunter2@127.0.0.1:1' }),
+    /must not contain credentials/,
+  ],
+  [
+    'a store that echoes the token',
+    () => ({ ...keys, AWS_SESSION_TOKEN: 'hunter2' }),
+    /AWS_SESSION_TOKEN is wrong.*bad \*\*\*/,
+  ],
+  ['a truncated response with credentials', sources['EKS Pod Identity'], /not valid JSON/],
+])('the error for %s names the cause, but not the secret', async ([, variables, cause]) => {
+  identity.failure = { status: 200, body: '{"Token": hunter2' };
+  bucket.override = () => ({
+    status: 400,
+    body: '<Error><Code>InvalidToken</Code><Message>bad hunter2</Message></Error>',
+  });
+  const error = await errorOfUse(await open(variables()));
+  expect(error).toMatch(cause);
+  expect(error).not.toContain('hunter2');
+});

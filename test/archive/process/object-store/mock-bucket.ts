@@ -1,0 +1,167 @@
+/** A versioned bucket on loopback, which lists versions in the format of Amazon S3 or of the Cloud Storage XML API. */
+import { createHash } from 'node:crypto';
+import { once } from 'node:events';
+import { createServer, type IncomingHttpHeaders, type IncomingMessage } from 'node:http';
+import type { AddressInfo } from 'node:net';
+import { buffer } from 'node:stream/consumers';
+import { BucketPlace } from '../../../../src/archive/process/object-store/bucket-place.ts';
+
+interface Version {
+  readonly key: string;
+  readonly id: string;
+  /** Null for a delete marker. */
+  readonly bytes: Buffer | null;
+}
+
+export interface MockResponse {
+  readonly status: number;
+  readonly body?: string | Buffer;
+  readonly headers?: Readonly<Record<string, string>>;
+}
+
+export interface MockRequest {
+  readonly method: string;
+  readonly key: string;
+  readonly query: URLSearchParams;
+  readonly headers: IncomingHttpHeaders;
+}
+
+const formats = {
+  s3: {
+    root: 'ListVersionsResult',
+    id: 'VersionId',
+    selector: 'versionId',
+    markers: ['key-marker', 'version-id-marker'],
+    next: ['NextKeyMarker', 'NextVersionIdMarker'],
+  },
+  gcs: {
+    root: 'ListBucketResult',
+    id: 'Generation',
+    selector: 'generation',
+    markers: ['marker', 'generation-marker'],
+    next: ['NextMarker', 'NextGenerationMarker'],
+  },
+} as const;
+/** Small, so that every listing has several pages. */
+const pageSize = 1;
+
+export const errorResponse = (status: number, code: string): MockResponse => ({
+  status,
+  body: `<Error><Code>${code}</Code></Error>`,
+});
+
+export class MockBucket {
+  /** The oldest first. */
+  versions: Version[] = [];
+  /** Returns a response to send instead of the correct one, or null. */
+  override: (request: MockRequest) => MockResponse | null = () => null;
+  /** The body bytes of all successful GET requests for objects. */
+  bytesServed = 0;
+  readonly #format: (typeof formats)[keyof typeof formats];
+  readonly #server = createServer((request, response) => {
+    void this.#handle(request).then(({ status, body, headers }) => response.writeHead(status, headers).end(body));
+  });
+  #lastId = 1_000;
+
+  constructor(format: keyof typeof formats = 's3') {
+    this.#format = formats[format];
+  }
+
+  get port(): number {
+    return (this.#server.address() as AddressInfo).port;
+  }
+
+  /** `variables` replace the default ones; undefined removes one. */
+  async listen(scratch: string, variables: NodeJS.ProcessEnv = {}, location = 's3://traces'): Promise<BucketPlace> {
+    await once(this.#server.listen(0, '127.0.0.1'), 'listening');
+    return new BucketPlace(location, scratch, {
+      AWS_ENDPOINT_URL: `http://127.0.0.1:${this.port}`,
+      AWS_ACCESS_KEY_ID: 'key',
+      AWS_SECRET_ACCESS_KEY: 'secret',
+      AWS_REGION: 'eu-west-1',
+      AWS_EC2_METADATA_DISABLED: 'true',
+      AWS_CONFIG_FILE: '/dev/null',
+      AWS_SHARED_CREDENTIALS_FILE: '/dev/null',
+      ...variables,
+    });
+  }
+
+  close(): void {
+    this.#server.closeAllConnections();
+    this.#server.close();
+  }
+
+  get(key: string): Buffer | null {
+    return this.versions.findLast((version) => version.key === key)?.bytes ?? null;
+  }
+
+  /** Null adds a delete marker. */
+  put(key: string, bytes: Buffer | null): void {
+    this.#lastId += 1;
+    this.versions.push({ key, id: String(this.#lastId), bytes });
+  }
+
+  async #handle(request: IncomingMessage): Promise<MockResponse> {
+    const body = await buffer(request);
+    const { pathname, searchParams: query } = new URL(request.url ?? '', 'http://bucket');
+    const key = decodeURIComponent(pathname.replace(/^\/(?:traces\/?)?/, ''));
+    const { method = '', headers } = request;
+    const override = this.override({ method, key, query, headers });
+    if (override !== null) return override;
+    if (key === '') return query.has('versions') ? this.#listVersions(query) : this.#listObjects(query);
+    if (method === 'DELETE') return this.#delete(key, query);
+    if (method === 'PUT') {
+      this.put(key, body);
+      return { status: 200 };
+    }
+    const bytes = this.get(key);
+    if (bytes === null) return errorResponse(404, 'NoSuchKey');
+    if (method === 'HEAD') {
+      const etag = createHash('md5').update(bytes).digest('hex');
+      return { status: 200, headers: { etag, 'content-length': String(bytes.length) } };
+    }
+    const [from = 0, to = 0] = (request.headers.range ?? '').slice('bytes='.length).split('-').map(Number);
+    if (from >= bytes.length) return errorResponse(416, 'InvalidRange');
+    const part = bytes.subarray(from, to + 1);
+    this.bytesServed += part.length;
+    return { status: 206, body: part };
+  }
+
+  #delete(key: string, query: URLSearchParams): MockResponse {
+    if (query.size === 0) {
+      this.put(key, null);
+      return { status: 204 };
+    }
+    const found = this.versions.find((one) => one.key === key && one.id === query.get(this.#format.selector));
+    this.versions = this.versions.filter((one) => one !== found);
+    return found === undefined ? errorResponse(404, 'NoSuchKey') : { status: 204 };
+  }
+
+  #listObjects(query: URLSearchParams): MockResponse {
+    const keys = [...new Set(this.versions.map(({ key }) => key))];
+    const entries = keys
+      .filter((key) => key.startsWith(query.get('prefix') ?? '') && this.get(key) !== null)
+      .map((key) => `<Contents><Key>${key}</Key><Size>${this.get(key)?.length}</Size></Contents>`);
+    return { status: 200, body: `<ListBucketResult>${entries.join('')}</ListBucketResult>` };
+  }
+
+  #listVersions(query: URLSearchParams): MockResponse {
+    const { root, id, markers, next } = this.#format;
+    const position = (key: string | null, version: string | null): string => `${key ?? ''} ${version ?? ''}`;
+    const left = this.versions
+      .filter((one) => one.key.startsWith(query.get('prefix') ?? '') && (one.bytes !== null || id === 'VersionId'))
+      .filter((one) => position(one.key, one.id) > position(query.get(markers[0]), query.get(markers[1])))
+      .toSorted((a, b) => (position(a.key, a.id) < position(b.key, b.id) ? -1 : 1));
+    const page = left.slice(0, pageSize);
+    const entries = page.map((one) => {
+      const element = one.bytes === null ? 'DeleteMarker' : 'Version';
+      return `<${element}><Key>${one.key}</Key><${id}>${one.id}</${id}></${element}>`;
+    });
+    const last = page.at(-1);
+    const more =
+      left.length > pageSize && last !== undefined
+        ? `<IsTruncated>true</IsTruncated><${next[0]}>${last.key}</${next[0]}><${next[1]}>${last.id}</${next[1]}>`
+        : '<IsTruncated>false</IsTruncated>';
+    return { status: 200, body: `<${root}>${more}${entries.join('')}</${root}>` };
+  }
+}

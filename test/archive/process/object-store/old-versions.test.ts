@@ -1,0 +1,133 @@
+/** Expiry and deletion erase the old versions of a file in a versioned bucket, or report that they could not. */
+import { afterAll, expect, onTestFinished, test } from 'vitest';
+import { filterKey, spansKey } from '../../../../src/archive/file-name.ts';
+import type { BucketPlace } from '../../../../src/archive/process/object-store/bucket-place.ts';
+import { removeFiles } from '../../../../src/archive/process/remove-files.ts';
+import { VerifiedFiles } from '../../../../src/archive/process/object-store/verified-files.ts';
+import type { ArchivedFile } from '../../../../src/store/log/archive-record.ts';
+import { directoryForTest } from '../../../support/for-test.ts';
+import { errorResponse, MockBucket, type MockRequest, type MockResponse } from './mock-bucket.ts';
+
+const scratch = directoryForTest('old-versions', afterAll);
+
+/** The files `a`, `a-c1` and `b`, with two versions of each object. */
+async function filledBucket(format: 's3' | 'gcs' = 's3'): Promise<{ bucket: MockBucket; place: BucketPlace }> {
+  const bucket = new MockBucket(format);
+  onTestFinished(() => bucket.close());
+  for (const name of ['a', 'a', 'a-c1', 'a-c1', 'b', 'b'])
+    for (const key of [spansKey(name), filterKey(name)]) bucket.put(key, Buffer.from('spans'));
+  return { bucket, place: await bucket.listen(scratch) };
+}
+
+const expire = (place: BucketPlace, ...names: string[]): Promise<string | null> =>
+  removeFiles(
+    new VerifiedFiles(place),
+    names.map((name) => ({ name }) as ArchivedFile),
+    null,
+  );
+const keysIn = ({ versions }: MockBucket): string[] => [...new Set(versions.map(({ key }) => key))].toSorted();
+const isOfA = async (key: string): Promise<boolean> => key === spansKey('a') || key === filterKey('a');
+
+test.for(['s3', 'gcs'] as const)(
+  'expiry leaves no version of its files, and all of the others (%s)',
+  async (format) => {
+    const { bucket, place } = await filledBucket(format);
+    expect(await expire(place, 'a', 'b')).toBeNull();
+    const left = bucket.versions.filter(({ bytes }) => bytes !== null || format === 's3');
+    expect(left.map(({ key }) => key).toSorted()).toEqual(
+      [filterKey, filterKey, spansKey, spansKey].map((of) => of('a-c1')),
+    );
+  },
+);
+
+test.for(['s3', 'gcs'] as const)('a sweep deletes versions from every page of the listing (%s)', async (format) => {
+  const { bucket, place } = await filledBucket(format);
+  await place.removeVersions(isOfA, null);
+  expect(keysIn(bucket)).toEqual([filterKey('a-c1'), filterKey('b'), spansKey('a-c1'), spansKey('b')]);
+});
+
+const onListing =
+  (body: string) =>
+  ({ query }: MockRequest): MockResponse | null =>
+    query.has('versions') ? { status: 200, body } : null;
+const onVersionDelete =
+  (status: number) =>
+  ({ method, query }: MockRequest): MockResponse | null =>
+    method === 'DELETE' && query.size > 0 ? errorResponse(status, 'Rejected') : null;
+const listing = (content: string): string => `<ListVersionsResult>${content}</ListVersionsResult>`;
+const version = (id: string): string => `<Version><Key>${spansKey('a')}</Key>${id}</Version>`;
+
+const failures: readonly (readonly [string, MockBucket['override'], string])[] = [
+  ['deleting versions is denied', onVersionDelete(403), 's3:DeleteObjectVersion'],
+  ['deleting a version returns 400', onVersionDelete(400), 'refuses to delete'],
+  ['deleting a version returns 404, but it is still listed', onVersionDelete(404), 'refuses to delete'],
+  ['a version ID is empty', onListing(listing(version('<VersionId></VersionId>'))), 'without a version ID'],
+  ['a version has no ID', onListing(listing(version(''))), 'without a version ID'],
+  ['a truncated listing has no marker', onListing(listing('<IsTruncated>true</IsTruncated>')), 'continuation marker'],
+  [
+    'the marker does not advance',
+    onListing(listing('<IsTruncated>true</IsTruncated><NextMarker>x</NextMarker>')),
+    'same page',
+  ],
+  ['the listing is cut off', onListing('<ListVersionsResult><Version><Key>'), 'incomplete'],
+  ['the listing is empty', onListing(''), 'incomplete'],
+];
+
+test.for(failures)('a deletion fails, and expiry continues with a warning, if %s', async ([, override, message]) => {
+  const { bucket, place } = await filledBucket();
+  const selectors: string[] = [];
+  bucket.override = (request) => {
+    if (request.method === 'DELETE') selectors.push(...request.query.values());
+    return override(request);
+  };
+  await expect(place.removeVersions(isOfA, null)).rejects.toThrow(message);
+  expect(await expire(place, 'a', 'b')).toContain(message);
+  expect(['a', 'b'].map((name) => bucket.get(spansKey(name)))).toEqual([null, null]);
+  expect(selectors).not.toContain('');
+});
+
+test('expiry warns if listing versions is denied, but not if the store has no versioning', async () => {
+  const { bucket, place } = await filledBucket();
+  bucket.override = ({ query }) => (query.has('versions') ? errorResponse(403, 'AccessDenied') : null);
+  expect(await expire(place, 'a')).toContain('s3:ListBucketVersions');
+  bucket.override = ({ query }) => (query.has('versions') ? errorResponse(501, 'NotImplemented') : null);
+  expect(await expire(place, 'b')).toBeNull();
+});
+
+test('a locked version keeps its delete marker, so the file does not reappear', async () => {
+  const { bucket, place } = await filledBucket();
+  const locked = bucket.versions[0]?.id;
+  bucket.override = ({ query }) => (query.get('versionId') === locked ? errorResponse(403, 'AccessDenied') : null);
+  expect(await expire(place, 'a')).toContain('Object Lock');
+  expect(bucket.get(spansKey('a'))).toBeNull();
+  expect(keysIn(bucket)).not.toContain(filterKey('a'));
+});
+
+test('a file that cannot be deleted is named, and the others are still deleted', async () => {
+  const { bucket, place } = await filledBucket();
+  bucket.override = ({ key }) => (key === spansKey('a') ? errorResponse(403, 'AccessDenied') : null);
+  await expect(expire(place, 'a', 'b')).rejects.toThrow(spansKey('a'));
+  expect(keysIn(bucket)).not.toContain(spansKey('b'));
+});
+
+test('a truncated listing of objects follows either kind of marker, and fails without one', async () => {
+  const { bucket, place } = await filledBucket();
+  const page = (key: string, more: string): MockResponse => ({
+    status: 200,
+    body: `<ListBucketResult>${more}<Contents><Key>${key}</Key><Size>1</Size></Contents></ListBucketResult>`,
+  });
+  const truncated = '<IsTruncated>true</IsTruncated>';
+  bucket.override = ({ query }) => {
+    if (query.get('continuation-token') === 't') return page('3', '');
+    if (query.get('marker') === 'm') return page('2', `${truncated}<NextContinuationToken>t</NextContinuationToken>`);
+    return page('1', `${truncated}<NextMarker>m</NextMarker>`);
+  };
+  const listKeys = async (): Promise<string[]> => {
+    const keys: string[] = [];
+    for await (const { key } of place.list('spans/')) keys.push(key);
+    return keys;
+  };
+  expect(await listKeys()).toEqual(['1', '2', '3']);
+  bucket.override = () => page('1', truncated);
+  await expect(listKeys()).rejects.toThrow('continuation marker');
+});

@@ -1,0 +1,54 @@
+/** A span that repeats an attribute key can be queried, is found by each of its values, and comes back unchanged. */
+import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { expect, test } from 'vitest';
+import { askDuckDb } from '../../../../src/archive/process/duckdb.ts';
+import { writeFile } from '../../../../src/archive/process/parquet/file-writer.ts';
+import { readTrace } from '../../../../src/archive/process/parquet/read-trace.ts';
+import { spanSql } from '../../../../src/archive/span-sql.ts';
+import { mergeTrace } from '../../../../src/otlp/trace-merge.ts';
+import { exportOf, spanFields, traceIdA } from '../../../otlp/bytes.ts';
+import { directoryForTest } from '../../../support/for-test.ts';
+import { bytesField, messageField } from '../../../support/protobuf-writer.ts';
+import { blockOf, spansOf } from '../made-blocks.ts';
+
+const attribute = (field: number, key: string, value: string): Buffer =>
+  messageField(field, [bytesField(1, key), messageField(2, [bytesField(1, value)])]);
+
+test('the maps of a file have unique keys, and lose no value', async () => {
+  const directory = directoryForTest('repeated-keys');
+  const path = join(directory, 'file.parquet');
+  const event = messageField(11, [attribute(3, 'user', 'eve'), attribute(3, 'user', 'fay')]);
+  const request = exportOf(
+    spanFields(attribute(9, 'user', 'ada'), attribute(9, 'user', 'bob'), attribute(9, 'user#2', 'cy'), event),
+  );
+  await writeFile(path, spansOf([blockOf(request)]), { groupSpans: 10 });
+
+  const time = { fromNs: 0n, toNs: 2n ** 64n - 1n };
+  const isFound = ['ada', 'bob', 'fay', 'nobody'].map((text) =>
+    spanSql({ kind: 'attribute', key: 'user', test: { kind: 'equals', text, isText: true } }, time),
+  );
+  const keys = ['SpanAttributes', 'Events[1].Attributes'].map((column) => `array_to_string(map_keys(${column}), ' ')`);
+  const sql = `SELECT ${[...keys, ...isFound].join(', ')} FROM '${path}'`;
+  expect(await askDuckDb({ program: null, sql, directory, signal: new AbortController().signal })).toEqual([
+    ['"user user#3 user#2"', '"user user#2"', 'true', 'true', 'true', 'false'],
+  ]);
+
+  const { buffer } = new Uint8Array(readFileSync(path));
+  const stored = await readTrace(
+    { byteLength: buffer.byteLength, slice: async (from, to) => buffer.slice(from, to) },
+    traceIdA,
+    [0],
+  );
+  expect(mergeTrace([stored ?? Buffer.alloc(0)], traceIdA)).toEqual(mergeTrace([request], traceIdA));
+});
+
+test('an error of the bundled DuckDB is reported with its reason', async () => {
+  const question = {
+    program: null,
+    sql: 'SELECT no_such_column',
+    directory: directoryForTest('duckdb'),
+    signal: new AbortController().signal,
+  };
+  await expect(askDuckDb(question)).rejects.toThrow(/DuckDB could not search the archive.*no_such_column/);
+});

@@ -1,0 +1,62 @@
+/** Which spans are in a row group, and how much of it goes to the Parquet writer at a time. */
+import { expect, test } from 'vitest';
+import {
+  batchesOf,
+  type BlockOptions,
+  type Row,
+  type RowGroup,
+  rowGroupsOf,
+  spansOfBlocks,
+} from '../../../../src/archive/process/parquet/row-groups.ts';
+import { realCodec as codec } from '../../../../src/platform/real/codec.ts';
+import { type Fingerprint, fingerprintOf } from '../../../../src/store/blocks/fingerprint.ts';
+import { smallExport } from '../../../support/otlp-workload.ts';
+import { SeededRandom } from '../../../support/seeded-random.ts';
+import { blockOf, streamOf } from '../made-blocks.ts';
+
+const mib = 1024 * 1024;
+const raw = new Uint8Array(0);
+
+/** The sizes of the batches of rows of so many bytes, whose resource has `resourceBytes`. */
+function sizes(rowBytes: readonly number[], resourceBytes: number): number[] {
+  const rows = rowBytes.map((end): Row => ({ raw, start: 0, end, traceIdAt: 0, scope: 0, key: '', before: null }));
+  const scopes = [{ resourceBytes: new Uint8Array(resourceBytes), scopeBytes: raw }];
+  return [...batchesOf({ rows, scopes })].map(({ length }) => length);
+}
+
+test.each([
+  ['small spans', Array<number>(2_500).fill(500), 100, [1_024, 1_024, 452]],
+  ['spans of 0.5 MiB', Array<number>(9).fill(mib / 2), 0, [4, 4, 1]],
+  ['small spans of a large resource, which each row repeats twice', Array<number>(9).fill(0), mib / 4, [4, 4, 1]],
+  ['a span that is larger than a batch', [1, 3 * mib, 1], 0, [1, 1, 1]],
+  ['no spans', [], 0, []],
+])('%s', (_, rowBytes, resourceBytes, expected) => {
+  expect(sizes(rowBytes, resourceBytes)).toEqual(expected);
+});
+
+async function groupsOf(blocks: readonly Uint8Array[], takes: BlockOptions['takes']): Promise<RowGroup[]> {
+  const groups: RowGroup[] = [];
+  const spans = spansOfBlocks(streamOf(blocks), { codec, takes });
+  for await (const group of rowGroupsOf(spans, { groupSpans: 10, groupBytes: mib })) groups.push(group);
+  return groups;
+}
+
+test.each([
+  ['small spans end with their number', 0, [10, 10, 4]],
+  ['large spans end with their bytes', 0.2 * mib, [4, 4, 4, 4, 4, 4]],
+])('row groups of %s', async (_, noiseBytes, expected) => {
+  const random = new SeededRandom(1);
+  const blocks = Array.from({ length: 12 }, (__, n) => blockOf(smallExport(random, { spans: 2, noiseBytes }).body, n));
+  const groups = await groupsOf(blocks, null);
+  expect(groups.map(({ rows }) => rows.length)).toEqual(expected);
+});
+
+test('the row groups of some traces do not hold the others in memory', async () => {
+  const random = new SeededRandom(2);
+  const [large, small] = [mib, 0].map((noiseBytes) => smallExport(random, { spans: 1, noiseBytes }));
+  const block = blockOf(Buffer.concat([large?.body ?? raw, small?.body ?? raw]));
+  const meant = fingerprintOf(Buffer.from(small?.traceId ?? '', 'hex'));
+  const takes = (trace: Fingerprint): boolean => trace === meant;
+  const [group] = await groupsOf([block], takes);
+  expect(group?.rows.map((row) => row.raw.buffer.byteLength < 1_000)).toEqual([true]);
+});

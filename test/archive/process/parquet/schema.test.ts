@@ -1,0 +1,55 @@
+/** The columns of the archive's files, which queries of users name. Columns are only ever added, at the end. */
+import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { parquetMetadata, type SchemaElement } from 'hyparquet';
+import { afterAll, expect, test } from 'vitest';
+import { writeFile } from '../../../../src/archive/process/parquet/file-writer.ts';
+import { directoryForTest } from '../../../support/for-test.ts';
+import { smallExport } from '../../../support/otlp-workload.ts';
+import { SeededRandom } from '../../../support/seeded-random.ts';
+import { blockOf, spansOf } from '../made-blocks.ts';
+
+const directory = directoryForTest('archive-schema', afterAll);
+
+function typeOf({ type, logical_type: logical, converted_type: converted }: SchemaElement): string {
+  const unit = logical !== undefined && 'unit' in logical ? ` ${logical.unit}` : '';
+  return [type, logical?.type ?? converted].filter((word) => word !== undefined).join(' ') + unit;
+}
+
+test('names and types are those of every earlier file', async () => {
+  const path = join(directory, 'one.parquet');
+  await writeFile(path, spansOf([blockOf(smallExport(new SeededRandom(1), { spans: 1 }).body)]));
+  const { schema } = parquetMetadata(new Uint8Array(readFileSync(path)).buffer);
+  const isNamed = ({ name }: SchemaElement): boolean => /^[A-Z]/.test(name);
+  expect(schema.filter(isNamed).map((element) => `${element.name} ${typeOf(element)}`)).toEqual([
+    'Timestamp INT64 TIMESTAMP MICROS',
+    'TraceId BYTE_ARRAY STRING',
+    'SpanId BYTE_ARRAY STRING',
+    'ParentSpanId BYTE_ARRAY STRING',
+    'TraceState BYTE_ARRAY STRING',
+    'SpanName BYTE_ARRAY STRING',
+    'SpanKind BYTE_ARRAY STRING',
+    'ServiceName BYTE_ARRAY STRING',
+    'ResourceAttributes MAP',
+    'ScopeName BYTE_ARRAY STRING',
+    'ScopeVersion BYTE_ARRAY STRING',
+    'SpanAttributes MAP',
+    'Duration INT64',
+    'StatusCode BYTE_ARRAY STRING',
+    'StatusMessage BYTE_ARRAY STRING',
+    'Events LIST',
+    'Timestamp INT64 TIMESTAMP MICROS',
+    'Name BYTE_ARRAY STRING',
+    'Attributes MAP',
+    'Links LIST',
+    'TraceId BYTE_ARRAY STRING',
+    'SpanId BYTE_ARRAY STRING',
+    'TraceState BYTE_ARRAY STRING',
+    'Attributes MAP',
+    'StartNanos INT32',
+    'Form BYTE_ARRAY STRING',
+    'Exact BYTE_ARRAY',
+    'ResourcePart BYTE_ARRAY',
+    'ScopePart BYTE_ARRAY',
+  ]);
+});

@@ -1,0 +1,56 @@
+/** Commands against a node with TLS that takes only clients with a certificate. */
+import { join } from 'node:path';
+import { afterAll, beforeAll, expect, test } from 'vitest';
+import { OneNode } from '../../api/one-node.ts';
+import { TestAuthority, trustForTests, writeCertificates } from '../../support/certificates.ts';
+import { deepTest } from '../../support/depth.ts';
+import { directoryForTest } from '../../support/for-test.ts';
+import { run } from '../run-quorate.ts';
+
+const directory = directoryForTest('access', afterAll);
+const caFile = join(directory, 'admin', 'ca.crt');
+let secure: OneNode;
+let plain: OneNode;
+beforeAll(async () => {
+  const authority = await TestAuthority.create();
+  trustForTests(authority);
+  writeCertificates(join(directory, 'n1'), await authority.node('n1'), authority.certificate);
+  writeCertificates(join(directory, 'admin'), await authority.client('admin'), authority.certificate);
+  const tls = { directory: join(directory, 'n1'), mode: 'require', clientCertificates: 'required' } as const;
+  [secure, plain] = await Promise.all([OneNode.start({ tls }), OneNode.start()]);
+});
+afterAll(async () => {
+  await Promise.all([secure.stop(), plain.stop()]);
+});
+
+const status = (url: string, ...args: string[]) => run(['cluster', 'status', '--url', url, ...args]);
+
+test('a command that trusts the authority and has a certificate gets in', async () => {
+  const { code, stderr } = await status(secure.url, '--ca-file', caFile, '--certificate', join(directory, 'admin'));
+  expect({ code, stderr }).toEqual({ code: 0, stderr: '' });
+});
+
+test('a backup takes the same way in', async () => {
+  const access = ['--ca-file', caFile, '--certificate', join(directory, 'admin')];
+  const { code, stderr } = await run(['backup', '--url', secure.url, '--to', join(directory, 'backup'), ...access]);
+  expect({ code, stderr }).toEqual({ code: 0, stderr: '' });
+});
+
+deepTest('otherwise it says what is missing', async () => {
+  const sentences = await Promise.all([
+    status(secure.url),
+    status(secure.url, '--ca-file', caFile),
+    status(secure.url.replace('https:', 'http:')),
+    status(plain.url.replace('http:', 'https:')),
+    status(secure.url, '--ca-file', '/nowhere'),
+  ]);
+  expect(sentences.map(({ stderr }) => stderr)).toEqual([
+    expect.stringMatching(
+      /^The certificate of the node at .* is refused: .* Give the right authority by --ca-file FILE/,
+    ),
+    expect.stringContaining('this node takes only clients with a certificate'),
+    expect.stringContaining('this port takes only TLS: use https://'),
+    expect.stringMatching(/^The node at .* does not use TLS\. Use http:\/\/ in --url URL\./),
+    expect.stringMatching(/^--ca-file: the file \/nowhere cannot be read/),
+  ]);
+});

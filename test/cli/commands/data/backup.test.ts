@@ -1,0 +1,140 @@
+/** `quorate backup` and `quorate restore` with one node: what goes on where, what is refused, and the way back in time. */
+import { readdirSync, rmSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
+import { OneNode } from '../../../api/one-node.ts';
+import { sampleCases } from '../../../support/depth.ts';
+import { directoryForTest } from '../../../support/for-test.ts';
+import { smallExport } from '../../../support/otlp-workload.ts';
+import { SeededRandom } from '../../../support/seeded-random.ts';
+import { type Outcome, run } from '../../run-quorate.ts';
+
+const directory = directoryForTest('backup', afterAll);
+const backup = join(directory, 'backup');
+const random = new SeededRandom(19);
+let node: OneNode;
+beforeAll(async () => {
+  node = await OneNode.start({ mode: 'ap' });
+});
+afterAll(async () => node.stop());
+
+async function store({ url }: OneNode): Promise<string> {
+  const { traceId, body } = smallExport(random, { spans: 1 });
+  const headers = { 'content-type': 'application/x-protobuf' };
+  const { status } = await fetch(`${url}/v1/traces`, { method: 'POST', headers, body: new Uint8Array(body) });
+  expect(status).toBe(200);
+  return traceId;
+}
+
+const isIn = async ({ url }: OneNode, traceId: string): Promise<boolean> =>
+  (await fetch(`${url}/api/v1/traces/${traceId}`)).status === 200;
+
+const backUp = (from: OneNode): Promise<Outcome> => run(['backup', '--url', from.url, '--to', backup]);
+/** Resolves once the shared log has everything that the node acknowledged. */
+async function copied({ url }: OneNode): Promise<void> {
+  await expect
+    .poll(async () => {
+      const { members } = (await (await fetch(`${url}/api/v1/cluster`)).json()) as {
+        members: readonly { uncopied: { blocks: number } }[];
+      };
+      return members[0]?.uncopied.blocks;
+    })
+    .toBe(0);
+}
+const endOf = (): number => Number(readdirSync(backup).toSorted().at(-1)?.slice(13, 25));
+
+async function restored(name: string, ...until: readonly string[]): Promise<OneNode> {
+  const data = join(directory, name);
+  expect(await run(['restore', '--from', backup, '--data', data, ...until])).toMatchObject({ code: 0, stderr: '' });
+  const again = await OneNode.start({}, data);
+  onTestFinished(async () => again.stop());
+  return again;
+}
+
+test('each backup adds what is new, and a restore can go back to any entry', async () => {
+  const early = await store(node);
+  await copied(node);
+  expect((await backUp(node)).stdout).toMatch(
+    /were added to .* It has entries 1 to \d+, written until .*\nIn mode ap, spans that only one node had until now are not in this backup\./,
+  );
+  const end = endOf();
+  expect((await backUp(node)).stdout).toMatch(/ has nothing new\. .* has entries 1 to \d+\./);
+  const late = await store(node);
+  await copied(node);
+  expect((await backUp(node)).code).toBe(0);
+
+  const whole = await restored('whole');
+  expect([await isIn(whole, early), await isIn(whole, late)]).toEqual([true, true]);
+  const past = await restored('past', '--until', String(end));
+  expect([await isIn(past, early), await isIn(past, late)]).toEqual([true, false]);
+
+  // Its log ends before the backup, and then has other entries than the backup.
+  expect((await backUp(past)).stderr).toMatch(/has the log only up to entry \d+|has another entry/);
+  for (let entries = 0; entries < 6; entries += 1) await store(past);
+  await copied(past);
+  expect((await backUp(past)).stderr).toMatch(
+    /has another entry \d+ than the backup in .*: it belongs to another cluster/,
+  );
+  expect((await run(['backup', 'verify', backup])).code).toBe(0);
+});
+
+test.each(
+  sampleCases(3, [
+    [['restore', '--from', backup], /^--data is missing\./],
+    [['restore', '--data', join(directory, 'new')], /^--from is missing\./],
+    [['restore', '--from', directory, '--data', join(directory, 'new')], /holds no backup\./],
+    [['restore', '--from', backup, '--data', directory], /is not empty \(it holds [^)]+\), and nothing is overwritten/],
+    [
+      ['restore', '--from', backup, '--data', join(directory, 'new'), '--until', 'noon'],
+      /is neither a time nor an index/,
+    ],
+    [
+      ['restore', '--from', backup, '--data', join(directory, 'new'), '--until', '9999999'],
+      /the backup ends with entry \d+/,
+    ],
+    [
+      ['restore', '--from', backup, '--data', join(directory, 'new'), '--until', '2020-01-01'],
+      /was written after --until/,
+    ],
+    [['backup', 'verify', join(directory, 'nowhere')], /cannot be read/],
+  ]),
+)('%j is refused', async (words, sentence) => {
+  expect(await run(words)).toMatchObject({ code: 1, stderr: expect.stringMatching(sentence) });
+});
+
+test('two commands do not write to one backup', async () => {
+  writeFileSync(join(backup, 'partial'), '');
+  onTestFinished(() => rmSync(join(backup, 'partial')));
+  expect((await backUp(node)).stderr).toMatch(/^Another `quorate backup` writes to /);
+});
+
+test.each(
+  sampleCases(2, [
+    ['a file', 'file', 'is a file, but a directory is needed there: move the file, or choose another --to'],
+    ['a place in a file', 'file/monday', 'or choose another --to'],
+  ]),
+)('a backup into %s says so', async (_what, place, sentence) => {
+  writeFileSync(join(directory, 'file'), 'old');
+  const { code, stderr } = await run(['backup', '--url', node.url, '--to', join(directory, place)]);
+  expect({ code, stderr }).toEqual({ code: 1, stderr: expect.stringContaining(sentence) });
+  expect(stderr).not.toMatch(/Another|--data/);
+});
+
+test.each(
+  sampleCases(2, [
+    ['backup', '--to', backup],
+    ['trace', 'search'],
+  ]),
+)('%s %s names the file that it cannot use', async (...command) => {
+  const quoted = join(directory, 'token');
+  writeFileSync(quoted, '"a"\n');
+  for (const [flag, file] of sampleCases(2, [
+    ['--token-file', quoted],
+    ['--token-file', join(directory, 'none')],
+    ['--ca-file', quoted],
+    ['--certificate', join(directory, 'none')],
+  ])) {
+    const { stderr } = await run([...command.filter((word) => word !== undefined), '--url', node.url, flag, file]);
+    expect(stderr).toMatch(new RegExp(`^${flag}: the file ${file}`));
+  }
+});
