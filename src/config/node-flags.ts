@@ -4,6 +4,7 @@
  */
 import { resolve } from 'node:path';
 import { type ClientLimits, defaultFreeSpaceMin, type FreeSpaceMin, type RetentionLimits } from '../common/limits.ts';
+import type { RedactionRules } from '../otlp/redaction/redaction-rules.ts';
 import { hostsOverlap, isLiteral, isLoopback, isWildcard, listeningFor } from '../platform/hosts.ts';
 import { type Address, formatAddress } from '../platform/pipe.ts';
 import { type Mode, modes } from '../raft/types.ts';
@@ -81,7 +82,7 @@ export interface NodeConfig extends AsGiven<typeof access>, AsGiven<typeof telem
   /** The addresses that this node tells others: one for the other nodes, one for clients of its HTTP API. */
   readonly advertised: { readonly peer: Address; readonly http: Address };
   /** What is taken out of spans before they are stored; null: nothing. */
-  readonly redaction: Redaction | null;
+  readonly redaction: RedactionRules | null;
   /** Where the API of another tool is also served without its prefix, such as `/tempo`. */
   readonly toolPorts: Partial<Record<Tool, Address>>;
   readonly logLevel: LogLevel;
@@ -90,16 +91,6 @@ export interface NodeConfig extends AsGiven<typeof access>, AsGiven<typeof telem
   readonly archive: ArchiveConfig | null;
   readonly freeSpaceMin: FreeSpaceMin;
   readonly limits: ClientLimits;
-}
-
-/** See `RedactionRules` in src/otlp/redaction/redaction-rules.ts. */
-export interface Redaction {
-  readonly remove: readonly string[];
-  readonly hash: readonly string[];
-  readonly hashKey: Uint8Array;
-  readonly cards: boolean;
-  readonly prompts: boolean;
-  readonly keep?: readonly string[];
 }
 
 export const logLevels = ['trace', 'debug', 'info', 'warn', 'error', 'silent'] as const;
@@ -557,7 +548,7 @@ export const connectionAgeOf = (values: { readonly 'max-connection-age'?: number
 
 const hashKeyCharactersMin = 32;
 
-function redactionOf(values: Values<typeof nodeSettings>, readFile: SettingSources['readFile']): Redaction | null {
+function redactionOf(values: Values<typeof nodeSettings>, readFile: SettingSources['readFile']): RedactionRules | null {
   const { redact: remove = [], 'redact-hash': hash = [], 'redact-keep': keep = [] } = values;
   const { 'redact-cards': cards = false, 'redact-prompts': prompts = false } = values;
   const file = values['redact-key-file'];

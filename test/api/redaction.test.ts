@@ -2,7 +2,7 @@
 import { rmSync } from 'node:fs';
 import { gzipSync } from 'node:zlib';
 import { expect, test } from 'vitest';
-import type { Redaction } from '../../src/config/node-flags.ts';
+import type { RedactionRules } from '../../src/otlp/redaction/redaction-rules.ts';
 import type { Mode } from '../../src/raft/types.ts';
 import { encodeReference } from '../otlp/reference.ts';
 import { GrpcClient } from '../support/grpc-client.ts';
@@ -12,7 +12,7 @@ import { wordsStored } from '../support/stored-bytes.ts';
 import { OneNode } from './one-node.ts';
 
 const hidden = ['ada@lovelace.example', 'hunter2', 'acme-tenant', '4111111111111111', '5500 0000 0000 0004'];
-const redaction: Redaction = {
+const redaction: RedactionRules = {
   remove: ['user.*', 'password'],
   hash: ['tenant'],
   hashKey: Buffer.from(testHashKey),
@@ -65,7 +65,7 @@ const asProtobuf = (spanId: string): Buffer =>
   );
 const asJson = (spanId: string): string => JSON.stringify(exportOf(spanId, (hex) => hex));
 
-async function storeAndSearch(mode: Mode, rules: Redaction | null): Promise<{ found: string[]; answer: string }> {
+async function storeAndSearch(mode: Mode, rules: RedactionRules | null): Promise<{ found: string[]; answer: string }> {
   const node = await OneNode.start({ mode, redaction: rules });
   const post = async (body: Buffer | string, headers: Record<string, string>): Promise<void> => {
     const answer = await fetch(`${node.url}/v1/traces`, { method: 'POST', body, headers });
