@@ -6,6 +6,7 @@ import { Worker } from 'node:worker_threads';
 import { bug, errorOf, QuorateError } from '../../common/errors.ts';
 import { type DecodedExport, JsonError } from '../../otlp/json/json-decode.ts';
 import { jsonWorker } from '../../common/own-files.ts';
+import { PendingRequests } from '../../platform/pending-requests.ts';
 import {
   type Chunk,
   type DecodeLimits,
@@ -14,11 +15,6 @@ import {
   type ToWorker,
   type WorkerData,
 } from './json-messages.ts';
-
-interface Question {
-  readonly resolve: (answer: FromWorker) => void;
-  readonly reject: (error: Error) => void;
-}
 
 export interface JsonThreadOptions {
   readonly nice?: number;
@@ -30,8 +26,8 @@ const youngGenerationMb = 3;
 
 export class JsonThread {
   readonly #worker: Worker;
-  readonly #questions = new Map<number, Question>();
-  #numbers = 0;
+  readonly #pending = new PendingRequests();
+  #lastTextId = 0;
   #textsUnderWay = 0;
   #failure: Error | null = null;
 
@@ -49,7 +45,7 @@ export class JsonThread {
       this.#end(error);
       failed(error);
     };
-    this.#worker.on('message', (message: FromWorker) => this.#answered(message));
+    this.#worker.on('message', (message: FromWorker) => this.#receive(message));
     this.#worker.on('error', (error) => fail(errorOf(error)));
     this.#worker.on('messageerror', fail);
     this.#worker.on('exit', (code) => fail(new Error(`the thread that converts JSON ended with exit code ${code}`)));
@@ -57,7 +53,7 @@ export class JsonThread {
 
   /** True while a question has no answer yet, or a text is not yet complete. */
   get isInUse(): boolean {
-    return this.#textsUnderWay > 0 || this.#questions.size > 0;
+    return this.#textsUnderWay > 0 || this.#pending.size > 0;
   }
 
   /**
@@ -65,9 +61,10 @@ export class JsonThread {
    * `traces` must not be used afterwards.
    */
   async *encode(traces: Uint8Array): AsyncGenerator<Uint8Array, void, void> {
-    const text = this.#nextNumber();
+    this.#lastTextId += 1;
+    const text = this.#lastTextId;
     const bytes = owned(traces);
-    let next = this.#chunk({ kind: 'encode', number: this.#nextNumber(), text, traces: bytes }, [bytes.buffer]);
+    let next = this.#requestChunk((number) => ({ kind: 'encode', number, text, traces: bytes }), [bytes.buffer]);
     this.#textsUnderWay += 1;
     let isLast = false;
     try {
@@ -75,7 +72,7 @@ export class JsonThread {
         const chunk = await next;
         isLast = chunk.isLast;
         if (!isLast) {
-          next = this.#chunk({ kind: 'more', number: this.#nextNumber(), text });
+          next = this.#requestChunk((number) => ({ kind: 'more', number, text }));
           // If the caller stops here, an error of this chunk must not count as unhandled.
           next.catch(() => undefined);
         }
@@ -91,7 +88,7 @@ export class JsonThread {
   async decode(body: Uint8Array, { anyValueDepthMax }: DecodeLimits): Promise<DecodedExport> {
     const bytes = owned(body);
     const limits = { anyValueDepthMax };
-    const answer = await this.#ask({ kind: 'decode', number: this.#nextNumber(), body: bytes, limits }, [bytes.buffer]);
+    const answer = await this.#request((number) => ({ kind: 'decode', number, body: bytes, limits }), [bytes.buffer]);
     if (answer.kind !== 'decoded') throw bug(`The thread that converts JSON answered ${answer.kind}`);
     return answer.decoded;
   }
@@ -101,40 +98,27 @@ export class JsonThread {
     await this.#worker.terminate();
   }
 
-  async #chunk(message: ToWorker & { readonly number: number }, buffers: ArrayBuffer[] = []): Promise<Chunk> {
-    const answer = await this.#ask(message, buffers);
-    if (answer.kind !== 'chunk') throw bug(`The thread that converts JSON answered ${answer.kind}`);
-    return answer.chunk;
+  async #requestChunk(createMessage: (id: number) => ToWorker, buffers: ArrayBuffer[] = []): Promise<Chunk> {
+    const response = await this.#request(createMessage, buffers);
+    if (response.kind !== 'chunk') throw bug(`The thread that converts JSON answered ${response.kind}`);
+    return response.chunk;
   }
 
-  #ask(message: ToWorker & { readonly number: number }, buffers: ArrayBuffer[]): Promise<FromWorker> {
-    return new Promise((resolve, reject) => {
-      if (this.#failure !== null) {
-        reject(this.#failure);
-        return;
-      }
-      this.#questions.set(message.number, { resolve, reject });
-      this.#worker.postMessage(message, buffers);
-    });
+  #request(createMessage: (id: number) => ToWorker, buffers: ArrayBuffer[]): Promise<FromWorker> {
+    if (this.#failure !== null) return Promise.reject(this.#failure);
+    return this.#pending.add((id) => this.#worker.postMessage(createMessage(id), buffers));
   }
 
-  #answered(message: FromWorker): void {
-    const question = this.#questions.get(message.number);
-    this.#questions.delete(message.number);
-    if (message.kind !== 'failed') question?.resolve(message);
-    else if (message.name === 'JsonError') question?.reject(new JsonError(message.message, message.field));
-    else question?.reject(new Error(message.message));
+  #receive(message: FromWorker): void {
+    const request = this.#pending.take(message.number);
+    if (message.kind !== 'failed') request?.resolve(message);
+    else if (message.name === 'JsonError') request?.reject(new JsonError(message.message, message.field));
+    else request?.reject(new Error(message.message));
   }
 
   #end(error: Error): void {
     // Clients may retry: the next thread may succeed.
     this.#failure ??= new QuorateError('unavailable', `${error.message}: send it again`);
-    for (const { reject } of this.#questions.values()) reject(this.#failure);
-    this.#questions.clear();
-  }
-
-  #nextNumber(): number {
-    this.#numbers += 1;
-    return this.#numbers;
+    this.#pending.rejectAll(this.#failure);
   }
 }

@@ -3,22 +3,20 @@
  */
 import { rmSync } from 'node:fs';
 import { constants, setPriority } from 'node:os';
-import { errorOf, QuorateError } from '../../common/errors.ts';
-import { skippedFilesOf } from '../../common/archive-faults.ts';
 import { FileReader } from './file-reader.ts';
 import { placeAt } from './object-store/open-place.ts';
-import type { Asked, Told } from './reading-process.ts';
 import { VerifiedFiles } from './object-store/verified-files.ts';
+import type { ReaderRequest } from './reading-process.ts';
+import { emitEvent, type RequestContext, serveRequests } from './worker-rpc.ts';
 
 const [, , place = '', scratch = '', duckdb = '', digestDirectory = ''] = process.argv;
 const closing = new AbortController();
 const files = new VerifiedFiles(placeAt(place, scratch), {
   digestDirectory,
-  listener: (event) => send({ event }),
+  listener: emitEvent,
   signal: closing.signal,
 });
 const reader = new FileReader({ files, scratch, duckdb: duckdb === '' ? null : duckdb });
-const running = new Map<number, AbortController>();
 
 try {
   setPriority(constants.priority.PRIORITY_BELOW_NORMAL);
@@ -27,51 +25,21 @@ try {
 }
 // What a process left that was killed.
 rmSync(scratch, { recursive: true, force: true });
-process.on('message', (asked: Asked) => void answer(asked));
-// Ctrl+C and systemd signal all processes. This one ends with its node, after it has ended DuckDB and deleted its files.
-for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP']) process.on(signal, () => undefined);
-process.once('disconnect', () => {
-  closing.abort();
-  for (const one of running.values()) one.abort();
-});
+serveRequests(handleRequest, () => closing.abort());
 
-async function answer({ number, call }: Asked): Promise<void> {
-  if (call === null) {
-    running.get(number)?.abort();
-    return;
-  }
-  const ending = new AbortController();
-  running.set(number, ending);
-  const told = await run(call, ending.signal).then(
-    (result): Told => ({ number, result }),
-    (error: unknown): Told => {
-      const { message } = errorOf(error);
-      const code = error instanceof QuorateError ? error.code : 'unavailable';
-      return { number, error: { message, code, faults: skippedFilesOf(error) } };
-    },
-  );
-  running.delete(number);
-  send(told);
-}
-
-function send(told: Told): void {
-  // The node may end at this moment.
-  if (process.connected) process.send?.(told, undefined, undefined, () => undefined);
-}
-
-function run(call: NonNullable<Asked['call']>, signal: AbortSignal): Promise<unknown> {
-  switch (call.kind) {
+function handleRequest(request: ReaderRequest, { signal }: RequestContext): Promise<unknown> {
+  switch (request.kind) {
     case 'filter':
-      return reader.filter(call.file);
+      return reader.filter(request.file);
     case 'leaves':
-      return reader.leavesOf(call.file);
+      return reader.leavesOf(request.file);
     case 'verify':
-      return files.verify(call.file);
+      return files.verify(request.file);
     case 'inspect':
-      return reader.inspect(call.file);
+      return reader.inspect(request.file);
     case 'trace':
-      return reader.readTrace(call.traceId, call.places);
+      return reader.readTrace(request.traceId, request.places);
     default:
-      return reader.propose({ ...call, signal });
+      return reader.propose({ ...request, signal });
   }
 }

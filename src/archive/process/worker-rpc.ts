@@ -1,0 +1,193 @@
+/**
+ * RPC between a node and an archive worker process. The worker starts on the first request and stops after a minute
+ * without any. If it dies, its pending requests fail and the next request starts a new one.
+ */
+import { type ChildProcess, fork } from 'node:child_process';
+import {
+  type ArchiveEvent,
+  ArchiveFileError,
+  type ArchiveListener,
+  type FileFault,
+  skippedFilesOf,
+} from '../../common/archive-faults.ts';
+import { type ErrorCode, errorOf, QuorateError } from '../../common/errors.ts';
+import { PendingRequests } from '../../platform/pending-requests.ts';
+
+type ToWorker<Request> =
+  | { readonly kind: 'request'; readonly id: number; readonly request: Request }
+  | { readonly kind: 'cancel'; readonly id: number }
+  /** The response to `pull`. */
+  | { readonly kind: 'input'; readonly id: number; readonly input: unknown };
+
+type FromWorker<Source> =
+  | { readonly kind: 'result'; readonly id: number; readonly result: unknown }
+  | {
+      readonly kind: 'error';
+      readonly id: number;
+      readonly code: ErrorCode;
+      readonly message: string;
+      /** Empty unless damaged files caused the error. */
+      readonly faults: readonly FileFault[];
+    }
+  /** Requests more input for a running request. */
+  | { readonly kind: 'pull'; readonly id: number; readonly source: Source }
+  | { readonly kind: 'event'; readonly event: ArchiveEvent };
+
+export interface WorkerClientOptions {
+  readonly entryPoint: URL;
+  /** Evaluated each time a process starts. */
+  readonly args: () => string[];
+  readonly nodeFlags: readonly string[];
+  /** Converts an error that the worker reported, unless damaged files caused it. */
+  readonly toRequestError: (code: ErrorCode, message: string) => Error;
+  /** Creates the error for requests that were pending when the process ended. */
+  readonly toExitError: (reason: string) => Error;
+}
+
+interface RequestOptions<Source> {
+  /** Aborts the signal in the worker. The request still settles with the worker's response. */
+  readonly signal?: AbortSignal | undefined;
+  /** Serves the worker's `pull` calls. If it rejects, so does the request, and the process is stopped. */
+  readonly readInput?: ((source: Source) => Promise<unknown>) | undefined;
+}
+
+const idleTimeoutMs = 60_000;
+const heapLimitMb = 96;
+
+/** The node's end of the connection. */
+export class WorkerClient<Request, Source = never> {
+  listener: ArchiveListener | null = null;
+  readonly #options: WorkerClientOptions;
+  readonly #pending = new PendingRequests<RequestOptions<Source>>();
+  #child: ChildProcess | null = null;
+  #idleTimer: NodeJS.Timeout | undefined;
+
+  constructor(options: WorkerClientOptions) {
+    this.#options = options;
+  }
+
+  get isIdle(): boolean {
+    return this.#pending.size === 0;
+  }
+
+  request<Result>(request: Request, options: RequestOptions<Source> = {}): Promise<Result> {
+    const child = (this.#child ??= this.#start());
+    clearTimeout(this.#idleTimer);
+    return this.#pending.add((id) => {
+      options.signal?.addEventListener('abort', () => {
+        if (this.#pending.get(id) !== undefined && child.connected) this.#send(child, { kind: 'cancel', id });
+      });
+      this.#send(child, { kind: 'request', id, request });
+    }, options);
+  }
+
+  /** Fails the pending requests and disconnects the process. Resolves when it has exited. */
+  async stop(reason = 'this node stops'): Promise<void> {
+    const child = this.#child;
+    if (child === null) return;
+    const exited = new Promise((resolve) => child.once('exit', resolve));
+    this.#detach(child, reason);
+    child.disconnect();
+    await exited;
+  }
+
+  #start(): ChildProcess {
+    const { entryPoint, args, nodeFlags } = this.#options;
+    const child = fork(entryPoint, args(), {
+      serialization: 'advanced',
+      execArgv: [`--max-old-space-size=${heapLimitMb}`, ...nodeFlags],
+    });
+    child.on('message', (message: FromWorker<Source>) => this.#receive(child, message));
+    // Not `once`: after a failed fork, every `send` emits an error too, and an unhandled one would crash the node.
+    child.on('error', ({ message }) => this.#detach(child, message));
+    child.once('exit', (code, signal) => this.#detach(child, signal ?? `exit code ${code}`));
+    return child;
+  }
+
+  #send(child: ChildProcess, message: ToWorker<Request>): void {
+    child.send(message);
+  }
+
+  #receive(child: ChildProcess, message: FromWorker<Source>): void {
+    if (message.kind === 'event') return this.listener?.(message.event);
+    if (message.kind === 'pull') return void this.#sendInput(child, message.id, message.source);
+    const request = this.#pending.take(message.id);
+    if (request === undefined) return;
+    if (message.kind === 'result') request.resolve(message.result);
+    else if (message.faults.length > 0) request.reject(new ArchiveFileError(message.faults));
+    else request.reject(this.#options.toRequestError(message.code, message.message));
+    if (this.isIdle) this.#idleTimer = setTimeout(() => void this.stop(), idleTimeoutMs).unref();
+  }
+
+  async #sendInput(child: ChildProcess, id: number, source: Source): Promise<void> {
+    try {
+      const input = await this.#pending.get(id)?.context.readInput?.(source);
+      if (this.#pending.get(id) !== undefined) this.#send(child, { kind: 'input', id, input });
+    } catch (error) {
+      this.#pending.take(id)?.reject(errorOf(error));
+      // The worker would wait for its input forever.
+      if (child === this.#child) void this.stop('the log could not be read');
+    }
+  }
+
+  #detach(child: ChildProcess, reason: string): void {
+    if (child !== this.#child) return;
+    this.#child = null;
+    clearTimeout(this.#idleTimer);
+    this.#pending.rejectAll(this.#options.toExitError(reason));
+  }
+}
+
+export interface RequestContext<Source = never> {
+  /** Aborted when the node cancels the request or disconnects. */
+  readonly signal: AbortSignal;
+  /** Resolves with the result of the client's `readInput`. Only one call may be outstanding. */
+  readonly pull: (source: Source) => Promise<unknown>;
+}
+
+/** The worker's end of the connection. `onDisconnect` must clean up and let the process exit. */
+export function serveRequests<Request, Source = never>(
+  handle: (request: Request, context: RequestContext<Source>) => Promise<unknown>,
+  onDisconnect: () => void,
+): void {
+  const running = new Map<number, AbortController>();
+  const inputWaiters = new Map<number, (input: unknown) => void>();
+
+  async function respond(id: number, request: Request): Promise<void> {
+    const controller = new AbortController();
+    running.set(id, controller);
+    const pull = (source: Source): Promise<unknown> =>
+      new Promise((resolve) => {
+        inputWaiters.set(id, resolve);
+        sendToNode({ kind: 'pull', id, source });
+      });
+    try {
+      sendToNode({ kind: 'result', id, result: await handle(request, { signal: controller.signal, pull }) });
+    } catch (error) {
+      const code = error instanceof QuorateError ? error.code : 'unavailable';
+      sendToNode({ kind: 'error', id, code, message: errorOf(error).message, faults: skippedFilesOf(error) });
+    }
+    running.delete(id);
+    inputWaiters.delete(id);
+  }
+
+  process.on('message', (message: ToWorker<Request>) => {
+    if (message.kind === 'request') void respond(message.id, message.request);
+    else if (message.kind === 'cancel') running.get(message.id)?.abort();
+    else inputWaiters.get(message.id)?.(message.input);
+  });
+  // Ctrl-C and systemd signal the whole process group. A worker exits only with its node, so that it can clean up.
+  for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP']) process.on(signal, () => undefined);
+  process.once('disconnect', () => {
+    onDisconnect();
+    for (const controller of running.values()) controller.abort();
+  });
+}
+
+/** Passes an event from the worker to the client's listener. */
+export const emitEvent: ArchiveListener = (event) => sendToNode({ kind: 'event', event });
+
+function sendToNode(message: FromWorker<unknown>): void {
+  // The callback swallows the error if the node exits at this moment. `disconnect` follows.
+  if (process.connected) process.send?.(message, undefined, undefined, () => undefined);
+}
