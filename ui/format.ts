@@ -1,5 +1,5 @@
 /** Numbers, durations and times as the UI writes them. */
-import { longDuration } from '../src/common/duration-text.ts';
+import { longDuration } from '../src/common/format.ts';
 
 /** `100,000`. The browser's own `toLocaleString` takes 0.1 s when it is first called. */
 export const countText = (count: number): string => `${Math.round(count)}`.replaceAll(/\B(?=(?:\d{3})+$)/g, ',');
@@ -90,4 +90,4 @@ function withUnit(value: number, names: readonly string[]): string {
   return `${unit === 0 ? left : threeDigits(left)} ${names[unit]}`;
 }
 
-export { dollarText } from '../src/common/dollar-text.ts';
+export { dollarText } from '../src/common/format.ts';

@@ -1,5 +1,5 @@
 /** What operators see of the archive: `archive` in `GET /api/v1/cluster`. */
-import { longDuration } from '../common/duration-text.ts';
+import { longDuration } from '../common/format.ts';
 import { limits } from '../common/limits.ts';
 import type { LogIndex } from '../raft/types.ts';
 import type { ArchiveSettings } from '../store/log/archive-record.ts';

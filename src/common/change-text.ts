@@ -1,5 +1,5 @@
 /** What changed, as a sentence, for the web UI, events and webhooks. The time stands beside it. */
-import { formatDuration } from './duration-text.ts';
+import { formatCount, formatDuration } from './format.ts';
 import type { Change, ChangeAlternative } from './http-answers.ts';
 
 /** `cards 7.33.0 fails: 5 % of 2,130 calls instead of 0.2 %` */
@@ -15,7 +15,7 @@ export function changeText(change: Change): string {
     case 'failed': {
       const what = to === null ? `${subject} ${called}`.trim() : `${subject} calls ${called}, which`;
       if (isPart) return `${what} fails more often than usual${condition}`;
-      return `${what} fails: ${percentText(spans / of)} of ${countText(of)} calls instead of ${percentText(usual)}${condition}`;
+      return `${what} fails: ${percentText(spans / of)} of ${formatCount(of)} calls instead of ${percentText(usual)}${condition}`;
     }
     case 'slow': {
       const took = durationText(tookMs);
@@ -36,7 +36,7 @@ export function alternativeText(
   kind: Change['kind'],
 ): string {
   const name = attribute === null ? `calls from ${caller}` : `${attribute.key}=${attribute.value}`;
-  return `${name} (${kind === 'slow' ? durationText(tookMs) : `${percentText(spans / of)} of ${countText(of)}`})`;
+  return `${name} (${kind === 'slow' ? durationText(tookMs) : `${percentText(spans / of)} of ${formatCount(of)}`})`;
 }
 
 /** The name of a call by HTTP is only its method. */
@@ -47,4 +47,3 @@ const durationText = (ms: number): string => formatDuration(BigInt(Math.round(ms
 const timesText = (times: number): string => String(Number(times.toPrecision(2)));
 const percentText = (share: number): string =>
   `${Number.isFinite(share) ? Number((100 * share).toPrecision(share >= 0.995 ? 3 : 2)) : 0} %`;
-const countText = (count: number): string => String(count).replaceAll(/\B(?=(?:\d{3})+$)/g, ',');

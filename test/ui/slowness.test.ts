@@ -1,7 +1,7 @@
 /** Which traces of a list say that they are slow for their kind, and with which calls a span is compared. */
 import { expect, test } from 'vitest';
 import { joinedDurations, singleDuration } from '../../src/common/duration-quantile.ts';
-import { slowerText } from '../../src/common/duration-text.ts';
+import { slowerText } from '../../src/common/format.ts';
 import type { FoundTrace, UsualCalls } from '../../src/common/http-answers.ts';
 import { callsLike } from '../../ui/parts/usual.ts';
 import { slowTraces } from '../../ui/views/traces/slowness.ts';

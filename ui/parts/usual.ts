@@ -1,6 +1,6 @@
 /** How slow a call is for its kind: compared with the calls of the same operation in the hour around it. */
 import { shorterThan } from '../../src/common/duration-quantile.ts';
-import { slowerText, usualCallsMin } from '../../src/common/duration-text.ts';
+import { slowerText, usualCallsMin } from '../../src/common/format.ts';
 import type { UsualCalls } from '../../src/common/http-answers.ts';
 import { getJson } from '../api.ts';
 import { valueText } from '../box/condition.ts';

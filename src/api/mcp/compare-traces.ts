@@ -1,5 +1,5 @@
 /** How one trace differs from another, by operation: what took longer, what is only in one, and what failed in one. */
-import { formatDuration } from '../../common/duration-text.ts';
+import { formatDuration } from '../../common/format.ts';
 import type { AttributeValue, ReadSpan } from '../../otlp/read-trace.ts';
 import { durationOf, hasFailed } from '../../otlp/span-outcome.ts';
 import { valueText } from '../../otlp/value-text.ts';

@@ -2,7 +2,7 @@
  * What agents said and did, as a text for other agents. Texts from outside begin each line with `| `, so they cannot pass for
  * words of this tool. No page is longer than `charactersMax`.
  */
-import { formatDuration } from '../../common/duration-text.ts';
+import { formatDuration } from '../../common/format.ts';
 import type { Usage } from '../../common/http-answers.ts';
 import type { Step, TraceSteps } from '../../otlp/agents/conversation.ts';
 import type { Part } from '../../otlp/agents/messages.ts';

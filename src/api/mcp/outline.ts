@@ -2,7 +2,7 @@
  * A trace as a short text: a tree of the spans that matter most, which are those that failed and those that took longest. What
  * is left out is summed up in its place, so that the text fits into the context of an agent.
  */
-import { formatDuration } from '../../common/duration-text.ts';
+import { formatDuration } from '../../common/format.ts';
 import { addressPlace, hasAddress } from '../../otlp/address-keys.ts';
 import { tellingAddress } from '../../otlp/called-address.ts';
 import type { ReadSpan } from '../../otlp/read-trace.ts';

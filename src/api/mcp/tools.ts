@@ -4,9 +4,7 @@
  */
 import { McpServer } from '@modelcontextprotocol/server';
 import { z } from 'zod';
-import { countedText } from '../../common/counted-text.ts';
-import { dollarText } from '../../common/dollar-text.ts';
-import { formatDuration } from '../../common/duration-text.ts';
+import { countedText, dollarText, formatDuration } from '../../common/format.ts';
 import { joinedDurations, withinNs } from '../../common/duration-quantile.ts';
 import { badRequest, QuorateError } from '../../common/errors.ts';
 import { callsOf, errorsOf, groupOrderNames, groupOrders } from '../../common/group-orders.ts';

@@ -1,6 +1,5 @@
 /** What calls of AI agents used, as a text for agents. */
-import { formatDuration } from '../../common/duration-text.ts';
-import { dollarText } from '../../common/dollar-text.ts';
+import { dollarText, formatDuration } from '../../common/format.ts';
 import type { Usage } from '../../common/http-answers.ts';
 import type { Tokens } from '../../otlp/agents/call.ts';
 import type { UsageKey } from '../../query/analysis/agent-usage.ts';

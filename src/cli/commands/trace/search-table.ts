@@ -3,7 +3,7 @@
  * on the terminal alone.
  */
 import type { FoundTrace } from '../../../common/http-answers.ts';
-import { formatDuration } from '../../../common/duration-text.ts';
+import { formatDuration } from '../../../common/format.ts';
 import { dayOf, localTime, shortTime } from '../../output/local-time.ts';
 import { sparkline, squeeze, sumOf } from '../../output/sparkline.ts';
 import { clean, columnsOf, fit, painter } from '../../output/terminal-text.ts';

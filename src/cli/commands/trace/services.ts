@@ -1,14 +1,13 @@
 /** `quorate services`: how often each service or operation is called, how often it fails, and how long it takes. */
 import { servicesSettings } from '../../../config/command-flags.ts';
 import { formatAge } from '../../../config/flag-values.ts';
-import { formatDuration } from '../../../common/duration-text.ts';
+import { countedText, formatDuration } from '../../../common/format.ts';
 import {
   type CountedDurations,
   fromDoublingBuckets,
   joinedDurations,
   withinNs,
 } from '../../../common/duration-quantile.ts';
-import { countedText } from '../../../common/counted-text.ts';
 import type { Counted } from '../../../common/http-answers.ts';
 import { command } from '../../command.ts';
 import { fetchJson } from '../../client/fetch-json.ts';

@@ -1,6 +1,6 @@
 /** How slow the request of a trace was for its kind: a sentence for people, so it may be missing. */
 import { shorterThan } from '../../../common/duration-quantile.ts';
-import { slowerText, usualCallsMin } from '../../../common/duration-text.ts';
+import { slowerText, usualCallsMin } from '../../../common/format.ts';
 import type { UsualCalls } from '../../../common/http-answers.ts';
 import { type ReadSpan, readingSpans } from '../../../otlp/read-trace.ts';
 import { formatQuery } from '../../../query/language/format-query.ts';

@@ -1,7 +1,6 @@
 /** `quorate trace search --by KEY`: the matching spans by the values of a field or an attribute. */
 import type { Given, searchSettings } from '../../../config/command-flags.ts';
-import { countedText } from '../../../common/counted-text.ts';
-import { formatDuration } from '../../../common/duration-text.ts';
+import { countedText, formatDuration } from '../../../common/format.ts';
 import { callsOf, errorsOf, groupOrders } from '../../../common/group-orders.ts';
 import type { CountedGroup, GroupsAnswer } from '../../../common/http-answers.ts';
 import { fetchJson } from '../../client/fetch-json.ts';

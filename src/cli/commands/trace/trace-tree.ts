@@ -2,7 +2,7 @@
  * Draws a trace as text: a tree of spans, each with its service, duration and a bar on a common time line. Every span
  * is shown exactly once, even if its parent is missing or, in damaged data, its own descendant.
  */
-import { formatDuration } from '../../../common/duration-text.ts';
+import { formatDuration } from '../../../common/format.ts';
 import { type Attributes, type ReadSpan, readingSpans } from '../../../otlp/read-trace.ts';
 import { walkTree } from '../../../otlp/span-tree.ts';
 import { zonedTime } from '../../output/local-time.ts';

@@ -1,7 +1,7 @@
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { localTime } from '../../../../src/cli/output/local-time.ts';
 import { renderTrace } from '../../../../src/cli/commands/trace/trace-tree.ts';
-import { formatDuration } from '../../../../src/common/duration-text.ts';
+import { formatDuration } from '../../../../src/common/format.ts';
 import { exportFromJson } from '../../../../src/otlp/json/json-decode.ts';
 import { deepTest } from '../../../support/depth.ts';
 

@@ -1,3 +1,9 @@
+/** Formats numbers and durations for display. Shared by the CLI, the MCP server and the web UI. */
+import type { Counted } from './http-answers.ts';
+
+/** `12,345` */
+export const formatCount = (count: number): string => String(count).replaceAll(/\B(?=(?:\d{3})+$)/g, ',');
+
 /** `1.23 ms`, `4 h 54 min`. The duration is negative when a span ends before it starts. */
 export function formatDuration(ns: bigint): string {
   const value = Number(ns);
@@ -27,10 +33,25 @@ export const usualCallsMin = 20;
 export function slowerText(shorter: number, calls: number): string {
   const perMille = Math.floor((1_000 * shorter) / Math.max(1, calls));
   const percent = perMille >= 990 ? perMille / 10 : Math.floor(perMille / 10);
-  return `slower than ${percent} % of ${`${calls}`.replaceAll(/\B(?=(?:\d{3})+$)/g, ',')} such calls in that hour`;
+  return `slower than ${percent} % of ${formatCount(calls)} such calls in that hour`;
 }
 
 function twoUnits(value: number, size: number, large: string, small: string): string {
   const rest = value % size;
   return `${Math.floor(value / size)} ${large}${rest === 0 ? '' : ` ${rest} ${small}`}`;
+}
+
+/** How an answer was counted, for people; empty: it has every span once. */
+export function countedText(counted: Counted): string {
+  if (counted === 'all') return '';
+  if ('atLeast' in counted) return `between ${counted.atLeast} and ${counted.atMost} spans`;
+  return counted.share === 1 ? '' : `estimated from ${Math.max(0.1, 100 * counted.share).toFixed(1)} % of the spans`;
+}
+
+/** `$1,204`, `$3.12`, `$0.0042` */
+export function dollarText(dollars: number): string {
+  if (dollars >= 99.995) return `$${formatCount(Math.round(dollars))}`;
+  // `toFixed` takes no more than 100, and nobody reads them.
+  const digits = dollars > 0 ? Math.min(20, Math.max(2, 1 - Math.floor(Math.log10(dollars)))) : 0;
+  return `$${dollars.toFixed(digits)}`;
 }
