@@ -207,7 +207,7 @@ export class LogGroup {
     const common = { platform, erased: erasures.traces };
     const unclean = new UncleanBlocks({
       ...common,
-      cleanTo: async () => cleanToOf(await log.readCleaning()),
+      cleanTo: async () => cleanToOf(await log.compactor.readCleaning()),
       indexedFrom: () => index.first,
       lookup: (trace) => index.lookup(trace),
       index,

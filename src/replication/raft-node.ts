@@ -181,8 +181,9 @@ export class RaftNode {
     const { log, shown } = this.parts;
     // The node needs this entry to start, and knows no deletions yet. Its index may have forgotten their traces, so the cleaner gets a note.
     if (this.group === null && entry.kind === 'block') {
-      const record = await log.readCleaning();
-      if (record !== null) await log.noteCleaning({ ...record, blocks: [...new Set([...record.blocks, entry.index])] });
+      const record = await log.compactor.readCleaning();
+      if (record !== null)
+        await log.compactor.noteCleaning({ ...record, blocks: [...new Set([...record.blocks, entry.index])] });
     }
     const { erasedTo } = shown;
     const { payload } = await shown.shown(entry);

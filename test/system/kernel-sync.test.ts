@@ -99,7 +99,7 @@ const dropped: [string, Plant][] = [
   [
     'the log',
     {
-      file: 'src/store/log/block-log.ts',
+      file: 'src/store/log/log-storage.ts',
       find: 'batch(operations, { sync: true })',
       replace: 'batch(operations, { sync: false })',
     },

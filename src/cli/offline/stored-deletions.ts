@@ -5,6 +5,7 @@ import { DamagedError } from '../../store/damaged.ts';
 import type { BaseRecord } from '../../store/log/base-record.ts';
 import { decodeEntry } from '../../store/log/entry.ts';
 import { decodeErase, type ErasePart } from '../../store/log/erase-record.ts';
+import { walkHashChain } from '../../store/log/hash-chain.ts';
 import { entryKey, journalEnd, journalKey } from '../../store/log/log-keys.ts';
 
 /** Returns the `erase` entries in log order. If `missing` is not null, that entry and all before it are absent. */
@@ -12,15 +13,14 @@ export async function readStoredErasures(
   log: KeyValue,
   base: BaseRecord,
 ): Promise<{ readonly parts: readonly ErasePart[]; readonly missing: LogIndex | null }> {
-  const parts: ErasePart[] = [];
-  for (let at = await newestErase(log, base); at.index > 0;) {
-    const entry = await readStoredEntry(log, journalKey(at.index, 'erase'));
-    if (entry?.hash !== at.hash) return { parts: parts.toReversed(), missing: at.index };
-    const part: ErasePart = { ...decodeErase(entry.payload), index: at.index, hash: at.hash };
-    parts.push(part);
-    at = part.previous;
-  }
-  return { parts: parts.toReversed(), missing: null };
+  const { links, stoppedAt } = await walkHashChain<ErasePart>(await newestErase(log, base), {
+    read: async ({ index, hash }) => {
+      const entry = await readStoredEntry(log, journalKey(index, 'erase'));
+      return entry?.hash === hash ? { ...decodeErase(entry.payload), index, hash } : null;
+    },
+    previous: (part) => part.previous,
+  });
+  return { parts: links, missing: stoppedAt?.index ?? null };
 }
 
 /** That of the log, or else the newest one that was trimmed. A copy of an entry that was truncated may still be there, too. */

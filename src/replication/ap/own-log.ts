@@ -78,7 +78,7 @@ export class OwnLog {
     this.#options = options;
     this.#log = log;
     this.#index = index;
-    this.#trimming = new LogTrimming({ ...options, clock: options.platform.clock, log });
+    this.#trimming = new LogTrimming({ ...options, clock: options.platform.clock, compactor: log.compactor });
     log.onWriteFailure((error) => this.#fail(error));
   }
 
@@ -134,7 +134,7 @@ export class OwnLog {
 
   /** Whether no file of the own log has anything of the blocks up to `number` any more. */
   hasForgotten(number: LogIndex): boolean {
-    return this.#log.hasDeletedTo(number) && this.#index.hasForgotten(number);
+    return this.#log.compactor.hasDeletedTo(number) && this.#index.hasForgotten(number);
   }
 
   /**
@@ -142,7 +142,7 @@ export class OwnLog {
    * false while some windows are still being deleted.
    */
   async compactTrimmed(): Promise<boolean> {
-    if (this.base > emptyLog.index) await this.#log.forgetBefore(emptyLog.index, this.base);
+    if (this.base > emptyLog.index) await this.#log.compactor.forgetBefore(emptyLog.index, this.base);
     return this.#index.forgetDropped();
   }
 
@@ -252,7 +252,7 @@ export class OwnLog {
 
   /** Called a few times a second. */
   look(): void {
-    if (this.#log.hasTrimmed) this.#trimming.wake();
+    if (this.#log.compactor.hasTrimmed) this.#trimming.wake();
     void this.#index.maybeFlush();
   }
 

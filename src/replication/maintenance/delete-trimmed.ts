@@ -9,12 +9,12 @@ import type { Logger } from '../../common/logger.ts';
 import type { Clock } from '../../platform/clock.ts';
 import { DiskError } from '../../platform/disk-error.ts';
 import { Pause } from '../../platform/pause.ts';
-import type { BlockLog } from '../../store/log/block-log.ts';
+import type { LogCompactor } from '../../store/log/log-compactor.ts';
 
 export interface LogTrimmingOptions {
   readonly clock: Clock;
   readonly logger: Logger;
-  readonly log: Pick<BlockLog, 'deleteTrimmed'>;
+  readonly compactor: Pick<LogCompactor, 'deleteTrimmed'>;
   /** Whether space is short. */
   readonly isUrgent: () => boolean;
   /** The node must stop: a write failed (rule A5). */
@@ -54,11 +54,11 @@ export class LogTrimming {
   }
 
   async #work(): Promise<void> {
-    const { clock, log, isUrgent } = this.#options;
+    const { clock, compactor, isUrgent } = this.#options;
     while (this.#asked && !this.#stopped) {
       this.#asked = false;
       const beganMs = clock.monotonicMs();
-      const deleted = await log.deleteTrimmed();
+      const deleted = await compactor.deleteTrimmed();
       if (deleted === 0) continue;
       this.#asked = true;
       if (this.#stopped || isUrgent()) continue;

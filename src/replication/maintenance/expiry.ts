@@ -65,7 +65,13 @@ export class Expiry {
       configuration: () => this.#replica?.configuration.configuration ?? null,
       clockOf: (replica) => peers.clockOf(replica),
     });
-    this.#trimming = new LogTrimming({ clock, logger, log, isUrgent: () => space.level !== 'ample', fatal });
+    this.#trimming = new LogTrimming({
+      clock,
+      logger,
+      compactor: log.compactor,
+      isUrgent: () => space.level !== 'ample',
+      fatal,
+    });
   }
 
   /** Called once the replica runs. */
@@ -114,7 +120,7 @@ export class Expiry {
   look(): void {
     const { log, index, retention } = this.#options;
     // The log was trimmed, or a reader of trimmed entries has finished.
-    if (log.hasTrimmed) this.#trimming.wake();
+    if (log.compactor.hasTrimmed) this.#trimming.wake();
     const leads = this.#replica?.status.role === 'leader';
     const expiredMs = retentionStatus(retention, log).trimmedToMs ?? index.windows[0]?.timeMs ?? null;
     this.#guard.look(this.#now, leads ? { expiredMs } : null);

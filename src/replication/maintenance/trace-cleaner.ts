@@ -18,6 +18,7 @@ import { takingTracesOut } from '../../store/blocks/without-traces.ts';
 import type { ErasedTraces } from '../../store/erased-traces.ts';
 import type { TraceIndexer } from '../../store/index/trace-indexer.ts';
 import type { BlockLog } from '../../store/log/block-log.ts';
+import type { LogCompactor } from '../../store/log/log-compactor.ts';
 import type { CleaningRecord } from '../../store/log/cleaning-record.ts';
 import { rewrittenEntry } from '../../store/log/entry.ts';
 import type { LogReader } from '../../store/log/log-reader.ts';
@@ -25,10 +26,12 @@ import type { LogReader } from '../../store/log/log-reader.ts';
 export interface TraceCleanerOptions {
   readonly platform: Pick<Platform, 'clock' | 'codec' | 'executor'>;
   readonly logger: Logger;
-  readonly log: Pick<
-    BlockLog,
-    'base' | 'hasDeletedTo' | 'hasReplaced' | 'forgetReplaced' | 'forgetBefore' | 'readCleaning' | 'noteCleaning'
-  >;
+  readonly log: Pick<BlockLog, 'base'> & {
+    readonly compactor: Pick<
+      LogCompactor,
+      'hasDeletedTo' | 'hasReplaced' | 'forgetReplaced' | 'forgetBefore' | 'readCleaning' | 'noteCleaning'
+    >;
+  };
   readonly entries: Pick<LogReader, 'readStored' | 'rewrite'>;
   readonly index: Pick<TraceIndexer, 'applied' | 'forgetTraces' | 'forgetDropped'>;
   readonly erased: ErasedTraces;
@@ -86,7 +89,7 @@ export class TraceCleaner {
 
   get state(): CleaningState {
     const { log, unclean } = this.#options;
-    return unclean.isEmpty && !log.hasReplaced ? this.#state : notClean;
+    return unclean.isEmpty && !log.compactor.hasReplaced ? this.#state : notClean;
   }
 
   /** Called several times a second. */
@@ -119,7 +122,7 @@ export class TraceCleaner {
 
   async #work(): Promise<void> {
     const { erased, index, log, own, unclean, platform } = this.#options;
-    let record = (this.#record ??= (await log.readCleaning()) ?? nothingClean);
+    let record = (this.#record ??= (await log.compactor.readCleaning()) ?? nothingClean);
     const { newest } = erased;
     // After a start, the node knows deletions that it has yet to apply. Until then, the index does not name all blocks with their traces.
     const findsAll = index.applied >= newest;
@@ -147,13 +150,13 @@ export class TraceCleaner {
     const [failure] = left.values();
     if (failure !== undefined) throw failure;
     // Entries that were truncated can have such traces, too.
-    await log.forgetReplaced();
+    await log.compactor.forgetReplaced();
     const passing = this.#passing;
-    if (!findsAll || !log.hasDeletedTo(passing.base) || !own.hasForgotten(passing.own)) return;
+    if (!findsAll || !log.compactor.hasDeletedTo(passing.base) || !own.hasForgotten(passing.own)) return;
     if (record.cleanTo < newest) {
       if (!(await index.forgetDropped())) return;
       // A crash may have come between the deletion of expired entries and their compaction.
-      if (passing.base > emptyLog.index) await log.forgetBefore(emptyLog.index, passing.base);
+      if (passing.base > emptyLog.index) await log.compactor.forgetBefore(emptyLog.index, passing.base);
       if (!(await own.compactTrimmed())) return;
       record = await this.#note({ cleanTo: newest, sinceMs: platform.clock.nowMs(), blocks: [] });
     }
@@ -161,7 +164,7 @@ export class TraceCleaner {
   }
 
   async #note(record: CleaningRecord): Promise<CleaningRecord> {
-    await this.#options.log.noteCleaning(record);
+    await this.#options.log.compactor.noteCleaning(record);
     this.#record = record;
     return record;
   }
@@ -178,7 +181,7 @@ export class TraceCleaner {
     for (const [block, error] of unread) left.set(block, error);
     for (const [first, last] of nearBlocks(this.#inLog(rewritten))) {
       if (this.#stopped) return;
-      await log.forgetBefore(first, last).catch((error: unknown) => {
+      await log.compactor.forgetBefore(first, last).catch((error: unknown) => {
         for (const block of rewritten) if (block >= first && block <= last) left.set(block, errorOf(error));
       });
       await this.#pause.for(limits.summaryRestMs);

@@ -33,12 +33,12 @@ export class EntryCopies {
   async find(named: NamedEntry): Promise<Entry> {
     const { log } = this.#options;
     const { index, hash } = named;
-    const kept = await log.readJournal(index, this.#kind);
+    const kept = await log.journal.read(index, this.#kind);
     if (kept?.hash === hash && faultOf(kept) === null) return kept;
     // The copy is damaged, or lost, or the log was restored from a backup. The log itself has the entry until it is trimmed.
     const here = log.cached(index, index)?.[0] ?? (await log.readStored(index).catch(() => null));
     const entry = here?.hash === hash && faultOf(here) === null ? here : await this.#fromPeers(named);
-    await log.keepInJournal(entry);
+    await log.journal.put(entry);
     return entry;
   }
 

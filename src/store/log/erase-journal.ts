@@ -2,11 +2,12 @@
  * Every `erase` entry of this cluster, also those that the log has trimmed. The newest one is a fact of the log, and each names the one before
  * it by its hash.
  */
-import { emptyLog, type Entry, type ErasedFact, type NamedEntry } from '../../raft/types.ts';
+import { emptyLog, type Entry, type ErasedFact } from '../../raft/types.ts';
 import type { BlockLog } from './block-log.ts';
 import { EntryCopies, type EntryCopiesOptions } from './entry-copies.ts';
 import { decodeErase, erasedFactOf, type ErasePart } from './erase-record.ts';
 import type { HardState } from './hard-state.ts';
+import { walkHashChain } from './hash-chain.ts';
 
 export class EraseJournal {
   readonly #copies: EntryCopies;
@@ -37,15 +38,13 @@ export class EraseJournal {
 
   async #read({ newest }: ErasedFact): Promise<void> {
     const known = this.#parts.at(-1)?.index ?? emptyLog.index;
-    const found: ErasePart[] = [];
-    let at: NamedEntry = newest;
-    while (at.index > known) {
-      const record = decodeErase((await this.#copies.find(at)).payload);
-      found.push({ ...record, ...at });
-      at = record.previous;
-    }
+    const { links, stoppedAt } = await walkHashChain<ErasePart>(newest, {
+      read: async (at) => ({ ...decodeErase((await this.#copies.find(at)).payload), ...at }),
+      previous: (part) => part.previous,
+      isKnown: ({ index }) => index <= known,
+    });
     // The journal of a restored cluster begins anew, with all deletions of the old one.
-    this.#parts = at.index === 0 ? found.toReversed() : [...this.#parts, ...found.toReversed()];
+    this.#parts = stoppedAt === null ? links : [...this.#parts, ...links];
   }
 
   receive(entry: Entry): void {
@@ -60,7 +59,7 @@ export class EraseJournal {
 export async function newestErased(log: BlockLog, state: HardState | null): Promise<ErasedFact | null> {
   // A log that has lost what it promised may have other entries in their places.
   if (state === null || log.base === null || !(await log.holds(state.promised))) return null;
-  for (const index of (await log.erasedPlaces(state.commit)).toReversed()) {
+  for (const index of (await log.journal.listEraseIndexes(state.commit)).toReversed()) {
     if (index <= log.base.position.index) return null;
     const entry = index > log.last.index ? null : await log.readStored(index).catch(() => null);
     if (entry?.kind === 'erase') return erasedFactOf(entry);

@@ -3,10 +3,11 @@
  * backup or a surviving disk may have only a part of them. Also the format of the file `archive` in a backup: the records of these
  * entries, concatenated.
  */
-import { emptyLog, type Entry, type NamedEntry } from '../../raft/types.ts';
+import type { Entry, NamedEntry } from '../../raft/types.ts';
 import { DamagedError } from '../damaged.ts';
-import { type ArchiveRecord, decodeArchive, type Hold } from './archive-record.ts';
+import { decodeArchive, type Hold } from './archive-record.ts';
 import { decodeEntry, encodeEntry, entryHeadBytes, entryLengthAt, faultOf, verifyEntry } from './entry.ts';
+import { walkHashChain } from './hash-chain.ts';
 import { holdsOf } from './hold-list.ts';
 
 export interface JournalChain {
@@ -26,30 +27,27 @@ export interface JournalChain {
 export type FindEntry = (named: NamedEntry) => Promise<Entry | null>;
 
 export async function readJournalChain(newest: Entry, find: FindEntry): Promise<JournalChain> {
-  const follow = async (
-    last: NamedEntry | undefined,
-    before: (record: ArchiveRecord) => NamedEntry | undefined,
-  ): Promise<{ readonly found: readonly Entry[]; readonly isComplete: boolean }> => {
-    const found: Entry[] = [];
-    for (let at = last; at !== undefined && at.index > emptyLog.index;) {
-      const entry = at.hash === newest.hash ? newest : await find(at);
-      if (entry?.hash !== at.hash || faultOf(entry) !== null) return { found: found.toReversed(), isComplete: false };
-      found.push(entry);
-      at = before(decodeArchive(entry.payload));
-    }
-    return { found: found.toReversed(), isComplete: true };
+  const read = async (at: NamedEntry): Promise<Entry | null> => {
+    const entry = at.hash === newest.hash ? newest : await find(at);
+    return entry?.hash === at.hash && faultOf(entry) === null ? entry : null;
   };
   const record = decodeArchive(newest.payload);
-  const files = await follow(record.what === 'holds' ? record.previous : newest, ({ previous }) => previous);
-  const holds = await follow(record.what === 'holds' ? newest : record.holds, (one) => one.holds);
-  const changes = holds.found.map(({ payload }) => decodeArchive(payload)).filter((one) => one.what === 'holds');
+  const files = await walkHashChain(record.what === 'holds' ? record.previous : newest, {
+    read,
+    previous: ({ payload }) => decodeArchive(payload).previous,
+  });
+  const holds = await walkHashChain(record.what === 'holds' ? newest : record.holds, {
+    read,
+    previous: ({ payload }) => decodeArchive(payload).holds,
+  });
+  const changes = holds.links.map(({ payload }) => decodeArchive(payload)).filter((one) => one.what === 'holds');
   return {
     newest,
-    entries: files.found,
-    isComplete: files.isComplete,
-    holdsEntries: holds.found,
+    entries: files.links,
+    isComplete: files.stoppedAt === null,
+    holdsEntries: holds.links,
     holds: holdsOf(changes),
-    hasAllHolds: holds.isComplete,
+    hasAllHolds: holds.stoppedAt === null,
   };
 }
 

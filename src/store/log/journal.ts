@@ -2,6 +2,7 @@
 import { type ArchiveFact, emptyLog, type Entry, type LogIndex, type NamedEntry } from '../../raft/types.ts';
 import { type ArchiveRecord, type ArchiveSettings, decodeArchive, type Hold } from './archive-record.ts';
 import { EntryCopies, type EntryCopiesOptions } from './entry-copies.ts';
+import { walkHashChain } from './hash-chain.ts';
 import { holdsOf, type HoldsEntry } from './hold-list.ts';
 import { type JournalChain, readJournalChain } from './journal-chain.ts';
 
@@ -84,16 +85,13 @@ export class Journal {
     known: readonly One[],
     before: (entry: One) => NamedEntry | undefined,
   ): Promise<readonly One[]> {
-    const knownTo = known.at(-1)?.index ?? emptyLog.index;
-    const found: One[] = [];
-    let at = last ?? nothing;
-    while (at.index > emptyLog.index && at.index !== knownTo) {
-      const entry = (await this.#recordAt(at)) as One;
-      found.push(entry);
-      at = before(entry) ?? nothing;
-    }
-    if (at.index === emptyLog.index) return found.toReversed();
-    return found.length === 0 ? known : [...known, ...found.toReversed()];
+    const { links, stoppedAt } = await walkHashChain(last, {
+      read: (at) => this.#recordAt(at) as Promise<One>,
+      previous: before,
+      isKnown: ({ index }) => index === known.at(-1)?.index,
+    });
+    if (stoppedAt === null) return links;
+    return links.length === 0 ? known : [...known, ...links];
   }
 
   /** Deletes the copies of what stands before the newest list of all holds, and is no part of the journal any more. */
@@ -102,18 +100,16 @@ export class Journal {
     if (first === undefined || first.index === before?.index) return;
     const kept = new Set(entries.map(({ index }) => index));
     // Copies before the journal are those of a previous cluster, which `abandoned` needs.
-    await this.#log.forgetInJournal(before?.index ?? entries[0]?.index ?? emptyLog.index, first.index, kept);
+    await this.#log.journal.deleteArchiveRange(before?.index ?? entries[0]?.index ?? emptyLog.index, first.index, kept);
   }
 
   /** The payloads of `entries`, byte for byte. */
   async payloads(): Promise<readonly Uint8Array[]> {
-    const found: Uint8Array[] = [];
-    for (let at = this.#links.previous; at.index > emptyLog.index;) {
-      const { payload } = await this.#copies.find(at);
-      found.push(payload);
-      at = decodeArchive(payload).previous;
-    }
-    return found.toReversed();
+    const { links } = await walkHashChain(this.#links.previous, {
+      read: (at) => this.#copies.find(at),
+      previous: ({ payload }) => decodeArchive(payload).previous,
+    });
+    return links.map(({ payload }) => payload);
   }
 
   /** The stored entries of the journal up to this fact, including those of holds. Rejects as `upTo` does. */
@@ -130,10 +126,10 @@ export class Journal {
   async abandoned(): Promise<JournalChain | null> {
     const [first] = this.#entries;
     if (first?.what !== 'begin' || this.#entries.some(({ what }) => what === 'taken-over')) return null;
-    const index = await this.#log.newestInJournal(first.index);
-    const newest = index === null ? null : await this.#log.readJournal(index);
+    const index = await this.#log.journal.findNewestArchiveIndex(first.index);
+    const newest = index === null ? null : await this.#log.journal.read(index);
     if (newest === null || decodeArchive(newest.payload).epoch === first.epoch) return null;
-    return readJournalChain(newest, (named) => this.#log.readJournal(named.index));
+    return readJournalChain(newest, (named) => this.#log.journal.read(named.index));
   }
 
   /** An entry from another node. */

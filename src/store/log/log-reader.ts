@@ -351,8 +351,8 @@ export class LogReader {
 
   async #inJournal({ index, hash }: NamedEntry): Promise<Entry | null> {
     const { log } = this.#options;
-    const entry = await log.readJournal(index, 'erase');
-    return entry?.hash === hash ? entry : log.readJournal(index);
+    const entry = await log.journal.read(index, 'erase');
+    return entry?.hash === hash ? entry : log.journal.read(index);
   }
 
   /** The peer cannot give this entry. The next peer is asked at once; after all were asked, at the retry time. */

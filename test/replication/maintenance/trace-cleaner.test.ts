@@ -135,7 +135,7 @@ test.each([
     expect(cleaned).toEqual(new Set([4, 5]));
     expect(await node.index.lookup(fingerprint)).toEqual([]);
     expect(await node.index.lookup(fingerprintOf(traceIdOf(6)))).toEqual([5, 6]);
-    expect(await node.log.readCleaning()).toMatchObject({ cleanTo: 21, blocks: [] });
+    expect(await node.log.compactor.readCleaning()).toMatchObject({ cleanTo: 21, blocks: [] });
     await node.index.close();
     await node.log.close();
     expect(await wordsStored(dataDir, [secret, kept])).toEqual([kept]);
@@ -178,12 +178,14 @@ function cleanerOf(
       get base() {
         return log.base as BlockLog['base'];
       },
-      hasDeletedTo: (last) => last <= log.deletedTo,
-      hasReplaced: false,
-      forgetReplaced: async () => undefined,
-      forgetBefore: async (first, last) => void disk.compacted.push([first, last]),
-      readCleaning: async () => null,
-      noteCleaning: async () => undefined,
+      compactor: {
+        hasDeletedTo: (last) => last <= log.deletedTo,
+        hasReplaced: false,
+        forgetReplaced: async () => undefined,
+        forgetBefore: async (first, last) => void disk.compacted.push([first, last]),
+        readCleaning: async () => null,
+        noteCleaning: async () => undefined,
+      },
     },
     entries: {
       readStored: async (block) => {

@@ -143,7 +143,7 @@ describe('block log against a plain array', () => {
               break;
             }
             case 'delete':
-              await machine.wait(log.deleteTrimmed());
+              await machine.wait(log.compactor.deleteTrimmed());
               break;
             case 'flush': {
               if (flushing !== null) await machine.wait(flushing);
@@ -184,7 +184,7 @@ describe('block log against a plain array', () => {
         }
         if (flushing !== null) await machine.wait(flushing);
         while (log.hasStaged) await machine.wait(log.flush());
-        while ((await machine.wait(log.deleteTrimmed())) > 0);
+        while ((await machine.wait(log.compactor.deleteTrimmed())) > 0);
         const onDisk = machine.disk.entries('log').flatMap(([key]) => indexOfKey(key) ?? []);
         expect(onDisk.filter((index) => index <= staged.begin.index)).toEqual([]);
         machine.crash('power');

@@ -48,11 +48,13 @@ describe('a trim', () => {
       await expect(log.read(asIndex(4))).rejects.toThrow(NotInLogError);
       expect((await log.read(asIndex(5))).hash).toBe(entries[4]?.hash);
       // Not before the disk says where the log begins.
-      expect([await log.deleteTrimmed(), log.durableBase]).toEqual([0, 0]);
+      expect([await log.compactor.deleteTrimmed(), log.durableBase]).toEqual([0, 0]);
       await log.flush();
-      expect(log.hasTrimmed).toBe(true);
-      expect([await log.deleteTrimmed(), await log.deleteTrimmed(), log.durableBase]).toEqual([4, 0, 4]);
-      expect(log.hasTrimmed).toBe(false);
+      expect(log.compactor.hasTrimmed).toBe(true);
+      expect([await log.compactor.deleteTrimmed(), await log.compactor.deleteTrimmed(), log.durableBase]).toEqual([
+        4, 0, 4,
+      ]);
+      expect(log.compactor.hasTrimmed).toBe(false);
       expect(indicesOnDisk(machine)).toEqual([5, 6]);
       const again = await reopened(machine);
       expect(again.base).toEqual({ clusterId: 'c1', ...base });
@@ -86,16 +88,16 @@ describe('a trim', () => {
       await log.flush();
       const later = log.pin();
       expect([pin.base, later.base]).toEqual([0, 4]);
-      expect(await log.deleteTrimmed()).toBe(0);
+      expect(await log.compactor.deleteTrimmed()).toBe(0);
       expect((await log.readRange(asIndex(1), asIndex(6), 10_000)).map(({ index }) => index)).toEqual([
         1, 2, 3, 4, 5, 6,
       ]);
       pin.release();
       pin.release();
       await expect(log.read(asIndex(4))).rejects.toThrow(NotInLogError);
-      expect(await log.deleteTrimmed()).toBe(4);
+      expect(await log.compactor.deleteTrimmed()).toBe(4);
       later.release();
-      expect(await log.deleteTrimmed()).toBe(0);
+      expect(await log.compactor.deleteTrimmed()).toBe(0);
     }),
   );
 
@@ -123,8 +125,8 @@ describe('a trim', () => {
       log.stage({ sequence: 1, truncateFrom: null, entries });
       log.stage({ sequence: 2, base: baseAt(positionOf(entries[3] as Entry)), replacesLog: false });
       await log.flush();
-      await expect(log.deleteTrimmed()).rejects.toThrow(DiskError);
-      expect([indicesOnDisk(machine).length, log.hasTrimmed]).toEqual([6, true]);
+      await expect(log.compactor.deleteTrimmed()).rejects.toThrow(DiskError);
+      expect([indicesOnDisk(machine).length, log.compactor.hasTrimmed]).toEqual([6, true]);
       log.stage({ sequence: 3, truncateFrom: null, entries: entriesAfter(positionOf(entries[5] as Entry), [1]) });
       expect((await log.flush()).position.index).toBe(7);
     }),
@@ -205,7 +207,7 @@ describe('a base that is installed', () => {
         positionOf(next[1] as Entry),
         0,
       ]);
-      expect(await again.deleteTrimmed()).toBe(4);
+      expect(await again.compactor.deleteTrimmed()).toBe(4);
     }),
   );
 

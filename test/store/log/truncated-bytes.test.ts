@@ -32,9 +32,9 @@ test('truncated entries are gone from all files once the log has forgotten them'
   expect(await wordsStored(dataDir, [secret, kept])).toEqual([secret, kept]);
 
   log = await open();
-  expect(log.hasReplaced).toBe(true);
-  await log.forgetReplaced();
-  expect(log.hasReplaced).toBe(false);
+  expect(log.compactor.hasReplaced).toBe(true);
+  await log.compactor.forgetReplaced();
+  expect(log.compactor.hasReplaced).toBe(false);
   expect(await wordsStored(dataDir, [secret, kept], { opens: false })).toEqual([kept]);
   expect((await log.readRange(asIndex(1), asIndex(3), 1e6)).map(({ term }) => term)).toEqual([1, 1, 2]);
   await log.close();
@@ -64,7 +64,7 @@ test('so is a damaged entry, if the copy that repairs it has lost a deleted trac
   });
   reader.judgeBy({ committed: () => asIndex(2), termAt: () => entry.term });
   expect((await reader.read(entry.index)).rewritten).toEqual(copy.rewritten);
-  await log.forgetReplaced();
+  await log.compactor.forgetReplaced();
   reader.close();
   await log.close();
   expect(await wordsStored(dataDir, [secret, kept])).toEqual([kept]);

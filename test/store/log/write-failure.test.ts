@@ -27,7 +27,7 @@ async function openTrimmedLog(machine: Machine): Promise<BlockLog> {
   };
   log.stage({ sequence: 2, truncateFrom: null, entries: [], base });
   await log.flush();
-  await log.keepInJournal(first);
+  await log.journal.put(first);
   return log;
 }
 
@@ -37,15 +37,15 @@ const writes: Record<string, (log: BlockLog) => Promise<unknown>> = {
     return log.flush();
   },
   repair: (log) => log.repair(second),
-  keepInJournal: (log) => log.keepInJournal(second),
-  forgetInJournal: (log) => log.forgetInJournal(asIndex(0), asIndex(9), new Set()),
-  deleteTrimmed: (log) => log.deleteTrimmed(),
-  noteCleaning: (log) => log.noteCleaning({ cleanTo: asIndex(0), sinceMs: 0, blocks: [] }),
+  keepInJournal: (log) => log.journal.put(second),
+  forgetInJournal: (log) => log.journal.deleteArchiveRange(asIndex(0), asIndex(9), new Set()),
+  deleteTrimmed: (log) => log.compactor.deleteTrimmed(),
+  noteCleaning: (log) => log.compactor.noteCleaning({ cleanTo: asIndex(0), sinceMs: 0, blocks: [] }),
   // LevelDB may report a failed compaction only at the next write.
   forgetBefore: async (log) => {
-    await log.forgetBefore(second.index, second.index);
-    await log.forgetBefore(second.index, second.index);
-    await log.keepInJournal(second);
+    await log.compactor.forgetBefore(second.index, second.index);
+    await log.compactor.forgetBefore(second.index, second.index);
+    await log.journal.put(second);
   },
 };
 

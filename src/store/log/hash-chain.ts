@@ -1,0 +1,32 @@
+/** Walks a chain of entries in which each names its predecessor by index and hash, as `archive` and `erase` entries do. */
+import { emptyLog, type NamedEntry } from '../../raft/types.ts';
+
+export interface HashChain<Link> {
+  /** Reads an entry and verifies its hash. Returns null if the entry is missing, which ends the walk. */
+  readonly read: (entry: NamedEntry) => Promise<Link | null>;
+  readonly previous: (link: Link) => NamedEntry | undefined;
+  /** Ends the walk at an entry that the caller already has. */
+  readonly isKnown?: (entry: NamedEntry) => boolean;
+}
+
+export interface ChainWalk<Link> {
+  /** In log order. */
+  readonly links: readonly Link[];
+  /** The missing or known entry that precedes `links`, or null if they reach the start of the chain. */
+  readonly stoppedAt: NamedEntry | null;
+}
+
+/** Reads the chain backward from `newest`. */
+export async function walkHashChain<Link>(
+  newest: NamedEntry | undefined,
+  { read, previous, isKnown }: HashChain<Link>,
+): Promise<ChainWalk<Link>> {
+  const links: Link[] = [];
+  for (let at = newest; at !== undefined && at.index > emptyLog.index;) {
+    const link = isKnown?.(at) === true ? null : await read(at);
+    if (link === null) return { links: links.toReversed(), stoppedAt: at };
+    links.push(link);
+    at = previous(link);
+  }
+  return { links: links.toReversed(), stoppedAt: null };
+}

@@ -1,0 +1,71 @@
+/**
+ * Turns a batch of staged writes into one atomic write of the key-value store. A batch is written only if it continues the hash chain on
+ * disk, so a diverged log is never extended or trimmed.
+ */
+import type { KeyValueOperation } from '../../platform/key-value.ts';
+import { asIndex, type Entry, type LogIndex, type LogPosition } from '../../raft/types.ts';
+import { encodeBaseRecord } from './base-record.ts';
+import { recordOf } from './entry.ts';
+import { invariant, InvariantError } from '../../raft/invariant.ts';
+import { baseKey, entryKey, journalKey, journalKindOf } from './log-keys.ts';
+import type { Batch } from './staged-writes.ts';
+import { noteOfReplaced } from './replaced-entries.ts';
+import type { LogStorage } from './log-storage.ts';
+
+/** The log on disk before the batch is written. */
+export interface DurableLog {
+  readonly storage: LogStorage;
+  readonly base: LogPosition;
+  readonly last: LogPosition;
+}
+
+/** The first entry of a batch must chain to the entry before it on disk. Otherwise this log has diverged. */
+export async function assertChained({ puts, base, below, position }: Batch, durable: DurableLog): Promise<void> {
+  if (base !== null && below === durable.last) await assertHeld(durable.storage, base.position, puts);
+  const [first] = puts;
+  if (first === undefined) return;
+  invariant(puts.length === position.index - first.index + 1, 'a batch has no gaps');
+  if (first.index === below.index + 1) {
+    invariant(first.previousHash === below.hash, `entry ${first.index} does not chain to the disk's last entry`);
+    return;
+  }
+  const index = asIndex(first.index - 1);
+  const before = index === durable.base.index ? durable.base.hash : await durable.storage.readEntryHash(index);
+  if (before !== null && before !== first.previousHash) {
+    throw new InvariantError(`entry ${first.index} does not chain to this node's entry ${index}: the logs diverged`);
+  }
+}
+
+/** The log must have the cluster's entry at the new base. Otherwise it has diverged, and is not trimmed (rule E1). */
+async function assertHeld(storage: LogStorage, { index, hash }: LogPosition, puts: readonly Entry[]): Promise<void> {
+  const here = puts.find((entry) => entry.index === index)?.hash ?? (await storage.readEntryHash(index));
+  if (here !== null && here !== hash) {
+    throw new InvariantError(
+      `entry ${index} of this node is not the one that the cluster trims its log up to: the logs diverged`,
+    );
+  }
+}
+
+export function encodeBatch(
+  { puts, base, position }: Batch,
+  durableLast: LogIndex,
+  clusterId: string,
+): KeyValueOperation[] {
+  const operations: KeyValueOperation[] = [];
+  if (base !== null) operations.push({ type: 'put', key: baseKey, value: encodeBaseRecord({ clusterId, ...base }) });
+  for (let index = position.index + 1; index <= durableLast; index += 1) {
+    operations.push({ type: 'del', key: entryKey(index) });
+  }
+  for (const entry of puts) {
+    operations.push({ type: 'put', key: entryKey(entry.index), value: recordOf(entry) });
+    const kind = journalKindOf(entry);
+    if (kind !== null) operations.push({ type: 'put', key: journalKey(entry.index, kind), value: recordOf(entry) });
+  }
+  return operations;
+}
+
+/** Returns the marker for the entries on disk that a batch replaces or deletes, if there are any. */
+export function markReplacedEntries({ puts, position, sequence }: Batch, durableLast: LogIndex): KeyValueOperation[] {
+  const first = puts[0]?.index ?? position.index + 1;
+  return first <= durableLast ? [noteOfReplaced(first, durableLast, sequence)] : [];
+}

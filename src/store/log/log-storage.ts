@@ -1,0 +1,104 @@
+/**
+ * The key-value store under the log, shared by `BlockLog`, `JournalStore` and `LogCompactor`. It is fail-stop: after the first failed
+ * write, `assertUsable` throws that error and nothing is retried (rule A5).
+ */
+import { DiskError } from '../../platform/disk-error.ts';
+import type { KeyValue, KeyValueOperation } from '../../platform/key-value.ts';
+import { asIndex, type Entry, type EntryHash, type LogIndex } from '../../raft/types.ts';
+import { DamagedEntryError, DamagedError } from '../damaged.ts';
+import { decodeEntry } from './entry.ts';
+import { entryKey } from './log-keys.ts';
+import { writeFailure } from './write-failure.ts';
+
+export class LogStorage {
+  readonly keyValue: KeyValue;
+  #failure: Error | null = null;
+  /**
+   * Called for the first failed write. Background jobs write too, and they retry on errors, so without a listener the node would keep
+   * running with an unusable log.
+   */
+  onWriteFailure: (error: Error) => void = () => undefined;
+
+  constructor(keyValue: KeyValue) {
+    this.keyValue = keyValue;
+  }
+
+  assertUsable(): void {
+    if (this.#failure !== null) throw this.#failure;
+  }
+
+  /** Writes one synced batch. */
+  async write(operations: readonly KeyValueOperation[]): Promise<void> {
+    try {
+      await this.keyValue.batch(operations, { sync: true });
+    } catch (error) {
+      throw this.failWrite(error);
+    }
+  }
+
+  /** Makes the log unusable, and returns the error that every later call rejects with. */
+  failWrite(cause: unknown): Error {
+    if (this.#failure === null) {
+      this.#failure = writeFailure('the log', cause);
+      this.onWriteFailure(this.#failure);
+    }
+    return this.#failure;
+  }
+
+  /** Makes the log unusable without notifying the listener, for errors that the caller reports itself. */
+  fail(error: Error): void {
+    this.#failure ??= error;
+  }
+
+  /** Returns the encoded entry, or undefined if it is missing. Rejects with `DamagedEntryError` if it is unreadable. */
+  async readEntryRecord(index: LogIndex): Promise<Uint8Array | undefined> {
+    try {
+      return await this.keyValue.get(entryKey(index));
+    } catch (error) {
+      if (!(error instanceof DiskError) || error.code !== 'damaged') throw error;
+      throw new DamagedEntryError(index, error.message, { cause: error });
+    }
+  }
+
+  /** The hash of the entry at `index`. If it is damaged, the next entry names the hash; null when both are. */
+  async readEntryHash(index: LogIndex): Promise<EntryHash | null> {
+    try {
+      return (await this.#readEntry(index)).hash;
+    } catch (error) {
+      if (!(error instanceof DamagedEntryError)) throw error;
+    }
+    try {
+      return (await this.#readEntry(asIndex(index + 1))).previousHash;
+    } catch (error) {
+      if (!(error instanceof DamagedEntryError)) throw error;
+      return null;
+    }
+  }
+
+  async #readEntry(index: LogIndex): Promise<Entry> {
+    return decodeStoredEntry(index, await this.readEntryRecord(index));
+  }
+
+  /** Returns the decoded record, or null if it is missing or damaged. */
+  async readIntact<Value>(key: Uint8Array, decode: (record: Uint8Array) => Value): Promise<Value | null> {
+    this.assertUsable();
+    try {
+      const record = await this.keyValue.get(key);
+      return record === undefined ? null : decode(record);
+    } catch (error) {
+      if (error instanceof DamagedError || (error instanceof DiskError && error.code === 'damaged')) return null;
+      throw error;
+    }
+  }
+}
+
+/** The entry of a record that was read for `index`. Throws `DamagedEntryError`. */
+export function decodeStoredEntry(index: LogIndex, record: Uint8Array | undefined): Entry {
+  if (record === undefined) throw new DamagedEntryError(index, 'it is missing');
+  try {
+    return decodeEntry(record, index);
+  } catch (error) {
+    if (!(error instanceof DamagedError)) throw error;
+    throw new DamagedEntryError(index, error.what, { cause: error });
+  }
+}
