@@ -76,7 +76,7 @@ export async function beginChange(
   }
   const settings = journal.entries.at(-1)?.settings ?? { everyMs: 3_600_000, keep: [] };
   // All that was found out above is right only if the journal has not gone on (rule J2).
-  const result = group.replica.proposeArchive({ ...step, ...links, epoch, settings }, newest.index);
+  const result = group.replica.control.proposeArchive({ ...step, ...links, epoch, settings }, newest.index);
   if (result !== 'appended') return waits;
   if (!isHold && !isTakeOver) logger.warn({ ...step }, 'an operator gives up a part of the archive');
   archivist?.wake();

@@ -3,7 +3,7 @@
  * exactly once, whoever leads:
  *
  * - J1: where a file ends depends only on the log (next-files.ts).
- * - J2: an `archive` entry goes on where the newest one ended (`Replica.proposeArchive`). What another leader wrote meanwhile is not
+ * - J2: an `archive` entry goes on where the newest one ended (`ControlProposer.proposeArchive`). What another leader wrote meanwhile is not
  *   archived again.
  * - J3: nothing expires before it is archived (`expiresUpTo`).
  *
@@ -394,7 +394,7 @@ export class Archivist {
       ...{ ...step, ...links, epoch: this.#epoch },
       settings: hasProofs ? { ...settings, proofs } : settings,
     };
-    return replica.proposeArchive(record, archive?.newest.index ?? emptyLog.index) === 'appended';
+    return replica.control.proposeArchive(record, archive?.newest.index ?? emptyLog.index) === 'appended';
   }
 
   /** Reads what was applied since the last look, and finds the ends of files in it. */
@@ -480,7 +480,7 @@ export class Archivist {
   #endPeriod({ expiry, replica }: LogGroup, { next, waitsForMs }: NextFiles): void {
     const { lastTimeMs } = this.#node.parts.log;
     const isQuiet = next > replica.status.last && waitsForMs !== null && lastTimeMs < waitsForMs;
-    if (isQuiet && expiry.entryTimeMs(lastTimeMs) >= waitsForMs) replica.proposeTime();
+    if (isQuiet && expiry.entryTimeMs(lastTimeMs) >= waitsForMs) replica.control.proposeTime();
   }
 
   /** The log names no file yet. */

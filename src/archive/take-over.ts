@@ -111,7 +111,7 @@ export class TakeOver {
         throw new Error('a hold was placed during the take-over, so it starts over');
       const { index, hash } = newest ?? emptyLog;
       const record = { ...deletion, previous: { index, hash }, deletion: (newest?.deletion ?? 0) + 1, isLast: true };
-      return replica.proposeErase(encodeErase(record)) === 'appended';
+      return replica.control.proposeErase(encodeErase(record)) === 'appended';
     });
   }
 
@@ -194,7 +194,7 @@ export class TakeOver {
       const { isWhole = false, ...step } = build(archive);
       const links = isWhole ? { previous: journal.links.previous } : journal.links;
       const record = { ...links, epoch: this.#epoch, settings, to: archive.to, ...step };
-      return this.#group.replica.proposeArchive(record, archive.newest.index) === 'appended';
+      return this.#group.replica.control.proposeArchive(record, archive.newest.index) === 'appended';
     });
   }
 

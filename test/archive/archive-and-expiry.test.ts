@@ -30,7 +30,7 @@ test('a new leader trims nothing before it has applied the log of the leader bef
   const { applied, last, term } = next.status;
   expect(applied).toBeLessThan(last);
   const base: LogBase = { ...next.base, position: { ...emptyLog, index: applied, term } };
-  expect(next.proposeTrim(base)).toBe('busy');
+  expect(next.control.proposeTrim(base)).toBe('busy');
 });
 
 test('an archive that lacks entries that have expired goes on with the first one that is left', async () => {
@@ -55,7 +55,7 @@ test('an archive that lacks entries that have expired goes on with the first one
   const { clusterId } = cluster.nodes[0].opened.cluster.status;
   const previous = { index: emptyLog.index, hash: emptyLog.hash };
   const record = { what: 'begin', to: asIndex(3), epoch: epochOf(clusterId ?? ''), previous, settings } as const;
-  expect(leader.proposeArchive(record, emptyLog.index)).toBe('appended');
+  expect(leader.control.proposeArchive(record, emptyLog.index)).toBe('appended');
   await cluster.runFor(1_000);
   for (const node of cluster.nodes) {
     await cluster.scheduler.complete(node.stop());

@@ -6,7 +6,7 @@ import { votersOnly } from '../../src/raft/configuration.ts';
 import { asIndex, emptyLog, type Entry, type LogBase, type LogIndex } from '../../src/raft/types.ts';
 import { NotInLogError } from '../../src/store/log/block-log.ts';
 import { positionOf, weightOf } from '../../src/store/log/entry.ts';
-import type { WindowSeen } from '../../src/store/index/trace-index.ts';
+import type { WindowSeen } from '../../src/store/index/window-list.ts';
 import { Retention } from '../../src/replication/maintenance/retention.ts';
 import { entryAfter } from '../store/support.ts';
 
@@ -70,9 +70,11 @@ class Node {
         base,
         configuration: { index: emptyLog.index, configuration: base.configuration },
         status: { role: 'leader', applied: this.applied, formatLevel: 1 },
-        proposeTrim: (next) => {
-          this.base = next;
-          return 'appended';
+        control: {
+          proposeTrim: (next) => {
+            this.base = next;
+            return 'appended';
+          },
         },
       },
       expiryTimeMs: () => Infinity,

@@ -36,7 +36,7 @@ export const plantedBugs: readonly PlantedBug[] = [
     id: 'archive-repeated',
     name: 'an archive entry does not look at the one before',
     from: 'rule J2',
-    file: replica,
+    file: 'src/replication/replica/control-proposer.ts',
     find: 'if (after !== newest || this.#isSettling) return',
     replace: 'if (newest < 0) return',
     caughtBy: ['V1'],
@@ -172,9 +172,9 @@ export const plantedBugs: readonly PlantedBug[] = [
     id: 'trim-forgets-deletions',
     name: 'a trim does not say which traces were deleted before it',
     from: 'invariant Y3',
-    file: 'src/replication/replica/replica.ts',
-    find: 'facts: factsToStore(facts.now) });',
-    replace: 'facts: factsToStore({ ...facts.now, erased: undefined }) });',
+    file: 'src/replication/replica/control-proposer.ts',
+    find: 'facts: factsToStore(facts.now) })',
+    replace: 'facts: factsToStore({ ...facts.now, erased: undefined }) })',
     caughtBy: ['Y3'],
   },
   {
@@ -307,7 +307,7 @@ export const plantedBugs: readonly PlantedBug[] = [
     id: 'fallen-back-log-believed',
     name: 'a log that fell back to replaced entries is believed up to the persisted commit index',
     from: 'Quorate',
-    file: replica,
+    file: 'src/replication/replica/restore-core.ts',
     find: 'commit: kept ? asIndex(Math.max(applied, Math.min(state.commit, log.last.index))) : applied,',
     replace: 'commit: asIndex(Math.max(applied, Math.min(state.commit, log.last.index))),',
     caughtBy: ['O4', 'L5'],
@@ -510,6 +510,7 @@ export const plantedBugs: readonly PlantedBug[] = [
     find: 'for (const write of ready.writes) this.#options.log.stage(write);',
     replace:
       "for (const write of ready.writes) {\n      this.#options.log.stage(write);\n      if ('entries' in write) for (const entry of write.entries)\n        if (entry.kind === 'block') this.proposals.applied(0 as Term, blockIdsOf(entry.payload));\n    }",
+    imports: "import { blockIdsOf } from '../../store/blocks/join-blocks.ts';",
     caughtBy: ['R12', 'R7'],
   },
   {

@@ -10,6 +10,8 @@ export interface Plant {
   readonly file: string;
   readonly find: string;
   readonly replace: string;
+  /** Import declarations that `replace` needs and the file lacks. */
+  readonly imports?: string;
 }
 
 /** Exit code of a process whose plant did not take. */
@@ -17,7 +19,7 @@ const plantFailedCode = 97;
 
 const planted = process.env['PLANT'];
 if (planted !== undefined) {
-  const { file, find, replace } = JSON.parse(planted) as Plant;
+  const { file, find, replace, imports = '' } = JSON.parse(planted) as Plant;
   let taken = false;
   registerHooks({
     load(url, context, nextLoad) {
@@ -31,7 +33,7 @@ if (planted !== undefined) {
         process.exit(plantFailedCode);
       }
       taken = true;
-      return { ...loaded, source: pieces.join(replace) };
+      return { ...loaded, source: imports + pieces.join(replace) };
     },
   });
   process.on('exit', () => {

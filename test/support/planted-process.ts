@@ -14,14 +14,14 @@ export interface PlantedRun {
 
 /** @param program path below the repository's root */
 export function runPlanted(
-  { file, find, replace }: Plant,
+  { file, find, replace, imports }: Plant,
   program: string,
   options: readonly string[],
 ): Promise<PlantedRun> {
   return new Promise((resolve, reject) => {
     const child = spawn(process.execPath, ['--import', './test/support/plant.ts', program, ...options], {
       cwd: root,
-      env: { ...process.env, NODE_OPTIONS: '', PLANT: JSON.stringify({ file, find, replace }) },
+      env: { ...process.env, NODE_OPTIONS: '', PLANT: JSON.stringify({ file, find, replace, imports }) },
     });
     let output = '';
     child.stdout.on('data', (chunk: Buffer) => (output += chunk.toString()));

@@ -32,7 +32,8 @@ export interface RetentionOptions {
   readonly index: { readonly windows: readonly WindowSeen[] };
   /** Rejects with `NotInLogError` for entries trimmed meanwhile; may wait for the repair of damaged ones. */
   readonly log: { readRange(first: LogIndex, last: LogIndex, bytesMax: number): Promise<Entry[]> };
-  readonly replica: Pick<Replica, 'base' | 'configuration' | 'proposeTrim'> & {
+  readonly replica: Pick<Replica, 'base' | 'configuration'> & {
+    readonly control: Pick<Replica['control'], 'proposeTrim'>;
     readonly status: Pick<ReplicaStatus, 'role' | 'applied' | 'formatLevel'>;
   };
   /** The time that age is judged by; null: not now (the clock guard). */
@@ -152,7 +153,7 @@ export class Retention {
     if (!(await this.#takesBlock(end))) return null;
     const { base, configuration, status } = replica;
     const proposed = await baseAt(end, { read, base, configuration, formatLevel: status.formatLevel });
-    if (!this.#leads || end <= this.#begins || replica.proposeTrim(proposed) !== 'appended') return null;
+    if (!this.#leads || end <= this.#begins || replica.control.proposeTrim(proposed) !== 'appended') return null;
     this.#proposedAtMs = clock.monotonicMs();
     return end;
   }

@@ -13,23 +13,14 @@
  */
 import { QuorateError } from '../../common/errors.ts';
 import { limits } from '../../common/limits.ts';
-import type { Logger } from '../../common/logger.ts';
-import type { Clock } from '../../platform/clock.ts';
-import type { Codec } from '../../platform/codec.ts';
-import type { Executor } from '../../platform/executor.ts';
-import type { Random } from '../../platform/random.ts';
 import type { ConfigurationChange } from '../../raft/configuration.ts';
-import { decodeFormatLevel, levelOfEntry, type OpenedFormatLevel } from '../../raft/format-level.ts';
 import { RaftLog } from '../../raft/log.ts';
 import type { Message, OutgoingMessage } from '../../raft/message.ts';
-import type { ChangeResult, ProposeResult, RaiseResult, Ready } from '../../raft/options.ts';
+import type { ChangeResult, RaiseResult, Ready } from '../../raft/options.ts';
 import { Raft } from '../../raft/raft.ts';
 import {
   asIndex,
-  type BootId,
   type ConfigurationAt,
-  emptyLog,
-  type Entry,
   type LogBase,
   type LogIndex,
   type LogPosition,
@@ -38,29 +29,19 @@ import {
   type OwnPlace,
   type ReplicaId,
   type Term,
-  type TermRun,
-  zeroHash,
 } from '../../raft/types.ts';
-import { blockIdsOf } from '../../store/blocks/join-blocks.ts';
-import { type ArchiveRecord, encodeArchive } from '../../store/log/archive-record.ts';
-import type { BaseRecord } from '../../store/log/base-record.ts';
-import { type BlockLog, NotInLogError } from '../../store/log/block-log.ts';
-import { decodeConfiguration, encodeConfiguration } from '../../store/log/configuration-record.ts';
-import { decodeErase } from '../../store/log/erase-record.ts';
-import { entryHash, payloadHashOf } from '../../store/log/entry.ts';
-import type { HardState, HardStateFile } from '../../store/log/hard-state.ts';
-import { archiveOf, encodeMode, expiresUpTo, factsToStore, type FactsOfLog } from '../../store/log/log-facts.ts';
-import type { OpenedLog } from '../../store/log/log-opening.ts';
-import type { LogReader } from '../../store/log/log-reader.ts';
-import { decodeTrim, encodeTrim } from '../../store/log/trim-record.ts';
-import type { PeerLink } from '../transport/peer-link.ts';
+import { decodeTrim } from '../../store/log/trim-record.ts';
 import { AppendSender } from './append-sender.ts';
+import { Applier } from './applier.ts';
+import { ControlProposer } from './control-proposer.ts';
 import { FollowedWrite } from './followed-write.ts';
 import { type ArrivedBlock, Inbox } from './inbox.ts';
 import { LeaderChanges } from './leader-changes.ts';
 import type { LogConsumer } from './log-consumer.ts';
 import { Proposals, type ProposalOutcome, writeUnavailable } from './proposals.ts';
 import { ReadGate } from './read-gate.ts';
+import type { ReplicaOptions } from './replica-options.ts';
+import { restoreCore } from './restore-core.ts';
 import { WriteTimes } from './write-times.ts';
 
 export class Replica {
@@ -78,19 +59,21 @@ export class Replica {
     for (const { requestId, index } of ready.reads) this.#reads.answered(requestId, index);
     this.#announce();
     // Give the index and the other consumers what is committed. That also resolves the proposals of this node.
-    this.#apply();
+    this.#applier.apply();
   }
 
   /** Hands the lead over. Also for callers that wait until another replica leads. */
   readonly leaderChanges: LeaderChanges;
   /** The blocks of this node. */
   readonly proposals: Proposals;
+  readonly control: ControlProposer;
   readonly writeTimes: WriteTimes;
   /** As leader, a recent write on its way to the disks. */
   readonly followedWrite: FollowedWrite;
   readonly #options: ReplicaOptions;
   readonly #core: Raft;
   readonly #reads: ReadGate;
+  readonly #applier: Applier;
   readonly #inbox: Inbox;
   readonly #sender: AppendSender;
   /** Messages that wait for their ballot to be durable. */
@@ -98,21 +81,13 @@ export class Replica {
   #ballot = 0;
   #ballotDurable = 0;
   #durableTail: LogPosition;
-  #applied: LogIndex;
-  /** The term of the last entry that was applied since this start. */
-  #appliedTerm: Term | null = null;
   #baseSeen: LogIndex;
   #configurationSeen: LogIndex | null = null;
   #formatLevelSeen: number;
   readonly #caughtUpAtMs = new Map<ReplicaId, number>();
-  /** The last trim, `archive` or `erase` entry that this replica appended as leader. */
-  #settling: LogPosition = emptyLog;
-  /** The last `erase` entry that was applied since this start. */
-  #erasedTo = emptyLog.index;
   /** A turn was asked for, and has not begun. */
   #isAwake = false;
   #flushing: Promise<void> | null = null;
-  #applying: Promise<void> | null = null;
   #stopped = false;
   #caughtUp = false;
   #announced: Announced | null = null;
@@ -126,7 +101,6 @@ export class Replica {
     this.writeTimes = new WriteTimes(options.clock);
     this.followedWrite = new FollowedWrite(options.clock);
     this.#leaderlessSinceMs = options.clock.monotonicMs();
-    this.#applied = appliedBy(options.consumers);
     this.#durableTail = options.log.last;
     this.#baseSeen = options.log.durableBase;
     this.#formatLevelSeen = core.formatLevel;
@@ -135,7 +109,20 @@ export class Replica {
     this.#inbox = new Inbox({ ...options, core, isWriting: () => this.#flushing !== null, due: this.#appendBlocks });
     this.proposals = new Proposals({ ...options, inbox: this.#inbox });
     this.leaderChanges = new LeaderChanges({ ...options, core, wake: this.#wake });
-    this.#reads = new ReadGate({ ...options, core, wake: this.#wake }, this.#applied);
+    const applied = appliedBy(options.consumers);
+    this.#reads = new ReadGate({ ...options, core, wake: this.#wake }, applied);
+    const deps = { ...options, core, isStopped: () => this.#stopped, wake: this.#wake };
+    this.#applier = new Applier(
+      {
+        ...deps,
+        proposals: this.proposals,
+        reads: this.#reads,
+        saveHardState: () => this.saveHardState(),
+        fatal: this.#fatal,
+      },
+      applied,
+    );
+    this.control = new ControlProposer({ ...deps, applier: this.#applier });
   }
 
   /** Starts a replica of a founded cluster on an opened log and hard state. */
@@ -155,7 +142,7 @@ export class Replica {
 
   get status(): ReplicaStatus {
     const { role, leader, term, commit, transferTarget, lostPromise, configuration, formatLevel } = this.#core;
-    const [applied, last] = [this.#applied, this.#core.last.index];
+    const [applied, last] = [this.#applier.applied, this.#core.last.index];
     return { role, leader, term, commit, applied, last, transferTarget, lostPromise, configuration, formatLevel };
   }
 
@@ -191,84 +178,6 @@ export class Replica {
   changeConfiguration(change: ConfigurationChange, expected: LogIndex): ChangeResult {
     if (this.#stopped) return { outcome: 'not-leader' };
     const result = this.#core.changeConfiguration(change, expected);
-    this.#wake();
-    return result;
-  }
-
-  /**
-   * As leader, proposes a trim. Each node drops its log up to `base` when it applies the trim (rule E1). `busy`: later, because the facts
-   * of the log do not allow it yet.
-   */
-  proposeTrim(base: LogBase): ProposeResult {
-    if (this.#stopped || this.#core.role !== 'leader') return 'not-leader';
-    const { index } = base.position;
-    const { facts } = this.#options;
-    if (index <= this.#core.base.position.index || index > this.#applied) return 'busy';
-    // The leader before may have left an `archive` entry, which holds back what expires once it is applied.
-    if (this.#appliedTerm !== this.#core.term) return 'busy';
-    if (index > expiresUpTo(facts.now, this.#options.log.clusterId) || this.#isSettling) return 'busy';
-    const payload = encodeTrim({ ...base, facts: factsToStore(facts.now) });
-    const result = this.#core.propose([{ kind: 'trim', payload, payloadHash: payloadHashOf(payload) }]);
-    if (result === 'appended') this.#settling = this.#core.last;
-    this.#wake();
-    return result;
-  }
-
-  /**
-   * As leader, proposes an `archive` entry. `after`: the newest one that it knows of, so it goes on where that ended (rule J2). `busy`:
-   * there is another one.
-   */
-  proposeArchive(record: ArchiveRecord, after: LogIndex): ProposeResult {
-    const { facts, log } = this.#options;
-    const newest = archiveOf(facts.now, log.clusterId)?.newest.index ?? 0;
-    if (after !== newest || this.#isSettling) return 'busy';
-    const result = this.#proposeLevelled('archive', encodeArchive(record));
-    if (result === 'appended') this.#settling = this.#core.last;
-    return result;
-  }
-
-  /** As leader, proposes an `erase` entry, which names the newest one. `busy`: it names another one, or that is not known yet. */
-  proposeErase(payload: Uint8Array): ProposeResult {
-    const newest = this.#options.facts.now.erased?.newest.hash ?? zeroHash;
-    if (decodeErase(payload).previous.hash !== newest || this.#isSettling) return 'busy';
-    const result = this.#proposeLevelled('erase', payload);
-    if (result === 'appended') this.#settling = this.#core.last;
-    return result;
-  }
-
-  /**
-   * As leader, whether a trim, an `archive` or an `erase` entry of this term is not applied yet. The next one depends on it: the archive
-   * begins where the log does, and from then on holds back what expires.
-   */
-  get #isSettling(): boolean {
-    return this.#settling.term === this.#core.term && this.#settling.index > this.#applied;
-  }
-
-  /** As leader, appends an entry without content, so that the log has a newer time. */
-  proposeTime(): ProposeResult {
-    if (this.#stopped || this.#core.role !== 'leader') return 'not-leader';
-    const payload = new Uint8Array(0);
-    const result = this.#core.propose([{ kind: 'noop', payload, payloadHash: payloadHashOf(payload) }]);
-    this.#wake();
-    return result;
-  }
-
-  /** As leader, proposes another epoch of the mode (rule H9). `busy`: see `#proposeLevelled`. */
-  proposeMode(epoch: number): ProposeResult {
-    return this.#proposeLevelled('mode', encodeMode(epoch));
-  }
-
-  /** As leader of this term, proposes a notice for all nodes. `busy`: see `#proposeLevelled`. */
-  proposeNotice(payload: Uint8Array, term: Term): ProposeResult {
-    return this.#core.term === term ? this.#proposeLevelled('notice', payload) : 'not-leader';
-  }
-
-  /** `busy`: the format level is too low, or this leader has not applied an entry of its own term yet. */
-  #proposeLevelled(kind: 'mode' | 'notice' | 'archive' | 'erase', payload: Uint8Array): ProposeResult {
-    if (this.#stopped || this.#core.role !== 'leader') return 'not-leader';
-    const isReadable = levelOfEntry({ kind, payload }) <= this.#core.formatLevel;
-    if (!isReadable || this.#appliedTerm !== this.#core.term) return 'busy';
-    const result = this.#core.propose([{ kind, payload, payloadHash: payloadHashOf(payload) }]);
     this.#wake();
     return result;
   }
@@ -334,7 +243,7 @@ export class Replica {
   /** As leader, makes entries of the blocks in the inbox. */
   readonly #appendBlocks = (): void =>
     this.#guard(() => {
-      if (this.#inbox.append(this.#appliedTerm)) this.followedWrite.appended(this.#core.last.index);
+      if (this.#inbox.append(this.#applier.appliedTerm)) this.followedWrite.appended(this.#core.last.index);
       this.#wake();
     });
 
@@ -384,7 +293,7 @@ export class Replica {
 
   /** Resolves when the log is neither being written nor applied. After `stop`, neither begins again. */
   async idle(): Promise<void> {
-    await Promise.all([this.#flushing, this.#applying]);
+    await Promise.all([this.#flushing, this.#applier.applying]);
   }
 
   #scheduleTick(): void {
@@ -458,7 +367,7 @@ export class Replica {
       this.#durableTail = position;
       this.#writeHardState().then(() => {
         this.#guard(() => this.#core.logDurable(position.index, sequence));
-        this.#saveErased();
+        this.#applier.saveErased();
         this.followedWrite.onDisk(this.#options.self, position.index);
         this.#wake();
       }, this.#fatal);
@@ -587,87 +496,6 @@ export class Replica {
     }
   }
 
-  /** Gives committed entries to the consumers, in the background. */
-  #apply(): void {
-    if (this.#applied >= this.#core.commit) return;
-    this.#applying ??= this.#applyCommitted()
-      .catch(this.#fatal)
-      .finally(() => (this.#applying = null));
-  }
-
-  async #applyCommitted(): Promise<void> {
-    const { executor } = this.#options;
-    while (this.#applied < this.#core.commit && !this.#stopped) {
-      if (this.#applied < this.#core.base.position.index) this.#applyBase(this.#core.base);
-      else await this.#applySome();
-      if (this.#stopped) return;
-      this.#reads.appliedTo(this.#applied);
-      if (this.#applied < this.#core.commit) await executor.nextTurn();
-    }
-  }
-
-  /** This replica lacked entries that the leader no longer has, because they expired. Continues after the base. */
-  #applyBase(base: LogBase): void {
-    const { index, term } = base.position;
-    this.#options.logger.warn(
-      { applied: this.#applied, base: index },
-      'log entries that this node lacked have expired in the meantime, so its log continues after them; no action is needed',
-    );
-    this.#options.facts.merge(base.facts);
-    this.#options.facts.continueAfter(index);
-    for (const consumer of this.#options.consumers) consumer.installBase(base.position);
-    this.#applied = index;
-    this.#appliedTerm = term;
-    this.#saveMode();
-    this.proposals.baseInstalled(term);
-  }
-
-  async #applySome(): Promise<void> {
-    const { log, entries: reader } = this.#options;
-    const first = asIndex(this.#applied + 1);
-    const last = asIndex(Math.min(this.#core.commit, this.#applied + limits.appendEntriesMax));
-    try {
-      const entries = log.cached(first, last) ?? (await reader.readRange(first, last, limits.appendBytesMax));
-      if (this.#stopped) return;
-      for (const entry of entries) this.#applyEntry(entry);
-    } catch (error) {
-      // No error if a base beyond these entries was installed while they were read.
-      if (!(error instanceof NotInLogError) || first > this.#core.base.position.index) throw error;
-    }
-  }
-
-  /** This node acknowledges by the new mode once its hard state names it (rule H6). */
-  #saveMode(): void {
-    if (this.#options.facts.now.modeEpoch > (this.#options.hardState.requested?.modeEpoch ?? 0)) this.saveHardState();
-  }
-
-  /**
-   * After a restart, the node must still know that traces are deleted, so its hard state names that entry as committed. The others may have
-   * committed it before it is on this disk.
-   */
-  #saveErased(): void {
-    const { requested } = this.#options.hardState;
-    if (this.#erasedTo > (requested?.commit ?? 0) && this.#core.durable >= this.#erasedTo) this.saveHardState();
-  }
-
-  #applyEntry(entry: Entry): void {
-    // First: a consumer may write the facts to disk, together with this entry.
-    this.#options.facts.take(entry);
-    for (const consumer of this.#options.consumers) if (entry.index > (consumer.applied ?? 0)) consumer.apply(entry);
-    this.#applied = entry.index;
-    this.#appliedTerm = entry.term;
-    this.#saveMode();
-    if (entry.kind === 'erase') {
-      this.#erasedTo = entry.index;
-      this.#saveErased();
-    }
-    if (entry.kind === 'trim') {
-      this.#core.trimTo(decodeTrim(entry.payload));
-      this.#wake();
-    }
-    this.proposals.applied(entry.term, entry.kind === 'block' ? blockIdsOf(entry.payload) : []);
-  }
-
   #guard(action: () => void): void {
     if (this.#stopped) return;
     try {
@@ -686,44 +514,6 @@ export class Replica {
 
 const appliedBy = (consumers: readonly LogConsumer[]): LogIndex =>
   asIndex(Math.min(...consumers.map(({ applied }) => applied ?? Infinity)));
-
-export interface ReplicaOptions {
-  readonly self: ReplicaId;
-  readonly boot: BootId;
-  readonly clock: Clock;
-  readonly executor: Executor;
-  readonly codec: Codec;
-  readonly random: Random;
-  readonly logger: Logger;
-  readonly log: BlockLog;
-  readonly hardState: HardStateFile;
-  /** Where the terms of the log begin: `BlockLog.termRuns`. */
-  readonly terms: readonly TermRun[];
-  /**
-   * The time for a new entry: the leader's clock, as far as the other nodes confirm it. `beforeMs`: the last entry
-   * (rule E3).
-   */
-  readonly entryTimeMs: (beforeMs: number) => number;
-  /** Reads the log, and waits while a damaged entry is repaired. Its owner closes it when the replica stops. */
-  readonly entries: LogReader;
-  /** They get every committed entry. After a restart, the replica continues after the last one that all of them have. */
-  readonly consumers: readonly LogConsumer[];
-  /** The facts of the log at the last entry that the consumers have, or later (rule H3). */
-  readonly facts: FactsOfLog;
-  /** The end of the own log on disk, for the hard state; null while there is none (rule H12). */
-  readonly ownEnd: () => LogPosition | null;
-  /** Another configuration is in force. */
-  readonly membersChanged: () => void;
-  /** There is another leader, or none. */
-  readonly leaderChanged: (leader: ReplicaId | null, term: Term) => void;
-  /** The format level was raised, and that is committed. */
-  readonly formatLevelChanged: (level: number) => void;
-  readonly link: Pick<PeerLink, 'send'>;
-  /** Whether a leader may take blocks into its log now. Without this option, it always may. */
-  readonly takesBlocks?: () => boolean;
-  /** The node must stop: a write failed or an invariant broke (rule A5). Called at most once. */
-  readonly fatal: (error: Error) => void;
-}
 
 type CoreStatus = Pick<
   Raft,
@@ -746,74 +536,4 @@ export interface FollowerStatus {
 interface Announced {
   readonly term: Term;
   readonly leader: ReplicaId | null;
-}
-
-/** The core as it goes on after a start, from the log and the hard state on disk. `applied`: what all consumers have. */
-async function restoreCore(options: ReplicaOptions, applied: LogIndex): Promise<Raft> {
-  const { log, hardState, random, logger } = options;
-  const { base } = log;
-  const { state } = hardState;
-  if (base === null || state === null) throw new Error('a replica starts only after its cluster is founded');
-  const kept = await log.holds(state.promised);
-  // A log that lost promised entries may end in old entries, in whose place others were committed. The commit index
-  // of the hard state does not hold for those. Applied entries are right: they were compared by hash.
-  const core = new Raft({
-    self: options.self,
-    boot: options.boot,
-    ballot: { term: state.term, vote: state.vote },
-    log: {
-      base,
-      last: log.last,
-      runs: options.terms,
-      configurations: configurationsOf(base, state, log.opened),
-      formatLevel: formatLevelOf(base, state, log.opened),
-      commit: kept ? asIndex(Math.max(applied, Math.min(state.commit, log.last.index))) : applied,
-    },
-    lostPromise: kept ? null : state.promised,
-    electionTicksMin: limits.electionTicksMin,
-    electionTicksMax: limits.electionTicksMax,
-    window: { messagesMax: limits.inflightMessagesMax, bytesMax: limits.inflightBytesMax },
-    appendEntriesMax: limits.appendEntriesMax,
-    appendBytesMax: limits.appendBytesMax,
-    membersMax: limits.votersMax,
-    uncommittedBytesMax: limits.uncommittedBytesMax,
-    unsyncedBytesMax: limits.unsyncedBytesMax,
-    nowMs: () => options.entryTimeMs(log.lastTimeMs),
-    lastEntryTimeMs: log.lastTimeMs,
-    randomBelow: (bound) => random.below(bound),
-    seal: (draft) => entryHash(draft),
-    payloadHashOf,
-    encodeConfiguration,
-    decodeConfiguration: (payload) => decodeConfiguration(payload).configuration,
-  });
-  if (core.lostPromise !== null) {
-    logger.warn(
-      { promised: core.lostPromise.index, found: log.last.index },
-      'the disk of this node lost log entries that it had confirmed. This node gets them from the other nodes by itself. Check the disk if this happens again',
-    );
-  }
-  return core;
-}
-
-/** The configurations that may be in force: the newest one known to be committed, and the later ones in the log. */
-function configurationsOf(base: BaseRecord, state: HardState, opened: OpenedLog): ConfigurationAt[] {
-  const { configuration, configurationIndex } = base;
-  const kept = state.configuration;
-  const committed =
-    kept !== null && kept.index > configurationIndex ? kept : { index: configurationIndex, configuration };
-  const found = opened.configurations.map((entry) => ({
-    index: entry.index,
-    configuration: decodeConfiguration(entry.payload).configuration,
-  }));
-  const known = Math.max(committed.index, state.commit);
-  return [committed, ...found.filter(({ index }) => index > known)];
-}
-
-/** The format level that is known to be committed, and the entries that may have raised it since. */
-function formatLevelOf(base: BaseRecord, state: HardState, { raises }: OpenedLog): OpenedFormatLevel {
-  return {
-    level: Math.max(base.formatLevel, state.formatLevel),
-    written: Math.max(base.formatLevel, state.formatLevelWritten),
-    raises: raises.map(({ index, payload }) => ({ index, level: decodeFormatLevel(payload) })),
-  };
 }

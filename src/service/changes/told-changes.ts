@@ -43,7 +43,7 @@ export class ToldChanges {
     const told = [...before];
     for (const change of found) {
       if (told.some((one) => isSameChange(one, change))) continue;
-      if (replica.proposeNotice(noticeOf(change), term) !== 'appended') return;
+      if (replica.control.proposeNotice(noticeOf(change), term) !== 'appended') return;
       const { last: index } = replica.status;
       const { clock } = this.#node.parts.platform;
       const isOver = (): boolean => replica.status.applied >= index || this.#node.stopping !== null;

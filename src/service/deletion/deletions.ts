@@ -181,7 +181,7 @@ export class Deletions {
     // A trace of an earlier part may be held since then.
     const held = heldIn([...before, traceIds], holds);
     if (held.length > 0) return { outcome: 'refused', code: 'conflict', sentence: heldText(held) };
-    const result = group.replica.proposeErase(payload);
+    const result = group.replica.control.proposeErase(payload);
     if (result !== 'appended') return busy;
     parts.logger.info({ deletion, traces: traceIds.length / traceIdBytes, isLast, ticket }, 'traces are deleted');
     return { outcome: 'begun' };

@@ -17,7 +17,7 @@ import {
 import { NotInLogError } from '../../../src/store/log/block-log.ts';
 import { encodeConfiguration } from '../../../src/store/log/configuration-record.ts';
 import { payloadHashOf, positionOf, sealEntry, weightOf, type EntryWeight } from '../../../src/store/log/entry.ts';
-import type { WindowSeen } from '../../../src/store/index/trace-index.ts';
+import type { WindowSeen } from '../../../src/store/index/window-list.ts';
 import { Retention, type RetentionOptions, windowBounds } from '../../../src/replication/maintenance/retention.ts';
 import { entryAfter } from '../../store/support.ts';
 
@@ -73,10 +73,12 @@ class Leader {
     return this.#newest;
   }
 
-  proposeTrim(base: LogBase): ProposeResult {
-    if (this.answer === 'appended') this.proposed.push(base);
-    return this.answer;
-  }
+  readonly control = {
+    proposeTrim: (base: LogBase): ProposeResult => {
+      if (this.answer === 'appended') this.proposed.push(base);
+      return this.answer;
+    },
+  };
 
   /** Entries of so many payload bytes; a string is a configuration of that name. */
   append(...payloads: (number | string)[]): void {

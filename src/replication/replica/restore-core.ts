@@ -1,0 +1,84 @@
+/**
+ * Rebuilds the Raft core from the log and the hard state at startup. If the log has lost entries that the hard state promised, the core
+ * starts in recovery and only applied entries count as committed (rule A2).
+ */
+import { limits } from '../../common/limits.ts';
+import { decodeFormatLevel, type OpenedFormatLevel } from '../../raft/format-level.ts';
+import { Raft } from '../../raft/raft.ts';
+import { asIndex, type ConfigurationAt, type LogIndex } from '../../raft/types.ts';
+import type { BaseRecord } from '../../store/log/base-record.ts';
+import { decodeConfiguration, encodeConfiguration } from '../../store/log/configuration-record.ts';
+import { entryHash, payloadHashOf } from '../../store/log/entry.ts';
+import type { HardState } from '../../store/log/hard-state.ts';
+import type { OpenedLog } from '../../store/log/log-opening.ts';
+import type { ReplicaOptions } from './replica-options.ts';
+
+/** The core as it goes on after a start, from the log and the hard state on disk. `applied`: what all consumers have. */
+export async function restoreCore(options: ReplicaOptions, applied: LogIndex): Promise<Raft> {
+  const { log, hardState, random, logger } = options;
+  const { base } = log;
+  const { state } = hardState;
+  if (base === null || state === null) throw new Error('a replica starts only after its cluster is founded');
+  const kept = await log.holds(state.promised);
+  // A log that lost promised entries may end in old entries, in whose place others were committed. The commit index
+  // of the hard state does not hold for those. Applied entries are right: they were compared by hash.
+  const core = new Raft({
+    self: options.self,
+    boot: options.boot,
+    ballot: { term: state.term, vote: state.vote },
+    log: {
+      base,
+      last: log.last,
+      runs: options.terms,
+      configurations: configurationsOf(base, state, log.opened),
+      formatLevel: formatLevelOf(base, state, log.opened),
+      commit: kept ? asIndex(Math.max(applied, Math.min(state.commit, log.last.index))) : applied,
+    },
+    lostPromise: kept ? null : state.promised,
+    electionTicksMin: limits.electionTicksMin,
+    electionTicksMax: limits.electionTicksMax,
+    window: { messagesMax: limits.inflightMessagesMax, bytesMax: limits.inflightBytesMax },
+    appendEntriesMax: limits.appendEntriesMax,
+    appendBytesMax: limits.appendBytesMax,
+    membersMax: limits.votersMax,
+    uncommittedBytesMax: limits.uncommittedBytesMax,
+    unsyncedBytesMax: limits.unsyncedBytesMax,
+    nowMs: () => options.entryTimeMs(log.lastTimeMs),
+    lastEntryTimeMs: log.lastTimeMs,
+    randomBelow: (bound) => random.below(bound),
+    seal: (draft) => entryHash(draft),
+    payloadHashOf,
+    encodeConfiguration,
+    decodeConfiguration: (payload) => decodeConfiguration(payload).configuration,
+  });
+  if (core.lostPromise !== null) {
+    logger.warn(
+      { promised: core.lostPromise.index, found: log.last.index },
+      'the disk of this node lost log entries that it had confirmed. This node gets them from the other nodes by itself. Check the disk if this happens again',
+    );
+  }
+  return core;
+}
+
+/** The configurations that may be in force: the newest one known to be committed, and the later ones in the log. */
+function configurationsOf(base: BaseRecord, state: HardState, opened: OpenedLog): ConfigurationAt[] {
+  const { configuration, configurationIndex } = base;
+  const kept = state.configuration;
+  const committed =
+    kept !== null && kept.index > configurationIndex ? kept : { index: configurationIndex, configuration };
+  const found = opened.configurations.map((entry) => ({
+    index: entry.index,
+    configuration: decodeConfiguration(entry.payload).configuration,
+  }));
+  const known = Math.max(committed.index, state.commit);
+  return [committed, ...found.filter(({ index }) => index > known)];
+}
+
+/** The format level that is known to be committed, and the entries that may have raised it since. */
+function formatLevelOf(base: BaseRecord, state: HardState, { raises }: OpenedLog): OpenedFormatLevel {
+  return {
+    level: Math.max(base.formatLevel, state.formatLevel),
+    written: Math.max(base.formatLevel, state.formatLevelWritten),
+    raises: raises.map(({ index, payload }) => ({ index, level: decodeFormatLevel(payload) })),
+  };
+}
