@@ -3,7 +3,7 @@ import { longDuration } from '../common/format.ts';
 import { limits } from '../common/limits.ts';
 import type { LogIndex } from '../raft/types.ts';
 import type { ArchiveSettings } from '../store/log/archive-record.ts';
-import type { WindowSeen } from '../store/index/trace-index.ts';
+import type { WindowSeen } from '../store/index/window-list.ts';
 import type { FileFault } from '../common/archive-faults.ts';
 
 /** What only the leader knows. */

@@ -4,7 +4,7 @@
  * minute after an edge, the file does not look back. All this depends only on the log, and retention leaves these spans (rule J1).
  */
 import { asIndex, type Entry, type LogIndex } from '../raft/types.ts';
-import type { WindowSeen } from '../store/index/trace-index.ts';
+import type { WindowSeen } from '../store/index/window-list.ts';
 import { spansFollow } from '../replication/maintenance/spans-follow.ts';
 import type { FileRange } from './next-files.ts';
 

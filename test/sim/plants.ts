@@ -527,9 +527,9 @@ export const plantedBugs: readonly PlantedBug[] = [
     name: 'what a failed flush of the index did not write is forgotten',
     from: 'rule A5',
     file: 'src/store/index/trace-index.ts',
-    find: '      throw error;\n    }\n    this.#windows.push(...stored);',
+    find: '      throw error;\n    }\n    this.#windows.stored.push(...stored);',
     replace:
-      '      this.#full = this.#full.slice(windows.length);\n      throw error;\n    }\n    this.#windows.push(...stored);',
+      '      this.#windows.full = this.#windows.full.slice(windows.length);\n      throw error;\n    }\n    this.#windows.stored.push(...stored);',
     // Pages of one search come from several nodes.
     caughtBy: ['R7', 'L5', 'Q3', 'Q6'],
   },
@@ -938,6 +938,7 @@ export const plantedBugs: readonly PlantedBug[] = [
     find: '...inMemory.map((window) => searchableInMemory(window, ask))',
     replace:
       '...inMemory.map((window) => ({ ...searchableInMemory(window, ask), rows: async () => new RowSums().note()() }))',
+    imports: "import { RowSums } from './row-sums.ts';",
     caughtBy: ['Q6'],
   },
   {
@@ -945,12 +946,13 @@ export const plantedBugs: readonly PlantedBug[] = [
     name: 'the rows of a window are written after it, and until then it counts as empty',
     from: 'rule S5',
     file: 'src/store/index/trace-index.ts',
-    find: '      await (await this.#store).batch(operations, { sync: true });',
-    replace: `      const [store, { codec }] = [await this.#store, this.#options];
+    find: '      await (await this.#store.keyValue).batch(operations, { sync: true });',
+    replace: `      const [store, { codec }] = [await this.#store.keyValue, this.#options];
       const counted = stored.flatMap(({ number, hasRows }, at) => (hasRows ? [{ number, window: windows[at] }] : []));
       const empty = counted.map(({ number }) => rowsRecord(number, new RowSums().note()(), codec));
       await store.batch([...operations, ...empty], { sync: true });
       await store.batch(counted.map(({ number, window }) => rowsRecord(number, window.noteRows()(), codec)), { sync: false });`,
+    imports: "import { RowSums } from './row-sums.ts';",
     caughtBy: ['Q6'],
   },
   {
@@ -977,16 +979,16 @@ export const plantedBugs: readonly PlantedBug[] = [
     name: 'a rebuild of the index adds to the old rows',
     from: 'rule S5',
     file: 'src/store/index/trace-index.ts',
-    find: '    this.#windows = [];\n    this.#firstWindow = 0;\n    this.#recordedFirst = 0;\n    this.#full = [];\n    this.#open = new IndexWindow(position.applied, position.hash);',
-    replace: `    const old = [...this.#full, this.#open].map((window) => window.noteRows()());
-    const summaries = this.#newSummaries();
-    for (const window of this.#windows.filter(({ hasRows }) => hasRows))
+    find: '    this.#windows.stored = [];\n    this.#firstWindow = 0;\n    this.#recordedFirst = 0;\n    this.#windows.full = [];\n    this.#windows.open = new IndexWindow(position.applied, position.hash);',
+    replace: `    const old = this.#windows.inMemory.map((window) => window.noteRows()());
+    const summaries = this.#store.summaries;
+    for (const window of this.#windows.stored.filter(({ hasRows }) => hasRows))
       await summaries.rows(window, now).then((rows) => old.push(rows), () => undefined);
-    [this.#windows, this.#full, this.#firstWindow, this.#recordedFirst] = [[], [], 0, 0];
-    this.#open = new IndexWindow(position.applied, position.hash);
+    [this.#windows.stored, this.#windows.full, this.#firstWindow, this.#recordedFirst] = [[], [], 0, 0];
+    this.#windows.open = new IndexWindow(position.applied, position.hash);
     for (const rows of old) {
-      this.#open.uncounted.add(0);
-      this.#open.addRows(0, rows);
+      this.#windows.open.uncounted.add(0);
+      this.#windows.open.addRows(0, rows);
     }`,
     caughtBy: ['Q6'],
     faultMs: 9_000,

@@ -112,9 +112,9 @@ test('the windows of an index are found, weighed and summarised, and opened agai
     expect(index.damaged).toBeNull();
     expect(index.windows).toEqual(windows);
     for (const [at, trace] of traces.entries()) expect(await machine.wait(index.lookup(trace))).toEqual([at + 1]);
-    const next = index.unsummarised;
+    const next = index.updater.unsummarised;
     expect(next).toEqual(windows.at(-1 - summarised) ?? null);
-    if (next !== null) await machine.wait(index.addSummary(next, new WindowSummary(), new RowSums().note()()));
+    if (next !== null) await machine.wait(index.updater.addSummary(next, new WindowSummary(), new RowSums().note()()));
     await machine.wait(index.close());
   }
 });

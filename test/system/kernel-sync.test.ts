@@ -108,8 +108,8 @@ const dropped: [string, Plant][] = [
     'the index',
     {
       file: 'src/store/index/trace-index.ts',
-      find: '(await this.#store).batch(operations, { sync: true })',
-      replace: '(await this.#store).batch(operations, { sync: false })',
+      find: '(await this.#store.keyValue).batch(operations, { sync: true })',
+      replace: '(await this.#store.keyValue).batch(operations, { sync: false })',
     },
   ],
   [

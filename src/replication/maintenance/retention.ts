@@ -20,7 +20,7 @@ import { asIndex, emptyLog, type Entry, type LogIndex } from '../../raft/types.t
 import type { Replica, ReplicaStatus } from '../replica/replica.ts';
 import { NotInLogError } from '../../store/log/block-log.ts';
 import { DamagedError } from '../../store/damaged.ts';
-import type { WindowSeen } from '../../store/index/trace-index.ts';
+import type { WindowSeen } from '../../store/index/window-list.ts';
 import { baseAt } from './base-at.ts';
 import { spansFollow } from './spans-follow.ts';
 

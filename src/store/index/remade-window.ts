@@ -13,7 +13,7 @@ import type { LogReader } from '../log/log-reader.ts';
 import { countedBlock } from './counted-blocks.ts';
 import { IndexWindow } from './index-window.ts';
 import type { Posting } from './postings.ts';
-import type { WindowSeen } from './trace-index.ts';
+import type { WindowSeen } from './window-list.ts';
 
 export interface RemakingOptions {
   readonly platform: Pick<Platform, 'clock' | 'codec' | 'executor'>;

@@ -16,23 +16,13 @@ import { Summariser } from '../blocks/summariser.ts';
 import type { BlockLog } from '../log/block-log.ts';
 import { countedBlock } from './counted-blocks.ts';
 import { RowSums } from './row-sums.ts';
-import type { TraceIndex, WindowSeen } from './trace-index.ts';
+import type { TraceIndex } from './trace-index.ts';
+import type { WindowSeen } from './window-list.ts';
 import { WindowSummary } from './window-summary.ts';
 
 export interface SummaryBackfillOptions {
   readonly platform: Pick<Platform, 'clock' | 'codec' | 'executor'>;
-  readonly index: Pick<
-    TraceIndex,
-    | 'flushed'
-    | 'uncounted'
-    | 'addRows'
-    | 'unsummarised'
-    | 'addSummary'
-    | 'unsummed'
-    | 'sumHour'
-    | 'unmarked'
-    | 'markTraces'
-  >;
+  readonly index: Pick<TraceIndex, 'flushed' | 'updater'>;
   /** The read of a damaged entry waits until the entry is repaired. */
   readonly entries: Pick<BlockLog, 'readRange'>;
   /** All entries up to this one have expired. */
@@ -58,7 +48,7 @@ export class SummaryBackfill {
   wake(): void {
     const { index } = this.#options;
     if (this.#stopped || this.#working !== null) return;
-    if (index.flushed === this.#doneAt && index.uncounted === null) return;
+    if (index.flushed === this.#doneAt && index.updater.uncounted === null) return;
     this.#working = this.#work().finally(() => {
       this.#working = null;
     });
@@ -67,7 +57,12 @@ export class SummaryBackfill {
   async #work(): Promise<void> {
     const { index, logger } = this.#options;
     while (!this.#stopped) {
-      const [block, window, hour, old] = [index.uncounted, index.unsummarised, index.unsummed, index.unmarked];
+      const [block, window, hour, old] = [
+        index.updater.uncounted,
+        index.updater.unsummarised,
+        index.updater.unsummed,
+        index.updater.unmarked,
+      ];
       if (block === null && window === null && hour === null && old === null) {
         this.#doneAt = index.flushed;
         return;
@@ -75,8 +70,8 @@ export class SummaryBackfill {
       try {
         if (block !== null) await this.#count(block);
         else if (window !== null) await this.#summarise(window);
-        else if (hour !== null) await index.sumHour(hour);
-        else if (old !== null) await index.markTraces(old);
+        else if (hour !== null) await index.updater.sumHour(hour);
+        else if (old !== null) await index.updater.markTraces(old);
       } catch (error) {
         if (this.#stopped) return;
         // An entry can expire while it is read, and a disk can be full.
@@ -95,7 +90,7 @@ export class SummaryBackfill {
     const [entry] = await entries.readRange(block, block, 1);
     if (entry === undefined) return;
     const { rows } = await countedBlock(entry, this.#summariser, platform);
-    index.addRows(block, rows);
+    index.updater.addRows(block, rows);
     await this.#pause.for(limits.summaryRestMs);
   }
 
@@ -113,7 +108,7 @@ export class SummaryBackfill {
       rows.add(block.rows);
       await this.#pause.for(limits.summaryRestMs);
     }
-    await index.addSummary(window, summary, rows.note()());
+    await index.updater.addSummary(window, summary, rows.note()());
   }
 
   stop(): void {

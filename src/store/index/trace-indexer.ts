@@ -31,7 +31,8 @@ import type { IndexDigest } from './index-digest.ts';
 import type { RecentExports } from './recent-exports.ts';
 import type { SearchableWindow } from './searchable-window.ts';
 import type { WindowRows } from './window-rows.ts';
-import { TraceIndex, type TraceIndexOptions, type WindowSeen } from './trace-index.ts';
+import { TraceIndex, type TraceIndexOptions } from './trace-index.ts';
+import type { WindowSeen } from './window-list.ts';
 
 export interface TraceIndexerOptions extends Partial<
   Pick<
@@ -184,13 +185,13 @@ export class TraceIndexer {
     return this.#ask(() => this.#index.lookup(fingerprint, inTurn));
   }
 
-  /** See `TraceIndex.blocksWith`. Rejects as `lookup` does. */
+  /** See `IndexScanner.blocksWith`. Rejects as `lookup` does. */
   blocksWith(isMeant: (fingerprint: Fingerprint) => boolean): Promise<LogIndex[]> {
     const isMeantUntilStop = (fingerprint: Fingerprint): boolean => {
       if (this.#stopped) throw this.#notReady();
       return isMeant(fingerprint);
     };
-    return this.#ask(() => this.#index.blocksWith(isMeantUntilStop));
+    return this.#ask(() => this.#index.scanner.blocksWith(isMeantUntilStop));
   }
 
   /**
@@ -233,7 +234,7 @@ export class TraceIndexer {
     const digest = await this.#ask(async () => {
       if (above + 1 < this.#index.first)
         throw new QuorateError('not-ready', `log entries after ${above} expired in the meantime: retry`);
-      return this.#index.digest(above, to);
+      return this.#index.scanner.digest(above, to);
     });
     for (const { first, last, rows } of windows) {
       const counted = await (last <= to
@@ -268,7 +269,7 @@ export class TraceIndexer {
     const resets = this.#resets;
     let fault: string;
     try {
-      const unfound = await this.#index.unfound(block, fingerprints);
+      const unfound = await this.#index.scanner.unfound(block, fingerprints);
       if (unfound === null) return true;
       fault = `entry ${block} is not found through a trace in it`;
     } catch (error) {
@@ -294,13 +295,13 @@ export class TraceIndexer {
     return this.#ask(async () => {
       const left = new Map<LogIndex, Error>();
       await this.#index.flush();
-      for (const window of this.#index.windowsWith(blocks)) {
+      for (const window of this.#index.updater.windowsWith(blocks)) {
         if (this.#stopped) throw this.#notReady();
-        const postings = await this.#index.postingsOf(window);
+        const postings = await this.#index.scanner.postingsOf(window);
         const base = this.#base.index;
         const seen = { first: window.first, last: window.last, ...window.weight };
         const remade = await remadeWindow(seen, { platform, entries, base, postings, isDeleted }).catch(errorOf);
-        if (!(remade instanceof Error)) await this.#index.replace(window, remade);
+        if (!(remade instanceof Error)) await this.#index.updater.replace(window, remade);
         else for (const block of blocks) if (block >= window.first && block <= window.last) left.set(block, remade);
       }
       return left;

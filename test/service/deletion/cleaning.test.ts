@@ -1,6 +1,6 @@
 /** Deleted traces leave the disks of all nodes, whatever happens meanwhile. The simulated disks are not compressed. */
 import { expect, onTestFinished, test, vi } from 'vitest';
-import { TraceIndex } from '../../../src/store/index/trace-index.ts';
+import { IndexScanner } from '../../../src/store/index/index-scanner.ts';
 import { entryKey } from '../../../src/store/log/log-keys.ts';
 import { keyOf } from '../../sim/platform/ordered-bytes.ts';
 import { traceIdOf } from '../../store/exports.ts';
@@ -76,7 +76,7 @@ test('hundreds of traces are found by reading the whole index, in memory and on 
   await cluster.start(...cluster.nodes);
   await cluster.caughtUp();
   await send(late);
-  const walks = vi.spyOn(TraceIndex.prototype, 'blocksWith');
+  const walks = vi.spyOn(IndexScanner.prototype, 'blocksWith');
   onTestFinished(() => walks.mockRestore());
   const traceIds = Buffer.concat([...early, ...late].map(traceIdOf));
   await cluster.scheduler.complete(leader.opened.deletions.erase({ traceIds, spans: 800, ticket: null, by: null }));

@@ -7,13 +7,10 @@ test('it looks through all windows after a flush, and not each time that it is w
   let [looks, summed] = [0, 0];
   let flushed = { applied: asIndex(1), hash: zeroHash };
   let hours: object[] = [];
-  const index = {
+  const updater = {
     uncounted: null,
     unsummarised: null,
     unmarked: null,
-    get flushed() {
-      return flushed;
-    },
     get unsummed() {
       looks += 1;
       return hours.at(0) ?? null;
@@ -21,6 +18,12 @@ test('it looks through all windows after a flush, and not each time that it is w
     sumHour: async () => {
       hours = [];
       summed += 1;
+    },
+  };
+  const index = {
+    updater,
+    get flushed() {
+      return flushed;
     },
   };
   const options = { index, platform: {} } as unknown as SummaryBackfillOptions;

@@ -379,7 +379,7 @@ describe('what two indexes of one log say', () => {
   test('has one digest, however it is cut into windows, and another where one reference is not there', async () => {
     const digestOf = async (blocks: Blocks, windowTraces: number, reopenedAt = 0): Promise<string> => {
       const { index, machine } = await made(blocks, windowTraces, reopenedAt);
-      const digest = await machine.wait(index.digest(asIndex(2), asIndex(25)));
+      const digest = await machine.wait(index.scanner.digest(asIndex(2), asIndex(25)));
       return `${digest.toString()} ${digest.count}`;
     };
     const whole = await digestOf(someBlocks, 6);
@@ -396,7 +396,7 @@ describe('what two indexes of one log say', () => {
     const { index, machine } = await made(someBlocks, 6, 17);
     for (const [at, traces] of someBlocks.entries()) {
       const unfound = (more: readonly number[]): Promise<Fingerprint | null> =>
-        machine.wait(index.unfound(asIndex(at + 1), [...traces, ...more].map(traceOf)));
+        machine.wait(index.scanner.unfound(asIndex(at + 1), [...traces, ...more].map(traceOf)));
       expect(await unfound([])).toBeNull();
       expect(await unfound([77])).toBe(traceOf(77));
     }
@@ -578,14 +578,14 @@ describe('a trimmed trace index', () => {
 
   test('lets a digest under way read to its end before the keys go', async () => {
     const { machine, index } = await thirty();
-    const whole = await machine.wait(index.digest(asIndex(0), asIndex(30)));
-    const digest = index.digest(asIndex(0), asIndex(30));
+    const whole = await machine.wait(index.scanner.digest(asIndex(0), asIndex(30)));
+    const digest = index.scanner.digest(asIndex(0), asIndex(30));
     index.trimTo(asIndex(30));
     expect(await machine.wait(index.maybeFlush())).toBe(true);
     expect((await machine.wait(digest)).toString()).toBe(whole.toString());
     await machine.scheduler.run({ untilMs: machine.scheduler.nowMs + 100 });
     expect(windowsOnDisk(machine)).toHaveLength(kept);
-    await expect(index.digest(asIndex(0), asIndex(30))).rejects.toThrow('begins at entry');
+    await expect(index.scanner.digest(asIndex(0), asIndex(30))).rejects.toThrow('begins at entry');
   });
 
   test('is reset while the disk is being cleaned, and cleaned again after it', async () => {

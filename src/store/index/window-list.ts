@@ -1,0 +1,50 @@
+/**
+ * The windows of the trace index, oldest first: those on disk, the full ones that await a flush, and the open one. Together they cover
+ * consecutive log entries, and the windows on disk have consecutive numbers.
+ */
+import { emptyLog, type LogIndex } from '../../raft/types.ts';
+import { StoredWindow } from './index-records.ts';
+import { IndexWindow } from './index-window.ts';
+
+/** A window, and what its entries weigh. */
+export interface WindowSeen {
+  readonly first: LogIndex;
+  readonly last: LogIndex;
+  readonly bytes: number;
+  /** The entry time of the last one. */
+  readonly timeMs: number;
+}
+
+export class WindowList {
+  stored: StoredWindow[] = [];
+  full: IndexWindow[] = [];
+  open = new IndexWindow(emptyLog.index, emptyLog.hash);
+
+  get inMemory(): IndexWindow[] {
+    return [...this.full, this.open];
+  }
+  /** The first entry that the index covers, or will cover. */
+  get first(): LogIndex {
+    return (this.stored[0] ?? this.full[0] ?? this.open).first;
+  }
+  closeOpen(): void {
+    const { last, lastHash } = this.open;
+    this.full.push(this.open);
+    this.open = new IndexWindow(last, lastHash);
+  }
+
+  /** Whether the window has been neither dropped nor replaced. */
+  isCurrent(window: StoredWindow): boolean {
+    return this.#find(window.number) === window;
+  }
+
+  /** Whether the window's records are still on disk, possibly those of its replacement. */
+  isReadable(window: StoredWindow): boolean {
+    const current = this.#find(window.number);
+    return current === window || (window.replaced !== null && current?.first === window.first);
+  }
+
+  #find(number: number): StoredWindow | undefined {
+    return this.stored[number - (this.stored[0]?.number ?? 0)];
+  }
+}
