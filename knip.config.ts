@@ -14,7 +14,6 @@ const config: KnipConfig = {
     'cluster/*.ts!',
     'bench/main.ts',
     'bench/failover.ts',
-    'bench/sections/floor.ts',
     'bench/hidden-faults/click-hunt.ts',
     'bench/hidden-faults/hunt.ts',
     'bench/profiling/profile.ts',

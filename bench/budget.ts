@@ -2,14 +2,12 @@
  * The budget table: one row for each performance target of the design, with measured figures only. A row without a
  * figure says why, and never counts as passed.
  */
-import { barProbe } from './sections/disk-limit.ts';
+import { barProbe, loads, peaks } from './sections/rounds.ts';
 import type { ContenderName } from './harness/contender.ts';
 import type { Phase } from './harness/phases.ts';
 import type { BenchResult } from './result.ts';
-import { loads, peaks } from './sections/rounds.ts';
 import type { StorageResult } from './sections/storage.ts';
-import { latency, percentile, ratios, spread } from './harness/statistics.ts';
-import type { Spread } from './harness/statistics.ts';
+import { latency, percentile, ratios, spread, type Spread } from './harness/statistics.ts';
 import { figure } from './harness/table.ts';
 
 export interface BudgetRow {

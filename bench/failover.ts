@@ -5,13 +5,12 @@
  */
 import { tmpdir } from 'node:os';
 import { parseArgs } from 'node:util';
-import type { LocalCluster } from '../cluster/local-cluster.ts';
 import { natural } from './harness/command-line.ts';
-import type { Failover } from './sections/failover-round.ts';
-import { killLeaders } from './sections/kill-leaders.ts';
-import { machine } from './harness/measure.ts';
+import { type Failover, killLeaders, type Kills } from './sections/kill-leaders.ts';
+import { machine, type Machine } from './harness/measure.ts';
 import { Stage } from './harness/stage.ts';
 import { latency } from './harness/statistics.ts';
+import { table } from './harness/table.ts';
 
 const { values } = parseArgs({
   options: {
@@ -33,26 +32,16 @@ if (values.help) {
 const kills = natural(values, 'kills');
 const nodes = natural(values, 'nodes');
 
-const stage = new Stage({ parent: values.dir, nodes });
-const before = machine(stage.directory);
-
-try {
-  process.exitCode = await measure(await stage.startCluster());
-} catch (error) {
-  if (!stage.isInterrupted) throw error;
-} finally {
-  await stage.close();
-}
-
-async function measure(running: LocalCluster): Promise<number> {
+await Stage.run({ parent: values.dir, nodes }, async (stage) => {
+  const before = machine(stage.directory);
   let kill = 0;
-  const { rounds, spans, missing } = await killLeaders(running, kills, (id, round) => {
+  const result = await killLeaders(await stage.startCluster(), kills, (id, round) => {
     kill += 1;
     if (values.verbose) console.log(`kill ${kill} of ${id}: ${line(round)}`);
   });
-  console.log(report(rounds, { spans, missing }));
-  return missing.length === 0 ? 0 : 1;
-}
+  console.log(report(result, before));
+  process.exitCode = result.missing.length === 0 ? 0 : 1;
+});
 
 function line({ firstAckMs, noticedMs, electedMs, terms }: Failover): string {
   const acks = [...firstAckMs].map(([id, ms]) => `${id} acks after ${ms.toFixed(0)} ms`);
@@ -60,7 +49,7 @@ function line({ firstAckMs, noticedMs, electedMs, terms }: Failover): string {
   return `noticed after ${noticedMs.toFixed(0)} ms, elected after ${electedMs.toFixed(0)} ms${inTerms}, ${acks.join(', ')}`;
 }
 
-function report(rounds: readonly Failover[], acked: { spans: number; missing: readonly string[] }): string {
+function report({ rounds, ...acked }: Kills, before: Machine): string {
   const last = ({ firstAckMs }: Failover): number => Math.max(...firstAckMs.values());
   const rows: readonly [string, readonly number[]][] = [
     ['killed to first ack, through each survivor', rounds.flatMap(({ firstAckMs }) => [...firstAckMs.values()])],
@@ -75,8 +64,10 @@ function report(rounds: readonly Failover[], acked: { spans: number; missing: re
     `${rounds.length} leaders of ${nodes} nodes killed (-9) under load; ${before.cpus} CPUs (${before.cpuModel}), shared by ` +
       `nodes and clients; ${before.fileSystem}; load average before the run ${before.loadAverage.toFixed(1)}`,
     '',
-    `${''.padEnd(44)}${['p50', 'p99', 'max'].map((name) => name.padStart(8)).join('')}   ms`,
-    ...rows.map(([name, samples]) => `${name.padEnd(44)}${spread(samples)}`),
+    ...table(
+      ['ms', 'p50', 'p99', 'max'],
+      rows.map(([name, samples]) => [name, ...formatLatency(samples)]),
+    ),
     '',
     `elections that took more than one term   ${split}`,
     `acked spans missing on some node         ${acked.missing.length} of ${acked.spans.toLocaleString('en')}`,
@@ -84,7 +75,7 @@ function report(rounds: readonly Failover[], acked: { spans: number; missing: re
   ].join('\n');
 }
 
-function spread(samples: readonly number[]): string {
+function formatLatency(samples: readonly number[]): string[] {
   const { p50, p99, max } = latency(samples);
-  return [p50, p99, max].map((ms) => ms.toFixed(0).padStart(8)).join('');
+  return [p50, p99, max].map((ms) => ms.toFixed(0));
 }

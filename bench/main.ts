@@ -24,15 +24,16 @@ import { measureMatrix } from './sections/matrix.ts';
 import { commit, machine } from './harness/measure.ts';
 import { measureModes } from './sections/modes.ts';
 import { render } from './report.ts';
-import { parts } from './result.ts';
-import type { BenchResult, Part } from './result.ts';
-import { compare, spansPerBatch } from './sections/rounds.ts';
+import { type BenchResult, type FailoverResult, type Part, parts } from './result.ts';
+import { compare } from './sections/rounds.ts';
 import { spansPerBlock } from './search/search-store.ts';
-import { measureSearches, type SearchesOptions } from './search/searches.ts';
+import { measureSearches } from './search/searches.ts';
 import { measureSmallExports } from './sections/small-exports.ts';
 import { Stage } from './harness/stage.ts';
 import { measureStorage } from './sections/storage.ts';
 import { browserIsMissing, measureUi } from './sections/ui.ts';
+import type { LocalCluster } from '../cluster/local-cluster.ts';
+import { spansPerBatch } from './load/load-messages.ts';
 
 const usage = `make bench ROUNDS=5 SECONDS=10 ONLY=load,matrix, or node bench/main.ts with:
   --rounds 5        alternating rounds, Quorate, etcd, Quorate, etcd, of every row
@@ -72,13 +73,12 @@ const nodes = natural(values, 'nodes');
 const asked = values.only.split(',').map((name) => parts.find((part) => part === name) ?? noPart(name));
 const has = (part: Part): boolean => asked.includes(part);
 const startedAt = new Date().toISOString();
-const version = has('load') ? etcdIfThere() : undefined;
+const version = has('load') ? etcdVersion() : undefined;
 if (has('ui') && browserIsMissing())
   refuse("Chromium is missing: install Debian's package chromium, or name the other parts with --only.");
-const stage = new Stage({ parent: values.dir ?? tmpdir(), nodes });
 
-try {
-  const result = await measure();
+await Stage.run({ parent: values.dir ?? tmpdir(), nodes }, async (stage) => {
+  const result = await measure(stage);
   const text = render(result);
   console.log(`\n${text}`);
   const path = values.json ?? join(import.meta.dirname, 'results', 'local', `${startedAt.replaceAll(':', '')}.json`);
@@ -86,103 +86,69 @@ try {
   writeFileSync(path, `${JSON.stringify(result, null, 2)}\n`);
   writeFileSync(path.replace(/(\.json)?$/, '.txt'), `${text}\n`);
   console.log(`\nwritten to ${path}, and the text beside it`);
-} catch (error) {
-  if (!stage.isInterrupted) throw error;
-} finally {
-  await stage.close();
-}
+});
 
-async function measure(): Promise<BenchResult> {
-  const conditions = { commit: commit(), startedAt, machine: machine(stage.directory), rounds, seconds };
+async function measure(stage: Stage): Promise<BenchResult> {
+  const { directory } = stage;
+  const conditions = { commit: commit(), startedAt, machine: machine(directory), rounds, seconds };
+  const options = { rounds, seconds, spans: spans ?? 2_000_000 };
+  const largeStoreSpans = spans ?? 10_000_000;
+  const searchStore =
+    values.dir === undefined ? join(directory, 'searches') : join(values.dir, `quorate-searches-${largeStoreSpans}`);
   // First, because no other node may run beside it.
-  const searches = has('search') ? await measureSearches(searchesOptions()) : undefined;
+  const searches = has('search') ? await measureSearches(searchStore, largeStoreSpans) : undefined;
   if (searches !== undefined && asked.every((part) => part === 'search')) {
     const bytesPerSpan = searches.otlpBytes / searches.spans;
     return { ...conditions, nodes: 1, bytesPerSpan, spansPerBatch: spansPerBlock, searches };
   }
-  const cells = has('cells') ? await measureCells({ rounds, seconds, directory: stage.directory, say }) : undefined;
+  const cells = has('cells') ? await measureCells(directory, options) : undefined;
   if (cells !== undefined && asked.length === 1)
     return { ...conditions, nodes: 3, bytesPerSpan: cells.bytesPerSpan, spansPerBatch, cells };
-  const archive = has('archive')
-    ? await measureArchive({ spans: spans ?? 10_000_000, directory: stage.directory, say })
-    : undefined;
+  const archive = has('archive') ? await measureArchive(directory, largeStoreSpans) : undefined;
   if (archive !== undefined && asked.length === 1)
     return { ...conditions, nodes: 0, bytesPerSpan: archive.otlpBytesPerSpan, spansPerBatch: spansPerBlock, archive };
-  const options = { rounds, seconds, spans: spans ?? 2_000_000, say };
   const besideArchive = has('beside-archive') ? await measureBesideArchive(stage, options) : undefined;
   const traces = Math.min(limits.deletionTracesMax, Math.ceil(options.spans / 2));
-  const deletion = has('deletion') ? await measureDeletion(stage, { traces, say }) : undefined;
-  say(`starting ${nodes} nodes in ${stage.directory}`);
+  const deletion = has('deletion') ? await measureDeletion(stage, traces) : undefined;
+  say(`starting ${nodes} nodes in ${directory}`);
   const quorate = await stage.startQuorate();
   await quorate.sendBatchesOf(spansPerBatch);
   const { bytesPerSpan } = quorate.generator;
-  const load = has('load') ? await compare(stage, quorate, options) : undefined;
-  const storage = has('storage') ? await measureStorage(quorate, options) : undefined;
-  const matrix = has('matrix')
-    ? await measureMatrix(quorate, { ...options, seconds: Math.ceil(seconds / 2) })
-    : undefined;
-  const { directory } = stage;
-  const small = has('small')
-    ? await measureSmallExports(quorate, { ...options, seconds: Math.ceil(seconds / 4), directory })
-    : undefined;
-  const compared = has('modes') ? await measureModes(quorate, options) : undefined;
-  const badSearch = has('bad-search') ? await measureBadSearch(quorate, options) : undefined;
-  const lock = has('lock') ? await measureLock(stage, quorate, options) : undefined;
-  const door = has('door') ? await measureDoor({ rounds }) : undefined;
-  const events = has('events') ? await measureEvents(quorate, options) : undefined;
-  const gateway = has('gateway') ? await measureGateway(quorate, options) : undefined;
-  const killed = has('failover')
-    ? await killLeaders(quorate.cluster, kills, (id) => say(`${id} killed while it led`))
-    : undefined;
-  const ui = has('ui') ? await measureUi({ url: quorate.cluster.nodes[0]?.http ?? '', rounds, say }) : undefined;
+  // The remaining sections share one cluster, and run in this order.
   return {
     ...conditions,
-    ...(version === undefined ? {} : { etcd: version }),
+    etcd: version,
     nodes,
     bytesPerSpan,
     spansPerBatch,
-    ...(searches === undefined ? {} : { searches }),
-    ...(load === undefined ? {} : { load }),
-    ...(storage === undefined ? {} : { storage }),
-    ...(matrix === undefined ? {} : { matrix }),
-    ...(small === undefined ? {} : { small }),
-    ...(ui === undefined ? {} : { ui }),
-    ...(archive === undefined ? {} : { archive }),
-    ...(besideArchive === undefined ? {} : { besideArchive }),
-    ...(deletion === undefined ? {} : { deletion }),
-    ...(compared === undefined ? {} : { modes: compared }),
-    ...(badSearch === undefined ? {} : { badSearch }),
-    ...(lock === undefined ? {} : { lock }),
-    ...(door === undefined ? {} : { door }),
-    ...(events === undefined ? {} : { events }),
-    ...(gateway === undefined ? {} : { gateway }),
-    ...(cells === undefined ? {} : { cells }),
-    ...(killed === undefined
-      ? {}
-      : {
-          failover: {
-            rounds: killed.rounds.map(({ noticedMs, electedMs, terms }) => ({ noticedMs, electedMs, terms })),
-            firstAckMs: killed.rounds.flatMap(({ firstAckMs }) => [...firstAckMs.values()]),
-            missing: killed.missing.length,
-            spans: killed.spans,
-          },
-        }),
+    searches,
+    cells,
+    archive,
+    besideArchive,
+    deletion,
+    load: has('load') ? await compare(stage, quorate, options) : undefined,
+    storage: has('storage') ? await measureStorage(quorate, options) : undefined,
+    matrix: has('matrix') ? await measureMatrix(quorate, Math.ceil(seconds / 2)) : undefined,
+    small: has('small') ? await measureSmallExports(quorate, { rounds, seconds: Math.ceil(seconds / 4) }) : undefined,
+    modes: has('modes') ? await measureModes(quorate, options) : undefined,
+    badSearch: has('bad-search') ? await measureBadSearch(quorate, options) : undefined,
+    lock: has('lock') ? await measureLock(stage, quorate, options) : undefined,
+    door: has('door') ? await measureDoor(rounds) : undefined,
+    events: has('events') ? await measureEvents(quorate, options) : undefined,
+    gateway: has('gateway') ? await measureGateway(quorate, options) : undefined,
+    failover: has('failover') ? await measureFailover(quorate.cluster) : undefined,
+    ui: has('ui') ? await measureUi(quorate.cluster.nodes[0]?.http ?? '', rounds) : undefined,
   };
 }
 
-function searchesOptions(): SearchesOptions {
-  const wanted = spans ?? 10_000_000;
-  const directory =
-    values.dir === undefined ? join(stage.directory, 'searches') : join(values.dir, `quorate-searches-${wanted}`);
-  return { directory, spans: wanted, say };
-}
-
-function etcdIfThere(): string {
-  try {
-    return etcdVersion();
-  } catch (error) {
-    return refuse(error instanceof Error ? error.message : String(error));
-  }
+async function measureFailover(cluster: LocalCluster): Promise<FailoverResult> {
+  const killed = await killLeaders(cluster, kills, (id) => say(`${id} killed while it led`));
+  return {
+    rounds: killed.rounds.map(({ noticedMs, electedMs, terms }) => ({ noticedMs, electedMs, terms })),
+    firstAckMs: killed.rounds.flatMap(({ firstAckMs }) => [...firstAckMs.values()]),
+    missing: killed.missing.length,
+    spans: killed.spans,
+  };
 }
 
 function noPart(name: string): never {

@@ -1,8 +1,7 @@
 /** Writes the result of a run as text: the conditions, the budget table, the load matrix, and all problems. */
 import { renderArchive } from './sections/archive.ts';
 import { renderBadSearch } from './sections/bad-search.ts';
-import { budgetRows, writtenRows } from './budget.ts';
-import type { BudgetRow } from './budget.ts';
+import { type BudgetRow, budgetRows, writtenRows } from './budget.ts';
 import type { Phase } from './harness/phases.ts';
 import { renderCells } from './sections/cells.ts';
 import type { BenchResult } from './result.ts';
@@ -16,10 +15,10 @@ import { renderModes } from './sections/modes.ts';
 import { peaks } from './sections/rounds.ts';
 import { renderSearches } from './search/searches.ts';
 import { renderSmallExports } from './sections/small-exports.ts';
-import { latency, spread } from './harness/statistics.ts';
-import type { Spread } from './harness/statistics.ts';
-import { figure, table } from './harness/table.ts';
+import { latency, spread, type Spread } from './harness/statistics.ts';
+import { figure, formatVerdict, table } from './harness/table.ts';
 import { renderUi } from './sections/ui.ts';
+import { etcdValueBytes } from './load/sender.ts';
 
 export function render(result: BenchResult): string {
   const lines = [...conditions(result), '', ...budget(result)];
@@ -84,11 +83,11 @@ function putsFor(
   inFlight: number,
   { bytesPerSpan, spansPerBatch }: Pick<BenchResult, 'bytesPerSpan' | 'spansPerBatch'>,
 ): number {
-  return Math.ceil((inFlight * bytesPerSpan * spansPerBatch) / (64 * 1024));
+  return Math.ceil((inFlight * bytesPerSpan * spansPerBatch) / etcdValueBytes);
 }
 
 function budget(result: BenchResult): string[] {
-  const verdict = (row: BudgetRow): string => (row.holds === undefined ? '' : row.holds ? 'holds' : 'MISSED');
+  const verdict = (row: BudgetRow): string => (row.holds === undefined ? '' : formatVerdict(row.holds));
   const rows = [...budgetRows(result), ...writtenRows(result)].map((row) => [
     row.what,
     row.unit,

@@ -2,14 +2,20 @@
  * Three members of etcd, as packaged by Debian, on free ports, with their data on the disk under test. They use the
  * defaults of etcd: a put is acked after a majority has synced it to the WAL. Only the quota is raised, so that a long
  * run does not reach it.
+ *
+ * Each round starts a new cluster, because etcd keeps the values of its last 100,000 puts in memory: several GB in a long run.
  */
-import { spawn, execFileSync } from 'node:child_process';
-import type { ChildProcess } from 'node:child_process';
+import { type ChildProcess, execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { closeSync, mkdirSync, openSync, readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { freePorts } from '../../cluster/local-ports.ts';
+import { type LoadOrder, type LoadResult, spansPerBatch } from '../load/load-messages.ts';
+import { refuse } from './command-line.ts';
+import { Generator } from '../load/generator.ts';
+import type { Contender } from './contender.ts';
+import { storedBytes, writtenBytes } from './measure.ts';
 
 const quotaBytes = 8 * 1024 ** 3;
 const startPatienceMs = 30_000;
@@ -24,18 +30,26 @@ interface Member {
   readonly data: string;
 }
 
-/** The version line of etcd, `etcd Version: 3.4.23`. Throws when etcd is not installed. */
+/** The version line of etcd, `etcd Version: 3.4.23`. Exits with an error if etcd is not installed. */
 export function etcdVersion(): string {
   try {
     return execFileSync('etcd', ['--version'], { encoding: 'utf8' }).split('\n')[0] ?? '';
   } catch {
-    throw new Error(
+    return refuse(
       'etcd is missing: install it (apt-get install etcd-server), or run only parts without it (ONLY=storage,matrix,failover).',
     );
   }
 }
 
-export class EtcdCluster {
+/** Averages over the members, divided by the OTLP bytes put. */
+export interface EtcdDisk {
+  readonly storedShare: number;
+  readonly writtenShare: number;
+}
+
+export class EtcdCluster implements Contender {
+  readonly name = 'etcd';
+  #generator: Generator | undefined;
   readonly directory: string;
   readonly #members: readonly Member[];
   readonly #processes = new Map<string, ChildProcess>();
@@ -61,6 +75,10 @@ export class EtcdCluster {
     try {
       for (const member of members) cluster.#spawn(member);
       await cluster.#elected();
+      cluster.#generator = new Generator();
+      const { leader } = await cluster.whoLeads();
+      const target = { kind: 'etcd', leader: members.find(({ id }) => id === leader)?.client ?? '' } as const;
+      await cluster.#generator.setUp({ target, batches: 96, spansPerBatch, seed: 1 });
       return cluster;
     } catch (error) {
       await cluster.stop();
@@ -72,13 +90,21 @@ export class EtcdCluster {
     return [...this.#processes].map(([id, { pid = 0 }]) => ({ id, pid }));
   }
 
-  /** `HOST:PORT` of this member for clients. */
-  clientAddress(id: string): string {
-    return this.#members.find((member) => member.id === id)?.client ?? '';
+  async load(order: LoadOrder): Promise<LoadResult> {
+    if (this.#generator === undefined) throw new Error('etcd has not started');
+    return this.#generator.run(order);
   }
 
-  dataDirectory(id: string): string {
-    return this.#members.find((member) => member.id === id)?.data ?? '';
+  async takeLoopDelayP99Ms(): Promise<number> {
+    return Number.NaN;
+  }
+
+  measureDisk(otlpBytes: number): EtcdDisk {
+    const average = (bytes: readonly number[]): number => bytes.reduce((sum, each) => sum + each, 0) / bytes.length;
+    return {
+      storedShare: average(this.#members.map(({ data }) => storedBytes(data).all)) / otlpBytes,
+      writtenShare: average(this.servers.map(({ pid }) => writtenBytes(pid))) / otlpBytes,
+    };
   }
 
   async whoLeads(): Promise<{ term: number; leader: string }> {
@@ -90,6 +116,7 @@ export class EtcdCluster {
 
   /** Ends all members and removes their data. */
   async stop(): Promise<void> {
+    this.#generator?.stop();
     await Promise.all(
       [...this.#processes.values()].map(async (child) => {
         if (child.exitCode !== null || child.signalCode !== null) return;

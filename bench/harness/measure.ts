@@ -7,11 +7,15 @@ import { promisify } from 'node:util';
 
 const MiB = 1024 * 1024;
 const run = promisify(execFile);
-export const ticksPerSecond = Number(execFileSync('getconf', ['CLK_TCK'], { encoding: 'utf8' }));
+const ticksPerSecond = Number(execFileSync('getconf', ['CLK_TCK'], { encoding: 'utf8' }));
 
 /** User and system time of all threads of a process, in us. */
 export function cpuUs(pid: number): number {
-  const stat = readFileSync(`/proc/${pid}/stat`, 'utf8');
+  return parseCpuUs(readFileSync(`/proc/${pid}/stat`, 'utf8'));
+}
+
+/** Returns user plus system time, in us, from the /proc `stat` line of a process or thread. */
+export function parseCpuUs(stat: string): number {
   // The name of the command may contain spaces, the fields after it do not. utime and stime are fields 14 and 15.
   const fields = stat.slice(stat.lastIndexOf(')') + 2).split(' ');
   return ((Number(fields[11]) + Number(fields[12])) * 1e6) / ticksPerSecond;

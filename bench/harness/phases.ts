@@ -2,8 +2,17 @@
 import type { Contender, ContenderName } from './contender.ts';
 import type { LoadOrder, LoadResult } from '../load/load-messages.ts';
 import { cpuUs, memoryMiB, syncDisk, writtenBytes } from './measure.ts';
+import { say } from './command-line.ts';
+import { formatSpread } from './table.ts';
+import { ratios, spread } from './statistics.ts';
 
 const memorySampleMs = 250;
+
+export interface RunOptions {
+  readonly rounds: number;
+  /** Duration of each phase. */
+  readonly seconds: number;
+}
 
 export interface Phase {
   /** Phases with the same name repeat the same load, one in each round. */
@@ -34,6 +43,7 @@ export async function runPhase(
   contender: Contender,
   order: LoadOrder,
 ): Promise<Phase> {
+  say(`round ${round}: ${contender.name}, ${name}`);
   await syncDisk();
   const { servers } = contender;
   const first = await contender.whoLeads();
@@ -56,7 +66,7 @@ export async function runPhase(
   const before = servers.map(({ pid }) => cpuUs(pid));
   const otherBefore = otherUs();
   const startedMs = performance.now();
-  const load = await contender.generator.run(order).finally(() => clearInterval(sampling));
+  const load = await contender.load(order).finally(() => clearInterval(sampling));
   const tookMs = performance.now() - startedMs;
   const spent = servers.map(({ pid }, n) => cpuUs(pid) - (before[n] ?? 0));
   const otherSpent = otherUs() - otherBefore;
@@ -78,4 +88,14 @@ export async function runPhase(
     idleOtherCores: other === undefined ? Number.NaN : otherSpent / 1_000 / tookMs,
     elections: last.term - first.term,
   };
+}
+
+/** Returns the table cells for one metric: its spread in the baseline, in the variant, and of their ratio per round. */
+export function formatComparison(
+  baseline: readonly Phase[],
+  variant: readonly Phase[],
+  metric: (phase: Phase) => number,
+): string[] {
+  const [before, after] = [baseline.map(metric), variant.map(metric)];
+  return [spread(before), spread(after), ratios(after, before)].map(formatSpread);
 }

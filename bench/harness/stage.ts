@@ -3,9 +3,11 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { firstIds, LocalCluster, type LocalClusterOptions } from '../../cluster/local-cluster.ts';
 import { refuse } from './command-line.ts';
-import { EtcdContender } from './etcd-contender.ts';
+import { EtcdCluster } from './etcd-cluster.ts';
 import type { Access } from '../load/load-messages.ts';
-import { QuorateContender } from './quorate-contender.ts';
+import { QuorateContender } from './contender.ts';
+import { LocalGateway } from '../../cluster/local-gateway.ts';
+import { freePort } from '../../cluster/local-ports.ts';
 
 type Environment = NonNullable<LocalClusterOptions['environment']>;
 
@@ -20,13 +22,13 @@ export class Stage {
   readonly #options: StageOptions;
   readonly #clusters: LocalCluster[] = [];
   readonly #contenders: QuorateContender[] = [];
-  #etcd: Promise<EtcdContender> | undefined;
+  #etcd: Promise<EtcdCluster> | undefined;
   #etcds = 0;
   #closing: Promise<void> | undefined;
   /** True after a signal to stop. Errors after that have no meaning. */
-  isInterrupted = false;
+  #isInterrupted = false;
 
-  constructor(options: StageOptions) {
+  private constructor(options: StageOptions) {
     this.#options = options;
     try {
       this.directory = mkdtempSync(join(options.parent, 'quorate-bench-'));
@@ -40,9 +42,21 @@ export class Stage {
     });
     for (const signal of ['SIGINT', 'SIGTERM'] as const) {
       process.once(signal, () => {
-        this.isInterrupted = true;
-        void this.close().finally(() => process.exit(130));
+        this.#isInterrupted = true;
+        void this.#close().finally(() => process.exit(130));
       });
+    }
+  }
+
+  /** Runs `body` on a new stage, and tears the stage down afterwards. */
+  static async run(options: StageOptions, body: (stage: Stage) => Promise<void>): Promise<void> {
+    const stage = new Stage(options);
+    try {
+      await body(stage);
+    } catch (error) {
+      if (!stage.#isInterrupted) throw error;
+    } finally {
+      await stage.#close();
     }
   }
 
@@ -70,10 +84,10 @@ export class Stage {
   }
 
   /** Runs `body` beside a new, empty etcd, and removes that etcd afterwards. */
-  async besideEtcd<T>(body: (etcd: EtcdContender) => Promise<T>): Promise<T> {
+  async besideEtcd<T>(body: (etcd: EtcdCluster) => Promise<T>): Promise<T> {
     if (this.#closing !== undefined) throw new Error('the bench was told to stop');
     this.#etcds += 1;
-    this.#etcd = EtcdContender.start(join(this.directory, `etcd-${this.#etcds}`));
+    this.#etcd = EtcdCluster.start(join(this.directory, `etcd-${this.#etcds}`));
     try {
       return await body(await this.#etcd);
     } finally {
@@ -81,7 +95,7 @@ export class Stage {
     }
   }
 
-  async close(): Promise<void> {
+  async #close(): Promise<void> {
     this.#closing ??= (async () => {
       for (const { generator } of this.#contenders) generator.stop();
       await Promise.all([...this.#clusters.map((cluster) => cluster.stop()), this.#stopEtcd()]);
@@ -95,4 +109,18 @@ export class Stage {
     this.#etcd = undefined;
     await etcd?.stop();
   }
+}
+
+/** Starts a gateway with these upstream flags. The caller stops it; otherwise it is killed when this process exits. */
+export async function startGateway(behind: readonly string[]): Promise<LocalGateway> {
+  const gateway = new LocalGateway({
+    id: 'gateway',
+    behind,
+    http: `127.0.0.1:${await freePort()}`,
+    grpc: `127.0.0.1:${await freePort()}`,
+    environment: { QUORATE_LOG_LEVEL: 'warn' },
+  });
+  process.once('exit', () => gateway.abandon());
+  await gateway.start();
+  return gateway;
 }

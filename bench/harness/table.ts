@@ -1,4 +1,5 @@
 /** How figures are printed, alone and in columns. */
+import type { Spread } from './statistics.ts';
 
 /** Formats rows as columns of text. The first column and column `prose` are left-aligned, the others right. */
 export function table(head: readonly string[], rows: readonly (readonly string[])[], prose = -1): string[] {
@@ -18,3 +19,9 @@ export function figure(value: number): string {
   const digits = Math.abs(value) >= 100 ? 0 : Math.abs(value) >= 10 ? 1 : 2;
   return value.toLocaleString('en', { minimumFractionDigits: digits, maximumFractionDigits: digits });
 }
+
+/** Formats a spread as `median (min..max)`. */
+export const formatSpread = ({ median, min, max }: Spread): string =>
+  `${figure(median)} (${figure(min)}..${figure(max)})`;
+
+export const formatVerdict = (meetsTarget: boolean): string => (meetsTarget ? 'holds' : 'MISSED');

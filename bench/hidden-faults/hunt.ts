@@ -71,7 +71,10 @@ class HuntedBank {
   #lineOf({ kind, service, to, attribute, time, sinceMs }: Change): ToldLine {
     const { bank } = this;
     return {
-      ...{ kind, service, callee: to?.replace('.bank.svc', '') ?? null, value: attribute?.value ?? null },
+      kind,
+      service,
+      callee: to?.replace('.bank.svc', '') ?? null,
+      value: attribute?.value ?? null,
       begin: bank.minuteAt(Number(BigInt(time.from) / 1_000_000n)),
       since: [bank.minuteAt(sinceMs[0]), bank.minuteAt(sinceMs[1])],
     };
@@ -103,7 +106,8 @@ const work: Promise<void>[] = [];
 try {
   for (let at = 0; at < banks; at += 1) {
     const bank = await LiveBank.start({
-      ...{ seed: firstSeed + at, hasFaults: at >= healthy },
+      seed: firstSeed + at,
+      hasFaults: at >= healthy,
       directory: join(directory, `bank-${at}`),
     });
     const one = new HuntedBank(bank);

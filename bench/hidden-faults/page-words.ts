@@ -25,7 +25,8 @@ export function clueIn(line: string): Clue | null {
     const tenant = tenantIn(line);
     const names = [caller, version, tenant, ...called.split(' at ').map(serviceAt)];
     return {
-      ...{ kind, service },
+      kind,
+      service,
       names: names.filter((name) => name !== undefined && name !== '' && name !== service) as string[],
       isCause: [caller, version, tenant].some((name) => name !== undefined) || kind === 'repeats',
     };

@@ -56,10 +56,21 @@ export interface LoadOrder {
   readonly refusalsAreFinal?: boolean;
   /** The result lists every single ack. */
   readonly keepsAcks?: boolean;
-  /** Lookups in flight at any time; 0: none. After each one there is a pause of `lookupPauseMs`. */
-  readonly lookupsInFlight: number;
-  readonly lookupPauseMs: number;
+  /** Concurrent lookups, none by default. Each is followed by a pause of `lookupPauseMs`. */
+  readonly lookupsInFlight?: number;
+  readonly lookupPauseMs?: number;
 }
+
+/** A load without its duration. */
+export type LoadShape = Omit<LoadOrder, 'seconds'>;
+
+/** Spans per export, unless a section varies it. */
+export const spansPerBatch = 512;
+
+export const closedLoop = (inFlight: number): LoadShape => ({ ingest: { kind: 'closed', inFlight } });
+export const openLoop = (bytesPerSecond: number): LoadShape => ({ ingest: { kind: 'open', bytesPerSecond } });
+/** The closed-loop load that saturates a cluster. */
+export const peakLoad = closedLoop(16);
 
 /** When a request was due and when it was acked, in ms since the epoch. */
 export interface Ack {

@@ -5,14 +5,76 @@
  */
 import { setImmediate as nextTurn, setTimeout as delay } from 'node:timers/promises';
 import { OtlpWorkload } from '../../test/support/otlp-workload.ts';
-import { EtcdSender } from './etcd-sender.ts';
-import type { FromLoad, LoadOrder, LoadResult, LoadSetup, ToLoad } from './load-messages.ts';
-import { QuorateSender } from './quorate-sender.ts';
-import type { Sender } from './sender.ts';
-import { Tally } from './tally.ts';
+import { EtcdSender, QuorateSender, type Sender } from './sender.ts';
+import type { Ack, FromLoad, LoadOrder, LoadResult, LoadSetup, ToLoad } from './load-messages.ts';
+import { latency } from '../harness/statistics.ts';
 
 const openLoopWaitingMax = 2_000;
 const attemptsMax = 20;
+
+/** Counts the results of all requests in one run of the load generator. */
+class Tally {
+  readonly lookups: number[] = [];
+  lookupsWrong = 0;
+  skipped = 0;
+  readonly #acks: number[] = [];
+  readonly #kept: Ack[] | null;
+  readonly #refused: Record<string, number> = {};
+  readonly #retries: Record<string, number> = {};
+  readonly #errors: Record<string, number> = {};
+  readonly #cpuBefore = process.cpuUsage();
+  #spans = 0;
+  #bytes = 0;
+  #spansInTime = 0;
+  #bytesInTime = 0;
+
+  constructor({ keepsAcks = false }: { readonly keepsAcks?: boolean | undefined } = {}) {
+    this.#kept = keepsAcks ? [] : null;
+  }
+
+  /** Counts an acked request that was due at `sinceMs`. Those acked after `endMs` do not count as throughput. */
+  acked(sinceMs: number, endMs: number, spans: number, bytes: number): void {
+    const nowMs = performance.now();
+    this.#acks.push(nowMs - sinceMs);
+    this.#kept?.push({ dueMs: performance.timeOrigin + sinceMs, atMs: performance.timeOrigin + nowMs });
+    this.#spans += spans;
+    this.#bytes += bytes;
+    if (nowMs > endMs) return;
+    this.#spansInTime += spans;
+    this.#bytesInTime += bytes;
+  }
+
+  refused(status: string): void {
+    this.#refused[status] = (this.#refused[status] ?? 0) + 1;
+  }
+
+  retried(status: string): void {
+    this.#retries[status] = (this.#retries[status] ?? 0) + 1;
+  }
+
+  failed(why: string): void {
+    this.#errors[why] = (this.#errors[why] ?? 0) + 1;
+  }
+
+  result(seconds: number): LoadResult {
+    const { user, system } = process.cpuUsage(this.#cpuBefore);
+    return {
+      spansPerSecond: this.#spansInTime / seconds,
+      bytesPerSecond: this.#bytesInTime / seconds,
+      spansAcked: this.#spans,
+      bytesAcked: this.#bytes,
+      ack: latency(this.#acks),
+      acks: this.#kept ?? [],
+      lookup: latency(this.lookups),
+      lookupsWrong: this.lookupsWrong,
+      refused: this.#refused,
+      retries: this.#retries,
+      errors: this.#errors,
+      skipped: this.skipped,
+      generatorCores: (user + system) / 1e6 / seconds,
+    };
+  }
+}
 
 class Load {
   readonly sender: Sender;
@@ -46,7 +108,7 @@ class Load {
       const perSecond = order.ingest.bytesPerSecond / this.sender.bytesPerRequest;
       work.push(this.#sendAtRate(perSecond, startedMs, endMs, order, tally));
     }
-    for (let n = 0; n < order.lookupsInFlight; n += 1) work.push(this.#lookUntil(endMs, n, order, tally));
+    for (let n = 0; n < (order.lookupsInFlight ?? 0); n += 1) work.push(this.#lookUntil(endMs, n, order, tally));
     await Promise.all(work);
     return tally.result(order.seconds);
   }
@@ -114,6 +176,7 @@ class Load {
   }
 
   async #lookUntil(endMs: number, reader: number, order: LoadOrder, tally: Tally): Promise<void> {
+    const { lookupPauseMs = 0 } = order;
     for (let n = reader; performance.now() < endMs; n += 1) {
       const index = this.#acked[Math.floor(Math.random() * this.#acked.length)];
       if (index === undefined || this.#lookups === undefined) {
@@ -130,7 +193,7 @@ class Load {
       } catch (error) {
         tally.failed(`lookup: ${sentence(error)}`);
       }
-      if (order.lookupPauseMs > 0) await delay(order.lookupPauseMs);
+      if (lookupPauseMs > 0) await delay(lookupPauseMs);
     }
   }
 

@@ -8,11 +8,8 @@ import { tmpdir } from 'node:os';
 import { dirname, join, resolve } from 'node:path';
 import { parseArgs } from 'node:util';
 import { natural, refuse, say } from '../harness/command-line.ts';
-import { callTree, selfTimes } from './cpu-profile.ts';
-import { flamePage } from './flame-page.ts';
-import { inspectable, profileOf } from './inspector.ts';
-import { formats } from '../load/load-messages.ts';
-import type { LoadOrder } from '../load/load-messages.ts';
+import { callTree, flamePage, inspectable, profileOf, selfTimes } from './cpu-profile.ts';
+import { closedLoop, formats } from '../load/load-messages.ts';
 import { commit } from '../harness/measure.ts';
 import { Stage } from '../harness/stage.ts';
 import { figure, table } from '../harness/table.ts';
@@ -45,28 +42,15 @@ if (values.help) {
 const seconds = natural(values, 'seconds');
 const top = natural(values, 'top');
 const format = formats.find((name) => name === values.format) ?? refuse(`--format takes ${formats.join(', ')}.`);
-const order: LoadOrder = {
-  seconds,
-  ingest: { kind: 'closed', inFlight: natural(values, 'in-flight') },
-  format,
-  lookupsInFlight: 0,
-  lookupPauseMs: 0,
-};
+const order = { seconds, format, ...closedLoop(natural(values, 'in-flight')) };
 const warmUpSeconds = 4;
 /** Characters of a function name: C++ templates are long. */
 const symbolMax = 100;
 const root = resolve(import.meta.dirname, '../..');
-const stage = new Stage({ parent: values.dir, nodes: 3 });
 
-try {
-  await profile();
-} catch (error) {
-  if (!stage.isInterrupted) throw error;
-} finally {
-  await stage.close();
-}
+await Stage.run({ parent: values.dir, nodes: 3 }, profile);
 
-async function profile(): Promise<void> {
+async function profile(stage: Stage): Promise<void> {
   const quorate = await stage.startQuorate(inspectable);
   await quorate.sendBatchesOf(natural(values, 'batch'));
   await quorate.load({ ...order, seconds: warmUpSeconds });

@@ -10,8 +10,7 @@ import { pathToFileURL } from 'node:url';
 import { setTimeout as delay } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
 import { natural, say } from '../harness/command-line.ts';
-import type { Ack } from '../load/load-messages.ts';
-import { spansPerBatch } from '../sections/rounds.ts';
+import { type Ack, openLoop, spansPerBatch } from '../load/load-messages.ts';
 import { Stage } from '../harness/stage.ts';
 import { figure, table } from '../harness/table.ts';
 import { causes, directoryVariable, type TailEvent } from './tail-watch.ts';
@@ -45,7 +44,6 @@ const sameEpisodeMs = 60;
 /** Shorter events do not explain a late ack. */
 const longMs = 8;
 const watchWritesMs = 1_500;
-const stage = new Stage({ parent: values.dir, nodes: 3 });
 
 interface Episode {
   readonly startMs: number;
@@ -55,15 +53,9 @@ interface Episode {
   longestMs: number;
 }
 
-try {
-  await tail();
-} catch (error) {
-  if (!stage.isInterrupted) throw error;
-} finally {
-  await stage.close();
-}
+await Stage.run({ parent: values.dir, nodes: 3 }, tail);
 
-async function tail(): Promise<void> {
+async function tail(stage: Stage): Promise<void> {
   const directory = join(stage.directory, 'tail');
   mkdirSync(directory);
   const quorate = await stage.startQuorate({
@@ -71,12 +63,7 @@ async function tail(): Promise<void> {
     [directoryVariable]: directory,
   });
   await quorate.sendBatchesOf(spansPerBatch);
-  const order = {
-    ingest: { kind: 'open', bytesPerSecond: natural(values, 'rate') * 1e6 },
-    lookupsInFlight: 0,
-    lookupPauseMs: 0,
-    keepsAcks: true,
-  } as const;
+  const order = { ...openLoop(natural(values, 'rate') * 1e6), keepsAcks: true };
   say('warm-up');
   await quorate.load({ ...order, seconds: warmUpSeconds });
   say(`${values.rate} MB/s for ${seconds} s`);

@@ -6,7 +6,7 @@
 import { execFile } from 'node:child_process';
 import { readdirSync, readFileSync, rmSync } from 'node:fs';
 import { promisify } from 'node:util';
-import { ticksPerSecond } from '../harness/measure.ts';
+import { parseCpuUs } from '../harness/measure.ts';
 
 const run = promisify(execFile);
 const samplesPerSecond = 997;
@@ -23,18 +23,10 @@ export function cpuUsByGroup(pid: number): Map<string, number> {
       // The thread ended after it was listed.
       continue;
     }
-    const [name, us] = parseStat(stat);
-    groups.set(name, (groups.get(name) ?? 0) + us);
+    const name = stat.slice(stat.indexOf('(') + 1, stat.lastIndexOf(')'));
+    groups.set(name, (groups.get(name) ?? 0) + parseCpuUs(stat));
   }
   return groups;
-}
-
-/** The name of a thread, and its user and system time in us, from a line of /proc/PID/task/TID/stat. */
-function parseStat(stat: string): [name: string, us: number] {
-  // The name may contain spaces and parentheses, the fields after it do not. utime and stime are fields 14 and 15.
-  const end = stat.lastIndexOf(')');
-  const fields = stat.slice(end + 2).split(' ');
-  return [stat.slice(stat.indexOf('(') + 1, end), ((Number(fields[11]) + Number(fields[12])) * 1e6) / ticksPerSecond];
 }
 
 export interface NativeSample {

@@ -9,7 +9,8 @@ import { SeededRandom } from '../../test/support/seeded-random.ts';
 import { cpuUs } from '../harness/measure.ts';
 import { answer, limit, timeoutMs } from './search-client.ts';
 import { percentile } from '../harness/statistics.ts';
-import { figure, table } from '../harness/table.ts';
+import { figure, formatVerdict, table } from '../harness/table.ts';
+import { say } from '../harness/command-line.ts';
 
 const pages = 20;
 const pageBarMs = 1_000;
@@ -39,11 +40,7 @@ export interface GrafanaResult {
 }
 
 /** The node has just been started. */
-export async function measureGrafana(
-  { http, process: server }: LocalNode,
-  storedMs: number,
-  say: (what: string) => void,
-): Promise<GrafanaResult> {
+export async function measureGrafana({ http, process: server }: LocalNode, storedMs: number): Promise<GrafanaResult> {
   const client = new HttpClient(http);
   const measure = async <Result>(work: () => Promise<Result>): Promise<Measured & { readonly result: Result }> => {
     const [sinceMs, sinceUs] = [performance.now(), cpuUs(server?.pid ?? 0)];
@@ -137,7 +134,6 @@ export function renderGrafana({
   late,
   lateInBoth,
 }: GrafanaResult): string[] {
-  const verdict = (holds: boolean): string => (holds ? 'holds' : 'MISSED');
   const page = (what: string, shown: readonly Measured[]): string[] => {
     const p95 = percentile(
       shown.map(({ ms }) => ms),
@@ -150,7 +146,7 @@ export function renderGrafana({
       figure(p95),
       `< ${pageBarMs}`,
       of(({ cpuMs }) => cpuMs),
-      verdict(p95 < pageBarMs),
+      formatVerdict(p95 < pageBarMs),
     ];
   };
   const p95 = (pick: (one: GrafanaResult['filters'][number]) => number): number => percentile(done.map(pick), 0.95);
@@ -160,7 +156,7 @@ export function renderGrafana({
     figure(native),
     figure(ours / native),
     `<= ${ratioBar}`,
-    verdict(ours / native <= ratioBar),
+    formatVerdict(ours / native <= ratioBar),
   ];
   return [
     '',

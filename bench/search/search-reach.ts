@@ -33,7 +33,8 @@ import { checksumBytes } from '../../src/store/record.ts';
 import { BlockLog } from '../../src/store/log/block-log.ts';
 import { now } from '../../src/store/log/disk-reads.ts';
 import { type Spread, spread } from '../harness/statistics.ts';
-import { figure } from '../harness/table.ts';
+import { formatSpread } from '../harness/table.ts';
+import { say } from '../harness/command-line.ts';
 
 const spansWanted = 3e9;
 const spansPerSecond = 5_000;
@@ -67,11 +68,10 @@ export interface ReachOptions {
   /** Of the stopped node whose windows are copied. */
   readonly data: string;
   readonly spans: number;
-  readonly say: (what: string) => void;
 }
 
 /** Adds a store to the node's directory, and removes it afterwards. */
-export async function measureReach({ data, spans, say }: ReachOptions): Promise<ReachResult> {
+export async function measureReach({ data, spans }: ReachOptions): Promise<ReachResult> {
   const platform = await openRealPlatform({ dataDir: data });
   const index = await platform.disk.openKeyValue('index');
   const source = await windowsIn(index);
@@ -120,10 +120,9 @@ export async function measureReach({ data, spans, say }: ReachOptions): Promise<
 }
 
 export function renderReach({ spans, windows, hours, cpuMs, blocksOpened }: ReachResult): string[] {
-  const range = ({ median, min, max }: Spread): string => `${figure(median)} (${figure(min)}..${figure(max)})`;
   return [
     `A rare value in ${(spans / 1e9).toFixed(1)} billion spans, ${spansPerSecond.toLocaleString('en')} a second (${windows.toLocaleString('en')} windows made of copies): ` +
-      `in 2 s a search looks back ${range(hours)} hours, with ${range(cpuMs)} ms of CPU time and ${range(blocksOpened)} blocks opened`,
+      `in 2 s a search looks back ${formatSpread(hours)} hours, with ${formatSpread(cpuMs)} ms of CPU time and ${formatSpread(blocksOpened)} blocks opened`,
   ];
 }
 

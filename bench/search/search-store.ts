@@ -7,6 +7,8 @@ import { join } from 'node:path';
 import { LocalCluster } from '../../cluster/local-cluster.ts';
 import { HttpClient } from '../../test/support/http.ts';
 import { OtlpWorkload } from '../../test/support/otlp-workload.ts';
+import { say } from '../harness/command-line.ts';
+import { postExport } from '../load/sender.ts';
 
 export const spansPerBlock = 1_536;
 /** The workload repeats its attributes so many times, with new ids and later times. */
@@ -23,20 +25,11 @@ export interface SearchStore {
   readonly storedMs: number;
 }
 
-export interface FillOptions {
-  /** A store that is whole is used again. */
-  readonly directory: string;
-  readonly spans: number;
-  readonly say: (what: string) => void;
-}
+export const searchCluster = (directory: string): Promise<LocalCluster> =>
+  LocalCluster.prepare({ nodes: 1, data: directory });
 
-export const searchCluster = (
-  directory: string,
-  environment: Readonly<Record<string, string>> = {},
-): Promise<LocalCluster> => LocalCluster.prepare({ nodes: 1, data: directory, environment });
-
-/** Resolves when the store has its spans and the node has stopped. */
-export async function fillSearchStore({ directory, spans, say }: FillOptions): Promise<SearchStore> {
+/** Resolves when the store has its spans and the node has stopped. Reuses a complete store in `directory`. */
+export async function fillSearchStore(directory: string, spans: number): Promise<SearchStore> {
   // Written last, so a store that has it is whole.
   const facts = join(directory, 'store.json');
   if (existsSync(facts)) {
@@ -47,7 +40,7 @@ export async function fillSearchStore({ directory, spans, say }: FillOptions): P
   const cluster = await searchCluster(directory);
   try {
     await cluster.startAll();
-    const store = await fill(cluster.nodes[0]?.http ?? '', spans, say);
+    const store = await fill(cluster.nodes[0]?.http ?? '', spans);
     await cluster.stop();
     writeFileSync(facts, `${JSON.stringify(store)}\n`);
     return store;
@@ -56,7 +49,7 @@ export async function fillSearchStore({ directory, spans, say }: FillOptions): P
   }
 }
 
-async function fill(url: string, wanted: number, say: FillOptions['say']): Promise<SearchStore> {
+async function fill(url: string, wanted: number): Promise<SearchStore> {
   say(`making ${wanted.toLocaleString('en')} spans`);
   const batches = Math.ceil(wanted / rounds / spansPerBlock);
   const blocks = batches * rounds;
@@ -64,16 +57,15 @@ async function fill(url: string, wanted: number, say: FillOptions['say']): Promi
   const startMs = Date.now() - (1_000 * blocks * spansPerBlock) / spansPerSecond;
   const workload = new OtlpWorkload({ seed, batches, spansPerBatch: spansPerBlock, startMs });
   const client = new HttpClient(url);
-  const headers = { 'content-type': 'application/x-protobuf' };
   let otlpBytes = 0;
   try {
     let body = workload.body(0);
     for (let block = 1; block <= blocks; block += 1) {
       // One export at a time, so that each becomes a block.
-      const answer = client.send({ method: 'POST', path: '/v1/traces', headers, body, timeoutMs });
+      const answer = postExport(client, body, timeoutMs);
       otlpBytes += body.length;
       body = workload.body(block);
-      const { status } = await answer;
+      const status = await answer;
       if (status !== 200) throw new Error(`an export was answered with ${status}`);
       if (block % batches === 0 && (block / batches) % 5 === 0)
         say(`${(block * spansPerBlock).toLocaleString('en')} spans stored`);

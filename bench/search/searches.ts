@@ -11,13 +11,8 @@ import { measureReach, type ReachResult, renderReach } from './search-reach.ts';
 import { type Answer, answer, ask, limit } from './search-client.ts';
 import { fillSearchStore, searchCluster, type SearchStore } from './search-store.ts';
 import { percentile } from '../harness/statistics.ts';
-import { figure, table } from '../harness/table.ts';
-
-export interface SearchesOptions {
-  readonly directory: string;
-  readonly spans: number;
-  readonly say: (what: string) => void;
-}
+import { figure, formatVerdict, table } from '../harness/table.ts';
+import { say } from '../harness/command-line.ts';
 
 export interface SearchRow {
   readonly what: string;
@@ -58,30 +53,27 @@ const runs = 20;
 const barMs = 140;
 const slowBarMs = 500;
 
-export async function measureSearches(options: SearchesOptions): Promise<SearchesResult> {
-  const store = await fillSearchStore(options);
-  const cluster = await searchCluster(options.directory);
+export async function measureSearches(directory: string, spans: number): Promise<SearchesResult> {
+  const store = await fillSearchStore(directory, spans);
+  const cluster = await searchCluster(directory);
   const node = cluster.nodes[0] as LocalNode;
   try {
     await cluster.startAll();
-    const grafana = await measureGrafana(node, store.storedMs, options.say);
-    const searched = await searchNode(node, options.say);
+    const grafana = await measureGrafana(node, store.storedMs);
+    const searched = await searchNode(node);
     await cluster.stop();
     return {
       ...store,
       ...searched,
       grafana,
-      reach: await measureReach({ data: node.data, spans: store.spans, say: options.say }),
+      reach: await measureReach({ data: node.data, spans: store.spans }),
     };
   } finally {
     await cluster.stop();
   }
 }
 
-async function searchNode(
-  { http, process: server }: LocalNode,
-  say: SearchesOptions['say'],
-): Promise<Pick<SearchesResult, 'rows' | 'loadAverage'>> {
+async function searchNode({ http, process: server }: LocalNode): Promise<Pick<SearchesResult, 'rows' | 'loadAverage'>> {
   const client = new HttpClient(http);
   try {
     const searches = searchesFor(await rareValues(client, 'order.id'), await rareValues(client, 'request.id'));
@@ -169,7 +161,7 @@ export function renderSearches({ spans, rows, loadAverage, reach, grafana }: Sea
       figure(row.cpuMs),
       `${row.traces}`,
       `${row.pages}`,
-      row.traces < row.tracesMin ? `WRONG: must be ${row.tracesMin}` : p95 < row.barMs ? 'holds' : 'MISSED',
+      row.traces < row.tracesMin ? `WRONG: must be ${row.tracesMin}` : formatVerdict(p95 < row.barMs),
       row.query,
     ];
   });

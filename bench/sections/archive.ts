@@ -22,13 +22,7 @@ import { cpuUs, memoryMiB } from '../harness/measure.ts';
 import { spansPerBlock } from '../search/search-store.ts';
 import { latency, type Latency } from '../harness/statistics.ts';
 import { figure, table } from '../harness/table.ts';
-
-export interface ArchiveOptions {
-  readonly spans: number;
-  /** For the files. */
-  readonly directory: string;
-  readonly say: (what: string) => void;
-}
+import { say } from '../harness/command-line.ts';
 
 export interface ArchiveResult {
   readonly spans: number;
@@ -52,7 +46,7 @@ const batches = 130;
 const startMs = Date.UTC(2026, 11, 17);
 const lookups = 20;
 
-export async function measureArchive({ spans, directory, say }: ArchiveOptions): Promise<ArchiveResult> {
+export async function measureArchive(directory: string, spans: number): Promise<ArchiveResult> {
   const archive = join(directory, 'archive');
   const worker = archiveProcess({ place: archive, directory: join(directory, 'scratch') });
   const workload = new OtlpWorkload({ seed: 4_711, batches, spansPerBatch: spansPerBlock, startMs });

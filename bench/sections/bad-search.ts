@@ -3,19 +3,12 @@
  * without and with it. The search is sent to the leader, which has the most other work.
  */
 import { HttpClient } from '../../test/support/http.ts';
-import type { LoadOrder } from '../load/load-messages.ts';
-import { runPhase } from '../harness/phases.ts';
-import type { Phase } from '../harness/phases.ts';
-import type { QuorateContender } from '../harness/quorate-contender.ts';
-import { spansPerBatch } from './rounds.ts';
-import { ratios, type Spread, spread } from '../harness/statistics.ts';
-import { figure, table } from '../harness/table.ts';
-
-export interface BadSearchOptions {
-  readonly rounds: number;
-  readonly seconds: number;
-  readonly say: (what: string) => void;
-}
+import { openLoop, peakLoad, spansPerBatch } from '../load/load-messages.ts';
+import { formatComparison, type Phase, type RunOptions, runPhase } from '../harness/phases.ts';
+import type { QuorateContender } from '../harness/contender.ts';
+import { ratios } from '../harness/statistics.ts';
+import { formatVerdict, table } from '../harness/table.ts';
+import { say } from '../harness/command-line.ts';
 
 /** Phases, round by round. */
 export interface BadSearchResult {
@@ -31,29 +24,16 @@ const barOfRatio = 1.5;
 const timeoutMs = 30_000;
 /** Spans to search are stored for so many times the length of a phase. */
 const fillingPhases = 2;
-const idle = { lookupsInFlight: 0, lookupPauseMs: 0 } as const;
 
-export async function measureBadSearch(quorate: QuorateContender, options: BadSearchOptions): Promise<BadSearchResult> {
-  const { rounds, seconds, say } = options;
+export async function measureBadSearch(
+  quorate: QuorateContender,
+  { rounds, seconds }: RunOptions,
+): Promise<BadSearchResult> {
   await quorate.sendBatchesOf(spansPerBatch);
   say('storing spans to search');
-  const peak = await quorate.load({
-    seconds: fillingPhases * seconds,
-    ingest: { kind: 'closed', inFlight: 16 },
-    ...idle,
-  });
-  const order: LoadOrder = {
-    seconds,
-    ingest: { kind: 'open', bytesPerSecond: peak.bytesPerSecond / 2 },
-    lookupsInFlight: 3,
-    lookupPauseMs: 20,
-  };
-  const measure = async (name: string, round: number): Promise<Phase> => {
-    say(`round ${round} of ${rounds}: ${name}`);
-    const phase = await runPhase({ name, round }, quorate, order);
-    quorate.count({ spans: phase.load.spansAcked, otlpBytes: phase.load.bytesAcked });
-    return phase;
-  };
+  const peak = await quorate.load({ seconds: fillingPhases * seconds, ...peakLoad });
+  const order = { seconds, ...openLoop(peak.bytesPerSecond / 2), lookupsInFlight: 3, lookupPauseMs: 20 };
+  const measure = (name: string, round: number): Promise<Phase> => runPhase({ name, round }, quorate, order);
   const without: Phase[] = [];
   const beside: Phase[] = [];
   let pages = 0;
@@ -89,7 +69,6 @@ async function search(url: string, isOver: () => boolean): Promise<number> {
 }
 
 export function renderBadSearch({ without, beside, pages }: BadSearchResult): string[] {
-  const range = ({ median, min, max }: Spread): string => `${figure(median)} (${figure(min)}..${figure(max)})`;
   const kinds: readonly (readonly [string, (phase: Phase) => number])[] = [
     ['export p50', ({ load }) => load.ack.p50],
     ['export p99', ({ load }) => load.ack.p99],
@@ -97,9 +76,8 @@ export function renderBadSearch({ without, beside, pages }: BadSearchResult): st
     ['lookup p99', ({ load }) => load.lookup.p99],
   ];
   const rows = kinds.map(([what, pick]) => {
-    const ratio = ratios(beside.map(pick), without.map(pick));
-    const verdict = what.endsWith('p99') ? (ratio.median <= barOfRatio ? 'holds' : 'MISSED') : '';
-    return [what, range(spread(without.map(pick))), range(spread(beside.map(pick))), range(ratio), verdict];
+    const meetsTarget = ratios(beside.map(pick), without.map(pick)).median <= barOfRatio;
+    return [what, ...formatComparison(without, beside, pick), what.endsWith('p99') ? formatVerdict(meetsTarget) : ''];
   });
   const elections = [...without, ...beside].reduce((sum, phase) => sum + phase.elections, 0);
   return [

@@ -8,18 +8,12 @@
 import { join } from 'node:path';
 import type { ArchiveStatus } from '../../src/archive/archive-status.ts';
 import { eventually } from '../../test/support/quorate-client.ts';
-import { type Phase, runPhase } from '../harness/phases.ts';
-import type { QuorateContender } from '../harness/quorate-contender.ts';
-import { spansPerBatch } from './rounds.ts';
+import { formatComparison, type Phase, type RunOptions, runPhase } from '../harness/phases.ts';
+import type { QuorateContender } from '../harness/contender.ts';
 import type { Stage } from '../harness/stage.ts';
-import { ratios, type Spread, spread } from '../harness/statistics.ts';
-import { figure, table } from '../harness/table.ts';
-
-export interface BesideArchiveOptions {
-  readonly rounds: number;
-  readonly seconds: number;
-  readonly say: (what: string) => void;
-}
+import { table } from '../harness/table.ts';
+import { type LoadShape, openLoop, spansPerBatch } from '../load/load-messages.ts';
+import { say } from '../harness/command-line.ts';
 
 /** Phases, round by round. */
 interface Compared {
@@ -36,14 +30,17 @@ export interface BesideArchiveResult {
 
 /** Some 14,000 spans a second: the writer works for about half of the time. */
 const whole = 4e6;
-const loadOf = (bytesPerSecond: number) =>
-  ({ ingest: { kind: 'open', bytesPerSecond }, lookupsInFlight: 3, lookupPauseMs: 20 }) as const;
+const loadOf = (bytesPerSecond: number): LoadShape => ({
+  ...openLoop(bytesPerSecond),
+  lookupsInFlight: 3,
+  lookupPauseMs: 20,
+});
 const fileEvery = '5s';
 const warmUpSeconds = 5;
 
 export async function measureBesideArchive(
   stage: Stage,
-  { rounds, seconds, say }: BesideArchiveOptions,
+  { rounds, seconds }: RunOptions,
 ): Promise<BesideArchiveResult> {
   say('starting a cluster with an archive, and one without');
   const flags = { QUORATE_ARCHIVE: join(stage.directory, 'files'), QUORATE_ARCHIVE_EVERY: fileEvery };
@@ -53,12 +50,8 @@ export async function measureBesideArchive(
     await one.sendBatchesOf(spansPerBatch);
     await one.load({ seconds: warmUpSeconds, ...loadOf(whole) });
   }
-  const measure = async (name: string, round: number, contender: QuorateContender, bytes: number): Promise<Phase> => {
-    say(`round ${round} of ${rounds}: ${name}`);
-    const phase = await runPhase({ name, round }, contender, { seconds, ...loadOf(bytes) });
-    contender.count({ spans: phase.load.spansAcked, otlpBytes: phase.load.bytesAcked });
-    return phase;
-  };
+  const measure = (name: string, round: number, contender: QuorateContender, bytes: number): Promise<Phase> =>
+    runPhase({ name, round }, contender, { seconds, ...loadOf(bytes) });
   // Otherwise the writer would slow down the other cluster, too.
   const caughtUp = (): Promise<boolean> =>
     eventually('the archive has all spans', async () => (await spansIn(archiving)) >= archiving.acked.spans, {
@@ -104,7 +97,6 @@ export function renderBesideArchive({ byTurns, together, archived }: BesideArchi
 }
 
 function tableOf(name: string, { without, beside }: Compared): string[] {
-  const range = ({ median, min, max }: Spread): string => `${figure(median)} (${figure(min)}..${figure(max)})`;
   const kinds: readonly (readonly [string, (phase: Phase) => number])[] = [
     ['lookup p50', ({ load }) => load.lookup.p50],
     ['lookup p99', ({ load }) => load.lookup.p99],
@@ -112,11 +104,6 @@ function tableOf(name: string, { without, beside }: Compared): string[] {
     ['export p99', ({ load }) => load.ack.p99],
     ["leader's loop delay p99", ({ leaderLoopDelayP99Ms }) => leaderLoopDelayP99Ms],
   ];
-  const rows = kinds.map(([what, pick]) => [
-    what,
-    range(spread(without.map(pick))),
-    range(spread(beside.map(pick))),
-    range(ratios(beside.map(pick), without.map(pick))),
-  ]);
+  const rows = kinds.map(([what, pick]) => [what, ...formatComparison(without, beside, pick)]);
   return table([name, 'without', 'with', 'ratio'], rows);
 }

@@ -4,22 +4,17 @@
  */
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { setTimeout as delay } from 'node:timers/promises';
 import { LocalCluster } from '../../cluster/local-cluster.ts';
-import { freePort } from '../../cluster/local-ports.ts';
-import { LocalGateway } from '../../cluster/local-gateway.ts';
+import type { LocalGateway } from '../../cluster/local-gateway.ts';
 import { Generator } from '../load/generator.ts';
 import { cpuUs } from '../harness/measure.ts';
-import { spansPerBatch } from './rounds.ts';
-import { type Spread, spread } from '../harness/statistics.ts';
-import { figure, table } from '../harness/table.ts';
-
-export interface CellsOptions {
-  readonly rounds: number;
-  readonly seconds: number;
-  /** For the data. */
-  readonly directory: string;
-  readonly say: (what: string) => void;
-}
+import { spread } from '../harness/statistics.ts';
+import { formatSpread, table } from '../harness/table.ts';
+import { openLoop, spansPerBatch } from '../load/load-messages.ts';
+import { say } from '../harness/command-line.ts';
+import type { RunOptions } from '../harness/phases.ts';
+import { startGateway } from '../harness/stage.ts';
 
 /** How the nodes worked with so many cells. */
 interface Round {
@@ -43,18 +38,12 @@ const warmUpSeconds = 2;
 /** The gateway looks at its file every second. */
 const rereadMs = 1_500;
 
-export async function measureCells({ rounds, seconds, directory, say }: CellsOptions): Promise<CellsResult> {
+export async function measureCells(directory: string, { rounds, seconds }: RunOptions): Promise<CellsResult> {
   const file = join(directory, 'cells.json');
   const environment = { QUORATE_LOG_LEVEL: 'warn' };
   const clusters: LocalCluster[] = [];
   const generator = new Generator();
-  const gateway = new LocalGateway({
-    ...{ id: 'gateway', behind: ['--cells', file], environment },
-    http: `127.0.0.1:${await freePort()}`,
-    grpc: `127.0.0.1:${await freePort()}`,
-  });
-  const stop = (): void => gateway.abandon();
-  process.once('exit', stop);
+  let gateway: LocalGateway | undefined;
   /** The first `count` cells take exports, and the others are left alone. */
   const use = (count: number): void => {
     const cells = clusters.map(({ nodes }, at) => ({
@@ -70,23 +59,21 @@ export async function measureCells({ rounds, seconds, directory, say }: CellsOpt
       clusters.push(await LocalCluster.start({ data: join(directory, `cell-${at}`), environment }));
     }
     use(cellsMax);
-    await gateway.start();
+    gateway = await startGateway(['--cells', file]);
     await generator.setUp({
       target: { kind: 'quorate', nodes: [{ http: gateway.http, grpc: gateway.grpc }], access: null },
-      ...{ batches: 96, spansPerBatch, seed: 14 },
+      batches: 96,
+      spansPerBatch,
+      seed: 14,
     });
     const load = (count: number, forSeconds: number) =>
-      generator.run({
-        seconds: forSeconds,
-        ingest: { kind: 'open', bytesPerSecond: count * bytesPerSecond },
-        ...{ lookupsInFlight: 0, lookupPauseMs: 0 },
-      });
+      generator.run({ seconds: forSeconds, ...openLoop(count * bytesPerSecond) });
     const found: Round[][] = Array.from({ length: cellsMax }, () => []);
     for (let round = 1; round <= rounds; round += 1)
       for (let count = 1; count <= cellsMax; count += 1) {
         say(`round ${round} of ${rounds}: ${count} cells`);
         use(count);
-        await new Promise((resolve) => setTimeout(resolve, rereadMs));
+        await delay(rereadMs);
         await load(count, warmUpSeconds);
         const spent = (): number[] =>
           clusters
@@ -105,17 +92,15 @@ export async function measureCells({ rounds, seconds, directory, say }: CellsOpt
     return { rounds: found, bytesPerSpan: generator.bytesPerSpan };
   } finally {
     generator.stop();
-    await gateway.stop();
+    await gateway?.stop();
     await Promise.all(clusters.map((cluster) => cluster.stop()));
-    process.removeListener('exit', stop);
   }
 }
 
 export function renderCells({ rounds }: CellsResult): string[] {
-  const range = ({ median, min, max }: Spread): string => `${figure(median)} (${figure(min)}..${figure(max)})`;
   const [single = []] = rounds;
   const rows = rounds.map((own, at) => {
-    const all = (read: (round: Round) => number): string => range(spread(own.map(read)));
+    const all = (read: (round: Round) => number): string => formatSpread(spread(own.map(read)));
     // A round is compared with the one beside it.
     const efficiency = own.map(
       ({ cpuUsPerSpan, busiest }, round) =>
@@ -126,7 +111,7 @@ export function renderCells({ rounds }: CellsResult): string[] {
       all(({ spansPerSecond }) => spansPerSecond / 1_000),
       all(({ cpuUsPerSpan }) => cpuUsPerSpan),
       all(({ busiest }) => busiest),
-      `${range(spread(efficiency))} %`,
+      `${formatSpread(spread(efficiency))} %`,
     ];
   });
   return [

@@ -12,15 +12,11 @@ import { eventually, QuorateClient } from '../../test/support/quorate-client.ts'
 import { SeededRandom } from '../../test/support/seeded-random.ts';
 import { attribute } from '../../test/support/shop-model.ts';
 import { memoryMiB } from '../harness/measure.ts';
-import type { QuorateContender } from '../harness/quorate-contender.ts';
+import type { QuorateContender } from '../harness/contender.ts';
 import type { Stage } from '../harness/stage.ts';
 import { latency, type Latency } from '../harness/statistics.ts';
 import { figure, table } from '../harness/table.ts';
-
-export interface DeletionOptions {
-  readonly traces: number;
-  readonly say: (what: string) => void;
-}
+import { say } from '../harness/command-line.ts';
 
 export interface DeletionResult {
   readonly traces: number;
@@ -41,7 +37,7 @@ const person = 'user.id=4711';
 const tracesPerExport = 1_000;
 const patience = { timeoutMs: 3_600_000 };
 
-export async function measureDeletion(stage: Stage, { traces, say }: DeletionOptions): Promise<DeletionResult> {
+export async function measureDeletion(stage: Stage, traces: number): Promise<DeletionResult> {
   const quorate = await stage.startQuorate({}, { name: 'deleting' });
   const clients = quorate.cluster.nodes.map(({ id, http }) => new QuorateClient({ id, url: http }));
   const [client] = clients as [QuorateClient];

@@ -24,7 +24,7 @@ const requests = 200_000;
 /** Of tokens that the node has not seen, or not in the last minute. */
 const firstRequests = 2_000;
 
-export async function measureDoor({ rounds }: { readonly rounds: number }): Promise<DoorResult> {
+export async function measureDoor(rounds: number): Promise<DoorResult> {
   const provider = await IdentityProvider.start();
   const files = writeFiles(provider.url, provider.url);
   const warnings = { warn: () => undefined };

@@ -1,15 +1,9 @@
 /** What listeners to events cost: CPU time of the nodes for each span, by turns with ten listeners and with none. */
-import { runPhase } from '../harness/phases.ts';
-import type { Phase } from '../harness/phases.ts';
-import type { QuorateContender } from '../harness/quorate-contender.ts';
-import { ratios, spread } from '../harness/statistics.ts';
-import { figure, table } from '../harness/table.ts';
-
-export interface EventsOptions {
-  readonly rounds: number;
-  readonly seconds: number;
-  readonly say: (what: string) => void;
-}
+import { formatComparison, type Phase, type RunOptions, runPhase } from '../harness/phases.ts';
+import type { QuorateContender } from '../harness/contender.ts';
+import { ratios } from '../harness/statistics.ts';
+import { figure, formatVerdict, table } from '../harness/table.ts';
+import { peakLoad } from '../load/load-messages.ts';
 
 /** Phases, round by round. */
 export interface EventsResult {
@@ -21,22 +15,14 @@ export interface EventsResult {
 
 const listeners = 10;
 const costMax = 1.25;
-const atPeak = { ingest: { kind: 'closed', inFlight: 16 }, lookupsInFlight: 0, lookupPauseMs: 0 } as const;
 const warmUpSeconds = 2;
 
-export async function measureEvents(
-  quorate: QuorateContender,
-  { rounds, seconds, say }: EventsOptions,
-): Promise<EventsResult> {
-  await quorate.load({ seconds: warmUpSeconds, ...atPeak });
+export async function measureEvents(quorate: QuorateContender, { rounds, seconds }: RunOptions): Promise<EventsResult> {
+  await quorate.load({ seconds: warmUpSeconds, ...peakLoad });
   const [without, beside]: [Phase[], Phase[]] = [[], []];
   let heardBytes = 0;
-  const measure = async (name: string, round: number): Promise<Phase> => {
-    say(`round ${round} of ${rounds}: ${name}`);
-    const phase = await runPhase({ name, round }, quorate, { seconds, ...atPeak });
-    quorate.count({ spans: phase.load.spansAcked, otlpBytes: phase.load.bytesAcked });
-    return phase;
-  };
+  const measure = (name: string, round: number): Promise<Phase> =>
+    runPhase({ name, round }, quorate, { seconds, ...peakLoad });
   for (let round = 1; round <= rounds; round += 1) {
     without.push(await measure('nobody listens to events', round));
     const stop = new AbortController();
@@ -65,19 +51,12 @@ async function listenTo(url: string, signal: AbortSignal): Promise<number> {
 
 export function renderEvents({ without, beside, heardBytes }: EventsResult): string[] {
   const cost = ({ cpuUsPerSpan }: Phase): number => cpuUsPerSpan;
-  const { median, min, max } = ratios(beside.map(cost), without.map(cost));
+  const { median } = ratios(beside.map(cost), without.map(cost));
   return [
     `CPU us a span at peak, beside ${listeners} listeners to events, which got ${figure(heardBytes / 1e6)} MB:`,
     ...table(
       ['nobody listens', `${listeners} listeners`, `ratio (bar ${costMax})`, ''],
-      [
-        [
-          figure(spread(without.map(cost)).median),
-          figure(spread(beside.map(cost)).median),
-          `${figure(median)} (${figure(min)}..${figure(max)})`,
-          median <= costMax ? 'holds' : 'MISSED',
-        ],
-      ],
+      [[...formatComparison(without, beside, cost), formatVerdict(median <= costMax)]],
     ),
   ];
 }

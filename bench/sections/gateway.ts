@@ -2,23 +2,20 @@
  * What a gateway adds. While exports come in through it at half of its peak, pairs of exports measure the time: one to a node,
  * and one through the gateway. The difference inside a pair hardly depends on other work of the machine.
  */
-import { freePort } from '../../cluster/local-ports.ts';
-import { LocalGateway } from '../../cluster/local-gateway.ts';
+import { setTimeout as delay } from 'node:timers/promises';
 import { HttpClient } from '../../test/support/http.ts';
 import { smallExport } from '../../test/support/otlp-workload.ts';
 import { SeededRandom } from '../../test/support/seeded-random.ts';
 import { Generator } from '../load/generator.ts';
 import { cpuUs } from '../harness/measure.ts';
-import type { QuorateContender } from '../harness/quorate-contender.ts';
-import { spansPerBatch } from './rounds.ts';
+import type { QuorateContender } from '../harness/contender.ts';
 import { percentile, type Spread, spread } from '../harness/statistics.ts';
-import { figure, table } from '../harness/table.ts';
-
-export interface GatewayOptions {
-  readonly rounds: number;
-  readonly seconds: number;
-  readonly say: (what: string) => void;
-}
+import { figure, formatSpread, formatVerdict, table } from '../harness/table.ts';
+import { openLoop, peakLoad, spansPerBatch } from '../load/load-messages.ts';
+import { say } from '../harness/command-line.ts';
+import type { RunOptions } from '../harness/phases.ts';
+import { startGateway } from '../harness/stage.ts';
+import { postExport } from '../load/sender.ts';
 
 /** Medians of the pairs, in ms. */
 interface Round {
@@ -34,7 +31,6 @@ export interface GatewayResult {
   readonly rounds: readonly Round[];
 }
 
-const idle = { lookupsInFlight: 0, lookupPauseMs: 0 } as const;
 /** Of the exports whose time is taken. */
 const pairSpans = 50;
 const pairEveryMs = 20;
@@ -42,11 +38,11 @@ const barMs = 3;
 
 export async function measureGateway(
   quorate: QuorateContender,
-  { rounds, seconds, say }: GatewayOptions,
+  { rounds, seconds }: RunOptions,
 ): Promise<GatewayResult> {
   const urls = quorate.cluster.nodes.map((node) => node.http);
   say('starting a gateway');
-  const { gateway, stop } = await startGateway(quorate);
+  const gateway = await startGateway(['--members', urls.join()]);
   const generator = new Generator();
   const clients = { direct: urls.map((url) => new HttpClient(url)), through: new HttpClient(gateway.http) };
   try {
@@ -56,7 +52,7 @@ export async function measureGateway(
       spansPerBatch,
       seed: 24,
     });
-    const peak = await generator.run({ seconds, ingest: { kind: 'closed', inFlight: 16 }, ...idle });
+    const peak = await generator.run({ seconds, ...peakLoad });
     const { bytesPerSecond: peakBytesPerSecond } = peak;
     const measured: Round[] = [];
     const pid = gateway.process?.pid ?? 0;
@@ -65,9 +61,7 @@ export async function measureGateway(
       const before = cpuUs(pid);
       const ending = new AbortController();
       const [{ spansAcked }, pairs] = await Promise.all([
-        generator
-          .run({ seconds, ingest: { kind: 'open', bytesPerSecond: peakBytesPerSecond / 2 }, ...idle })
-          .finally(() => ending.abort()),
+        generator.run({ seconds, ...openLoop(peakBytesPerSecond / 2) }).finally(() => ending.abort()),
         takePairs(clients, new SeededRandom(round), ending.signal),
       ]);
       const median = (read: (pair: Pair) => number): number => percentile(pairs.map(read), 0.5);
@@ -82,31 +76,8 @@ export async function measureGateway(
   } finally {
     generator.stop();
     for (const client of [...clients.direct, clients.through]) client.close();
-    await stop();
+    await gateway.stop();
   }
-}
-
-/** A gateway in front of the nodes. It ends with this process at the latest. */
-export async function startGateway({
-  cluster,
-}: QuorateContender): Promise<{ readonly gateway: LocalGateway; readonly stop: () => Promise<void> }> {
-  const gateway = new LocalGateway({
-    id: 'gateway',
-    behind: ['--members', cluster.nodes.map((node) => node.http).join(',')],
-    http: `127.0.0.1:${await freePort()}`,
-    grpc: `127.0.0.1:${await freePort()}`,
-    environment: { QUORATE_LOG_LEVEL: 'warn' },
-  });
-  const abandon = (): void => gateway.abandon();
-  process.once('exit', abandon);
-  await gateway.start();
-  return {
-    gateway,
-    stop: async () => {
-      await gateway.stop();
-      process.removeListener('exit', abandon);
-    },
-  };
 }
 
 /** ms. */
@@ -123,9 +94,8 @@ async function takePairs(
   const pairs: Pair[] = [];
   const timeOf = async (client: HttpClient): Promise<number> => {
     const { body } = smallExport(random, { spans: pairSpans });
-    const headers = { 'content-type': 'application/x-protobuf' };
     const sinceMs = performance.now();
-    const { status } = await client.send({ method: 'POST', path: '/v1/traces', headers, body, timeoutMs: 15_000 });
+    const status = await postExport(client, body, 15_000);
     return status === 200 ? performance.now() - sinceMs : Number.NaN;
   };
   while (!signal.aborted) {
@@ -135,23 +105,20 @@ async function takePairs(
     const first = await timeOf(isDirectFirst ? node : through);
     const second = await timeOf(isDirectFirst ? through : node);
     pairs.push(isDirectFirst ? { direct: first, through: second } : { direct: second, through: first });
-    await new Promise((resolve) => {
-      setTimeout(resolve, random.between(0, 2 * pairEveryMs));
-    });
+    await delay(random.between(0, 2 * pairEveryMs));
   }
   return pairs.filter((pair) => Number.isFinite(pair.direct + pair.through));
 }
 
 export function renderGateway({ peakBytesPerSecond, rounds }: GatewayResult): string[] {
   const all = (read: (round: Round) => number): Spread => spread(rounds.map(read));
-  const range = ({ median, min, max }: Spread): string => `${figure(median)} (${figure(min)}..${figure(max)})`;
   const added = all((round) => round.added);
   const row = [
-    range(all(({ direct }) => direct)),
-    range(all(({ through }) => through)),
-    range(added),
-    added.median < barMs ? 'holds' : 'MISSED',
-    range(all(({ cpuUsPerSpan }) => cpuUsPerSpan)),
+    formatSpread(all(({ direct }) => direct)),
+    formatSpread(all(({ through }) => through)),
+    formatSpread(added),
+    formatVerdict(added.median < barMs),
+    formatSpread(all(({ cpuUsPerSpan }) => cpuUsPerSpan)),
   ];
   const head = ['ack ms, to a node', 'through the gateway', `added (bar ${barMs})`, '', 'CPU us a span of the gateway'];
   return [

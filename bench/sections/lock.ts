@@ -7,20 +7,13 @@ import { join } from 'node:path';
 import { TestAuthority, trustForTests, writeCertificates } from '../../test/support/certificates.ts';
 import { testToken, tokenEntry, writeAuthFile } from '../../test/support/secrets.ts';
 import { Generator } from '../load/generator.ts';
-import type { LoadOrder } from '../load/load-messages.ts';
-import { runPhase } from '../harness/phases.ts';
-import type { Phase } from '../harness/phases.ts';
-import type { QuorateContender } from '../harness/quorate-contender.ts';
-import { spansPerBatch } from './rounds.ts';
+import { type LoadShape, openLoop, peakLoad, spansPerBatch } from '../load/load-messages.ts';
+import { formatComparison, type Phase, type RunOptions, runPhase } from '../harness/phases.ts';
+import type { QuorateContender } from '../harness/contender.ts';
 import type { Stage } from '../harness/stage.ts';
-import { ratios, type Spread, spread } from '../harness/statistics.ts';
-import { figure, table } from '../harness/table.ts';
-
-export interface LockOptions {
-  readonly rounds: number;
-  readonly seconds: number;
-  readonly say: (what: string) => void;
-}
+import { ratios, spread } from '../harness/statistics.ts';
+import { figure, formatSpread, formatVerdict, table } from '../harness/table.ts';
+import { say } from '../harness/command-line.ts';
 
 /** Phases, round by round. */
 export interface LockResult {
@@ -41,41 +34,28 @@ export interface LockResult {
   readonly greedyCores: number;
 }
 
-const idle = { lookupsInFlight: 0, lookupPauseMs: 0 } as const;
-const atPeak = { ingest: { kind: 'closed', inFlight: 16 }, ...idle } as const;
-const loads: readonly { readonly name: string; readonly order: Omit<LoadOrder, 'seconds'> }[] = [
-  { name: '16 exports in flight', order: atPeak },
-  { name: '5 MB/s', order: { ingest: { kind: 'open', bytesPerSecond: 5e6 }, ...idle } },
-];
-const othersLoads: typeof loads = [
-  { name: '10 MB/s', order: { ingest: { kind: 'open', bytesPerSecond: 10e6 }, ...idle } },
-  { name: '16 exports in flight', order: atPeak },
-];
+const atPeak = { name: '16 exports in flight', order: peakLoad };
+const loads = [atPeak, { name: '5 MB/s', order: openLoop(5e6) }];
+const othersLoads = [{ name: '10 MB/s', order: openLoop(10e6) }, atPeak];
 const warmUpSeconds = 2;
 /** Of the greedy client, at each node. */
 const limitBytes = 1e6;
 const excess = 10;
 const goodputMin = 0.9;
 
-export async function measureLock(stage: Stage, open: QuorateContender, options: LockOptions): Promise<LockResult> {
-  const { rounds, seconds, say } = options;
+export async function measureLock(
+  stage: Stage,
+  open: QuorateContender,
+  { rounds, seconds }: RunOptions,
+): Promise<LockResult> {
   say('starting a cluster with TLS and tokens');
   const locked = await startLocked(stage);
   for (const one of [open, locked]) {
     await one.sendBatchesOf(spansPerBatch);
-    await one.load({ seconds: warmUpSeconds, ...atPeak });
+    await one.load({ seconds: warmUpSeconds, ...peakLoad });
   }
-  const measure = async (
-    name: string,
-    round: number,
-    contender: QuorateContender,
-    order: Omit<LoadOrder, 'seconds'>,
-  ) => {
-    say(`round ${round} of ${rounds}: ${name}`);
-    const phase = await runPhase({ name, round }, contender, { seconds, ...order });
-    contender.count({ spans: phase.load.spansAcked, otlpBytes: phase.load.bytesAcked });
-    return phase;
-  };
+  const measure = (name: string, round: number, contender: QuorateContender, order: LoadShape): Promise<Phase> =>
+    runPhase({ name, round }, contender, { seconds, ...order });
   const price = loads.map(({ name }) => ({ load: name, open: [] as Phase[], locked: [] as Phase[] }));
   for (let round = 1; round <= rounds; round += 1)
     for (const [n, { name, order }] of loads.entries()) {
@@ -100,7 +80,7 @@ export async function measureLock(stage: Stage, open: QuorateContender, options:
           const pace = { kind: 'open', bytesPerSecond, isCoarse: true } as const;
           const [phase, sent] = await Promise.all([
             measure(`${name}, beside a client at ${times} x its limit`, round, locked, order),
-            greedy.run({ seconds, ingest: pace, ...idle, refusalsAreFinal: true }),
+            greedy.run({ seconds, ingest: pace, refusalsAreFinal: true }),
           ]);
           others[n]?.[key].push(phase);
           refused += sent.refused['503'] ?? 0;
@@ -134,7 +114,6 @@ async function startLocked(stage: Stage): Promise<QuorateContender> {
 const megabytes = ({ load }: Phase): number => load.bytesPerSecond / 1e6;
 
 export function renderLock({ price, others, refused, greedyCores }: LockResult): string[] {
-  const range = ({ median, min, max }: Spread): string => `${figure(median)} (${figure(min)}..${figure(max)})`;
   const kinds: readonly (readonly [string, (phase: Phase) => number])[] = [
     ['MB/s', megabytes],
     ['CPU us a span', ({ cpuUsPerSpan }) => cpuUsPerSpan],
@@ -142,17 +121,12 @@ export function renderLock({ price, others, refused, greedyCores }: LockResult):
     ['ack p99 ms', ({ load }) => load.ack.p99],
   ];
   const rows = price.flatMap(({ load, open, locked }) =>
-    kinds.map(([unit, pick]) => [
-      `${load}: ${unit}`,
-      figure(spread(open.map(pick)).median),
-      figure(spread(locked.map(pick)).median),
-      range(ratios(locked.map(pick), open.map(pick))),
-    ]),
+    kinds.map(([unit, pick]) => [`${load}: ${unit}`, ...formatComparison(open, locked, pick)]),
   );
   const goodput = others.map(({ load, within, above }) => {
     const ratio = ratios(above.map(megabytes), within.map(megabytes));
     const median = (phases: readonly Phase[]): string => figure(spread(phases.map(megabytes)).median);
-    return [load, median(within), median(above), range(ratio), ratio.median >= goodputMin ? 'holds' : 'MISSED'];
+    return [load, median(within), median(above), formatSpread(ratio), formatVerdict(ratio.median >= goodputMin)];
   });
   return [
     'TLS for clients and between nodes, and a token, beside neither:',

@@ -1,28 +1,15 @@
 /** Measures other kinds of load in a short phase each: formats, batch sizes, concurrency, receiving nodes. */
-import type { LoadOrder } from '../load/load-messages.ts';
-import { runPhase } from '../harness/phases.ts';
-import type { Phase } from '../harness/phases.ts';
-import type { QuorateContender } from '../harness/quorate-contender.ts';
-import { spansPerBatch } from './rounds.ts';
+import { closedLoop, type LoadShape, peakLoad, spansPerBatch } from '../load/load-messages.ts';
+import { type Phase, runPhase } from '../harness/phases.ts';
+import type { QuorateContender } from '../harness/contender.ts';
 
-export interface MatrixOptions {
-  readonly seconds: number;
-  readonly say: (what: string) => void;
-}
-
-const usual = 16;
 const connectionsMany = 256;
 const readers = { lookupsInFlight: 3, lookupPauseMs: 50 } as const;
-const noReaders = { lookupsInFlight: 0, lookupPauseMs: 0 } as const;
-const closed = (inFlight = usual): Omit<LoadOrder, 'seconds'> => ({
-  ingest: { kind: 'closed', inFlight },
-  ...noReaders,
-});
 
 interface Cell {
   readonly name: string;
   readonly batch?: number;
-  readonly order: Omit<LoadOrder, 'seconds'>;
+  readonly order: LoadShape;
 }
 
 interface Through {
@@ -42,20 +29,20 @@ function parts([leader = 0, ...followers]: readonly number[]): Through[] {
 function cells(places: readonly number[]): Cell[] {
   const lookups = { ...readers, lookupPauseMs: 0 };
   return [
-    ...[1, 2, 4, 16, 32, 64].map((inFlight) => ({ name: `${inFlight} in flight`, order: closed(inFlight) })),
-    ...parts(places).map(({ name, through }) => ({ name, order: { ...closed(), through } })),
-    ...(['grpc', 'gzip', 'json'] as const).map((format) => ({ name: `as ${format}`, order: { ...closed(), format } })),
-    { name: 'with lookups', order: { ...closed(), ...readers } },
+    ...[1, 2, 4, 16, 32, 64].map((inFlight) => ({ name: `${inFlight} in flight`, order: closedLoop(inFlight) })),
+    ...parts(places).map(({ name, through }) => ({ name, order: { ...peakLoad, through } })),
+    ...(['grpc', 'gzip', 'json'] as const).map((format) => ({ name: `as ${format}`, order: { ...peakLoad, format } })),
+    { name: 'with lookups', order: { ...peakLoad, ...readers } },
     { name: 'lookups alone', order: lookups },
     ...parts(places).map(({ name, through }) => ({ name: `lookups ${name}`, order: { ...lookups, through } })),
-    ...[1, 10, 100, 8_192].map((batch) => ({ name: spans(batch), batch, order: closed() })),
-    { name: `${connectionsMany} connections, ${spans(1)}`, batch: 1, order: closed(connectionsMany) },
+    ...[1, 10, 100, 8_192].map((batch) => ({ name: spans(batch), batch, order: peakLoad })),
+    { name: `${connectionsMany} connections, ${spans(1)}`, batch: 1, order: closedLoop(connectionsMany) },
   ];
 }
 
 const spans = (batch: number): string => `${batch.toLocaleString('en')} ${batch === 1 ? 'span' : 'spans'} an export`;
 
-export async function measureMatrix(quorate: QuorateContender, { seconds, say }: MatrixOptions): Promise<Phase[]> {
+export async function measureMatrix(quorate: QuorateContender, seconds: number): Promise<Phase[]> {
   const { leader } = await quorate.whoLeads();
   const { nodes } = quorate.cluster;
   const at = nodes.findIndex(({ id }) => id === leader);
@@ -63,12 +50,9 @@ export async function measureMatrix(quorate: QuorateContender, { seconds, say }:
   const phases: Phase[] = [];
   let batchNow: number | undefined;
   for (const { name, batch = spansPerBatch, order } of cells(places)) {
-    say(`load: ${name}`);
     if (batch !== batchNow) await quorate.sendBatchesOf(batch);
     batchNow = batch;
-    const phase = await runPhase({ name }, quorate, { seconds, ...order });
-    quorate.count({ spans: phase.load.spansAcked, otlpBytes: phase.load.bytesAcked });
-    phases.push(phase);
+    phases.push(await runPhase({ name }, quorate, { seconds, ...order }));
   }
   return phases;
 }

@@ -2,19 +2,13 @@
  * Compares mode AP with mode CP under the same open load, on the same cluster. The modes take turns, so that other work on
  * the machine affects both. In AP it also samples the age of the oldest span that only one node has: the replication lag.
  */
+import { setTimeout as delay } from 'node:timers/promises';
 import { HttpClient } from '../../test/support/http.ts';
-import { runPhase } from '../harness/phases.ts';
-import type { Phase } from '../harness/phases.ts';
-import type { QuorateContender } from '../harness/quorate-contender.ts';
-import { spansPerBatch } from './rounds.ts';
-import { latency, type Latency, ratios, type Spread, spread } from '../harness/statistics.ts';
-import { figure, table } from '../harness/table.ts';
-
-export interface ModesOptions {
-  readonly rounds: number;
-  readonly seconds: number;
-  readonly say: (what: string) => void;
-}
+import { type Phase, type RunOptions, runPhase } from '../harness/phases.ts';
+import type { QuorateContender } from '../harness/contender.ts';
+import { latency, type Latency, ratios, spread } from '../harness/statistics.ts';
+import { figure, formatSpread, formatVerdict, table } from '../harness/table.ts';
+import { openLoop, spansPerBatch } from '../load/load-messages.ts';
 
 /** The phases of one load, round by round. */
 export interface ModesResult {
@@ -31,10 +25,7 @@ const lagEveryMs = 250;
 const settleSeconds = 1;
 const bars = { ack: 0.7, cpu: 1.3, lagP99Ms: 1_000 } as const;
 
-export async function measureModes(
-  quorate: QuorateContender,
-  { rounds, seconds, say }: ModesOptions,
-): Promise<ModesResult[]> {
+export async function measureModes(quorate: QuorateContender, { rounds, seconds }: RunOptions): Promise<ModesResult[]> {
   await quorate.sendBatchesOf(spansPerBatch);
   const clients = quorate.cluster.nodes.map(({ http }) => new HttpClient(http));
   const ask = async <Answer>(client: HttpClient, path: string, body?: object): Promise<Answer> => {
@@ -48,11 +39,10 @@ export async function measureModes(
     for (const bytesPerSecond of offered) {
       const phases = { cp: [] as Phase[], ap: [] as Phase[] };
       const lags: number[] = [];
-      const order = { ingest: { kind: 'open', bytesPerSecond }, lookupsInFlight: 0, lookupPauseMs: 0 } as const;
+      const order = openLoop(bytesPerSecond);
       for (let round = 1; round <= rounds; round += 1) {
         // The first of a pair is now the one and now the other.
         for (const mode of round % 2 === 0 ? (['ap', 'cp'] as const) : (['cp', 'ap'] as const)) {
-          say(`round ${round} of ${rounds}: mode ${mode}, ${bytesPerSecond / 1e6} MB/s`);
           await ask(clients[0] as HttpClient, '/api/v1/cluster/mode', { mode });
           await quorate.load({ seconds: settleSeconds, ...order });
           const sampling = new AbortController();
@@ -62,7 +52,6 @@ export async function measureModes(
             ...order,
           }).finally(() => sampling.abort());
           lags.push(...(await sampled));
-          quorate.count({ spans: phase.load.spansAcked, otlpBytes: phase.load.bytesAcked });
           phases[mode].push(phase);
         }
       }
@@ -90,16 +79,12 @@ async function sampleLag(
   while (!signal.aborted) {
     const views = await Promise.all(clients.map((client) => ask<View>(client, '/api/v1/cluster')));
     for (const { id, members } of views) lags.push(members.find((member) => member.id === id)?.uncopied?.ageMs ?? 0);
-    await new Promise((resolve) => {
-      setTimeout(resolve, lagEveryMs);
-    });
+    await delay(lagEveryMs);
   }
   return lags;
 }
 
 export function renderModes(results: readonly ModesResult[]): string[] {
-  const verdict = (value: number, bar: number): string => (value <= bar ? 'holds' : 'MISSED');
-  const range = ({ median, min, max }: Spread): string => `${figure(median)} (${figure(min)}..${figure(max)})`;
   const rows = results.map(({ bytesPerSecond, cp, ap, lag }) => {
     const acks = (phases: readonly Phase[], share: 'p50' | 'p99'): number[] =>
       phases.map(({ load }) => load.ack[share]);
@@ -112,9 +97,9 @@ export function renderModes(results: readonly ModesResult[]): string[] {
       `${bytesPerSecond / 1e6} MB/s`,
       pair(cp),
       pair(ap),
-      `${range(ack)} ${verdict(ack.median, bars.ack)}`,
-      `${range(work)} ${verdict(work.median, bars.cpu)}`,
-      `${figure(lag.p50)} / ${figure(lag.p99)} ${verdict(lag.p99, bars.lagP99Ms)}`,
+      `${formatSpread(ack)} ${formatVerdict(ack.median <= bars.ack)}`,
+      `${formatSpread(work)} ${formatVerdict(work.median <= bars.cpu)}`,
+      `${figure(lag.p50)} / ${figure(lag.p99)} ${formatVerdict(lag.p99 <= bars.lagP99Ms)}`,
     ];
   });
   const head = [

@@ -3,27 +3,22 @@
  * affects both. All rounds at peak come first. Half of the median of etcd's peaks is then the load of all further
  * rounds.
  */
-import type { Contender } from '../harness/contender.ts';
-import { etcdValueBytes } from '../load/etcd-sender.ts';
-import type { EtcdDisk } from '../harness/etcd-contender.ts';
-import type { DiskLimit } from './disk-limit.ts';
-import { diskLimit } from './disk-limit.ts';
-import { readLargeTrace, storeLargeTrace } from './large-trace.ts';
-import type { LoadOrder } from '../load/load-messages.ts';
-import { runPhase } from '../harness/phases.ts';
-import type { Phase } from '../harness/phases.ts';
-import type { QuorateContender } from '../harness/quorate-contender.ts';
+import type { Contender, QuorateContender } from '../harness/contender.ts';
+import { etcdValueBytes, postExport } from '../load/sender.ts';
+import type { EtcdDisk } from '../harness/etcd-cluster.ts';
+import { closeSync, fdatasyncSync, openSync, unlinkSync, writeSync } from 'node:fs';
+import { join } from 'node:path';
+import { latency, spread } from '../harness/statistics.ts';
+import { setImmediate as nextTurn } from 'node:timers/promises';
+import { walkExport } from '../../src/otlp/walk.ts';
+import { limits } from '../../src/common/limits.ts';
+import { type HttpAnswer, HttpClient } from '../../test/support/http.ts';
+import { OtlpWorkload } from '../../test/support/otlp-workload.ts';
+import { closedLoop, type LoadShape, openLoop, spansPerBatch } from '../load/load-messages.ts';
+import { type Phase, type RunOptions, runPhase } from '../harness/phases.ts';
 import type { Stage } from '../harness/stage.ts';
-import { spread } from '../harness/statistics.ts';
+import { say } from '../harness/command-line.ts';
 
-export interface RoundsOptions {
-  readonly rounds: number;
-  readonly seconds: number;
-  readonly say: (what: string) => void;
-}
-
-/** Spans in one export, for every row of the table. */
-export const spansPerBatch = 512;
 /** Exports in flight at peak. */
 export const peaks = [16, 32] as const;
 const warmUpSeconds = 4;
@@ -49,15 +44,11 @@ export interface RoundsResult {
   readonly largeTraceReads: readonly number[];
 }
 
-const idle = { lookupsInFlight: 0, lookupPauseMs: 0 } as const;
-const closed = (inFlight: number): Omit<LoadOrder, 'seconds'> => ({ ingest: { kind: 'closed', inFlight }, ...idle });
-const open = (bytesPerSecond: number): Omit<LoadOrder, 'seconds'> => ({
-  ingest: { kind: 'open', bytesPerSecond },
-  ...idle,
-});
-
-export async function compare(stage: Stage, quorate: QuorateContender, options: RoundsOptions): Promise<RoundsResult> {
-  const { rounds, seconds, say } = options;
+export async function compare(
+  stage: Stage,
+  quorate: QuorateContender,
+  { rounds, seconds }: RunOptions,
+): Promise<RoundsResult> {
   const phases: Phase[] = [];
   const disk: DiskLimit[][] = [];
   const etcdDisk: EtcdDisk[] = [];
@@ -66,18 +57,16 @@ export async function compare(stage: Stage, quorate: QuorateContender, options: 
     name: string,
     round: number,
     [contender, other]: readonly [Contender, Contender],
-    order: Omit<LoadOrder, 'seconds'>,
+    order: LoadShape,
   ): Promise<Phase> => {
-    say(`round ${round} of ${rounds}: ${contender.name}, ${name}`);
     const phase = await runPhase({ name, round, other }, contender, { seconds, ...order });
-    if (contender === quorate) quorate.count({ spans: phase.load.spansAcked, otlpBytes: phase.load.bytesAcked });
     phases.push(phase);
     return phase;
   };
 
   await quorate.sendBatchesOf(spansPerBatch);
   say('warm-up, and a trace of 100,000 spans');
-  await quorate.load({ seconds: warmUpSeconds, ...closed(peaks[0]) });
+  await quorate.load({ seconds: warmUpSeconds, ...closedLoop(peaks[0]) });
   const largeTraceAt = quorate.cluster.node((await quorate.whoLeads()).leader).http;
   quorate.count(await storeLargeTrace(largeTraceAt));
 
@@ -86,25 +75,25 @@ export async function compare(stage: Stage, quorate: QuorateContender, options: 
     await stage.besideEtcd(async (etcd) => {
       const ourTurn = [quorate, etcd] as const;
       const theirTurn = [etcd, quorate] as const;
-      let put = await etcd.generator.run({ seconds: etcdWarmUpSeconds, ...closed(sameBytes(peaks[0])) });
+      let put = await etcd.load({ seconds: etcdWarmUpSeconds, ...closedLoop(sameBytes(peaks[0])) });
       let putBytes = put.bytesAcked;
       let own = 0;
       for (const inFlight of peaks) {
-        const ours = await measure(loads.peak(inFlight), round, ourTurn, closed(inFlight));
+        const ours = await measure(loads.peak(inFlight), round, ourTurn, closedLoop(inFlight));
         own = Math.max(own, ours.load.bytesPerSecond);
-        ({ load: put } = await measure(loads.peak(inFlight), round, theirTurn, closed(sameBytes(inFlight))));
+        ({ load: put } = await measure(loads.peak(inFlight), round, theirTurn, closedLoop(sameBytes(inFlight))));
         putBytes += put.bytesAcked;
       }
-      await measure(loads.serial, round, ourTurn, closed(1));
-      ({ load: put } = await measure(loads.serial, round, theirTurn, closed(1)));
+      await measure(loads.serial, round, ourTurn, closedLoop(1));
+      ({ load: put } = await measure(loads.serial, round, theirTurn, closedLoop(1)));
       putBytes += put.bytesAcked;
-      etcdDisk.push(etcd.diskFor(putBytes));
-      await measure(loads.half, round, ourTurn, open(own / 2));
+      etcdDisk.push(etcd.measureDisk(putBytes));
+      await measure(loads.half, round, ourTurn, openLoop(own / 2));
       let isOver = false;
       const { leader } = await quorate.whoLeads();
       const [took] = await Promise.all([
         readLargeTrace(quorate.cluster.node(leader).http, () => isOver),
-        measure(loads.largeRead, round, ourTurn, open(own / 2)).finally(() => (isOver = true)),
+        measure(loads.largeRead, round, ourTurn, openLoop(own / 2)).finally(() => (isOver = true)),
       ]);
       largeTraceReads.push(...took);
     });
@@ -123,9 +112,9 @@ export async function compare(stage: Stage, quorate: QuorateContender, options: 
     await stage.besideEtcd(async (etcd) => {
       const ourTurn = [quorate, etcd] as const;
       const theirTurn = [etcd, quorate] as const;
-      await etcd.generator.run({ seconds: etcdWarmUpSeconds, ...closed(sameBytes(peaks[0])) });
-      await measure(loads.halfEtcd, round, ourTurn, open(halfOfEtcdBytesPerSecond));
-      await measure(loads.halfEtcd, round, theirTurn, open(halfOfEtcdBytesPerSecond));
+      await etcd.load({ seconds: etcdWarmUpSeconds, ...closedLoop(sameBytes(peaks[0])) });
+      await measure(loads.halfEtcd, round, ourTurn, openLoop(halfOfEtcdBytesPerSecond));
+      await measure(loads.halfEtcd, round, theirTurn, openLoop(halfOfEtcdBytesPerSecond));
     });
   }
   return { phases, disk, halfOfEtcdBytesPerSecond, etcdDisk, largeTraceReads };
@@ -134,4 +123,100 @@ export async function compare(stage: Stage, quorate: QuorateContender, options: 
   function sameBytes(inFlight: number): number {
     return Math.ceil((inFlight * quorate.generator.bytesPerRequest) / etcdValueBytes);
   }
+}
+
+// Stores one trace of 100,000 realistic spans, and then reads it repeatedly while other load goes on (rule D4).
+
+const spansTotal = 100_000;
+const spansPerExport = 500;
+const sendersAtOnce = 4;
+const timeoutMs = 30_000;
+const traceId = '7261636520666f722074686520626e68';
+
+/**
+ * Sends the trace, a few exports at a time, so that it is spread over many blocks. Resolves with what was acknowledged.
+ */
+async function storeLargeTrace(url: string): Promise<{ spans: number; otlpBytes: number }> {
+  const exports = spansTotal / spansPerExport;
+  const workload = new OtlpWorkload({ seed: 7, batches: exports, spansPerBatch: spansPerExport, startMs: Date.now() });
+  const client = new HttpClient(url);
+  const left = Array.from({ length: exports }, (_, n) => n).values();
+  let otlpBytes = 0;
+  const send = async (): Promise<void> => {
+    for (const index of left) {
+      const body = workload.body(index);
+      const { spanCount, spans } = walkExport(body, limits);
+      for (const at of spans.traceIdAt.subarray(0, spanCount)) body.write(traceId, at, 'hex');
+      const status = await postExport(client, body, timeoutMs);
+      if (status !== 200) throw new Error(`an export of the large trace was answered ${status}`);
+      otlpBytes += body.length;
+    }
+  };
+  try {
+    await Promise.all(Array.from({ length: sendersAtOnce }, send));
+    return { spans: spansTotal, otlpBytes };
+  } finally {
+    client.close();
+  }
+}
+
+/** Reads all pages of the trace as JSON, repeatedly, until `isStopped`. Resolves with the time of each read, ms. */
+async function readLargeTrace(url: string, isStopped: () => boolean): Promise<number[]> {
+  const client = new HttpClient(url);
+  const took: number[] = [];
+  try {
+    while (!isStopped()) {
+      const since = performance.now();
+      let path: string | undefined = `/api/v1/traces/${traceId}`;
+      while (path !== undefined) {
+        const { status, headers }: HttpAnswer = await client.send({ path, timeoutMs });
+        if (status !== 200) throw new Error(`a page of the large trace was answered ${status}`);
+        path = /<([^>]+)>/.exec([headers['link']].join())?.[1];
+      }
+      took.push(performance.now() - since);
+      await nextTurn();
+    }
+  } finally {
+    client.close();
+  }
+  return took;
+}
+
+// Measures the limit of the disk: how long an append with fdatasync takes, by size, when nothing else writes.
+
+const KiB = 1024;
+/** A block with one export, a value of etcd, an export as received, a group of exports at peak. */
+const probeSizes = [24 * KiB, 64 * KiB, 144 * KiB, 512 * KiB] as const;
+/** The size whose median is part of the target for ack latency. */
+export const barProbe = probeSizes[0];
+
+export interface DiskLimit {
+  readonly bytes: number;
+  readonly p50Ms: number;
+  readonly p99Ms: number;
+  readonly bytesPerSecond: number;
+}
+
+/** Appends `appends` times for each size, to a temporary file in `directory`. */
+function diskLimit(directory: string, appends: number): DiskLimit[] {
+  return probeSizes.map((bytes) => {
+    const path = join(directory, 'sync-probe');
+    const file = openSync(path, 'a');
+    const block = Buffer.alloc(bytes, 7);
+    const samples: number[] = [];
+    try {
+      for (let n = 0; n < appends; n += 1) {
+        const before = performance.now();
+        writeSync(file, block);
+        fdatasyncSync(file);
+        samples.push(performance.now() - before);
+      }
+    } finally {
+      closeSync(file);
+      unlinkSync(path);
+    }
+    const { p50, p99 } = latency(samples);
+    const total = samples.reduce((sum, ms) => sum + ms, 0);
+    return { bytes, p50Ms: p50, p99Ms: p99, bytesPerSecond: (bytes * appends * 1_000) / total };
+  });
 }

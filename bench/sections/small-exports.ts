@@ -1,29 +1,24 @@
 /**
- * The CPU time of an export by its size: to the nodes, and through a gateway, whose CPU time counts, too. Beside them are a
- * Collector that decodes and drops (bench/sections/collector) and the floor (floor.ts). They take turns in short phases, so that other
- * work on the machine affects all of them.
+ * Measures CPU time per export by export size: directly to the nodes, and through a gateway, whose CPU time is included. The
+ * baseline is an OpenTelemetry Collector that decodes and drops (see collector/). The targets alternate in short phases, so
+ * that background load affects them equally.
  */
 import { type ChildProcess, spawn, spawnSync } from 'node:child_process';
-import { mkdirSync } from 'node:fs';
 import { connect } from 'node:net';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
-import { freePort, freePorts } from '../../cluster/local-ports.ts';
-import { startGateway } from './gateway.ts';
+import { freePort } from '../../cluster/local-ports.ts';
 import { Generator } from '../load/generator.ts';
 import { cpuUs } from '../harness/measure.ts';
-import type { QuorateContender } from '../harness/quorate-contender.ts';
+import type { QuorateContender } from '../harness/contender.ts';
 import { ratios, spread } from '../harness/statistics.ts';
-import { figure, table } from '../harness/table.ts';
+import { figure, formatVerdict, table } from '../harness/table.ts';
+import { say } from '../harness/command-line.ts';
+import type { RunOptions } from '../harness/phases.ts';
+import { startGateway } from '../harness/stage.ts';
+import { closedLoop } from '../load/load-messages.ts';
 
-export interface SmallExportsOptions {
-  readonly rounds: number;
-  readonly seconds: number;
-  readonly directory: string;
-  readonly say: (what: string) => void;
-}
-
-type Name = 'Quorate' | 'gateway' | 'floor' | 'Collector';
+type Name = 'Quorate' | 'gateway' | 'Collector';
 
 /** us of CPU an export, for each round. */
 export interface SmallExportsCell {
@@ -52,28 +47,24 @@ const runUpSeconds = 0.7;
 
 export async function measureSmallExports(
   quorate: QuorateContender,
-  options: SmallExportsOptions,
+  { rounds, seconds }: RunOptions,
 ): Promise<SmallExportsCell[]> {
-  const { rounds, seconds, directory, say } = options;
-  const children: ChildProcess[] = [];
-  const stop = (): void => {
-    for (const child of children) child.kill('SIGKILL');
-  };
-  process.once('exit', stop);
+  const own = quorate.cluster.nodes.map(({ http }) => http);
   const servers: Server[] = [];
-  const { gateway, stop: stopGateway } = await startGateway(quorate);
+  const gateway = await startGateway(['--members', own.join()]);
+  let collector: ChildProcess | undefined;
   try {
-    const own = quorate.cluster.nodes.map(({ http }) => http);
     const pids = (): number[] => quorate.servers.map(({ pid }) => pid);
     servers.push(serverOf('Quorate', own, pids));
     servers.push(serverOf('gateway', [gateway.http], () => [...pids(), gateway.process?.pid ?? 0]));
-    servers.push(await startFloor(directory, children));
-    const collector = await startCollector(children);
-    if (collector === null)
+    if (spawnSync('otelcol', ['--version']).error === undefined) {
+      const port = await freePort();
+      collector = await startCollector(port);
+      servers.push(serverOf('Collector', [`http://${host}:${port}`], () => [collector?.pid ?? 0]));
+    } else
       say(
         'the Collector is missing, so its column stays empty: build it as bench/sections/collector/build.yaml says, and put otelcol into the PATH',
       );
-    else servers.push(collector);
     const cells: SmallExportsCell[] = [];
     for (const spans of sizes) {
       for (const [place, server] of servers.entries()) await prepare(server, spans, place);
@@ -90,9 +81,8 @@ export async function measureSmallExports(
     return cells;
   } finally {
     for (const { generator } of servers) generator.stop();
-    stop();
-    process.removeListener('exit', stop);
-    await stopGateway();
+    collector?.kill('SIGKILL');
+    await gateway.stop();
   }
 }
 
@@ -116,7 +106,7 @@ async function prepare({ name, generator, urls }: Server, spansPerBatch: number,
   });
   const { inFlight } = warmUp;
   const seconds = spansPerBatch === sizes[0] && name !== 'Collector' ? warmUp.firstSeconds : warmUp.seconds;
-  await generator.run({ seconds, ingest: { kind: 'closed', inFlight }, lookupsInFlight: 0, lookupPauseMs: 0 });
+  await generator.run({ seconds, ...closedLoop(inFlight) });
 }
 
 async function costOf(
@@ -124,39 +114,18 @@ async function costOf(
   { spans, inFlight, seconds }: { readonly spans: number; readonly inFlight: number; readonly seconds: number },
 ): Promise<number> {
   const cpu = (): number => pids.reduce((sum, pid) => sum + cpuUs(pid), 0);
-  const order = { seconds, ingest: { kind: 'closed', inFlight }, lookupsInFlight: 0, lookupPauseMs: 0 } as const;
+  const order = { seconds, ...closedLoop(inFlight) };
   await generator.run({ ...order, seconds: runUpSeconds });
   const before = cpu();
   const { spansAcked } = await generator.run(order);
   return ((cpu() - before) * spans) / spansAcked;
 }
 
-async function startFloor(directory: string, children: ChildProcess[]): Promise<Server> {
-  const ports = await freePorts(3);
-  const [leader = 0, ...followers] = ports.map(({ http }) => http);
-  mkdirSync(join(directory, 'floor'), { recursive: true });
-  const start = async (port: number, others: readonly number[]): Promise<ChildProcess> => {
-    const data = join(directory, 'floor', String(port));
-    const script = join(import.meta.dirname, 'floor.ts');
-    return started(spawn(process.execPath, [script, data, ...[port, ...others].map(String)]), port, children);
-  };
-  const nodes = [...(await Promise.all(followers.map((port) => start(port, [])))), await start(leader, followers)];
-  return serverOf('floor', [`http://${host}:${leader}`], () => nodes.map(({ pid = 0 }) => pid));
-}
-
-async function startCollector(children: ChildProcess[]): Promise<Server | null> {
-  if (spawnSync('otelcol', ['--version']).error !== undefined) return null;
-  const port = await freePort();
-  const settings = join(import.meta.dirname, 'collector', 'receive-and-drop.yaml');
-  const environment = { ...process.env, PORT: String(port) };
-  const collector = spawn('otelcol', ['--config', settings], { env: environment });
-  await started(collector, port, children);
-  return serverOf('Collector', [`http://${host}:${port}`], () => [collector.pid ?? 0]);
-}
-
-/** Waits until the process listens. */
-async function started(child: ChildProcess, port: number, children: ChildProcess[]): Promise<ChildProcess> {
-  children.push(child);
+/** Resolves once the Collector listens. It is killed when this process exits, at the latest. */
+async function startCollector(port: number): Promise<ChildProcess> {
+  const config = join(import.meta.dirname, 'collector', 'receive-and-drop.yaml');
+  const child = spawn('otelcol', ['--config', config], { env: { ...process.env, PORT: String(port) } });
+  process.once('exit', () => child.kill('SIGKILL'));
   let said = '';
   child.stdout?.resume();
   child.stderr?.on('data', (text: Buffer) => (said = `${said}${text.toString()}`.slice(-2_000)));
@@ -179,29 +148,18 @@ const listens = (port: number): Promise<boolean> =>
   });
 
 export function renderSmallExports(cells: readonly SmallExportsCell[]): string[] {
-  const rows = cells.map(({ spans, inFlight, cpuUs: { Quorate = [], gateway = [], floor = [], Collector = [] } }) => {
+  const rows = cells.map(({ spans, inFlight, cpuUs: { Quorate = [], gateway = [], Collector = [] } }) => {
     const bar = bars[`${spans}x${inFlight}`];
     const ratio = ratios(Quorate, Collector).median;
-    const verdict = bar === undefined || Number.isNaN(ratio) ? '' : ratio <= bar ? 'holds' : 'MISSED';
+    const verdict = bar === undefined || Number.isNaN(ratio) ? '' : formatVerdict(ratio <= bar);
     return [
       `${spans} ${spans === 1 ? 'span' : 'spans'}, ${inFlight} in flight`,
-      ...[Collector, floor, gateway, Quorate].map((rounds) =>
-        rounds.length === 0 ? '' : figure(spread(rounds).median),
-      ),
+      ...[Collector, gateway, Quorate].map((rounds) => (rounds.length === 0 ? '' : figure(spread(rounds).median))),
       Number.isNaN(ratio) ? '' : figure(ratio),
       bar === undefined ? '' : String(bar),
       verdict,
     ];
   });
-  const head = [
-    'CPU us an export',
-    'Collector',
-    'floor',
-    'through a gateway',
-    'Quorate',
-    'Quorate : Collector',
-    'bar',
-    '',
-  ];
+  const head = ['CPU us an export', 'Collector', 'through a gateway', 'Quorate', 'Quorate : Collector', 'bar', ''];
   return table(head, rows);
 }

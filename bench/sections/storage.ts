@@ -7,18 +7,19 @@ import type { LocalNode } from '../../cluster/local-node.ts';
 import { limits } from '../../src/common/limits.ts';
 import { HttpClient } from '../../test/support/http.ts';
 import { dropPageCache, memoryMiB, storedBytes, writtenBytes } from '../harness/measure.ts';
-import type { QuorateContender } from '../harness/quorate-contender.ts';
-import { peaks, spansPerBatch } from './rounds.ts';
-import { lookUp, passes, SpreadTraces } from './spread-traces.ts';
-import { latency } from '../harness/statistics.ts';
-import type { Latency } from '../harness/statistics.ts';
+import type { QuorateContender } from '../harness/contender.ts';
+import { walkExport } from '../../src/otlp/walk.ts';
+import { OtlpWorkload } from '../../test/support/otlp-workload.ts';
+import { SeededRandom } from '../../test/support/seeded-random.ts';
+import { postExport } from '../load/sender.ts';
+import { latency, type Latency } from '../harness/statistics.ts';
+import { peakLoad, spansPerBatch } from '../load/load-messages.ts';
+import { say } from '../harness/command-line.ts';
+import type { RunOptions } from '../harness/phases.ts';
 
-export interface StorageOptions {
-  readonly rounds: number;
-  readonly seconds: number;
+export interface StorageOptions extends RunOptions {
   /** At least this many spans are stored before the first lookup. */
   readonly spans: number;
-  readonly say: (what: string) => void;
 }
 
 export interface StorageResult {
@@ -50,15 +51,10 @@ const settlePatienceMs = 60_000;
 /** Load before a kill, so that the end of the log is not yet in the index on disk. */
 const tailSeconds = 2;
 
-const order = {
-  seconds: fillSeconds,
-  ingest: { kind: 'closed', inFlight: peaks[0] },
-  lookupsInFlight: 0,
-  lookupPauseMs: 0,
-} as const;
+const order = { seconds: fillSeconds, ...peakLoad };
 
 export async function measureStorage(quorate: QuorateContender, options: StorageOptions): Promise<StorageResult> {
-  const { rounds, seconds, say } = options;
+  const { rounds, seconds } = options;
   const { cluster } = quorate;
   await quorate.sendBatchesOf(spansPerBatch);
   const traces = new SpreadTraces(spreadSeed);
@@ -75,7 +71,7 @@ export async function measureStorage(quorate: QuorateContender, options: Storage
   say(`lookups of traces over ${passes} blocks, ${spans.toLocaleString('en')} spans stored`);
   const warm: Latency[] = [];
   let lookupsWrong = 0;
-  const look = async (chosen: Iterable<ReturnType<typeof traces.oneOfEachGroup>[number]>): Promise<Latency> => {
+  const look = async (chosen: Iterable<SpreadTrace>): Promise<Latency> => {
     const clients = cluster.nodes.map(({ http }) => new HttpClient(http));
     const { latenciesMs, wrong } = await lookUp(chosen, clients).finally(() => {
       for (const client of clients) client.close();
@@ -121,7 +117,7 @@ export async function measureStorage(quorate: QuorateContender, options: Storage
 }
 
 /** Sends spans until enough are stored. The traces for the lookups arrive at ten moments during that time. */
-async function fill(quorate: QuorateContender, traces: SpreadTraces, { spans, say }: StorageOptions): Promise<void> {
+async function fill(quorate: QuorateContender, traces: SpreadTraces, { spans }: StorageOptions): Promise<void> {
   const already = quorate.acked.spans;
   const [first] = quorate.cluster.nodes;
   for (let pass = 1; pass <= passes; pass += 1) {
@@ -180,4 +176,94 @@ async function settled(directories: readonly string[]): Promise<number[]> {
     const quiet = performance.now() - quietSince > settledForMs && performance.now() > earliestMs;
     if (quiet || performance.now() > latestMs) return now;
   }
+}
+
+// Traces that arrive in ten exports each, far apart, so that a lookup has to read ten blocks. The traces are in groups.
+// Traces of one group share exports, and groups do not. So the first lookup in a group finds no data that an earlier
+// lookup has left in a cache.
+
+const groups = 100;
+const tracesPerGroup = 20;
+/** Exports of each trace, and so also its blocks. */
+const passes = 10;
+const spansPerPass = 2;
+const timeoutMs = 15_000;
+const attemptsMax = 20;
+
+interface SpreadTrace {
+  readonly traceId: string;
+  readonly spanIds: Buffer[];
+}
+
+class SpreadTraces {
+  readonly #workload: OtlpWorkload;
+  readonly #groups: readonly (readonly SpreadTrace[])[];
+  #passes = 0;
+
+  constructor(seed: number) {
+    const random = new SeededRandom(seed);
+    const spansPerBatch = tracesPerGroup * spansPerPass;
+    this.#workload = new OtlpWorkload({ seed, batches: groups, spansPerBatch, startMs: Date.now() });
+    this.#groups = Array.from({ length: groups }, () =>
+      Array.from({ length: tracesPerGroup }, () => ({ traceId: random.bytes(16).toString('hex'), spanIds: [] })),
+    );
+  }
+
+  /** Sends the next spans of every trace, one group after another. Resolves with what was acknowledged. */
+  async storePass(url: string): Promise<{ spans: number; otlpBytes: number }> {
+    const client = new HttpClient(url);
+    const acked = { spans: 0, otlpBytes: 0 };
+    try {
+      for (const [at, group] of this.#groups.entries()) {
+        const index = this.#passes * groups + at;
+        const body = this.#workload.body(index);
+        const { spanCount, spans } = walkExport(body, limits);
+        for (const [span, offset] of spans.traceIdAt.subarray(0, spanCount).entries()) {
+          const trace = group[Math.floor(span / spansPerPass)] as SpreadTrace;
+          body.write(trace.traceId, offset, 'hex');
+          trace.spanIds.push(this.#workload.ids(index, span).spanId);
+        }
+        await send(client, body);
+        acked.spans += this.#workload.spansPerBatch;
+        acked.otlpBytes += body.length;
+      }
+    } finally {
+      client.close();
+    }
+    this.#passes += 1;
+    return acked;
+  }
+
+  /** Trace `nth` of every group. */
+  oneOfEachGroup(nth: number): SpreadTrace[] {
+    return this.#groups.map((group) => group[nth % tracesPerGroup] as SpreadTrace);
+  }
+}
+
+/**
+ * Looks up traces one at a time, through each client in turn. Resolves with the latencies in ms, and with the number of
+ * answers that lacked a span.
+ */
+async function lookUp(
+  traces: Iterable<SpreadTrace>,
+  clients: readonly HttpClient[],
+): Promise<{ latenciesMs: number[]; wrong: number }> {
+  const latenciesMs: number[] = [];
+  let wrong = 0;
+  for (const { traceId, spanIds } of traces) {
+    const client = clients[latenciesMs.length % clients.length] as HttpClient;
+    const sinceMs = performance.now();
+    const headers = { accept: 'application/x-protobuf' };
+    const { status, body } = await client.send({ path: `/api/v1/traces/${traceId}`, headers, timeoutMs });
+    latenciesMs.push(performance.now() - sinceMs);
+    if (status !== 200 || !spanIds.every((id) => body.includes(id))) wrong += 1;
+  }
+  return { latenciesMs, wrong };
+}
+
+async function send(client: HttpClient, body: Buffer): Promise<void> {
+  for (let attempt = 0; attempt < attemptsMax; attempt += 1) {
+    if ((await postExport(client, body, timeoutMs)) === 200) return;
+  }
+  throw new Error(`an export of the traces to look up was refused ${attemptsMax} times`);
 }

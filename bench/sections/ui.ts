@@ -7,17 +7,12 @@ import { sampleTraces } from '../../cluster/sample/sample-traces.ts';
 import { SeededRandom } from '../../test/support/seeded-random.ts';
 import { memoryMiB } from '../harness/measure.ts';
 import { spread } from '../harness/statistics.ts';
-import { figure, table } from '../harness/table.ts';
+import { figure, formatVerdict, table } from '../harness/table.ts';
+import { say } from '../harness/command-line.ts';
 
 const spans = 100_000;
 const frames = 120;
 const executablePath = '/usr/bin/chromium';
-
-export interface UiOptions {
-  readonly url: string;
-  readonly rounds: number;
-  readonly say: (what: string) => void;
-}
 
 /** One number for each round. Times are ms. */
 export interface UiResult {
@@ -34,7 +29,7 @@ export interface UiResult {
 
 export const browserIsMissing = (): boolean => !existsSync(executablePath);
 
-export async function measureUi({ url, rounds, say }: UiOptions): Promise<UiResult> {
+export async function measureUi(url: string, rounds: number): Promise<UiResult> {
   const traceId = await sendLargeTrace(url, sampleTraces(new SeededRandom(7)), spans);
   say(`stored a trace of ${spans.toLocaleString('en')} spans`);
   const opened: Opened[] = [];
@@ -133,7 +128,7 @@ async function rendererMemory(browser: Browser): Promise<number> {
 export function renderUi({ loadAverage, ...result }: UiResult): string[] {
   const row = (what: string, unit: string, rounds: readonly number[], most: number): string[] => {
     const { median, min, max } = spread(rounds);
-    const verdict = median <= most ? 'holds' : 'MISSED';
+    const verdict = formatVerdict(median <= most);
     return [what, unit, `<= ${most.toLocaleString('en')}`, figure(median), `${figure(min)}..${figure(max)}`, verdict];
   };
   return [

@@ -1,8 +1,6 @@
 /** A profile of five nodes whose tree and self times can be counted by hand, and the page made of it. */
 import { expect, test } from 'vitest';
-import { callTree, selfTimes } from '../../bench/profiling/cpu-profile.ts';
-import type { CpuProfile } from '../../bench/profiling/cpu-profile.ts';
-import { flamePage } from '../../bench/profiling/flame-page.ts';
+import { callTree, type CpuProfile, flamePage, selfTimes } from '../../bench/profiling/cpu-profile.ts';
 
 const node = (id: number, functionName: string, children: number[] = [], url = ''): CpuProfile['nodes'][number] => ({
   id,
