@@ -79,6 +79,7 @@ export default defineConfig({
     'no-fallthrough': 'error',
     'import/no-default-export': 'error',
     'import/no-cycle': ['error', { ignoreTypes: false }],
+    'quorate/no-dynamic-cycle': 'error',
     'import/no-unassigned-import': ['error', { allow: ['reflect-metadata'] }],
     'unicorn/prefer-node-protocol': 'error',
     'unicorn/filename-case': ['error', { case: 'kebabCase' }],

@@ -2,11 +2,13 @@
  * Project-specific lint rules, as an oxlint plugin (see oxlint.config.ts).
  *
  * - `import-direction` enforces the layering in layering.ts.
+ * - `no-dynamic-cycle` complements `import/no-cycle`, which does not follow `import()`.
  * - `pure-core` keeps the Raft core synchronous, so that each test of it is a list of inputs.
  * - `no-raw-log` makes code that serves clients read the log through `ShownLog`, because the stored log still contains the spans of
  *   recently deleted traces.
  */
-import { relative, sep } from 'node:path';
+import { existsSync, readFileSync } from 'node:fs';
+import { dirname, relative, resolve, sep } from 'node:path';
 import { checkImport } from './layering.ts';
 
 /** The parts of an ESTree node and a lint context that these rules read. */
@@ -46,6 +48,39 @@ const importDirection = {
       ImportExpression: check,
       TSImportType: check,
     };
+  },
+};
+
+/** Returns the TypeScript files that `file` imports by a relative path: statically, dynamically or for types only. */
+function readImports(file: string): string[] {
+  if (!existsSync(file)) return [];
+  const matches = readFileSync(file, 'utf8').matchAll(/\b(?:from |import |import\(\s*)'(\.[^']*\.tsx?)'/g);
+  return Array.from(matches, ([, specifier = '']) => resolve(dirname(file), specifier));
+}
+
+/** Returns a shortest chain of imports from `start` to `goal`, both included, or null if there is none. */
+function findImportChain(start: string, goal: string): string[] | null {
+  // Breadth-first search: iterating over a Map also visits the entries that are added meanwhile.
+  const chains = new Map([[start, [start]]]);
+  for (const [file, chain] of chains) {
+    if (file === goal) return chain;
+    for (const next of readImports(file)) if (!chains.has(next)) chains.set(next, [...chain, next]);
+  }
+  return null;
+}
+
+/** Every cycle that `import/no-cycle` misses contains an `import()`, so it is enough to search from those. */
+const noDynamicCycle = {
+  create(context: Context) {
+    const check = (node: Node): void => {
+      const specifier = node.source?.value;
+      if (typeof specifier !== 'string' || !specifier.startsWith('.')) return;
+      const chain = findImportChain(resolve(dirname(context.filename), specifier), context.filename);
+      if (chain === null) return;
+      const files = [context.filename, ...chain].map((file) => relative(context.cwd, file));
+      context.report({ node, message: `Import cycle: ${files.join(' -> ')}. Move the shared code into another file.` });
+    };
+    return { ImportExpression: check, TSImportType: check };
   },
 };
 
@@ -98,5 +133,10 @@ const noRawLog = {
 // oxlint wants a plugin as a default export.
 export default {
   meta: { name: 'quorate' },
-  rules: { 'import-direction': importDirection, 'pure-core': pureCore, 'no-raw-log': noRawLog },
+  rules: {
+    'import-direction': importDirection,
+    'no-dynamic-cycle': noDynamicCycle,
+    'pure-core': pureCore,
+    'no-raw-log': noRawLog,
+  },
 };

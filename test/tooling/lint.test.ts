@@ -132,6 +132,33 @@ const cases: Readonly<Record<string, Case>> = {
       },
     ]),
   ),
+  'a UI component imports a file that imports it': {
+    file: 'ui/static-a.tsx',
+    code: importing('./static-b.ts'),
+    rule: 'import(no-cycle)',
+  },
+  'a UI file imports a component that imports it': {
+    file: 'ui/static-b.ts',
+    code: importing('./static-a.tsx'),
+    rule: 'import(no-cycle)',
+  },
+  'a UI component lazily loads a file that imports it indirectly': {
+    file: 'ui/lazy-a.tsx',
+    code: "export type A = string;\nexport const load = () => import('./lazy-b.tsx');\n",
+    rule: 'quorate(no-dynamic-cycle)',
+  },
+  'a static import in a dynamic cycle, which is reported at the import()': {
+    file: 'ui/lazy-b.tsx',
+    code: importing('./lazy-c.ts'),
+  },
+  'a type import in a dynamic cycle, which is reported at the import()': {
+    file: 'ui/lazy-c.ts',
+    code: "import type { A } from './lazy-a.tsx';\nexport type C = readonly A[];\n",
+  },
+  'a UI component lazily loads a file that does not import it': {
+    file: 'ui/lazy-good.tsx',
+    code: "export const load = () => import('./lazy-b.tsx');\n",
+  },
   'loose equality': {
     file: 'src/api/equal.ts',
     code: 'export const f = (x: number): boolean => x == 1;\n',
@@ -184,7 +211,9 @@ beforeAll(async () => {
   }
   const oxlint = join(import.meta.dirname, '../../node_modules/oxlint/bin/oxlint');
   const output = await new Promise<string>((resolve) => {
-    execFile(process.execPath, [oxlint, '--format=json', 'src'], { cwd: tree }, (_error, stdout) => resolve(stdout));
+    execFile(process.execPath, [oxlint, '--format=json', 'src', 'ui'], { cwd: tree }, (_error, stdout) =>
+      resolve(stdout),
+    );
   });
   const { diagnostics } = JSON.parse(output) as { diagnostics: { filename: string; code: string }[] };
   for (const { filename, code } of diagnostics) found.set(filename, [...(found.get(filename) ?? []), code]);

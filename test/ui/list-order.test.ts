@@ -1,7 +1,7 @@
 /** One duration for each trace, in the list as in the chart above it. */
 import { expect, test } from 'vitest';
 import type { FoundTrace } from '../../src/common/http-answers.ts';
-import { inOrder } from '../../ui/views/traces/list-head.tsx';
+import { inOrder } from '../../ui/views/traces/search.ts';
 import type { Order } from '../../ui/views/traces/search.ts';
 import { tookNs } from '../../ui/views/traces/took.ts';
 

@@ -3,8 +3,7 @@ import type { RankedTrace } from '../../../src/common/http-answers.ts';
 import { getLines } from '../../api.ts';
 import { toMs } from '../../format.ts';
 import { saveFile } from '../../parts/save-file.ts';
-import { inOrder } from './list-head.tsx';
-import { columnsIn, isTrace, parametersOf, type Wanted } from './search.ts';
+import { columnsIn, inOrder, isTrace, parametersOf, type Wanted } from './search.ts';
 import { type ListedSpan, spansIn } from './single-spans.ts';
 import { tookNs } from './took.ts';
 

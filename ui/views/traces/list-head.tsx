@@ -1,12 +1,10 @@
 /** What stands right above the list: its order, and how new it is. */
-import type { FoundTrace } from '../../../src/common/http-answers.ts';
 import { amend, place } from '../../address.ts';
 import { timeText } from '../../format.ts';
 import { act } from '../../keys.ts';
 import { settings } from '../../settings.ts';
 import { lazy } from '../../parts/lazy.tsx';
 import type { Order, Search, Wanted } from './search.ts';
-import { tookNs } from './took.ts';
 
 export const orders: Readonly<Record<Order, string>> = {
   newest: 'newest first',
@@ -17,13 +15,6 @@ export const orders: Readonly<Record<Order, string>> = {
 export function orderNow(): Order {
   const { order = '' } = place.value.parameters;
   return Object.hasOwn(orders, order) ? (order as Order) : 'newest';
-}
-
-/** A search orders traces by the newest span that matches, and the list by when they began, which it shows. */
-export function inOrder<Trace extends FoundTrace>(traces: readonly Trace[], order: Order): readonly Trace[] {
-  if (order === 'longest') return traces.toSorted((a, b) => tookNs(b) - tookNs(a));
-  const sign = order === 'oldest' ? -1 : 1;
-  return traces.toSorted((a, b) => sign * Number(BigInt(b.startNs) - BigInt(a.startNs)));
 }
 
 /** They are not needed to see the list. */

@@ -7,7 +7,8 @@ import { hasAgents } from '../../agents.ts';
 import { ApiError, getLines, type Parameters } from '../../api.ts';
 import { noteFound } from '../../box/searches.ts';
 import { chartTime, listTime, withSpans } from './last.ts';
-import type { RankedTrace } from '../../../src/common/http-answers.ts';
+import type { FoundTrace, RankedTrace } from '../../../src/common/http-answers.ts';
+import { tookNs } from './took.ts';
 
 interface PageEnd {
   readonly searchedTo: string | null;
@@ -46,6 +47,13 @@ export const countedQuery = ({ q, isSpans = false }: Pick<Wanted, 'q' | 'isSpans
 
 export const columnsIn = ({ columns }: Pick<Wanted, 'columns'>): string[] =>
   columns.split(',').filter((name) => name !== '');
+
+/** A search orders traces by the newest span that matches, and the list by when they began, which it shows. */
+export function inOrder<Trace extends FoundTrace>(traces: readonly Trace[], order: Order): readonly Trace[] {
+  if (order === 'longest') return traces.toSorted((a, b) => tookNs(b) - tookNs(a));
+  const sign = order === 'oldest' ? -1 : 1;
+  return traces.toSorted((a, b) => sign * Number(BigInt(b.startNs) - BigInt(a.startNs)));
+}
 
 export interface Search {
   readonly wanted: Wanted;

@@ -17,12 +17,21 @@ import { groupsLink } from '../groups/group-link.ts';
 import { barWidths } from './bar-widths.ts';
 import { ChangedLines } from './changed-lines.tsx';
 import { lastOf, withLast } from './last.ts';
-import { inOrder, ListHead, orderNow, orders } from './list-head.tsx';
+import { ListHead, orderNow, orders } from './list-head.tsx';
 import { Overview } from './overview.tsx';
 import { Preview } from './preview.tsx';
 import { QueryMistake } from './query-mistake.tsx';
 import { reachText } from './reach.ts';
-import { columnsIn, cursor, retrySearch, type Search, searchFurther, startSearch, type Wanted } from './search.ts';
+import {
+  columnsIn,
+  cursor,
+  inOrder,
+  retrySearch,
+  type Search,
+  searchFurther,
+  startSearch,
+  type Wanted,
+} from './search.ts';
 import { useSlowness } from './slowness.ts';
 import { type ListedSpan, listedSpans, spanLink } from './single-spans.ts';
 import { SpanRow } from './span-row.tsx';
