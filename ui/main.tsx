@@ -21,7 +21,7 @@ followBrowser();
 listenToKeys(commonKeys, viewKeys, traceKeys);
 watchCluster();
 void askWhoReads();
-// Without a majority, people can go on with what this node has: see shell/stale.tsx.
+// Without a majority, people can go on with what this node has: see StaleLine in shell/shell.tsx.
 addToRequests(() => ({ consistency: place.peek().parameters['consistency'] }));
 lookForAgents();
 render(<Shell />, document.body);

@@ -54,7 +54,9 @@ export class SupportAgent {
     const talk = new Talk(`c-${order}`, this.#random);
     const find = { tool: 'find_order', args: { order }, result: { order, item }, behind: this.#shop.product() };
     const place = (card: string, fails: boolean): Use => ({
-      ...{ tool: 'place_order', args: { item, card }, result: { order: order + 1, state: 'paid' } },
+      tool: 'place_order',
+      args: { item, card },
+      result: { order: order + 1, state: 'paid' },
       behind: this.#shop.checkout(fails),
     });
     const done = `Done: the ${item} is on its way. Your order has the number ${order + 1}.`;
@@ -89,7 +91,10 @@ class Talk {
     this.#said.push({ role: 'user', parts: [{ type: 'text', content: question }] });
     const calls = uses.flatMap((use) => this.#use(use));
     return {
-      ...{ service, name: `invoke_agent ${service}`, kind: kinds.internal, ownMs: 2 },
+      service,
+      name: `invoke_agent ${service}`,
+      kind: kinds.internal,
+      ownMs: 2,
       attributes: { ...this.#about('invoke_agent'), 'gen_ai.agent.name': service },
       calls: [...calls, this.#ask({ type: 'text', content: answer })],
     };
@@ -101,10 +106,16 @@ class Talk {
     const { failure } = behind;
     this.#said.push({ role: 'tool', parts: [{ type: 'tool_call_response', id, response: failure ?? result }] });
     const used: Call = {
-      ...{ service, name: `execute_tool ${tool}`, kind: kinds.internal, ownMs: 1, calls: [behind] },
+      service,
+      name: `execute_tool ${tool}`,
+      kind: kinds.internal,
+      ownMs: 1,
+      calls: [behind],
       attributes: {
         ...this.#about('execute_tool'),
-        ...{ 'gen_ai.tool.name': tool, 'gen_ai.tool.call.id': id, 'gen_ai.tool.call.arguments': JSON.stringify(args) },
+        'gen_ai.tool.name': tool,
+        'gen_ai.tool.call.id': id,
+        'gen_ai.tool.call.arguments': JSON.stringify(args),
         ...(failure === undefined ? { 'gen_ai.tool.call.result': JSON.stringify(result) } : {}),
       },
       ...(failure === undefined ? {} : { failure }),
@@ -116,13 +127,19 @@ class Talk {
     const message: Message = { role: 'assistant', parts: [answer] };
     const [read, written] = [tokensIn(this.#said), tokensIn([message])];
     const call: Call = {
-      ...{ service, name: `chat ${model}`, kind: kinds.client, ownMs: this.#random.logNormal(700, 0.3) },
+      service,
+      name: `chat ${model}`,
+      kind: kinds.client,
+      ownMs: this.#random.logNormal(700, 0.3),
       attributes: {
         ...this.#about('chat'),
-        ...{ 'gen_ai.request.model': model, 'gen_ai.response.model': model, 'server.address': 'models.example' },
+        'gen_ai.request.model': model,
+        'gen_ai.response.model': model,
+        'server.address': 'models.example',
         'gen_ai.input.messages': JSON.stringify(this.#said),
         'gen_ai.output.messages': JSON.stringify([message]),
-        ...{ 'gen_ai.usage.input_tokens': read, 'gen_ai.usage.output_tokens': written },
+        'gen_ai.usage.input_tokens': read,
+        'gen_ai.usage.output_tokens': written,
         'gen_ai.usage.cache_read.input_tokens': this.#cached,
       },
     };

@@ -4,6 +4,7 @@ import { OneNode } from '../api/one-node.ts';
 import { Talk } from '../support/agents/talk.ts';
 import { barriersOn, TestBrowser } from '../support/browser.ts';
 import { SeededRandom } from '../support/seeded-random.ts';
+import { tearDown } from './fixtures.ts';
 
 let node: OneNode;
 let browser: TestBrowser;
@@ -20,11 +21,7 @@ const post = async (body: unknown): Promise<void> => {
 beforeAll(async () => {
   [node, browser] = await Promise.all([OneNode.start(), TestBrowser.start()]);
 });
-afterAll(async () => {
-  await browser.close();
-  await node.stop();
-  expect(browser.complaints).toEqual([]);
-});
+afterAll(() => tearDown(browser, node));
 
 test('a trace of an agent leads to its conversation, and that to all its turns', async () => {
   const turns = new Talk('openinference', new SeededRandom(1), { startMs: Date.now() - 300_000 }).all();

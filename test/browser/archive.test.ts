@@ -5,6 +5,7 @@ import type { OneNode } from '../api/one-node.ts';
 import { archivedNode, fakeDuckDb } from '../support/archived-node.ts';
 import { barriersOn, TestBrowser } from '../support/browser.ts';
 import { directoryForTest } from '../support/for-test.ts';
+import { tearDown } from './fixtures.ts';
 
 const directory = directoryForTest('archive-button', afterAll);
 let node: OneNode;
@@ -17,11 +18,7 @@ beforeAll(async () => {
   ({ node, traceIds } = await archivedNode({ place: join(directory, 'archive'), duckdb }));
   fakeDuckDb(duckdb, traceIds);
 }, 120_000);
-afterAll(async () => {
-  await browser.close();
-  await node.stop();
-  expect(browser.complaints).toEqual([]);
-});
+afterAll(() => tearDown(browser, node));
 
 test.each([1_280, 360])('a list says what the archive has, and goes on there (%i px)', async (width) => {
   const page = await browser.open(`${node.url}/ui/?q=service:small`, 'light', { width, height: 740 });

@@ -5,6 +5,7 @@ import { TestCluster } from '../support/cluster.ts';
 import { eventually } from '../support/quorate-client.ts';
 import { exportOf, type SampleSpans, sampleTraces } from '../../cluster/sample/sample-traces.ts';
 import { SeededRandom } from '../support/seeded-random.ts';
+import { exportSpans } from './fixtures.ts';
 
 test('without a majority the page says so, and still shows what its node has', async () => {
   const [cluster, browser] = await Promise.all([TestCluster.start(), TestBrowser.start()]);
@@ -16,9 +17,7 @@ test('without a majority the page says so, and still shows what its node has', a
   const shop = sampleTraces(new SeededRandom(3));
   const spansOf: SampleSpans = new Map();
   const traceId = shop.encode(shop.checkout(), Date.now(), spansOf);
-  const headers = { 'content-type': 'application/x-protobuf' };
-  const sent = await fetch(`${url}/v1/traces`, { method: 'POST', headers, body: exportOf(spansOf) });
-  expect(sent.status).toBe(200);
+  await exportSpans(url, spansOf);
 
   const page = await browser.open(`${url}/ui/`);
   await page.getByText('3 of 3').waitFor();

@@ -2,8 +2,9 @@
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { OneNode } from '../api/one-node.ts';
 import { barriersOn, TestBrowser } from '../support/browser.ts';
-import { type Call, exportOf, type SampleSpans, sampleTraces } from '../../cluster/sample/sample-traces.ts';
+import { type Call, type SampleSpans, sampleTraces } from '../../cluster/sample/sample-traces.ts';
 import { SeededRandom } from '../support/seeded-random.ts';
+import { exportSpans, tearDown } from './fixtures.ts';
 
 const shop = sampleTraces(new SeededRandom(5));
 let node: OneNode;
@@ -26,15 +27,9 @@ beforeAll(async () => {
   const spansOf: SampleSpans = new Map();
   const orders = [order(400, 20), order(20, 1), order(30, 1), order(40, 1)];
   for (const [at, root] of orders.entries()) shop.encode(root, Date.now() - 1_000 * at, spansOf);
-  const headers = { 'content-type': 'application/x-protobuf' };
-  const sent = await fetch(`${node.url}/v1/traces`, { method: 'POST', headers, body: exportOf(spansOf) });
-  expect(sent.status).toBe(200);
+  await exportSpans(node.url, spansOf);
 });
-afterAll(async () => {
-  await browser.close();
-  await node.stop();
-  expect(browser.complaints).toEqual([]);
-});
+afterAll(() => tearDown(browser, node));
 
 test.each(['light', 'dark'] as const)(
   'without a mouse: why did this trace take longer than usual? (%s)',

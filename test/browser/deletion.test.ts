@@ -6,6 +6,7 @@ import { OneNode } from '../api/one-node.ts';
 import { barriersOn, TestBrowser } from '../support/browser.ts';
 import { directoryForTest } from '../support/for-test.ts';
 import { testToken, tokenEntry, writeAuthFile } from '../support/secrets.ts';
+import { tearDown } from './fixtures.ts';
 
 const directory = directoryForTest('delete-button', afterAll);
 const traceId = '4bf92f3577b34da6a3ce929d0e0e4736';
@@ -26,11 +27,7 @@ beforeAll(async () => {
   const spans = ['1', '2'].map((id) => ({ traceId, spanId: id.padStart(16, '0'), name: 'GET /cart', ...times }));
   expect((await ask('/v1/traces', { resourceSpans: [{ scopeSpans: [{ spans }] }] })).status).toBe(200);
 }, 120_000);
-afterAll(async () => {
-  await browser.close();
-  await node.stop();
-  expect(browser.complaints).toEqual([]);
-});
+afterAll(() => tearDown(browser, node));
 
 async function openAs(client: string, width: number) {
   const page = await browser.open(`${node.url}/ui/trace/${traceId}`, 'light', { width, height: 740 });

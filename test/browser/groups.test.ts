@@ -2,8 +2,9 @@
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { OneNode } from '../api/one-node.ts';
 import { barriersOn, TestBrowser } from '../support/browser.ts';
-import { type Call, exportOf, type SampleSpans, sampleTraces } from '../../cluster/sample/sample-traces.ts';
+import { type Call, type SampleSpans, sampleTraces } from '../../cluster/sample/sample-traces.ts';
 import { SeededRandom } from '../support/seeded-random.ts';
+import { exportSpans, tearDown } from './fixtures.ts';
 
 const shop = sampleTraces(new SeededRandom(11));
 const tenants = ['elm', 'oak', 'kestrel', 'a "b" \\ c'];
@@ -24,15 +25,9 @@ beforeAll(async () => {
   const spansOf: SampleSpans = new Map();
   for (const [at, tenant] of tenants.entries())
     for (let left = 12 * (4 - at); left > 0; left -= 1) shop.encode(offers(tenant), Date.now(), spansOf);
-  const headers = { 'content-type': 'application/x-protobuf' };
-  const sent = await fetch(`${node.url}/v1/traces`, { method: 'POST', headers, body: exportOf(spansOf) });
-  expect(sent.status).toBe(200);
+  await exportSpans(node.url, spansOf);
 });
-afterAll(async () => {
-  await browser.close();
-  await node.stop();
-  expect(browser.complaints).toEqual([]);
-});
+afterAll(() => tearDown(browser, node));
 
 test('from an attribute of a span to the tenant that waits longer, and to its traces', async () => {
   const page = await browser.open(`${node.url}/ui/?q=root`);

@@ -4,17 +4,14 @@ import type { AddressInfo } from 'node:net';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { OneNode } from '../api/one-node.ts';
 import { TestBrowser } from '../support/browser.ts';
+import { tearDown } from './fixtures.ts';
 
 let node: OneNode;
 let browser: TestBrowser;
 beforeAll(async () => {
   [node, browser] = await Promise.all([OneNode.start(), TestBrowser.start()]);
 });
-afterAll(async () => {
-  await browser.close();
-  await node.stop();
-  expect(browser.complaints).toEqual([]);
-});
+afterAll(() => tearDown(browser, node));
 
 interface Proxy {
   readonly path: string;

@@ -3,9 +3,10 @@ import type { Page } from 'playwright-core';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { OneNode } from '../api/one-node.ts';
 import { barriersOn, TestBrowser } from '../support/browser.ts';
-import { type Call, exportOf, type SampleSpans, sampleTraces } from '../../cluster/sample/sample-traces.ts';
+import { type Call, type SampleSpans, sampleTraces } from '../../cluster/sample/sample-traces.ts';
 import { SeededRandom } from '../support/seeded-random.ts';
 import { kinds } from '../support/shop-model.ts';
+import { exportSpans } from './fixtures.ts';
 
 const shop = sampleTraces(new SeededRandom(11));
 const evil = '<img src=x onerror="document.title=1">';
@@ -19,9 +20,7 @@ async function nodeWith(...roots: readonly Call[]): Promise<OneNode> {
   const spansOf: SampleSpans = new Map();
   for (const root of roots) shop.encode(root, Date.now(), spansOf);
   if (roots.length === 0) return node;
-  const headers = { 'content-type': 'application/x-protobuf' };
-  const response = await fetch(`${node.url}/v1/traces`, { method: 'POST', headers, body: exportOf(spansOf) });
-  expect(response.status).toBe(200);
+  await exportSpans(node.url, spansOf);
   return node;
 }
 

@@ -1,9 +1,10 @@
 /** What is slow for its kind, on a real node in a real browser. */
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { type Call, exportOf, type SampleSpans, sampleTraces } from '../../cluster/sample/sample-traces.ts';
+import { type Call, type SampleSpans, sampleTraces } from '../../cluster/sample/sample-traces.ts';
 import { OneNode } from '../api/one-node.ts';
 import { barriersOn, TestBrowser } from '../support/browser.ts';
 import { SeededRandom } from '../support/seeded-random.ts';
+import { exportSpans, tearDown } from './fixtures.ts';
 
 const shop = sampleTraces(new SeededRandom(12));
 let node: OneNode;
@@ -23,15 +24,9 @@ beforeAll(async () => {
     ...Array.from({ length: 96 }, () => call('Pay', 20, 'visa')),
   ];
   for (const [at, root] of roots.entries()) shop.encode(root, Date.now() - 10 * at, spansOf);
-  const headers = { 'content-type': 'application/x-protobuf' };
-  const sent = await fetch(`${node.url}/v1/traces`, { method: 'POST', headers, body: exportOf(spansOf) });
-  expect(sent.status).toBe(200);
+  await exportSpans(node.url, spansOf);
 });
-afterAll(async () => {
-  await browser.close();
-  await node.stop();
-  expect(browser.complaints).toEqual([]);
-});
+afterAll(() => tearDown(browser, node));
 
 test('reports that always take long are not slow, and payments that take longer than others are', async () => {
   const page = await browser.open(`${node.url}/ui/`);

@@ -4,6 +4,7 @@ import { afterAll, beforeAll, expect, test } from 'vitest';
 import type { Change, ChangesAnswer } from '../../src/common/http-answers.ts';
 import { OneNode } from '../api/one-node.ts';
 import { barriersOn, TestBrowser } from '../support/browser.ts';
+import { tearDown } from './fixtures.ts';
 
 const minuteMs = 60_000;
 const orders = 40;
@@ -55,11 +56,7 @@ beforeAll(async () => {
   });
   expect(sent.status).toBe(200);
 });
-afterAll(async () => {
-  await browser.close();
-  await node.stop();
-  expect(browser.complaints).toEqual([]);
-});
+afterAll(() => tearDown(browser, node));
 
 const traces = (page: Page) => page.getByRole('list', { name: /^Traces/ }).getByRole('listitem');
 

@@ -2,17 +2,16 @@
 import { expect, onTestFinished, test } from 'vitest';
 import { barriersOn, TestBrowser } from '../support/browser.ts';
 import { TestCluster } from '../support/cluster.ts';
-import { exportOf, type SampleSpans, sampleTraces } from '../../cluster/sample/sample-traces.ts';
+import { type SampleSpans, sampleTraces } from '../../cluster/sample/sample-traces.ts';
 import { SeededRandom } from '../support/seeded-random.ts';
+import { exportSpans } from './fixtures.ts';
 
 const shop = sampleTraces(new SeededRandom(7));
 
 async function send(url: string, name: string): Promise<void> {
   const spansOf: SampleSpans = new Map();
   shop.encode({ service: 'till', name, kind: 2, ownMs: 20 }, Date.now(), spansOf);
-  const headers = { 'content-type': 'application/x-protobuf' };
-  const answer = await fetch(`${url}/v1/traces`, { method: 'POST', headers, body: exportOf(spansOf) });
-  expect(answer.status).toBe(200);
+  await exportSpans(url, spansOf);
 }
 
 test('new traces appear, wait while somebody reads, and go on at another node', async () => {

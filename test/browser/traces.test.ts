@@ -2,8 +2,9 @@
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { OneNode } from '../api/one-node.ts';
 import { barriersOn, TestBrowser } from '../support/browser.ts';
-import { type Call, exportOf, type SampleSpans, sampleTraces } from '../../cluster/sample/sample-traces.ts';
+import { type Call, type SampleSpans, sampleTraces } from '../../cluster/sample/sample-traces.ts';
 import { SeededRandom } from '../support/seeded-random.ts';
+import { exportSpans, tearDown } from './fixtures.ts';
 
 const shop = sampleTraces(new SeededRandom(11));
 let node: OneNode;
@@ -28,15 +29,9 @@ beforeAll(async () => {
     call(1_500),
   ];
   for (const [at, root] of roots.entries()) shop.encode(root, Date.now() - 10 * at, spansOf);
-  const headers = { 'content-type': 'application/x-protobuf' };
-  const sent = await fetch(`${node.url}/v1/traces`, { method: 'POST', headers, body: exportOf(spansOf) });
-  expect(sent.status).toBe(200);
+  await exportSpans(node.url, spansOf);
 });
-afterAll(async () => {
-  await browser.close();
-  await node.stop();
-  expect(browser.complaints).toEqual([]);
-});
+afterAll(() => tearDown(browser, node));
 
 test('a click on the slowest cell opens its newest trace', async () => {
   const page = await browser.open(`${node.url}/ui/`);

@@ -2,8 +2,9 @@
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { OneNode } from '../api/one-node.ts';
 import { barriersOn, TestBrowser } from '../support/browser.ts';
-import { type Call, exportOf, type SampleSpans, sampleTraces } from '../../cluster/sample/sample-traces.ts';
+import { type Call, type SampleSpans, sampleTraces } from '../../cluster/sample/sample-traces.ts';
 import { SeededRandom } from '../support/seeded-random.ts';
+import { exportSpans, tearDown } from './fixtures.ts';
 
 const shop = sampleTraces(new SeededRandom(7));
 let node: OneNode;
@@ -13,20 +14,14 @@ let browser: TestBrowser;
 async function send(...roots: readonly Call[]): Promise<string[]> {
   const spansOf: SampleSpans = new Map();
   const ids = roots.map((root, index) => shop.encode(root, Date.now() - index * 1_000, spansOf));
-  const headers = { 'content-type': 'application/x-protobuf' };
-  const response = await fetch(`${node.url}/v1/traces`, { method: 'POST', headers, body: exportOf(spansOf) });
-  expect(response.status).toBe(200);
+  await exportSpans(node.url, spansOf);
   return ids;
 }
 
 beforeAll(async () => {
   [node, browser] = await Promise.all([OneNode.start(), TestBrowser.start()]);
 });
-afterAll(async () => {
-  await browser.close();
-  await node.stop();
-  expect(browser.complaints).toEqual([]);
-});
+afterAll(() => tearDown(browser, node));
 
 test('a new cluster says how to send spans, and takes the first trace from the page itself', async () => {
   const [page, other] = await Promise.all([browser.open(`${node.url}/`), browser.open(`${node.url}/`)]);

@@ -5,6 +5,7 @@ import { formNames } from '../support/agents/forms.ts';
 import { Talk } from '../support/agents/talk.ts';
 import { barriersOn, TestBrowser } from '../support/browser.ts';
 import { SeededRandom } from '../support/seeded-random.ts';
+import { tearDown } from './fixtures.ts';
 
 let node: OneNode;
 let browser: TestBrowser;
@@ -12,11 +13,7 @@ let browser: TestBrowser;
 beforeAll(async () => {
   [node, browser] = await Promise.all([OneNode.start(), TestBrowser.start()]);
 });
-afterAll(async () => {
-  await browser.close();
-  await node.stop();
-  expect(browser.complaints).toEqual([]);
-});
+afterAll(() => tearDown(browser, node));
 
 test('from the bar to a conversation, to the tool that fails, and to its traces', async () => {
   const before = await browser.open(`${node.url}/ui/services`);

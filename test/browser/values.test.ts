@@ -2,17 +2,14 @@
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { OneNode } from '../api/one-node.ts';
 import { barriersOn, TestBrowser } from '../support/browser.ts';
+import { tearDown } from './fixtures.ts';
 
 let node: OneNode;
 let browser: TestBrowser;
 beforeAll(async () => {
   [node, browser] = await Promise.all([OneNode.start(), TestBrowser.start()]);
 });
-afterAll(async () => {
-  await browser.close();
-  await node.stop();
-  expect(browser.complaints).toEqual([]);
-});
+afterAll(() => tearDown(browser, node));
 
 const evil = '<script>document.title=1</script>';
 const messages = Array.from({ length: 40 }, (_, turn) => ({

@@ -2,8 +2,9 @@
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { OneNode } from '../api/one-node.ts';
 import { TestBrowser } from '../support/browser.ts';
-import { exportOf, type SampleSpans, sampleTraces } from '../../cluster/sample/sample-traces.ts';
+import { type SampleSpans, sampleTraces } from '../../cluster/sample/sample-traces.ts';
 import { SeededRandom } from '../support/seeded-random.ts';
+import { exportSpans, tearDown } from './fixtures.ts';
 
 const shop = sampleTraces(new SeededRandom(21));
 const long = 'AbstractSingletonProxyFactoryBean.'.repeat(9);
@@ -16,15 +17,9 @@ beforeAll(async () => {
   const spansOf: SampleSpans = new Map();
   const odd = { service: long, name: long, kind: 2, ownMs: 900, attributes: { [long]: long }, failure: long };
   ids = [shop.checkout(), odd, shop.product()].map((root) => shop.encode(root, Date.now(), spansOf));
-  const headers = { 'content-type': 'application/x-protobuf' };
-  const sent = await fetch(`${node.url}/v1/traces`, { method: 'POST', headers, body: exportOf(spansOf) });
-  expect(sent.status).toBe(200);
+  await exportSpans(node.url, spansOf);
 });
-afterAll(async () => {
-  await browser.close();
-  await node.stop();
-  expect(browser.complaints).toEqual([]);
-});
+afterAll(() => tearDown(browser, node));
 
 const widths = [360, 412, 500, 600, 700, 768, 800, 845, 905, 1_000, 1_085, 1_280, 2_560];
 /** What sticks out of the page, if that can be moved sideways. */

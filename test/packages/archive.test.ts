@@ -22,6 +22,16 @@ function unpack(arch: string): string {
   return join(directory, name);
 }
 
+/** The flags of a single node that listens on three consecutive ports. */
+const addressFlags = (port: number): string[] => [
+  '--cluster',
+  `n1=127.0.0.1:${port + 2}`,
+  '--http',
+  `127.0.0.1:${port + 1}`,
+  '--grpc',
+  `127.0.0.1:${port}`,
+];
+
 test('the archive for this processor runs three nodes', async () => {
   const folder = unpack(here);
   expect(existsSync(join(folder, 'docs/install.md'))).toBe(true);
@@ -34,15 +44,16 @@ test('the archive for this processor runs three nodes', async () => {
 
 test('the archive for this processor searches archived traces with its own DuckDB', async () => {
   const [port, data] = [await freeBase(), temporaryDirectory()];
-  const addresses = [
-    '--cluster',
-    `n1=127.0.0.1:${port + 2}`,
-    '--http',
-    `127.0.0.1:${port + 1}`,
-    '--grpc',
-    `127.0.0.1:${port}`,
+  const args = [
+    'start',
+    '--id',
+    'n1',
+    '--data',
+    join(data, 'node'),
+    '--archive',
+    join(data, 'archive'),
+    ...addressFlags(port),
   ];
-  const args = ['start', '--id', 'n1', '--data', join(data, 'node'), '--archive', join(data, 'archive'), ...addresses];
   const node = new Bootstrap(
     args,
     { PATH: '/usr/bin:/bin', ...archiveSettings },
@@ -75,15 +86,7 @@ function arm64Libraries(): string {
 test.skipIf(!canEmulate)('the archive for arm64 takes an export and answers a lookup', async () => {
   const lib = join(unpack('arm64'), 'lib');
   const port = await freeBase();
-  const addresses = [
-    '--cluster',
-    `n1=127.0.0.1:${port + 2}`,
-    '--http',
-    `127.0.0.1:${port + 1}`,
-    '--grpc',
-    `127.0.0.1:${port}`,
-  ];
-  const words = [join(lib, 'quorate.js'), 'start', '--id', 'n1', '--data', temporaryDirectory(), ...addresses];
+  const words = [join(lib, 'quorate.js'), 'start', '--id', 'n1', '--data', temporaryDirectory(), ...addressFlags(port)];
   const node = spawn(emulator, ['-L', arm64Libraries(), join(lib, 'node'), ...words], { stdio: 'ignore' });
   const ended = once(node, 'exit');
   onTestFinished(() => void node.kill('SIGKILL'));

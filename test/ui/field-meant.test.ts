@@ -1,7 +1,6 @@
 /** Who writes `version=7.33.0` and finds nothing gets the query for the release. */
 import { expect, test } from 'vitest';
-import { fieldMeant } from '../../ui/views/traces/field-meant.ts';
-import { keyMeant } from '../../ui/views/traces/key-meant.ts';
+import { fieldMeant, keyMeant } from '../../ui/views/traces/key-meant.ts';
 
 test.each([
   ['version=7.33.0 error', 'version:7.33.0 error'],

@@ -205,7 +205,8 @@ export function someRows(rows: Rows, kept: readonly number[]): Rows {
   const places = new Map(kept.map((row, at) => [row, at]));
   const of = <Value>(column: readonly Value[]): Value[] => kept.map((row) => column[row] as Value);
   return {
-    ...{ count: kept.length, members: rows.members },
+    count: kept.length,
+    members: rows.members,
     ...{
       span: of(rows.span),
       depth: of(rows.depth),

@@ -13,7 +13,13 @@ export function useScene(state: TraceState): Scene | null {
   const colours = useMemo(() => (trace === undefined ? [] : coloursOf(trace)), [trace, look]);
   if (opened === null || rows === null) return null;
   return {
-    ...{ trace: opened.trace, path: opened.path, rows, colours, palette: look },
-    ...{ range: state.range.value, cursor: state.cursor.value, matches: state.matches.value },
+    trace: opened.trace,
+    path: opened.path,
+    rows,
+    colours,
+    palette: look,
+    range: state.range.value,
+    cursor: state.cursor.value,
+    matches: state.matches.value,
   };
 }

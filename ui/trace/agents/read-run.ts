@@ -28,7 +28,10 @@ export function readRun(columns: SpanColumns, bytesMost: number): AgentRun | nul
   };
   const ran = new Set(steps.flatMap(({ tool }) => tool?.id ?? []));
   return {
-    ...{ sentence: runSentence(steps, tokens), conversation, notes: notesOn(told), left },
+    sentence: runSentence(steps, tokens),
+    conversation,
+    notes: notesOn(told),
+    left,
     steps: Array.from(turnSteps(spans, steps), (step, at) => {
       const above = toolAround(step.spanId, byId, tools);
       // Steps come after the tool that they ran in. Only spans that are each other's parents say otherwise.

@@ -5,7 +5,6 @@ import { bytesText, counted, durationText } from '../../format.ts';
 import { JsonText, whole } from '../values/json-text.ts';
 import { previewOf } from '../values/preview.ts';
 import type { Line, Said } from './agent-run.ts';
-import { imageIn } from './image.ts';
 import { rewrittenText, tokenTexts } from './run-words.ts';
 
 type SaidMessage = TurnStep['said'][number];
@@ -122,7 +121,9 @@ const beginningMost = 200;
 
 /** `beginning`: what stands beside the title until somebody opens it. */
 const foldOf = (title: string, said: readonly Said[], beginning = said): Said => ({
-  ...{ kind: 'fold', title, said },
+  kind: 'fold',
+  title,
+  said,
   text: beginning
     .flatMap((one) => one.text)
     .join(' ')
@@ -177,3 +178,20 @@ const evaluationText = ({ name, score, label, explanation }: Evaluation): string
 /** `1.08 s · read 382 tokens, 85 % cached · wrote 32` */
 const numbersOf = ({ durationNs, tokens }: TurnStep): string =>
   [durationText(Number(durationNs)), ...tokenTexts(tokens)].join(' · ');
+
+// Images that senders wrote into a message. Only forms that hold nothing but a picture are shown.
+
+/** How their bytes begin, in base64. */
+const beginnings: Readonly<Record<string, string>> = {
+  'image/png': 'iVBORw0KGgo',
+  'image/jpeg': '/9j/',
+  'image/gif': 'R0lGOD',
+  'image/webp': 'UklGR',
+};
+
+/** An address for the image in base64, or in a `data:` address; null: it is none of these. */
+function imageIn(source: string): string | null {
+  const data = source.slice(0, 100).replace(/^data:[^,]*;base64,/, '');
+  const type = Object.keys(beginnings).find((one) => data.startsWith(beginnings[one] as string));
+  return type === undefined ? null : `data:${type};base64,${source.slice(source.indexOf(',') + 1)}`;
+}

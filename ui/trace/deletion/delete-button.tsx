@@ -3,11 +3,11 @@ import './deletion.css';
 import { useEffect, useRef, useState } from 'preact/hooks';
 import type { DeletionResult } from '../../../src/common/http-answers.ts';
 import { go } from '../../address.ts';
-import { request } from '../../api.ts';
+import { getJson, request } from '../../api.ts';
 import { counted } from '../../format.ts';
 import { Failure } from '../../parts/failure.tsx';
 import { tell } from '../../shell/copy.ts';
-import { mayDelete } from './may-delete.ts';
+import { tokenTurn } from '../../token.ts';
 
 interface DeleteProps {
   readonly id: string;
@@ -96,4 +96,21 @@ function DeleteDialog({ id, spans, close }: DeleteProps & { readonly close: () =
       </form>
     </dialog>
   );
+}
+
+let asked: { readonly turn: number; readonly answer: Promise<boolean> } | null = null;
+
+/** Whether the reader may delete traces. It is asked once for each token. */
+function mayDelete(): Promise<boolean> {
+  const turn = tokenTurn.peek();
+  if (asked?.turn !== turn)
+    asked = {
+      turn,
+      // Nodes of earlier versions do not know the question.
+      answer: getJson<{ allowed: boolean }>('/api/v1/deletions/allowed').then(
+        ({ allowed }) => allowed,
+        () => false,
+      ),
+    };
+  return asked.answer;
 }

@@ -52,7 +52,9 @@ export async function spansLinkingTo(wanted: Wanted, stop: AbortSignal): Promise
         spans.map(({ spanID, name = '', startTimeUnixNano, attributes = [] }) => {
           const service = attributes.find(({ key }) => key === 'service.name')?.value.stringValue ?? '';
           return {
-            ...{ traceId: traceID, spanId: spanID, name: `${service} ${name}`.trim() },
+            traceId: traceID,
+            spanId: spanID,
+            name: `${service} ${name}`.trim(),
             startMs: toMs(startTimeUnixNano),
           };
         }),
@@ -71,7 +73,9 @@ export async function nameOfLinked(
   const [found] = traces;
   const root = found?.root;
   return {
-    ...{ traceId: link.traceId, spanId: link.spanId, name: root == null ? '' : `${root.service} ${root.name}` },
+    traceId: link.traceId,
+    spanId: link.spanId,
+    name: root == null ? '' : `${root.service} ${root.name}`,
     startMs: found === undefined ? null : toMs(found.startNs),
   };
 }

@@ -1,6 +1,6 @@
 /** The cluster at work: who leads, what an acknowledgement means now, what happened lately, and what would happen if. */
 import './cluster.css';
-import { useEffect, useState } from 'preact/hooks';
+import { useEffect, useLayoutEffect, useRef, useState } from 'preact/hooks';
 import { amend, place } from '../../address.ts';
 import { getJson } from '../../api.ts';
 import { type Cluster, cluster, clusterError, watchClosely } from '../../cluster.ts';
@@ -15,9 +15,8 @@ import { Elsewhere } from './elsewhere.tsx';
 import { Members } from './members.tsx';
 import { happenings, type Past } from './past.ts';
 import { PastChart } from './past-chart.tsx';
-import { Stopwatch } from './stopwatch.tsx';
-import { WhatIf } from './what-if-panel.tsx';
-import { notesOf, stateOf, whyNotLead, withoutLeft } from './words.ts';
+import { effectOf } from './what-if.ts';
+import { goneNow, notesOf, stateOf, whyNotLead, withNewDisk, withoutLeft } from './words.ts';
 
 /** A killed node is seen to be gone within a second. */
 const closelyMs = 500;
@@ -154,6 +153,79 @@ function Happenings({
         </ol>
       )}
       {shown.length === all.length ? null : <button onClick={() => setHasAll(true)}>show all {all.length}</button>}
+    </section>
+  );
+}
+
+/** Runs from the last acknowledgement to the next one. */
+function Stopwatch({ now, isHeld }: { readonly now: Cluster; readonly isHeld: boolean }) {
+  const text = useRef<HTMLSpanElement>(null);
+  const sinceMs = useRef(Infinity);
+  const { stalledMs, mode } = now;
+  useLayoutEffect(() => {
+    if (stalledMs === null) {
+      sinceMs.current = Infinity;
+      return undefined;
+    }
+    // An answer that was long on its way must not turn the watch back.
+    sinceMs.current = Math.min(sinceMs.current, performance.now() - stalledMs);
+    const write = (): void => {
+      const seconds = (isHeld ? stalledMs : performance.now() - sinceMs.current) / 1_000;
+      if (text.current !== null) text.current.textContent = `${seconds.toFixed(1)} s`;
+    };
+    write();
+    const timer = setInterval(write, 100);
+    return () => clearInterval(timer);
+  }, [stalledMs, isHeld]);
+  if (stalledMs === null) return null;
+  return (
+    <span class="stopwatch">
+      <b ref={text} /> {mode === 'cp' ? 'without an acknowledgement' : 'without copies'}
+    </span>
+  );
+}
+
+interface WhatIfProps {
+  readonly now: Cluster;
+  readonly gone: ReadonlySet<string>;
+  readonly onToggle: (id: string) => void;
+}
+
+/** Nodes are thought away by buttons, and a few sentences say what would go on. */
+function WhatIf({ now, gone, onToggle }: WhatIfProps) {
+  const really = goneNow(now);
+  const all = new Set([...really, ...gone]);
+  const effect = all.size === 0 ? null : effectOf(now, all, withNewDisk(now));
+  return (
+    <section class="what-if" aria-labelledby="what-if">
+      <h2 id="what-if">What would happen without</h2>
+      <div role="group" aria-labelledby="what-if">
+        {now.members.map(({ id }) => (
+          <button key={id} aria-pressed={all.has(id)} disabled={really.has(id)} onClick={() => onToggle(id)}>
+            {id}
+          </button>
+        ))}
+      </div>
+      {effect === null ? (
+        <p class="quiet">
+          Choose nodes, here or with <kbd>x</kbd> in the list above. Nothing is done to them.
+        </p>
+      ) : (
+        <dl aria-live="polite">
+          <dt>Writes</dt>
+          <dd class={effect.isFine ? '' : 'warn'}>
+            <Words text={effect.writes} />
+          </dd>
+          <dt>Reads</dt>
+          <dd>
+            <Words text={effect.reads} />
+          </dd>
+          <dt>What helps</dt>
+          <dd>
+            <Words text={effect.help} />
+          </dd>
+        </dl>
+      )}
     </section>
   );
 }

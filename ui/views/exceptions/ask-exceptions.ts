@@ -92,7 +92,9 @@ export function exceptionsIn(counted: MetricAnswer, messages: MetricAnswer, step
       );
       return [
         {
-          ...{ service: service ?? '', type, otherMessages: Math.max(0, said.length - 1) },
+          service: service ?? '',
+          type,
+          otherMessages: Math.max(0, said.length - 1),
           message: said[0] === undefined ? null : (labelsOf(said[0])[2] ?? null),
           total: some.reduce((sum, { value = 0 }) => sum + value, 0),
           counts: samples.map(({ value = 0 }) => value),

@@ -1,7 +1,7 @@
 /** Exceptions, by service and type: what they say, how many there were, and since when. Each leads to its traces. */
 import '../services/rates.css';
 import './exceptions.css';
-import { useRef, useState } from 'preact/hooks';
+import { useRef } from 'preact/hooks';
 import { amend, go, place } from '../../address.ts';
 import { useBox } from '../../box/box.tsx';
 import { SmallLine } from '../../charts/small-line.tsx';
@@ -15,6 +15,7 @@ import { settings } from '../../settings.ts';
 import { allServices, serviceLink } from '../services/service-link.ts';
 import { askExceptions, type Exception, queryFor } from './ask-exceptions.ts';
 import { exceptionsLink } from './exceptions-link.ts';
+import { useRowSelection } from '../../parts/use-row-selection.ts';
 
 const orders = {
   count: (a: Exception, b: Exception) => b.total - a.total,
@@ -39,13 +40,8 @@ export function ExceptionsView() {
   const rows = (value?.all ?? [])
     .filter((one) => [one.service, one.type, one.message].some((text) => text?.toLowerCase().includes(wanted)))
     .toSorted(orders[order]);
-  const [at, setAt] = useState(0);
   const body = useRef<HTMLTableSectionElement>(null);
-  const select = (row: number): void => {
-    const next = Math.max(0, Math.min(row, rows.length - 1));
-    setAt(next);
-    body.current?.children[next]?.scrollIntoView({ block: 'nearest' });
-  };
+  const [at, select] = useRowSelection(body, rows.length);
   useBox({
     label: 'Find an exception, or paste a trace id',
     text: find,

@@ -1,8 +1,8 @@
 /** Spans by the values of an attribute: which customer, version or host has most of them, fails or waits. */
 import '../services/rates.css';
 import './groups.css';
-import { useMemo, useRef, useState } from 'preact/hooks';
-import { type GroupOrder, callsOf, errorsOf, groupOrders } from '../../../src/common/group-orders.ts';
+import { useMemo, useRef } from 'preact/hooks';
+import { callsOf, errorsOf, type GroupOrder, groupOrders } from '../../../src/common/group-orders.ts';
 import type { CountedGroup, GroupsAnswer } from '../../../src/common/http-answers.ts';
 import { amend, go, goWith, place } from '../../address.ts';
 import { getJson } from '../../api.ts';
@@ -17,6 +17,7 @@ import { useAnswer } from '../../parts/use-answer.ts';
 import { settings } from '../../settings.ts';
 import { FailedShare } from '../services/failed-share.tsx';
 import { lastOf, withLast, withSpans } from '../traces/last.ts';
+import { useRowSelection } from '../../parts/use-row-selection.ts';
 
 const columns: Readonly<Record<GroupOrder, string>> = {
   calls: 'Spans',
@@ -57,13 +58,8 @@ export function GroupsView() {
   const rows = useMemo(() => (value === null ? [] : rowsOf(value.answer, order)), [value, order]);
   const names = useAnswer('names', (stop) => getJson<AttributesAnswer>('/api/v1/attributes', {}, stop));
   const keys = [...fields, ...(names.value?.attributes.map(({ name }) => name) ?? [])];
-  const [at, setAt] = useState(0);
   const body = useRef<HTMLTableSectionElement>(null);
-  const select = (row: number): void => {
-    const next = Math.max(0, Math.min(row, rows.length - 1));
-    setAt(next);
-    body.current?.children[next]?.scrollIntoView({ block: 'nearest' });
-  };
+  const [at, select] = useRowSelection(body, rows.length);
   useBox({
     label: 'Which spans count, for example service:checkout kind:server',
     text: q,

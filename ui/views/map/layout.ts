@@ -51,7 +51,13 @@ const margin = 4;
 const forms = {
   wide: {
     detailed: {
-      ...{ letter: 8.2, besideName: 34, widthMax: 184, nodeHeight: 36, apart: 10, gap: 24, line: 10 },
+      letter: 8.2,
+      besideName: 34,
+      widthMax: 184,
+      nodeHeight: 36,
+      apart: 10,
+      gap: 24,
+      line: 10,
       words: { width: 54, height: 24 },
     },
     dense: { letter: 7.2, besideName: 24, widthMax: 164, nodeHeight: 22, apart: 4, gap: 58, line: 5, words: null },
@@ -59,7 +65,13 @@ const forms = {
   // Three services fit side by side on a phone.
   tall: {
     detailed: {
-      ...{ letter: 7.2, besideName: 28, widthMax: 106, nodeHeight: 36, apart: 6, gap: 10, line: 8 },
+      letter: 7.2,
+      besideName: 28,
+      widthMax: 106,
+      nodeHeight: 36,
+      apart: 6,
+      gap: 10,
+      line: 8,
       words: { width: 50, height: 18 },
     },
     dense: { letter: 7.2, besideName: 20, widthMax: 106, nodeHeight: 24, apart: 4, gap: 26, line: 4, words: null },
@@ -106,7 +118,10 @@ export function placed(nodes: readonly MapNode[], edges: readonly MapEdge[], isT
   };
   const breadth = 2 * margin + Math.max(0, ...found.layers.flat().map(({ at, size }) => at + size / 2));
   return {
-    ...{ nodeWidth, nodeHeight, isTall, isDetailed },
+    nodeWidth,
+    nodeHeight,
+    isTall,
+    isDetailed,
     width: isTall ? breadth : end + margin,
     height: isTall ? end + margin : breadth,
     nodes: nodes.map((one) => ({ ...one, ...pointOf(found.nodes.get(one.name) as Place, 'middle') })),

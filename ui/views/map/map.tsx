@@ -2,11 +2,11 @@
  * Which services call which: everything, or one service with its callers and what it calls. The width of a line is the number of
  * calls, and red grows with the share that failed.
  */
-import type { MapEdge } from '../../../src/common/http-answers.ts';
+import type { MapEdge, MapNode } from '../../../src/common/http-answers.ts';
 import './map.css';
 import { signal } from '@preact/signals';
 import { useEffect, useMemo, useState } from 'preact/hooks';
-import { amend, changed, go, place, textOf } from '../../address.ts';
+import { amend, changed, go, goWith, place, textOf } from '../../address.ts';
 import { useBox } from '../../box/box.tsx';
 import { counted } from '../../format.ts';
 import { act, useKeys } from '../../keys.ts';
@@ -19,12 +19,10 @@ import { alarm } from './alarm.ts';
 import { Drawing } from './drawing.tsx';
 import { EdgeTable } from './edge-table.tsx';
 import { found } from './find-service.ts';
-import { placed } from './layout.ts';
-import { hopsIn, MapChoices, setHops } from './map-choices.tsx';
+import { placed, type PlacedEdge } from './layout.ts';
 import { MapSentence } from './map-sentence.tsx';
 import { askMap, edgeKey, inTurns, type TimedMap } from './service-map.ts';
-import { SpotLine } from './spot-line.tsx';
-import { NodeName } from './spot-words.tsx';
+import { EdgeWords, NodeName } from './spot-words.tsx';
 import { busiest, partOf, type Surroundings } from './surroundings.ts';
 import { queryOver } from './traces-over.ts';
 import { type Direction, type Spot, walk } from './walk.ts';
@@ -208,5 +206,109 @@ function Found({ names: [best, ...others], find }: { readonly names: readonly st
       {others.length === 0 ? null : `${counted(others.length + 1, 'name')} have “${find}”. `}
       <kbd>Enter</kbd> puts <NodeName name={best} /> in the middle
     </>
+  );
+}
+
+// How much of the map is shown, how large, and whether as a table.
+
+const hopsMax = 10;
+const within = (hops: number): number => Math.min(hopsMax, Math.max(1, hops));
+
+const hopsIn = (text = '1'): number => within(Number.parseInt(text, 10) || 1);
+
+function setHops(hops: number): void {
+  amend({ hops: within(hops) === 1 ? null : String(within(hops)) });
+}
+
+interface MapChoicesProps {
+  /** The service in the middle. */
+  readonly at: string | null;
+  readonly hops: number;
+  readonly isTable: boolean;
+}
+
+function MapChoices({ at, hops, isTable }: MapChoicesProps) {
+  return (
+    <div class="choices" role="group" aria-label="What is shown">
+      {at === null || isTable ? null : (
+        <>
+          <button onClick={() => goWith({ at: null })}>
+            all services <kbd aria-hidden="true">Esc</kbd>
+          </button>
+          <button disabled={hops === 1} onClick={() => setHops(hops - 1)}>
+            one hop less <kbd aria-hidden="true">-</kbd>
+          </button>
+          <button disabled={hops === hopsMax} onClick={() => setHops(hops + 1)}>
+            one more hop <kbd aria-hidden="true">+</kbd>
+          </button>
+        </>
+      )}
+      {isTable ? null : (
+        <>
+          <button onClick={() => act('farther')}>
+            smaller <kbd aria-hidden="true">s</kbd>
+          </button>
+          <button onClick={() => act('closer')}>
+            larger <kbd aria-hidden="true">w</kbd>
+          </button>
+          <button onClick={() => act('wholeMap')}>
+            fit <kbd aria-hidden="true">0</kbd>
+          </button>
+        </>
+      )}
+      <button aria-pressed={isTable} onClick={() => amend({ as: isTable ? null : 'table' })}>
+        as a table <kbd aria-hidden="true">t</kbd>
+      </button>
+    </div>
+  );
+}
+
+interface SpotLineProps {
+  readonly node: MapNode | undefined;
+  readonly edge: PlacedEdge | undefined;
+  /** The service in the middle. */
+  readonly at: string | null;
+  readonly seconds: number;
+  /** To the traces over an edge: those that failed, or all. */
+  readonly tracesOver: (edge: PlacedEdge, isFailed?: boolean) => string;
+}
+
+/** What is chosen on the map, in words, and what Enter does there. */
+function SpotLine({ node, edge, at, seconds, tracesOver }: SpotLineProps) {
+  if (edge !== undefined) {
+    const isFailed = alarm(edge) > 0;
+    const [first, second] = isFailed ? ['the failed traces', 'all'] : ['the traces', 'those that failed'];
+    return (
+      <>
+        <EdgeWords edge={edge} seconds={seconds} />{' '}
+        <a class="plain" href={tracesOver(edge, isFailed)}>
+          Show {first}
+        </a>{' '}
+        <kbd>Enter</kbd>
+        {edge.errors === 0 ? null : (
+          <>
+            {' '}
+            or{' '}
+            <a class="plain" href={tracesOver(edge, !isFailed)}>
+              {second}
+            </a>
+          </>
+        )}
+      </>
+    );
+  }
+  if (node === undefined) return null;
+  const { name, kind, otherCalls = 0 } = node;
+  const enter = name !== at ? 'puts it in the middle' : kind === 'service' ? 'shows its numbers' : null;
+  return (
+    <span class="hint">
+      <NodeName name={name} />: <kbd>←</kbd> <kbd>→</kbd> go to its calls
+      {enter === null ? null : (
+        <>
+          , <kbd>Enter</kbd> {enter}
+        </>
+      )}
+      {otherCalls === 0 ? '' : `. ${counted(otherCalls, 'call')} came from callers that send no spans`}
+    </span>
   );
 }

@@ -6,7 +6,6 @@ import { request, tokenSent } from '../../api.ts';
 import { Failure } from '../../parts/failure.tsx';
 import { nodeUrl } from '../../proxy-path.ts';
 import { copy } from '../../shell/copy.ts';
-import { collectorLines, sdkLines } from './lines.ts';
 
 export const SendView = () => <HowToSend isFirst={false} />;
 export const FirstRun = () => <HowToSend isFirst />;
@@ -74,3 +73,29 @@ async function sendTrace(): Promise<string> {
   await request('/v1/traces', { method: 'POST', headers: { 'content-type': 'application/json' }, body });
   return traceId;
 }
+
+// Settings to copy, for whatever sends traces.
+
+interface Receiver {
+  /** Where clients reach the node. */
+  readonly url: string;
+  /** It takes spans only with a token. */
+  readonly hasToken: boolean;
+}
+
+const sdkLines = ({ url, hasToken }: Receiver): string =>
+  [
+    'export OTEL_SERVICE_NAME=my-service',
+    `export OTEL_EXPORTER_OTLP_TRACES_ENDPOINT=${url}/v1/traces`,
+    'export OTEL_EXPORTER_OTLP_TRACES_PROTOCOL=http/protobuf',
+    ...(hasToken ? ['export OTEL_EXPORTER_OTLP_HEADERS=authorization=Bearer%20TOKEN'] : []),
+    'export OTEL_METRICS_EXPORTER=none OTEL_LOGS_EXPORTER=none',
+  ].join('\n');
+
+const collectorLines = ({ url, hasToken }: Receiver): string =>
+  [
+    'exporters:',
+    '  otlp_http/quorate:    # otlphttp/quorate before version 0.144',
+    `    traces_endpoint: ${url}/v1/traces`,
+    ...(hasToken ? ['    headers: { authorization: "Bearer ${env:QUORATE_TOKEN}" }'] : []),
+  ].join('\n');

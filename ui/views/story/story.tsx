@@ -11,8 +11,9 @@ import { Failure } from '../../parts/failure.tsx';
 import { useAnswer } from '../../parts/use-answer.ts';
 import { askUsage, costSentence } from '../../trace/agents/cost.tsx';
 import { rewrittenText, tokensText } from '../../trace/agents/run-words.ts';
-import { storySentence, timeOf, toldOf, tokensOf, type ToldTrace } from './told.ts';
+import { storySentence, timeOf, tokensOf, toldOf, type ToldTrace } from './told.ts';
 import { traceLink, TurnRow } from './turn-row.tsx';
+import { useRowSelection } from '../../parts/use-row-selection.ts';
 
 export function StoryView() {
   const { q = '', from, to } = place.value.parameters;
@@ -50,13 +51,8 @@ function Story({ asked }: StoryProps) {
     return { ...answer, turns: [...page.before, ...answer.turns] };
   });
   const traces = value?.turns ?? [];
-  const [at, setAt] = useState(0);
   const rows = useRef<HTMLOListElement>(null);
-  const select = (row: number): void => {
-    const next = Math.max(0, Math.min(row, traces.length - 1));
-    setAt(next);
-    rows.current?.children[next]?.scrollIntoView({ block: 'nearest' });
-  };
+  const [at, select] = useRowSelection(rows, traces.length);
   const list = textOf({ path: '/ui/', parameters: { q: asked.q } });
   useRowKeys(at, select, {
     open: () => {

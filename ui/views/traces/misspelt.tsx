@@ -3,9 +3,8 @@ import { amend } from '../../address.ts';
 import { getJson } from '../../api.ts';
 import { valueText } from '../../box/condition.ts';
 import { useAnswer } from '../../parts/use-answer.ts';
-import { fieldMeant } from './field-meant.ts';
+import { fieldMeant, keyMeant, keysIn } from './key-meant.ts';
 import { nearestName } from '../../../src/common/nearest-name.ts';
-import { keyMeant, keysIn } from './key-meant.ts';
 
 const named = /(^|[\s({-])service([:=])(?:"([^"\\]+)"|([^\s"(){}*/]+))(?=$|[\s)}])/;
 

@@ -10,9 +10,11 @@ import { lengths as periods, msOf, usual } from '../../parts/period.ts';
 import { settings } from '../../settings.ts';
 import { tell } from '../../shell/copy.ts';
 import { durationsIn, headline, lengths } from './headline.ts';
-import { isAboutTraces, lastOf, withLast } from './last.ts';
-import { newestIn } from './newest-in.ts';
+import { isAboutTraces, lastOf, listTime, withLast } from './last.ts';
+import type { RankedTrace } from '../../../src/common/http-answers.ts';
+import { getJson } from '../../api.ts';
 import { countedQuery, type Search, type Wanted } from './search.ts';
+import { spanLink } from './single-spans.ts';
 import { serviceIn } from './service-in.ts';
 import { spanHeadline } from './span-headline.ts';
 import { tookNs } from './took.ts';
@@ -203,4 +205,17 @@ function groupsIn(histogram: Histogram, wanted: Wanted): Group[] {
     else groups.push(found);
   }
   return groups;
+}
+
+// What a click on the chart opens.
+
+/** The address of the newest trace or span in a part of the chart; null: it has none. */
+async function newestIn(wanted: Wanted, { fromMs, toMs, over, upTo }: Area): Promise<string | null> {
+  const q = countedQuery({ ...wanted, q: withLast(wanted.q, null) });
+  const parameters = { ...listTime({ q, from: toNs(fromMs), to: toNs(toMs) }), over, upTo, limit: 1, matching: 1 };
+  const { traces } = await getJson<{ traces: readonly RankedTrace[] }>('/api/v1/traces', parameters);
+  const [trace] = traces;
+  if (trace === undefined) return null;
+  const [span] = trace.matching ?? [];
+  return wanted.isSpans === true && span !== undefined ? spanLink({ trace, span }) : `/ui/trace/${trace.traceId}`;
 }

@@ -1,12 +1,12 @@
 /** Finding traces: a sentence and a chart about the time that is looked at, and the traces, newest first. */
 import './traces.css';
-import type { RankedTrace } from '../../../src/common/http-answers.ts';
+import type { FoundTrace, RankedTrace } from '../../../src/common/http-answers.ts';
 import { signal } from '@preact/signals';
 import { useEffect, useMemo, useRef } from 'preact/hooks';
 import { amend, go, goWith, place, textOf } from '../../address.ts';
-import { ApiError } from '../../api.ts';
+import { ApiError, getLines } from '../../api.ts';
 import { focusBox, useBox } from '../../box/box.tsx';
-import { toNs } from '../../format.ts';
+import { counted, durationText, toNs } from '../../format.ts';
 import { useRowKeys } from '../../keys.ts';
 import { Failure } from '../../parts/failure.tsx';
 import { lazy } from '../../parts/lazy.tsx';
@@ -16,14 +16,19 @@ import { copy, tell } from '../../shell/copy.ts';
 import { groupsLink } from '../groups/group-link.ts';
 import { barWidths } from './bar-widths.ts';
 import { ChangedLines } from './changed-lines.tsx';
-import { lastOf, withLast } from './last.ts';
+import { chartTime, lastOf, withLast } from './last.ts';
 import { ListHead, orderNow, orders } from './list-head.tsx';
 import { Overview } from './overview.tsx';
-import { Preview } from './preview.tsx';
+import { serviceColour } from '../../colours.ts';
+import { useTrace } from '../../trace/use-trace.ts';
+import { failureSentence } from '../../trace/what-failed.ts';
+import { waitSentence } from '../../trace/words.ts';
+import { tookNs } from './took.ts';
 import { QueryMistake } from './query-mistake.tsx';
 import { reachText } from './reach.ts';
 import {
   columnsIn,
+  countedQuery,
   cursor,
   inOrder,
   retrySearch,
@@ -34,9 +39,9 @@ import {
 } from './search.ts';
 import { useSlowness } from './slowness.ts';
 import { type ListedSpan, listedSpans, spanLink } from './single-spans.ts';
-import { SpanRow } from './span-row.tsx';
-import { ColumnNames, columnStyle, TraceRow } from './trace-row.tsx';
-import { useChart } from './use-chart.ts';
+import { BeginTime, ColumnNames, columnStyle, ColumnTexts, type RowProps, TraceRow } from './trace-row.tsx';
+import type { Histogram } from '../../charts/cell-grid.ts';
+import { type Answer, useAnswer } from '../../parts/use-answer.ts';
 import { useSearch } from './use-search.ts';
 
 /** Most people never see them. */
@@ -232,4 +237,106 @@ function Foot({ now, rows }: { readonly now: Search | null; readonly rows: numbe
       ) : null}
     </p>
   );
+}
+
+/** People who go through the list quickly do not read each trace. */
+const waitMs = 150;
+
+/** The selected trace beside the list: which services took part at which time, and where the time went. */
+function Preview({ trace }: { readonly trace: FoundTrace }) {
+  const { traceId, startNs, durationNs, root, spans, errors, services } = trace;
+  const { opened, error } = useTrace(traceId, { afterMs: waitMs });
+  const length = Math.max(1, Number(durationNs));
+  return (
+    <aside class="preview" aria-label="Preview">
+      <h2>
+        <bdi>{root === null ? traceId : `${root.service} ${root.name}`}</bdi>
+      </h2>
+      <p class="quiet">
+        {durationText(tookNs(trace))}, {counted(spans, 'span')},{' '}
+        <span class={errors > 0 ? 'error' : ''}>{errors > 0 ? `✕ ${counted(errors, 'error')}` : 'no errors'}</span>
+      </p>
+      {opened === null || opened.failed === null ? null : <p>{failureSentence(opened.trace, opened.failed)}</p>}
+      <p class="where">{opened === null ? error?.message : waitSentence(opened.trace, opened.path).text}</p>
+      <ul>
+        {services.map(([name, from, took]) => (
+          <li key={name}>
+            <bdi>{name}</bdi>
+            <span class="number">{durationText(Number(took))}</span>
+            <i
+              style={{
+                'margin-left': `${Math.min(99, (100 * Number(BigInt(from) - BigInt(startNs))) / length)}%`,
+                width: `${(100 * Number(took)) / length}%`,
+                background: serviceColour(name),
+              }}
+            />
+          </li>
+        ))}
+      </ul>
+      <p class="quiet">
+        <kbd>Enter</kbd> open <kbd>x</kbd> mark <kbd>Space</kbd> close
+      </p>
+    </aside>
+  );
+}
+
+/** A span in a list: when, what, how long, and whether it failed. */
+function SpanRow({ listed, widthOf, isCurrent, isMarked, columns }: RowProps & { readonly listed: ListedSpan }) {
+  const { service, name, startNs, durationNs, failed } = listed.span;
+  const took = Number(durationNs);
+  return (
+    <li class={isMarked ? 'marked' : ''} {...(isCurrent ? { 'aria-current': 'true' as const } : {})}>
+      <a href={spanLink(listed)}>
+        <BeginTime startNs={startNs} zone={settings.value.zone} />
+        <span class="what">
+          <span class="quiet">
+            <bdi>{service || 'unknown service'}</bdi>
+          </span>{' '}
+          <bdi>{name || '(no name)'}</bdi>
+        </span>
+        <ColumnTexts columns={columns} values={listed.span.columns} />
+        <span class="number">{durationText(took)}</span>
+        <span
+          class="strip"
+          aria-hidden="true"
+          style={{ width: `${100 * widthOf(took)}%`, background: serviceColour(service) }}
+        />
+        <span class="error">{failed ? '✕ failed' : ''}</span>
+        {isMarked ? <span class="spoken">its trace is marked</span> : null}
+      </a>
+    </li>
+  );
+}
+
+// The chart of the page Traces: what it counts, and for which query.
+
+interface Counted {
+  readonly counted: string;
+  readonly histogram: Histogram;
+}
+
+interface Chart extends Omit<Answer<Counted>, 'value'> {
+  /** null: there is none yet. */
+  readonly histogram: Histogram | null;
+  /** The histogram is of the query before. */
+  readonly isOld: boolean;
+}
+
+/** Asked for anew with each list. `askedMs`: when that was. */
+function useChart(wanted: Wanted, askedMs: number | undefined): Chart {
+  const { from, to } = wanted;
+  const q = countedQuery(wanted);
+  const counted = JSON.stringify([q, from, to]);
+  const { value, ...answer } = useAnswer<Counted>(`${counted} ${askedMs}`, async (stop, takePart) => {
+    let found: Histogram | null = null;
+    const asked = { ...chartTime({ q, from, to }) };
+    for await (const line of getLines('/api/v1/traces/histogram', asked, stop)) {
+      found = line as Histogram;
+      if (found.isPart === true) takePart({ counted, histogram: found });
+    }
+    if (found === null || found.isPart === true)
+      throw new ApiError('no-answer', 'The answer of this node broke off: try again.');
+    return { counted, histogram: found };
+  });
+  return { ...answer, histogram: value?.histogram ?? null, isOld: value !== null && value.counted !== counted };
 }

@@ -44,7 +44,9 @@ export function conversationsOf(traces: readonly Found[], used: readonly Row[]):
       const costs = its.flatMap(({ cost }) => cost ?? []);
       const known = all !== undefined && all.read + all.written >= tokens;
       return {
-        ...{ key, startNs, turns: known && all.read + all.written > tokens ? null : its.length },
+        key,
+        startNs,
+        turns: known && all.read + all.written > tokens ? null : its.length,
         href: conversation === null ? `/ui/trace/${traceId}?view=conversation` : storyLink(conversation),
         agent: its.find(({ agent }) => agent !== null)?.agent ?? null,
         first: its.findLast(({ first }) => first !== null)?.first ?? null,

@@ -2,23 +2,30 @@
 import './conversations.css';
 import { useSignal } from '@preact/signals';
 import { useRef, useState } from 'preact/hooks';
-import type { UsageAnswer } from '../../../src/common/http-answers.ts';
+import type { RankedTrace, UsageAnswer } from '../../../src/common/http-answers.ts';
 import { amend, go, place } from '../../address.ts';
-import { getJson } from '../../api.ts';
+import { getJson, getLines, type Parameters } from '../../api.ts';
 import type { Pointed } from '../../charts/time-chart.tsx';
-import { clockText, toMs } from '../../format.ts';
+import { amountText, clockText, counted, dollarText, toMs } from '../../format.ts';
 import { useRowKeys } from '../../keys.ts';
 import { Failure } from '../../parts/failure.tsx';
 import { periodOf } from '../../parts/period.ts';
 import { useAnswer } from '../../parts/use-answer.ts';
 import { settings } from '../../settings.ts';
-import { askConversations, type FoundTraces } from './ask-conversations.ts';
-import { Conversation } from './conversation.tsx';
-import { agentsQuery, conversationsOf, conversationsSentence, dearestIn } from './conversation-rows.ts';
+import { isTrace } from '../traces/search.ts';
+import {
+  agentsQuery,
+  type ConversationRow,
+  conversationsOf,
+  conversationsSentence,
+  dearestIn,
+} from './conversation-rows.ts';
+import { When } from './when.tsx';
 import { Head, useAgentsBox } from './head.tsx';
 import { rowsOf } from './rows.ts';
 import { UsageCharts } from './usage-charts.tsx';
 import { Notes } from './words.tsx';
+import { useRowSelection } from '../../parts/use-row-selection.ts';
 
 export function ConversationsView() {
   const { q = '', failed, sort } = place.value.parameters;
@@ -55,13 +62,8 @@ function Conversations({ q, isFailed, isDearest }: ConversationsProps) {
   const found = conversationsOf(value?.traces ?? [], sums).filter((row) => !isFailed || row.failed !== null);
   const rows = isDearest ? found.toSorted((a, b) => (b.cost ?? 0) - (a.cost ?? 0) || b.tokens - a.tokens) : found;
   const cursor = useSignal<Pointed | null>(null);
-  const [at, setAt] = useState(0);
   const list = useRef<HTMLOListElement>(null);
-  const select = (row: number): void => {
-    const next = Math.max(0, Math.min(row, rows.length - 1));
-    setAt(next);
-    list.current?.children[next]?.scrollIntoView({ block: 'nearest' });
-  };
+  const [at, select] = useRowSelection(list, rows.length);
   useRowKeys(at, select, {
     open: () => {
       const row = rows[at];
@@ -112,5 +114,63 @@ function Conversations({ q, isFailed, isDearest }: ConversationsProps) {
       )}
       {used.value === null || rows.length === 0 ? null : <Notes kind="conversation" answer={used.value} />}
     </div>
+  );
+}
+
+// Asks for the traces of AI agents that a list of conversations is made of. They come as the node finds them.
+
+interface FoundTraces {
+  /** Those of earlier pages, too. */
+  readonly traces: readonly RankedTrace[];
+  /** Where the next page begins; null: there is none. */
+  readonly next: string | null;
+  /** Nothing older was looked at; null: everything was. */
+  readonly searchedTo: string | null;
+}
+
+const tracesOnPage = 200;
+
+/** `before`: the page before; null: this is the first. `takePart` gets what is there by now. */
+async function askConversations(
+  asked: Parameters,
+  before: FoundTraces | null,
+  { stop, takePart }: { readonly stop: AbortSignal; readonly takePart: (part: FoundTraces) => void },
+): Promise<FoundTraces> {
+  const parameters = { ...asked, turns: 'true', limit: tracesOnPage, after: before?.next };
+  let traces = before?.traces ?? [];
+  for await (const line of getLines('/api/v1/traces', parameters, stop)) {
+    if (!isTrace(line)) return { ...(line as Omit<FoundTraces, 'traces'>), traces };
+    traces = [...traces, line];
+    takePart({ traces, next: null, searchedTo: null });
+  }
+  throw new Error('The node did not finish the search: try again.');
+}
+
+interface ConversationProps {
+  readonly row: ConversationRow;
+  readonly isCurrent: boolean;
+}
+
+/** A conversation in the list: when it went on last, with what it began, what failed, and what it cost. */
+function Conversation({ row, isCurrent }: ConversationProps) {
+  const { href, startNs, agent, first, failed, turns, tokens, cost, isPart } = row;
+  return (
+    <li {...(isCurrent ? { 'aria-current': 'true' as const } : {})}>
+      <a href={href}>
+        <When startNs={startNs} />
+        <bdi class="quiet">{agent}</bdi>
+        <span class="what">
+          {first === null ? <span class="quiet">Its SDK sent no texts.</span> : <bdi>{first}</bdi>}
+          {failed === null ? null : (
+            <span class="error">
+              ✕ <bdi>{failed.name === null ? failed.error : `${failed.name}: ${failed.error}`}</bdi>
+            </span>
+          )}
+        </span>
+        <span class="number quiet">{turns === null ? '' : counted(turns, 'turn')}</span>
+        <span class="number quiet tokens">{tokens === 0 ? '' : `${amountText(tokens)} tokens`}</span>
+        <span class="number">{cost === null ? '' : `${isPart ? '>' : ''}${dollarText(cost)}`}</span>
+      </a>
+    </li>
   );
 }

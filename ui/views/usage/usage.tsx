@@ -1,6 +1,6 @@
 /** What AI agents used: calls, failures, tokens and cost, by model, agent, tool or user. */
 import { useSignal } from '@preact/signals';
-import { useMemo, useRef, useState } from 'preact/hooks';
+import { useMemo, useRef } from 'preact/hooks';
 import type { UsageAnswer } from '../../../src/common/http-answers.ts';
 import { amend, go, place } from '../../address.ts';
 import { getJson } from '../../api.ts';
@@ -16,12 +16,14 @@ import { type Kind, queryFor, rowsOf, totalOf } from './rows.ts';
 import { UsageCharts } from './usage-charts.tsx';
 import { inOrder, UsageTable } from './usage-table.tsx';
 import { Notes, sentenceOf } from './words.tsx';
+import { useRowSelection } from '../../parts/use-row-selection.ts';
 
 export function UsageView({ kind }: { readonly kind: Kind }) {
   const { q = '', sort } = place.value.parameters;
   const period = periodOf(place.value);
   const { value, error, retry } = useAnswer(JSON.stringify([q, kind, period.key]), async (stop) => ({
-    ...{ q, kind },
+    q,
+    kind,
     answer: await getJson<UsageAnswer>('/api/v1/usage', { q, by: kind, ...period.asked() }, stop),
   }));
   const rows = useMemo(
@@ -29,13 +31,8 @@ export function UsageView({ kind }: { readonly kind: Kind }) {
     [value, sort],
   );
   const cursor = useSignal<Pointed | null>(null);
-  const [at, setAt] = useState(0);
   const body = useRef<HTMLTableSectionElement>(null);
-  const select = (row: number): void => {
-    const next = Math.max(0, Math.min(row, rows.length - 1));
-    setAt(next);
-    body.current?.children[next]?.scrollIntoView({ block: 'nearest' });
-  };
+  const [at, select] = useRowSelection(body, rows.length);
   useAgentsBox('Which calls count, for example agent:support service:shop');
   useRowKeys(at, select, {
     open: () => {

@@ -1,0 +1,19 @@
+/** Setup and teardown steps that the browser tests share. */
+import { expect } from 'vitest';
+import { exportOf, type SampleSpans } from '../../cluster/sample/sample-traces.ts';
+import type { OneNode } from '../api/one-node.ts';
+import type { TestBrowser } from '../support/browser.ts';
+
+/** Exports the spans over OTLP/HTTP, and asserts that the node acknowledged them. */
+export async function exportSpans(url: string, spans: SampleSpans): Promise<void> {
+  const headers = { 'content-type': 'application/x-protobuf' };
+  const response = await fetch(`${url}/v1/traces`, { method: 'POST', headers, body: exportOf(spans) });
+  expect(response.status).toBe(200);
+}
+
+/** Stops both, and asserts that no page threw or logged an error. */
+export async function tearDown(browser: TestBrowser, node: OneNode): Promise<void> {
+  await browser.close();
+  await node.stop();
+  expect(browser.complaints).toEqual([]);
+}

@@ -1,0 +1,20 @@
+/** The selected row of a list or table that is navigated with the keyboard. */
+import type { RefObject } from 'preact';
+import { useState } from 'preact/hooks';
+
+/**
+ * Returns the index of the selected row, and a function that selects another. It clamps the index to the `rowCount` children of
+ * `container`, and scrolls that child into view.
+ */
+export function useRowSelection(
+  container: RefObject<HTMLElement | null>,
+  rowCount: number,
+): [at: number, select: (row: number) => void] {
+  const [at, setAt] = useState(0);
+  const select = (row: number): void => {
+    const next = Math.max(0, Math.min(row, rowCount - 1));
+    setAt(next);
+    container.current?.children[next]?.scrollIntoView({ block: 'nearest' });
+  };
+  return [at, select];
+}
