@@ -2,13 +2,14 @@
  * The budget table: one row for each performance target of the design, with measured figures only. A row without a
  * figure says why, and never counts as passed.
  */
-import { barProbe, loads, peaks } from './sections/rounds.ts';
+import { MiB } from '../src/common/units.ts';
 import type { ContenderName } from './harness/contender.ts';
 import type { Phase } from './harness/phases.ts';
-import type { BenchResult } from './result.ts';
-import type { StorageResult } from './sections/storage.ts';
 import { latency, percentile, ratios, spread, type Spread } from './harness/statistics.ts';
 import { figure } from './harness/table.ts';
+import type { BenchResult } from './result.ts';
+import { barProbe, loads, peaks } from './sections/rounds.ts';
+import type { StorageResult } from './sections/storage.ts';
 
 export interface BudgetRow {
   readonly what: string;
@@ -25,7 +26,6 @@ export interface BudgetRow {
   readonly note?: string;
 }
 
-const MiB = 1024 * 1024;
 const ofModes = 'see `make bench ONLY=modes`';
 const notRun = 'not measured in this run (ONLY)';
 /** The targets for lookups and restarts are meant for a store with this many spans. */

@@ -6,11 +6,11 @@
 import { tmpdir } from 'node:os';
 import { parseArgs } from 'node:util';
 import { natural } from './harness/command-line.ts';
-import { type Failover, killLeaders, type Kills } from './sections/kill-leaders.ts';
 import { machine, type Machine } from './harness/measure.ts';
 import { Stage } from './harness/stage.ts';
 import { latency } from './harness/statistics.ts';
 import { table } from './harness/table.ts';
+import { type Failover, killLeaders, type Kills } from './sections/kill-leaders.ts';
 
 const { values } = parseArgs({
   options: {

@@ -1,24 +1,24 @@
 /** Writes the result of a run as text: the conditions, the budget table, the load matrix, and all problems. */
-import { renderArchive } from './sections/archive.ts';
-import { renderBadSearch } from './sections/bad-search.ts';
 import { type BudgetRow, budgetRows, writtenRows } from './budget.ts';
 import type { Phase } from './harness/phases.ts';
-import { renderCells } from './sections/cells.ts';
+import { latency, spread, type Spread } from './harness/statistics.ts';
+import { figure, formatVerdict, table } from './harness/table.ts';
+import { etcdValueBytes } from './load/sender.ts';
 import type { BenchResult } from './result.ts';
-import { renderDoor } from './sections/door.ts';
+import { renderSearches } from './search/searches.ts';
+import { renderArchive } from './sections/archive.ts';
+import { renderBadSearch } from './sections/bad-search.ts';
 import { renderBesideArchive } from './sections/beside-archive.ts';
+import { renderCells } from './sections/cells.ts';
 import { renderDeletion } from './sections/deletion.ts';
+import { renderDoor } from './sections/door.ts';
 import { renderEvents } from './sections/events.ts';
 import { renderGateway } from './sections/gateway.ts';
 import { renderLock } from './sections/lock.ts';
 import { renderModes } from './sections/modes.ts';
 import { peaks } from './sections/rounds.ts';
-import { renderSearches } from './search/searches.ts';
 import { renderSmallExports } from './sections/small-exports.ts';
-import { latency, spread, type Spread } from './harness/statistics.ts';
-import { figure, formatVerdict, table } from './harness/table.ts';
 import { renderUi } from './sections/ui.ts';
-import { etcdValueBytes } from './load/sender.ts';
 
 export function render(result: BenchResult): string {
   const lines = [...conditions(result), '', ...budget(result)];

@@ -1,4 +1,7 @@
 /** The result of one run of the bench, as written to JSON. Parts that were not asked for are absent. */
+import type { Machine } from './harness/measure.ts';
+import type { Phase } from './harness/phases.ts';
+import type { SearchesResult } from './search/searches.ts';
 import type { ArchiveResult } from './sections/archive.ts';
 import type { BadSearchResult } from './sections/bad-search.ts';
 import type { BesideArchiveResult } from './sections/beside-archive.ts';
@@ -6,16 +9,13 @@ import type { CellsResult } from './sections/cells.ts';
 import type { DeletionResult } from './sections/deletion.ts';
 import type { DoorResult } from './sections/door.ts';
 import type { EventsResult } from './sections/events.ts';
+import type { GatewayResult } from './sections/gateway.ts';
 import type { Failover } from './sections/kill-leaders.ts';
 import type { LockResult } from './sections/lock.ts';
-import type { Machine } from './harness/measure.ts';
 import type { ModesResult } from './sections/modes.ts';
-import type { Phase } from './harness/phases.ts';
 import type { RoundsResult } from './sections/rounds.ts';
-import type { SearchesResult } from './search/searches.ts';
 import type { SmallExportsCell } from './sections/small-exports.ts';
 import type { StorageResult } from './sections/storage.ts';
-import type { GatewayResult } from './sections/gateway.ts';
 import type { UiResult } from './sections/ui.ts';
 
 export const parts = [

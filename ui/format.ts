@@ -1,5 +1,6 @@
 /** Numbers, durations and times as the UI writes them. */
 import { longDuration } from '../src/common/format.ts';
+import { nsPerMs } from '../src/common/units.ts';
 
 /** `100,000`. The browser's own `toLocaleString` takes 0.1 s when it is first called. */
 export const countText = (count: number): string => `${Math.round(count)}`.replaceAll(/\B(?=(?:\d{3})+$)/g, ',');
@@ -63,7 +64,7 @@ export const clockText = (ms: number, zone: Zone, nowMs = Date.now()): string =>
 
 /** ns since 1970, or a duration, as requests take it */
 export const toNs = (ms: number): string => `${Math.round(ms)}000000`;
-export const toMs = (ns: string): number => Number(BigInt(ns) / 1_000_000n);
+export const toMs = (ns: string): number => Number(BigInt(ns) / nsPerMs);
 
 /** ns since 1970, from a time in a link of any tool: s, ms, µs or ns by their digits, or as text. null: it is none. */
 export function nsIn(time: string): string | null {

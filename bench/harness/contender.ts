@@ -1,9 +1,9 @@
 /** The interface of a cluster under test, and its implementation for Quorate. etcd-cluster.ts has the baseline. */
-import { Generator } from '../load/generator.ts';
-import type { Access, LoadOrder, LoadResult, QuorateTarget } from '../load/load-messages.ts';
 import type { LocalCluster } from '../../cluster/local-cluster.ts';
 import { HttpClient } from '../../test/support/http.ts';
 import { metric } from '../../test/support/metrics.ts';
+import { Generator } from '../load/generator.ts';
+import type { Access, LoadOrder, LoadResult, QuorateTarget } from '../load/load-messages.ts';
 
 export type ContenderName = 'Quorate' | 'etcd';
 

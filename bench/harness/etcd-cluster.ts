@@ -11,9 +11,9 @@ import { closeSync, mkdirSync, openSync, readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { freePorts } from '../../cluster/local-ports.ts';
+import { Generator } from '../load/generator.ts';
 import { type LoadOrder, type LoadResult, spansPerBatch } from '../load/load-messages.ts';
 import { refuse } from './command-line.ts';
-import { Generator } from '../load/generator.ts';
 import type { Contender } from './contender.ts';
 import { storedBytes, writtenBytes } from './measure.ts';
 

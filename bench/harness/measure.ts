@@ -4,8 +4,8 @@ import { readdirSync, readFileSync, statfsSync, statSync, writeFileSync } from '
 import { cpus, loadavg, release, totalmem } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
+import { MiB } from '../../src/common/units.ts';
 
-const MiB = 1024 * 1024;
 const run = promisify(execFile);
 const ticksPerSecond = Number(execFileSync('getconf', ['CLK_TCK'], { encoding: 'utf8' }));
 

@@ -1,10 +1,10 @@
 /** Runs one phase of the bench: a load, and a measurement of what the servers use meanwhile. */
-import type { Contender, ContenderName } from './contender.ts';
 import type { LoadOrder, LoadResult } from '../load/load-messages.ts';
-import { cpuUs, memoryMiB, syncDisk, writtenBytes } from './measure.ts';
 import { say } from './command-line.ts';
-import { formatSpread } from './table.ts';
+import type { Contender, ContenderName } from './contender.ts';
+import { cpuUs, memoryMiB, syncDisk, writtenBytes } from './measure.ts';
 import { ratios, spread } from './statistics.ts';
+import { formatSpread } from './table.ts';
 
 const memorySampleMs = 250;
 

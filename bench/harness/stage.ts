@@ -2,12 +2,12 @@
 import { mkdtempSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { firstIds, LocalCluster, type LocalClusterOptions } from '../../cluster/local-cluster.ts';
-import { refuse } from './command-line.ts';
-import { EtcdCluster } from './etcd-cluster.ts';
-import type { Access } from '../load/load-messages.ts';
-import { QuorateContender } from './contender.ts';
 import { LocalGateway } from '../../cluster/local-gateway.ts';
 import { freePort } from '../../cluster/local-ports.ts';
+import type { Access } from '../load/load-messages.ts';
+import { refuse } from './command-line.ts';
+import { QuorateContender } from './contender.ts';
+import { EtcdCluster } from './etcd-cluster.ts';
 
 type Environment = NonNullable<LocalClusterOptions['environment']>;
 

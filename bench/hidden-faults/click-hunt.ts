@@ -10,13 +10,14 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
+import { minuteMs } from '../../src/common/units.ts';
 import { roundMinutes } from '../../test/service/changes/bank-round.ts';
 import type { HiddenFault } from '../../test/service/changes/hidden-faults.ts';
 import { TestBrowser } from '../../test/support/browser.ts';
-import { type Cause, Routine } from './click-routine.ts';
 import { natural, say } from '../harness/command-line.ts';
-import { LiveBank } from './live-bank.ts';
 import { spread } from '../harness/statistics.ts';
+import { type Cause, Routine } from './click-routine.ts';
+import { LiveBank } from './live-bank.ts';
 import { Visitor } from './visitor.ts';
 
 const { values } = parseArgs({
@@ -28,7 +29,6 @@ const { values } = parseArgs({
     seed: { type: 'string', default: '1' },
   },
 });
-const minuteMs = 60_000;
 const banks = natural(values, 'banks');
 const minutes = natural(values, 'minutes');
 const live = natural({ live: values.live ?? values.minutes }, 'live');

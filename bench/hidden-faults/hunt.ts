@@ -10,12 +10,13 @@ import { join } from 'node:path';
 import { parseArgs } from 'node:util';
 import { changeText } from '../../src/common/change-text.ts';
 import type { Change, ChangesAnswer } from '../../src/common/http-answers.ts';
+import { minuteMs, nsPerMs } from '../../src/common/units.ts';
 import { roundMinutes } from '../../test/service/changes/bank-round.ts';
 import { type HiddenFault, isNear, type ToldLine } from '../../test/service/changes/hidden-faults.ts';
 import { natural, say } from '../harness/command-line.ts';
-import { LiveBank, repeat } from './live-bank.ts';
 import { cpuUs, memoryMiB } from '../harness/measure.ts';
 import { spread } from '../harness/statistics.ts';
+import { LiveBank, repeat } from './live-bank.ts';
 
 const { values } = parseArgs({
   options: {
@@ -25,7 +26,6 @@ const { values } = parseArgs({
     seed: { type: 'string', default: '1' },
   },
 });
-const minuteMs = 60_000;
 const minutes = natural(values, 'minutes');
 const firstSeed = natural(values, 'seed');
 const healthy = natural(values, 'healthy');
@@ -75,7 +75,7 @@ class HuntedBank {
       service,
       callee: to?.replace('.bank.svc', '') ?? null,
       value: attribute?.value ?? null,
-      begin: bank.minuteAt(Number(BigInt(time.from) / 1_000_000n)),
+      begin: bank.minuteAt(Number(BigInt(time.from) / nsPerMs)),
       since: [bank.minuteAt(sinceMs[0]), bank.minuteAt(sinceMs[1])],
     };
   }

@@ -1,13 +1,13 @@
 /** A bank that runs live, with a cluster of one node. It has small faults from some minute on. */
 import { setTimeout as delay } from 'node:timers/promises';
 import { LocalCluster } from '../../cluster/local-cluster.ts';
+import { minuteMs } from '../../src/common/units.ts';
 import type { WatchedSpan } from '../../src/service/changes/watched-span.ts';
 import { BankRound, roundStartMs } from '../../test/service/changes/bank-round.ts';
 import { faultsIn, type HiddenFault } from '../../test/service/changes/hidden-faults.ts';
 import { exportOf } from '../../test/service/changes/span-export.ts';
 import { say } from '../harness/command-line.ts';
 
-const minuteMs = 60_000;
 const exportEveryMs = 10_000;
 /** About as many as come in that time. */
 const tracesPerExport = 50;

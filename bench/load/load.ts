@@ -5,9 +5,9 @@
  */
 import { setImmediate as nextTurn, setTimeout as delay } from 'node:timers/promises';
 import { OtlpWorkload } from '../../test/support/otlp-workload.ts';
-import { EtcdSender, QuorateSender, type Sender } from './sender.ts';
-import type { Ack, FromLoad, LoadOrder, LoadResult, LoadSetup, ToLoad } from './load-messages.ts';
 import { latency } from '../harness/statistics.ts';
+import type { Ack, FromLoad, LoadOrder, LoadResult, LoadSetup, ToLoad } from './load-messages.ts';
+import { EtcdSender, QuorateSender, type Sender } from './sender.ts';
 
 const openLoopWaitingMax = 2_000;
 const attemptsMax = 20;

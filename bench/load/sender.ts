@@ -1,5 +1,4 @@
 /** How the load generator sends to one kind of server: it prepares requests and sends them. */
-import type { Format, QuorateTarget } from './load-messages.ts';
 import { setDefaultCACertificates } from 'node:tls';
 import { gzipSync } from 'node:zlib';
 import { tracesToJson } from '../../src/otlp/json/json-encode.ts';
@@ -7,6 +6,7 @@ import { GrpcClient } from '../../test/support/grpc-client.ts';
 import { HttpClient } from '../../test/support/http.ts';
 import type { OtlpWorkload } from '../../test/support/otlp-workload.ts';
 import { bytesField } from '../../test/support/protobuf-writer.ts';
+import type { Format, QuorateTarget } from './load-messages.ts';
 
 /** One request as it is sent. */
 export interface Message {

@@ -1,7 +1,7 @@
 /** Turns V8's CPU profile of one thread into a tree of calls and times by function. In us, without idle time. */
+import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { once } from 'node:events';
 import type { LocalNode } from '../../cluster/local-node.ts';
 
 /** The result of the inspector's `Profiler.stop`. A sample is the id of the node that ran in the time before it. */

@@ -8,11 +8,11 @@ import { tmpdir } from 'node:os';
 import { dirname, join, resolve } from 'node:path';
 import { parseArgs } from 'node:util';
 import { natural, refuse, say } from '../harness/command-line.ts';
-import { callTree, flamePage, inspectable, profileOf, selfTimes } from './cpu-profile.ts';
-import { closedLoop, formats } from '../load/load-messages.ts';
 import { commit } from '../harness/measure.ts';
 import { Stage } from '../harness/stage.ts';
 import { figure, table } from '../harness/table.ts';
+import { closedLoop, formats } from '../load/load-messages.ts';
+import { callTree, flamePage, inspectable, profileOf, selfTimes } from './cpu-profile.ts';
 import { cpuUsByGroup, nativeProfile } from './thread-groups.ts';
 
 const { values } = parseArgs({

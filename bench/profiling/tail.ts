@@ -6,13 +6,13 @@
 import { mkdirSync, readFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { pathToFileURL } from 'node:url';
 import { setTimeout as delay } from 'node:timers/promises';
+import { pathToFileURL } from 'node:url';
 import { parseArgs } from 'node:util';
 import { natural, say } from '../harness/command-line.ts';
-import { type Ack, openLoop, spansPerBatch } from '../load/load-messages.ts';
 import { Stage } from '../harness/stage.ts';
 import { figure, table } from '../harness/table.ts';
+import { type Ack, openLoop, spansPerBatch } from '../load/load-messages.ts';
 import { causes, directoryVariable, type TailEvent } from './tail-watch.ts';
 
 const { values } = parseArgs({

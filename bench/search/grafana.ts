@@ -6,11 +6,11 @@ import type { LocalNode } from '../../cluster/local-node.ts';
 import { HttpClient } from '../../test/support/http.ts';
 import { randomFilter, type TwoForms } from '../../test/support/random-filter.ts';
 import { SeededRandom } from '../../test/support/seeded-random.ts';
+import { say } from '../harness/command-line.ts';
 import { cpuUs } from '../harness/measure.ts';
-import { answer, limit, timeoutMs } from './search-client.ts';
 import { percentile } from '../harness/statistics.ts';
 import { figure, formatVerdict, table } from '../harness/table.ts';
-import { say } from '../harness/command-line.ts';
+import { answer, limit, timeoutMs } from './search-client.ts';
 
 const pages = 20;
 const pageBarMs = 1_000;

@@ -3,13 +3,14 @@
  * second. Nobody can wait until a bench has stored so many. So the windows of the search store's index are copied, with
  * later times, until they stand for all of them. The blocks are those of the search store, again and again.
  */
+import { nsPerMs } from '../../src/common/units.ts';
 import type { KeyValue } from '../../src/platform/key-value.ts';
 import type { Platform } from '../../src/platform/platform.ts';
 import { openRealPlatform } from '../../src/platform/real/platform.ts';
-import { asIndex, type LogIndex } from '../../src/raft/types.ts';
 import { compilePruner } from '../../src/query/filter/pruning.ts';
 import type { SpanCondition } from '../../src/query/language/query.ts';
 import { search, type SearchedLog } from '../../src/query/search/search.ts';
+import { asIndex, type LogIndex } from '../../src/raft/types.ts';
 import type { TimeRange } from '../../src/store/blocks/block-summary.ts';
 import {
   decodeFlushRecord,
@@ -26,21 +27,20 @@ import {
   windowKey,
   windowOfFlushKey,
 } from '../../src/store/index/index-records.ts';
-import { SummaryReader } from '../../src/store/index/summary-reader.ts';
 import type { SearchableWindow } from '../../src/store/index/searchable-window.ts';
+import { SummaryReader } from '../../src/store/index/summary-reader.ts';
 import type { WindowSummary } from '../../src/store/index/window-summary.ts';
-import { checksumBytes } from '../../src/store/record.ts';
 import { BlockLog } from '../../src/store/log/block-log.ts';
 import { now } from '../../src/store/log/disk-reads.ts';
+import { checksumBytes } from '../../src/store/record.ts';
+import { say } from '../harness/command-line.ts';
 import { type Spread, spread } from '../harness/statistics.ts';
 import { formatSpread } from '../harness/table.ts';
-import { say } from '../harness/command-line.ts';
 
 const spansWanted = 3e9;
 const spansPerSecond = 5_000;
 const searchMs = 2_000;
 const runs = 5;
-const nsPerMs = 1_000_000n;
 /** The part of the filters that is copied. */
 const shard = 0;
 const copyName = 'bench-windows';

@@ -5,14 +5,14 @@
 import { loadavg } from 'node:os';
 import type { LocalNode } from '../../cluster/local-node.ts';
 import { HttpClient } from '../../test/support/http.ts';
+import { say } from '../harness/command-line.ts';
 import { cpuUs } from '../harness/measure.ts';
-import { type GrafanaResult, measureGrafana, renderGrafana } from './grafana.ts';
-import { measureReach, type ReachResult, renderReach } from './search-reach.ts';
-import { type Answer, answer, ask, limit } from './search-client.ts';
-import { fillSearchStore, searchCluster, type SearchStore } from './search-store.ts';
 import { percentile } from '../harness/statistics.ts';
 import { figure, formatVerdict, table } from '../harness/table.ts';
-import { say } from '../harness/command-line.ts';
+import { type GrafanaResult, measureGrafana, renderGrafana } from './grafana.ts';
+import { type Answer, answer, ask, limit } from './search-client.ts';
+import { measureReach, type ReachResult, renderReach } from './search-reach.ts';
+import { fillSearchStore, searchCluster, type SearchStore } from './search-store.ts';
 
 export interface SearchRow {
   readonly what: string;

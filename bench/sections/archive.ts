@@ -18,11 +18,11 @@ import { asIndex, asTerm, type Entry, zeroHash } from '../../src/raft/types.ts';
 import { BlockBuilder } from '../../src/store/blocks/block-builder.ts';
 import type { ArchivedFile } from '../../src/store/log/archive-record.ts';
 import { OtlpWorkload } from '../../test/support/otlp-workload.ts';
+import { say } from '../harness/command-line.ts';
 import { cpuUs, memoryMiB } from '../harness/measure.ts';
-import { spansPerBlock } from '../search/search-store.ts';
 import { latency, type Latency } from '../harness/statistics.ts';
 import { figure, table } from '../harness/table.ts';
-import { say } from '../harness/command-line.ts';
+import { spansPerBlock } from '../search/search-store.ts';
 
 export interface ArchiveResult {
   readonly spans: number;

@@ -3,12 +3,12 @@
  * without and with it. The search is sent to the leader, which has the most other work.
  */
 import { HttpClient } from '../../test/support/http.ts';
-import { openLoop, peakLoad, spansPerBatch } from '../load/load-messages.ts';
-import { formatComparison, type Phase, type RunOptions, runPhase } from '../harness/phases.ts';
+import { say } from '../harness/command-line.ts';
 import type { QuorateContender } from '../harness/contender.ts';
+import { formatComparison, type Phase, type RunOptions, runPhase } from '../harness/phases.ts';
 import { ratios } from '../harness/statistics.ts';
 import { formatVerdict, table } from '../harness/table.ts';
-import { say } from '../harness/command-line.ts';
+import { openLoop, peakLoad, spansPerBatch } from '../load/load-messages.ts';
 
 /** Phases, round by round. */
 export interface BadSearchResult {

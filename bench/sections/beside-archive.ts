@@ -8,12 +8,12 @@
 import { join } from 'node:path';
 import type { ArchiveStatus } from '../../src/archive/archive-status.ts';
 import { eventually } from '../../test/support/quorate-client.ts';
-import { formatComparison, type Phase, type RunOptions, runPhase } from '../harness/phases.ts';
+import { say } from '../harness/command-line.ts';
 import type { QuorateContender } from '../harness/contender.ts';
+import { formatComparison, type Phase, type RunOptions, runPhase } from '../harness/phases.ts';
 import type { Stage } from '../harness/stage.ts';
 import { table } from '../harness/table.ts';
 import { type LoadShape, openLoop, spansPerBatch } from '../load/load-messages.ts';
-import { say } from '../harness/command-line.ts';
 
 /** Phases, round by round. */
 interface Compared {

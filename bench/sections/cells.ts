@@ -7,14 +7,14 @@ import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { LocalCluster } from '../../cluster/local-cluster.ts';
 import type { LocalGateway } from '../../cluster/local-gateway.ts';
-import { Generator } from '../load/generator.ts';
-import { cpuUs } from '../harness/measure.ts';
-import { spread } from '../harness/statistics.ts';
-import { formatSpread, table } from '../harness/table.ts';
-import { openLoop, spansPerBatch } from '../load/load-messages.ts';
 import { say } from '../harness/command-line.ts';
+import { cpuUs } from '../harness/measure.ts';
 import type { RunOptions } from '../harness/phases.ts';
 import { startGateway } from '../harness/stage.ts';
+import { spread } from '../harness/statistics.ts';
+import { formatSpread, table } from '../harness/table.ts';
+import { Generator } from '../load/generator.ts';
+import { openLoop, spansPerBatch } from '../load/load-messages.ts';
 
 /** How the nodes worked with so many cells. */
 interface Round {

@@ -5,18 +5,19 @@
 import { performance } from 'node:perf_hooks';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { DeletableTraces, Deletion } from '../../src/common/http-answers.ts';
+import { nsPerMs } from '../../src/common/units.ts';
 import { run } from '../../test/cli/run-quorate.ts';
 import { smallExport } from '../../test/support/otlp-workload.ts';
 import { bytesField, fixed64Field, messageField } from '../../test/support/protobuf-writer.ts';
 import { eventually, QuorateClient } from '../../test/support/quorate-client.ts';
 import { SeededRandom } from '../../test/support/seeded-random.ts';
 import { attribute } from '../../test/support/shop-model.ts';
-import { memoryMiB } from '../harness/measure.ts';
+import { say } from '../harness/command-line.ts';
 import type { QuorateContender } from '../harness/contender.ts';
+import { memoryMiB } from '../harness/measure.ts';
 import type { Stage } from '../harness/stage.ts';
 import { latency, type Latency } from '../harness/statistics.ts';
 import { figure, table } from '../harness/table.ts';
-import { say } from '../harness/command-line.ts';
 
 export interface DeletionResult {
   readonly traces: number;
@@ -87,7 +88,7 @@ async function store(client: QuorateClient, traces: number): Promise<Record<'own
   const resource = messageField(1, [attribute(1, 'service.name', 'shop')]);
   for (let sent = 0; sent < 2 * traces; sent += tracesPerExport) {
     const ids = Array.from({ length: Math.min(tracesPerExport, 2 * traces - sent) }, () => random.bytes(16));
-    const nowNs = BigInt(Date.now()) * 1_000_000n;
+    const nowNs = BigInt(Date.now()) * nsPerMs;
     const spans = ids.map((id, at) =>
       messageField(2, [
         ...[bytesField(1, id), bytesField(2, random.bytes(8)), bytesField(5, 'checkout')],

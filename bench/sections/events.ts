@@ -1,6 +1,6 @@
 /** What listeners to events cost: CPU time of the nodes for each span, by turns with ten listeners and with none. */
-import { formatComparison, type Phase, type RunOptions, runPhase } from '../harness/phases.ts';
 import type { QuorateContender } from '../harness/contender.ts';
+import { formatComparison, type Phase, type RunOptions, runPhase } from '../harness/phases.ts';
 import { ratios } from '../harness/statistics.ts';
 import { figure, formatVerdict, table } from '../harness/table.ts';
 import { peakLoad } from '../load/load-messages.ts';

@@ -6,15 +6,15 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { HttpClient } from '../../test/support/http.ts';
 import { smallExport } from '../../test/support/otlp-workload.ts';
 import { SeededRandom } from '../../test/support/seeded-random.ts';
-import { Generator } from '../load/generator.ts';
-import { cpuUs } from '../harness/measure.ts';
-import type { QuorateContender } from '../harness/contender.ts';
-import { percentile, type Spread, spread } from '../harness/statistics.ts';
-import { figure, formatSpread, formatVerdict, table } from '../harness/table.ts';
-import { openLoop, peakLoad, spansPerBatch } from '../load/load-messages.ts';
 import { say } from '../harness/command-line.ts';
+import type { QuorateContender } from '../harness/contender.ts';
+import { cpuUs } from '../harness/measure.ts';
 import type { RunOptions } from '../harness/phases.ts';
 import { startGateway } from '../harness/stage.ts';
+import { percentile, type Spread, spread } from '../harness/statistics.ts';
+import { figure, formatSpread, formatVerdict, table } from '../harness/table.ts';
+import { Generator } from '../load/generator.ts';
+import { openLoop, peakLoad, spansPerBatch } from '../load/load-messages.ts';
 import { postExport } from '../load/sender.ts';
 
 /** Medians of the pairs, in ms. */

@@ -1,10 +1,10 @@
 /** Kills leader after leader under a small load, and at the end looks up every acked span on every node. */
 import { setTimeout as delay } from 'node:timers/promises';
 import type { LocalCluster } from '../../cluster/local-cluster.ts';
+import type { LocalNode } from '../../cluster/local-node.ts';
 import { smallExport, type SmallExport } from '../../test/support/otlp-workload.ts';
 import { agreedLeader, eventually, QuorateClient } from '../../test/support/quorate-client.ts';
 import { SeededRandom } from '../../test/support/seeded-random.ts';
-import type { LocalNode } from '../../cluster/local-node.ts';
 
 /** Pause between two exports of the steady load through each node. */
 const loadRestMs = 10;

@@ -6,14 +6,14 @@ import { mkdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { TestAuthority, trustForTests, writeCertificates } from '../../test/support/certificates.ts';
 import { testToken, tokenEntry, writeAuthFile } from '../../test/support/secrets.ts';
-import { Generator } from '../load/generator.ts';
-import { type LoadShape, openLoop, peakLoad, spansPerBatch } from '../load/load-messages.ts';
-import { formatComparison, type Phase, type RunOptions, runPhase } from '../harness/phases.ts';
+import { say } from '../harness/command-line.ts';
 import type { QuorateContender } from '../harness/contender.ts';
+import { formatComparison, type Phase, type RunOptions, runPhase } from '../harness/phases.ts';
 import type { Stage } from '../harness/stage.ts';
 import { ratios, spread } from '../harness/statistics.ts';
 import { figure, formatSpread, formatVerdict, table } from '../harness/table.ts';
-import { say } from '../harness/command-line.ts';
+import { Generator } from '../load/generator.ts';
+import { type LoadShape, openLoop, peakLoad, spansPerBatch } from '../load/load-messages.ts';
 
 /** Phases, round by round. */
 export interface LockResult {

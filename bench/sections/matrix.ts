@@ -1,7 +1,7 @@
 /** Measures other kinds of load in a short phase each: formats, batch sizes, concurrency, receiving nodes. */
-import { closedLoop, type LoadShape, peakLoad, spansPerBatch } from '../load/load-messages.ts';
-import { type Phase, runPhase } from '../harness/phases.ts';
 import type { QuorateContender } from '../harness/contender.ts';
+import { type Phase, runPhase } from '../harness/phases.ts';
+import { closedLoop, type LoadShape, peakLoad, spansPerBatch } from '../load/load-messages.ts';
 
 const connectionsMany = 256;
 const readers = { lookupsInFlight: 3, lookupPauseMs: 50 } as const;

@@ -4,8 +4,8 @@
  */
 import { setTimeout as delay } from 'node:timers/promises';
 import { HttpClient } from '../../test/support/http.ts';
-import { type Phase, type RunOptions, runPhase } from '../harness/phases.ts';
 import type { QuorateContender } from '../harness/contender.ts';
+import { type Phase, type RunOptions, runPhase } from '../harness/phases.ts';
 import { latency, type Latency, ratios, spread } from '../harness/statistics.ts';
 import { figure, formatSpread, formatVerdict, table } from '../harness/table.ts';
 import { openLoop, spansPerBatch } from '../load/load-messages.ts';

@@ -3,21 +3,22 @@
  * affects both. All rounds at peak come first. Half of the median of etcd's peaks is then the load of all further
  * rounds.
  */
-import type { Contender, QuorateContender } from '../harness/contender.ts';
-import { etcdValueBytes, postExport } from '../load/sender.ts';
-import type { EtcdDisk } from '../harness/etcd-cluster.ts';
 import { closeSync, fdatasyncSync, openSync, unlinkSync, writeSync } from 'node:fs';
 import { join } from 'node:path';
-import { latency, spread } from '../harness/statistics.ts';
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import { walkExport } from '../../src/otlp/walk.ts';
 import { limits } from '../../src/common/limits.ts';
+import { KiB } from '../../src/common/units.ts';
+import { walkExport } from '../../src/otlp/walk.ts';
 import { type HttpAnswer, HttpClient } from '../../test/support/http.ts';
 import { OtlpWorkload } from '../../test/support/otlp-workload.ts';
-import { closedLoop, type LoadShape, openLoop, spansPerBatch } from '../load/load-messages.ts';
+import { say } from '../harness/command-line.ts';
+import type { Contender, QuorateContender } from '../harness/contender.ts';
+import type { EtcdDisk } from '../harness/etcd-cluster.ts';
 import { type Phase, type RunOptions, runPhase } from '../harness/phases.ts';
 import type { Stage } from '../harness/stage.ts';
-import { say } from '../harness/command-line.ts';
+import { latency, spread } from '../harness/statistics.ts';
+import { closedLoop, type LoadShape, openLoop, spansPerBatch } from '../load/load-messages.ts';
+import { etcdValueBytes, postExport } from '../load/sender.ts';
 
 /** Exports in flight at peak. */
 export const peaks = [16, 32] as const;
@@ -184,7 +185,6 @@ async function readLargeTrace(url: string, isStopped: () => boolean): Promise<nu
 
 // Measures the limit of the disk: how long an append with fdatasync takes, by size, when nothing else writes.
 
-const KiB = 1024;
 /** A block with one export, a value of etcd, an export as received, a group of exports at peak. */
 const probeSizes = [24 * KiB, 64 * KiB, 144 * KiB, 512 * KiB] as const;
 /** The size whose median is part of the target for ack latency. */

@@ -5,17 +5,17 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import type { LocalNode } from '../../cluster/local-node.ts';
 import { limits } from '../../src/common/limits.ts';
-import { HttpClient } from '../../test/support/http.ts';
-import { dropPageCache, memoryMiB, storedBytes, writtenBytes } from '../harness/measure.ts';
-import type { QuorateContender } from '../harness/contender.ts';
 import { walkExport } from '../../src/otlp/walk.ts';
+import { HttpClient } from '../../test/support/http.ts';
 import { OtlpWorkload } from '../../test/support/otlp-workload.ts';
 import { SeededRandom } from '../../test/support/seeded-random.ts';
-import { postExport } from '../load/sender.ts';
+import { say } from '../harness/command-line.ts';
+import type { QuorateContender } from '../harness/contender.ts';
+import { dropPageCache, memoryMiB, storedBytes, writtenBytes } from '../harness/measure.ts';
+import type { RunOptions } from '../harness/phases.ts';
 import { latency, type Latency } from '../harness/statistics.ts';
 import { peakLoad, spansPerBatch } from '../load/load-messages.ts';
-import { say } from '../harness/command-line.ts';
-import type { RunOptions } from '../harness/phases.ts';
+import { postExport } from '../load/sender.ts';
 
 export interface StorageOptions extends RunOptions {
   /** At least this many spans are stored before the first lookup. */
@@ -202,8 +202,12 @@ class SpreadTraces {
 
   constructor(seed: number) {
     const random = new SeededRandom(seed);
-    const spansPerBatch = tracesPerGroup * spansPerPass;
-    this.#workload = new OtlpWorkload({ seed, batches: groups, spansPerBatch, startMs: Date.now() });
+    this.#workload = new OtlpWorkload({
+      seed,
+      batches: groups,
+      spansPerBatch: tracesPerGroup * spansPerPass,
+      startMs: Date.now(),
+    });
     this.#groups = Array.from({ length: groups }, () =>
       Array.from({ length: tracesPerGroup }, () => ({ traceId: random.bytes(16).toString('hex'), spanIds: [] })),
     );

@@ -5,10 +5,10 @@ import { type Browser, type CDPSession, chromium, type Page } from 'playwright-c
 import { sendLargeTrace } from '../../cluster/sample/sample-load.ts';
 import { sampleTraces } from '../../cluster/sample/sample-traces.ts';
 import { SeededRandom } from '../../test/support/seeded-random.ts';
+import { say } from '../harness/command-line.ts';
 import { memoryMiB } from '../harness/measure.ts';
 import { spread } from '../harness/statistics.ts';
 import { figure, formatVerdict, table } from '../harness/table.ts';
-import { say } from '../harness/command-line.ts';
 
 const spans = 100_000;
 const frames = 120;

@@ -5,8 +5,8 @@ import { clockText, nsIn, toMs, toNs } from '../format.ts';
 import { nodeUrl } from '../proxy-path.ts';
 import { settings } from '../settings.ts';
 import { copy } from '../shell/copy.ts';
+import { minuteMs } from '../../src/common/units.ts';
 
-const minuteMs = 60_000;
 export const lengths = {
   '15m': { ms: 15 * minuteMs, words: '15 min' },
   '1h': { ms: 60 * minuteMs, words: 'hour' },

@@ -7,6 +7,7 @@ import type { OpenedTrace } from './messages.ts';
 import type { TraceReader } from './reader.ts';
 import { rootOf, traceAfter, traceBefore } from './same-operation.ts';
 import { mainRoot, none } from './trace.ts';
+import { nsPerMs } from '../../src/common/units.ts';
 
 interface ActionsProps {
   readonly id: string;
@@ -30,7 +31,7 @@ export function Actions({ id, opened, reader }: ActionsProps) {
       if (typical === null) return tell('No other trace of this operation succeeded around that time.');
       return go(`/ui/compare/${id}/${typical.traceId}?like=${typical.count}`);
     }
-    const nowNs = BigInt(Date.now()) * 1_000_000n;
+    const nowNs = BigInt(Date.now()) * nsPerMs;
     const found = await (which === 'before' ? traceBefore(start) : traceAfter(start, nowNs));
     if (found === null) return tell(`No trace of this operation came ${which} this one.`);
     return go(`/ui/trace/${found}`);

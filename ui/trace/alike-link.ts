@@ -2,9 +2,7 @@
 import { textOf } from '../address.ts';
 import { keyText, valueText } from '../box/condition.ts';
 import { toNs } from '../format.ts';
-
-const minuteMs = 60_000;
-const hourMs = 60 * minuteMs;
+import { hourMs, minuteMs } from '../../src/common/units.ts';
 
 export interface Alike {
   readonly service: string;

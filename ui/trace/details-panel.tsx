@@ -12,12 +12,13 @@ import type { LiveParts } from './live-parts.ts';
 import type { OpenedTrace } from './messages.ts';
 import { kinds } from './span-columns.ts';
 import type { TraceState } from './state.ts';
-import { callOf, none, nameOf, sentNsOf, serviceOf, spanIdOf, type Trace } from './trace.ts';
+import { callOf, nameOf, none, sentNsOf, serviceOf, spanIdOf, type Trace } from './trace.ts';
 import { Attributes } from './values/attributes.tsx';
 import { patternOf } from './values/filter.ts';
 import { Text } from './values/long-text.tsx';
 import { reasonOf } from './what-failed.ts';
 import { WidthHandle } from './width-handle.tsx';
+import { nsPerMs } from '../../src/common/units.ts';
 
 interface PanelProps {
   readonly state: TraceState;
@@ -131,7 +132,7 @@ function Span({ span, state, opened, live }: PanelProps & { readonly span: numbe
   const parent = trace.parent[span] ?? none;
   const waitNs = path.waitNs[span] ?? 0;
   const sentNs = sentNsOf(trace, span);
-  const startMs = Number(sentNs / 1_000_000n);
+  const startMs = Number(sentNs / nsPerMs);
   const logs =
     live?.logLink(template, {
       traceId: state.traceId,

@@ -27,7 +27,6 @@ const statusCodeTag = tagOf(3, wireTypes.varint);
 const oldScopeSpansTag = bytesTag(1000);
 
 export const kinds = ['', 'internal', 'server', 'client', 'producer', 'consumer'] as const;
-export const errorStatus = 2;
 export const isClient = (kind: number): boolean => kinds[kind] === 'client';
 export const isConsumer = (kind: number): boolean => kinds[kind] === 'consumer';
 

@@ -16,6 +16,7 @@ import type { Filter } from './state.ts';
 import { mainRoot, nameOf, none } from './trace.ts';
 import { failureSentence } from './what-failed.ts';
 import { lengthTexts, waitSentence, wholeSentence } from './words.ts';
+import { nsPerMs } from '../../src/common/units.ts';
 
 export interface TracePageProps extends DrawingProps {
   readonly opened: OpenedTrace;
@@ -110,7 +111,7 @@ function Head({ opened, state, actions, hasFlame }: HeadProps) {
           </button>
         )}
         <span>
-          {timeText(Number(trace.originNs / 1_000_000n), zone, { date: true })}
+          {timeText(Number(trace.originNs / nsPerMs), zone, { date: true })}
           {zone === 'utc' ? ' UTC' : ''}
         </span>
         {actions}

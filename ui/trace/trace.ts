@@ -5,7 +5,8 @@
  * from `firstRoot`. Siblings are in the order in which they began.
  */
 import { shortened } from '../format.ts';
-import { errorStatus, isConsumer, type SpanColumns } from './span-columns.ts';
+import { isConsumer, type SpanColumns } from './span-columns.ts';
+import { statusCode } from '../../src/otlp/constants.ts';
 
 /** In links: there is none. */
 export const none = -1;
@@ -65,7 +66,7 @@ export function treeOf(columns: SpanColumns): Trace {
   const links = linksOf(parent, spans);
   const { order } = links;
 
-  const isError = Uint8Array.from(of('status'), (status) => (status === errorStatus ? 1 : 0));
+  const isError = Uint8Array.from(of('status'), (status) => (status === statusCode.error ? 1 : 0));
   const errorsBelow = new Uint32Array(count);
   for (let at = count - 1; at >= 0; at -= 1) {
     const span = order[at] as number;

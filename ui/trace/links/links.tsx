@@ -7,6 +7,7 @@ import { useAnswer } from '../../parts/use-answer.ts';
 import { settings } from '../../settings.ts';
 import type { SpanDetails } from '../details.ts';
 import { type LinkedSpan, nameOfLinked, spansLinkingTo } from './linked-spans.ts';
+import { minuteMs } from '../../../src/common/units.ts';
 
 export interface LinksProps {
   readonly traceId: string;
@@ -23,7 +24,6 @@ const hasSent = (kind: string, { attributes }: SpanDetails): boolean =>
 
 /** People who go through the spans quickly do not read each. */
 const waitMs = 200;
-const minuteMs = 60_000;
 /** Most messages are taken soon. A longer time takes longer to search. */
 const soonMs = 10 * minuteMs;
 const laterMs = 24 * 60 * minuteMs;

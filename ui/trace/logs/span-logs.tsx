@@ -9,6 +9,7 @@ import { More } from '../values/more.tsx';
 import { partsMost } from '../values/unfolded.ts';
 import type { LogAnswer } from './read-logs.ts';
 import script from './log-worker.ts?worker&url';
+import { nsPerMs } from '../../../src/common/units.ts';
 
 /** People who go through the spans quickly do not read each. */
 const waitMs = 300;
@@ -35,9 +36,7 @@ export function SpanLogs({ address }: SpanLogsProps) {
       <ul class="attributes">
         {lines.slice(0, shown).map(({ atNs, text }, line) => (
           <li key={line}>
-            {atNs === null ? null : (
-              <time class="quiet">{timeText(Number(atNs / 1_000_000n), settings.value.zone)}</time>
-            )}
+            {atNs === null ? null : <time class="quiet">{timeText(Number(atNs / nsPerMs), settings.value.zone)}</time>}
             <div class="value">
               <Text name="" text={text} pattern={null} />
             </div>

@@ -16,6 +16,7 @@ import { billOf, type Line, worthReading } from './bill.ts';
 import { PlacePanel } from './place-panel.tsx';
 import { WhyDiffer } from './why-differ.tsx';
 import { differenceSentence, failuresSentence, moreText } from './words.ts';
+import { nsPerMs } from '../../../src/common/units.ts';
 
 export function CompareView({ path }: ViewProps) {
   const ids = [path['a'] ?? '', path['b'] ?? ''] as const;
@@ -162,7 +163,7 @@ function TraceLine({ letter, id, side: { trace, path, source, isWhole } }: Trace
           {serviceOf(trace, path.root)} {nameOf(trace, path.root)}
         </bdi>
       </a>
-      <span class="quiet">{timeText(Number(trace.originNs / 1_000_000n), zone, { date: true })}</span>
+      <span class="quiet">{timeText(Number(trace.originNs / nsPerMs), zone, { date: true })}</span>
       {isRootMissing(trace) ? (
         <span class="warn">
           ! Its root is missing: only the longest part, {durationText(trace.durationNs[path.root] ?? 0)}, is compared.

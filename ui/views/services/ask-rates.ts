@@ -1,8 +1,7 @@
 import { getJson, type Parameters } from '../../api.ts';
 import { toNs } from '../../format.ts';
 import { type CallRates, firstStep } from './rates.ts';
-
-const minuteMs = 60_000;
+import { minuteMs } from '../../../src/common/units.ts';
 
 /** Asks for rates. If they begin late, it asks once more, for shorter steps: a new cluster has no week behind it. */
 export async function askRates(path: string, asked: Parameters, stop: AbortSignal): Promise<CallRates> {

@@ -210,9 +210,16 @@ function groupsIn(histogram: Histogram, wanted: Wanted): Group[] {
 // What a click on the chart opens.
 
 /** The address of the newest trace or span in a part of the chart; null: it has none. */
-async function newestIn(wanted: Wanted, { fromMs, toMs, over, upTo }: Area): Promise<string | null> {
+async function newestIn(wanted: Wanted, area: Area): Promise<string | null> {
+  const { over, upTo } = area;
   const q = countedQuery({ ...wanted, q: withLast(wanted.q, null) });
-  const parameters = { ...listTime({ q, from: toNs(fromMs), to: toNs(toMs) }), over, upTo, limit: 1, matching: 1 };
+  const parameters = {
+    ...listTime({ q, from: toNs(area.fromMs), to: toNs(area.toMs) }),
+    over,
+    upTo,
+    limit: 1,
+    matching: 1,
+  };
   const { traces } = await getJson<{ traces: readonly RankedTrace[] }>('/api/v1/traces', parameters);
   const [trace] = traces;
   if (trace === undefined) return null;

@@ -311,7 +311,7 @@ function SpanRow({ listed, widthOf, isCurrent, isMarked, columns }: RowProps & {
 // The chart of the page Traces: what it counts, and for which query.
 
 interface Counted {
-  readonly counted: string;
+  readonly queryKey: string;
   readonly histogram: Histogram;
 }
 
@@ -326,17 +326,17 @@ interface Chart extends Omit<Answer<Counted>, 'value'> {
 function useChart(wanted: Wanted, askedMs: number | undefined): Chart {
   const { from, to } = wanted;
   const q = countedQuery(wanted);
-  const counted = JSON.stringify([q, from, to]);
-  const { value, ...answer } = useAnswer<Counted>(`${counted} ${askedMs}`, async (stop, takePart) => {
+  const queryKey = JSON.stringify([q, from, to]);
+  const { value, ...answer } = useAnswer<Counted>(`${queryKey} ${askedMs}`, async (stop, takePart) => {
     let found: Histogram | null = null;
     const asked = { ...chartTime({ q, from, to }) };
     for await (const line of getLines('/api/v1/traces/histogram', asked, stop)) {
       found = line as Histogram;
-      if (found.isPart === true) takePart({ counted, histogram: found });
+      if (found.isPart === true) takePart({ queryKey, histogram: found });
     }
     if (found === null || found.isPart === true)
       throw new ApiError('no-answer', 'The answer of this node broke off: try again.');
-    return { counted, histogram: found };
+    return { queryKey, histogram: found };
   });
-  return { ...answer, histogram: value?.histogram ?? null, isOld: value !== null && value.counted !== counted };
+  return { ...answer, histogram: value?.histogram ?? null, isOld: value !== null && value.queryKey !== queryKey };
 }
