@@ -4,6 +4,7 @@
  * The previous cluster may have run long after the restored log ends. It may have added files, rewritten files without deleted traces,
  * expired files, and copied held traces out of them. Of the revisions of a file, the highest is adopted.
  */
+import { dayMs, nsPerMs } from '../common/units.ts';
 import { emptyLog } from '../raft/types.ts';
 import type { ArchivedFile, SkippedFile } from '../store/log/archive-record.ts';
 import type { JournalEntry } from '../store/log/journal.ts';
@@ -120,8 +121,6 @@ function createCandidateFilter(
   };
 }
 
-const dayMs = 86_400_000;
-
 /**
  * Builds the record of an adopted file. It respects no deletion of this log, so the cleaner examines it. If no record has its times, they
  * are estimated from the date in its name, such that the file never expires early.
@@ -131,7 +130,7 @@ export function buildAdoptedFile(
   { name, contents, everyMs, nowMs }: { name: string; contents: FileContents; everyMs: number; nowMs: number },
 ): ArchivedFile {
   const dateMs = Date.parse(/\/date=([\d-]+)\//.exec(name)?.[1] ?? '') || 0;
-  const latestMs = Number(BigInt(contents.latestNanos) / 1_000_000n);
+  const latestMs = Number(BigInt(contents.latestNanos) / nsPerMs);
   const estimate = { firstMs: dateMs, lastMs: Math.min(nowMs, Math.max(dateMs + dayMs + everyMs, latestMs)) };
   const { firstMs, lastMs } = record ?? replaces ?? estimate;
   const { first, last } = replaces ?? { first: emptyLog.index, last: emptyLog.index };

@@ -1,4 +1,5 @@
 /** What operators change about the archive: to give up what cannot be archived, to hold a trace, to release it, and to take over the archive. The leader does it. */
+import { hourMs } from '../common/units.ts';
 import type { RaftNode } from '../replication/raft-node.ts';
 import { formatLevelOfTakeOver } from '../raft/format-level.ts';
 import { asIndex } from '../raft/types.ts';
@@ -74,7 +75,7 @@ export async function beginChange(
     if (lost.length > 0) return refused('conflict', heldSentence(change.what, lost));
     step = given.what === 'skip' ? given : { what: 'stop', to };
   }
-  const settings = journal.entries.at(-1)?.settings ?? { everyMs: 3_600_000, keep: [] };
+  const settings = journal.entries.at(-1)?.settings ?? { everyMs: hourMs, keep: [] };
   // All that was found out above is right only if the journal has not gone on (rule J2).
   const result = group.replica.control.proposeArchive({ ...step, ...links, epoch, settings }, newest.index);
   if (result !== 'appended') return waits;

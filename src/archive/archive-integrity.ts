@@ -5,6 +5,8 @@
  * Faulty files are rechecked with backoff, so the alert ends without a restart after a file has been restored.
  */
 import { QuorateError } from '../common/errors.ts';
+import { hourMs } from '../common/units.ts';
+import { Backoff } from '../platform/backoff.ts';
 import type { RaftNode } from '../replication/raft-node.ts';
 import type { ArchivedFile } from '../store/log/archive-record.ts';
 import type { ArchiveReader, StoredContents } from './archive-reader.ts';
@@ -41,7 +43,7 @@ export interface FileInspection {
 interface KnownFault {
   readonly file: ArchivedFile;
   readonly fault: FileFault;
-  backoffMs: number;
+  readonly backoff: Backoff;
   recheckAtMs: number;
 }
 
@@ -49,7 +51,7 @@ interface KnownFault {
 const pageMs = 5_000;
 const recheckMsMin = 10_000;
 /** Each recheck downloads the file. */
-const recheckMsMax = 3_600_000;
+const recheckMsMax = hourMs;
 const listedFaultsMax = 20;
 
 export class ArchiveIntegrity {
@@ -171,8 +173,9 @@ export class ArchiveIntegrity {
     }
     const file = this.#filesByKey.get(name);
     if (file === undefined || this.#faults.get(name)?.fault.problem === fault.problem) return;
-    const recheckAtMs = platform.clock.monotonicMs() + recheckMsMin;
-    this.#faults.set(name, { file, fault, backoffMs: recheckMsMin, recheckAtMs });
+    const backoff = new Backoff(recheckMsMin, recheckMsMax);
+    const recheckAtMs = platform.clock.monotonicMs() + backoff.next();
+    this.#faults.set(name, { file, fault, backoff, recheckAtMs });
     logger.error({ file: name, problem: fault.problem, reason: fault.reason }, 'an archive file failed verification');
     if (this.#cancelRecheck === null) this.#scheduleRecheck();
   }
@@ -187,10 +190,7 @@ export class ArchiveIntegrity {
   async #recheck(): Promise<void> {
     const nowMs = this.#node.parts.platform.clock.monotonicMs();
     const due = [...this.#faults.values()].filter(({ recheckAtMs }) => recheckAtMs <= nowMs);
-    for (const known of due) {
-      known.backoffMs = Math.min(recheckMsMax, 2 * known.backoffMs);
-      known.recheckAtMs = nowMs + known.backoffMs;
-    }
+    for (const known of due) known.recheckAtMs = nowMs + known.backoff.next();
     await this.#verifyAll(due);
     this.#scheduleRecheck();
   }

@@ -1,6 +1,7 @@
 /** What operators see of the archive: `archive` in `GET /api/v1/cluster`. */
 import { longDuration } from '../common/format.ts';
 import { limits } from '../common/limits.ts';
+import { hourMs } from '../common/units.ts';
 import type { LogIndex } from '../raft/types.ts';
 import type { ArchiveSettings } from '../store/log/archive-record.ts';
 import type { WindowSeen } from '../store/index/window-list.ts';
@@ -65,7 +66,7 @@ export function fullInMs(windows: readonly WindowSeen[], nowMs: number, bytes: n
   return (Math.max(0, bytes) * (nowMs - before.timeMs)) / written;
 }
 
-const paceMs = 6 * 3_600_000;
+const paceMs = 6 * hourMs;
 
 /** `diskFullMs`: see `fullInMs`. */
 export function alarmOf({ lagMs, failure }: ArchiveWork, diskFullMs: number | null): string | null {

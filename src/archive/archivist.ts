@@ -16,6 +16,8 @@
  * Writes and reads never wait for the place of the archive: while it is away, the log grows.
  */
 import { errorOf } from '../common/errors.ts';
+import { hourMs } from '../common/units.ts';
+import { Backoff } from '../platform/backoff.ts';
 import type { LogGroup } from '../replication/log-group.ts';
 import type { RaftNode } from '../replication/raft-node.ts';
 import { limits } from '../common/limits.ts';
@@ -122,7 +124,7 @@ export class Archivist {
   #failsSinceMs: number | null = null;
   /** For the last file that this node wrote. */
   #tookMs = 0;
-  #retryMs: number = limits.archiveRetryMs;
+  readonly #backoff = new Backoff(limits.archiveRetryMs, limits.archiveRetryMsMax);
 
   constructor(node: RaftNode, options: ArchiveOptions) {
     this.#node = node;
@@ -160,7 +162,7 @@ export class Archivist {
 
   /** An operator has changed something, so it does not wait for its next try. */
   wake(): void {
-    this.#retryMs = limits.archiveRetryMs;
+    this.#backoff.reset();
     this.#rest.end();
   }
 
@@ -191,7 +193,7 @@ export class Archivist {
   get #spansPerHour(): number | null {
     const { peers, self } = this.#node.parts;
     const paces = [...this.#paces].flatMap(([node, { spans, tookMs }]) =>
-      node === nodeIdOf(self) || peers.get(node)?.connected === true ? [(spans * 3_600_000) / tookMs] : [],
+      node === nodeIdOf(self) || peers.get(node)?.connected === true ? [(spans * hourMs) / tookMs] : [],
     );
     return paces.length === 0 ? null : Math.round(paces.reduce((sum, pace) => sum + pace));
   }
@@ -202,7 +204,7 @@ export class Archivist {
         () => {
           this.#failure = null;
           this.#failsSinceMs = null;
-          this.#retryMs = limits.archiveRetryMs;
+          this.#backoff.reset();
           return this.#node.parts.limits.archiveLookMs;
         },
         (error: unknown) => this.#failed(errorOf(error)),
@@ -226,9 +228,7 @@ export class Archivist {
         { error: error.message, place: this.#options.place },
         'the archive cannot be written: it is tried again, and nothing expires until then',
       );
-    const restMs = this.#retryMs;
-    this.#retryMs = Math.min(limits.archiveRetryMsMax, 2 * restMs);
-    return restMs;
+    return this.#backoff.next();
   }
 
   get #leading(): LogGroup | null {
@@ -391,7 +391,9 @@ export class Archivist {
     // Nodes of older versions would write the same files without a hash tree.
     const hasProofs = proofs && replica.status.formatLevel >= formatLevelOfProofs;
     const record: ArchiveRecord = {
-      ...{ ...step, ...links, epoch: this.#epoch },
+      ...step,
+      ...links,
+      epoch: this.#epoch,
       settings: hasProofs ? { ...settings, proofs } : settings,
     };
     return replica.control.proposeArchive(record, archive?.newest.index ?? emptyLog.index) === 'appended';
@@ -496,8 +498,16 @@ export class Archivist {
     const blocks = (from: LogIndex): AsyncGenerator<readonly Entry[]> => this.#blocks(from, last, shown);
     const { keep, proofs = false } = settings;
     const files = this.#options.worker.write({
-      ...{ cluster: this.#node.parts.log.clusterId ?? '', isNew: this.#isNew, epoch: this.#epoch },
-      ...{ first, last, cleanTo: shown.newest, keep, proofs, isUrgent, blocks },
+      cluster: this.#node.parts.log.clusterId ?? '',
+      isNew: this.#isNew,
+      epoch: this.#epoch,
+      first,
+      last,
+      cleanTo: shown.newest,
+      keep,
+      proofs,
+      isUrgent,
+      blocks,
       around: () => this.#around(range, shown),
     });
     const end = (): void => {

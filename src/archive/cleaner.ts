@@ -8,6 +8,8 @@
  * - A file with a fault is never rewritten unless an operator accepts it. It keeps the deletion unfinished, but all other files are cleaned.
  */
 import { errorOf } from '../common/errors.ts';
+import { traceIdBytes } from '../otlp/constants.ts';
+import { Backoff } from '../platform/backoff.ts';
 import type { LogGroup } from '../replication/log-group.ts';
 import type { RaftNode } from '../replication/raft-node.ts';
 import { limits } from '../common/limits.ts';
@@ -42,7 +44,6 @@ export interface CleanerOptions {
 const filesAtOnce = 8;
 /** Files with a known fault that one attempt tries again. New files wait meanwhile, and thousands can be in cold storage. */
 const faultyAtOnce = 8;
-const idBytes = 16;
 
 /** While this node leads. */
 export class Cleaner {
@@ -58,7 +59,7 @@ export class Cleaner {
   /** The log was archived up to here at the last sweep. */
   #sweptTo: LogIndex | null = null;
   #retryAtMs = 0;
-  #retryMs: number = limits.archiveRetryMs;
+  readonly #backoff = new Backoff(limits.archiveRetryMs, limits.archiveRetryMsMax);
   #failure: string | null = null;
 
   constructor(options: CleanerOptions) {
@@ -92,7 +93,7 @@ export class Cleaner {
     try {
       const step = await this.#next(group, archive, dueTo);
       this.#failure = null;
-      this.#retryMs = limits.archiveRetryMs;
+      this.#backoff.reset();
       return step;
     } catch (error) {
       const { message } = errorOf(error);
@@ -103,8 +104,7 @@ export class Cleaner {
           'deleted traces are still in the archive: it is tried again',
         );
       this.#failure = message;
-      this.#retryAtMs = this.#nowMs + this.#retryMs;
-      this.#retryMs = Math.min(limits.archiveRetryMsMax, 2 * this.#retryMs);
+      this.#retryAtMs = this.#nowMs + this.#backoff.next();
       return null;
     }
   }
@@ -229,8 +229,8 @@ export class Cleaner {
     const found = new Set(reader === null ? files.map(({ name }) => name) : []);
     const oldest = unknown.reduce((least, { cleanTo }) => (cleanTo < least ? cleanTo : least), erasedTo);
     const traceIds = reader === null ? new Uint8Array(0) : idsDeleted(parts, { after: oldest, upTo: erasedTo });
-    for (let at = 0; at < traceIds.length && found.size < files.length; at += idBytes)
-      for (const { name } of await this.#filesWith(traceIds.subarray(at, at + idBytes), files)) found.add(name);
+    for (let at = 0; at < traceIds.length && found.size < files.length; at += traceIdBytes)
+      for (const { name } of await this.#filesWith(traceIds.subarray(at, at + traceIdBytes), files)) found.add(name);
     for (const { name } of files) this.#looked.set(name, found.has(name));
   }
 

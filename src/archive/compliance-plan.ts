@@ -1,8 +1,9 @@
 /** Decides which holds and deletions a take-over must add, because the previous cluster made them after the restored log ends. Pure. */
+import { traceIdBytes } from '../otlp/constants.ts';
 import { type ErasedTraces, traceSetOf } from '../store/erased-traces.ts';
 import type { Hold } from '../store/log/archive-record.ts';
 import { decodeDeletions } from '../store/log/deletion-list.ts';
-import { type EraseRecord, traceIdBytes } from '../store/log/erase-record.ts';
+import type { EraseRecord } from '../store/log/erase-record.ts';
 import { holdsMissingFrom } from '../store/log/hold-list.ts';
 import { traceInName } from './file-name.ts';
 import type { LogVersion, PublishedState } from './location-control.ts';

@@ -1,10 +1,9 @@
 /** Which files the archive has by its journal, and which of them have been kept for long enough (--archive-keep). */
+import { dayMs } from '../common/units.ts';
 import { asIndex, type LogIndex } from '../raft/types.ts';
 import type { ArchivedFile } from '../store/log/archive-record.ts';
 import type { Journal, JournalEntry } from '../store/log/journal.ts';
 import { type RangeInName, traceInName } from './file-name.ts';
-
-const dayMs = 86_400_000;
 
 /** The files that an entry adds. */
 export function filesOf(entry: JournalEntry): readonly ArchivedFile[] {

@@ -3,6 +3,7 @@
  * an older backup learns them there when it takes over the archive. A failure delays no other work.
  */
 import { errorOf } from '../common/errors.ts';
+import { Backoff } from '../platform/backoff.ts';
 import type { LogGroup } from '../replication/log-group.ts';
 import type { RaftNode } from '../replication/raft-node.ts';
 import { limits } from '../common/limits.ts';
@@ -21,7 +22,7 @@ export class StatePublisher {
   /** The log index of the state that was last published. */
   readonly #published = new Map<PublishedState['kind'], number>();
   #retryAtMs = 0;
-  #retryMs: number = limits.archiveRetryMs;
+  readonly #backoff = new Backoff(limits.archiveRetryMs, limits.archiveRetryMsMax);
   #failure: string | null = null;
 
   constructor(node: RaftNode, control: LocationControl) {
@@ -43,13 +44,12 @@ export class StatePublisher {
     try {
       await this.#publishChanges(group);
       this.#failure = null;
-      this.#retryMs = limits.archiveRetryMs;
+      this.#backoff.reset();
     } catch (error) {
       const { message } = errorOf(error);
       if (message !== this.#failure) logger.warn({ error: message }, 'failed to publish state to the archive');
       this.#failure = message;
-      this.#retryAtMs = platform.clock.monotonicMs() + this.#retryMs;
-      this.#retryMs = Math.min(limits.archiveRetryMsMax, 2 * this.#retryMs);
+      this.#retryAtMs = platform.clock.monotonicMs() + this.#backoff.next();
     }
   }
 

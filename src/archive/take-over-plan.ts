@@ -1,11 +1,11 @@
 /** Surveys the archive's location, and reports what a take-over would do. Any node can do this, and it changes nothing. */
 import { QuorateError } from '../common/errors.ts';
+import { traceIdBytes } from '../otlp/constants.ts';
 import type { RaftNode } from '../replication/raft-node.ts';
 import { isSameLineage } from '../raft/cluster-epoch.ts';
 import { formatLevelOfTakeOver, formatReleases } from '../raft/format-level.ts';
 import { epochOf } from '../store/epoch.ts';
 import { decodeArchive, type Hold, type SkippedFile } from '../store/log/archive-record.ts';
-import { traceIdBytes } from '../store/log/erase-record.ts';
 import { archiveOf } from '../store/log/log-facts.ts';
 import { type AdoptionPlan, planAdoption } from './adoption-plan.ts';
 import { type CompliancePlan, planCompliance } from './compliance-plan.ts';

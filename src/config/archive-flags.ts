@@ -1,5 +1,6 @@
 /** The flags of `quorate start` for the archive. */
 import { resolve } from 'node:path';
+import { dayMs } from '../common/units.ts';
 import { parseAge } from './flag-values.ts';
 import { Refusal } from './settings.ts';
 
@@ -14,8 +15,6 @@ export interface ArchiveConfig {
   /** The path of the executable; null selects the bundled library, or else the executable on the PATH. */
   readonly duckdb: string | null;
 }
-
-const dayMs = 86_400_000;
 
 /** `payment=400d,*=30d` */
 export function parseKeepRules(text: string): ArchiveConfig['keep'] | Refusal {

@@ -1,6 +1,6 @@
 /** What the value of a flag may be: a size, an age, an address, and so on, from text and back. */
 import { type FreeSpaceMin, limits } from '../common/limits.ts';
-import { KiB, MiB } from '../common/units.ts';
+import { dayMs, hourMs, KiB, MiB, minuteMs } from '../common/units.ts';
 import { isWildcard } from '../platform/hosts.ts';
 import { type Address, addressIn } from '../platform/pipe.ts';
 import { isNodeId } from '../raft/types.ts';
@@ -70,11 +70,10 @@ export function formatSize(bytes: number): string {
   return bytes % KiB === 0 ? `${bytes / KiB}KiB` : `${bytes}B`;
 }
 
-const dayMs = 86_400_000;
 const ageUnits = [
   ['d', dayMs],
-  ['h', 3_600_000],
-  ['m', 60_000],
+  ['h', hourMs],
+  ['m', minuteMs],
   ['s', 1_000],
 ] as const;
 const ageMsMax = 36_500 * dayMs;
@@ -83,8 +82,8 @@ const ageMsMax = 36_500 * dayMs;
 const ageWords: readonly (readonly [word: RegExp, ms: number])[] = [
   [/^(?:w|weeks?)$/i, 7 * dayMs],
   [/^(?:d|days?)$/i, dayMs],
-  [/^(?:h|hrs?|hours?)$/i, 3_600_000],
-  [/^(?:m|min|mins|[Mm]inutes?)$/, 60_000],
+  [/^(?:h|hrs?|hours?)$/i, hourMs],
+  [/^(?:m|min|mins|[Mm]inutes?)$/, minuteMs],
   [/^(?:s|secs?|seconds?)$/i, 1_000],
   [/^(?:ms|milliseconds?)$/, 1],
 ];

@@ -523,8 +523,10 @@ function archiveOf({
   if (place !== undefined)
     return { place, everyMs: everyMs ?? usual, keep: keep ?? [], proofs: proofs ?? false, duckdb: duckdb ?? null };
   const strays = Object.entries({
-    ...{ '--archive-every': everyMs, '--archive-keep': keep },
-    ...{ '--archive-proofs': proofs === true ? proofs : undefined, '--duckdb': duckdb },
+    '--archive-every': everyMs,
+    '--archive-keep': keep,
+    '--archive-proofs': proofs === true ? proofs : undefined,
+    '--duckdb': duckdb,
   }).filter(([, value]) => value !== undefined);
   const [[stray] = []] = strays;
   if (stray === undefined) return null;

@@ -4,12 +4,13 @@
  *
  * Always holds: slices[slice].subarray(start, end) is a whole span; scope is a number in `scopes`.
  */
+import { KiB } from '../common/units.ts';
 import type { SpanFields } from './span-fields.ts';
 import { doubled } from './span-table.ts';
 import type { Scope } from './walk.ts';
 
 /** Copied spans share rooms of up to this many bytes. */
-const roomBytesMax = 64 * 1024;
+const roomBytesMax = 64 * KiB;
 
 export class FoundSpans {
   length = 0;

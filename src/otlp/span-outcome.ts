@@ -1,7 +1,6 @@
 /** How a span ended. It runs in the server and in browsers, so it uses nothing of Node.js. */
+import { statusCode } from './constants.ts';
 import type { ReadSpan } from './read-trace.ts';
-
-const errorStatus = 2;
 
 /** ns. A span that has not ended took no time. */
 export const durationOf = ({
@@ -10,7 +9,7 @@ export const durationOf = ({
 }: Pick<ReadSpan, 'startTimeUnixNano' | 'endTimeUnixNano'>): bigint =>
   endTimeUnixNano > startTimeUnixNano ? endTimeUnixNano - startTimeUnixNano : 0n;
 
-export const hasFailed = ({ status }: Pick<ReadSpan, 'status'>): boolean => status.code === errorStatus;
+export const hasFailed = ({ status }: Pick<ReadSpan, 'status'>): boolean => status.code === statusCode.error;
 
 export type FailedSpan = Pick<ReadSpan, 'status'> & {
   readonly events: readonly Pick<ReadSpan['events'][number], 'name' | 'attributes'>[];

@@ -9,8 +9,10 @@
  * - Spans with the same id but different content, or under a different resource or scope, all appear.
  */
 import { bug } from '../common/errors.ts';
+import { KiB } from '../common/units.ts';
 import { sha256 } from '../platform/digest.ts';
 import { withSortedAttributes } from './attribute-order.ts';
+import { traceIdBytes } from './constants.ts';
 import { FoundSpans } from './found-spans.ts';
 import { resourceSpans, scopeSpans, span as spanSchema } from './schema.ts';
 import { isOfService, type Services } from './services.ts';
@@ -79,11 +81,10 @@ export function spanIdentity({ resourceBytes, scopeBytes }: Scope, span: Uint8Ar
   return sha256(Buffer.concat([lengths, resourceBytes, scopeBytes, span]));
 }
 
-const traceIdBytes = 16;
 /** Spans that are sorted, merged or written without a pause, which takes about 0.3 ms. */
 const spansAtOnce = 1_024;
 /** Bytes written without a pause. */
-const bytesAtOnce = 256 * 1024;
+const bytesAtOnce = 256 * KiB;
 
 /** Row numbers, in some order. */
 type Rows = Uint32Array<ArrayBuffer>;

@@ -9,6 +9,8 @@
  * Structural damage anywhere throws, and the request changes nothing (rule C3). A fault of one span rejects that span
  * alone. UTF-8 is not checked, because strings are only bytes here.
  */
+import { KiB, MiB } from '../common/units.ts';
+import { spanIdBytes, traceIdBytes } from './constants.ts';
 import { oldScopeSpans, resourceSpans, scopeSpans } from './schema.ts';
 import { limitSentences, type SpanFault, type SpanLimits } from './span-fault.ts';
 import { SpanScanner } from './span-scan.ts';
@@ -77,8 +79,6 @@ export function walkingExport(
   return new ExportWalker(request, limits, deleted).walking();
 }
 
-const traceIdBytes = 16;
-const spanIdBytes = 8;
 const noBytes = new Uint8Array(0);
 /** The fields that hold the next level: field 1 of the request, and field 2 of ResourceSpans and of ScopeSpans. */
 const resourceSpansTag = tagOf(1, wireTypes.bytes);
@@ -86,10 +86,10 @@ const childTag = tagOf(2, wireTypes.bytes);
 const oldScopeSpansTag = tagOf(oldScopeSpans.number, wireTypes.bytes);
 
 /** Bytes that are walked without a pause. A single span is never split, but the limits bound its check. */
-const pauseEveryBytes = 64 * 1024;
+const pauseEveryBytes = 64 * KiB;
 
 /** In any request, however small, all scopes with their resources may have this many bytes in total. */
-const sharedFreeBytes = 1024 * 1024;
+const sharedFreeBytes = MiB;
 
 const resourceSpansTable = tagTableOf(resourceSpans);
 const scopeSpansTable = tagTableOf(scopeSpans);

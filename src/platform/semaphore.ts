@@ -9,7 +9,7 @@ export interface SemaphoreOptions {
   readonly clock: Clock;
   readonly permits: number;
   /** The message of the `unavailable` error that a caller gets when its deadline expires. */
-  readonly timeoutMessage: string;
+  readonly timeoutMessage?: string;
 }
 
 /** Runs `task` under a concurrency limit, and settles as `task` does. */
@@ -23,7 +23,7 @@ export class Semaphore {
   readonly #waiters = new Set<() => void>();
   #available: number;
 
-  constructor({ clock, permits, timeoutMessage }: SemaphoreOptions) {
+  constructor({ clock, permits, timeoutMessage = 'timed out waiting in a queue' }: SemaphoreOptions) {
     this.#clock = clock;
     this.#timeoutMessage = timeoutMessage;
     this.#available = permits;

@@ -1,9 +1,10 @@
 /**
  * Decompresses snappy blocks, from LevelDB's tables and from clients. Format: google/snappy, format_description.txt.
  */
+import { KiB } from '../common/units.ts';
 
 /** The raw bytes between two pauses: about half a millisecond of work. */
-const pauseBytes = 128 * 1024;
+const pauseBytes = 128 * KiB;
 
 /**
  * The number of raw bytes that a block promises, and where its data begins. Throws a RangeError when it has no length.

@@ -3,6 +3,7 @@ import { createHash } from 'node:crypto';
 import { open, rm } from 'node:fs/promises';
 import { zstdDecompressSync } from 'node:zlib';
 import { parquetMetadataAsync, parquetReadObjects } from 'hyparquet';
+import { MiB, nsPerUs } from '../../common/units.ts';
 import { fullSha256 } from '../../platform/digest.ts';
 import { filterKey, spansKey } from '../file-name.ts';
 import { FilterReader } from '../filter-file.ts';
@@ -10,8 +11,7 @@ import type { FileContents } from '../location-control.ts';
 import { hashBytes, treeOf } from '../proofs/hash-tree.ts';
 import { type ArchivePlace, PlaceError } from './object-store/place.ts';
 
-const chunkBytes = 4 * 1024 * 1024;
-const nsPerUs = 1_000n;
+const chunkBytes = 4 * MiB;
 
 async function* readChunks(place: ArchivePlace, key: string): AsyncGenerator<Uint8Array, void, undefined> {
   for (let at = 0; ; at += chunkBytes) {

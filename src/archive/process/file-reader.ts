@@ -2,6 +2,8 @@
 import { mkdir, mkdtemp, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { parquetMetadataAsync } from 'hyparquet';
+import { MiB, nsPerUs } from '../../common/units.ts';
+import { BoundedCache } from '../../platform/bounded-cache.ts';
 import type { ArchivedFile } from '../../store/log/archive-record.ts';
 import type { ArchiveReader, Proposal, ProposalTask, StoredContents, TracePlace } from '../archive-reader.ts';
 import { ArchiveFileError, type FileFault, skippedFilesOf } from '../../common/archive-faults.ts';
@@ -13,8 +15,7 @@ import { copySparsely } from './parquet/sparse-copy.ts';
 import { filterObject, type RecordedObject, spansObject, type VerifiedFiles } from './object-store/verified-files.ts';
 
 /** Row groups that were read last. Many traces of a search lie in the same one. */
-const keptBytesMax = 48 * 1024 * 1024;
-const nsPerUs = 1_000n;
+const keptBytesMax = 48 * MiB;
 
 export interface FileReaderOptions {
   readonly files: VerifiedFiles;
@@ -26,8 +27,7 @@ export interface FileReaderOptions {
 
 export class FileReader implements Pick<ArchiveReader, 'readTrace' | 'leavesOf' | 'propose' | 'inspect'> {
   readonly #options: FileReaderOptions;
-  readonly #kept = new Map<string, Promise<Uint8Array>>();
-  #keptBytes = 0;
+  readonly #kept = new BoundedCache<string, Promise<Uint8Array>>(keptBytesMax);
   #reading: Promise<unknown> = Promise.resolve();
 
   constructor(options: FileReaderOptions) {
@@ -123,25 +123,13 @@ export class FileReader implements Pick<ArchiveReader, 'readTrace' | 'leavesOf' 
 
   #keep(object: RecordedObject, start: number, end: number): Promise<Uint8Array> {
     const name = `${object.sha256} ${start} ${end}`;
-    const known = this.#kept.get(name);
+    const cached = this.#kept.get(name);
+    if (cached !== undefined) return cached;
     // A copy, because a view would retain the whole blocks around a short range.
-    const bytes = known ?? this.#options.files.read(object, start, end).then((view) => new Uint8Array(view));
-    // The last one that was used is the last one in the map.
-    this.#kept.delete(name);
-    this.#kept.set(name, bytes);
-    if (known !== undefined) return known;
-    this.#keptBytes += end - start;
-    bytes.catch(() => this.#forget(name));
-    for (const oldest of this.#kept.keys()) {
-      if (this.#keptBytes <= keptBytesMax || oldest === name) break;
-      this.#forget(oldest);
-    }
+    const bytes = this.#options.files.read(object, start, end).then((view) => new Uint8Array(view));
+    this.#kept.set(name, bytes, end - start);
+    bytes.catch(() => this.#kept.delete(name));
     return bytes;
-  }
-
-  #forget(name: string): void {
-    const [start, end] = name.split(' ').slice(-2).map(Number);
-    if (this.#kept.delete(name)) this.#keptBytes -= (end ?? 0) - (start ?? 0);
   }
 }
 

@@ -4,6 +4,7 @@
  * old ones are removed. File records are split by day, so a new file rewrites only one small object.
  */
 import { errorOf } from '../../common/errors.ts';
+import { dayMs } from '../../common/units.ts';
 import { sha256Hex } from '../../platform/digest.ts';
 import { archivedFile, type SkippedFile, storedHold } from '../../store/log/archive-record.ts';
 import { list, shape, text, wholeNumber } from '../../store/shape.ts';
@@ -12,7 +13,6 @@ import type { ArchivePlace } from './object-store/place.ts';
 
 const folder = 'state/';
 const keyPattern = /^state\/([\da-f]{8})-(holds|files|deletions)-([\da-f]{32})$/;
-const dayMs = 86_400_000;
 
 const publishedHolds = shape({
   holds: list(storedHold),

@@ -93,7 +93,12 @@ export async function storeFile(
   await place.put(spansKey(name), { path, md5, bytes: file.bytes, sha256: file.sha256 });
   return {
     ...file,
-    ...{ name, first, last, firstMs, lastMs, cleanTo },
+    name,
+    first,
+    last,
+    firstMs,
+    lastMs,
+    cleanTo,
     earliestNanos: String(earliestNanos),
     latestNanos: String(latestNanos),
     filterBytes: filter.length,

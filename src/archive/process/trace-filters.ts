@@ -14,6 +14,7 @@ import { mkdir, readdir, readFile, rename, rm, writeFile } from 'node:fs/promise
 import { join } from 'node:path';
 import { performance } from 'node:perf_hooks';
 import { errorOf, QuorateError } from '../../common/errors.ts';
+import { MiB } from '../../common/units.ts';
 import { fingerprintOf } from '../../store/blocks/fingerprint.ts';
 import { DamagedError } from '../../store/damaged.ts';
 import type { ArchivedFile } from '../../store/log/archive-record.ts';
@@ -25,7 +26,7 @@ import { entriesOf, groupsIn, lengthOf, openRun, type Run, writeRun } from './tr
 
 /** Files that become one run. Their traces are in memory meanwhile, so it has fewer files if they have many traces. */
 const filesAtOnce = 64;
-const bytesAtOnce = 16 * 1024 * 1024;
+const bytesAtOnce = 16 * MiB;
 const fetchesAtOnce = 4;
 /** While the archive is away, not every lookup waits for it. */
 const retryMs = 15_000;

@@ -9,6 +9,7 @@
 import { type FileHandle, open } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setImmediate as nextTurn } from 'node:timers/promises';
+import { KiB } from '../../common/units.ts';
 import { DamagedError } from '../../store/damaged.ts';
 import type { Fingerprint } from '../../store/blocks/fingerprint.ts';
 import { checkedBody, checksumBytes, viewOf, writeChecksum } from '../../store/record.ts';
@@ -20,7 +21,7 @@ const entryBytes = 8;
 /** More than a file has row groups. */
 const groupsMax = 1_024;
 /** A merge copies about this many bytes at a time, because the node has other work. */
-const stepBytes = 512 * 1024;
+const stepBytes = 512 * KiB;
 const stepBucketsMax = 1_024;
 const none = new Uint8Array(0);
 

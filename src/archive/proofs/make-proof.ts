@@ -72,7 +72,8 @@ export async function makeProof(traceId: Uint8Array, { files, payloads, reader }
 function scopesIn(message: Uint8Array): Part['scopes'][number][] {
   const { spanCount, scopes, spans } = walkExport(message, noSpanLimits);
   const found = scopes.map(({ resourceBytes, scopeBytes }) => ({
-    ...{ resource: Buffer.from(resourceBytes), scope: Buffer.from(scopeBytes) },
+    resource: Buffer.from(resourceBytes),
+    scope: Buffer.from(scopeBytes),
     spans: [] as Buffer[],
   }));
   const seen = new Set<string>();

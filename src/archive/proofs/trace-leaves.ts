@@ -2,12 +2,11 @@
  * The leaves of the hash tree of an archive file: one for each trace, in the order of their hashes. A leaf depends only on the distinct spans of
  * the trace in the file, with their resources and scopes, and not on how the file is arranged. So it stays when the file is written again.
  */
+import { traceIdBytes } from '../../otlp/constants.ts';
 import { fullSha256 } from '../../platform/digest.ts';
 import type { Scope } from '../../store/blocks/scope-table.ts';
 import { hashBytes, leafHash } from './hash-tree.ts';
 import { SortedRecords } from './sorted-records.ts';
-
-export const traceIdBytes = 16;
 
 export function scopeHash({ resourceBytes, scopeBytes }: Scope): Buffer {
   const length = Buffer.alloc(4);

@@ -4,6 +4,7 @@
  * - the distinct spans of the trace in each file of the archive, and the path from their leaf to the root of its hash tree
  * - the chain of `archive` entries, from the first one that names such a root to the newest. Entries that are not needed are only hashes.
  */
+import { traceIdBytes } from '../../otlp/constants.ts';
 import { fullSha256 } from '../../platform/digest.ts';
 import { decodeArchive } from '../../store/log/archive-record.ts';
 import { readFields } from '../../store/record.ts';
@@ -11,7 +12,7 @@ import { list, type Read, type Reader, shape, ShapeError, text, wholeNumber } fr
 import { chainHash, type CheckpointAt } from './checkpoint.ts';
 import { hashBytes, rootWith } from './hash-tree.ts';
 import { treesIn } from './trees-in.ts';
-import { scopeHash, spanHash, traceIdBytes, traceLeaf } from './trace-leaves.ts';
+import { scopeHash, spanHash, traceLeaf } from './trace-leaves.ts';
 
 const bytesIn =
   (encoding: 'hex' | 'base64', length: number | null = null): Reader<Buffer> =>

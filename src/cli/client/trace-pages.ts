@@ -3,6 +3,7 @@
  * limit, and says where to go on.
  */
 import { type FileFault, uniqueFaults } from '../../common/archive-faults.ts';
+import { nsPerMs } from '../../common/units.ts';
 import { CommandError } from '../command.ts';
 import type { ArchiveReach, FoundTrace } from '../../common/http-answers.ts';
 import { limits } from '../../common/limits.ts';
@@ -52,7 +53,7 @@ export class TracePages {
 
   /** Every trace that started after this time was looked at; null: all were. */
   get searchedToMs(): number | null {
-    return this.#searchedToNs === null ? null : Number(BigInt(this.#searchedToNs) / 1_000_000n);
+    return this.#searchedToNs === null ? null : Number(BigInt(this.#searchedToNs) / nsPerMs);
   }
 
   /** The next `count` traces, or fewer at the end. `onWait` is called when a node has to be asked again for them. */

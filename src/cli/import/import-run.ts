@@ -5,6 +5,7 @@
 import { createReadStream } from 'node:fs';
 import { resolve } from 'node:path';
 import { crc32 } from 'node:zlib';
+import { hourMs, MiB } from '../../common/units.ts';
 import { CommandError } from '../command.ts';
 import { ProgressBar } from '../output/progress-bar.ts';
 import { clean } from '../output/terminal-text.ts';
@@ -18,10 +19,9 @@ import { SourceError, unpacked } from './unpack.ts';
 
 /** How long the cluster, or a program, may be away. */
 export const awayMsMax = 600_000;
-const hourMs = 3_600_000;
 /** Pieces that are translated together. */
-const togetherBytes = 1024 * 1024;
-const chunkBytes = 1024 * 1024;
+const togetherBytes = MiB;
+const chunkBytes = MiB;
 /** Faults of one source that are shown. */
 const faultsShown = 5;
 

@@ -3,6 +3,8 @@
  * and OTLP has a field for, goes back into that field. Times of Jaeger are in us.
  */
 import { storedService } from '../../api/jaeger/service-names.ts';
+import { nsPerUs } from '../../common/units.ts';
+import { statusCode } from '../../otlp/constants.ts';
 import type { JsonObject, JsonValue } from '../../otlp/trace-object.ts';
 import { spanKinds, units } from '../../query/language/query-words.ts';
 
@@ -52,7 +54,6 @@ const scopeTags = {
 const storedWarnings = '@jaeger@warnings';
 /** Jaeger compares clocks each time it shows a trace. It does not store these remarks. */
 const clockRemark = /clock skew adjustment|timestamps were adjusted by/;
-const nsPerUs = 1_000n;
 const statusCodes = new Map([
   ['OK', 1],
   ['ERROR', 2],
@@ -158,7 +159,7 @@ function statusOf(tags: Tags): JsonObject {
   if (named !== undefined) tags.take('otel.status_code');
   const code = named ?? (tags.text('error') === 'true' ? 2 : 0);
   // Of a failed span, Jaeger writes this tag by itself.
-  if (code === 2 && tags.text('error') === 'true') tags.take('error');
+  if (code === statusCode.error && tags.text('error') === 'true') tags.take('error');
   return { code, message: code === 0 ? '' : tags.takeText(['otel.status_description']) };
 }
 

@@ -6,6 +6,7 @@
  * - one protobuf message, as the APIs answer.
  */
 import { zstdDecompressSync } from 'node:zlib';
+import { MiB } from '../../common/units.ts';
 import { bytesField, tagOf, wireTypes } from '../../otlp/wire.ts';
 import { JsonSplitter, pieceBytesMax, truncatedByTempo } from './split-json.ts';
 import { peek, SourceError } from './unpack.ts';
@@ -22,7 +23,7 @@ export interface Piece {
 
 const lengthBytes = 4;
 /** Below the number that four line ends or tabs are, which may come before JSON. */
-const messageBytesMax = 128 * 1024 * 1024;
+const messageBytesMax = 128 * MiB;
 const zstdMagic = Buffer.from('28b52ffd', 'hex');
 const jsonBegins = /^[\s\0\u001E]*(\{\s*["}]|\[\s*["{}[\]])/;
 /** In Tempo's TraceByIDResponse, 1 means that the trace is truncated. */

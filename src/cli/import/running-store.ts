@@ -3,14 +3,12 @@
  * limit is repeated for each half of its period. Limits are learned from rejections, and by comparing a result with its
  * halves. Whatever is still missing is recorded in `gaps`.
  */
+import { dayMs, hourMs, minuteMs } from '../../common/units.ts';
 import { CommandError } from '../command.ts';
 import type { FoundTrace, Period, Store } from './known-stores.ts';
 import type { Piece } from './read-pieces.ts';
 import { RequestRejectedError, type StoreClient } from './store-client.ts';
 
-const minuteMs = 60_000;
-const hourMs = 60 * minuteMs;
-const dayMs = 24 * hourMs;
 /** Traces of one answer, and of one about the shortest period. */
 const [usualLimit, lastLimit] = [100, 10_000];
 /** No store is assumed to truncate results this small. */

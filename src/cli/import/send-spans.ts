@@ -3,8 +3,10 @@
  * of the exports, so that an import can go on behind the last one.
  */
 import { setTimeout as delay } from 'node:timers/promises';
+import { MiB } from '../../common/units.ts';
 import { splittingTraces } from '../../otlp/regroup-spans.ts';
 import { readExportResponse, readStatus } from '../../otlp/responses.ts';
+import { Backoff } from '../../platform/backoff.ts';
 import { finish } from '../../platform/executor.ts';
 import { CommandError } from '../command.ts';
 import { noAnswer, notANode } from '../client/fetch-json.ts';
@@ -12,7 +14,7 @@ import { authorization } from '../client/node-access.ts';
 import { count, walk } from './to-otlp.ts';
 
 const protobuf = 'application/x-protobuf';
-const requestBytes = 1024 * 1024;
+const requestBytes = MiB;
 /** Nodes take far more, but proxies in front of them may not. */
 const requestBytesMax = 4 * requestBytes;
 const atOnce = 4;
@@ -117,7 +119,8 @@ export class SpanSender {
   async #post(request: Uint8Array): Promise<string | null> {
     const { url, awayMsMax, onWait } = this.#options;
     const sinceMs = performance.now();
-    for (let waitMs = waitMsMin; ; waitMs = Math.min(2 * waitMs, waitMsMax)) {
+    const backoff = new Backoff(waitMsMin, waitMsMax);
+    for (;;) {
       const answer = await fetch(`${url}/v1/traces`, {
         method: 'POST',
         headers: { ...(await authorization(url)), 'content-type': protobuf },
@@ -145,7 +148,7 @@ export class SpanSender {
       if (performance.now() - sinceMs > awayMsMax)
         throw new CommandError(`${why.replace(/\.$/, '')}. Run the same command again later: it goes on here.`);
       onWait(why);
-      await delay(waitMs);
+      await delay(backoff.next());
     }
   }
 

@@ -4,6 +4,7 @@
  *
  * A value can take one line or many. A line that was cut costs only itself: the beginning of another export ends it.
  */
+import { MiB } from '../../common/units.ts';
 export interface JsonPiece {
   readonly text: Buffer;
   /** Where it begins, from 1. */
@@ -17,7 +18,7 @@ const listNames = new Set(['data', 'batches', 'resourceSpans', 'resource_spans',
 const objectNames = new Set(['trace', 'result', 'data']);
 const nestingMax = 8;
 /** JavaScript has no longer texts. */
-export const pieceBytesMax = 256 * 1024 * 1024;
+export const pieceBytesMax = 256 * MiB;
 
 const lookBackBytes = 8;
 const exportBegins = Buffer.from('{"resourceSpans"');

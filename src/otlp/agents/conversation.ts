@@ -2,6 +2,7 @@
  * What agents said and did, step by step, from the traces of a conversation. Each call of a model repeats the whole history, so a
  * step has only what is new. It also says where a history was rewritten, because the cache of the provider ends there.
  */
+import { statusCode } from '../constants.ts';
 import type { AttributeValue, ReadSpan } from '../read-trace.ts';
 import { walkTree } from '../span-tree.ts';
 import { type Call, type CalledSpan, readCall, type Tokens, type ToolUse } from './call.ts';
@@ -68,7 +69,6 @@ interface Context {
 }
 
 const outermost: Context = { agents: [], conversation: '', inside: null, tool: null };
-const errorStatus = 2;
 /** Of agents that call each other without end, only the first ones and the one that acts are named. */
 const agentsMax = 16;
 /** Histories of one agent that go on side by side, for example one for titles. */
@@ -108,7 +108,12 @@ export class Conversation {
       counted.push({ name, startNs, endNs, depth, facts, step, owner: step ?? enclosing, evaluations });
       conversation ??= call?.conversation ?? null;
       isPartial ||= call !== null && span.droppedAttributesCount > 0;
-      if (step === null && above.tool !== null && span.status.code === errorStatus && depth > above.tool.failedDepth) {
+      if (
+        step === null &&
+        above.tool !== null &&
+        span.status.code === statusCode.error &&
+        depth > above.tool.failedDepth
+      ) {
         above.tool.failedDepth = depth;
         above.tool.step.failedBelow = span.spanId;
       }
@@ -124,8 +129,16 @@ export class Conversation {
   #stepOf(span: TracedSpan, call: Call, above: Context, calls: ToolCalls): Draft | null {
     const { inside } = above;
     const step: Draft = {
-      ...{ spanId: span.spanId, agents: agentsOf(above, span, call), model: call.model, tokens: sumTokens([]) },
-      ...{ said: [], earlier: 0, rewritten: null, tool: null, failedBelow: null, evaluations: [] },
+      spanId: span.spanId,
+      agents: agentsOf(above, span, call),
+      model: call.model,
+      tokens: sumTokens([]),
+      said: [],
+      earlier: 0,
+      rewritten: null,
+      tool: null,
+      failedBelow: null,
+      evaluations: [],
     };
     if (call.tool !== null) {
       // The client and the server of a tool can both report its call.

@@ -120,10 +120,15 @@ export const kindNames: readonly (readonly [key: string, kinds: Readonly<Record<
   [
     'ai.operationId',
     {
-      ...{ 'ai.generateText.doGenerate': 'model', 'ai.streamText.doStream': 'model' },
-      ...{ 'ai.generateObject.doGenerate': 'model', 'ai.streamObject.doStream': 'model' },
-      ...{ 'ai.generateText': 'agent', 'ai.streamText': 'agent', 'ai.toolCall': 'tool' },
-      ...{ 'ai.generateObject': 'agent', 'ai.streamObject': 'agent' },
+      'ai.generateText.doGenerate': 'model',
+      'ai.streamText.doStream': 'model',
+      'ai.generateObject.doGenerate': 'model',
+      'ai.streamObject.doStream': 'model',
+      'ai.generateText': 'agent',
+      'ai.streamText': 'agent',
+      'ai.toolCall': 'tool',
+      'ai.generateObject': 'agent',
+      'ai.streamObject': 'agent',
     },
   ],
 ];

@@ -72,7 +72,9 @@ export const inTexts = (messages: readonly Message[]): Message<Text>[] =>
   messages.map(({ role, parts }) => ({ role, parts: parts.map(partOf) }));
 
 const failedCall = (span: TurnSpan): FailedCall => ({
-  ...{ spanId: span.spanId, service: span.resource.serviceName, name: span.name },
+  spanId: span.spanId,
+  service: span.resource.serviceName,
+  name: span.name,
   error: whyFailed(span),
 });
 

@@ -6,6 +6,7 @@
  * keep their bytes. The same export always gives the same bytes, on every node with the same rules. So a repeated export
  * is still recognised as a duplicate.
  */
+import { KiB } from '../../common/units.ts';
 import { AttributeNames } from '../attribute-names.ts';
 import { mayHoldCard, withoutCards } from './card-numbers.ts';
 import { readFields, readValues } from '../encoded-fields.ts';
@@ -44,7 +45,7 @@ interface KnownField {
 }
 
 /** Bytes that are redacted in one step. */
-const pauseEveryBytes = 16 * 1024;
+const pauseEveryBytes = 16 * KiB;
 /** Hashes that are kept, because the same few users and customers occur again and again. */
 const hashesKept = 10_000;
 /** Longer values are hashed anew each time. */

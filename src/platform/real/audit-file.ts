@@ -7,6 +7,7 @@ import { open, stat } from 'node:fs/promises';
 import { errorOf } from '../../common/errors.ts';
 import { limits } from '../../common/limits.ts';
 import type { Logger } from '../../common/logger.ts';
+import { KiB } from '../../common/units.ts';
 import type { Clock } from '../clock.ts';
 
 export interface AuditFileOptions {
@@ -17,7 +18,7 @@ export interface AuditFileOptions {
 
 /** Lines are gathered for this long, or up to this size, so that many requests cost few writes. */
 const gatherMs = 100;
-const gatherBytesMax = 64 * 1024;
+const gatherBytesMax = 64 * KiB;
 const retryMs = 1_000;
 const closeMs = 1_000;
 

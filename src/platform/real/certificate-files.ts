@@ -9,13 +9,14 @@ import { join } from 'node:path';
 import { createSecureContext, createServer, type SecureContext, type Server, type TlsOptions } from 'node:tls';
 import { errorOf } from '../../common/errors.ts';
 import type { Logger } from '../../common/logger.ts';
+import { dayMs } from '../../common/units.ts';
 import { namesIn, namesShown, purposes } from '../certificates.ts';
 import type { Clock } from '../clock.ts';
 import { textOf } from '../file-text.ts';
 
 const everyMs = 10_000;
 /** The node warns this long before its certificate expires. */
-const warnBeforeMs = 14 * 86_400_000;
+const warnBeforeMs = 14 * dayMs;
 
 export interface CertificateFilesOptions {
   /** The flag that names the directory, for messages. */

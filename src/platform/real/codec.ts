@@ -1,5 +1,6 @@
 /** The zstd of Node.js: 5x smaller, at about 0.9 us a span. A negative level saves 12 % of that time, and costs 13 % more bytes. */
 import { constants, createZstdCompress, createZstdDecompress, zstdCompressSync, zstdDecompressSync } from 'node:zlib';
+import { KiB } from '../../common/units.ts';
 import type { Codec } from '../codec.ts';
 
 /** The method of level 3, with tables that suit small frames: 3 % fewer bytes than level 1, for 0.15 us more a span. */
@@ -13,7 +14,7 @@ const params = {
 /** The least size of an output piece that zlib accepts. */
 const chunkBytesMin = 64;
 /** Most frames are smaller. A larger one gets a compressor of its own. */
-const reusedBytesMax = 128 * 1024;
+const reusedBytesMax = 128 * KiB;
 
 export const realCodec: Codec = {
   compress(raw) {

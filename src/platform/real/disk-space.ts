@@ -2,11 +2,12 @@
 import { randomFillSync } from 'node:crypto';
 import { open, rm, stat, statfs } from 'node:fs/promises';
 import { join } from 'node:path';
+import { MiB } from '../../common/units.ts';
 import type { DiskSpace, SpaceSeen } from '../disk-space.ts';
 import { syncDirectory } from './slot-file.ts';
 import { orDiskError } from './system-error.ts';
 
-const pieceBytes = 1024 * 1024;
+const pieceBytes = MiB;
 
 export class RealDiskSpace implements DiskSpace {
   readonly #dataDir: string;

@@ -1,6 +1,7 @@
 /** The data directory: one LevelDB directory per store, one file per slot file, side by side under their names. */
 import { readdir, rename, rm } from 'node:fs/promises';
 import { join } from 'node:path';
+import { MiB } from '../../common/units.ts';
 import type { KeyValue } from '../key-value.ts';
 import type { Disk } from '../platform.ts';
 import type { SlotFile } from '../slot-file.ts';
@@ -10,7 +11,6 @@ import { realRandom } from './random.ts';
 import { openRealSlotFile, syncDirectory } from './slot-file.ts';
 import { ignoreAbsent, orDiskError } from './system-error.ts';
 
-const MiB = 1024 * 1024;
 /** The suffix of a store that is being removed. Without it, a half-removed LevelDB would open as a shorter one. */
 export const goneSuffix = '.gone';
 

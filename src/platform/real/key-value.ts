@@ -5,6 +5,7 @@
 import { readdir, readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { Level } from 'level';
+import { KiB } from '../../common/units.ts';
 import { DiskError } from '../disk-error.ts';
 import type { KeyValue, KeyValueOperation, KeyValueRange } from '../key-value.ts';
 import { noteRead, noteWritten } from './heap-growth.ts';
@@ -21,7 +22,7 @@ export interface LevelOptions {
 }
 
 /** Bytes an iterator fetches per trip to the thread pool. */
-const iteratorBytes = 256 * 1024;
+const iteratorBytes = 256 * KiB;
 
 /** The types of `level` leave out this method, because its store in browsers does not have it. */
 type Store = Level<Uint8Array, Uint8Array> & { compactRange(start: Uint8Array, end: Uint8Array): Promise<void> };

@@ -7,6 +7,7 @@
  */
 import { open, readdir, readFile, stat, type FileHandle } from 'node:fs/promises';
 import { join } from 'node:path';
+import { MiB } from '../../common/units.ts';
 import { maskedCrc32c } from '../crc32c.ts';
 import { snappyDecompress } from '../snappy.ts';
 import { logBlockBytes, logHeaderBytes, parseLiveTables } from './level-manifest.ts';
@@ -27,7 +28,7 @@ const footerBytes = 48;
 const magic = Uint8Array.of(0x57, 0xfb, 0x80, 0x8b, 0x24, 0x75, 0x47, 0xdb);
 /** Every block of a table is followed by its compression type and checksum. */
 const trailerBytes = 5;
-const readBytes = 4 * 1024 * 1024;
+const readBytes = 4 * MiB;
 
 /**
  * Returns the faults of the store in `path`, or none if it does not exist. What a crash leaves behind is not a fault.

@@ -4,9 +4,10 @@
  *
  * Formats: https://github.com/google/leveldb/blob/1.20/doc/log_format.md and db/version_edit.cc.
  */
+import { KiB } from '../../common/units.ts';
 import { maskedCrc32c } from '../crc32c.ts';
 
-export const logBlockBytes = 32 * 1024;
+export const logBlockBytes = 32 * KiB;
 export const logHeaderBytes = 7;
 
 const fragmentTypes = { full: 1, first: 2, middle: 3, last: 4 };

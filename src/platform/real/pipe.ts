@@ -2,13 +2,14 @@
 import { connect, createServer, type Socket } from 'node:net';
 import { networkInterfaces } from 'node:os';
 import { errorOf } from '../../common/errors.ts';
+import { KiB } from '../../common/units.ts';
 import { cannotResolve, everywhere, isLiteral } from '../hosts.ts';
 import type { Address, Pipe, PipeListener, PipeNetwork, Proof } from '../pipe.ts';
 import { Names } from './names.ts';
 import type { PeerTls } from './peer-tls.ts';
 
 /** Up to this many bytes, pieces are copied into one buffer: that costs less than to hand over each piece by itself. */
-const joinedBytesMax = 16 * 1024;
+const joinedBytesMax = 16 * KiB;
 
 export interface RealPipeNetworkOptions {
   readonly names?: Names;

@@ -7,8 +7,10 @@
  */
 import { mkdir, readdir, readFile, rm, stat, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
+import { KiB } from '../../../common/units.ts';
+import { BoundedCache } from '../../../platform/bounded-cache.ts';
 
-export const blockBytes = 128 * 1024;
+export const blockBytes = 128 * KiB;
 export const digestBytes = 32;
 
 /** The digests of a 100 MB file take 25 KB. */
@@ -24,7 +26,7 @@ interface HashedFile {
 
 export class BlockDigests {
   readonly #directory: string | null;
-  readonly #recent = new Map<string, Buffer>();
+  readonly #recent = new BoundedCache<string, Buffer>(memoryEntriesMax);
 
   /** Without a directory, digests are kept only in memory. */
   constructor(directory: string | null) {
@@ -33,14 +35,14 @@ export class BlockDigests {
 
   async get(file: HashedFile): Promise<Buffer | null> {
     const path = this.#pathOf(file);
-    const digests = this.#recent.get(file.sha256) ?? (path === null ? null : await readFile(path).catch(() => null));
+    const digests = this.#recent.peek(file.sha256) ?? (path === null ? null : await readFile(path).catch(() => null));
     if (digests?.length !== digestBytes * Math.ceil(file.bytes / blockBytes)) return null;
-    this.#remember(file, digests);
+    this.#recent.set(file.sha256, digests);
     return digests;
   }
 
   async set(file: HashedFile, digests: Buffer): Promise<void> {
-    this.#remember(file, digests);
+    this.#recent.set(file.sha256, digests);
     const path = this.#pathOf(file);
     if (path === null || this.#directory === null) return;
     try {
@@ -56,13 +58,6 @@ export class BlockDigests {
     this.#recent.delete(file.sha256);
     const path = this.#pathOf(file);
     if (path !== null) await rm(path, { force: true }).catch(() => undefined);
-  }
-
-  #remember({ sha256 }: HashedFile, digests: Buffer): void {
-    this.#recent.delete(sha256);
-    this.#recent.set(sha256, digests);
-    const [oldest = ''] = this.#recent.keys();
-    if (this.#recent.size > memoryEntriesMax) this.#recent.delete(oldest);
   }
 
   #pathOf({ bytes, sha256 }: HashedFile): string | null {

@@ -2,6 +2,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { AwsClient } from 'aws4fetch';
 import { errorOf } from '../../../common/errors.ts';
+import { Backoff } from '../../../platform/backoff.ts';
 import { createOutboundFetch } from '../../../platform/real/outbound-fetch.ts';
 import { type AwsConfig, type Environment, loadAwsConfig } from './aws-config.ts';
 import { BucketCredentials } from './bucket-credentials.ts';
@@ -49,7 +50,9 @@ export class BucketClient {
   /** `key` is empty for the bucket itself. Throws PlaceError for a status that is neither 2xx nor allowed. */
   async send(key: string, request: BucketRequest = {}): Promise<BucketResponse> {
     const { allowed = [], method, signal } = request;
+    const backoff = new Backoff(firstBackoffMs, Infinity, 4);
     for (let attempt = 1; ; attempt += 1) {
+      const delayMs = backoff.next();
       const config = await loadAwsConfig(this.#environment);
       const { base, region } = resolveBucketSettings(this.#bucket, config);
       const fetch = await this.#getFetch(config);
@@ -58,7 +61,7 @@ export class BucketClient {
       const outcome = await this.#sendOnce(url, request, { credentials, region, fetch });
       const canRetry = attempt < attemptsMax && signal?.aborted !== true;
       if (canRetry && (outcome instanceof PlaceError || isTransient(outcome, allowed))) {
-        await sleep(firstBackoffMs * 4 ** (attempt - 1));
+        await sleep(delayMs);
         continue;
       }
       if (outcome instanceof PlaceError) throw outcome;

@@ -6,6 +6,7 @@ import { createHash } from 'node:crypto';
 import { openAsBlob } from 'node:fs';
 import { rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
+import { MiB } from '../../../common/units.ts';
 import { orDiskError } from '../../../platform/real/system-error.ts';
 import { BucketClient, type BucketRequest, type BucketResponse } from './bucket-client.ts';
 import { listAllPages, type ObjectVersion, parseObjectPage, parseVersionPage } from './bucket-listing.ts';
@@ -21,7 +22,7 @@ import {
 
 const uploadMs = 600_000;
 /** Bytes of a file that are read at a time to compare them. */
-const comparedBytes = 8 * 1024 * 1024;
+const comparedBytes = 8 * MiB;
 
 interface VersionSearch {
   readonly prefix: string;

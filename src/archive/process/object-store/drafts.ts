@@ -3,10 +3,11 @@ import { randomUUID } from 'node:crypto';
 import { rmSync } from 'node:fs';
 import { readdir, rm, stat } from 'node:fs/promises';
 import { join } from 'node:path';
+import { hourMs } from '../../../common/units.ts';
 import { ignoreAbsent } from '../../../platform/real/system-error.ts';
 
 /** A file that nobody has written to for so long was left by a process that was killed. */
-const abandonedMs = 3_600_000;
+const abandonedMs = hourMs;
 const beginning = 'quorate-draft-';
 
 export const isDraft = (name: string): boolean => name.startsWith(beginning);

@@ -10,9 +10,11 @@
 import { createHash } from 'node:crypto';
 import { performance } from 'node:perf_hooks';
 import { errorOf } from '../../../common/errors.ts';
+import { MiB } from '../../../common/units.ts';
 import { fullSha256 } from '../../../platform/digest.ts';
+import { realClock } from '../../../platform/real/clock.ts';
+import { Semaphore } from '../../../platform/semaphore.ts';
 import type { ArchivedFile } from '../../../store/log/archive-record.ts';
-import { DiskReads } from '../../../store/log/disk-reads.ts';
 import {
   ArchiveFileError,
   type ArchiveListener,
@@ -50,7 +52,7 @@ export const filterObject = ({ name, filterBytes, filterSha256 }: ArchivedFile):
 type PieceConsumer = (piece: Uint8Array) => void | Promise<void>;
 
 /** A multiple of `blockBytes`. */
-const pieceBytes = 4 * 1024 * 1024;
+const pieceBytes = 4 * MiB;
 const downloadsAtOnce = 4;
 /** A large corrupt file is not downloaded again for every trace that a search finds in it. */
 const rememberFaultMs = 15_000;
@@ -67,7 +69,7 @@ export class VerifiedFiles {
   readonly place: ArchivePlace;
   readonly #options: VerifiedFilesOptions;
   readonly #digests: BlockDigests;
-  readonly #inTurn = new DiskReads({ monotonicMs: () => 0 }, downloadsAtOnce).until(Infinity);
+  readonly #limitDownloads = new Semaphore({ clock: realClock, permits: downloadsAtOnce }).limiter();
   /** By key. Concurrent reads share one download. */
   readonly #hashing = new Map<string, Promise<Buffer>>();
   readonly #recentFaults = new Map<string, { readonly error: ArchiveFileError; readonly untilMs: number }>();
@@ -134,7 +136,7 @@ export class VerifiedFiles {
 
   /** Passes an object to `consume` without verifying it, and returns its actual checksum, or null if it does not exist. */
   download(key: string, consume: PieceConsumer, bytesMax = Infinity): Promise<Checksum | null> {
-    return this.#inTurn(async () => {
+    return this.#limitDownloads(async () => {
       const hash = createHash('sha256');
       for (let bytes = 0; ;) {
         this.#options.signal?.throwIfAborted();

@@ -2,6 +2,7 @@
 import { createHash } from 'node:crypto';
 import { type FileHandle, open, rm } from 'node:fs/promises';
 import { dirname } from 'node:path';
+import { MiB } from '../../../common/units.ts';
 import { diskErrorOf } from '../../../platform/real/system-error.ts';
 import { arrowStreamOf } from './arrow-table.ts';
 import { FilterBuilder } from '../../filter-file.ts';
@@ -19,7 +20,7 @@ import { TextColumn } from './text-column.ts';
  * More in a row group take less space, and more memory and time to find a trace. Another value gives other files, and all nodes of a
  * cluster must write the same.
  */
-const usual = { groupSpans: 50_000, groupBytes: 16 * 1024 * 1024 };
+const usual = { groupSpans: 50_000, groupBytes: 16 * MiB };
 
 export interface WrittenFile {
   readonly spans: number;

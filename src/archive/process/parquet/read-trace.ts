@@ -4,6 +4,7 @@
  */
 import { zstdDecompressSync } from 'node:zlib';
 import { type FileMetaData, parquetMetadataAsync, parquetReadObjects } from 'hyparquet';
+import { KiB, nsPerUs } from '../../../common/units.ts';
 import { resourceSpansWith } from '../../../otlp/regroup-spans.ts';
 import { FilterBuilder } from '../../filter-file.ts';
 import { SpanColumns } from './span-columns.ts';
@@ -17,7 +18,7 @@ export interface FileBytes {
 }
 
 /** It has the index of all row groups, and where their pages are. */
-const endBytes = 512 * 1024;
+const endBytes = 512 * KiB;
 
 type Bytes = Uint8Array;
 interface SpanRow {
@@ -123,7 +124,7 @@ class SpansOfScopes {
       copy(value, columns.attributes.values);
     }
     columns.attributes.end();
-    const startNs = BigInt.asUintN(64, row.Timestamp * 1000n + BigInt(row.StartNanos));
+    const startNs = BigInt.asUintN(64, row.Timestamp * nsPerUs + BigInt(row.StartNanos));
     columns.addTimes(startNs, startNs + row.Duration);
     return Buffer.from(this.#rebuilder.rebuild(Buffer.from(row.Form).toString('latin1'), columns, 0));
   }

@@ -2,6 +2,7 @@
  * Puts spans into row groups: sorted by trace id, start and span id. An exact duplicate within a row group is dropped. The same blocks always
  * give the same row groups.
  */
+import { MiB } from '../../../common/units.ts';
 import { SpanFields } from '../../../otlp/span-fields.ts';
 import type { Codec } from '../../../platform/codec.ts';
 import { BlockReader, type OpenSlices } from '../../../store/blocks/block-reader.ts';
@@ -91,7 +92,7 @@ class GroupBuilder {
 
 /** Rows that go to the Parquet writer at a time. It holds them twice. */
 const batchSpansMax = 1024;
-const batchBytesMax = 2 * 1024 * 1024;
+const batchBytesMax = 2 * MiB;
 
 /** The rows of a group in batches. A row with more than a batch may have is alone. */
 export function* batchesOf({ rows, scopes }: RowGroup): Generator<readonly Row[], void, undefined> {

@@ -2,12 +2,12 @@
  * The readable columns of some spans, as a file of the archive has them. They are filled from the bytes of spans
  * (span-reader.ts), or from a file (stored-spans.ts). `rebuildSpan` (span-form.ts) makes the bytes from them again.
  */
+import { nsPerUs } from '../../../common/units.ts';
 import { AttributeColumn, ListOffsets, TextColumn } from './text-column.ts';
 
 export const kindNames = ['Unspecified', 'Internal', 'Server', 'Client', 'Producer', 'Consumer'];
 export const statusNames = ['Unset', 'Ok', 'Error'];
 
-const nsPerMicro = 1000n;
 /** The longest duration that a signed number of 64 bits can hold. */
 const durationMax = 2n ** 63n - 1n;
 
@@ -32,12 +32,12 @@ class TimeColumn {
 
   /** Spark refuses nanoseconds. */
   get micros(): BigInt64Array<ArrayBuffer> {
-    return BigInt64Array.from(this.times.subarray(0, this.length), (ns) => ns / nsPerMicro);
+    return BigInt64Array.from(this.times.subarray(0, this.length), (ns) => ns / nsPerUs);
   }
 
   /** What `micros` lacks. */
   get nanos(): Int32Array<ArrayBuffer> {
-    return Int32Array.from(this.times.subarray(0, this.length), (ns) => Number(ns % nsPerMicro));
+    return Int32Array.from(this.times.subarray(0, this.length), (ns) => Number(ns % nsPerUs));
   }
 }
 

@@ -4,6 +4,7 @@
  */
 import { open } from 'node:fs/promises';
 import { parquetMetadataAsync } from 'hyparquet';
+import { MiB } from '../../../common/units.ts';
 import { orDiskError } from '../../../platform/real/system-error.ts';
 import { blockBytes } from '../object-store/block-digests.ts';
 import type { FileBytes } from './read-trace.ts';
@@ -12,7 +13,7 @@ type Range = readonly [start: number, end: number];
 
 /** Ranges with less between them are read as one, because each read takes long. */
 const gapMax = blockBytes;
-const readBytesMax = 8 * 1024 * 1024;
+const readBytesMax = 8 * MiB;
 /** Parquet files begin with these bytes. */
 const magic: Range = [0, 4];
 

@@ -4,6 +4,7 @@
  */
 import { type Data, type RecordBatch, tableFromIPC } from 'apache-arrow';
 import type * as ParquetWasm from 'parquet-wasm/esm';
+import { nsPerUs } from '../../../common/units.ts';
 import { none, type Scope, ScopeTable } from '../../../store/blocks/scope-table.ts';
 import type { ErasedTraces } from '../../../store/erased-traces.ts';
 import { parquetLibrary } from './parquet.ts';
@@ -60,7 +61,7 @@ class StoredBatch {
       Int32Array,
     ];
     columns.start.times = BigUint64Array.from(micros, (us, row) =>
-      BigInt.asUintN(64, us * 1000n + BigInt(nanos[row] ?? 0)),
+      BigInt.asUintN(64, us * nsPerUs + BigInt(nanos[row] ?? 0)),
     );
     columns.duration.times = BigUint64Array.from(this.#column('Duration').values as BigInt64Array);
   }

@@ -6,6 +6,7 @@ import { rangeInName } from '../../../archive/file-name.ts';
 import { claimPlace, markerOf, placeAt } from '../../../archive/process/object-store/open-place.ts';
 import type { ArchivePlace } from '../../../archive/process/object-store/place.ts';
 import { writeFiles } from '../../../archive/process/range-writer.ts';
+import { hourMs, MiB } from '../../../common/units.ts';
 import { realCodec } from '../../../platform/real/codec.ts';
 import { asIndex, type Entry, type LogIndex } from '../../../raft/types.ts';
 import { epochOf } from '../../../store/epoch.ts';
@@ -14,9 +15,8 @@ import { type LogPiece, readPiece } from '../../../store/log/log-piece.ts';
 import { fetchPieces } from '../../client/fetch-json.ts';
 import { ProgressBar } from '../../output/progress-bar.ts';
 
-const hourMs = 3_600_000;
 /** Of the log. The Parquet file has some 100 MB then. An answer of a node has more, so a file needs one answer. */
-const fileLogBytes = 128 * 1024 * 1024;
+const fileLogBytes = 128 * MiB;
 
 const count = (number: number, noun: string): string =>
   `${number.toLocaleString('en-GB')} ${noun}${number === 1 ? '' : 's'}`;

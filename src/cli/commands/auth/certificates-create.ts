@@ -5,6 +5,7 @@
 import { existsSync } from 'node:fs';
 import { mkdir, readFile, rename, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
+import { dayMs } from '../../../common/units.ts';
 import { certificateSettings } from '../../../config/command-flags.ts';
 import { ConfigError } from '../../../config/settings.ts';
 import { textOf } from '../../../platform/file-text.ts';
@@ -14,7 +15,6 @@ import { command, CommandError } from '../../command.ts';
 import { formatTable } from '../../output/table.ts';
 import { manualPage } from '../../../common/own-files.ts';
 
-const dayMs = 86_400_000;
 const authorityDays = 3_650;
 const certificateDays = 365;
 /** Every node can be reached so from its own machine. */

@@ -7,6 +7,7 @@
 import { readFile, rename, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { errorOf } from '../../../common/errors.ts';
+import { traceIdBytes } from '../../../otlp/constants.ts';
 import { type BackupFile, openFile } from '../../offline/backup-file.ts';
 import { BackupCleaner } from '../../offline/clean-backup.ts';
 import { realCodec } from '../../../platform/real/codec.ts';
@@ -21,7 +22,6 @@ import {
   encodeDeletions,
   joinDeletions,
 } from '../../../store/log/deletion-list.ts';
-import { traceIdBytes } from '../../../store/log/erase-record.ts';
 import { addFile, filesOf } from './backup-directory.ts';
 import { CommandError } from '../../command.ts';
 import { fetchAnswer, RefusalError } from '../../client/fetch-json.ts';

@@ -5,13 +5,14 @@
 import { createReadStream, rmSync } from 'node:fs';
 import { type FileHandle, mkdir, open, readdir, rename, rm, stat } from 'node:fs/promises';
 import { join } from 'node:path';
+import { MiB } from '../../../common/units.ts';
 import { type BackupFile, type FileRange, inOrder, nameOfFile, rangeOfFile } from '../../offline/backup-file.ts';
 import { syncDirectory } from '../../../platform/real/slot-file.ts';
 import { diskErrorOf } from '../../../platform/real/system-error.ts';
 import { CommandError } from '../../command.ts';
 import { patienceMs } from '../../client/fetch-json.ts';
 
-const readBytes = 1024 * 1024;
+const readBytes = MiB;
 /** A command that still runs has written to its file since. */
 const abandonedMs = 4 * patienceMs;
 

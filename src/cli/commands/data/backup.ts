@@ -4,6 +4,7 @@
  */
 import type { FileHandle } from 'node:fs/promises';
 import { resolve } from 'node:path';
+import { MiB } from '../../../common/units.ts';
 import { backupSettings } from '../../../config/command-flags.ts';
 import { checkFile, type FileRange } from '../../offline/backup-file.ts';
 import { DamagedError } from '../../../store/damaged.ts';
@@ -16,7 +17,7 @@ import { command, CommandError } from '../../command.ts';
 import { fetchPieces, RefusalError } from '../../client/fetch-json.ts';
 import { ProgressBar } from '../../output/progress-bar.ts';
 
-const syncBytes = 8 * 1024 * 1024;
+const syncBytes = 8 * MiB;
 
 const megabytes = (bytes: number): string => `${(bytes / 1e6).toFixed(1)} MB`;
 const timeText = (ms: number): string => new Date(ms).toISOString();

@@ -4,6 +4,7 @@
  */
 import type { FoundTrace } from '../../../common/http-answers.ts';
 import { formatDuration } from '../../../common/format.ts';
+import { nsPerMs } from '../../../common/units.ts';
 import { dayOf, localTime, shortTime } from '../../output/local-time.ts';
 import { sparkline, squeeze, sumOf } from '../../output/sparkline.ts';
 import { clean, columnsOf, fit, painter } from '../../output/terminal-text.ts';
@@ -50,7 +51,7 @@ export class SearchTable {
 
   row(number: number, trace: FoundTrace): string {
     const { traceId, startNs, durationNs, root, spans, errors, services } = trace;
-    const startMs = Number(BigInt(startNs) / 1_000_000n);
+    const startMs = Number(BigInt(startNs) / nsPerMs);
     const time = localTime(startMs);
     const { isShort } = this.#options;
     const cells = this.#cells(
@@ -113,7 +114,7 @@ const histogramColumnsMax = 60;
 /** For example `13:00 ▁▂█▅ 14:00  1234 spans, 12 errors`; null if there is nothing to show. */
 export function renderHistogram(histogram: Histogram, { width, colour }: SearchTableOptions): string | null {
   const { stepMs, searchedTo } = histogram;
-  const countedMs = searchedTo === null ? 0 : Number(BigInt(searchedTo) / 1_000_000n);
+  const countedMs = searchedTo === null ? 0 : Number(BigInt(searchedTo) / nsPerMs);
   const first = Math.max(0, Math.floor((countedMs - histogram.fromMs) / stepMs));
   const counts = histogram.counts.slice(first);
   const total = sumOf(counts);

@@ -3,6 +3,8 @@
  * is shown exactly once, even if its parent is missing or, in damaged data, its own descendant.
  */
 import { formatDuration } from '../../../common/format.ts';
+import { nsPerMs } from '../../../common/units.ts';
+import { statusCode } from '../../../otlp/constants.ts';
 import { type Attributes, type ReadSpan, readingSpans } from '../../../otlp/read-trace.ts';
 import { walkTree } from '../../../otlp/span-tree.ts';
 import { zonedTime } from '../../output/local-time.ts';
@@ -25,7 +27,7 @@ const depthShownMax = 24;
 type TreeSpan = Readonly<ReturnType<typeof treeSpan>>;
 
 function treeSpan({ resource, traceId, spanId, parentSpanId, name, status, events, links, ...times }: ReadSpan) {
-  const isError = status.code === 2;
+  const isError = status.code === statusCode.error;
   const exception = events.find((event) => event.name === 'exception');
   const said = status.message || textIn(exception?.attributes ?? [], 'exception.message');
   return {
@@ -133,7 +135,7 @@ function barOf(span: TreeSpan, startNs: bigint, endNs: bigint, columns: number):
 }
 
 /** The time of this machine, as lists of traces show it. */
-const formatTime = (ns: bigint): string => zonedTime(Number(ns / 1_000_000n));
+const formatTime = (ns: bigint): string => zonedTime(Number(ns / nsPerMs));
 
 /** `3 spans`, `1 span`, and nothing for 0. */
 export const count = (number: number, word: string): string =>
