@@ -1,6 +1,6 @@
 /**
  * The operations on an archive's location that establish who owns it (rule J8). The writing process implements them
- * (process/control-location.ts).
+ * (process/writing-worker.ts).
  */
 import type { ArchivedFile, Hold, SkippedFile } from '../store/log/archive-record.ts';
 

@@ -34,7 +34,7 @@ const sourceLocations: Plugin = {
 const waits: Readonly<Record<string, string>> = {
   [join(root, 'src/cli/commands/trace/trace-search.ts')]: 'histogramMs',
   [join(root, 'src/cli/client/fetch-json.ts')]: 'patienceMs',
-  [join(root, 'src/cli/commands/trace/slowness.ts')]: 'patienceMs',
+  [join(root, 'src/cli/commands/trace/trace-get.ts')]: 'patienceMs',
 };
 
 const longerWaits: Plugin = {

@@ -5,13 +5,15 @@ import { realCodec } from '../../platform/real/codec.ts';
 import type { ArchivedFile } from '../../store/log/archive-record.ts';
 import { ArchiveFileError } from '../../common/archive-faults.ts';
 import { filterKey } from '../file-name.ts';
+import type { LocationRequest, LocationSurvey, OwnerClaim } from '../location-control.ts';
 import { removeRanges, sweep, type SweepStore } from '../sweep.ts';
+import { inspectFile, renameFile } from './adopt-file.ts';
 import { cleanFile } from './clean-file.ts';
-import { controlLocation } from './control-location.ts';
 import { FileReader } from './file-reader.ts';
 import { copyTraces } from './held-copies.ts';
-import { claimPlace, guardPlace, placeAt } from './object-store/open-place.ts';
+import { claimPlace, fencePlace, guardPlace, listNames, markerOf, placeAt } from './object-store/open-place.ts';
 import type { ArchivePlace } from './object-store/place.ts';
+import { publishState, readPublishedState } from './published-state.ts';
 import { type BlockEntry, writeFiles } from './range-writer.ts';
 import { removeFiles } from './remove-files.ts';
 import { VerifiedFiles } from './object-store/verified-files.ts';
@@ -109,3 +111,25 @@ serveRequests(handleRequest, () => {
   unguarded.abandon();
   process.exit();
 });
+
+/** `place` is not guarded: a take-over has to write the marker before this cluster owns the location. */
+function controlLocation(place: ArchivePlace, claim: OwnerClaim | null, request: LocationRequest): Promise<unknown> {
+  if (request.operation === 'survey') return surveyLocation(place, request.epoch);
+  if (request.operation === 'fence') return fencePlace(place, request);
+  if (request.operation === 'inspect') return inspectFile(place, request.name);
+  if (request.operation === 'rename') return renameFile(guardPlace(place, claim), request.from, request.to);
+  return publishState(guardPlace(place, claim), request.epoch, request.state);
+}
+
+async function surveyLocation(place: ArchivePlace, epoch: string): Promise<LocationSurvey> {
+  const owner = await markerOf(place);
+  // A filter is written before its Parquet file, so list it afterward.
+  const names = await listNames(place, 'spans/');
+  const filters = new Set(await listNames(place, 'filters/'));
+  return {
+    owner,
+    names: names.filter((name) => filters.has(name)),
+    namesWithoutFilter: names.filter((name) => !filters.has(name)),
+    ...(await readPublishedState(place, epoch)),
+  };
+}

@@ -248,3 +248,7 @@ const sentenceIn = (text: string): string => clean(text).trim().replace(/\.$/, '
 function textOf(bytes: Uint8Array): string {
   return new TextDecoder().decode(bytes);
 }
+
+/** Returns the fields that `error` carries: when a gateway cannot reach every cell, it includes the results of the others. */
+export const getPartialResult = <Response>(error: unknown): Partial<Response> =>
+  error instanceof RefusalError ? (error.said as Partial<Response>) : {};

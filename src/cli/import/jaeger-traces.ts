@@ -54,9 +54,9 @@ const scopeTags = {
 const storedWarnings = '@jaeger@warnings';
 /** Jaeger compares clocks each time it shows a trace. It does not store these remarks. */
 const clockRemark = /clock skew adjustment|timestamps were adjusted by/;
-const statusCodes = new Map([
-  ['OK', 1],
-  ['ERROR', 2],
+const statusCodes = new Map<string, number>([
+  ['OK', statusCode.ok],
+  ['ERROR', statusCode.error],
 ]);
 
 /** ResourceSpans, one for each process and scope. */

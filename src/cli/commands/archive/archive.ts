@@ -1,12 +1,22 @@
 /** `quorate archive`: how far the archive is. Below it, `skip` and `stop` give up what cannot be archived. */
-import { archiveChangeSettings, nodeAccess } from '../../../config/command-flags.ts';
+import { archiveChangeSettings, archiveWriteSettings, nodeAccess } from '../../../config/command-flags.ts';
 import { manualPage } from '../../../common/own-files.ts';
 import { archiveTakeOver } from './archive-take-over.ts';
 import { archiveAccept } from './archive-accept.ts';
-import { archiveWrite } from './archive-write.ts';
 import { archiveText, askArchive } from './archive-status.ts';
 import { command, CommandError } from '../../command.ts';
 import { fetchJson } from '../../client/fetch-json.ts';
+
+const write = command({
+  command: 'write',
+  describe: 'Add the new spans of a running cluster to an archive',
+  settings: archiveWriteSettings,
+  run: async ({ url, to }) => {
+    // Loaded on demand, because every command imports this file.
+    const { addNewSpans } = await import('./archive-new-spans.ts');
+    await addNewSpans(url, to);
+  },
+});
 
 const skip = command({
   command: 'skip',
@@ -35,7 +45,7 @@ export const archive = command({
   describe: 'Show how far the archive is: Parquet files, which DuckDB, ClickHouse and others read',
   settings: nodeAccess,
   epilogue: `${manualPage('archive')} explains the archive.`,
-  below: [archiveWrite, archiveAccept, skip, stop, archiveTakeOver],
+  below: [write, archiveAccept, skip, stop, archiveTakeOver],
   run: async ({ url }) => {
     const status = await askArchive(url);
     process.stdout.write(

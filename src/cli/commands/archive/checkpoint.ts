@@ -1,8 +1,7 @@
 /** `quorate checkpoint`: a line that says what the archive has now. Who keeps it can check proofs of traces later. */
 import { nodeAccess } from '../../../config/command-flags.ts';
 import { command } from '../../command.ts';
-import { fetchJson } from '../../client/fetch-json.ts';
-import { getPartialResult } from '../../client/partial-result.ts';
+import { fetchJson, getPartialResult } from '../../client/fetch-json.ts';
 import { clean } from '../../output/terminal-text.ts';
 
 const notFound =

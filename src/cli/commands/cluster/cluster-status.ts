@@ -1,13 +1,13 @@
 /** `quorate cluster status`: the nodes, the leader, and how far each node is. */
 import { nodeAccess } from '../../../config/command-flags.ts';
+import { formatAge, formatBytes } from '../../../config/flag-values.ts';
+import type { RetentionStatus } from '../../../replication/maintenance/expiry.ts';
 import type { MemberStatus } from '../../../replication/membership/status.ts';
 import { archiveText, differencesText, mergeArchiveStatus } from '../archive/archive-status.ts';
 import { askCluster, askMember, type ClusterStatus, WrongNodeError } from '../../client/ask-cluster.ts';
 import { command } from '../../command.ts';
 import { RefusalError } from '../../client/fetch-json.ts';
 import { isWithheldFrom } from '../../client/node-access.ts';
-import { renderHealth } from './node-health.ts';
-import { renderRetention } from './retention-status.ts';
 import { formatTable } from '../../output/table.ts';
 import { uncopiedText } from './uncopied.ts';
 import { manualPage } from '../../../common/own-files.ts';
@@ -143,4 +143,73 @@ function renderStatus(status: ClusterStatus, told: ReadonlyMap<string, ClusterSt
   const archived = archive === null ? '' : `\n\n${archiveText(archive)}${differencesText(told)}`;
   const below = `${uncopied}${versionsText(status.members)}${kept}${archived}${handOver}${waiting.join('')}`;
   return `${head}, ${view}${joint}\n\n${table}\n\n${health}${below}`;
+}
+
+const header = ['ID', 'HTTP', 'TERM', 'WRITE', 'WAIT', 'FREE', 'LOOP', 'EXPORTS', 'BLOCKS'];
+
+/** @param told the reports of the nodes that answered */
+function renderHealth(members: ClusterStatus['members'], told: ReadonlyMap<string, ClusterStatus>): string {
+  const rows = members.map(({ id, http }) => {
+    const { term, disk, logWrites, queues, eventLoopDelayP99Ms: loopMs } = told.get(id) ?? {};
+    return [
+      id,
+      http ?? '-',
+      shown(term),
+      milliseconds(logWrites?.syncP50Ms),
+      milliseconds(logWrites?.queueP50Ms),
+      disk === undefined ? '-' : spaceText(disk),
+      milliseconds(loopMs),
+      shown(queues?.exports),
+      shown(queues?.blocks),
+    ];
+  });
+  return formatTable(header, rows);
+}
+
+const shown = (value: number | undefined): string => (value === undefined ? '-' : String(value));
+
+function milliseconds(value: number | undefined): string {
+  return value === undefined ? '-' : `${value < 10 ? value.toFixed(1) : value.toFixed(0)} ms`;
+}
+
+function spaceText({ freeBytes, totalBytes, level }: Required<ClusterStatus>['disk']): string {
+  if (totalBytes === 0) return '-';
+  const gibi = freeBytes / 2 ** 30;
+  const size = gibi < 1 ? `${(1_024 * gibi).toFixed(0)} MiB` : `${gibi.toFixed(gibi < 100 ? 1 : 0)} GiB`;
+  const mark = { ample: '', low: ' low', reserve: ' full' }[level] ?? '';
+  return `${size} ${Math.floor((100 * freeBytes) / totalBytes)} %${mark}`;
+}
+
+/**
+ * The lines, or '' when there is nothing to say.
+ * @param by the node that was asked
+ * @param told the reports of the nodes that answered
+ */
+function renderRetention(by: string, told: ReadonlyMap<string, ClusterStatus>): string {
+  const settings = [...told].flatMap(([id, { retention }]) => (retention === undefined ? [] : [{ id, ...retention }]));
+  const texts = settings.map((one) => ({ id: one.id, text: settingText(one) }));
+  const [first] = texts;
+  const isOne = texts.every(({ text }) => text === first?.text);
+  const trimmed = told.get(by)?.retention;
+  const lines: string[] = [];
+  if (first !== undefined && (!isOne || first.text !== forEver || (trimmed?.trimmedTo ?? 0) > 0)) {
+    const kept = isOne
+      ? first.text
+      : `${texts.map(({ id, text }) => `${id} ${text}`).join('; ')} (give all nodes the same value: the value of the leader counts)`;
+    lines.push(`retention: ${kept}${trimmed === undefined ? '' : trimmedText(trimmed)}`);
+  }
+  for (const [id, { clockAlarm }] of told) if (clockAlarm != null) lines.push(`clock alarm on ${id}: ${clockAlarm}`);
+  return lines.map((line) => `\n\n${line}`).join('');
+}
+
+const forEver = 'for ever';
+
+function settingText({ ageMs, bytes }: RetentionStatus): string {
+  const parts = [...(ageMs === null ? [] : [formatAge(ageMs)]), ...(bytes === null ? [] : [formatBytes(bytes)])];
+  return parts.length === 0 ? forEver : parts.join(', ');
+}
+
+function trimmedText({ trimmedTo, trimmedToMs }: RetentionStatus): string {
+  if (trimmedTo === 0 || trimmedToMs === null) return '; nothing has expired';
+  return `; spans stored up to ${new Date(trimmedToMs).toISOString()} have expired (log entry ${trimmedTo})`;
 }

@@ -1,14 +1,20 @@
 /** `quorate trace get`: one trace as a tree to read, or as OTLP JSON. */
 import { describeFaults } from '../../../common/archive-faults.ts';
+import { shorterThan } from '../../../common/duration-quantile.ts';
+import { slowerText, usualCallsMin } from '../../../common/format.ts';
+import type { UsualCalls } from '../../../common/http-answers.ts';
 import { clientSettings } from '../../../config/command-flags.ts';
 import { encodingJson } from '../../../otlp/json/json-encode.ts';
+import { readingSpans, type ReadSpan } from '../../../otlp/read-trace.ts';
 import { notATraceId, traceIdIn } from '../../../otlp/trace-id.ts';
+import { formatQuery } from '../../../query/language/format-query.ts';
+import { spanKinds } from '../../../query/language/query-words.ts';
+import { queryString } from '../../client/trace-pages.ts';
 import { command, CommandError } from '../../command.ts';
-import { repairAdvice } from '../../client/fetch-json.ts';
+import { fetchJson, repairAdvice } from '../../client/fetch-json.ts';
 import { fetchTrace } from '../../client/fetch-trace.ts';
 import { printAll } from '../../output/print.ts';
-import { slownessSentence } from './slowness.ts';
-import { wantsColour } from '../../output/terminal-text.ts';
+import { clean, wantsColour } from '../../output/terminal-text.ts';
 import { renderTrace } from './trace-tree.ts';
 
 const widthWithoutTerminal = 120;
@@ -64,4 +70,44 @@ export async function showTrace(url: string, { traceId, consistency, format }: S
   await printAll([`${tree}\n`]);
   const slowness = await slownessSentence(url, trace, consistency);
   await printAll([slowness === null ? '' : `\n${slowness}\n`, sentence === null ? '' : `\n${sentence}\n`]);
+}
+
+/** Nobody waits longer for it. */
+const patienceMs = 1_000;
+
+/** Compares the root span of `trace` (TracesData bytes) with similar calls. Returns null if no baseline is available. */
+async function slownessSentence(url: string, trace: Uint8Array, consistency: string | null): Promise<string | null> {
+  const root = firstRoot(trace);
+  if (root === null) return null;
+  const { name, kind, startTimeUnixNano: startNs, endTimeUnixNano: endNs } = root;
+  const service = root.resource.serviceName;
+  const operation = {
+    kind: 'and',
+    of: [
+      { kind: 'service', test: { kind: 'equals', text: service } },
+      { kind: 'operation', test: { kind: 'equals', text: name } },
+    ],
+  } as const;
+  const q = formatQuery({ traces: { kind: 'some', spans: operation }, lastMs: null });
+  const path = `/api/v1/usual${queryString({ q, at: String(startNs).padStart(17, '0'), consistency })}`;
+  try {
+    const answer = await fetchJson(url, path, { signal: AbortSignal.timeout(patienceMs) });
+    const { operations } = answer as { readonly operations: readonly UsualCalls[] };
+    const usual = operations.find((one) => one.kind === spanKinds[kind] && one.to === '');
+    if (usual === undefined || usual.calls < usualCallsMin) return null;
+    const slower = slowerText(shorterThan(usual.fineDurations, Number(endNs - startNs)), usual.calls);
+    return `${clean(`${service} ${name}`)} was ${slower}.`;
+  } catch {
+    // Nodes before version 0.4.0 do not know.
+    return null;
+  }
+}
+
+function firstRoot(trace: Uint8Array): ReadSpan | null {
+  let root: ReadSpan | null = null;
+  for (const span of readingSpans(trace)) {
+    const isRoot = /^0*$/.test(span.parentSpanId) || span.parentSpanId === span.spanId;
+    if (isRoot && (root === null || span.startTimeUnixNano < root.startTimeUnixNano)) root = span;
+  }
+  return root;
 }
