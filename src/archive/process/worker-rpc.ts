@@ -145,9 +145,11 @@ export interface RequestContext<Source = never> {
   readonly pull: (source: Source) => Promise<unknown>;
 }
 
+type RequestHandler<Request, Source> = (request: Request, context: RequestContext<Source>) => Promise<unknown>;
+
 /** The worker's end of the connection. `onDisconnect` must clean up and let the process exit. */
 export function serveRequests<Request, Source = never>(
-  handle: (request: Request, context: RequestContext<Source>) => Promise<unknown>,
+  handle: RequestHandler<Request, Source>,
   onDisconnect: () => void,
 ): void {
   const running = new Map<number, AbortController>();

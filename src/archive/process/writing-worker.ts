@@ -21,9 +21,9 @@ import { emitEvent, type RequestContext, serveRequests } from './worker-rpc.ts';
 import type { BlockSource, WriterRequest } from './writing-process.ts';
 
 const niceness = 10;
-const [, , name = '', scratch = '', urgent] = process.argv;
+const [, , location = '', scratch = '', urgent] = process.argv;
 /** Change it only through `guardPlace`. */
-const unguarded = placeAt(name, scratch);
+const unguarded = placeAt(location, scratch);
 
 // On Linux, each thread has a priority of its own. New ones inherit it.
 const threads = process.platform === 'linux' ? readdirSync('/proc/self/task').map(Number) : [process.pid];

@@ -1,0 +1,17 @@
+/** A worker process whose requests name the behavior that a test needs. */
+import { once } from 'node:events';
+import { serveRequests } from '../../../src/archive/process/worker-rpc.ts';
+import { QuorateError } from '../../../src/common/errors.ts';
+
+export type Script = 'pid' | 'pull' | 'wait' | 'crash';
+
+serveRequests<Script, string>(
+  async (script, { signal, pull }) => {
+    if (script === 'pid') return process.pid;
+    if (script === 'pull') return [await pull('a'), await pull('b')];
+    if (script === 'crash') process.exit(3);
+    await once(signal, 'abort');
+    throw new QuorateError('conflict', 'canceled');
+  },
+  () => process.exit(),
+);
