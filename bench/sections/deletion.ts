@@ -2,11 +2,13 @@
  * One command deletes very many traces of one person, which share their blocks with as many traces of others. Meanwhile a client exports,
  * looks up and asks for statistics.
  */
+import { execFile } from 'node:child_process';
 import { performance } from 'node:perf_hooks';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { promisify } from 'node:util';
+import { thisVersion } from '../../cluster/local-process.ts';
 import type { DeletableTraces, Deletion } from '../../src/common/http-answers.ts';
 import { nsPerMs } from '../../src/common/units.ts';
-import { run } from '../../test/cli/run-quorate.ts';
 import { smallExport } from '../../test/support/otlp-workload.ts';
 import { bytesField, fixed64Field, messageField } from '../../test/support/protobuf-writer.ts';
 import { eventually, QuorateClient } from '../../test/support/quorate-client.ts';
@@ -49,18 +51,10 @@ export async function measureDeletion(stage: Stage, traces: number): Promise<Del
   const watching = watch(quorate, client, () => isOver);
   say('deleting them');
   const beganMs = Date.now();
-  const { code, stderr } = await run([
-    'trace',
-    'delete',
-    '--where',
-    person,
-    '--confirm',
-    `${traces}`,
-    '--url',
-    client.url,
-  ]);
+  const args = ['trace', 'delete', '--where', person, '--confirm', `${traces}`, '--url', client.url];
+  const env = Object.fromEntries(Object.entries(process.env).filter(([name]) => !name.startsWith('QUORATE_')));
+  await promisify(execFile)(thisVersion, args, { env });
   const hiddenMs = Date.now();
-  if (code !== 0) throw new Error(`the deletion failed: ${stderr}`);
   say('waiting until all disks are clean');
   const deletion = async (): Promise<Deletion> =>
     (await (await fetch(`${client.url}/api/v1/deletions/1`)).json()) as Deletion;
