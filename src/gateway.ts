@@ -1,18 +1,16 @@
 /** Assembles one gateway: the servers of a node, and cells in place of a store. Only this file knows them all. */
 import { Audit } from './api/auth/audit.ts';
 import { openAuth } from './api/auth/auth-watch.ts';
-import { clientsMustProve } from './api/auth/client-certificate.ts';
 import { ClientWarnings } from './api/http/client-warnings.ts';
-import { unguardedDoor } from './api/auth/door.ts';
 import { deletionRoutes } from './api/deletion/deletion-routes.ts';
 import { JsonWork } from './api/json/json-work.ts';
 import { Meters } from './api/metrics/meters.ts';
 import { FollowedFile } from './api/followed-file.ts';
 import { createGrpcServer } from './api/otlp/grpc-server.ts';
 import { Intake } from './api/otlp/intake.ts';
-import { portTaken } from './api/http/port-taken.ts';
 import { createHttpServer } from './api/server.ts';
 import type { ServerOptions } from './api/api-options.ts';
+import { createServerOptions, listen } from './api/startup/servers.ts';
 import { uiRoutes } from './api/ui/ui-routes.ts';
 import { zipkinTakeRoutes } from './api/zipkin/take-routes.ts';
 import { parseCellsFile } from './config/cells-file.ts';
@@ -34,15 +32,12 @@ import { OtherSignals } from './gateway/other-signals.ts';
 import { passOnRoutes } from './gateway/pass-on.ts';
 import { SentExports } from './gateway/sent-exports.ts';
 import { TraceRouter } from './gateway/trace-router.ts';
-import { limits as fixedLimits } from './common/limits.ts';
 import type { Logger } from './common/logger.ts';
 import { openCertificates } from './api/auth/node-certificates.ts';
 import { type Address, formatAddress } from './platform/pipe.ts';
 import { realCodec as codec } from './platform/real/codec.ts';
 import { realClock as clock } from './platform/real/clock.ts';
 import { openRealExecutor } from './platform/real/executor.ts';
-import { spread } from './platform/random.ts';
-import { openFilesMax } from './platform/real/open-files.ts';
 import { realRandom as random } from './platform/real/random.ts';
 
 export interface RunningGateway {
@@ -56,7 +51,7 @@ export interface RunningGateway {
 
 /** Rejects with one sentence that says what to do. */
 export async function startGateway(config: GatewayConfig, logger: Logger): Promise<RunningGateway> {
-  const { access, corsOrigins, limits } = config;
+  const { access, limits } = config;
   const meters = new Meters();
   const warnings = new ClientWarnings({ clock, logger });
   const auth = await openAuth(config, { clock, logger, meters, warnings });
@@ -68,7 +63,10 @@ export async function startGateway(config: GatewayConfig, logger: Logger): Promi
   const executor = openRealExecutor();
   const json = new JsonWork({ clock, executor, logger });
   const cells = new Cells(config.members === null ? [] : [{ name: '', state: 'write', urls: config.members }], {
-    ...{ clock, logger, random, access },
+    clock,
+    logger,
+    random,
+    access,
   });
   if (config.cells !== null) {
     const use = (text: string): void => cells.use(parseCellsFile(text));
@@ -76,37 +74,35 @@ export async function startGateway(config: GatewayConfig, logger: Logger): Promi
   }
   const token = auth.door === null ? null : access.token;
   const store = new ExportSender({
-    ...{ clock, token, cells },
+    clock,
+    token,
+    cells,
     ...(config.cells === null
       ? {}
       : { sent: new SentExports(clock), router: new TraceRouter({ clock, executor, meters, limits, cells }) }),
   });
   const reading = boundedReads({
-    ...{ clock, codec, executor },
+    clock,
+    codec,
+    executor,
     cells: () => cells.all,
     holders: () => cells.all.flatMap((cell) => cell.holders),
   });
-  const ports = { http: config.http.port, grpc: config.grpc.port };
-  const options: ServerOptions = {
-    door: gatewayDoor(
-      clientsMustProve(auth.door ?? unguardedDoor, { asks: config.tls?.clientCertificates ?? 'none', warnings }),
-      auth.people,
-    ),
-    audit: new Audit({ clock, logger }),
-    tls,
-    intake: new Intake({ store, json, limits, meters, warnings }),
-    meters,
-    selfTraces: null,
-    limits,
-    connectionsMax: Math.floor((openFilesMax() * fixedLimits.connectionsPercentMax) / 100),
-    connectionAgeMs: () => spread(config.connectionAgeMs, random),
+  const audit = new Audit({ clock, logger });
+  const intake = new Intake({ store, json, limits, meters, warnings });
+  const common = createServerOptions(config, {
+    audit,
+    auth,
     clock,
+    intake,
     logger,
+    meters,
+    random,
+    selfTraces: null,
+    tls,
     warnings,
-    ports,
-    corsOrigins,
-    signInRoutes: auth.signInRoutes,
-  };
+  });
+  const options: ServerOptions = { ...common, door: gatewayDoor(common.door, auth.people) };
   const signals = new OtherSignals(config.signals);
   const httpServer = await createHttpServer(options, async (server) => {
     endWithRights(server, options);
@@ -115,7 +111,9 @@ export async function startGateway(config: GatewayConfig, logger: Logger): Promi
     const hasSeveral = config.cells !== null;
     const joined: JoinedRoutesOptions = {
       ...reading,
-      ...{ json, logger, meters },
+      json,
+      logger,
+      meters,
       credentialsFor: ({ principal }) => credentialsOf(principal, token),
     };
     if (hasSeveral) {
@@ -156,14 +154,8 @@ export async function startGateway(config: GatewayConfig, logger: Logger): Promi
     await Promise.all([json.close(), signals.close(), cells.close()]);
   };
   try {
-    const http = await httpServer.listen(config.http).catch((error: unknown) => {
-      throw portTaken(error, '--http', config.http) ?? error;
-    });
-    const grpc = await grpcServer.listen(config.grpc).catch((error: unknown) => {
-      throw portTaken(error, '--grpc', config.grpc) ?? error;
-    });
+    const { http, grpc } = await listen({ http: httpServer, grpc: grpcServer }, config, options);
     for (const one of followed) one.begin();
-    Object.assign(ports, { http: http.port, grpc: grpc.port });
     logger.info(
       { http: formatAddress(http), grpc: formatAddress(grpc), members: config.members?.join(',') ?? config.cells },
       'this gateway has started',

@@ -125,6 +125,7 @@ const rules: Readonly<Record<string, Rule>> = {
     packages: ['*'],
   },
   'src/api/auth/node-certificates.ts': { allow: [...modulesBefore('api'), 'src/api'], packages: [] },
+  'src/api/startup': { allow: [...modulesBefore('api'), 'src/api'], packages: [] },
   'src/gateway': { allow: modulesBefore('gateway'), deny: [...realIo, 'src/replication'], packages: ['*'] },
   'src/node.ts': { allow: modulesBefore('gateway'), packages: ['*'] },
   'src/gateway.ts': { allow: modulesBefore('cli'), packages: ['*'] },

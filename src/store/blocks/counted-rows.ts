@@ -65,7 +65,14 @@ export function countedRows(core: SummaryCore, named: NamedSeries, names: Counte
   const counts = new Uint32Array(view.buffer, wasm.codeCounts.value, size);
   return {
     ...seriesOf(core, named, others, names),
-    ...{ longest, frames, series, minute, longestUs, bucketsEnd, bucket, counts },
+    longest,
+    frames,
+    series,
+    minute,
+    longestUs,
+    bucketsEnd,
+    bucket,
+    counts,
   };
 }
 

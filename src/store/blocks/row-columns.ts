@@ -97,8 +97,20 @@ export function readRowColumns(reader: VarintReader, blockTimeMs: number): RowCo
     for (; at < (bucketsEnd[row] as number); at += 1) bucket[at] = before += bucket[at] as number;
   }
   return {
-    ...{ placeService, placeVersion, place, operation, address, bits, longest, frames },
-    ...{ series, minute, longestUs, bucketsEnd, bucket, counts },
+    placeService,
+    placeVersion,
+    place,
+    operation,
+    address,
+    bits,
+    longest,
+    frames,
+    series,
+    minute,
+    longestUs,
+    bucketsEnd,
+    bucket,
+    counts,
   };
 }
 

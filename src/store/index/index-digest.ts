@@ -90,6 +90,13 @@ function hashOf(labels: RowLabels | null): LabelHash {
 
 /** No span has this kind. */
 const anyLabels: RowLabels = {
-  ...{ service: '', version: '', operation: '', to: '' },
-  ...{ kind: -1, status: 0, isRoot: false, isCut: false, isOthers: false },
+  service: '',
+  version: '',
+  operation: '',
+  to: '',
+  kind: -1,
+  status: 0,
+  isRoot: false,
+  isCut: false,
+  isOthers: false,
 };

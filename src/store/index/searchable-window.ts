@@ -113,7 +113,11 @@ export function searchableOnDisk(
 function unsummarised(window: StoredWindow): Omit<SearchableWindow, 'rows' | 'hour'> {
   const { first, last, weight, repeated, hasRows: hasAllRows } = window;
   return {
-    ...{ first, last, weight, repeated, hasAllRows },
+    first,
+    last,
+    weight,
+    repeated,
+    hasAllRows,
     // If all clocks were right, no span started later.
     times: { near: { min: 0, max: weight.timeMs + nearMs.after }, far: noTime },
     summary: async () => WindowSummary.unknown(first, last, weight.timeMs),

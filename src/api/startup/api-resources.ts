@@ -1,0 +1,67 @@
+/**
+ * Opens what a node's API needs besides the store: metrics, credentials, certificates, the audit log and other configured files. They are
+ * opened first, so that a mistake in one of them fails startup before the node joins its cluster.
+ */
+import type { ServerOptions } from '../api-options.ts';
+import { ClientWarnings } from '../http/client-warnings.ts';
+import { Meters } from '../metrics/meters.ts';
+import { openWebhook, type Webhook } from '../changes/webhook.ts';
+import { type PriceList, Prices } from '../prices/prices.ts';
+import { Audit } from '../auth/audit.ts';
+import { type OpenAuth, openAuth } from '../auth/auth-watch.ts';
+import type { NodeConfig } from '../../config/node-flags.ts';
+import type { Logger } from '../../common/logger.ts';
+import { openCertificates } from '../auth/node-certificates.ts';
+import { AuditFile } from '../../platform/real/audit-file.ts';
+import type { FollowedFile } from '../followed-file.ts';
+import type { Clock } from '../../platform/clock.ts';
+import type { PeerTls } from '../../platform/real/peer-tls.ts';
+
+export interface ApiResources extends Pick<ServerOptions, 'audit' | 'meters' | 'tls' | 'warnings'> {
+  readonly auth: OpenAuth;
+  readonly auditFile: AuditFile | null;
+  readonly peerTls: PeerTls | null;
+  readonly webhook: Webhook | null;
+  readonly prices: PriceList | undefined;
+  /** Files that are reloaded while the node runs. The caller starts and stops watching them. */
+  readonly watchedFiles: readonly Pick<FollowedFile, 'begin' | 'look' | 'close'>[];
+}
+
+export async function openApiResources(config: NodeConfig, clock: Clock, logger: Logger): Promise<ApiResources> {
+  const meters = new Meters();
+  const warnings = new ClientWarnings({ clock, logger });
+  const deps = { clock, logger, meters };
+  const auth = await openAuth(config, { ...deps, warnings });
+  const auditFile =
+    config.audit === null ? null : await AuditFile.open(config.audit, { node: config.id, clock, logger });
+  if (auditFile !== null) registerAuditMetrics(auditFile, meters);
+  const audit = new Audit({ clock, logger: auditFile ?? logger });
+  const { tls, peerTls, files } = await openCertificates(config, deps);
+  const webhook = config.changeWebhook === null ? null : await openWebhook(config.changeWebhook, deps);
+  const prices = config.prices === null ? null : await Prices.open(config.prices, deps);
+  return {
+    meters,
+    warnings,
+    auth,
+    audit,
+    auditFile,
+    tls,
+    peerTls,
+    webhook: webhook?.webhook ?? null,
+    prices: prices?.prices,
+    watchedFiles: [...files, prices?.file, ...auth.files, webhook?.file].filter((file) => file !== undefined),
+  };
+}
+
+function registerAuditMetrics(file: AuditFile, meters: Meters): void {
+  meters.gauge(
+    'quorate_audit_failing',
+    '1 while the file of --audit cannot be written. Requests go on; the log says why.',
+    () => (file.isFailing ? 1 : 0),
+  );
+  meters.counter(
+    'quorate_audit_lost_lines_total',
+    'Lines missing in the file of --audit, because it could not be written for too long.',
+    () => file.lost,
+  );
+}

@@ -1,0 +1,138 @@
+/** Assembles the API of a node on top of an open store: the HTTP and gRPC servers, NATS, change alerts and self-tracing. */
+import type { ApiOptions } from '../api-options.ts';
+import { createGrpcServer } from '../otlp/grpc-server.ts';
+import { Intake } from '../otlp/intake.ts';
+import { JsonWork } from '../json/json-work.ts';
+import { ChangeAlerts } from '../changes/change-alerts.ts';
+import type { Webhook } from '../changes/webhook.ts';
+import { traceLeaders } from '../self-traces/leader-spans.ts';
+import { SelfTraces } from '../self-traces/self-traces.ts';
+import { createServer } from '../node-routes.ts';
+import { spanSender } from '../self-traces/span-sender.ts';
+import type { NatsConfig } from '../../config/nats-flags.ts';
+import type { NodeConfig } from '../../config/node-flags.ts';
+import type { Logger } from '../../common/logger.ts';
+import type { Redactor } from '../../otlp/redaction/redactor.ts';
+import type { Address } from '../../platform/pipe.ts';
+import type { Platform } from '../../platform/platform.ts';
+import { asNodeId } from '../../raft/types.ts';
+import type { Events } from '../../service/events.ts';
+import type { TraceStore } from '../../service/trace-store.ts';
+import type { ApiResources } from './api-resources.ts';
+import { createServerOptions, listen } from './servers.ts';
+
+export interface NodeApiDeps {
+  readonly platform: Pick<Platform, 'clock' | 'executor' | 'random'>;
+  readonly logger: Logger;
+  readonly resources: ApiResources;
+  readonly store: TraceStore;
+  readonly redactor: Redactor | null;
+}
+
+export interface NodeApi {
+  readonly http: Address;
+  readonly grpc: Address;
+  /** Drains the requests in progress, then closes the servers and the audit log. The store stays open. */
+  close(): Promise<void>;
+}
+
+/** Resolves once the servers are listening. */
+export async function startNodeApi(config: NodeConfig, deps: NodeApiDeps): Promise<NodeApi> {
+  const options = createApiOptions(config, deps);
+  const { audit, clock, cluster, json, selfTraces } = options;
+  const { store } = deps;
+  const { auditFile, webhook } = deps.resources;
+  const nats = config.nats === null ? null : await startNats(config.nats, options, store.events);
+  const alerts = config.watchChanges || webhook !== null ? watchChanges(options, store, webhook) : null;
+  const servers = { http: await createServer(options), grpc: createGrpcServer(options) };
+  const closeServers = (): Promise<unknown> =>
+    Promise.all([servers.http.close(), servers.grpc.close(), nats?.close(), alerts?.close()]);
+  const addresses = await listen(servers, config, options).catch(async (error: unknown) => {
+    await closeServers();
+    throw error;
+  });
+  const stopTracingLeaders =
+    selfTraces === null ? null : traceLeaders({ id: asNodeId(config.id), clock, cluster, traces: selfTraces });
+  return {
+    ...addresses,
+    close: async () => {
+      await closeServers();
+      audit.sumUp();
+      stopTracingLeaders?.();
+      selfTraces?.close();
+      await Promise.all([json.close(), auditFile?.close()]);
+    },
+  };
+}
+
+function createApiOptions(
+  config: NodeConfig,
+  { platform, logger, resources, store, redactor }: NodeApiDeps,
+): ApiOptions {
+  const { clock, executor, random } = platform;
+  const { audit, auth, meters, prices, tls, warnings } = resources;
+  const json = new JsonWork({ clock, executor, logger });
+  if (redactor !== null)
+    meters.counters(
+      'what',
+      'quorate_redactions_total',
+      'What was redacted before spans were stored: attributes removed, attributes hashed, card numbers masked.',
+      () => redactor.counts,
+    );
+  const intake = new Intake({ store, json, limits: config.limits, meters, warnings });
+  const write =
+    config.selfTraces === null || config.selfTraces === 'self'
+      ? (request: Uint8Array) => store.write(request)
+      : spanSender(config.selfTraces, logger);
+  const selfTraces =
+    config.selfTraces === null ? null : new SelfTraces({ clock, meters, id: asNodeId(config.id), write });
+  return {
+    ...createServerOptions(config, { audit, auth, clock, intake, logger, meters, random, selfTraces, tls, warnings }),
+    store,
+    cluster: store.cluster,
+    archive: store.archive,
+    deletions: store.deletions,
+    redaction: config.redaction,
+    executor,
+    json,
+    prices,
+  };
+}
+
+/** Few nodes need NATS, so its client is loaded only for them. */
+async function startNats(
+  config: NatsConfig,
+  { cluster, clock, intake, logger, meters }: ApiOptions,
+  events: Events,
+): Promise<{ readonly close: () => Promise<unknown> }> {
+  const { EventPublisher } = await import('../nats/event-publisher.ts');
+  const { ExportConsumer } = await import('../nats/export-consumer.ts');
+  const common = { access: config, events, clock, logger };
+  const publisher = new EventPublisher({
+    ...common,
+    subject: config.subject,
+    isLeader: () => cluster.replicaStatus?.role === 'leader',
+  });
+  meters.gauge(
+    'quorate_events_lag_entries',
+    'Log entries whose events are not published to NATS yet; 0 on nodes that do not lead.',
+    () => publisher.lag,
+  );
+  const { ingest: subject } = config;
+  const consumer = subject === null ? null : new ExportConsumer({ ...common, intake, subject });
+  return { close: () => Promise.all([publisher.close(), consumer?.close()]) };
+}
+
+function watchChanges(
+  { clock, logger, meters }: ApiOptions,
+  { changes, told }: TraceStore,
+  webhook: Webhook | null,
+): { readonly close: () => Promise<void> } {
+  const alerts = new ChangeAlerts({ changes, told, clock, logger, meters, webhook });
+  return {
+    close: async () => {
+      alerts.close();
+      await webhook?.close();
+    },
+  };
+}

@@ -1,0 +1,57 @@
+/** The steps for setting up the HTTP and gRPC servers that a node and a gateway have in common. */
+import type { ServerOptions } from '../api-options.ts';
+import type { GrpcServer } from '../otlp/grpc-server.ts';
+import { portTaken } from '../http/port-taken.ts';
+import type { OpenAuth } from '../auth/auth-watch.ts';
+import { clientsMustProve } from '../auth/client-certificate.ts';
+import { unguardedDoor } from '../auth/door.ts';
+import type { NodeConfig } from '../../config/node-flags.ts';
+import { limits as fixedLimits } from '../../common/limits.ts';
+import type { Address } from '../../platform/pipe.ts';
+import { spread } from '../../platform/random.ts';
+import { openFilesMax } from '../../platform/real/open-files.ts';
+import type { HttpServer } from '../server.ts';
+import type { Random } from '../../platform/random.ts';
+
+type ServerConfig = Pick<NodeConfig, 'http' | 'grpc' | 'tls' | 'limits' | 'corsOrigins' | 'connectionAgeMs'>;
+
+export interface ServerDeps extends Pick<
+  ServerOptions,
+  'audit' | 'clock' | 'intake' | 'logger' | 'meters' | 'selfTraces' | 'tls' | 'warnings'
+> {
+  readonly auth: OpenAuth;
+  readonly random: Random;
+}
+
+export function createServerOptions(config: ServerConfig, { auth, random, ...deps }: ServerDeps): ServerOptions {
+  const asks = config.tls?.clientCertificates ?? 'none';
+  return {
+    ...deps,
+    door: clientsMustProve(auth.door ?? unguardedDoor, { asks, warnings: deps.warnings }),
+    signInRoutes: auth.signInRoutes,
+    limits: config.limits,
+    corsOrigins: config.corsOrigins,
+    connectionsMax: Math.floor((openFilesMax() * fixedLimits.connectionsPercentMax) / 100),
+    connectionAgeMs: () => spread(config.connectionAgeMs, random),
+    ports: { http: config.http.port, grpc: config.grpc.port },
+  };
+}
+
+/** Binds both servers, and records the bound ports in `options.ports`. If this rejects, the caller must close the servers. */
+export async function listen(
+  servers: { readonly http: HttpServer; readonly grpc: GrpcServer },
+  config: Pick<NodeConfig, 'http' | 'grpc'> & Partial<Pick<NodeConfig, 'toolPorts'>>,
+  options: Pick<ServerOptions, 'ports'>,
+): Promise<{ readonly http: Address; readonly grpc: Address }> {
+  const rethrow =
+    (flag: string, address: Address) =>
+    (error: unknown): never => {
+      throw portTaken(error, flag, address) ?? error;
+    };
+  const http = await servers.http.listen(config.http).catch(rethrow('--http', config.http));
+  for (const [tool, address] of Object.entries(config.toolPorts ?? {}))
+    await servers.http.listenBelow(`/${tool}`, address).catch(rethrow(`--${tool}-port`, address));
+  const grpc = await servers.grpc.listen(config.grpc).catch(rethrow('--grpc', config.grpc));
+  Object.assign(options.ports, { http: http.port, grpc: grpc.port });
+  return { http, grpc };
+}

@@ -1,0 +1,50 @@
+/** Sets up the child processes that write and search the archive, and cleans their working directories under `--data`. */
+import { readdir, rm } from 'node:fs/promises';
+import { join } from 'node:path';
+import type { ArchiveOptions } from '../archivist.ts';
+import { ReadingProcess, searchesFolder } from './reading-process.ts';
+import { archiveProcess } from './writing-process.ts';
+import { errorOf } from '../../common/errors.ts';
+import type { Logger } from '../../common/logger.ts';
+import { ignoreAbsent } from '../../platform/real/system-error.ts';
+
+export interface ArchiveProcessConfig {
+  readonly place: string;
+  readonly everyMs: number;
+  readonly keep: ArchiveOptions['settings']['keep'];
+  readonly proofs?: boolean;
+  readonly duckdb: string | null;
+}
+
+/** Holds new files until they have been uploaded. */
+const writerDirectory = 'archive-drafts';
+const readerDirectory = 'archive';
+
+export function createArchiveOptions(
+  { place, everyMs, keep, proofs = false }: ArchiveProcessConfig,
+  dataDir: string,
+): ArchiveOptions {
+  return {
+    place,
+    settings: { everyMs, keep, ...(proofs ? { proofs } : {}) },
+    worker: archiveProcess({ place, directory: join(dataDir, writerDirectory) }),
+  };
+}
+
+export const createArchiveReader = (config: ArchiveProcessConfig, dataDir: string): ReadingProcess =>
+  new ReadingProcess({ ...config, directory: join(dataDir, readerDirectory) });
+
+/**
+ * Removes the temporary files of killed archive processes, because they hold spans that a deletion would not reach. Call this only once the
+ * store is open, which guarantees that no other node uses the directory.
+ */
+export async function removeTemporaryArchiveFiles(dataDir: string, logger: Logger): Promise<void> {
+  for (const path of [join(dataDir, writerDirectory), join(dataDir, readerDirectory, searchesFolder)])
+    try {
+      // The folder stays, because a new writer may be starting.
+      for (const name of (await readdir(path).catch(ignoreAbsent)) ?? [])
+        await rm(join(path, name), { recursive: true, force: true });
+    } catch (error) {
+      logger.warn({ error: errorOf(error).message }, `${path} could not be emptied, and may have spans: empty it`);
+    }
+}
