@@ -11,7 +11,8 @@ import { DamagedEntryError } from '../store/damaged.ts';
 import type { HardState } from '../store/log/hard-state.ts';
 import type { Founding, Hello } from './transport/transport.ts';
 import { LogGroup, type LogGroupOptions, type NodeParts } from './log-group.ts';
-import { findTerms, findTermsOrCut } from './log-terms.ts';
+import type { Logger } from '../common/logger.ts';
+import type { BlockLog } from '../store/log/block-log.ts';
 
 export interface GroupStartOptions {
   /** All nodes of `--cluster`, this one included, with their addresses; empty for a node that joins. */
@@ -213,5 +214,37 @@ export class GroupStart {
   async close(): Promise<void> {
     await this.#background;
     await this.#group?.close();
+  }
+}
+
+/** Returns the term runs of the log, which Raft needs to start, or the damaged entry that hides a term boundary. */
+async function findTerms(log: BlockLog): Promise<readonly TermRun[] | DamagedEntryError> {
+  try {
+    return await log.termRuns();
+  } catch (error) {
+    if (error instanceof DamagedEntryError) return error;
+    throw error;
+  }
+}
+
+/**
+ * Like `findTerms`, but returns a damaged entry only if other nodes have it: the log holds its promise, and the commit
+ * index covers the entry. Any other damaged entry may have been replaced on all other nodes, and then none could send
+ * it. So the log is cut below it, and the node gets the rest from the others, bound by its promise (rule A2).
+ */
+async function findTermsOrCut(
+  log: BlockLog,
+  { promised, commit }: Pick<HardState, 'promised' | 'commit'>,
+  logger: Logger,
+): Promise<readonly TermRun[] | DamagedEntryError> {
+  for (;;) {
+    const terms = await findTerms(log);
+    if (!(terms instanceof DamagedEntryError)) return terms;
+    if (terms.index <= commit && (await log.holds(promised))) return terms;
+    logger.warn(
+      { end: terms.index - 1 },
+      `the log is damaged (${terms.message}), so this node keeps the entries up to ${terms.index - 1}. It gets the others from the other nodes by itself`,
+    );
+    await log.cutFrom(terms.index);
   }
 }

@@ -2,9 +2,10 @@
  * The deleted traces, as a node has applied the `erase` entries of its log. Every read asks here, so a million of them must fit, and "no" must
  * be cheap.
  */
+import { traceIdBytes } from '../otlp/constants.ts';
 import { asIndex, type LogIndex } from '../raft/types.ts';
 import { type Fingerprint, fingerprintAt, fingerprintOf, FingerprintTable } from './blocks/fingerprint.ts';
-import { type ErasePart, traceIdBytes } from './log/erase-record.ts';
+import type { ErasePart } from './log/erase-record.ts';
 import { viewOf } from './record.ts';
 
 export interface ErasedTraces {

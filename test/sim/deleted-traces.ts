@@ -1,6 +1,7 @@
 /** Which traces the committed log has deleted, and whether some bytes still have their spans. It does not ask the code that takes them out. */
+import { traceIdBytes } from '../../src/otlp/constants.ts';
 import type { Entry, LogIndex } from '../../src/raft/types.ts';
-import { decodeErase, traceIdBytes } from '../../src/store/log/erase-record.ts';
+import { decodeErase } from '../../src/store/log/erase-record.ts';
 
 /** A span begins with the tag and the length of its trace id, and simulated frames are not compressed. A list of traces has the ids alone. */
 const beforeTraceId = Buffer.of(0x0a, traceIdBytes);

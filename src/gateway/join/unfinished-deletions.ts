@@ -2,9 +2,10 @@
  * Finds deletions that some cells have recorded and others have not. The cells keep the IDs of deleted traces forever, so a stateless gateway
  * can complete a deletion even when the spans that matched its condition are gone.
  */
+import { traceIdBytes } from '../../otlp/constants.ts';
 import { ErasedTraceTable } from '../../store/erased-traces.ts';
 import type { DeletionList } from '../../store/log/deletion-list.ts';
-import { finishedDeletions, traceIdBytes } from '../../store/log/erase-record.ts';
+import { finishedDeletions } from '../../store/log/erase-record.ts';
 
 export interface UnfinishedDeletion {
   /** All traces of the deletion, in hex. */

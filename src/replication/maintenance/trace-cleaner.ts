@@ -8,6 +8,7 @@
  * - Traces can come back: a client sends them again, or another node does that was not clean. So this never ends.
  * - A block is noted before it is rewritten, until the disk has forgotten what was there. So a crash in between leaves nothing behind.
  */
+import { Backoff } from '../../platform/backoff.ts';
 import { errorOf } from '../../common/errors.ts';
 import { limits } from '../../common/limits.ts';
 import type { Logger } from '../../common/logger.ts';
@@ -80,7 +81,7 @@ export class TraceCleaner {
   /** What the node's log says of the last failure. */
   #told: string | null = null;
   /** Grows with each failure. */
-  #everyMs: number = limits.cleaningEveryMs;
+  readonly #backoff = new Backoff(limits.cleaningEveryMs, limits.summaryRetryMs);
 
   constructor(options: TraceCleanerOptions) {
     this.#options = options;
@@ -97,16 +98,16 @@ export class TraceCleaner {
     const { erased, platform, logger } = this.#options;
     const nowMs = platform.clock.monotonicMs();
     if (erased.isEmpty || this.#stopped || this.#working !== null) return;
-    if (nowMs - this.#lookedAtMs < this.#everyMs) return;
+    if (nowMs - this.#lookedAtMs < this.#backoff.delayMs) return;
     this.#lookedAtMs = nowMs;
     this.#working = this.#work()
       .then(() => {
         this.#told = null;
-        this.#everyMs = limits.cleaningEveryMs;
+        this.#backoff.reset();
       })
       .catch((error: unknown) => {
         // An entry can expire or be repaired meanwhile, the index can be rebuilt, and a disk can be full.
-        this.#everyMs = Math.min(2 * this.#everyMs, limits.summaryRetryMs);
+        this.#backoff.next();
         const { message } = errorOf(error);
         if (this.#stopped || message === this.#told) return;
         this.#told = message;

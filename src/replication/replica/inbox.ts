@@ -7,6 +7,7 @@
  * - The own blocks of a node enter the log in the order of its own log (rule H2). A block may overtake the one before
  *   it on the network. Then it waits here.
  */
+import { BoundedCache } from '../../platform/bounded-cache.ts';
 import { limits } from '../../common/limits.ts';
 import type { Clock } from '../../platform/clock.ts';
 import type { Codec } from '../../platform/codec.ts';
@@ -65,7 +66,7 @@ export class Inbox {
   readonly #senders: ReturningSenders;
   /** The term in which the blocks of `#ids` and `#newestOwn` were appended. */
   #term: Term | null = null;
-  readonly #ids = new Set<string>();
+  readonly #ids = new BoundedCache<string, true>(idsMax);
   /** By origin. */
   #newestOwn: ReadonlyMap<string, OwnPlace> = new Map();
 
@@ -194,8 +195,7 @@ export class Inbox {
     if (block.after !== undefined) return appliedTerm === this.#term && this.#admitsOwn(block, block.after);
     const id = blockIdOf(block.payload);
     if (this.#ids.has(id)) return false;
-    this.#ids.add(id);
-    if (this.#ids.size > idsMax) this.#ids.delete(this.#ids.keys().next().value ?? id);
+    this.#ids.set(id, true);
     return true;
   }
 

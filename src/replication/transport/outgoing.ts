@@ -4,6 +4,7 @@
  * each time, up to 2 s, with jitter. A welcome by the peer sets the wait back to 50 ms. This node sends messages on the
  * connection; the peer sends only signals.
  */
+import { Backoff } from '../../platform/backoff.ts';
 import { limits } from '../../common/limits.ts';
 import type { Clock } from '../../platform/clock.ts';
 import { type Address, formatAddress, type Pipe, type PipeNetwork, type Proof } from '../../platform/pipe.ts';
@@ -45,7 +46,7 @@ export class Outgoing {
   #proof: Proof | undefined;
   /** The peer's hello, from its welcome until the connection ends. */
   #welcome: Hello | null = null;
-  #waitMs: number = limits.reconnectMsMin;
+  readonly #backoff = new Backoff(limits.reconnectMsMin, limits.reconnectMsMax);
   #cancelWait: (() => void) | null = null;
   #dialing = false;
   /** The address of the connection, or of the attempt at one. */
@@ -106,7 +107,7 @@ export class Outgoing {
     const refusal = this.#refusal;
     this.#failures.clear();
     this.#refusal = null;
-    if (refusal !== null) this.#waitMs = limits.reconnectMsMax;
+    if (refusal !== null) this.#backoff.saturate();
     this.#dialLater();
     if (refusal === null) this.#options.onFailed(reasons);
     else this.#options.onRefused(refusal.refusal, refusal.byPeer);
@@ -134,7 +135,7 @@ export class Outgoing {
 
   /** Ends the connection and dials again after the shortest wait. */
   renew(reason: string): void {
-    this.#waitMs = limits.reconnectMsMin;
+    this.#backoff.reset();
     if (this.#connection === null) this.met();
     else {
       this.#failures.clear();
@@ -178,7 +179,7 @@ export class Outgoing {
           connection.refuse(refusal);
           return;
         }
-        this.#waitMs = limits.reconnectMsMin;
+        this.#backoff.reset();
         this.#refusal = null;
         this.#welcome = signal.hello;
         connection.admit({ silenceMs: silenceMsOf[this.#options.channel], pings: true });
@@ -215,9 +216,8 @@ export class Outgoing {
   #dialLater(): void {
     if (this.#closed || this.#cancelWait !== null) return;
     // Half of the wait is random, so that nodes that were cut off together do not all dial at the same time.
-    const half = Math.ceil(this.#waitMs / 2);
+    const half = Math.ceil(this.#backoff.next() / 2);
     const delayMs = half + this.#options.random.below(half);
-    this.#waitMs = Math.min(2 * this.#waitMs, limits.reconnectMsMax);
     this.#cancelWait = this.#options.clock.after(delayMs, () => {
       this.#cancelWait = null;
       this.dial();

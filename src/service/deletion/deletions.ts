@@ -5,6 +5,7 @@
  * Each entry names the newest one before it, and the leader appends no other. So the parts of two deletions never mix, and a part is in the
  * log once, even if an answer was lost and the node sends the part again.
  */
+import { traceIdBytes } from '../../otlp/constants.ts';
 import { errorOf, QuorateError } from '../../common/errors.ts';
 import type { RaftNode } from '../../replication/raft-node.ts';
 import type { LogGroup } from '../../replication/log-group.ts';
@@ -15,13 +16,7 @@ import { formatLevelOfDeletion } from '../../raft/format-level.ts';
 import { asIndex, type LogIndex, type NodeId, nodeIdOf, zeroHash } from '../../raft/types.ts';
 import { traceSetOf } from '../../store/erased-traces.ts';
 import type { Hold } from '../../store/log/archive-record.ts';
-import {
-  decodeErase,
-  encodeErase,
-  type ErasePart,
-  type EraseRecord,
-  traceIdBytes,
-} from '../../store/log/erase-record.ts';
+import { decodeErase, encodeErase, type ErasePart, type EraseRecord } from '../../store/log/erase-record.ts';
 import { archiveOf } from '../../store/log/log-facts.ts';
 import type { EraseResult } from '../../replication/transport/transport.ts';
 import { awaitSearchBarrier, type SearchBarrier } from './search-barrier.ts';

@@ -5,6 +5,7 @@
  *
  * 48 bits, as a plain number: exact as a double, fast as a key, well mixed in its low bits.
  */
+import { traceIdBytes } from '../../otlp/constants.ts';
 import { viewOf } from '../record.ts';
 
 declare const brand: unique symbol;
@@ -12,7 +13,6 @@ export type Fingerprint = number & { readonly [brand]: 'Fingerprint' };
 
 /** Bytes of a fingerprint where it is stored. */
 export const fingerprintBytes = 6;
-const traceIdBytes = 16;
 
 /** The fingerprint of the 16 bytes of `bytes` from `at` on. */
 export function fingerprintOf(bytes: Uint8Array, at = 0): Fingerprint {

@@ -2,6 +2,7 @@
  * Makes the summary of a block from its frames, as they are before compression. Every span of an export passes here, so the
  * part that looks at spans is WebAssembly: wasm/summarise.ts.
  */
+import { nsPerMs } from '../../common/units.ts';
 import { resourceAttributesTag, scopeAttributesTag } from '../../otlp/span-fields.ts';
 import type { ByteWriter } from '../varint.ts';
 import {
@@ -37,7 +38,6 @@ import { canonicalValues } from './canonical-value.ts';
 
 /** The filter has at most this share of the bytes before compression. */
 const filterShareMax = 1 / 32;
-const nsPerMs = 1_000_000n;
 
 export class Summariser {
   /** Between `begin` and `finish`. */

@@ -4,12 +4,11 @@
  *
  * Length of the fields u32 | fields in JSON | trace ids, 16 bytes each.
  */
+import { traceIdBytes } from '../../otlp/constants.ts';
 import type { ErasedFact, Entry, LogIndex, NamedEntry } from '../../raft/types.ts';
 import { DamagedError } from '../damaged.ts';
 import { parseJson, readFields, viewOf } from '../record.ts';
 import { logIndex, nullable, type ReadersOf, shape, storedHash, text, wholeNumber, yesOrNo } from '../shape.ts';
-
-export const traceIdBytes = 16;
 
 export interface EraseRecord {
   /** The `erase` entry before this one; index 0: there is none. */
