@@ -1,5 +1,4 @@
 /** Assembles one node from the platform, the peer transport, the trace store and the API, and stops them in order. */
-import { join } from 'node:path';
 import { portTaken } from './api/http/port-taken.ts';
 import { ServiceGraph } from './api/metrics/service-graph.ts';
 import { ownStores } from './replication/ap/own-log.ts';

@@ -5,13 +5,13 @@
  *   applied <= commit
  */
 import { limits } from '../../common/limits.ts';
-import { Raft } from '../../raft/raft.ts';
+import type { Raft } from '../../raft/raft.ts';
 import { asIndex, emptyLog, type Entry, type LogBase, type LogIndex, type Term } from '../../raft/types.ts';
 import { blockIdsOf } from '../../store/blocks/join-blocks.ts';
 import { NotInLogError } from '../../store/log/block-log.ts';
 import { decodeTrim } from '../../store/log/trim-record.ts';
-import { Proposals } from './proposals.ts';
-import { ReadGate } from './read-gate.ts';
+import type { Proposals } from './proposals.ts';
+import type { ReadGate } from './read-gate.ts';
 import type { ReplicaOptions } from './replica-options.ts';
 
 export interface ApplierDeps extends Pick<

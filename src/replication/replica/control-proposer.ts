@@ -6,7 +6,7 @@
  */
 import { levelOfEntry } from '../../raft/format-level.ts';
 import type { ProposeResult } from '../../raft/options.ts';
-import { Raft } from '../../raft/raft.ts';
+import type { Raft } from '../../raft/raft.ts';
 import {
   emptyLog,
   type EntryKind,

@@ -17,7 +17,7 @@ import type { ConfigurationChange } from '../../raft/configuration.ts';
 import { RaftLog } from '../../raft/log.ts';
 import type { Message, OutgoingMessage } from '../../raft/message.ts';
 import type { ChangeResult, RaiseResult, Ready } from '../../raft/options.ts';
-import { Raft } from '../../raft/raft.ts';
+import type { Raft } from '../../raft/raft.ts';
 import {
   asIndex,
   type ConfigurationAt,

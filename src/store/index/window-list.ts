@@ -3,7 +3,7 @@
  * consecutive log entries, and the windows on disk have consecutive numbers.
  */
 import { emptyLog, type LogIndex } from '../../raft/types.ts';
-import { StoredWindow } from './index-records.ts';
+import type { StoredWindow } from './index-records.ts';
 import { IndexWindow } from './index-window.ts';
 
 /** A window, and what its entries weigh. */

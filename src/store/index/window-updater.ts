@@ -12,7 +12,7 @@ import { now } from '../log/disk-reads.ts';
 import type { Fingerprint } from '../blocks/fingerprint.ts';
 import { bucketKey, earlierTimesKey, filterKey, hourKey, StoredWindow, windowKey } from './index-records.ts';
 import { closedHours, HourRows, hourSumOf, type WindowsOfHour, windowsOfItsHour } from './hour-sums.ts';
-import { IndexWindow } from './index-window.ts';
+import type { IndexWindow } from './index-window.ts';
 import { filterShards } from '../blocks/value-filter.ts';
 import { recordAt, rowsRecord, summaryRecords } from './searchable-window.ts';
 import { RowSums } from './row-sums.ts';
