@@ -1,5 +1,4 @@
 /** Surveys the archive's location, and reports what a take-over would do. Any node can do this, and it changes nothing. */
-import { traceIdBytes } from '../otlp/constants.ts';
 import { QuorateError } from '../common/errors.ts';
 import { traceIdBytes } from '../otlp/constants.ts';
 import type { RaftNode } from '../replication/raft-node.ts';

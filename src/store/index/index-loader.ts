@@ -13,8 +13,7 @@ import {
   windowKey,
 } from './index-records.ts';
 import { decodeBlockExports, decodeRepeated } from './export-records.ts';
-import type { RecentExports } from './recent-exports.ts';
-import { type RepeatedSpans } from './recent-exports.ts';
+import type { RecentExports, RepeatedSpans } from './recent-exports.ts';
 import { lastTogether } from './trace-marks.ts';
 import type { IndexStore } from './index-store.ts';
 

@@ -4,7 +4,6 @@
  *
  * A run notes that its files may have deleted traces before it adds one. So the next run cleans what an interrupted one left.
  */
-import { traceIdBytes } from '../../../otlp/constants.ts';
 import { readFile, rename, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { errorOf } from '../../../common/errors.ts';
