@@ -9,7 +9,7 @@
  * lower level.
  */
 import { invariant } from './invariant.ts';
-import type { Entry, EntryKind, LogIndex } from './types.ts';
+import { type Entry, entryKinds, type LogIndex } from './types.ts';
 
 /** The levels that a binary can read. It writes the level that is in force in the cluster. */
 export interface FormatRange {
@@ -31,7 +31,7 @@ export const formatReleases: Readonly<Record<number, string>> = {
 };
 
 /** From this level on, a cluster can be in mode AP. */
-export const formatLevelOfModes = 2;
+export const formatLevelOfModes: number = entryKinds.mode.formatLevel;
 
 /** From this level on, an entry may hold the blocks of several nodes, joined to one. */
 export const formatLevelOfJoinedBlocks = 2;
@@ -39,14 +39,8 @@ export const formatLevelOfJoinedBlocks = 2;
 /** From this level on, blocks say how many of their spans started in each minute (span-rows.ts). */
 export const formatLevelOfRows = 3;
 
-/** From this level on, the log says what was told (src/service/changes/told-changes.ts). */
-const formatLevelOfNotices = 3;
-
-/** From this level on, the log says what is in the archive. */
-const formatLevelOfArchive = 4;
-
 /** From this level on, traces can be deleted. */
-export const formatLevelOfDeletion = 5;
+export const formatLevelOfDeletion: number = entryKinds.erase.formatLevel;
 
 /** From this level on, files of the archive can have a hash tree. */
 export const formatLevelOfProofs = 5;
@@ -54,22 +48,9 @@ export const formatLevelOfProofs = 5;
 /** From this level on, a cluster can inherit and take over an archive, and every member respects the archive's fence. */
 export const formatLevelOfTakeOver = 6;
 
-/** The least level at which an entry of this kind may be written. */
-const levelOfKind: Readonly<Record<EntryKind, number>> = {
-  noop: 1,
-  block: 1,
-  configuration: 1,
-  trim: 1,
-  'format-level': 1,
-  mode: formatLevelOfModes,
-  notice: formatLevelOfNotices,
-  archive: formatLevelOfArchive,
-  erase: formatLevelOfDeletion,
-};
-
 /** The level that a node must read to take this entry. For a `format-level` entry, that is the new level. */
 export function levelOfEntry({ kind, payload }: Pick<Entry, 'kind' | 'payload'>): number {
-  return kind === 'format-level' ? decodeFormatLevel(payload) : levelOfKind[kind];
+  return kind === 'format-level' ? decodeFormatLevel(payload) : entryKinds[kind].formatLevel;
 }
 
 export const encodeFormatLevel = (level: number): Uint8Array => Uint8Array.of(level);

@@ -43,21 +43,31 @@ function safeInteger(value: number): number {
 }
 
 /**
- * What an entry carries. `noop` opens a term. `block` holds spans. `configuration` names the members from there on.
- * `trim` names the new base of the log. `format-level` allows entries of newer kinds after it (`format-level.ts`).
- * `mode` says what an acknowledgement means from there on (rule H9). `notice` holds what the leader tells everybody once.
- * `archive` says which part of the log is in files of the archive. `erase` names traces that nobody may see any more.
+ * The kinds of log entry. `code` identifies the kind on disk and on the wire, and never changes. `formatLevel` is the lowest format level
+ * at which the kind may be written (see format-level.ts).
  */
-export type EntryKind =
-  | 'noop'
-  | 'block'
-  | 'configuration'
-  | 'trim'
-  | 'format-level'
-  | 'mode'
-  | 'notice'
-  | 'archive'
-  | 'erase';
+export const entryKinds = {
+  /** Opens a term, or advances the time of the log. */
+  noop: { code: 1, formatLevel: 1 },
+  /** Holds spans. */
+  block: { code: 2, formatLevel: 1 },
+  /** Sets the members of the cluster. */
+  configuration: { code: 3, formatLevel: 1 },
+  /** Sets the new base of the log. */
+  trim: { code: 4, formatLevel: 1 },
+  /** Raises the format level. */
+  'format-level': { code: 5, formatLevel: 1 },
+  /** Switches between CP and AP acknowledgements (rule H9). */
+  mode: { code: 6, formatLevel: 2 },
+  /** Holds a change event that the leader publishes once. */
+  notice: { code: 7, formatLevel: 3 },
+  /** Records which part of the log has been archived. */
+  archive: { code: 8, formatLevel: 4 },
+  /** Holds tombstones for deleted traces. */
+  erase: { code: 9, formatLevel: 5 },
+} as const;
+
+export type EntryKind = keyof typeof entryKinds;
 
 /** One entry of the replicated log. Immutable from the moment its leader sealed it. */
 export interface Entry {

@@ -128,7 +128,7 @@ export class StoredWindow {
   /** The spans that may have been stored before. If there are any, they have a record of their own. */
   repeated: readonly RepeatedSpans[] = [];
   /**
-   * The window was made again (`TraceIndex.replace`), and this object is used by searches that began before. null: it was not.
+   * The window was made again (`WindowUpdater.replace`), and this object is used by searches that began before. null: it was not.
    * Otherwise: how long a shard of its filters was, or is now, at most.
    */
   replaced: { readonly shardBytes: number } | null = null;

@@ -228,7 +228,7 @@ export class TraceIndexer {
     return this.#index.exports;
   }
 
-  /** See `TraceIndex.digest`. Rejects with `not-ready` during a rebuild, or if the index begins after `above + 1`. */
+  /** See `IndexScanner.digest`. Rejects with `not-ready` during a rebuild, or if the index begins after `above + 1`. */
   async digest(above: LogIndex, to: LogIndex): Promise<IndexDigest> {
     const windows = this.searchableAbove(above).filter(({ first, last }) => first <= to && last > above);
     const digest = await this.#ask(async () => {

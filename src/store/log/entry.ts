@@ -19,6 +19,7 @@ import {
   type Entry,
   type EntryHash,
   type EntryKind,
+  entryKinds,
   type LogIndex,
   type LogPosition,
 } from '../../raft/types.ts';
@@ -26,18 +27,9 @@ import { DamagedError, UnsupportedFormatError } from '../damaged.ts';
 import { checkedBody, checksumBytes, getUint32, getUint64, setUint64, viewOf, writeChecksum } from '../record.ts';
 
 const formatVersion = 1;
-const kindCodes: Record<EntryKind, number> = {
-  noop: 1,
-  block: 2,
-  configuration: 3,
-  trim: 4,
-  'format-level': 5,
-  mode: 6,
-  notice: 7,
-  archive: 8,
-  erase: 9,
-};
-const kinds = new Map(Object.entries(kindCodes).map(([kind, code]) => [code, kind as EntryKind]));
+const kinds = new Map<number, EntryKind>(
+  Object.entries(entryKinds).map(([kind, { code }]) => [code, kind as EntryKind]),
+);
 
 const lengthBytes = 4;
 const headerBytes = 32 + 2 * digestBytes;
@@ -211,7 +203,7 @@ function writeHeader(target: Buffer, header: Header): void {
   const view = viewOf(target);
   target.fill(0, 0, 8);
   view.setUint8(0, formatVersion);
-  view.setUint8(1, kindCodes[header.kind]);
+  view.setUint8(1, entryKinds[header.kind].code);
   setUint64(view, 8, header.term);
   setUint64(view, 16, header.index);
   setUint64(view, 24, header.timeMs);
