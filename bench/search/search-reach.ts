@@ -31,7 +31,7 @@ import type { SearchableWindow } from '../../src/store/index/searchable-window.t
 import { SummaryReader } from '../../src/store/index/summary-reader.ts';
 import type { WindowSummary } from '../../src/store/index/window-summary.ts';
 import { BlockLog } from '../../src/store/log/block-log.ts';
-import { now } from '../../src/store/log/disk-reads.ts';
+import { unlimited } from '../../src/platform/semaphore.ts';
 import { checksumBytes } from '../../src/store/record.ts';
 import { say } from '../harness/command-line.ts';
 import { type Spread, spread } from '../harness/statistics.ts';
@@ -142,7 +142,7 @@ async function reachOf(spans: SpanCondition, log: SearchedLog, platform: Platfor
   const nowNs = BigInt(platform.clock.nowMs()) * nsPerMs;
   const found = search(
     { traces: { kind: 'some', spans }, time: { fromNs: 0n, toNs: nowNs }, limit: 20, after: null },
-    { ...platform, logs: [log], inTurn: now, untilMs: platform.clock.monotonicMs() + searchMs },
+    { ...platform, logs: [log], inTurn: unlimited, untilMs: platform.clock.monotonicMs() + searchMs },
   );
   const step = await found.next();
   if (step.done !== true) throw new Error('a search found a value that no span has');

@@ -38,7 +38,7 @@ import type { ErasedTraces } from '../store/erased-traces.ts';
 import { TraceIndexer } from '../store/index/trace-indexer.ts';
 import type { BlockLog } from '../store/log/block-log.ts';
 import { cleanToOf } from '../store/log/cleaning-record.ts';
-import { now } from '../store/log/disk-reads.ts';
+import { unlimited } from '../platform/semaphore.ts';
 import type { HardStateFile } from '../store/log/hard-state.ts';
 import { archiveOf, FactsOfLog, isAp } from '../store/log/log-facts.ts';
 import { type EraseJournal, newestErased } from '../store/log/erase-journal.ts';
@@ -216,7 +216,7 @@ export class LogGroup {
       ...common,
       cleanTo: async () => emptyLog.index,
       indexedFrom: () => asIndex(1 + (ownWrites.shelf?.copied ?? 0)),
-      lookup: async (trace) => ownWrites.shelf?.own.lookup(trace, now) ?? [],
+      lookup: async (trace) => ownWrites.shelf?.own.lookup(trace, unlimited) ?? [],
     });
     const consumers: readonly LogConsumer[] = [erasures, index, unclean, ownWrites, history, ...options.consumers];
     const expiry = new Expiry({ ...node, clock: platform.clock, index, facts });

@@ -7,7 +7,7 @@
 import { emptyLog, type Entry, type LogIndex } from '../raft/types.ts';
 import { mayHaveTraces, takingTracesOut } from '../store/blocks/without-traces.ts';
 import type { ErasedTraces } from '../store/erased-traces.ts';
-import type { InTurn } from '../store/log/disk-reads.ts';
+import type { Limiter } from '../platform/semaphore.ts';
 import { rewrittenEntry } from '../store/log/entry.ts';
 import type { LogReader } from '../store/log/log-reader.ts';
 import type { Platform } from '../platform/platform.ts';
@@ -27,7 +27,7 @@ export class ShownLog {
   }
 
   /** See `LogReader.read`. */
-  async read(index: LogIndex, untilMs?: number, inTurn?: InTurn): Promise<Entry> {
+  async read(index: LogIndex, untilMs?: number, inTurn?: Limiter): Promise<Entry> {
     return this.shown(await this.#options.entries.read(index, untilMs, inTurn));
   }
 

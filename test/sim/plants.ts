@@ -983,7 +983,7 @@ export const plantedBugs: readonly PlantedBug[] = [
     replace: `    const old = this.#windows.inMemory.map((window) => window.noteRows()());
     const summaries = this.#store.summaries;
     for (const window of this.#windows.stored.filter(({ hasRows }) => hasRows))
-      await summaries.rows(window, now).then((rows) => old.push(rows), () => undefined);
+      await summaries.rows(window, unlimited).then((rows) => old.push(rows), () => undefined);
     [this.#windows.stored, this.#windows.full, this.#firstWindow, this.#recordedFirst] = [[], [], 0, 0];
     this.#windows.open = new IndexWindow(position.applied, position.hash);
     for (const rows of old) {

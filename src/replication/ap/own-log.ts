@@ -23,7 +23,7 @@ import type { RecentExports } from '../../store/index/recent-exports.ts';
 import type { SearchableWindow } from '../../store/index/searchable-window.ts';
 import { TraceIndexer } from '../../store/index/trace-indexer.ts';
 import { BlockLog, type Pin } from '../../store/log/block-log.ts';
-import type { InTurn } from '../../store/log/disk-reads.ts';
+import type { Limiter } from '../../platform/semaphore.ts';
 import { decodeEntry, faultOf, payloadHashOf, positionOf, sealEntry } from '../../store/log/entry.ts';
 import { entriesEnd, entryKey, indexOfKey } from '../../store/log/log-keys.ts';
 import { LogTrimming } from '../maintenance/delete-trimmed.ts';
@@ -214,7 +214,7 @@ export class OwnLog {
   }
 
   /** The entries that may hold a trace; see `TraceIndexer.lookup`. */
-  lookup(fingerprint: Fingerprint, inTurn: InTurn): Promise<LogIndex[]> {
+  lookup(fingerprint: Fingerprint, inTurn: Limiter): Promise<LogIndex[]> {
     return this.#index.lookup(fingerprint, inTurn);
   }
 

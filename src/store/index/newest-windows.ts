@@ -3,7 +3,7 @@
  * window to the oldest one. If this kept what was used last, a search through more windows than fit would throw out each before
  * the next search asks for it.
  */
-import type { InTurn } from '../log/disk-reads.ts';
+import type { Limiter } from '../../platform/semaphore.ts';
 
 interface Kept {
   /** About how much memory it takes. */
@@ -12,7 +12,7 @@ interface Kept {
 
 export interface NewestWindowsOptions<Value> {
   /** Reads what is wanted of the window with this number. */
-  readonly read: (number: number, inTurn: InTurn) => Promise<Value>;
+  readonly read: (number: number, inTurn: Limiter) => Promise<Value>;
   readonly bytesMax: number;
 }
 
@@ -29,7 +29,7 @@ export class NewestWindows<Value extends Kept> {
   }
 
   /** Rejects like `read`. */
-  async get(number: number, inTurn: InTurn): Promise<Value> {
+  async get(number: number, inTurn: Limiter): Promise<Value> {
     const kept = this.#kept.get(number);
     if (kept !== undefined) return kept.value;
     // A dashboard asks many questions at once, and they all need the same windows.

@@ -8,7 +8,7 @@ import type { KeyValueOperation } from '../../platform/key-value.ts';
 import type { LogIndex } from '../../raft/types.ts';
 import { nearMs, noTime } from '../blocks/block-summary.ts';
 import { filterShards } from '../blocks/value-filter.ts';
-import type { InTurn } from '../log/disk-reads.ts';
+import type { Limiter } from '../../platform/semaphore.ts';
 import type { EntryWeight } from '../log/entry.ts';
 import {
   encodeTimes,
@@ -34,11 +34,11 @@ export interface SearchableWindow {
   readonly weight: EntryWeight;
   /** When the spans of its blocks start. */
   readonly times: SpanTimes;
-  readonly summary: (inTurn: InTurn) => Promise<WindowSummary | null>;
+  readonly summary: (inTurn: Limiter) => Promise<WindowSummary | null>;
   /** One shard of the filters of all its blocks, one after the other. */
-  readonly filterShard: (shard: number, inTurn: InTurn) => Promise<Uint8Array | null>;
+  readonly filterShard: (shard: number, inTurn: Limiter) => Promise<Uint8Array | null>;
   /** The spans of the entries from `first` to `last`, by minute. Also null if `hasAllRows` is false. */
-  readonly rows: (inTurn: InTurn) => Promise<WindowRows | null>;
+  readonly rows: (inTurn: Limiter) => Promise<WindowRows | null>;
   /** The sum of an hour that has its rows, if there is one. */
   readonly hour: SearchableHour | null;
   /** Those of its spans that may have been stored before. They are in its rows, too. */
@@ -51,7 +51,7 @@ export interface SearchableHour {
   /** The same object for all windows of the hour. */
   readonly sum: HourSum;
   /** Each with the first minute of its hour. */
-  readonly rows: (inTurn: InTurn) => Promise<WindowRows | null>;
+  readonly rows: (inTurn: Limiter) => Promise<WindowRows | null>;
 }
 
 const noFilters = new Uint8Array(0);
@@ -95,12 +95,12 @@ export function searchableOnDisk(
     if (sum === null) hour = null;
     else if (sum !== hour?.sum) hour = { sum, rows: (inTurn) => stored(window, () => summaries.hour(sum, inTurn)) };
     const { first, last, times, weight, hasRows: hasAllRows, repeated } = window;
-    const rows = async (inTurn: InTurn): Promise<WindowRows | null> =>
+    const rows = async (inTurn: Limiter): Promise<WindowRows | null> =>
       hasAllRows ? stored(window, () => summaries.rows(window, inTurn)) : null;
     if (times === null) return { ...unsummarised(window), rows, hour };
-    const summary = (inTurn: InTurn): Promise<WindowSummary | null> =>
+    const summary = (inTurn: Limiter): Promise<WindowSummary | null> =>
       stored(window, () => summaries.summary(window, inTurn));
-    const filterShard = (shard: number, inTurn: InTurn): Promise<Uint8Array | null> =>
+    const filterShard = (shard: number, inTurn: Limiter): Promise<Uint8Array | null> =>
       stored(window, async () => {
         const filters = await summaries.filterShard(window, shard, inTurn);
         // The search may have read the summary before, which does not fit to these filters. So they hide nothing.

@@ -1,7 +1,7 @@
 /** Reads the summaries, filters and rows of index windows on disk, for searches and statistics. */
 import { limits } from '../../common/limits.ts';
 import type { Codec } from '../../platform/codec.ts';
-import type { InTurn } from '../log/disk-reads.ts';
+import type { Limiter } from '../../platform/semaphore.ts';
 import { DamagedError } from '../damaged.ts';
 import { filterKey, hourKey, openRecord, rowsKey, type StoredWindow, summaryKey } from './index-records.ts';
 import { NewestWindows } from './newest-windows.ts';
@@ -50,22 +50,22 @@ export class SummaryReader {
   }
 
   /** All but the filters of a window that has a summary. */
-  summary({ number }: Numbered, inTurn: InTurn): Promise<WindowSummary> {
+  summary({ number }: Numbered, inTurn: Limiter): Promise<WindowSummary> {
     return this.#summaries.get(number, inTurn);
   }
 
   /** The rows of a window that has them. */
-  rows({ number }: Numbered, inTurn: InTurn): Promise<WindowRows> {
+  rows({ number }: Numbered, inTurn: Limiter): Promise<WindowRows> {
     return this.#rows.get(number, inTurn);
   }
 
   /** The sum of the hour that ends with the window, which has one. */
-  hour({ number }: Numbered, inTurn: InTurn): Promise<WindowRows> {
+  hour({ number }: Numbered, inTurn: Limiter): Promise<WindowRows> {
     return this.#hours.get(number, inTurn);
   }
 
   /** One shard of the filters of all blocks of the window. */
-  filterShard({ number }: Numbered, shard: number, inTurn: InTurn): Promise<Uint8Array> {
+  filterShard({ number }: Numbered, shard: number, inTurn: Limiter): Promise<Uint8Array> {
     const where = `part ${shard} of the filters of window ${number}`;
     return inTurn(() => this.#record(filterKey(number, shard), where));
   }

@@ -15,7 +15,7 @@ import type { Clock } from '../../platform/clock.ts';
 import type { KeyValue, KeyValueOperation } from '../../platform/key-value.ts';
 import { emptyLog, type EntryHash, type LogFacts, type LogIndex } from '../../raft/types.ts';
 import { DamagedError } from '../damaged.ts';
-import { type InTurn, now } from '../log/disk-reads.ts';
+import { type Limiter, unlimited } from '../../platform/semaphore.ts';
 import type { Fingerprint } from '../blocks/fingerprint.ts';
 import {
   bucketKey,
@@ -279,11 +279,11 @@ export class TraceIndex {
    * The entries that may hold the trace, ascending, each once. Disk reads go through `inTurn`. Rejects with
    * `DamagedError`: then rebuild.
    */
-  lookup(fingerprint: Fingerprint, inTurn: InTurn = now): Promise<LogIndex[]> {
+  lookup(fingerprint: Fingerprint, inTurn: Limiter = unlimited): Promise<LogIndex[]> {
     return this.#store.protect(() => this.#lookup(fingerprint, inTurn));
   }
 
-  async #lookup(fingerprint: Fingerprint, inTurn: InTurn): Promise<LogIndex[]> {
+  async #lookup(fingerprint: Fingerprint, inTurn: Limiter): Promise<LogIndex[]> {
     const inMemory = this.#windows.inMemory.flatMap((window) => window.find(fingerprint));
     const mayHave = this.#windows.stored.filter((window) => window.mayHave(fingerprint));
     const windows = await this.#store.marks.among(mayHave, fingerprint, inTurn);

@@ -19,7 +19,7 @@ import { asIndex, emptyLog, type Entry, type LogIndex, type LogPosition } from '
 import { Summariser } from '../blocks/summariser.ts';
 import { type BlockLog, NotInLogError } from '../log/block-log.ts';
 import { DamagedEntryError, DamagedError } from '../damaged.ts';
-import { type InTurn, now } from '../log/disk-reads.ts';
+import { type Limiter, unlimited } from '../../platform/semaphore.ts';
 import { weightOf } from '../log/entry.ts';
 import { type FactsOfLog, factsToStore } from '../log/log-facts.ts';
 import type { Fingerprint } from '../blocks/fingerprint.ts';
@@ -181,7 +181,7 @@ export class TraceIndexer {
    * Returns the entries that may hold a trace, in ascending order. Entries at or below the base may be among them or
    * missing, so the caller must leave them out. Rejects with `not-ready` while the index is being rebuilt.
    */
-  lookup(fingerprint: Fingerprint, inTurn?: InTurn): Promise<LogIndex[]> {
+  lookup(fingerprint: Fingerprint, inTurn?: Limiter): Promise<LogIndex[]> {
     return this.#ask(() => this.#index.lookup(fingerprint, inTurn));
   }
 
@@ -238,7 +238,7 @@ export class TraceIndexer {
     });
     for (const { first, last, rows } of windows) {
       const counted = await (last <= to
-        ? rows(now)
+        ? rows(unlimited)
         : this.#partialRows.between(asIndex(Math.max(first, above + 1)), to));
       if (counted === null) digest.lacksRows();
       else await this.#options.platform.executor.run(digest.addingRows(counted));

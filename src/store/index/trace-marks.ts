@@ -10,7 +10,7 @@
 import type { KeyValueOperation } from '../../platform/key-value.ts';
 import type { Fingerprint } from '../blocks/fingerprint.ts';
 import { DamagedError } from '../damaged.ts';
-import type { InTurn } from '../log/disk-reads.ts';
+import type { Limiter } from '../../platform/semaphore.ts';
 import { ByteWriter, VarintReader } from '../varint.ts';
 import { marksKey, openRecord, sealRecord, type StoredWindow } from './index-records.ts';
 import { bucketCount, bucketOf, type Posting } from './postings.ts';
@@ -84,7 +84,7 @@ export class TraceMarks {
   }
 
   /** Those of the windows that may hold the trace. Rejects with `DamagedError`. */
-  async among(windows: readonly StoredWindow[], fingerprint: Fingerprint, inTurn: InTurn): Promise<StoredWindow[]> {
+  async among(windows: readonly StoredWindow[], fingerprint: Fingerprint, inTurn: Limiter): Promise<StoredWindow[]> {
     const marked = windows.filter(({ isMarked }) => isMarked);
     const groups = [...new Set(marked.map(({ number }) => lastTogether(number)))];
     if (groups.length === 0) return [...windows];

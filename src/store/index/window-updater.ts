@@ -8,7 +8,7 @@ import type { Codec } from '../../platform/codec.ts';
 import type { Executor } from '../../platform/executor.ts';
 import type { KeyValueOperation } from '../../platform/key-value.ts';
 import type { LogIndex } from '../../raft/types.ts';
-import { now } from '../log/disk-reads.ts';
+import { unlimited } from '../../platform/semaphore.ts';
 import type { Fingerprint } from '../blocks/fingerprint.ts';
 import { bucketKey, earlierTimesKey, filterKey, hourKey, StoredWindow, windowKey } from './index-records.ts';
 import { closedHours, HourRows, hourSumOf, type WindowsOfHour, windowsOfItsHour } from './hour-sums.ts';
@@ -98,7 +98,7 @@ export class WindowUpdater {
     const [sums, hourRows, summaries] = [new RowSums(), new HourRows(), this.#store.summaries];
     for (const window of windows) {
       const rows = await this.#store.protect(async () =>
-        this.#windows.isCurrent(window) ? summaries.rows(window, now) : null,
+        this.#windows.isCurrent(window) ? summaries.rows(window, unlimited) : null,
       );
       if (rows === null) return;
       sums.add(hourRows.of(rows));

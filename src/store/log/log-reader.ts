@@ -19,7 +19,7 @@ import { DiskError } from '../../platform/disk-error.ts';
 import { Pause } from '../../platform/pause.ts';
 import { type BlockLog, NotInLogError } from './block-log.ts';
 import { DamagedEntryError } from '../damaged.ts';
-import { type InTurn, now } from './disk-reads.ts';
+import { type Limiter, unlimited } from '../../platform/semaphore.ts';
 import { faultOf } from './entry.ts';
 import {
   asIndex,
@@ -117,7 +117,7 @@ export class LogReader {
    * Like `BlockLog.read`, but waits for repairs as `readRange` does. Disk reads go through `inTurn`; a read that waits
    * for a repair keeps no place there.
    */
-  async read(index: LogIndex, untilMs = Infinity, inTurn: InTurn = now): Promise<Entry> {
+  async read(index: LogIndex, untilMs = Infinity, inTurn: Limiter = unlimited): Promise<Entry> {
     const look = (): Promise<Entry[]> => this.tryReadRange(index, index, 0);
     const isInMemory = this.#options.log.cached(index, index) !== null;
     const [entry] = await this.#mending(isInMemory ? look : () => inTurn(look), untilMs);

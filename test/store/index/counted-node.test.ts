@@ -7,7 +7,7 @@ import { indexedBlock } from '../../../src/store/blocks/indexed-block.ts';
 import { Summariser } from '../../../src/store/blocks/summariser.ts';
 import { IndexCheck } from '../../../src/store/index/index-check.ts';
 import { openRecord, rowsKey, sealRecord } from '../../../src/store/index/index-records.ts';
-import { now } from '../../../src/store/log/disk-reads.ts';
+import { unlimited } from '../../../src/platform/semaphore.ts';
 import { isDeep } from '../../support/depth.ts';
 import { randomExport } from '../blocks/random-spans.ts';
 import { CountedNode, nowMs } from './counted-node.ts';
@@ -155,7 +155,7 @@ describe('blocks of 0.3', () => {
     const node = await started(8, 0);
     for (let at = 0; at < 10; at += 1) await node.take(undefined, old);
     const [first] = node.indexer.searchableAbove(node.base);
-    expect([first?.hasAllRows, await first?.rows(now)]).toEqual([false, null]);
+    expect([first?.hasAllRows, await first?.rows(unlimited)]).toEqual([false, null]);
     await flushed(node);
     await node.crash();
     for (let at = 0; at < 3; at += 1) await node.take(undefined, old);

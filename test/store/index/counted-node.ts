@@ -11,7 +11,7 @@ import type { RowLabels, SpanRows } from '../../../src/store/blocks/span-rows.ts
 import type { SearchableWindow } from '../../../src/store/index/searchable-window.ts';
 import { TraceIndexer, type TraceIndexerOptions } from '../../../src/store/index/trace-indexer.ts';
 import { BlockLog } from '../../../src/store/log/block-log.ts';
-import { now } from '../../../src/store/log/disk-reads.ts';
+import { unlimited } from '../../../src/platform/semaphore.ts';
 import { SeededRandom } from '../../support/seeded-random.ts';
 import { randomExport } from '../blocks/random-spans.ts';
 import { bitsOf, nameOf, type ScannedRow, scannedRows } from '../blocks/scanned-rows.ts';
@@ -183,7 +183,7 @@ export class CountedNode {
   }
 
   async countedIn(windows: readonly SearchableWindow[]): Promise<Counted> {
-    const rows = await this.machine.wait(Promise.all(windows.map((window) => window.rows(now))));
+    const rows = await this.machine.wait(Promise.all(windows.map((window) => window.rows(unlimited))));
     return toldBy(rows.filter((each) => each !== null));
   }
 }

@@ -5,7 +5,7 @@ import { asIndex } from '../../../src/raft/types.ts';
 import { sealRecord, summaryKey, windowOfKey } from '../../../src/store/index/index-records.ts';
 import { SummaryReader } from '../../../src/store/index/summary-reader.ts';
 import { WindowSummary } from '../../../src/store/index/window-summary.ts';
-import { now } from '../../../src/store/log/disk-reads.ts';
+import { unlimited } from '../../../src/platform/semaphore.ts';
 
 /** A reader of a disk on which the first reads fail, and how often it was asked. */
 function readerOf({ failures }: { readonly failures: number }): {
@@ -25,14 +25,14 @@ const window = { number: 7 };
 
 test('questions at the same time share a read', async () => {
   const { reader, reads } = readerOf({ failures: 0 });
-  const [first, ...others] = await Promise.all([1, 2, 3, 4].map(() => reader.summary(window, now)));
+  const [first, ...others] = await Promise.all([1, 2, 3, 4].map(() => reader.summary(window, unlimited)));
   expect(reads()).toBe(1);
   for (const other of others) expect(other).toBe(first);
 });
 
 test('a read that fails only fails for the one who began it', async () => {
   const { reader, reads } = readerOf({ failures: 1 });
-  const answers = await Promise.allSettled([1, 2, 3].map(() => reader.summary(window, now)));
+  const answers = await Promise.allSettled([1, 2, 3].map(() => reader.summary(window, unlimited)));
   expect(answers.map(({ status }) => status)).toEqual(['rejected', 'fulfilled', 'fulfilled']);
   expect(reads()).toBe(2);
 });
@@ -59,7 +59,7 @@ function readerOfAll({ keptWindows }: { readonly keptWindows: number }): {
 test('a search through more windows than fit into memory finds most of them there the next time', async () => {
   const { reader, asked } = readerOfAll({ keptWindows: 3 });
   const search = async (): Promise<void> => {
-    for (const number of [4, 3, 2, 1]) await reader.summary({ number }, now);
+    for (const number of [4, 3, 2, 1]) await reader.summary({ number }, unlimited);
   };
   await search();
   asked.length = 0;
@@ -69,8 +69,8 @@ test('a search through more windows than fit into memory finds most of them ther
 
 test('questions at the same time share a read, even if the summary is not kept', async () => {
   const { reader, asked } = readerOfAll({ keptWindows: 1 });
-  await reader.summary({ number: 2 }, now);
-  await Promise.all([1, 1, 1].map((number) => reader.summary({ number }, now)));
+  await reader.summary({ number: 2 }, unlimited);
+  await Promise.all([1, 1, 1].map((number) => reader.summary({ number }, unlimited)));
   expect(asked).toEqual([2, 1]);
 });
 

@@ -8,7 +8,7 @@ import { votersOnly } from '../../../src/raft/configuration.ts';
 import { asIndex, asReplicaId, emptyLog, type Entry, type LogPosition } from '../../../src/raft/types.ts';
 import { BlockBuilder } from '../../../src/store/blocks/block-builder.ts';
 import { BlockLog, NotInLogError } from '../../../src/store/log/block-log.ts';
-import { now } from '../../../src/store/log/disk-reads.ts';
+import { unlimited } from '../../../src/platform/semaphore.ts';
 import { positionOf } from '../../../src/store/log/entry.ts';
 import { type Fingerprint, fingerprintOf } from '../../../src/store/blocks/fingerprint.ts';
 import { TraceIndexer } from '../../../src/store/index/trace-indexer.ts';
@@ -85,11 +85,11 @@ describe('an index found damaged', () => {
     damage(machine);
     await expect(machine.wait(indexer.lookup(traceOf(1)))).rejects.toMatchObject({ code: 'not-ready' });
     await machine.scheduler.run({ atRest: () => !indexer.rebuilding });
-    await expect(machine.wait(window?.summary(now) ?? Promise.resolve(null))).rejects.toMatchObject({
+    await expect(machine.wait(window?.summary(unlimited) ?? Promise.resolve(null))).rejects.toMatchObject({
       code: 'not-ready',
     });
     const summary = await machine.wait(
-      indexer.searchableAbove(emptyLog.index)[0]?.summary(now) ?? Promise.resolve(null),
+      indexer.searchableAbove(emptyLog.index)[0]?.summary(unlimited) ?? Promise.resolve(null),
     );
     expect(summary?.blocks.length).toBeGreaterThan(0);
   });
@@ -109,7 +109,7 @@ describe('an index found damaged', () => {
     rebuilt.resolve();
     await expect(machine.wait(late ?? Promise.resolve(null))).rejects.toMatchObject({ code: 'not-ready' });
     const [window] = indexer.searchableAbove(emptyLog.index);
-    const summary = await machine.wait(window?.summary(now) ?? Promise.resolve(null));
+    const summary = await machine.wait(window?.summary(unlimited) ?? Promise.resolve(null));
     expect(summary?.blocks.map(({ index }) => index)).toEqual(
       Array.from({ length: window?.last ?? 0 }, (_, at) => at + 1),
     );

@@ -1,4 +1,5 @@
 import { describe, expect, test } from 'vitest';
+import { realClock } from '../../../src/platform/real/clock.ts';
 import { DiskReads } from '../../../src/store/log/disk-reads.ts';
 
 const deadlineMs = 5_000;
@@ -10,7 +11,7 @@ class Stage {
   nowMs = 0;
 
   constructor(atOnce: number) {
-    this.reads = new DiskReads({ monotonicMs: () => this.nowMs }, atOnce);
+    this.reads = new DiskReads({ ...realClock, monotonicMs: () => this.nowMs }, atOnce);
   }
 
   begin(name: string, failure?: Error): Promise<string> {

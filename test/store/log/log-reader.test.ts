@@ -16,7 +16,8 @@ import {
 } from '../../../src/raft/types.ts';
 import { LogReader } from '../../../src/store/log/log-reader.ts';
 import { BlockLog } from '../../../src/store/log/block-log.ts';
-import { DiskReads, type InTurn } from '../../../src/store/log/disk-reads.ts';
+import type { Limiter } from '../../../src/platform/semaphore.ts';
+import { DiskReads } from '../../../src/store/log/disk-reads.ts';
 import { encodeEntry, sealEntry } from '../../../src/store/log/entry.ts';
 import { entryKey } from '../../../src/store/log/log-keys.ts';
 import { keyOf } from '../../sim/platform/ordered-bytes.ts';
@@ -101,7 +102,7 @@ class Stage {
   }
 
   /** Begins to read; the outcome stands in `ended` once there is one. */
-  read(index: number, patienceMs = Infinity, reads?: InTurn): { ended: Entry | Error | null } {
+  read(index: number, patienceMs = Infinity, reads?: Limiter): { ended: Entry | Error | null } {
     const reading: { ended: Entry | Error | null } = { ended: null };
     this.repair.read(asIndex(index), this.machine.platform.clock.monotonicMs() + patienceMs, reads).then(
       (entry) => (reading.ended = entry),
