@@ -696,16 +696,6 @@ export const plantedBugs: readonly PlantedBug[] = [
     caughtBy: ['L5', 'L1'],
   },
   {
-    id: 'lost-base-not-restored',
-    name: 'a trim whose base record the disk lost is not applied again',
-    from: 'rule F1',
-    file: replica,
-    find: 'if (trim !== undefined) replica.#core.trimTo(decodeTrim(trim.payload));',
-    replace: 'void trim;',
-    caughtBy: ['Q6'],
-    modes: true,
-  },
-  {
     id: 'lone-ack-from-common-log',
     name: 'in mode ap, spans are acknowledged before they are in the own log',
     from: 'rule H1',

@@ -9,13 +9,13 @@ export const bytesOf = (text: string): Uint8Array => new Uint8Array(Buffer.from(
 /** The entry after `before`. */
 export function entryAfter(
   before: LogPosition,
-  draft: { term?: number; timeMs?: number; payload?: Uint8Array } = {},
+  draft: { term?: number; timeMs?: number; payload?: Uint8Array; kind?: Entry['kind'] } = {},
 ): Entry {
   const payload = draft.payload ?? bytesOf(`payload ${before.index + 1}`);
   return sealEntry({
     index: asIndex(before.index + 1),
     term: asTerm(draft.term ?? Math.max(1, before.term)),
-    kind: payload.length === 0 ? 'noop' : 'block',
+    kind: draft.kind ?? (payload.length === 0 ? 'noop' : 'block'),
     timeMs: draft.timeMs ?? 1_000 + before.index,
     previousHash: before.hash,
     payloadHash: payloadHashOf(payload),

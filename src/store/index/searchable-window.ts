@@ -54,6 +54,8 @@ export interface SearchableHour {
   readonly rows: (inTurn: Limiter) => Promise<WindowRows | null>;
 }
 
+/** The largest OTLP timestamp. */
+const latestTimestampMs = Math.ceil(2 ** 64 / 1e6);
 const noFilters = new Uint8Array(0);
 
 /** Runs a read of the index, or rejects. */
@@ -112,15 +114,17 @@ export function searchableOnDisk(
 
 function unsummarised(window: StoredWindow): Omit<SearchableWindow, 'rows' | 'hour'> {
   const { first, last, weight, repeated, hasRows: hasAllRows } = window;
+  // Windows from early versions are assumed to have correct clocks; otherwise every search would start by scanning all of them. A
+  // window with rollups has probably lost its time record, and its counts are reported as exact, so it must match any time (rule S1).
+  const latestMs = hasAllRows ? latestTimestampMs : weight.timeMs;
   return {
     first,
     last,
     weight,
     repeated,
     hasAllRows,
-    // If all clocks were right, no span started later.
-    times: { near: { min: 0, max: weight.timeMs + nearMs.after }, far: noTime },
-    summary: async () => WindowSummary.unknown(first, last, weight.timeMs),
+    times: { near: { min: 0, max: latestMs + nearMs.after }, far: noTime },
+    summary: async () => WindowSummary.unknown(first, last, latestMs),
     filterShard: async () => noFilters,
   };
 }

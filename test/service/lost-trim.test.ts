@@ -1,0 +1,54 @@
+/** A damaged disk can lose the base record of a trim that the index has already passed (rule F1). */
+import { expect, test } from 'vitest';
+import { votersOnly } from '../../src/raft/configuration.ts';
+import { asIndex, emptyLog, type Entry } from '../../src/raft/types.ts';
+import { BlockLog } from '../../src/store/log/block-log.ts';
+import { positionOf } from '../../src/store/log/entry.ts';
+import { baseKey, entryKey } from '../../src/store/log/log-keys.ts';
+import { keyOf } from '../sim/platform/ordered-bytes.ts';
+import { Machine } from '../store/machine.ts';
+import { entryAfter } from '../store/support.ts';
+import { StoreCluster } from './store-cluster.ts';
+
+test('a node that lost the base record of a trim does not serve the expired spans again', async () => {
+  const cluster = new StoreCluster({ logVerifyBytes: 1e6, retention: { ageMs: 60_000, bytes: null } });
+  await cluster.start(...cluster.nodes);
+  await cluster.caughtUp();
+  const [node] = cluster.nodes;
+  const entry = (await cluster.write(node, [1])).get(1) ?? 0;
+  await cluster.runFor(1_000);
+  const beforeTrim = [baseKey, ...Array.from({ length: entry + 20 }, (_, index) => entryKey(index))]
+    .map((key) => ({ key: keyOf(key), value: node.disk.peek('log', key) }))
+    .filter(({ value }) => value !== undefined);
+  await cluster.runFor(180_000);
+  expect(await cluster.textsOf(node, 1)).toEqual([]);
+
+  await cluster.scheduler.complete(node.stop());
+  node.disk.keyValue('log').apply(beforeTrim, true);
+  await cluster.start(node);
+  await cluster.caughtUp();
+  expect(await cluster.textsOf(node, 1)).toEqual([]);
+});
+
+test.each([
+  ['lost synced entries', 1, [2]],
+  ['lost nothing', 0, []],
+])('a log that %s searches for trims below the verified end only if needed', async (_, lost, expected) => {
+  const machine = new Machine(1);
+  const entries: Entry[] = [];
+  for (let index = 1; index <= 10; index += 1) {
+    const last = entries.at(-1);
+    const fields = { kind: index === 2 ? 'trim' : 'block', payload: new Uint8Array(100) } as const;
+    entries.push(entryAfter(last === undefined ? emptyLog : positionOf(last), fields));
+  }
+  const promise = { tail: positionOf(entries.at(-1) as Entry), commit: asIndex(9) };
+  const trims = await machine.tell(async () => {
+    const keyValue = await machine.platform.disk.openKeyValue('log');
+    const log = await BlockLog.open({ keyValue });
+    await log.found({ clusterId: 'c1', configuration: votersOnly([]), formatLevel: 2 });
+    log.stage({ sequence: 1, truncateFrom: null, entries: entries.slice(0, entries.length - lost) });
+    await log.flush();
+    return (await BlockLog.open({ keyValue, promise, verifyBytes: 200 })).opened.trims;
+  });
+  expect(trims.map(({ index }) => index)).toEqual(expected);
+});

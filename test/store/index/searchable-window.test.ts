@@ -1,0 +1,23 @@
+import { expect, test } from 'vitest';
+import { highestStart } from '../../../src/query/scan/candidate-blocks.ts';
+import { timesKey } from '../../../src/store/index/index-records.ts';
+import { now } from '../../../src/store/log/disk-reads.ts';
+import { keyOf } from '../../sim/platform/ordered-bytes.ts';
+import { CountedNode, nowMs } from './counted-node.ts';
+
+test('a window that lost its time record still matches spans from a clock that is ahead (rule S1)', async () => {
+  const node = new CountedNode(1, { flushEntries: 1 });
+  await node.start();
+  await node.take();
+  await node.machine.wait(node.indexer.maybeFlush());
+  node.machine.disk.keyValue('index').apply([{ key: keyOf(timesKey(0)), value: undefined }], true);
+  await node.crash();
+
+  const [window] = node.indexer.searchableAbove(node.base);
+  const summary = await node.machine.wait(window?.summary(now) ?? Promise.resolve(null));
+  expect(summary?.isWhole).toBe(false);
+  const fromNs = BigInt(nowMs + 3_600_000) * 1_000_000n;
+  const inAnHour = { fromNs, toNs: fromNs + 1n };
+  const bounds = [window?.times, summary?.blocks[0]].map((times) => times && highestStart(times, inAnHour));
+  expect(bounds).toEqual([inAnHour.toNs, inAnHour.toNs]);
+});
