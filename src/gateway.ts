@@ -26,10 +26,10 @@ import { joinedDeleting } from './gateway/join/joined-deletions.ts';
 import { joinedLookups } from './gateway/join/joined-lookups.ts';
 import { boundedReads, JoinedReads } from './gateway/join/joined-reads.ts';
 import { joinedRoutes, type JoinedRoutesOptions } from './gateway/join/joined-routes.ts';
-import { askOneCell, isAboutCluster } from './gateway/join/one-cell.ts';
+import { askOneCell } from './gateway/join/one-cell.ts';
 import { ownRoutes } from './gateway/own-routes.ts';
 import { OtherSignals } from './gateway/other-signals.ts';
-import { passOnRoutes } from './gateway/pass-on.ts';
+import { isAboutCluster, passOnRoutes } from './gateway/pass-on.ts';
 import { SentExports } from './gateway/sent-exports.ts';
 import { TraceRouter } from './gateway/trace-router.ts';
 import type { Logger } from './common/logger.ts';
@@ -126,7 +126,7 @@ export async function startGateway(config: GatewayConfig, logger: Logger): Promi
       token,
       passesOn: (route) => !hasSeveral || isAboutCluster(route),
       ask: (request) => askOneCell(cells.all, request),
-      ...(hasSeveral && { overrides: createAdminOverrides(cells, token) }),
+      ...(hasSeveral && { overrides: createAdminOverrides(cells, token, clock) }),
       cellForSocket: () => cells.all[0] as Cell,
     });
     await server.register(ownRoutes, { ...options, cells });

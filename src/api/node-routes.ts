@@ -18,7 +18,7 @@ import { mcpRoutes } from './mcp/mcp-routes.ts';
 import { changeRoutes } from './query/change-routes.ts';
 import { differenceRoutes } from './query/difference-routes.ts';
 import { eventRoutes } from './query/event-routes.ts';
-import { checkQueryParameters } from './query/known-parameters.ts';
+import { checkQueryParameters } from './v1/unknown-parameters.ts';
 import { SpanReaders } from './query/read-spans.ts';
 import { searchRoutes } from './query/search-routes.ts';
 import { statisticsRoutes } from './query/statistics-routes.ts';

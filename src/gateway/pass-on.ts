@@ -13,6 +13,7 @@ import type { Cell, CellRequest } from './cell.ts';
 import type { MemberAnswer } from './member.ts';
 import { clientSignal } from './client-signal.ts';
 import { credentialsOf } from './credentials.ts';
+import type { Route } from '../api/v1/route.ts';
 
 /** Returns the response if the gateway handles the request itself, or null to pass it on. */
 export type RouteOverrides = (request: FastifyRequest, reply: FastifyReply) => Promise<object> | null;
@@ -21,9 +22,9 @@ export interface PassOnOptions extends ServerOptions {
   /** The token of this gateway; null: it has none. */
   readonly token: string | null;
   /** Asks the cells, and makes one answer of theirs. */
-  readonly ask: (request: CellRequest, route: string) => Promise<MemberAnswer>;
-  /** Whether it passes on this route of the nodes. */
-  readonly passesOn: (route: string) => boolean;
+  readonly ask: (request: CellRequest) => Promise<MemberAnswer>;
+  /** Whether it passes on this route of the nodes. Routes outside /api/v1 have no declaration. */
+  readonly passesOn: (route: Route | undefined) => boolean;
   readonly overrides?: RouteOverrides;
   /** The cell for a WebSocket. */
   readonly cellForSocket: () => Cell;
@@ -35,6 +36,10 @@ const ownHeaders: ReadonlySet<string> = new Set(
     ' ',
   ),
 );
+
+/** Whether a route concerns one cluster, rather than the spans of all. */
+export const isAboutCluster = (route: Route | undefined): boolean =>
+  route?.gateway === 'forward' || route?.gateway === 'fan-out';
 
 export async function passOnRoutes(server: FastifyInstance, options: PassOnOptions): Promise<void> {
   const { ask, cellForSocket } = options;
@@ -63,24 +68,22 @@ export async function passOnRoutes(server: FastifyInstance, options: PassOnOptio
       keep(socket);
       return joinSocket(reply, socket, answer.headers);
     }
-    const answer = await ask(
-      {
-        kind: method === 'GET' || method === 'HEAD' ? 'read' : 'change',
-        method,
-        path: url,
-        headers,
-        body: body === undefined ? null : body instanceof Uint8Array ? body : Buffer.from(JSON.stringify(body)),
-        signal: clientSignal(reply),
-      },
-      routeOptions.url ?? '',
-    );
+    const answer = await ask({
+      kind: method === 'GET' || method === 'HEAD' ? 'read' : 'change',
+      method,
+      path: url,
+      headers,
+      body: body === undefined ? null : body instanceof Uint8Array ? body : Buffer.from(JSON.stringify(body)),
+      signal: clientSignal(reply),
+      isForLeader: isAboutCluster(routeOptions.config.declaration),
+    });
     keep(answer.body);
     const { vary, ...others } = answer.headers;
     // The gateway may have set this header, too.
     if (vary !== undefined) reply.raw.appendHeader('vary', vary);
     return reply.code(answer.status).headers(withoutOwn(others)).send(answer.body);
   };
-  const routes = (await routesOfNodes(options)).filter(({ url }) => options.passesOn(url));
+  const routes = (await routesOfNodes(options)).filter(({ config }) => options.passesOn(config?.declaration));
   for (const { method, url, config, exposeHeadRoute, bodyLimit } of routes)
     server.route({
       method,

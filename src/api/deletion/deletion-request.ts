@@ -14,7 +14,9 @@ import type { ToDelete } from '../../service/deletion/traces-to-delete.ts';
 import { TraceIdList } from '../../service/trace-id-list.ts';
 import { parseTicket } from '../admin/ticket.ts';
 import { parseTraceId } from '../query/parameters.ts';
-import { parseSearch } from '../query/search-routes.ts';
+import { parseQueryText } from '../query/query-text.ts';
+import { resolveSearchScope } from '../query/search-scope.ts';
+import { parseOptionalTime } from '../query/time-range.ts';
 import type { FoundToDelete } from './deleting.ts';
 
 const conditionShape =
@@ -23,12 +25,16 @@ const orderShape =
   'the body must be {"traceId": "ID"}, or {"where": "CONDITION", "confirm": NUMBER} with the number of traces that match; it may also have "ticket", "from" and "to"';
 
 /** Throws `bad-request`. */
-export function toDeleteIn(body: unknown, nowMs: number, shape = conditionShape): ToDelete {
+export function parseDeletionCondition(body: unknown, nowMs: number, shape = conditionShape): ToDelete {
   const { where, from, to, ...others } = fieldsIn(body, shape);
   if (typeof where !== 'string' || Object.keys(others).length > 0) throw badRequest(shape);
   if (where.trim() === '') throw badRequest('the condition is empty, and would match every trace: say which ones');
-  const { query, time } = parseSearch({ q: where, from, to }, nowMs);
-  return { query, time };
+  const parseBound = (name: string, value: unknown): bigint | null =>
+    value ? parseOptionalTime(name, value, nowMs) : null;
+  return resolveSearchScope(
+    { q: parseQueryText(where), to: parseBound('to', to), from: parseBound('from', from) },
+    nowMs,
+  );
 }
 
 /** What to delete, and the gaps of the search that found it. */
@@ -41,26 +47,48 @@ type Find = (wanted: ToDelete) => AsyncGenerator<FoundToDelete, void, void>;
 /** A tombstone applies to a trace wherever its spans are, so these gaps of a search do not affect a deletion by ID. */
 const coveredByTombstone: ReadonlySet<DeletionGapReason> = new Set(['uncopied-spans', 'stale-read', 'expired']);
 
-/** Finds what the order names. Rejects with `conflict` if these are not as many traces as were confirmed. */
-export async function orderIn(body: unknown, nowMs: number, find: Find): Promise<ResolvedOrder> {
+export interface DeletionRequest {
+  /** Null for a deletion by condition. */
+  readonly id: string | null;
+  readonly wanted: ToDelete;
+  /** The number of traces that the client expects to match. */
+  readonly confirm: number | undefined;
+  readonly ticket: string | null;
+}
+
+/** Throws `bad-request`. */
+export function parseDeletionRequest(body: unknown, nowMs: number): DeletionRequest {
   const { traceId, confirm, ticket, ...condition } = fieldsIn(body, orderShape);
   const isOne = typeof traceId === 'string' && condition['where'] === undefined;
   if (!isOne && (traceId !== undefined || confirm === undefined)) throw badRequest(orderShape);
   if (confirm !== undefined && !Number.isSafeInteger(confirm)) throw badRequest(orderShape);
   const id = isOne ? parseTraceId(traceId) : null;
   const where = id === null ? condition : { ...condition, where: `trace:${id}` };
-  const reason = ticketIn(ticket ?? null);
+  const reason = parseOptionalTicket(ticket ?? null);
+  return {
+    id,
+    wanted: parseDeletionCondition(where, nowMs, orderShape),
+    confirm: confirm as number | undefined,
+    ticket: reason,
+  };
+}
+
+/** Finds the traces to delete. Rejects with `conflict` if their number differs from the confirmed one. */
+export async function resolveDeletion(
+  { id, wanted, confirm, ticket }: DeletionRequest,
+  find: Find,
+): Promise<ResolvedOrder> {
   const traceIds = new TraceIdList();
-  const found = await lastOf(deletableParts(find(toDeleteIn(where, nowMs, orderShape)), traceIds));
+  const found = await lastOf(deletableParts(find(wanted), traceIds));
   // A trace that has expired from the cluster can still be in backups, which only its tombstone removes it from.
   if (id !== null && traceIds.size === 0) traceIds.add([id]);
   const coverage = summarizeGaps(readGaps(found).filter((gap) => id === null || !coveredByTombstone.has(gap.reason)));
   if (traceIds.size === 0 && found.unfinished === undefined) throw noMatchError(coverage);
   if (confirm === undefined || confirm === traceIds.size || confirm === found.unfinished?.confirm)
-    return { traceIds: traceIds.bytes, spans: found.spans, ticket: reason, gaps: coverage.gaps };
+    return { traceIds: traceIds.bytes, spans: found.spans, ticket, gaps: coverage.gaps };
   throw new QuorateError(
     'conflict',
-    `${Number(confirm)} traces were confirmed, but ${traceIds.size} match, so nothing was deleted: look at them again`,
+    `${confirm} traces were confirmed, but ${traceIds.size} match, so nothing was deleted: look at them again`,
     { details: { ...coverage } },
   );
 }
@@ -78,7 +106,7 @@ function noMatchError(coverage: DeletionCoverage): QuorateError {
   );
 }
 
-export function ticketIn(value: unknown): string | null {
+export function parseOptionalTicket(value: unknown): string | null {
   if (value === null) return null;
   if (typeof value === 'string') return parseTicket(value);
   throw badRequest('ticket must be a text, for example "DSR-812"');

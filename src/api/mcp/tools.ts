@@ -39,6 +39,8 @@ import { timeOf, unknownName, whyNothing } from './found-nothing.ts';
 import { details, outline, quoted, textOf, timeText } from './outline.ts';
 import { pieceOf } from './quotation.ts';
 import type { AddTool, McpOptions, ReadTrace } from './tool-means.ts';
+import { bindParameters } from '../v1/route.ts';
+import { routes } from '../v1/routes.ts';
 
 const tracesByDefault = 10;
 const tracesMax = 50;
@@ -217,7 +219,9 @@ export function toolsFor(reads: TraceReads, options: McpOptions): McpServer {
     },
     async ({ query: asked, against, slow }) => {
       const given = { q: asked, against, ...(slow ? { slow: 'true' } : {}) };
-      const found = await findDifferences(reads, given, clock.nowMs(), null);
+      const nowMs = clock.nowMs();
+      const parameters = bindParameters(routes.compareTraces.query, given, nowMs);
+      const found = await findDifferences(reads, parameters, nowMs, null);
       const q = slow ? found.query : asked;
       if (found.inside === 0)
         return found.sampled
@@ -252,7 +256,9 @@ export function toolsFor(reads: TraceReads, options: McpOptions): McpServer {
       first: z.enum(groupOrderNames).default('calls').describe('What the first values have most of'),
     },
     async ({ query: q, by, first }) => {
-      const { answer } = await findGroups(reads, { q, by }, clock.nowMs(), null);
+      const nowMs = clock.nowMs();
+      const parameters = bindParameters(routes.groupSpans.query, { q, by }, nowMs);
+      const { answer } = await findGroups(reads, parameters, nowMs, null);
       const { groups, others, without, counted, summarisedFrom } = answer;
       const rest = [
         ...(others === null ? [] : [groupOf('other values', others)]),

@@ -1,12 +1,17 @@
 /** `GET /api/v1/changes`: what changed in the last three hours. */
 import type { FastifyInstance } from 'fastify';
-import type { Queried } from '../api-options.ts';
-import { consistencyIn } from './freshness.ts';
+import type { ApiOptions, Queried } from '../api-options.ts';
+import { createRouter } from '../v1/route.ts';
+import { routes } from '../v1/routes.ts';
 
-export async function changeRoutes(server: FastifyInstance, { store }: Queried): Promise<void> {
-  server.get('/api/v1/changes', { config: { role: 'read' } }, async ({ query, principal }, reply) => {
-    // A page of the web UI sends it with every request. The lines are of the last full minute anyway.
-    consistencyIn(query as { readonly consistency?: unknown });
+export async function changeRoutes(
+  server: FastifyInstance,
+  { store, clock }: Pick<ApiOptions, 'clock'> & Queried,
+): Promise<void> {
+  const serve = createRouter(server, clock);
+  serve(routes.listChanges, async ({ query, principal }, reply) => {
+    // The value is validated but has no effect, because changes are computed only for completed minutes.
+    void query.consistency;
     void reply.header('quorate-node', store.id);
     return store.changes.read(principal.services);
   });

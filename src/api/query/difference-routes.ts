@@ -12,82 +12,54 @@ import {
 import { formatQuery } from '../../query/language/format-query.ts';
 import { isFailureItself } from '../../query/language/failure-itself.ts';
 import type { SpanCondition, TraceCondition } from '../../query/language/query.ts';
-import type { RepeatedCalls } from '../../query/analysis/trace-differences.ts';
 import { slowForTheirKind } from '../../query/aggregate/usual-durations.ts';
 import type { Consistency, Freshness } from '../../service/consistency.ts';
 import type { TraceReads } from '../../service/trace-store.ts';
 import type { ApiOptions, Queried } from '../api-options.ts';
-import { consistencyIn, freshnessHeaders } from './freshness.ts';
-import { parseQueryText } from './query-text.ts';
-import { type AskedRange, parseDurations, parseRange } from './time-range.ts';
+import { freshnessHeaders } from './freshness.ts';
+import { type AskedRange, resolveRange } from './time-range.ts';
+import { createRouter, type QueryParameters, type ResponseBody } from '../v1/route.ts';
+import { routes } from '../v1/routes.ts';
+import { nsPerMs } from '../../common/units.ts';
 
 const nothingElse = 'all traces match, so there are no others: give a query, over, upTo, slow, failed or against';
 const failed: SpanCondition = { kind: 'status', value: 2 };
 
-interface FoundDifferences {
-  readonly freshness: Freshness;
-  /** Finds the traces that are compared with others. */
-  readonly query: string;
-  /** Compared traces. */
-  readonly inside: number;
-  readonly outside: number;
-  readonly differences: readonly {
-    readonly condition: string | null;
-    readonly inside: number;
-    readonly outside: number;
-    readonly also: readonly string[];
-    readonly only: string | null;
-    readonly without: string | null;
-    readonly calls?: RepeatedCalls;
-  }[];
-  readonly sampled: boolean;
-}
+type FoundDifferences = ResponseBody<typeof routes.compareTraces> & { readonly freshness: Freshness };
 
 export async function differenceRoutes(
   server: FastifyInstance,
   { store, clock }: Pick<ApiOptions, 'clock'> & Queried,
 ): Promise<void> {
-  server.get<{ Querystring: Readonly<Record<string, unknown>> }>(
-    '/api/v1/traces/differences',
-    { config: { role: 'read' } },
-    async ({ query, principal }, reply) => {
-      const asked = consistencyIn(query);
-      const { freshness, ...body } = await findDifferences(
-        store.readsFor(principal.services),
-        query,
-        clock.nowMs(),
-        asked,
-      );
-      void reply.headers(freshnessHeaders(store.id, freshness));
-      return body;
-    },
-  );
+  const serve = createRouter(server, clock);
+  serve(routes.compareTraces, async ({ query, nowMs, principal }, reply) => {
+    const reads = store.readsFor(principal.services);
+    const { freshness, ...body } = await findDifferences(reads, query, nowMs, query.consistency);
+    void reply.headers(freshnessHeaders(store.id, freshness));
+    return body;
+  });
 }
 
 /** The answer of the route, with conditions as text in the query language. `query`: the parameters of the route. */
 export async function findDifferences(
   { searches, statistics }: Pick<TraceReads, 'searches' | 'statistics'>,
-  query: Readonly<Record<string, unknown>>,
+  query: QueryParameters<typeof routes.compareTraces>,
   nowMs: number,
   asked: Consistency | null,
 ): Promise<FoundDifferences> {
-  const { traces, lastMs } = parseQueryText(query['q']);
-  const time = parseRange(query, nowMs, lastMs);
-  const isSlow = isSet(query, 'slow');
-  const isFailed = isSet(query, 'failed');
-  const took = tookSo(parseDurations(query));
+  const { traces, lastMs } = query.q;
+  const time = resolveRange(query, nowMs, lastMs);
+  const { slow: isSlow, failed: isFailed } = query;
+  const took = tookSo({ overNs: query.over, upToNs: query.upTo });
   const slow = isSlow ? await slowSpans(statistics, traces, time, asked) : null;
   const chosen = allOf([took, slow, isFailed ? failed : null].filter((one) => one !== null));
-  const { against } = query;
+  const { alike: isAlike, against } = query;
   const inside = chosen === null ? traces : narrowed(traces, chosen);
   // Failed calls are compared with the same calls that did not fail: what all of them have explains nothing.
-  const outcome = isSet(query, 'alike') && chosen === null ? outcomeIn(traces) : null;
-  const outside =
-    against === undefined
-      ? othersOf(outcome?.calls ?? traces, outcome?.ended ?? chosen)
-      : parseQueryText(against).traces;
+  const outcome = isAlike && chosen === null ? outcomeIn(traces) : null;
+  const outside = against === null ? othersOf(outcome?.calls ?? traces, outcome?.ended ?? chosen) : against.traces;
   // That the traces have what was asked for explains nothing.
-  const isAskedFor = against === undefined ? namedBy(traces) : (): boolean => false;
+  const isAskedFor = against === null ? namedBy(traces) : (): boolean => false;
   const {
     inside: ours,
     outside: others,
@@ -95,8 +67,10 @@ export async function findDifferences(
     ...freshness
   } = await searches.differences(
     {
-      ...{ inside, outside, time },
-      isAlike: isSet(query, 'alike') || (against === undefined && (isSlow || isFailed)),
+      inside,
+      outside,
+      time,
+      isAlike: isAlike || (against === null && (isSlow || isFailed)),
       isGiven: (condition) => isAskedFor(condition) || ((isFailed || outcome !== null) && isFailureItself(condition)),
     },
     asked,
@@ -140,12 +114,6 @@ function namedBy(query: TraceCondition): (condition: SpanCondition) => boolean {
   return (condition) => (condition.kind === 'and' ? condition.of : [condition]).every((one) => named.has(nameOf(one)));
 }
 
-const isSet = (query: Readonly<Record<string, unknown>>, name: 'slow' | 'failed' | 'alike'): boolean => {
-  const value = query[name];
-  if (value !== undefined && value !== 'true') throw badRequest(`${name} must be true: leave it out, or correct it`);
-  return value === 'true';
-};
-
 /** null: all that the query is about. */
 const allOf = (conditions: readonly SpanCondition[]): SpanCondition | null =>
   conditions.length < 2 ? (conditions[0] ?? null) : { kind: 'and', of: conditions };
@@ -160,7 +128,6 @@ async function slowSpans(
   const time = { fromMs: Number(fromNs / nsPerMs), toMs: Number(toNs / nsPerMs) };
   return slowForTheirKind((await statistics.usual(asked, time, traces)).answer.operations);
 }
-const nsPerMs = 1_000_000n;
 
 /** Traces that match, but without any of the chosen spans; or if none are chosen, traces that do not match. */
 function othersOf(traces: TraceCondition, chosen: SpanCondition | null): TraceCondition {

@@ -3,7 +3,6 @@
  * that ask again and again. `GET /api/v1/tail`: the traces that match a query, as their spans come in.
  */
 import type { FastifyInstance, FastifyReply } from 'fastify';
-import { badRequest } from '../../common/errors.ts';
 import { limits } from '../../common/limits.ts';
 import type { LogIndex } from '../../raft/types.ts';
 import type { EventFilter } from '../../service/block-event.ts';
@@ -21,26 +20,21 @@ import {
   stopWatch,
   wantsStream,
 } from './event-stream.ts';
-import { parseQueryText } from './query-text.ts';
 import { traceBody } from './search-routes.ts';
+import { createRouter } from '../v1/route.ts';
+import { routes } from '../v1/routes.ts';
+import type { Parameters } from './parameters.ts';
 
-const path = '/api/v1/events';
 /** A listener that lacks more log entries than this catches up without pauses. */
 const entriesBehind = 32;
 export const eventBatch = 'application/cloudevents-batch+json; charset=utf-8';
-
-export interface EventQuerystring {
-  readonly service?: string | string[];
-  readonly errors?: string | string[];
-  readonly timeout?: string | string[];
-}
 
 export async function eventRoutes(
   server: FastifyInstance,
   { store, clock, door }: Pick<ApiOptions, 'store' | 'clock' | 'door'>,
 ): Promise<void> {
   const isStopping = stopWatch(server);
-  const options = { config: { role: 'read', isTraced: false }, exposeHeadRoute: false } as const;
+  const serve = createRouter(server, clock);
 
   const listenerFor = (events: Events, reply: FastifyReply): Listener => {
     const listener = {
@@ -53,11 +47,10 @@ export async function eventRoutes(
     return listener;
   };
 
-  server.get<{ Querystring: EventQuerystring }>(path, options, async (request, reply) => {
-    const { query, principal } = request;
+  serve(routes.followEvents, async ({ query, principal, request }, reply) => {
     const { events } = store.readsFor(principal.services);
-    const filter = parseFilter(query);
-    const timeoutMs = parseTimeout(query.timeout);
+    const { errors: onlyErrors, service, timeout: timeoutMs } = query;
+    const filter = { services: service === null ? null : new Set(service), onlyErrors };
     const listener = listenerFor(events, reply);
     if (wantsStream(request) || isUpgrade(request.raw)) {
       const read = async (after: LogIndex): Promise<News> => {
@@ -68,13 +61,13 @@ export async function eventRoutes(
     }
     const { events: found, upTo } = await gather(listener, filter, clock.monotonicMs() + timeoutMs, clock);
     if (isStopping()) void reply.headers(lastAnswer);
-    void reply.type(eventBatch).header('link', `<${pathAfter(events.idOf(upTo), query)}>; rel="next"`);
-    return `[${found.map(({ json }) => json).join(',\n')}]`;
+    void reply.type(eventBatch).header('link', `<${pathAfter(events.idOf(upTo), request.query)}>; rel="next"`);
+    return reply.send(`[${found.map(({ json }) => json).join(',\n')}]`);
   });
 
-  server.get<{ Querystring: { readonly q?: unknown } }>('/api/v1/tail', options, async (request, reply) => {
+  serve(routes.tailTraces, async ({ query, request }, reply) => {
     const { events, searches } = store.readsFor(request.principal.services);
-    const tail = searches.tail(parseQueryText(request.query.q));
+    const tail = searches.tail(query.q);
     const listener = listenerFor(events, reply);
     const read = async (after: LogIndex): Promise<News> => {
       if (events.now === after) return { messages: [], upTo: after };
@@ -105,25 +98,9 @@ async function gather(
 }
 
 /** Asks for the events after an id, and otherwise the same. */
-export function pathAfter(id: string, { service, errors, timeout }: EventQuerystring): string {
+export function pathAfter(id: string, { service, errors, timeout }: Parameters): string {
   const asked = Object.entries({ service, errors, timeout }).flatMap(([name, value]) =>
-    [value ?? []].flat().map((one): [string, string] => [name, one]),
+    [value ?? []].flat().map((one): [string, string] => [name, one as string]),
   );
-  return `${path}?${String(new URLSearchParams([['after', id], ...asked]))}`;
-}
-
-export function parseFilter({ service, errors }: EventQuerystring): EventFilter {
-  if (errors !== undefined && errors !== 'true' && errors !== 'false')
-    throw badRequest('errors must be true or false: leave it out for all events');
-  const names = service === undefined ? null : new Set([service].flat());
-  return { services: names, onlyErrors: errors === 'true' };
-}
-
-/** In ms. */
-export function parseTimeout(text: string | string[] | undefined): number {
-  if (text === undefined) return 0;
-  const [, digits, unit] = /^(\d{1,6})(ms|s)$/.exec(text.toString()) ?? [];
-  const timeoutMs = Number(digits) * (unit === 's' ? 1_000 : 1);
-  if (timeoutMs <= limits.eventWaitMsMax) return timeoutMs;
-  throw badRequest(`timeout must be at most ${limits.eventWaitMsMax / 1_000}s: give for example 10s`);
+  return `${routes.followEvents.path}?${String(new URLSearchParams([['after', id], ...asked]))}`;
 }

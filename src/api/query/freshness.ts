@@ -4,7 +4,7 @@ import type { NodeId } from '../../raft/types.ts';
 import type { Consistency, Freshness } from '../../service/consistency.ts';
 
 /** null: the client leaves it to the mode of the cluster. Throws `bad-request`. */
-export function consistencyIn({ consistency }: { readonly consistency?: unknown }): Consistency | null {
+export function parseConsistency(consistency: unknown): Consistency | null {
   if (consistency === undefined) return null;
   if (consistency === 'linearizable' || consistency === 'stale') return consistency;
   throw badRequest(`consistency must be linearizable or stale, not ${JSON.stringify(consistency).slice(0, 64)}`);

@@ -14,26 +14,23 @@ import type { Consistency } from '../../service/consistency.ts';
 import type { SpanGroupsAnswer, StatisticsRead } from '../../service/statistics-answers.ts';
 import type { TraceReads } from '../../service/trace-store.ts';
 import { countedBetween } from './counted-between.ts';
-import { numberIn, type Parameters, requiredIn } from './parameters.ts';
-import { parseQueryText } from './query-text.ts';
-import { parseDurations, parseRange, stepsIn } from './time-range.ts';
-
-const groupsByDefault = 100;
+import { resolveRange, resolveSteps } from './time-range.ts';
+import type { QueryParameters } from '../v1/route.ts';
+import type { routes } from '../v1/routes.ts';
 
 /** Throws `bad-request`. */
 export async function findGroups(
   reads: TraceReads,
-  query: Parameters,
+  query: QueryParameters<typeof routes.groupSpans>,
   nowMs: number,
   consistency: Consistency | null,
 ): Promise<StatisticsRead<GroupsAnswer>> {
-  const key = groupKeyOf(requiredIn(query, 'by', 'a field such as service, or an attribute such as tenant.id'));
-  const asked = parseQueryText(query['q']);
-  const took = tookSo(parseDurations(query));
+  const key = groupKeyOf(query.by);
+  const asked = query.q;
+  const took = tookSo({ overNs: query.over, upToNs: query.upTo });
   const traces = took === null ? asked.traces : narrowed(asked.traces, took);
-  const steps = stepsIn(query, parseRange(query, nowMs, asked.lastMs));
-  const most = numberIn(query, 'limit', { max: limits.statisticsSeriesMax, otherwise: groupsByDefault });
-  const grouped = { key, steps, limit: Math.min(most, groupsMax(steps.count)) };
+  const steps = resolveSteps(query, resolveRange(query, nowMs, asked.lastMs));
+  const grouped = { key, steps, limit: Math.min(query.limit, groupsMax(steps.count)) };
   const { answer, ...freshness } = isOnlyAboutSpans(traces)
     ? await reads.statistics.groups(consistency, grouped, traces)
     : await groupsInTraces(reads, grouped, traces, consistency);

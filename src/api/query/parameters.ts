@@ -42,18 +42,6 @@ export function integerIn(query: Parameters, name: string): number | null {
   throw badRequest(`${name} must be a whole number, not ${shown(text)}`);
 }
 
-/** From 1 to `max`. */
-export function numberIn(
-  query: Parameters,
-  name: string,
-  { max, otherwise }: { readonly max: number; readonly otherwise: number },
-): number {
-  const text = givenIn(query, name);
-  if (text === null) return otherwise;
-  if (/^[1-9]\d{0,8}$/.test(text) && Number(text) <= max) return Number(text);
-  throw badRequest(`${name} must be a number from 1 to ${max}, not "${text.slice(0, 64)}"`);
-}
-
 export function positiveIn(query: Parameters, name: string): number | null {
   const number = integerIn(query, name);
   if (number === null || number > 0) return number;

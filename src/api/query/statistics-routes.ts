@@ -1,7 +1,6 @@
 /** Listings and statistics: services, their operations and attributes, how often they call one another, and spans over time. */
-import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify';
+import type { FastifyInstance, FastifyReply } from 'fastify';
 import { joinedDurations, withinNs } from '../../common/duration-quantile.ts';
-import { badRequest } from '../../common/errors.ts';
 import { countedSpans, isOnlyAboutSpans } from '../../query/language/counted-spans.ts';
 import {
   byAddress,
@@ -13,44 +12,24 @@ import {
   inAll,
   sumOf,
 } from '../../query/aggregate/statistics.ts';
-import type { TimeSteps } from '../../query/scan/time-steps.ts';
 import type { TimeSpan } from '../../service/readable-windows.ts';
 import type { TraceReads } from '../../service/trace-store.ts';
 import type { StatisticsRead } from '../../service/statistics-answers.ts';
 import type { ApiOptions, Queried } from '../api-options.ts';
 import { ndjson, sendParts } from '../http/streaming.ts';
 import { countedBetween } from './counted-between.ts';
-import { consistencyIn, freshnessHeaders } from './freshness.ts';
+import { freshnessHeaders } from './freshness.ts';
 import { findGroups } from './group-answer.ts';
-import { givenIn, numberIn, type Parameters } from './parameters.ts';
-import { parseQueryText } from './query-text.ts';
-import { type AskedRange, parseRange, stepsIn } from './time-range.ts';
-
-interface Asked {
-  Params: { service: string; key: string };
-  Querystring: Parameters;
-}
-
-/** Throws `bad-request`. */
-type Look = (
-  statistics: TraceReads['statistics'],
-  asked: Pick<FastifyRequest<Asked>, 'params' | 'query'>,
-) => Promise<StatisticsRead<object>>;
-
-const read = { config: { role: 'read' } } as const;
-const valuesByDefault = 100;
-const valuesMax = 1_000;
-const hopsMax = 10;
+import { type AskedRange, resolveRange, resolveSteps } from './time-range.ts';
+import { createRouter, type Route, type RouteInput } from '../v1/route.ts';
+import { routes } from '../v1/routes.ts';
+import { nsPerMs } from '../../common/units.ts';
 
 export async function statisticsRoutes(
   server: FastifyInstance,
   { store, clock, executor }: Pick<ApiOptions, 'clock' | 'executor'> & Queried,
 ): Promise<void> {
-  const rangeOf = (query: Parameters, lastMs: number | null = null): AskedRange =>
-    parseRange(query, clock.nowMs(), lastMs);
-  const timeOf = (query: Parameters): TimeSpan => inMs(rangeOf(query));
-  const stepsOf = (query: Parameters, lastMs: number | null = null): TimeSteps =>
-    stepsIn(query, rangeOf(query, lastMs));
+  const serve = createRouter(server, clock);
   const send = async (
     reply: FastifyReply,
     { answer, ...freshness }: StatisticsRead<object>,
@@ -60,65 +39,61 @@ export async function statisticsRoutes(
     return reply.headers(freshnessHeaders(store.id, freshness)).type('application/json').send(json);
   };
 
-  const serve = (path: string, look: Look, bodyOf?: BodyOf): void => {
-    server.get<Asked>(path, read, async (request, reply) =>
-      send(reply, await look(store.readsFor(request.principal.services).statistics, request), bodyOf),
+  const serveStatistics = <Declared extends Route>(
+    route: Declared,
+    read: (statistics: TraceReads['statistics'], input: RouteInput<Declared>) => Promise<StatisticsRead<object>>,
+    bodyOf?: BodyOf,
+  ): void =>
+    serve(route, async (input, reply) =>
+      send(reply, await read(store.readsFor(input.principal.services).statistics, input), bodyOf),
     );
-  };
 
   const bodyOfSeries = (series: unknown): object => withQuantiles(series as CallSeries);
-  serve(
-    '/api/v1/services',
-    (statistics, { query }) => {
-      const by = oneOf(query, 'by', { service: byService, address: byAddress });
-      return statistics.callRates(consistencyIn(query), stepsOf(query), by);
+  serveStatistics(
+    routes.listServices,
+    (statistics, { query, nowMs }) => {
+      const by = { service: byService, address: byAddress }[query.by];
+      return statistics.callRates(query.consistency, resolveSteps(query, resolveRange(query, nowMs)), by);
     },
     bodyOfSeries,
   );
-  serve(
-    '/api/v1/services/:service/red',
-    (statistics, { params, query }) => {
-      const groupings = { operation: byOperation, call: byCall, service: inAll, version: byVersion };
-      const groupingFor = oneOf(query, 'by', groupings);
-      return statistics.callRates(consistencyIn(query), stepsOf(query), groupingFor(params.service));
+  serveStatistics(
+    routes.getServiceRates,
+    (statistics, { params, query, nowMs }) => {
+      const by = { operation: byOperation, call: byCall, service: inAll, version: byVersion }[query.by](params.service);
+      return statistics.callRates(query.consistency, resolveSteps(query, resolveRange(query, nowMs)), by);
     },
     bodyOfSeries,
   );
-  serve('/api/v1/services/:service/operations', (statistics, { params, query }) =>
-    statistics.operations(consistencyIn(query), timeOf(query), params.service),
+  serveStatistics(routes.listOperations, (statistics, { params, query, nowMs }) =>
+    statistics.operations(query.consistency, inMs(resolveRange(query, nowMs)), params.service),
   );
-  serve('/api/v1/attributes', (statistics, { query }) =>
-    statistics.attributes(consistencyIn(query), timeOf(query), givenIn(query, 'service')),
+  serveStatistics(routes.listAttributes, (statistics, { query, nowMs }) =>
+    statistics.attributes(query.consistency, inMs(resolveRange(query, nowMs)), query.service),
   );
-  serve('/api/v1/attributes/:key/values', (statistics, { params, query }) => {
-    const wanted = {
-      key: params.key,
-      service: givenIn(query, 'service'),
-      prefix: givenIn(query, 'prefix') ?? '',
-      limit: numberIn(query, 'limit', { max: valuesMax, otherwise: valuesByDefault }),
-    };
-    return statistics.attributeValues(consistencyIn(query), timeOf(query), wanted);
+  serveStatistics(routes.listAttributeValues, (statistics, { params, query, nowMs }) => {
+    const wanted = { key: params.key, service: query.service, prefix: query.prefix ?? '', limit: query.limit };
+    return statistics.attributeValues(query.consistency, inMs(resolveRange(query, nowMs)), wanted);
   });
-  serve('/api/v1/conditions', (statistics, { query }) => {
-    const limit = numberIn(query, 'limit', { max: valuesMax, otherwise: valuesByDefault });
-    return statistics.conditions(consistencyIn(query), timeOf(query), givenIn(query, 'text') ?? '', limit);
+  serveStatistics(routes.suggestConditions, (statistics, { query, nowMs }) => {
+    const { limit } = query;
+    return statistics.conditions(query.consistency, inMs(resolveRange(query, nowMs)), query.text ?? '', limit);
   });
-  serve('/api/v1/map', (statistics, { query }) => {
-    if (!oneOf(query, 'addresses', { true: true, false: false }))
-      return statistics.joinedCalls(consistencyIn(query), rangeOf(query));
-    const around = { at: givenIn(query, 'at'), hops: numberIn(query, 'hops', { max: hopsMax, otherwise: 1 }) };
-    return statistics.serviceMap(consistencyIn(query), rangeOf(query), around);
+  serveStatistics(routes.getServiceMap, (statistics, { query, nowMs }) => {
+    if (!query.addresses) return statistics.joinedCalls(query.consistency, resolveRange(query, nowMs));
+    const around = { at: query.at, hops: query.hops };
+    return statistics.serviceMap(query.consistency, resolveRange(query, nowMs), around);
   });
 
-  server.get<Asked>('/api/v1/groups', read, async ({ query, principal }, reply) => {
+  serve(routes.groupSpans, async ({ query, nowMs, principal }, reply) => {
     const reads = store.readsFor(principal.services);
-    return send(reply, await findGroups(reads, query, clock.nowMs(), consistencyIn(query)));
+    return send(reply, await findGroups(reads, query, nowMs, query.consistency));
   });
 
-  server.get<Asked>('/api/v1/traces/histogram', read, async ({ query, principal, headers }, reply) => {
-    const { traces, lastMs } = parseQueryText(query['q']);
-    const steps = stepsOf(query, lastMs);
-    const asked = consistencyIn(query);
+  serve(routes.getSpanHistogram, async ({ query, nowMs, principal, request: { headers } }, reply) => {
+    const { traces, lastMs } = query.q;
+    const steps = resolveSteps(query, resolveRange(query, nowMs, lastMs));
+    const asked = query.consistency;
     const { searches, statistics } = store.readsFor(principal.services);
     if (isOnlyAboutSpans(traces)) {
       if (headers.accept?.includes(ndjson) !== true)
@@ -128,21 +103,12 @@ export async function statisticsRoutes(
     const { counted: found, sample, steps: longer, ...freshness } = await searches.histogram(traces, steps, asked);
     void reply.headers(freshnessHeaders(store.id, freshness));
     const { fromMs, stepMs } = longer;
-    if (sample.isAll) return { fromMs, stepMs, ...found, counted: 'all', searchedTo: null };
+    if (sample.isAll) return { fromMs, stepMs, ...found, counted: 'all' as const, searchedTo: null };
     // No more spans than these, whatever the rest of their traces is like.
     const { answer: most } = await statistics.histogram(asked, steps, { kind: 'some', spans: countedSpans(traces) });
     const counted = countedBetween(sumOf(found.counts), most);
     return { fromMs, stepMs, ...found, counted, searchedTo: null, sample: { traces: sample.traces } };
   });
-}
-
-/** The choice that the parameter names; the first one if it is missing. Throws `bad-request`. */
-function oneOf<Choice>(query: Parameters, name: string, choices: Readonly<Record<string, Choice>>): Choice {
-  const names = Object.keys(choices);
-  const asked = query[name] ?? names[0];
-  const choice = typeof asked === 'string' && Object.hasOwn(choices, asked) ? choices[asked] : undefined;
-  if (choice !== undefined) return choice;
-  throw badRequest(`${name} must be ${names.slice(0, -1).join(', ')} or ${names.at(-1)}: correct it, or leave it out`);
 }
 
 /** What an element of a list becomes in the answer. */
@@ -173,6 +139,6 @@ function* writingJson(answer: object, bodyOf: BodyOf): Generator<void, string, v
 }
 
 const inMs = ({ fromNs, toNs }: AskedRange): TimeSpan => ({
-  fromMs: Number(fromNs / 1_000_000n),
-  toMs: Number(toNs / 1_000_000n),
+  fromMs: Number(fromNs / nsPerMs),
+  toMs: Number(toNs / nsPerMs),
 });

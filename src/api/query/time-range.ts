@@ -1,8 +1,8 @@
 /** The parameters `from`, `to`, `step`, `over` and `upTo` of requests that ask about a time, or about durations. */
 import { badRequest } from '../../common/errors.ts';
-import type { DurationRange } from '../../query/language/counted-spans.ts';
 import { units } from '../../query/language/query-words.ts';
 import { stepsWithin, type TimeSteps, usualStepMs, usualSteps } from '../../query/scan/time-steps.ts';
+import { hourMs, minuteMs, nsPerMs } from '../../common/units.ts';
 
 /** ns since the Unix epoch; `fromNs < toNs`. */
 export interface AskedRange {
@@ -10,9 +10,6 @@ export interface AskedRange {
   readonly toNs: bigint;
 }
 
-const minuteMs = 60_000;
-const hourMs = 60 * minuteMs;
-const nsPerMs = 1_000_000n;
 /** The most steps in one answer: a day by the minute. */
 export const stepsMax = 1_440;
 /** Times in ns have 17 digits or more from April 1970 on. */
@@ -20,30 +17,42 @@ const nsDigitsMin = 17;
 /** OTLP has no later time. */
 export const latestNs = (1n << 64n) - 1n;
 
-/**
- * Without `from` and `to`: the last hour. It ends a minute from now, because the clocks of the senders may be ahead.
- * `lastMs` is what `last:1h` in a query says. With `from`, both hold. Throws `bad-request`.
- */
+/** Like `resolveRange`, for unparsed parameters. */
 export function parseRange(
   given: { readonly from?: unknown; readonly to?: unknown },
   nowMs: number,
   lastMs: number | null = null,
 ): AskedRange {
-  // Forms send all their fields.
-  const [from, to] = [given.from, given.to].map((time) => (time === '' ? undefined : time));
+  const to = parseOptionalTime('to', given.to, nowMs);
+  return resolveRange({ from: parseOptionalTime('from', given.from, nowMs), to }, nowMs, lastMs);
+}
+
+/**
+ * Applies the defaults to a time range: the last hour, ending a minute from now because the clocks of senders may be ahead. `lastMs`
+ * comes from `last:1h` in a query. If `from` is given too, both bounds apply. Throws `bad-request`.
+ */
+export function resolveRange(
+  { to, from }: { readonly from: bigint | null; readonly to: bigint | null },
+  nowMs: number,
+  lastMs: number | null = null,
+): AskedRange {
   const nowNs = BigInt(Math.floor(nowMs)) * nsPerMs;
-  const toNs = to === undefined ? nowNs + BigInt(minuteMs) * nsPerMs : parseTime('to', to, nowMs);
+  const toNs = to ?? nowNs + BigInt(minuteMs) * nsPerMs;
   const endNs = toNs < nowNs ? toNs : nowNs;
   const beforeEnd = (ms: number): bigint => {
     const ns = endNs - BigInt(Math.round(ms)) * nsPerMs;
     return ns > 0n ? ns : 0n;
   };
-  const givenNs = from === undefined ? 0n : parseTime('from', from, nowMs);
-  const lastNs = from === undefined || lastMs !== null ? beforeEnd(lastMs ?? hourMs) : 0n;
+  const givenNs = from ?? 0n;
+  const lastNs = from === null || lastMs !== null ? beforeEnd(lastMs ?? hourMs) : 0n;
   const fromNs = givenNs > lastNs ? givenNs : lastNs;
   if (fromNs < toNs) return { fromNs, toNs };
   throw badRequest('from must be earlier than to: correct one of them');
 }
+
+/** Returns null if the value is absent or empty, as in the unfilled field of a form. */
+export const parseOptionalTime = (name: string, value: unknown, nowMs: number): bigint | null =>
+  value === undefined || value === '' ? null : parseTime(name, value, nowMs);
 
 /**
  * ns since the epoch, from a time in any form that has one meaning: a number in s, ms, us or ns, RFC 3339 with and without a
@@ -93,32 +102,34 @@ function ageNs(text: string, nowMs: number): bigint | null {
   return roundedTo === undefined ? ns : ns - (ns % (units.get(roundedTo) ?? 1n));
 }
 
-/**
- * The length of a step in ms: a whole number of minutes, and so long that the range has at most `stepsMax` steps. So it can
- * be longer than the request asks. Throws `bad-request`.
- */
-export function parseStep(step: unknown, range: AskedRange): number {
-  if (step === undefined) return usualStepMs(range);
-  const leastMs = wholeMinutes(Number((range.toNs - range.fromNs) / nsPerMs) / (stepsMax - 1));
-  const askedMs = typeof step === 'string' ? (lengthIn(step, nsPerMs) ?? 0n) / nsPerMs : 0n;
-  if (askedMs > 0n) return Math.max(leastMs, wholeMinutes(Number(askedMs)));
+/** Returns the requested length of a step in milliseconds. Throws `bad-request`. */
+export function parseStepLength(step: unknown): number {
+  const stepMs = typeof step === 'string' ? (lengthIn(step, nsPerMs) ?? 0n) / nsPerMs : 0n;
+  if (stepMs > 0n) return Number(stepMs);
   throw badRequest(
     `step ${JSON.stringify(step).slice(0, 64)} is not a length of time: give milliseconds, for example 60000, or 1m`,
   );
 }
 
-/**
- * The steps of an answer. `stepsFrom` says when the first one begins, if that is before `from`: a gateway asks all cells for the
- * same steps. Throws `bad-request`.
- */
-export function stepsIn(
-  { step, stepsFrom }: { readonly step?: unknown; readonly stepsFrom?: unknown },
+/** Rounds a step up to whole minutes, and raises it until the range has at most `stepsMax` steps. */
+function fitStep(stepMs: number | null, range: AskedRange): number {
+  if (stepMs === null) return usualStepMs(range);
+  const leastMs = wholeMinutes(Number((range.toNs - range.fromNs) / nsPerMs) / (stepsMax - 1));
+  return Math.max(leastMs, wholeMinutes(stepMs));
+}
+
+/** Returns the effective length of a step in milliseconds, which can exceed the requested one. Throws `bad-request`. */
+export const parseStep = (step: unknown, range: AskedRange): number =>
+  fitStep(step === undefined ? null : parseStepLength(step), range);
+
+/** Divides a range into steps. A gateway aligns the steps of its cells with `stepsFrom`. Throws `bad-request`. */
+export function resolveSteps(
+  { step, stepsFrom: firstNs }: { readonly step: number | null; readonly stepsFrom: bigint | null },
   range: AskedRange,
 ): TimeSteps {
-  if (step === undefined && stepsFrom === undefined) return usualSteps(range);
-  const stepMs = parseStep(step, range);
-  if (stepsFrom === undefined) return stepsWithin(range, stepMs);
-  const firstNs = parseTime('stepsFrom', stepsFrom);
+  if (step === null && firstNs === null) return usualSteps(range);
+  const stepMs = fitStep(step, range);
+  if (firstNs === null) return stepsWithin(range, stepMs);
   if (firstNs <= range.fromNs && firstNs + BigInt(stepMs) * nsPerMs > range.fromNs)
     return stepsWithin(range, stepMs, Number(firstNs / nsPerMs));
   throw badRequest('stepsFrom must be before from, by less than a step: correct it, or leave it out');
@@ -134,13 +145,10 @@ function lengthIn(text: string, unitNs: bigint): bigint | null {
 
 const wholeMinutes = (ms: number): number => minuteMs * Math.max(1, Math.ceil(ms / minuteMs));
 
-/** Throws `bad-request`. */
-export function parseDurations({ over, upTo }: { readonly over?: unknown; readonly upTo?: unknown }): DurationRange {
-  const parse = (name: string, value: unknown): bigint | null => {
-    if (value === undefined) return null;
-    const ns = typeof value === 'string' ? lengthIn(value, 1n) : null;
-    if (ns !== null) return ns;
-    throw badRequest(`${name} must be a duration, for example 200ms, or 200000000 (nanoseconds)`);
-  };
-  return { overNs: parse('over', over), upToNs: parse('upTo', upTo) };
+/** Returns nanoseconds, or null if the value is absent. Throws `bad-request`. */
+export function parseDuration(value: unknown, name: string): bigint | null {
+  if (value === undefined) return null;
+  const ns = typeof value === 'string' ? lengthIn(value, 1n) : null;
+  if (ns !== null) return ns;
+  throw badRequest(`${name} must be a duration, for example 200ms, or 200000000 (nanoseconds)`);
 }

@@ -5,21 +5,16 @@
  */
 import type { FastifyInstance } from 'fastify';
 import { formatSkippedHeader } from '../../common/archive-faults.ts';
-import { badRequest, QuorateError } from '../../common/errors.ts';
+import { QuorateError } from '../../common/errors.ts';
 import { DurationCounts } from '../../platform/duration-counts.ts';
-import { asIndex } from '../../raft/types.ts';
 import type { PageEnd } from '../../service/lookup.ts';
 import type { ApiOptions, Queried } from '../api-options.ts';
 import { sendText, whenGone } from '../http/streaming.ts';
-import { consistencyIn, freshnessHeaders } from './freshness.ts';
-import { parseLogIndex, parseTraceId } from './parameters.ts';
+import { freshnessHeaders } from './freshness.ts';
+import { createRouter } from '../v1/route.ts';
+import { routes } from '../v1/routes.ts';
 
 const protobuf = 'application/x-protobuf';
-
-interface TraceRequest {
-  Params: { traceId: string };
-  Querystring: { consistency?: unknown; after?: unknown; asOf?: unknown };
-}
 
 export async function traceRoutes(
   server: FastifyInstance,
@@ -31,18 +26,9 @@ export async function traceRoutes(
     'Seconds that it took to find and read a trace, without the time to send it.',
     () => durations,
   );
-  server.get<TraceRequest>('/api/v1/traces/:traceId', { config: { role: 'read' } }, async (request, reply) => {
-    const traceId = parseTraceId(request.params.traceId);
-    const asked = consistencyIn(request.query);
-    const after = parseAfter(request.query.after);
-    const { asOf } = request.query;
-    const upTo =
-      asOf === undefined
-        ? null
-        : parseLogIndex(
-            asOf,
-            `asOf ${JSON.stringify(asOf).slice(0, 64)} is not an entry of the log: take it from the header Quorate-Applied-Index of an earlier answer`,
-          );
+  const serve = createRouter(server, clock);
+  serve(routes.getTrace, async ({ params: { traceId }, query, request }, reply) => {
+    const { consistency: asked, after, asOf: upTo } = query;
     const sinceMs = clock.monotonicMs();
     const found = await store
       .readsFor(request.principal.services)
@@ -82,18 +68,6 @@ export async function traceRoutes(
  * ORIGIN names a place in each cluster.
  */
 const textOf = ({ origin, index }: PageEnd): string => (origin === null ? String(index) : `${origin}-${index}`);
-
-/** The start of a page, from the Link header of the page before: the last block of that page. */
-function parseAfter(value: unknown): PageEnd | null {
-  if (value === undefined) return null;
-  const [, origin = null, digits] =
-    (typeof value === 'string' && /^(?:([\w-]{16,})-)?([1-9]\d{0,15})$/.exec(value)) || [];
-  const index = Number(digits);
-  if (Number.isSafeInteger(index)) return { origin, index: asIndex(index) };
-  throw badRequest(
-    `after ${JSON.stringify(value).slice(0, 64)} is not the start of a page: take it from the Link header of the page before`,
-  );
-}
 
 /** JSON is the default. A client gets protobuf if its Accept header names it, and does not name JSON first. */
 function wantsProtobuf(accept: string | undefined): boolean {

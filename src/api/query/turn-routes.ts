@@ -3,7 +3,6 @@
  * sent before the next one is read, because they can be large.
  */
 import type { FastifyInstance } from 'fastify';
-import { badRequest } from '../../common/errors.ts';
 import { limits } from '../../common/limits.ts';
 import { Conversation } from '../../otlp/agents/conversation.ts';
 import { turnSteps } from '../../otlp/agents/turn.ts';
@@ -11,12 +10,14 @@ import type { TraceSummary } from '../../query/filter/trace-check.ts';
 import type { TraceReads } from '../../service/trace-store.ts';
 import type { ApiOptions, Queried } from '../api-options.ts';
 import { sendJson } from '../http/streaming.ts';
-import { consistencyIn, freshnessHeaders } from './freshness.ts';
+import { freshnessHeaders } from './freshness.ts';
 import { orderedTraces } from './ordered-traces.ts';
-import { integerIn, type Parameters } from './parameters.ts';
 import { readBytesMax, type SpanReader, type SpanReaders, type SpansRead } from './read-spans.ts';
-import { parseSearch, traceBody } from './search-routes.ts';
+import { traceBody } from './search-routes.ts';
 import { openingFound } from './whole-trace.ts';
+import { createRouter, bindParameters } from '../v1/route.ts';
+import { routes } from '../v1/routes.ts';
+import { resolveSearchScope } from './search-scope.ts';
 
 const turnsMax = 50;
 
@@ -33,32 +34,22 @@ interface TurnOptions extends Pick<ApiOptions, 'clock' | 'json'>, Queried {
 }
 
 export async function turnRoutes(server: FastifyInstance, { store, clock, json, readers }: TurnOptions): Promise<void> {
-  server.get<{ Querystring: Parameters }>(
-    '/api/v1/turns',
-    { config: { role: 'read' } },
-    async ({ query, principal }, reply) => {
-      const before = placeIn(query);
-      const asked = parseSearch({ ...query, after: undefined }, clock.nowMs());
-      const reads = store.readsFor(principal.services);
-      // One more says whether there is a next page.
-      const search = { ...asked, limit: Math.min(before + turnsMax + 1, limits.searchResultsMax) };
-      const { traces, isCut, ...freshness } = await orderedTraces('oldest', search, reads, consistencyIn(query));
-      const reader = readers.open();
-      // Once the answer has begun, an error could only break it off.
-      await reader.enter();
-      void reply.headers(freshnessHeaders(store.id, freshness));
-      return sendJson(reply, writingPage(reads, { traces, before, isCut }, { reader, json }), () => reader.release());
-    },
-  );
-}
-
-/** How many traces are on earlier pages. */
-function placeIn(query: Parameters): number {
-  const before = integerIn(query, 'after') ?? 0;
-  if (before >= 0 && before < limits.searchResultsMax) return before;
-  throw badRequest(
-    `after must be \`next\` of the page before, and less than ${limits.searchResultsMax}: for later traces, ask with a later from`,
-  );
+  const serve = createRouter(server, clock);
+  serve(routes.listTurns, async ({ query, nowMs, principal, request }, reply) => {
+    const before = query.after;
+    const asked = { ...resolveSearchScope(query, nowMs), after: null, workMs: limits.searchWorkMs };
+    // `limit` has no effect on this route, but an invalid value is rejected as in a search.
+    void bindParameters(routes.searchTraces.query, { ...request.query }, nowMs).limit;
+    const reads = store.readsFor(principal.services);
+    // One more says whether there is a next page.
+    const search = { ...asked, limit: Math.min(before + turnsMax + 1, limits.searchResultsMax) };
+    const { traces, isCut, ...freshness } = await orderedTraces('oldest', search, reads, query.consistency);
+    const reader = readers.open();
+    // Once the answer has begun, an error could only break it off.
+    await reader.enter();
+    void reply.headers(freshnessHeaders(store.id, freshness));
+    return sendJson(reply, writingPage(reads, { traces, before, isCut }, { reader, json }), () => reader.release());
+  });
 }
 
 async function* writingPage(

@@ -4,35 +4,29 @@ import { withinNs } from '../../common/duration-quantile.ts';
 import type { UsualCalls } from '../../common/http-answers.ts';
 import type { TimeSpan } from '../../service/readable-windows.ts';
 import type { ApiOptions, Queried } from '../api-options.ts';
-import { consistencyIn, freshnessHeaders } from './freshness.ts';
-import { givenIn, type Parameters } from './parameters.ts';
-import { parseQueryText } from './query-text.ts';
-import { parseRange, parseTime } from './time-range.ts';
-
-const hourMs = 3_600_000;
-const minuteMs = 60_000;
-const nsPerMs = 1_000_000n;
+import { freshnessHeaders } from './freshness.ts';
+import { type AskedRange, resolveRange } from './time-range.ts';
+import { createRouter } from '../v1/route.ts';
+import { routes } from '../v1/routes.ts';
+import { hourMs, minuteMs, nsPerMs } from '../../common/units.ts';
 
 export async function usualRoutes(
   server: FastifyInstance,
   { store, clock }: Pick<ApiOptions, 'clock'> & Queried,
 ): Promise<void> {
-  server.get<{ Querystring: Parameters }>(
-    '/api/v1/usual',
-    { config: { role: 'read' } },
-    async ({ query, principal }, reply) => {
-      const { traces, lastMs } = parseQueryText(query['q']);
-      const at = givenIn(query, 'at');
-      const time = at === null ? rangeIn(query, clock.nowMs(), lastMs) : hourAround(parseTime('at', at, clock.nowMs()));
-      const { statistics } = store.readsFor(principal.services);
-      const { answer, ...freshness } = await statistics.usual(consistencyIn(query), time, traces);
-      void reply.headers(freshnessHeaders(store.id, freshness));
-      return { ...answer, operations: answer.operations.map(withQuantiles) };
-    },
-  );
+  const serve = createRouter(server, clock);
+  serve(routes.getLatencyBaseline, async ({ query, nowMs, principal }, reply) => {
+    const { traces, lastMs } = query.q;
+    const { at } = query;
+    const time = at === null ? toEnclosingMs(resolveRange(query, nowMs, lastMs)) : hourAround(at);
+    const { statistics } = store.readsFor(principal.services);
+    const { answer, ...freshness } = await statistics.usual(query.consistency, time, traces);
+    void reply.headers(freshnessHeaders(store.id, freshness));
+    return { ...answer, operations: answer.operations.map(withQuantiles) };
+  });
 }
 
-const withQuantiles = ({ fineDurations, ...calls }: UsualCalls): object => ({
+const withQuantiles = ({ fineDurations, ...calls }: UsualCalls) => ({
   ...calls,
   longestNs: fineDurations.longestNs,
   p50Ns: withinNs(fineDurations, 0.5),
@@ -40,8 +34,7 @@ const withQuantiles = ({ fineDurations, ...calls }: UsualCalls): object => ({
   fineDurations,
 });
 
-function rangeIn(query: Parameters, nowMs: number, lastMs: number | null): TimeSpan {
-  const { fromNs, toNs } = parseRange(query, nowMs, lastMs);
+function toEnclosingMs({ fromNs, toNs }: AskedRange): TimeSpan {
   return { fromMs: Number(fromNs / nsPerMs), toMs: Number((toNs + nsPerMs - 1n) / nsPerMs) };
 }
 

@@ -1,41 +1,46 @@
 /** The routes under /api/v1/cluster that concern traces rather than one cluster. Without `?cell=NAME`, they cover all cells. */
 import type { FastifyReply, FastifyRequest } from 'fastify';
-import { parseHold, parseRelease, requireAllServices } from '../../api/admin/hold-routes.ts';
-import { type Parameters, parseTraceId } from '../../api/query/parameters.ts';
 import { clientSignal } from '../client-signal.ts';
 import { credentialsOf } from '../credentials.ts';
 import type { RouteOverrides } from '../pass-on.ts';
 import { CellAdmin, type CellDirectory } from './cell-admin.ts';
 import { listHolds, placeHold, releaseHold } from './joined-holds.ts';
 import { createCheckpoint, proveTrace } from './joined-proofs.ts';
+import { bindRequest, checkServiceScope, type ResponseBody, type Route, type RouteInput } from '../../api/v1/route.ts';
+import { routes } from '../../api/v1/routes.ts';
+import type { Clock } from '../../platform/clock.ts';
+import { scopeReasons } from '../../api/v1/admin-routes.ts';
 
-type Handler = (admin: CellAdmin, request: FastifyRequest, reply: FastifyReply) => Promise<object>;
+type Handler = (admin: CellAdmin, request: FastifyRequest, reply: FastifyReply, nowMs: number) => Promise<object>;
 
-const getTraceId = ({ params }: FastifyRequest): string => (params as { readonly traceId: string }).traceId;
+const fanOut = <Declared extends Route & { readonly gateway: 'fan-out' }>(
+  route: Declared,
+  handle: (
+    admin: CellAdmin,
+    input: RouteInput<Declared>,
+    reply: FastifyReply,
+  ) => Promise<ResponseBody<Declared> & object>,
+): [Route, Handler] => [
+  route,
+  (admin, request, reply, nowMs) => handle(admin, bindRequest(route, request, nowMs), reply),
+];
 
-/** By method and route. */
-const handlers: Readonly<Record<string, Handler>> = {
-  'GET /api/v1/cluster/holds': listHolds,
-  'POST /api/v1/cluster/holds': (admin, { body }) => placeHold(admin, parseHold(body)),
-  'DELETE /api/v1/cluster/holds/:traceId': (admin, request) => {
-    const { traceId, ticket } = parseRelease(getTraceId(request), request.query as Parameters);
-    return releaseHold(admin, traceId, ticket);
-  },
-  'GET /api/v1/cluster/checkpoint': createCheckpoint,
-  'GET /api/v1/cluster/proofs/:traceId': (admin, request, reply) =>
-    proveTrace(admin, parseTraceId(getTraceId(request)), clientSignal(reply)),
-};
-
-const wholeTraceRoutes = /^\/api\/v1\/(cluster\/(holds|proofs)|deletions\/traces|log)\b/;
+const handlers = new Map([
+  fanOut(routes.listHolds, listHolds),
+  fanOut(routes.placeHold, (admin, { body }) => placeHold(admin, body)),
+  fanOut(routes.releaseHold, (admin, { params, query: { ticket } }) => releaseHold(admin, params.traceId, ticket)),
+  fanOut(routes.getCheckpoint, createCheckpoint),
+  fanOut(routes.proveTrace, (admin, { params }, reply) => proveTrace(admin, params.traceId, clientSignal(reply))),
+]);
 
 /** `token` is that of the gateway, or null if it has none. */
-export function createAdminOverrides(cells: CellDirectory, token: string | null): RouteOverrides {
+export function createAdminOverrides(cells: CellDirectory, token: string | null, clock: Clock): RouteOverrides {
   return (request, reply) => {
-    const { method, principal, query, routeOptions } = request;
-    const handler = handlers[`${method === 'HEAD' ? 'GET' : method} ${routeOptions.url}`];
-    // The cells check this too, but only if they have --auth.
-    if (wholeTraceRoutes.test(routeOptions.url ?? '')) requireAllServices(principal);
+    const { principal, query, routeOptions } = request;
+    const route = routeOptions.config.declaration;
+    if (route?.isScopeCheckedByGateway === true) checkServiceScope(principal, scopeReasons.wholeTraces);
+    const handler = route && handlers.get(route);
     if (handler === undefined || Object.hasOwn(query as object, 'cell')) return null;
-    return handler(new CellAdmin(cells, credentialsOf(principal, token)), request, reply);
+    return handler(new CellAdmin(cells, credentialsOf(principal, token)), request, reply, clock.nowMs());
   };
 }

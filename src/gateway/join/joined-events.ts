@@ -7,13 +7,7 @@ import { Readable } from 'node:stream';
 import { text } from 'node:stream/consumers';
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify';
 import { isUpgrade } from '../../api/http/web-sockets.ts';
-import {
-  eventBatch,
-  type EventQuerystring,
-  parseFilter,
-  parseTimeout,
-  pathAfter,
-} from '../../api/query/event-routes.ts';
+import { eventBatch, pathAfter } from '../../api/query/event-routes.ts';
 import {
   eventStream,
   lastAnswer,
@@ -25,7 +19,6 @@ import {
   type Update,
   wantsStream,
 } from '../../api/query/event-stream.ts';
-import { parseQueryText } from '../../api/query/query-text.ts';
 import { traceBody } from '../../api/query/search-routes.ts';
 import { errorCodes, errorOf, QuorateError } from '../../common/errors.ts';
 import { Pause } from '../../platform/pause.ts';
@@ -42,6 +35,8 @@ import { inAllCells, placesIn, type Places, textOf } from './event-places.ts';
 import type { JoinOptions } from './joined-reads.ts';
 import { merged } from './merged.ts';
 import { readWhole } from './read-page.ts';
+import { createRouter } from '../../api/v1/route.ts';
+import { routes } from '../../api/v1/routes.ts';
 
 const allTime = { fromNs: 0n, toNs: (1n << 64n) - 1n };
 
@@ -65,16 +60,13 @@ interface Wanted {
 export async function joinedEventRoutes(server: FastifyInstance, options: Omit<JoinOptions, 'turns'>): Promise<void> {
   const stopping = new AbortController();
   server.addHook('preClose', async () => stopping.abort());
-  const route = { config: { role: 'read', isTraced: false }, exposeHeadRoute: false } as const;
+  const serve = createRouter(server, options.clock);
 
-  server.get<{ Querystring: EventQuerystring }>('/api/v1/events', route, async (request, reply) => {
-    const { service, errors, timeout } = request.query;
-    parseFilter(request.query);
-    const timeoutMs = parseTimeout(timeout);
+  serve(routes.followEvents, async ({ query: { errors, service, timeout: timeoutMs }, request }, reply) => {
     const cells = new AskedCells(options, null);
     const wanted = {
       path: '/api/v1/events',
-      parameters: { service: service ?? null, errors: errors ?? null },
+      parameters: { service, errors: errors ? 'true' : null },
       signal: AbortSignal.any([clientSignal(reply), stopping.signal]),
       translate: async (json: string) => json,
     };
@@ -82,11 +74,11 @@ export async function joinedEventRoutes(server: FastifyInstance, options: Omit<J
     const { events, places } = await nextEvents(cells, await placesOf(request, cells), wanted, timeoutMs);
     if (stopping.signal.aborted) void reply.headers(lastAnswer);
     void reply.type(eventBatch).header('link', `<${pathAfter(textOf(places), request.query)}>; rel="next"`);
-    return `[${events.join(',\n')}]`;
+    return reply.send(`[${events.join(',\n')}]`);
   });
 
-  server.get<{ Querystring: { readonly q?: unknown } }>('/api/v1/tail', route, async (request, reply) => {
-    const { traces } = parseQueryText(request.query.q);
+  serve(routes.tailTraces, async ({ query, request }, reply) => {
+    const { traces } = query.q;
     const cells = new AskedCells(options, null);
     // The spans that make a trace match can come to different cells.
     const spans = isOnlyAboutSpans(traces) ? countedSpans(traces) : countedSpans({ kind: 'and', of: [] });

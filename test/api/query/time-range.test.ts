@@ -1,5 +1,14 @@
 import { describe, expect, test } from 'vitest';
-import { parseDurations, parseRange, parseStep, stepsIn, stepsMax } from '../../../src/api/query/time-range.ts';
+import {
+  type AskedRange,
+  parseDuration,
+  parseRange,
+  parseStep,
+  resolveSteps,
+  stepsMax,
+} from '../../../src/api/query/time-range.ts';
+import { timeSeries } from '../../../src/api/v1/fields.ts';
+import { bindParameters } from '../../../src/api/v1/route.ts';
 
 const now = Date.parse('2026-12-21T13:52:30Z');
 const ns = (text: string): bigint => BigInt(Date.parse(text)) * 1_000_000n;
@@ -83,33 +92,39 @@ describe('a step', () => {
 });
 
 describe('steps', () => {
+  const parseSteps = (query: Record<string, string>, range: AskedRange) =>
+    resolveSteps(bindParameters(timeSeries, query, now), range);
   const fromNs = ns('2026-12-14T13:52:30Z') + 7n;
   const week = { fromNs, toNs: ns('2026-12-21T13:52:30Z') + 7n };
 
   test('of a long time begin on whole hours, unless a client gives their length', () => {
-    expect(stepsIn({}, week)).toMatchObject({
+    expect(parseSteps({}, week)).toMatchObject({
       fromMs: Date.parse('2026-12-14T13:00Z'),
       stepMs: 180 * minute,
       time: week,
     });
     const given = { fromMs: Date.parse('2026-12-14T13:52Z'), stepMs: 180 * minute, time: week };
-    expect(stepsIn({ step: '3h' }, week)).toMatchObject(given);
+    expect(parseSteps({ step: '3h' }, week)).toMatchObject(given);
   });
 
   test('of a short time are whole minutes', () => {
     const day = { fromNs, toNs: fromNs + 86_400_000_000_000n };
-    expect(stepsIn({}, day)).toMatchObject({ fromMs: Date.parse('2026-12-14T13:52Z'), stepMs: 24 * minute, time: day });
+    expect(parseSteps({}, day)).toMatchObject({
+      fromMs: Date.parse('2026-12-14T13:52Z'),
+      stepMs: 24 * minute,
+      time: day,
+    });
   });
 
   test('can begin before the time, by less than one of them', () => {
-    const asked = (stepsFrom: string): unknown => stepsIn({ step: '3h', stepsFrom }, week);
-    expect(asked('2026-12-14T13:00Z')).toEqual(stepsIn({}, week));
+    const asked = (stepsFrom: string): unknown => parseSteps({ step: '3h', stepsFrom }, week);
+    expect(asked('2026-12-14T13:00Z')).toEqual(parseSteps({}, week));
     for (const wrong of ['2026-12-14T10:52:30Z', '2026-12-14T13:53Z'])
       expect(() => asked(wrong)).toThrow('stepsFrom must be before from');
   });
 });
 
 test('durations are nanoseconds, or have a unit', () => {
-  expect(parseDurations({ over: '200000000', upTo: '1.5s' })).toEqual({ overNs: 200_000_000n, upToNs: 1_500_000_000n });
-  expect(() => parseDurations({ over: 'long' })).toThrow('over must be a duration, for example 200ms');
+  expect([parseDuration('200000000', 'over'), parseDuration('1.5s', 'upTo')]).toEqual([200_000_000n, 1_500_000_000n]);
+  expect(() => parseDuration('long', 'over')).toThrow('over must be a duration, for example 200ms');
 });

@@ -1,6 +1,12 @@
 /** Deletions in a cluster whose nodes are down, behind or cut off, in both modes: each node is either searched or named. */
 import { expect, test } from 'vitest';
-import { deletableParts, lastOf, orderIn, toDeleteIn } from '../../../src/api/deletion/deletion-request.ts';
+import {
+  deletableParts,
+  lastOf,
+  parseDeletionRequest,
+  resolveDeletion,
+  parseDeletionCondition,
+} from '../../../src/api/deletion/deletion-request.ts';
 import type { Deleting } from '../../../src/api/deletion/deleting.ts';
 import { nodeDeleting } from '../../../src/api/deletion/node-deleting.ts';
 import type { Principal } from '../../../src/api/auth/door.ts';
@@ -28,7 +34,7 @@ const deletingOn = ({ opened: store }: ClusterNode): Deleting =>
 
 /** Searches for the span of trace 1. */
 function find({ cluster }: Stage, node: ClusterNode): Promise<DeletableTraces> {
-  const wanted = toDeleteIn({ where: 'operation:"span of 1"' }, 0);
+  const wanted = parseDeletionCondition({ where: 'operation:"span of 1"' }, 0);
   return cluster.scheduler.complete(lastOf(deletableParts(deletingOn(node).find(wanted, admin, signal))));
 }
 
@@ -113,7 +119,9 @@ test.each([
   expect(formatGaps(found)).toEqual([`uncopied-spans! ${away.id}`]);
 
   const traceId = Buffer.from(traceIdOf(2)).toString('hex');
-  const byId = orderIn({ traceId }, 0, (wanted) => deletingOn(leader).find(wanted, admin, signal));
+  const byId = resolveDeletion(parseDeletionRequest({ traceId }, 0), (wanted) =>
+    deletingOn(leader).find(wanted, admin, signal),
+  );
   expect(formatGaps(await cluster.scheduler.complete(byId))).toEqual([]);
 
   cluster.network.heal();

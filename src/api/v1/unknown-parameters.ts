@@ -6,55 +6,6 @@ import type { FastifyInstance } from 'fastify';
 import { badRequest } from '../../common/errors.ts';
 import { misspeltName } from '../../common/nearest-name.ts';
 
-/** Programs send these to all routes that answer about a time, also where nothing depends on them. */
-const common = ['consistency', 'from', 'to', 'step'];
-/** `stepsFrom` is for gateways. */
-const inSteps = [...common, 'stepsFrom'];
-/** By route, with the most useful ones first. A page of the web UI sends `consistency` with every request. */
-const known: Readonly<Record<string, readonly string[]>> = {
-  '/api/v1/traces': [
-    'q',
-    'limit',
-    'after',
-    'over',
-    'upTo',
-    'order',
-    'columns',
-    'matching',
-    'turns',
-    'archive',
-    ...common,
-  ],
-  '/api/v1/traces/archived': ['q', ...common],
-  '/api/v1/traces/:traceId': ['after', 'asOf', 'consistency'],
-  '/api/v1/traces/differences': ['q', 'over', 'upTo', 'slow', 'failed', 'alike', 'against', ...common],
-  '/api/v1/traces/histogram': ['q', ...inSteps],
-  '/api/v1/groups': ['by', 'q', 'limit', 'over', 'upTo', ...inSteps],
-  '/api/v1/turns': ['q', 'after', 'over', 'upTo', ...common],
-  '/api/v1/usage': ['by', 'deferTotals', 'q', ...inSteps],
-  '/api/v1/prices': ['model', 'consistency'],
-  '/api/v1/usual': ['q', 'at', ...common],
-  '/api/v1/services': ['by', ...inSteps],
-  '/api/v1/services/:service/red': ['by', ...inSteps],
-  '/api/v1/services/:service/operations': common,
-  '/api/v1/attributes': ['service', ...common],
-  '/api/v1/attributes/:key/values': ['service', 'prefix', 'limit', ...common],
-  '/api/v1/conditions': ['text', 'limit', ...common],
-  '/api/v1/map': ['at', 'hops', 'addresses', ...common],
-  '/api/v1/changes': ['consistency'],
-  '/api/v1/events': ['service', 'errors', 'after', 'timeout', 'consistency'],
-  '/api/v1/tail': ['q', 'after', 'consistency'],
-  // `cell` is for a gateway, which passes it on.
-  '/api/v1/cluster': ['consistency', 'cell'],
-  '/api/v1/cluster/history': ['consistency', 'cell'],
-  '/api/v1/cluster/digest': ['index', 'consistency', 'cell'],
-  '/api/v1/cluster/archive/verification': ['after', 'consistency', 'cell'],
-  '/api/v1/deletions': ['consistency'],
-  '/api/v1/deletions/allowed': ['consistency'],
-  '/api/v1/deletions/traces': ['consistency', 'cell'],
-  '/api/v1/deletions/:number': ['consistency'],
-  '/api/v1/log': ['after', 'consistency', 'cell'],
-};
 /** Some clients send these everywhere, and none of them says what is asked for. `_=1798552320` keeps caches from answering. */
 const ignored = /^(_.*|lastEventId|(access_?)?token)$/i;
 
@@ -74,9 +25,20 @@ const otherNames: Readonly<Record<string, readonly string[]>> = {
 };
 /** What belongs into the query. */
 const conditions: Readonly<Record<string, string>> = {
-  ...{ service: 'service:', servicename: 'service:', operation: 'operation:', operationname: 'operation:' },
-  ...{ name: 'operation:', spanname: 'operation:', status: 'status:', kind: 'kind:', spankind: 'kind:' },
-  ...{ last: 'last:', lookback: 'last:', error: 'error', errors: 'error', traceid: 'trace:' },
+  service: 'service:',
+  servicename: 'service:',
+  operation: 'operation:',
+  operationname: 'operation:',
+  name: 'operation:',
+  spanname: 'operation:',
+  status: 'status:',
+  kind: 'kind:',
+  spankind: 'kind:',
+  last: 'last:',
+  lookback: 'last:',
+  error: 'error',
+  errors: 'error',
+  traceid: 'trace:',
 };
 
 const plain = (name: string): string => name.toLowerCase().replaceAll(/[^a-z\d]/g, '');
@@ -87,15 +49,17 @@ const listedNamesMax = 16;
 
 /** Applies to all routes that are registered afterwards. */
 export function checkQueryParameters(server: FastifyInstance): void {
-  server.addHook('preHandler', async ({ method, query, routeOptions: { url = '' } }, reply) => {
-    const names = method === 'GET' || method === 'HEAD' ? known[url] : undefined;
-    if (names === undefined) return;
+  server.addHook('preHandler', async ({ query, routeOptions }, reply) => {
+    const route = routeOptions.config.declaration;
+    if (route?.method !== 'GET' || route.skipsParameterCheck === true) return;
+    const names = Object.keys(route.query ?? {});
     const unknown = Object.keys(query as object)
       .filter((name) => !names.includes(name) && !ignored.test(name))
       .map((name) => name.slice(0, 64).toWellFormed());
     for (const name of unknown) {
       const correction = suggestCorrection(plain(name), names);
-      if (correction !== null) throw badRequest(`${url} has no parameter ${JSON.stringify(name)}: ${correction}`);
+      if (correction !== null)
+        throw badRequest(`${route.path} has no parameter ${JSON.stringify(name)}: ${correction}`);
     }
     if (unknown.length > 0)
       void reply.header(

@@ -1,0 +1,205 @@
+/** The request bodies of the routes that change the cluster, its archive or its data. */
+import { z } from 'zod';
+import { badRequest } from '../../common/errors.ts';
+import { limits } from '../../common/limits.ts';
+import { asIndex, asNodeId, isNodeId, type LogIndex, modes, type NodeId } from '../../raft/types.ts';
+import { parseTicket } from '../admin/ticket.ts';
+import { parseDeletionCondition, parseDeletionRequest } from '../deletion/deletion-request.ts';
+import { type Parameters, parseTraceId } from '../query/parameters.ts';
+import { logIndexSchema, optionalBoolean, optionalString, timeFormats, validate } from './fields.ts';
+import type { RequestBody } from './route.ts';
+
+export const sha256Pattern = /^[\da-f]{64}$/;
+
+export const descriptions = {
+  configurationIndex:
+    'The `configurationIndex` from the cluster status. If the membership has changed since, the request fails with 409.',
+  force: 'Remove the member even if some spans exist only on its disk.',
+  acceptLoss:
+    'Take over a location that has no ownership marker and lacks archived files. The missing files are dropped from the archive.',
+  inPlace:
+    'Do not rename the files of a previous cluster that ran 0.6.0 or older. Use it only if that cluster can never run again.',
+  ticket: `The reason for the request, such as a case number. At most ${limits.ticketCharactersMax} characters. It is stored permanently.`,
+};
+
+const ticket = z.string().describe(descriptions.ticket);
+
+const declareBody = <Schema extends z.ZodType, Value>(
+  schema: Schema,
+  parse: (body: unknown, schema: Schema, nowMs: number) => Value,
+): RequestBody<Value> => ({ schema, parse: (body, nowMs) => parse(body, schema, nowMs) });
+
+/** Checks only that `body` is an object without unknown keys, for bodies whose fields have error messages of their own. */
+function requireKnownKeys(body: unknown, { shape }: z.ZodObject, message: string): Parameters {
+  const isObject = typeof body === 'object' && body !== null && !Array.isArray(body);
+  if (isObject && Object.keys(body).every((key) => Object.hasOwn(shape, key))) return body as Parameters;
+  throw badRequest(message);
+}
+
+export function parseNodeId(value: unknown, name: string): NodeId {
+  if (typeof value === 'string' && isNodeId(value)) return asNodeId(value);
+  throw badRequest(`${name} ${JSON.stringify(value ?? null).slice(0, 64)} is not a node id: give for example n4`);
+}
+
+export const parseConfigurationIndex = (value: unknown): LogIndex =>
+  asIndex(validate(logIndexSchema, value, 'configurationIndex must be a number, as `GET /api/v1/cluster` gives it'));
+
+/** Accepts booleans and their string forms. An absent value is false. */
+export function parseBoolean(value: unknown, name: string): boolean {
+  if (value === true || value === 'true') return true;
+  if (value === undefined || value === false || value === 'false') return false;
+  throw badRequest(`${name} must be true or false`);
+}
+
+export const newMember = declareBody(
+  z.strictObject({
+    id: z.string().describe('The ID of a node that is waiting to be added.'),
+    replaces: z.string().nullish().describe('The member to remove once the new one has caught up.'),
+    configurationIndex: logIndexSchema.nullish().describe(descriptions.configurationIndex),
+    force: z.boolean().nullish().describe('Replace the member even if some spans exist only on its disk.'),
+  }),
+  (body, schema) => {
+    const { id, replaces, configurationIndex, force } = requireKnownKeys(
+      body,
+      schema,
+      'the body must be {"id": "ID"}; it may also have "replaces": "ID", "configurationIndex": NUMBER and "force": true',
+    );
+    return {
+      node: parseNodeId(id, 'id'),
+      replaces: replaces == null ? null : parseNodeId(replaces, 'replaces'),
+      expected: configurationIndex == null ? null : parseConfigurationIndex(configurationIndex),
+      force: parseBoolean(force ?? false, 'force'),
+    };
+  },
+);
+
+/** Null lets the cluster choose the new leader. */
+export const successor = declareBody(
+  z.strictObject({ to: optionalString.describe('The new leader. By default, the cluster chooses one.') }).optional(),
+  (body, schema): NodeId | null => {
+    if (body === undefined) return null;
+    const message = 'the body must be {"to": "ID"} to name the new leader, or {} to let the cluster choose it';
+    const { to } = requireKnownKeys(body, schema.unwrap(), message);
+    if (to === undefined) return null;
+    if (typeof to === 'string') return asNodeId(to);
+    throw badRequest(`to ${JSON.stringify(to).slice(0, 64)} is not a node id: give for example n2`);
+  },
+);
+
+export const stopRequest = declareBody(
+  z.strictObject({ all: optionalBoolean.describe('Permit all nodes to stop, not only this one.') }).optional(),
+  (body) => {
+    const { all = false, ...others } = (body ?? {}) as Parameters;
+    if (typeof all === 'boolean' && Object.keys(others).length === 0) return { all };
+    throw badRequest('the body must be {}, or {"all": true} to let all nodes stop');
+  },
+);
+
+export const modeChange = declareBody(
+  z.strictObject({
+    mode: z.enum(modes).describe('The new mode.'),
+    modeEpoch: logIndexSchema
+      .nullish()
+      .describe('The `modeEpoch` from the cluster status. If the mode has changed since, the request fails with 409.'),
+  }),
+  (body, schema) => {
+    const message = 'the body must be {"mode": "cp"} or {"mode": "ap"}; it may also have "modeEpoch": NUMBER';
+    const { mode, modeEpoch } = validate(schema, body, message);
+    return { mode, expected: modeEpoch ?? null };
+  },
+);
+
+export const archiveChange = declareBody(
+  z.strictObject({
+    what: z
+      .enum(['skip', 'stop'])
+      .describe('`skip` gives up the next file, which cannot be written. `stop` ends archiving.'),
+    archivedTo: logIndexSchema.describe(
+      'The `archive.archivedTo` from the cluster status. If the archive has advanced since, the request fails with 409.',
+    ),
+  }),
+  (body, schema) => {
+    const message =
+      'the body must be {"what": "skip"} or {"what": "stop"}, with "archivedTo" as `GET /api/v1/cluster` gives it';
+    const { what, archivedTo } = validate(schema, body, message);
+    return { what, expected: asIndex(archivedTo) };
+  },
+);
+
+export const takeOverOptions = declareBody(
+  z
+    .strictObject({
+      acceptLoss: optionalBoolean.describe(descriptions.acceptLoss),
+      inPlace: optionalBoolean.describe(descriptions.inPlace),
+    })
+    .optional(),
+  (body, schema) => {
+    const message = 'the body must be {}; it may also have "acceptLoss": true and "inPlace": true';
+    const { acceptLoss, inPlace } = requireKnownKeys(body === undefined ? {} : body, schema.unwrap(), message);
+    return { acceptLoss: parseBoolean(acceptLoss, 'acceptLoss'), inPlace: parseBoolean(inPlace, 'inPlace') };
+  },
+);
+
+/** An undefined `sha256` only inspects the file. Null accepts that it is lost. */
+export const fileAcceptance = declareBody(
+  z.strictObject({
+    file: z.string().describe('The name of the archive file.'),
+    ticket,
+    accept: z
+      .strictObject({
+        sha256: z
+          .string()
+          .regex(sha256Pattern)
+          .nullable()
+          .describe('The `stored.sha256` from the inspection, or null to accept that the file is lost.'),
+      })
+      .optional()
+      .describe('Accepts the stored file in place of the recorded one. Without it, the file is only inspected.'),
+  }),
+  (body, schema) => {
+    const message =
+      'the body must be {"file": "NAME", "ticket": "TICKET"} to inspect a file; to accept it, add "accept": {"sha256": "HASH"} with the stored hash, or with null for a lost file';
+    const { accept, ...fields } = requireKnownKeys(body, schema, message);
+    const request = validate(schema, fields, message);
+    return {
+      name: request.file,
+      ticket: parseTicket(request.ticket),
+      sha256: validate(schema.shape.accept, accept, message)?.sha256,
+    };
+  },
+);
+
+export const newHold = declareBody(
+  z.strictObject({ traceId: z.string().describe('The ID of the trace to hold.'), ticket }),
+  (body, schema) => {
+    const hold = validate(schema, body, 'the body must be {"traceId": "ID", "ticket": "TICKET"}');
+    return { traceId: parseTraceId(hold.traceId), ticket: parseTicket(hold.ticket) };
+  },
+);
+
+const where = z.string().min(1).describe('A query that selects the traces, such as `user.id=4711`.');
+const deletionRange = {
+  from: optionalString.describe(`Only spans that started at or after this time match. ${timeFormats}`),
+  to: optionalString.describe(`Only spans that started up to this time match. ${timeFormats}`),
+};
+const confirm = z.int().describe('The number of traces that the preview found. If it differs now, nothing is deleted.');
+
+export const deletionCondition = declareBody(z.strictObject({ where, ...deletionRange }), (body, _schema, nowMs) =>
+  parseDeletionCondition(body, nowMs),
+);
+
+export const deletionRequest = {
+  ...declareBody(
+    z.union([
+      z.strictObject({
+        traceId: z.string().describe('The ID of the trace to delete.'),
+        confirm: confirm.optional(),
+        ticket: ticket.nullish(),
+        ...deletionRange,
+      }),
+      z.strictObject({ where, confirm, ticket: ticket.nullish(), ...deletionRange }),
+    ]),
+    (body, _schema, nowMs) => (body instanceof Uint8Array ? body : parseDeletionRequest(body, nowMs)),
+  ),
+  binary: 'The IDs of the traces to delete, 16 bytes each.',
+};

@@ -1,0 +1,350 @@
+/** The routes that inspect and change the cluster, its archive, legal holds and deletions. Keys are operation IDs. */
+import { z } from 'zod';
+import { badRequest } from '../../common/errors.ts';
+import { limits } from '../../common/limits.ts';
+import { traceIdBytes } from '../../otlp/constants.ts';
+import { parseTicket } from '../admin/ticket.ts';
+import { parseOptionalTicket } from '../deletion/deletion-request.ts';
+import { givenIn, integerIn, parseLogIndex, textIn } from '../query/parameters.ts';
+import * as bodies from './admin-bodies.ts';
+import {
+  consistencySchema,
+  field,
+  logIndexSchema,
+  optionalBoolean,
+  optionalLogIndex,
+  optionalString,
+  pathSegment,
+  text,
+  traceId,
+  unused,
+} from './fields.ts';
+import type { Route } from './route.ts';
+
+const octetStream = 'application/octet-stream';
+
+/** Why a client that may read only some services is rejected. */
+export const scopeReasons = {
+  wholeTraces: 'this request covers whole traces',
+  // A digest covers the IDs of all traces, and the difference between two digests reveals those of one block.
+  digest: 'a digest is of all',
+  // File names can contain the IDs of held traces.
+  archiveFiles: 'archive files have the spans of all',
+  proof: 'a proof has the spans of all',
+  log: 'the log has the spans of all',
+  deletion: 'a trace is deleted with the spans of all',
+} as const;
+
+const notAudited = { isAudited: false } as const;
+/** The gateway reads it from the URL that it forwards. */
+const cell = text(
+  'On a gateway with several cells, the cell that serves the request. A node ignores it. Without it, holds, checkpoints and proofs cover all cells, other reads go to the first cell, and other changes are rejected.',
+);
+const consistency = field(
+  consistencySchema,
+  '`linearizable` includes everything that was committed before the request. By default, the node returns what it has applied.',
+  (value) => (value === 'linearizable' ? value : 'stale'),
+);
+const booleanOption = (name: 'force' | 'acceptLoss' | 'inPlace') =>
+  field(optionalBoolean, bodies.descriptions[name], bodies.parseBoolean);
+
+const status = { method: 'GET', role: 'read', gateway: 'forward', audit: notAudited } as const;
+const adminRead = { method: 'GET', role: 'admin', gateway: 'forward', query: { cell } } as const;
+const change = { ...adminRead, method: 'POST', bodyBytesMax: limits.adminBodyBytesMax } as const;
+const holds = {
+  gateway: 'fan-out',
+  requiresAllServices: scopeReasons.wholeTraces,
+  isScopeCheckedByGateway: true,
+} as const;
+const backup = { ...adminRead, requiresAllServices: scopeReasons.log, isScopeCheckedByGateway: true } as const;
+const deletions = { role: 'admin', gateway: 'merge', requiresAllServices: scopeReasons.deletion } as const;
+
+export const adminRoutes = {
+  getClusterStatus: {
+    ...status,
+    path: '/api/v1/cluster',
+    summary: 'Get the status of the cluster',
+    query: { consistency: unused, cell },
+    response: { description: 'The cluster as this node sees it.', json: 'clusterStatus' },
+  },
+  getClusterHistory: {
+    ...status,
+    path: '/api/v1/cluster/history',
+    summary: 'Get the recent history of the cluster',
+    query: { consistency: unused, cell },
+    response: { description: 'The last ten minutes, as this node observed them.', json: 'clusterHistory' },
+  },
+  getDigest: {
+    ...status,
+    path: '/api/v1/cluster/digest',
+    summary: 'Get checksums of the data of a node, to compare replicas',
+    requiresAllServices: scopeReasons.digest,
+    query: {
+      index: field(logIndexSchema, 'The last log entry that the checksums cover.', (value) =>
+        parseLogIndex(value, 'index must be the index of a log entry: ask for example with ?index=42'),
+      ),
+      consistency: unused,
+      cell,
+    },
+    response: { description: 'Checksums that are equal on all healthy replicas.', json: 'digest' },
+  },
+  addMember: {
+    ...change,
+    path: '/api/v1/cluster/members',
+    summary: 'Add or replace a member',
+    body: bodies.newMember,
+    response: { description: 'The new configuration.', json: 'membership' },
+  },
+  removeMember: {
+    ...change,
+    method: 'DELETE',
+    path: '/api/v1/cluster/members/:id',
+    summary: 'Remove a member',
+    params: { id: field(z.string(), 'The ID of the member.', bodies.parseNodeId) },
+    query: {
+      configurationIndex: field(logIndexSchema.optional(), bodies.descriptions.configurationIndex, (value) =>
+        value === undefined ? null : bodies.parseConfigurationIndex(Number(value)),
+      ),
+      force: booleanOption('force'),
+      cell,
+    },
+    response: { description: 'The new configuration.', json: 'membership' },
+  },
+  transferLeadership: {
+    ...change,
+    path: '/api/v1/cluster/leader',
+    summary: 'Transfer leadership to another node',
+    body: bodies.successor,
+    response: { description: 'The new leader.', json: 'leader' },
+  },
+  requestStopPermit: {
+    ...change,
+    path: '/api/v1/cluster/ok-to-stop',
+    summary: 'Check whether a node can stop without a loss of quorum',
+    // Clients poll this route, and it changes no data.
+    audit: notAudited,
+    body: bodies.stopRequest,
+    response: { description: 'Whether the node may stop.', json: 'stopPermit' },
+  },
+  changeMode: {
+    ...change,
+    path: '/api/v1/cluster/mode',
+    summary: 'Switch between the modes cp and ap',
+    body: bodies.modeChange,
+    response: { description: 'The mode after the switch.', json: 'modeStatus' },
+  },
+  changeArchive: {
+    ...change,
+    path: '/api/v1/cluster/archive',
+    summary: 'Skip an archive file that cannot be written, or stop archiving',
+    body: bodies.archiveChange,
+    response: { description: 'The status of the archive after the change.', json: 'optionalArchiveStatus' },
+  },
+  verifyArchive: {
+    ...status,
+    path: '/api/v1/cluster/archive/verification',
+    summary: 'Verify archive files against the checksums in the log',
+    requiresAllServices: scopeReasons.archiveFiles,
+    query: {
+      after: {
+        schema: z.string().regex(bodies.sha256Pattern).optional().describe('The `next` cursor of the previous page.'),
+        parse: (source, name) => {
+          const cursor = givenIn(source, name);
+          if (cursor === null || bodies.sha256Pattern.test(cursor)) return cursor;
+          throw badRequest('after is not the start of a page: take it from `next` of the previous page');
+        },
+      },
+      consistency: unused,
+      cell,
+    },
+    response: { description: 'The result of a few seconds of verification.', json: 'verificationPage' },
+  },
+  acceptArchiveFile: {
+    ...change,
+    path: '/api/v1/cluster/archive/accept',
+    summary: 'Inspect an archive file, or accept one that differs from the log',
+    requiresAllServices: scopeReasons.archiveFiles,
+    body: bodies.fileAcceptance,
+    response: { description: 'The recorded and the stored state of the file.', json: 'fileInspection' },
+  },
+  downloadArchiveJournal: {
+    ...adminRead,
+    path: '/api/v1/cluster/archive/journal',
+    summary: 'Download the archive journal for a backup',
+    requiresAllServices: scopeReasons.wholeTraces,
+    skipsParameterCheck: true,
+    response: { description: 'The journal, in the format of `quorate backup`.', binary: octetStream },
+  },
+  previewArchiveTakeOver: {
+    ...adminRead,
+    path: '/api/v1/cluster/archive/take-over',
+    summary: 'Preview a take-over of the archive',
+    requiresAllServices: scopeReasons.wholeTraces,
+    query: { acceptLoss: booleanOption('acceptLoss'), inPlace: booleanOption('inPlace'), cell },
+    skipsParameterCheck: true,
+    response: { description: 'What a take-over would change.', json: 'takeOverPreview' },
+  },
+  takeOverArchive: {
+    ...change,
+    path: '/api/v1/cluster/archive/take-over',
+    summary: 'Make a restored or recovered cluster the owner of the archive',
+    requiresAllServices: scopeReasons.wholeTraces,
+    body: bodies.takeOverOptions,
+    response: { description: 'The status of the archive after the take-over.', json: 'optionalArchiveStatus' },
+  },
+  listHolds: {
+    ...adminRead,
+    ...holds,
+    path: '/api/v1/cluster/holds',
+    summary: 'List legal holds',
+    audit: notAudited,
+    query: { consistency, cell },
+    skipsParameterCheck: true,
+    response: { description: 'All holds.', json: 'holdList' },
+  },
+  placeHold: {
+    ...change,
+    ...holds,
+    path: '/api/v1/cluster/holds',
+    summary: 'Place a legal hold on a trace',
+    query: {
+      allowMissing: field(
+        optionalBoolean,
+        'Place the hold even if no span of the trace is stored. A gateway sets this if another cell stores the trace.',
+        (value) => value === 'true',
+      ),
+      cell,
+    },
+    body: bodies.newHold,
+    response: { description: 'The holds on the trace.', json: 'holdList' },
+  },
+  releaseHold: {
+    ...holds,
+    method: 'DELETE',
+    role: 'admin',
+    path: '/api/v1/cluster/holds/:traceId',
+    summary: 'Release a legal hold',
+    params: { traceId },
+    query: {
+      ticket: {
+        schema: optionalString.describe('The ticket of the hold. Required if the trace has several holds.'),
+        parse: (source, name) => {
+          const ticket = givenIn(source, name);
+          return ticket === null ? null : parseTicket(ticket);
+        },
+      },
+      cell,
+    },
+    response: { description: 'The remaining holds on the trace.', json: 'holdList' },
+  },
+  getCheckpoint: {
+    ...adminRead,
+    path: '/api/v1/cluster/checkpoint',
+    summary: 'Get a checkpoint of the archive for an auditor',
+    gateway: 'fan-out',
+    audit: notAudited,
+    skipsParameterCheck: true,
+    response: { description: 'A checkpoint against which proofs can be verified.', json: 'checkpoint' },
+  },
+  proveTrace: {
+    ...adminRead,
+    path: '/api/v1/cluster/proofs/:traceId',
+    summary: 'Get a Merkle proof that a trace is in the archive',
+    requiresAllServices: scopeReasons.proof,
+    gateway: 'fan-out',
+    isScopeCheckedByGateway: true,
+    audit: { readsSpans: true },
+    params: { traceId },
+    skipsParameterCheck: true,
+    response: { description: 'The proof, and what it does not cover.', json: 'traceProof' },
+  },
+  downloadLog: {
+    ...backup,
+    path: '/api/v1/log',
+    summary: 'Download the committed log for a backup',
+    query: {
+      after: optionalLogIndex(
+        'Return the entries after this log index. By default, the response starts at the oldest retained entry.',
+        () => '`after` is not the index of a log entry: give a whole number, or leave it out',
+      ),
+      consistency: unused,
+      cell,
+    },
+    response: {
+      description: 'A segment of the log, in the format of `quorate backup`.',
+      binary: octetStream,
+      headers: {
+        'Quorate-Commit-Index': 'The last committed log entry.',
+        'Quorate-Mode': 'The mode of the node: `cp` or `ap`.',
+      },
+    },
+  },
+  downloadTombstones: {
+    ...backup,
+    path: '/api/v1/deletions/traces',
+    summary: 'Download the IDs of all deleted traces for a backup',
+    query: { consistency, cell },
+    response: { description: 'The deleted traces, in the format of `quorate backup`.', binary: octetStream },
+  },
+  previewDeletion: {
+    ...deletions,
+    method: 'POST',
+    path: '/api/v1/deletions/found',
+    summary: 'Count the traces that a deletion would remove',
+    audit: { readsSpans: true },
+    body: bodies.deletionCondition,
+    bodyBytesMax: limits.adminBodyBytesMax,
+    response: {
+      description:
+        'The totals. As NDJSON, each line has more trace IDs and the totals so far, and the last line has only the totals.',
+      json: 'deletionPreview',
+      lines: 'deletionPreviewLine',
+    },
+  },
+  deleteTraces: {
+    ...deletions,
+    method: 'POST',
+    path: '/api/v1/deletions',
+    summary: 'Permanently delete traces',
+    query: {
+      spans: {
+        schema: z.int().min(0).default(0).describe('With a binary body, the number of spans in the traces.'),
+        parse: (source, name) => integerIn(source, name) ?? 0,
+      },
+      ticket: {
+        schema: optionalString.describe('With a binary body, the reason for the deletion, such as a case number.'),
+        parse: (source, name) => parseOptionalTicket(textIn(source, name)),
+      },
+    },
+    body: bodies.deletionRequest,
+    bodyBytesMax: limits.deletionTracesMax * traceIdBytes,
+    response: { description: 'The deletion. Its traces are already hidden from all reads.', json: 'deletionResult' },
+  },
+  listDeletions: {
+    ...deletions,
+    method: 'GET',
+    path: '/api/v1/deletions',
+    summary: 'List deletions and their progress',
+    audit: notAudited,
+    query: { consistency: unused },
+    response: { description: 'All deletions.', json: 'deletionList' },
+  },
+  getDeletion: {
+    ...deletions,
+    method: 'GET',
+    path: '/api/v1/deletions/:number',
+    summary: 'Get the progress of a deletion',
+    audit: notAudited,
+    params: { number: pathSegment('The number of the deletion.') },
+    query: { consistency: unused },
+    response: { description: 'The deletion.', json: 'deletion' },
+  },
+  getDeletionPermission: {
+    ...status,
+    path: '/api/v1/deletions/allowed',
+    summary: 'Check whether the client may delete traces',
+    gateway: 'merge',
+    query: { consistency: unused },
+    response: { description: 'The permission of the client.', json: 'deletionPermission' },
+  },
+} as const satisfies Record<string, Route>;

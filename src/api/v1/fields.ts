@@ -1,0 +1,161 @@
+/** Constructors for parameters, and the parameters and response headers that several routes share. */
+import { z } from 'zod';
+import { badRequest } from '../../common/errors.ts';
+import { parseConsistency } from '../query/freshness.ts';
+import { booleanIn, givenIn, parseLogIndex, parseTraceId } from '../query/parameters.ts';
+import { parseQueryText } from '../query/query-text.ts';
+import { parseDuration, parseOptionalTime, parseStepLength, parseTime } from '../query/time-range.ts';
+import type { Field } from './route.ts';
+
+/** A parameter whose parser needs only its value, which is undefined if the parameter is absent, and an array if it is repeated. */
+export function field<Value>(
+  schema: z.ZodType,
+  description: string,
+  parse: (value: unknown, name: string, nowMs: number) => Value,
+): Field<Value> {
+  return { schema: schema.describe(description), parse: (source, name, nowMs) => parse(source[name], name, nowMs) };
+}
+
+/** Returns `value` if it matches `schema`, and otherwise throws `bad-request` with `message`. */
+export function validate<Value>(schema: z.ZodType<Value>, value: unknown, message: string): Value {
+  const result = schema.safeParse(value);
+  if (result.success) return result.data;
+  throw badRequest(message);
+}
+
+export const optionalString = z.string().optional();
+export const optionalBoolean = z.boolean().default(false);
+export const logIndexSchema = z.int().min(0);
+
+export const pathSegment = (description: string): Field<string> => field(z.string(), description, String);
+
+/** Null if absent. */
+export const text = (description: string): Field<string | null> => ({
+  schema: optionalString.describe(description),
+  parse: givenIn,
+});
+
+/** Also accepts 1 and 0. */
+export const flag = (description: string): Field<boolean> => ({
+  schema: optionalBoolean.describe(description),
+  parse: booleanIn,
+});
+
+/** A flag that is either `true` or absent. */
+export const trueOnly = (description: string): Field<boolean> =>
+  field(z.literal(true).optional(), description, (value, name) => {
+    if (value === undefined || value === 'true') return value === 'true';
+    throw badRequest(`${name} must be true: leave it out, or correct it`);
+  });
+
+/** The first of `values` is the default. */
+export function choice<const Values extends readonly [string, ...string[]]>(
+  values: Values,
+  description: string,
+): Field<Values[number]> {
+  const schema = z.enum(values).default(values[0] as never);
+  const list = `${values.slice(0, -1).join(', ')} or ${values.at(-1)}`;
+  return field(schema, description, (value, name) =>
+    validate(schema, value, `${name} must be ${list}: correct it, or leave it out`),
+  );
+}
+
+/** A flag that is `true`, `false` or absent. */
+export const strictFlag = (byDefault: boolean, description: string): Field<boolean> =>
+  field(z.boolean().default(byDefault), description, (value, name) => {
+    if (value === undefined) return byDefault;
+    if (value === 'true' || value === 'false') return value === 'true';
+    throw badRequest(`${name} must be true or false: correct it, or leave it out`);
+  });
+
+export const positiveInteger = (byDefault: number, max: number, description: string): Field<number> => ({
+  schema: z.int().min(1).max(max).default(byDefault).describe(description),
+  parse: (source, name) => {
+    const value = givenIn(source, name);
+    if (value === null) return byDefault;
+    if (/^[1-9]\d{0,8}$/.test(value) && Number(value) <= max) return Number(value);
+    throw badRequest(`${name} must be a number from 1 to ${max}, not "${value.slice(0, 64)}"`);
+  },
+});
+
+/** Null if absent. */
+export const optionalLogIndex = (description: string, formatError: (value: unknown) => string) =>
+  field(logIndexSchema.optional(), description, (value) =>
+    value === undefined ? null : parseLogIndex(value, formatError(value)),
+  );
+
+/** For parameters that clients send to a whole family of routes, such as `consistency` from the web UI. */
+export const unused: Field<undefined> = { schema: optionalString, parse: () => undefined, isUnused: true };
+
+export const traceId = field(
+  z.string(),
+  'The trace ID as 32 hexadecimal digits. A UUID or a whole `traceparent` header is also accepted.',
+  (value) => parseTraceId(String(value)),
+);
+
+export const q = field(
+  optionalString,
+  'A query in the search language, such as `service:checkout error >200ms`. By default, everything matches.',
+  parseQueryText,
+);
+
+export const consistencySchema = z.enum(['linearizable', 'stale']).optional();
+export const consistency = field(
+  consistencySchema,
+  '`linearizable` (the default in mode `cp`) includes every span that was acknowledged before the request. `stale` (the default in mode `ap`) reads what the node has.',
+  parseConsistency,
+);
+
+export const timeFormats =
+  'Accepts RFC 3339, a relative time such as `now-1h`, or Unix time in seconds, milliseconds, microseconds or nanoseconds.';
+
+/** Nanoseconds since the Unix epoch. Null if absent or empty. */
+export const time = (description: string): Field<bigint | null> =>
+  field(optionalString, `${description} ${timeFormats}`, (value, name, nowMs) => parseOptionalTime(name, value, nowMs));
+
+/** The parameters of routes that cover a time range. */
+export const timeRange = {
+  consistency,
+  from: time('The start of the time range. Defaults to one hour before its end.'),
+  to: time('The end of the time range. Defaults to now.'),
+  step: unused,
+};
+
+/** The parameters of routes that search for traces. */
+export const searchRange = {
+  ...timeRange,
+  from: time('Only spans that started at or after this time match. By default, there is no lower bound.'),
+  to: time('Only spans that started up to this time match. By default, there is no upper bound.'),
+};
+
+/** The parameters of routes that return time series. */
+export const timeSeries = {
+  ...timeRange,
+  step: field(
+    optionalString,
+    'The length of a step, in milliseconds or with a unit, such as `5m`. It is rounded up to whole minutes, and raised if the range would have more than 1,440 steps.',
+    (value) => (value === undefined ? null : parseStepLength(value)),
+  ),
+  stepsFrom: field(
+    optionalString,
+    'The start of the first step, less than one step before `from`. Gateways use it to align the steps of all cells.',
+    (value, name) => (value === undefined ? null : parseTime(name, value)),
+  ),
+};
+
+const durationFormats = 'Accepts nanoseconds, or a duration with a unit, such as `200ms`.';
+export const durationRange = {
+  over: field(optionalString, `Only spans that took longer than this match. ${durationFormats}`, parseDuration),
+  upTo: field(optionalString, `Only spans that took at most this long match. ${durationFormats}`, parseDuration),
+};
+
+export const nodeHeader = { 'Quorate-Node': 'The node that served the request.' };
+
+export const readHeaders = {
+  ...nodeHeader,
+  'Quorate-Mode': 'The mode of the node: `cp` or `ap`.',
+  'Quorate-Consistency': 'The consistency of the read: `linearizable` or `stale`.',
+  'Quorate-Applied-Index': 'The last log entry that the node had applied. Absent if several logs were read.',
+  'Quorate-Unsettled': 'Nodes whose spans may be missing after a switch to mode `cp`.',
+  'Quorate-Partial': 'Why the response is incomplete, as a comma-separated list such as `page, expired, archive`.',
+};

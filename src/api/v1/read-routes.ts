@@ -1,0 +1,437 @@
+/** The routes that read traces, statistics and events. Keys are operation IDs. */
+import { z } from 'zod';
+import { badRequest } from '../../common/errors.ts';
+import { limits } from '../../common/limits.ts';
+import { usageKeys } from '../../query/analysis/agent-usage.ts';
+import { asIndex } from '../../raft/types.ts';
+import type { PageEnd } from '../../service/lookup.ts';
+import { allIn, givenIn, integerIn, type Parameters, requiredIn, textIn } from '../query/parameters.ts';
+import { parseQueryText } from '../query/query-text.ts';
+import { parseTime } from '../query/time-range.ts';
+import {
+  choice,
+  consistency,
+  durationRange,
+  field,
+  flag,
+  nodeHeader,
+  optionalBoolean,
+  optionalLogIndex,
+  optionalString,
+  pathSegment,
+  positiveInteger,
+  q,
+  readHeaders,
+  searchRange,
+  strictFlag,
+  text,
+  timeFormats,
+  timeRange,
+  timeSeries,
+  traceId,
+  trueOnly,
+  unused,
+} from './fields.ts';
+import type { Route } from './route.ts';
+
+const searchLimitDefault = 20;
+const columnsMax = 8;
+const matchingMax = 1_000;
+const hopsMax = 10;
+
+const read = { method: 'GET', role: 'read', gateway: 'merge' } as const;
+/** A span for a request that follows the log would itself be an event. */
+const stream = { ...read, audit: { isTraced: false } } as const;
+
+const service = pathSegment('The name of the service.');
+const serviceFilter = text('Include only the spans of this service.');
+const listLimit = positiveInteger(100, 1_000, 'The maximum number of results.');
+/** `namedPlace` reads it, because the `Last-Event-ID` header takes precedence. */
+const eventCursor = text(
+  'Resume after the event with this ID, or start at the oldest retained entry with `0`. By default, only new spans are reported. The `Last-Event-ID` header takes precedence.',
+);
+
+export const readRoutes = {
+  getTrace: {
+    ...read,
+    path: '/api/v1/traces/:traceId',
+    summary: 'Get a trace by its ID',
+    params: { traceId },
+    query: {
+      after: field(optionalString, 'The page cursor from the `Link` header of the previous page.', parseTraceCursor),
+      asOf: optionalLogIndex(
+        'Return the trace as it was at this log index, taken from an earlier `Quorate-Applied-Index` header.',
+        (value) =>
+          `asOf ${JSON.stringify(value).slice(0, 64)} is not an entry of the log: take it from the header Quorate-Applied-Index of an earlier answer`,
+      ),
+      consistency,
+    },
+    response: {
+      description: 'The spans of the trace as OTLP JSON or protobuf. A large trace is split into pages.',
+      json: 'traceData',
+      binary: 'application/x-protobuf',
+      headers: {
+        ...readHeaders,
+        Link: 'The URL of the next page, with `rel="next"`. Absent on the last page.',
+        'Quorate-Skipped-Files': 'Up to five faulty archive files that may contain more spans of the trace.',
+      },
+    },
+  },
+  searchTraces: {
+    ...read,
+    path: '/api/v1/traces',
+    summary: 'Search for traces',
+    query: {
+      q,
+      limit: field(
+        z.int().min(1).max(limits.searchResultsMax).default(searchLimitDefault),
+        'The maximum number of traces on a page.',
+        parseSearchLimit,
+      ),
+      after: field(optionalString, 'The `next` cursor of the previous page.', (value) => {
+        if (value === undefined || typeof value === 'string') return value ?? null;
+        throw badRequest('after must be given once: take it from `next` of the page before');
+      }),
+      ...durationRange,
+      order: choice(
+        ['newest', 'oldest', 'longest'],
+        'The sort order. `oldest` and `longest` return a single page, and cannot be combined with `after` or `archive`.',
+      ),
+      columns: field(
+        optionalString,
+        `A comma-separated list of up to ${columnsMax} attributes whose values are added to each trace.`,
+        parseColumns,
+      ),
+      matching: field(
+        z.int().min(1).max(matchingMax).optional(),
+        'Add up to this many matching spans to each trace.',
+        parseMatching,
+      ),
+      turns: flag('Add a summary of what an AI agent did to each trace.'),
+      archive: strictFlag(false, 'Also search the archive, which takes longer.'),
+      ...searchRange,
+    },
+    response: {
+      description:
+        'A page of matching traces. As NDJSON, each trace is sent as soon as it is found, and the last line has the remaining fields.',
+      json: 'searchPage',
+      lines: 'searchLine',
+      headers: readHeaders,
+    },
+  },
+  estimateArchiveSearch: {
+    ...read,
+    path: '/api/v1/traces/archived',
+    summary: 'Estimate how much of the archive a search would read',
+    query: { q, ...searchRange, consistency: unused },
+    response: { description: 'The archive files in the time range of the search.', json: 'archiveEstimate' },
+  },
+  compareTraces: {
+    ...read,
+    path: '/api/v1/traces/differences',
+    summary: 'Find what distinguishes slow, failed or matching traces from others',
+    query: {
+      q,
+      ...durationRange,
+      slow: trueOnly('Compare the slowest 5% of each operation with other calls of the same operation.'),
+      failed: trueOnly('Compare failed calls with other calls of the same operation.'),
+      alike: trueOnly('Restrict the baseline to traces with the same operations as the selected ones.'),
+      against: field(
+        optionalString,
+        'A query for the baseline traces. By default, the baseline consists of the traces that were not selected.',
+        (value) => (value === undefined ? null : parseQueryText(value)),
+      ),
+      ...timeRange,
+    },
+    response: { description: 'The distinguishing conditions.', json: 'traceComparison', headers: readHeaders },
+  },
+  getSpanHistogram: {
+    ...read,
+    path: '/api/v1/traces/histogram',
+    summary: 'Count matching spans by time and duration',
+    query: { q, ...timeSeries },
+    response: {
+      description: 'The histogram. As NDJSON, intermediate results may precede the final one.',
+      json: 'spanHistogram',
+      lines: 'spanHistogram',
+      headers: readHeaders,
+    },
+  },
+  groupSpans: {
+    ...read,
+    path: '/api/v1/groups',
+    summary: 'Group matching spans by a field or an attribute',
+    query: {
+      by: {
+        schema: z
+          .string()
+          .min(1)
+          .describe('An attribute, or one of `service`, `version`, `operation`, `to`, `kind` and `status`.'),
+        parse: (source, name) => requiredIn(source, name, 'a field such as service, or an attribute such as tenant.id'),
+      },
+      q,
+      limit: positiveInteger(100, limits.statisticsSeriesMax, 'The maximum number of groups.'),
+      ...durationRange,
+      ...timeSeries,
+    },
+    response: { description: 'A time series for each group.', json: 'spanGroups', headers: readHeaders },
+  },
+  listTurns: {
+    ...read,
+    path: '/api/v1/turns',
+    summary: 'Read matching traces as the turns of an AI conversation',
+    query: {
+      q,
+      after: { schema: optionalString.describe('The `next` cursor of the previous page.'), parse: parseTurnOffset },
+      ...durationRange,
+      ...searchRange,
+    },
+    response: { description: 'A page of turns, oldest first.', json: 'turnPage', headers: readHeaders },
+  },
+  getUsage: {
+    ...read,
+    path: '/api/v1/usage',
+    summary: 'Get the token usage and cost of AI agents',
+    query: {
+      by: {
+        schema: z.enum(usageKeys).default('model').describe('What to group the calls by.'),
+        parse: parseUsageKey,
+      },
+      deferTotals: flag(
+        'Leave out the totals that agents report, and list their traces in `deferredTraces`. Gateways use it to avoid counting tokens twice.',
+      ),
+      q,
+      ...timeSeries,
+    },
+    response: { description: 'The usage of each group and model.', json: 'usageReport', headers: readHeaders },
+  },
+  getPrices: {
+    ...read,
+    path: '/api/v1/prices',
+    summary: 'Get the token prices of AI models',
+    query: {
+      model: {
+        schema: z.array(z.string()).min(1).describe('The name of a model. Repeat the parameter for several models.'),
+        parse: (source, name) => {
+          const models = allIn(source, name);
+          if (models.length > 0) return models;
+          throw badRequest('the parameter model is missing: give the name of a model, or several');
+        },
+      },
+      consistency: unused,
+    },
+    response: { description: 'The prices from the `--prices` file.', json: 'priceList' },
+  },
+  getLatencyBaseline: {
+    ...read,
+    path: '/api/v1/usual',
+    summary: 'Get the typical latency of the operations that a query covers',
+    query: {
+      q,
+      at: {
+        schema: optionalString.describe(`Use the hour around this time instead of \`from\` and \`to\`. ${timeFormats}`),
+        parse: (source, name, nowMs) => {
+          const value = givenIn(source, name);
+          return value === null ? null : parseTime(name, value, nowMs);
+        },
+      },
+      ...timeRange,
+    },
+    response: { description: 'The latency distribution of each operation.', json: 'baseline', headers: readHeaders },
+  },
+  listServices: {
+    ...read,
+    path: '/api/v1/services',
+    summary: 'List services with their request rate, errors and latency',
+    query: {
+      by: choice(['service', 'address'], '`address` returns a series for each service and address that it calls.'),
+      ...timeSeries,
+    },
+    response: {
+      description: 'A time series for each service. Calls are server spans, consumer spans and root spans.',
+      json: 'callRates',
+      headers: readHeaders,
+    },
+  },
+  getServiceRates: {
+    ...read,
+    path: '/api/v1/services/:service/red',
+    summary: 'Get the rate, errors and duration (RED metrics) of a service',
+    params: { service },
+    query: {
+      by: choice(
+        ['operation', 'call', 'service', 'version'],
+        'Return a series for each operation, for each operation and called address (`call`), for the whole service, or for each version.',
+      ),
+      ...timeSeries,
+    },
+    response: { description: 'The time series of the service.', json: 'callRates', headers: readHeaders },
+  },
+  listOperations: {
+    ...read,
+    path: '/api/v1/services/:service/operations',
+    summary: 'List the operations of a service',
+    params: { service },
+    query: timeRange,
+    response: { description: 'The operations, busiest first.', json: 'operationList', headers: readHeaders },
+  },
+  listAttributes: {
+    ...read,
+    path: '/api/v1/attributes',
+    summary: 'List attribute names',
+    query: { service: serviceFilter, ...timeRange },
+    response: { description: 'The attributes and their types.', json: 'attributeList', headers: readHeaders },
+  },
+  listAttributeValues: {
+    ...read,
+    path: '/api/v1/attributes/:key/values',
+    summary: 'List the values of an attribute',
+    params: { key: pathSegment('The name of the attribute.') },
+    query: {
+      service: serviceFilter,
+      prefix: text('Include only values that start with this string.'),
+      limit: listLimit,
+      ...timeRange,
+    },
+    response: { description: 'The values, most frequent first.', json: 'attributeValueList', headers: readHeaders },
+  },
+  suggestConditions: {
+    ...read,
+    path: '/api/v1/conditions',
+    summary: 'Suggest query conditions for a search term',
+    query: {
+      text: text('The term to find among service names, operation names and attribute values.'),
+      limit: listLimit,
+      ...timeRange,
+    },
+    response: { description: 'The suggested conditions.', json: 'conditionList', headers: readHeaders },
+  },
+  getServiceMap: {
+    ...read,
+    path: '/api/v1/map',
+    summary: 'Get the service dependency map',
+    query: {
+      at: text('Return only the neighborhood of the node with this name.'),
+      hops: positiveInteger(1, hopsMax, 'The radius of the neighborhood of `at`, in calls.'),
+      addresses: strictFlag(
+        true,
+        'If false, return only the calls whose callers record no address, and ignore `at` and `hops`. Gateways use this.',
+      ),
+      ...timeRange,
+    },
+    response: { description: 'The nodes and edges of the map.', json: 'serviceMap', headers: readHeaders },
+  },
+  listChanges: {
+    ...read,
+    path: '/api/v1/changes',
+    summary: 'List changes in error rate, latency and call count during the last three hours',
+    query: { consistency },
+    response: { description: 'The detected changes.', json: 'changeList', headers: nodeHeader },
+  },
+  followEvents: {
+    ...stream,
+    path: '/api/v1/events',
+    summary: 'Follow committed blocks of spans as CloudEvents',
+    query: {
+      service: field(
+        z.array(z.string()).optional(),
+        'Include only the spans of this service. Repeat the parameter for several services.',
+        (value) => (value === undefined ? null : [value as string | string[]].flat()),
+      ),
+      errors: field(optionalBoolean, 'Include only failed spans.', (value) => {
+        if (value === undefined || value === 'true' || value === 'false') return value === 'true';
+        throw badRequest('errors must be true or false: leave it out for all events');
+      }),
+      after: eventCursor,
+      timeout: field(
+        z
+          .string()
+          .regex(/^\d{1,6}(ms|s)$/)
+          .optional(),
+        `How long a batch request waits for its first event, such as \`10s\`. At most ${limits.eventWaitMsMax / 1_000}s. By default, it does not wait.`,
+        parseTimeoutMs,
+      ),
+      consistency: unused,
+    },
+    response: {
+      description:
+        'A batch of events. With `Accept: text/event-stream` or a WebSocket upgrade, an endless stream of events.',
+      eventBatch: 'blockEventBatch',
+      events: 'blockEvent',
+      headers: { ...nodeHeader, Link: 'The URL of the next batch, with `rel="next"`.' },
+    },
+  },
+  tailTraces: {
+    ...stream,
+    path: '/api/v1/tail',
+    summary: 'Follow matching traces as their spans arrive',
+    query: { q, after: eventCursor, consistency: unused },
+    response: {
+      description: 'An endless stream, as server-sent events or over a WebSocket.',
+      events: 'tailMessage',
+      headers: nodeHeader,
+    },
+  },
+} as const satisfies Record<string, Route>;
+
+/** A cursor is the last block of the previous page: `42`, or `ORIGIN-42` for a block that is not in the shared log yet. */
+function parseTraceCursor(value: unknown): PageEnd | null {
+  if (value === undefined) return null;
+  const [, origin = null, digits] =
+    (typeof value === 'string' && /^(?:([\w-]{16,})-)?([1-9]\d{0,15})$/.exec(value)) || [];
+  const index = Number(digits);
+  if (Number.isSafeInteger(index)) return { origin, index: asIndex(index) };
+  throw badRequest(
+    `after ${JSON.stringify(value).slice(0, 64)} is not the start of a page: take it from the Link header of the page before`,
+  );
+}
+
+/** Returns null unless `value` is an integer from 1 to `max`. */
+function parseCount(value: unknown, max: number): number | null {
+  const count = typeof value === 'string' && /^\d{1,6}$/.test(value) ? Number(value) : 0;
+  return count >= 1 && count <= max ? count : null;
+}
+
+function parseSearchLimit(value: unknown): number {
+  const limit = value === undefined ? searchLimitDefault : parseCount(value, limits.searchResultsMax);
+  if (limit !== null) return limit;
+  throw badRequest(`limit must be a number from 1 to ${limits.searchResultsMax}`);
+}
+
+/** Returns 0 if no spans are requested. */
+function parseMatching(value: unknown): number {
+  const count = value === undefined || value === '' ? 0 : parseCount(value, matchingMax);
+  if (count !== null) return count;
+  throw badRequest(`matching must be a number of spans from 1 to ${matchingMax}`);
+}
+
+function parseColumns(value: unknown): readonly string[] {
+  if (value === undefined || value === '') return [];
+  const names = typeof value === 'string' ? value.split(',').filter((name) => name !== '') : [];
+  if (names.length > 0 && names.length <= columnsMax) return names;
+  throw badRequest(`columns must be up to ${columnsMax} attributes, as in columns=tenant.id,http.route`);
+}
+
+/** Returns the number of traces on earlier pages. */
+function parseTurnOffset(source: Parameters, name: string): number {
+  const offset = integerIn(source, name) ?? 0;
+  if (offset >= 0 && offset < limits.searchResultsMax) return offset;
+  throw badRequest(
+    `after must be \`next\` of the page before, and less than ${limits.searchResultsMax}: for later traces, ask with a later from`,
+  );
+}
+
+function parseUsageKey(source: Parameters, name: string): (typeof usageKeys)[number] {
+  const value = textIn(source, name) ?? 'model';
+  const key = usageKeys.find((known) => known === value);
+  if (key !== undefined) return key;
+  throw badRequest(`by must be one of ${usageKeys.join(', ')}: correct it, or leave it out`);
+}
+
+function parseTimeoutMs(value: unknown): number {
+  if (value === undefined) return 0;
+  const [, digits, unit] = (typeof value === 'string' && /^(\d{1,6})(ms|s)$/.exec(value)) || [];
+  const timeoutMs = Number(digits) * (unit === 's' ? 1_000 : 1);
+  if (timeoutMs <= limits.eventWaitMsMax) return timeoutMs;
+  throw badRequest(`timeout must be at most ${limits.eventWaitMsMax / 1_000}s: give for example 10s`);
+}

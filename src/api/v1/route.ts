@@ -1,0 +1,170 @@
+/**
+ * The declaration of a route, and its registration with Fastify. A declaration is the only source of a route's path, access rule,
+ * parameters and response schema. The server, the gateway and the OpenAPI document all read it.
+ */
+import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify';
+import type { z } from 'zod';
+import { QuorateError } from '../../common/errors.ts';
+import type { ApiOptions } from '../api-options.ts';
+import type { Principal } from '../auth/door.ts';
+import type { Parameters } from '../query/parameters.ts';
+import type * as schemas from './schemas/index.ts';
+import type { Json } from './schemas/object.ts';
+
+/** A path or query parameter. */
+export interface Field<Value = unknown> {
+  /** The canonical form of the value. For compatibility, `parse` may accept other spellings too. */
+  readonly schema: z.ZodType;
+  /** Throws `bad-request`. */
+  readonly parse: (source: Parameters, name: string, nowMs: number) => Value;
+  /** The parameter is accepted but has no effect, so it is not documented. */
+  readonly isUnused?: true;
+}
+
+export type Fields = Readonly<Record<string, Field>>;
+export type Parsed<Declared> = {
+  readonly [Name in keyof Declared]: Declared[Name] extends Field<infer Value> ? Value : never;
+};
+
+export interface RequestBody<Value = unknown> {
+  /** The canonical JSON form. It is optional if the body may be omitted. */
+  readonly schema: z.ZodType;
+  /** Throws `bad-request`. */
+  readonly parse: (body: unknown, nowMs: number) => Value;
+  /** Describes an `application/octet-stream` body, if the route accepts one. */
+  readonly binary?: string;
+}
+
+/** Responses refer to their schemas by name, so that a server need not load them at startup. */
+export type SchemaName = keyof typeof schemas;
+
+export interface RouteResponse {
+  readonly description: string;
+  /** The schema of `application/json`. */
+  readonly json?: SchemaName;
+  /** The schema of `application/cloudevents-batch+json`. */
+  readonly eventBatch?: SchemaName;
+  /** The schema of each line of `application/x-ndjson`. */
+  readonly lines?: SchemaName;
+  /** The schema of each message of `text/event-stream`. */
+  readonly events?: SchemaName;
+  /** The media type of a binary response. */
+  readonly binary?: string;
+  /** Descriptions by header name. */
+  readonly headers?: Readonly<Record<string, string>>;
+}
+
+export interface Route {
+  readonly method: 'GET' | 'POST' | 'DELETE';
+  /** In Fastify's syntax: `/api/v1/traces/:traceId`. */
+  readonly path: string;
+  readonly summary: string;
+  readonly role: 'read' | 'admin';
+  /** If set, clients that may read only some services are rejected. The value is the reason in the error message. */
+  readonly requiresAllServices?: string;
+  /**
+   * How a gateway with several cells serves the route:
+   * - `merge`: it combines the data of all cells.
+   * - `forward`: it passes the request to the cell that `?cell=` names.
+   * - `fan-out`: it sends the request to all cells, unless `?cell=` names one.
+   * - `local`: it contacts no cell.
+   */
+  readonly gateway: 'merge' | 'forward' | 'fan-out' | 'local';
+  /** A gateway enforces `requiresAllServices` before it contacts the cells, which do so only if they run with `--auth`. */
+  readonly isScopeCheckedByGateway?: true;
+  /** Overrides of how the audit log and `--self-traces` treat the route. See `FastifyContextConfig`. */
+  readonly audit?: { readonly isAudited?: false; readonly isTraced?: false; readonly readsSpans?: true };
+  readonly params?: Fields;
+  /** Error messages list the parameters in this order, so the most useful ones come first. */
+  readonly query?: Fields;
+  /** Exempts a GET route from the check for unknown and misspelled query parameters. */
+  readonly skipsParameterCheck?: true;
+  readonly body?: RequestBody;
+  readonly bodyBytesMax?: number;
+  readonly response: RouteResponse;
+}
+
+declare module 'fastify' {
+  interface FastifyContextConfig {
+    /** Set on every route of /api/v1. */
+    declaration?: Route;
+  }
+}
+
+export type QueryParameters<Declared extends Route> = Parsed<Declared['query']>;
+
+export interface RouteInput<Declared extends Route> {
+  readonly params: Parsed<Declared['params']>;
+  readonly query: QueryParameters<Declared>;
+  readonly body: Declared['body'] extends RequestBody<infer Value> ? Value : undefined;
+  /** The time that relative times such as `now-1h` refer to. */
+  readonly nowMs: number;
+  readonly principal: Principal;
+  readonly request: FastifyRequest<{ Params: Parameters; Querystring: Parameters }>;
+}
+
+export type ResponseBody<Declared extends Route> = Declared['response'] extends { json: infer Name extends SchemaName }
+  ? Json<z.output<(typeof schemas)[Name]>>
+  : never;
+
+/** Returns the JSON response, or sends a response itself. */
+type Handler<Declared extends Route> = (
+  input: RouteInput<Declared>,
+  reply: FastifyReply,
+) => Promise<ResponseBody<Declared> | FastifyReply | void>;
+
+/** Returns a function that registers the handler of a declared route with `server`. */
+export function createRouter(server: FastifyInstance, clock: ApiOptions['clock']) {
+  return <Declared extends Route>(route: Declared, handler: Handler<Declared>): void => {
+    server.route({
+      method: route.method,
+      url: route.path,
+      config: { role: route.role, ...route.audit, declaration: route },
+      ...(route.bodyBytesMax !== undefined && { bodyLimit: route.bodyBytesMax }),
+      // A HEAD request for an endless stream would never complete.
+      ...(route.response.events !== undefined && { exposeHeadRoute: false }),
+      handler: async (request, reply) => {
+        checkServiceScope(request.principal, route.requiresAllServices);
+        return handler(bindRequest(route, request, clock.nowMs()), reply);
+      },
+    });
+  };
+}
+
+/** Throws `forbidden` if `reason` is given and the client may read only some services. */
+export function checkServiceScope({ name, services }: Principal, reason: string | undefined): void {
+  if (reason !== undefined && services !== null)
+    throw new QuorateError('forbidden', `${name} may read only some services, and ${reason}: use another token`);
+}
+
+export function bindRequest<Declared extends Route>(
+  route: Declared,
+  request: FastifyRequest,
+  nowMs: number,
+): RouteInput<Declared> {
+  return {
+    params: bindParameters(route.params ?? {}, request.params as Parameters, nowMs),
+    query: bindParameters(route.query ?? {}, request.query as Parameters, nowMs),
+    get body() {
+      return route.body?.parse(request.body, nowMs);
+    },
+    nowMs,
+    principal: request.principal,
+    request,
+  } as RouteInput<Declared>;
+}
+
+/**
+ * Returns a typed view of `source`. Each parameter is parsed when it is read, and reading an invalid one throws `bad-request`. A
+ * parameter that a request does not need, such as `hops` with `addresses=false`, is therefore never rejected.
+ */
+export function bindParameters<Declared extends Fields>(
+  fields: Declared,
+  source: Parameters,
+  nowMs: number,
+): Parsed<Declared> {
+  const view = {};
+  for (const [name, { parse }] of Object.entries(fields))
+    Object.defineProperty(view, name, { enumerable: true, get: () => parse(source, name, nowMs) });
+  return view as Parsed<Declared>;
+}

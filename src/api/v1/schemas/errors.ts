@@ -1,0 +1,31 @@
+/** The body of every error response. */
+import { z } from 'zod';
+import { type ErrorCode, errorCodes } from '../../../common/errors.ts';
+import { fileFault, holdList } from './archive.ts';
+import { deletionCoverage } from './deletions.ts';
+import { boolean, hexId, integer, object, string, strings } from './object.ts';
+
+const cause = {
+  code: [z.enum(Object.keys(errorCodes) as ErrorCode[]), 'A stable code for programs.'],
+  message: [string, 'What failed and how to fix it. The wording may change between releases.'],
+} as const;
+
+const error = object({
+  ...cause,
+  traceId: [hexId.optional(), 'With `--self-traces`, the trace of the failed request.'],
+  position: [integer.optional(), 'For an invalid query, the offset of the error.'],
+  length: [integer.optional(), 'For an invalid query, the length of the invalid part.'],
+  suggestion: [string.nullish(), 'For an invalid query, a corrected query, or null.'],
+  oldest: [string.optional(), 'For an expired event cursor, the oldest cursor that is still valid.'],
+  skippedFiles: [z.array(fileFault).optional(), 'The archive files that could not be read.'],
+  isStored: [boolean.optional(), 'For a rejected hold, false if no span of the trace is stored.'],
+  cells: [
+    z.array(object({ cell: [string, 'The name of the cell.'], ...cause })).optional(),
+    'On a gateway with several cells, those that failed.',
+  ],
+  holds: [holdList.shape.holds.optional(), 'The holds of the cells that did not fail.'],
+  deletedIn: [strings.optional(), 'For an interrupted deletion, the cells that have recorded it.'],
+  checkpoint: [string.optional(), 'The checkpoint of the cells that did not fail.'],
+}).extend(deletionCoverage.shape);
+
+export const errorResponse = object({ error: [error, 'The error.'] });

@@ -1,0 +1,12 @@
+/**
+ * The response schemas of /api/v1. Each export becomes a component of the OpenAPI document. Servers never validate responses, and
+ * load this module only to build that document. Import it with `import type` elsewhere.
+ */
+export * from './agents.ts';
+export * from './archive.ts';
+export * from './cluster.ts';
+export * from './deletions.ts';
+export * from './errors.ts';
+export * from './otlp.ts';
+export * from './statistics.ts';
+export * from './traces.ts';

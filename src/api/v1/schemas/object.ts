@@ -1,0 +1,52 @@
+/** Building blocks for response schemas, and the compile-time check of a schema against a type that another module owns. */
+import { z } from 'zod';
+
+type Described = Readonly<Record<string, readonly [schema: z.ZodType, description: string]>>;
+
+/** An object without undeclared fields, each of which must have a description. */
+export function object<const Fields extends Described>(fields: Fields) {
+  const shape = Object.entries(fields).map(([name, [schema, description]]) => [name, schema.describe(description)]);
+  return z.strictObject(Object.fromEntries(shape) as { -readonly [Name in keyof Fields]: Fields[Name][0] });
+}
+
+export const string = z.string();
+export const number = z.number();
+export const integer = z.int();
+export const boolean = z.boolean();
+export const strings = z.array(string);
+export const numbers = z.array(number);
+/** Nanosecond times exceed the range in which JSON numbers are exact, so they are decimal strings. */
+export const nanoseconds = string.regex(/^-?\d+$/);
+export const hexId = string.regex(/^[\da-f]+$/);
+/** A flag that is omitted instead of false. */
+export const marker = z.literal(true).optional();
+
+/** The values that serialize to a schema's type. They are read-only, and their numbers may be in typed arrays. */
+export type Json<Type> = Type extends readonly (infer Element)[]
+  ? [Element] extends [number]
+    ? ArrayLike<number>
+    : readonly Json<Element>[]
+  : Type extends object
+    ? { readonly [Name in keyof Type]: Json<Type[Name]> }
+    : Type;
+
+/** The dotted paths of all nested fields. */
+type Paths<Type> = Type extends string | number | boolean | null | undefined
+  ? never
+  : Type extends ArrayLike<infer Element>
+    ? Paths<Element>
+    : { [Name in keyof Type & string]-?: Name | `${Name}.${Paths<Type[Name]>}` }[keyof Type & string];
+
+type Difference<A, B> = Exclude<A, B> | Exclude<B, A>;
+
+type Agreement<Type, Output> = [Difference<Paths<Type>, Paths<Output>>] extends [never]
+  ? [Type] extends [Json<Output>]
+    ? unknown
+    : { readonly rejectsValuesOf: Type }
+  : { readonly differsInFields: Difference<Paths<Type>, Paths<Output>> };
+
+/** `schemaFor<Type>()(schema)` compiles only if both have the same fields at every depth, and the schema accepts every `Type`. */
+export const schemaFor =
+  <Type>() =>
+  <Schema extends z.ZodType>(schema: Schema & Agreement<Type, z.output<Schema>>): Schema =>
+    schema;

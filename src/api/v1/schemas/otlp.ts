@@ -1,0 +1,37 @@
+/** The OTLP JSON encoding of a trace, derived from the table that the encoder uses. */
+import { z } from 'zod';
+import { anyValue, type MessageSchema, resourceSpans, type ScalarType } from '../../../otlp/schema.ts';
+import { boolean, integer, number, object, string } from './object.ts';
+
+const scalars: Readonly<Record<ScalarType, z.ZodType>> = {
+  string,
+  bytes: string.describe('Bytes in base64.'),
+  id: string.describe('An ID in hexadecimal digits.'),
+  bool: boolean,
+  uint32: integer,
+  fixed32: integer,
+  enum: integer,
+  int64: string.describe('A 64-bit integer in decimal digits.'),
+  fixed64: string.describe('A 64-bit integer in decimal digits.'),
+  double: z.union([number, z.enum(['NaN', 'Infinity', '-Infinity'])]),
+};
+
+/** Every field is optional, because protobuf omits default values. */
+function convertMessage({ name, fields }: MessageSchema): z.ZodType {
+  const shape = fields.map((field): [string, z.ZodType] => {
+    const value =
+      field.type !== 'message'
+        ? scalars[field.type]
+        : field.message === anyValue
+          ? otlpAnyValue
+          : convertMessage(field.message as MessageSchema);
+    return [field.name, (field.repeated ? z.array(value) : value).optional()];
+  });
+  return z.strictObject(Object.fromEntries(shape)).describe(`The message \`${name}\` of the OTLP specification.`);
+}
+
+export const otlpAnyValue: z.ZodType = z.lazy(() => convertMessage(anyValue));
+
+export const traceData = object({
+  resourceSpans: [z.array(convertMessage(resourceSpans)).optional(), 'The spans, grouped by resource and scope.'],
+});

@@ -1,0 +1,149 @@
+/** The responses of searches and event streams. */
+import { z } from 'zod';
+import type { ArchiveReach, FoundTrace, RankedTrace } from '../../../common/http-answers.ts';
+import { fileFault } from './archive.ts';
+import { boolean, hexId, integer, marker, nanoseconds, number, object, schemaFor, string, strings } from './object.ts';
+
+const columns = [z.record(string, strings).optional(), 'The values of each attribute in `columns`.'] as const;
+
+export const traceSummary = schemaFor<FoundTrace>()(
+  object({
+    traceId: [hexId, 'The trace ID.'],
+    startNs: [nanoseconds, 'The start of the earliest span, in nanoseconds since the Unix epoch.'],
+    durationNs: [nanoseconds, 'The time from the earliest start to the latest end, in nanoseconds.'],
+    root: [
+      object({
+        service: [string, 'The service of the root span.'],
+        name: [string, 'The name of the root span.'],
+        durationNs: [nanoseconds.optional(), 'The duration of the root span. Releases before 0.4.0 omit it.'],
+      }).nullable(),
+      'The earliest span without a parent, or null if there is none.',
+    ],
+    spans: [integer, 'The number of spans.'],
+    errors: [integer, 'The number of failed spans.'],
+    services: [
+      z.array(z.tuple([string, nanoseconds, nanoseconds])),
+      'For each service: its name, its earliest start, and the time from then to its latest end, in nanoseconds.',
+    ],
+  }),
+);
+
+const matchingSpan = object({
+  spanId: [hexId, 'The span ID.'],
+  service: [string, 'The service of the span.'],
+  name: [string, 'The name of the span.'],
+  startNs: [nanoseconds, 'The start of the span, in nanoseconds since the Unix epoch.'],
+  durationNs: [nanoseconds, 'The duration of the span, in nanoseconds.'],
+  failed: [boolean, 'Whether the span has the status error.'],
+  columns,
+});
+
+const turnSummary = object({
+  agent: [string.nullable(), 'The name of the agent, if a span records it.'],
+  conversation: [string.nullable(), 'The ID of the conversation, if a span records it.'],
+  asked: [string.nullable(), 'The beginning of the prompt of this turn. Null if the SDK records no text.'],
+  first: [string.nullable(), 'The beginning of the first prompt sent to the model, possibly from an earlier turn.'],
+  failed: [
+    object({
+      name: [string.nullable(), 'The name of the tool or model.'],
+      error: [string, 'The error message.'],
+    }).nullable(),
+    'The first tool that failed, or the model if it did not respond. Null if nothing failed.',
+  ],
+  tokens: [number, 'The number of input and output tokens.'],
+  cost: [number.nullable(), 'The cost in US dollars, or null if no price is known.'],
+  unpricedCalls: [integer.optional(), 'The number of calls that `cost` omits because they have no price.'],
+});
+
+export const searchHit = schemaFor<RankedTrace>()(
+  traceSummary.extend(
+    object({
+      rankNs: [nanoseconds, 'The start of the newest matching span, which determines the default order.'],
+      archived: [boolean.optional(), 'True if some spans came from the archive.'],
+      columns,
+      matching: [z.array(matchingSpan).optional(), 'Some of the matching spans, if `matching` was given.'],
+      matches: [integer.optional(), 'The total number of matching spans, if `matching` was given.'],
+      turn: [turnSummary.optional(), 'What an AI agent did, if `turns` was given and it called a model or a tool.'],
+    }).shape,
+  ),
+);
+
+export const searchEnd = object({
+  searchedTo: [
+    nanoseconds.nullable(),
+    'Spans that started after this time have been searched. Null if the whole range has been searched.',
+  ],
+  next: [
+    string.nullable(),
+    'The `after` cursor of the next page, or null on the last one. An empty page can have one.',
+  ],
+  truncated: [boolean, 'Whether the search ran out of time.'],
+  expired: [marker, 'Present if retention has deleted a part of the time range.'],
+  skippedFiles: [z.array(fileFault).optional(), 'Unreadable archive files. If present, the result is incomplete.'],
+  patternBytes: [integer.optional(), 'Present if a pattern was matched against only this many bytes of each value.'],
+});
+
+export const searchPage = object({ traces: [z.array(searchHit), 'The matching traces.'] }).extend(searchEnd.shape);
+export const searchLine = z.union([searchHit, searchEnd]);
+
+export const archiveEstimate = schemaFor<ArchiveReach>()(
+  object({
+    hasArchive: [boolean, 'Whether the cluster has an archive.'],
+    files: [integer, 'The number of files that the search may read.'],
+    bytes: [integer, 'An upper bound on the bytes that the search reads.'],
+  }),
+);
+
+const difference = object({
+  condition: [string.nullable(), 'A span condition in the search language. Null if only `calls` differ.'],
+  inside: [integer, 'The number of selected traces that have it.'],
+  outside: [integer, 'The number of baseline traces that have it.'],
+  also: [strings, 'Other conditions that the same traces meet.'],
+  only: [string.nullable(), 'A query for the traces with such a span.'],
+  without: [string.nullable(), 'A query for the traces without such a span.'],
+  calls: [
+    object({
+      service: [string, 'The service that makes the calls.'],
+      operation: [string, 'The name of the calls.'],
+      to: [string.optional(), 'The called address, unless the name implies it.'],
+      inside: [number, 'The typical number of calls in a selected trace.'],
+      outside: [number, 'The typical number of calls in a baseline trace.'],
+    }).optional(),
+    'Calls that the selected traces repeat more often.',
+  ],
+});
+
+export const traceComparison = object({
+  query: [string, 'A query for the selected traces.'],
+  inside: [integer, 'The number of selected traces that were compared.'],
+  outside: [integer, 'The number of baseline traces that were compared.'],
+  differences: [z.array(difference), 'The conditions that distinguish the two sets.'],
+  sampled: [boolean, 'Whether only a sample of the traces was compared.'],
+});
+
+export const blockEvent = object({
+  specversion: [z.literal('1.0'), 'The version of the CloudEvents specification.'],
+  id: [string, 'The position in the log. Pass it as `after` to resume.'],
+  source: [string, 'Identifies the cluster.'],
+  type: [z.literal('io.quorate.spans.committed'), 'The event type.'],
+  time: [string, 'When the block was stored, in RFC 3339.'],
+  datacontenttype: [z.literal('application/json'), 'The media type of `data`.'],
+  data: [
+    object({
+      index: [integer, 'The log index of the block.'],
+      spans: [integer, 'The number of spans.'],
+      errors: [integer, 'The number of failed spans.'],
+      services: [strings, 'The services of the spans.'],
+      traceIds: [z.array(hexId), 'The traces of the spans.'],
+    }),
+    'The spans of the block that pass the filter.',
+  ],
+});
+
+export const blockEventBatch = z.array(blockEvent);
+
+export const tailMessage = object({
+  traces: [z.array(traceSummary), 'Matching traces that have received new spans.'],
+  skipped: [integer, 'The number of further matching traces that were left out.'],
+  truncated: [marker, 'Present if not all new spans could be searched in time.'],
+});

@@ -1,0 +1,100 @@
+/**
+ * Validates every /api/v1 response of every node and gateway in this process against the schema that its route declares. Undeclared
+ * fields, media types and `Quorate-*` headers are violations. Streams are observed without being consumed, so backpressure is unchanged.
+ */
+import { subscribe } from 'node:diagnostics_channel';
+import { Readable } from 'node:stream';
+import type { FastifyInstance, FastifyReply } from 'fastify';
+import { z } from 'zod';
+import type { Route, SchemaName } from '../../src/api/v1/route.ts';
+import * as schemas from '../../src/api/v1/schemas/index.ts';
+
+/** Validation blocks the event loop that the server shares, so only this much of a response is checked. */
+const bytesMax = 256 * 1_024;
+
+const violations = new Set<string>();
+
+/** Returns and clears the violations found so far. */
+export function takeViolations(): string[] {
+  const found = [...violations];
+  violations.clear();
+  return found;
+}
+
+/** Returns what is wrong with a response. If the body is incomplete, only its complete lines are checked. */
+export function findViolations(route: Route, status: number, type: string, body: string, isComplete = true): string[] {
+  const { json, eventBatch, lines, events, binary } = route.response;
+  const whole = isComplete ? [body] : [];
+  const completeLines = body.split('\n').slice(0, -1);
+  const formats: Record<string, [SchemaName | undefined, string[]]> = {
+    'application/json': [status === 200 ? json : 'errorResponse', whole],
+    'application/cloudevents-batch+json': [eventBatch, whole],
+    'application/x-ndjson': [lines, completeLines],
+    'text/event-stream': [events, completeLines.flatMap((line) => /^data: ?(.+)/.exec(line)?.[1] ?? [])],
+  };
+  if (status === 200 && type === binary) return [];
+  const [name, documents = []] = formats[type] ?? [];
+  if (name === undefined) return [`undeclared media type "${type}"`];
+  // oxlint-disable-next-line import/namespace -- The type of the name guarantees that the export exists.
+  const schema: z.ZodType = schemas[name];
+  return documents.flatMap((document) => {
+    const { error } = schema.safeParse(JSON.parse(document));
+    return error === undefined ? [] : [z.prettifyError(error).slice(0, 500)];
+  });
+}
+
+function findUndeclaredHeaders({ response }: Route, reply: FastifyReply): string[] {
+  const declared = Object.keys(response.headers ?? {}).map((name) => name.toLowerCase());
+  return Object.keys(reply.getHeaders())
+    .filter((name) => /^(quorate-|link$)/.test(name) && name !== 'quorate-ignored-parameters')
+    .filter((name) => !declared.includes(name))
+    .map((name) => `undeclared header ${name}`);
+}
+
+function observeStream(stream: Readable, check: (body: string, isComplete: boolean) => void): void {
+  const chunks: Buffer[] = [];
+  let bytes = 0;
+  const emit = stream.emit.bind(stream) as (event: string, ...values: unknown[]) => boolean;
+  stream.emit = (event: string, ...values: unknown[]) => {
+    if (event === 'data' && bytes <= bytesMax) {
+      const chunk = Buffer.from(values[0] as Uint8Array);
+      chunks.push(chunk);
+      bytes += chunk.length;
+    }
+    if (event === 'close') check(Buffer.concat(chunks).toString(), stream.readableEnded && bytes <= bytesMax);
+    return emit(event, ...values);
+  };
+}
+
+function observeResponse(route: Route, reply: FastifyReply, payload: unknown): void {
+  const status = reply.statusCode;
+  const [type = ''] = String(reply.getHeader('content-type')).split(';');
+  const report = (problems: readonly string[]): void => {
+    for (const problem of problems) violations.add(`${route.method} ${route.path} ${status}: ${problem}`);
+  };
+  const check = (body: string, isComplete: boolean): void => {
+    try {
+      report(findViolations(route, status, type, body, isComplete));
+    } catch (error) {
+      report([String(error)]);
+    }
+  };
+  if (status === 200) report(findUndeclaredHeaders(route, reply));
+  if (payload instanceof Readable) observeStream(payload, check);
+  else if (typeof payload === 'string' || payload instanceof Uint8Array)
+    check(Buffer.from(payload.slice(0, bytesMax)).toString(), payload.length <= bytesMax);
+}
+
+subscribe('fastify.initialization', (message) => {
+  // This hook is added first, so it runs before compression.
+  (message as { fastify: FastifyInstance }).fastify.addHook('onSend', (request, reply, payload, done) => {
+    const route = request.routeOptions.config.declaration;
+    // A gateway may relay a compressed response, which the node's own hook has already checked.
+    if (route !== undefined && request.method !== 'HEAD' && !isCompressed(reply))
+      observeResponse(route, reply, payload);
+    done(null, payload);
+  });
+});
+
+const isCompressed = (reply: FastifyReply): boolean =>
+  (reply.getHeader('content-encoding') ?? 'identity') !== 'identity';
