@@ -9,7 +9,8 @@ import type { Platform } from '../../src/platform/platform.ts';
 import { openRealPlatform } from '../../src/platform/real/platform.ts';
 import { compilePruner } from '../../src/query/filter/pruning.ts';
 import type { SpanCondition } from '../../src/query/language/query.ts';
-import { search, type SearchedLog } from '../../src/query/search/search.ts';
+import { search } from '../../src/query/search/search.ts';
+import { createReadView, type PinnedLog } from '../../src/query/read-view.ts';
 import { asIndex, type LogIndex } from '../../src/raft/types.ts';
 import type { TimeRange } from '../../src/store/blocks/block-summary.ts';
 import {
@@ -31,11 +32,11 @@ import type { SearchableWindow } from '../../src/store/index/searchable-window.t
 import { SummaryReader } from '../../src/store/index/summary-reader.ts';
 import type { WindowSummary } from '../../src/store/index/window-summary.ts';
 import { BlockLog } from '../../src/store/log/block-log.ts';
-import { unlimited } from '../../src/platform/semaphore.ts';
 import { checksumBytes } from '../../src/store/record.ts';
 import { say } from '../harness/command-line.ts';
 import { type Spread, spread } from '../harness/statistics.ts';
 import { formatSpread } from '../harness/table.ts';
+import { Visibility } from '../../src/query/visibility.ts';
 
 const spansWanted = 3e9;
 const spansPerSecond = 5_000;
@@ -88,7 +89,7 @@ export async function measureReach({ data, spans }: ReachOptions): Promise<Reach
     const blocksOpened: number[] = [];
     for (const value of soughtValues()) {
       let opened = 0;
-      const searched: SearchedLog = {
+      const searched: PinnedLog = {
         name: '',
         windows: made.windows,
         above: asIndex(0),
@@ -138,11 +139,16 @@ function soughtValues(): SpanCondition[] {
 }
 
 /** Hours back from now that the search has looked at when its time is up. */
-async function reachOf(spans: SpanCondition, log: SearchedLog, platform: Platform): Promise<number> {
+async function reachOf(spans: SpanCondition, log: PinnedLog, platform: Platform): Promise<number> {
   const nowNs = BigInt(platform.clock.nowMs()) * nsPerMs;
   const found = search(
     { traces: { kind: 'some', spans }, time: { fromNs: 0n, toNs: nowNs }, limit: 20, after: null },
-    { ...platform, logs: [log], inTurn: unlimited, untilMs: platform.clock.monotonicMs() + searchMs },
+    createReadView({
+      ...platform,
+      visibility: Visibility.all,
+      logs: [log],
+      untilMs: platform.clock.monotonicMs() + searchMs,
+    }),
   );
   const step = await found.next();
   if (step.done !== true) throw new Error('a search found a value that no span has');

@@ -5,7 +5,7 @@
  * `may` holds for every span that meets the condition, and `must` for none that does not. `not` needs both.
  */
 import type { SingleCondition, SpanCondition, TextTest, ValueTest } from '../query/language/query.ts';
-import type { TimeSpan } from '../query/filter/trace-check.ts';
+import type { TimeRangeNs } from '../query/time-range.ts';
 import { integerIn, numberIn, standsForOther } from '../query/filter/value-check.ts';
 
 interface Bounds {
@@ -26,7 +26,7 @@ const exactly = (sql: string): Bounds => ({ may: sql, must: sql });
 const only = (may: string): Bounds => ({ may, must: 'false' });
 
 /** Passes every span that meets the condition and starts in the time. */
-export const spanSql = (condition: SpanCondition, { fromNs, toNs }: TimeSpan): string =>
+export const spanSql = (condition: SpanCondition, { fromNs, toNs }: TimeRangeNs): string =>
   all([`Timestamp >= ${timeText(fromNs)}`, `Timestamp <= ${timeText(toNs)}`, boundsOf(condition).may]);
 
 /** DuckDB has no shorter form that works without its extension for time zones. */

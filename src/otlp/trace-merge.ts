@@ -15,7 +15,6 @@ import { withSortedAttributes } from './attribute-order.ts';
 import { traceIdBytes } from './constants.ts';
 import { FoundSpans } from './found-spans.ts';
 import { resourceSpans, scopeSpans, span as spanSchema } from './schema.ts';
-import { isOfService, type Services } from './services.ts';
 import { noSpanLimits } from './span-fault.ts';
 import { SpanFields } from './span-fields.ts';
 import { finish, type Scope, walkingExport } from './walk.ts';
@@ -28,21 +27,21 @@ export function mergeTrace(messages: readonly Uint8Array[], traceId: Uint8Array)
 
 /**
  * The same as a job that can pause (Executor.run), because a trace may have 100,000 spans. `messages` are TracesData.
- * Spans of other traces and other services in them are left out.
+ * Spans of other traces, and those whose scope fails `isVisible`, are left out.
  */
 export function* mergingTrace(
   messages: readonly Uint8Array[],
   traceId: Uint8Array,
-  services: Services = null,
+  isVisible: (scope: Scope) => boolean = () => true,
 ): Generator<void, Uint8Array, void> {
-  return yield* mergingSpans(yield* findingSpans(messages, traceId, services));
+  return yield* mergingSpans(yield* findingSpans(messages, traceId, isVisible));
 }
 
-/** The spans of a trace in TracesData messages: those of these services. */
+/** The spans of a trace in TracesData messages whose scope passes `isVisible`. */
 export function* findingSpans(
   messages: readonly Uint8Array[],
   traceId: Uint8Array,
-  services: Services,
+  isVisible: (scope: Scope) => boolean,
 ): Generator<void, FoundSpans, void> {
   const found = new FoundSpans();
   const fields = new SpanFields();
@@ -52,7 +51,7 @@ export function* findingSpans(
     if (rejected.count > 0) throw bug(`A stored span cannot be read: ${rejected.firstReason}`);
     const slice = found.addSlice(message);
     const bytes = found.slices[slice] as Buffer;
-    const areWanted = scopes.map((scope) => isOfService(services, scope));
+    const areWanted = scopes.map((scope) => isVisible(scope));
     for (let row = 0; row < spanCount; row += 1) {
       const scope = spans.scope[row] as number;
       const traceIdAt = spans.traceIdAt[row] as number;

@@ -70,11 +70,6 @@ export class UncleanBlocks implements LogConsumer {
     return this.#sorted;
   }
 
-  /** Whether any of them is in [first, last]. */
-  async areIn({ first, last }: { readonly first: LogIndex; readonly last: LogIndex }): Promise<boolean> {
-    return (await this.known()).some((block) => first <= block && block <= last);
-  }
-
   get #sorted(): readonly LogIndex[] {
     const first = this.#options.indexedFrom();
     for (const block of this.#blocks) if (block < first) this.#blocks.delete(block);

@@ -6,23 +6,23 @@
  * of each file until every file had to be read for the newest trace, so their times are asked for on their own.
  */
 import type { ArchiveReader } from '../archive/archive-reader.ts';
-import type { FileFault } from '../common/archive-faults.ts';
 import { spansKey } from '../archive/file-name.ts';
 import { spanSql } from '../archive/span-sql.ts';
+import type { FileFault } from '../common/archive-faults.ts';
 import type { ArchiveReach } from '../common/http-answers.ts';
+import { nsPerMs } from '../common/units.ts';
 import type { SpanCondition } from '../query/language/query.ts';
-import type { FoundIds, TraceFinder } from '../query/search/search.ts';
-import type { TimeSpan } from '../query/filter/trace-check.ts';
+import type { FoundIds, TraceFinder } from '../query/read-view.ts';
+import type { TimeRangeNs } from '../query/time-range.ts';
 import type { ArchivedFile } from '../store/log/archive-record.ts';
 
 /** A file, and a part of the time in which its spans started. */
-interface Part extends TimeSpan {
+interface Part extends TimeRangeNs {
   readonly file: ArchivedFile;
   /** The search reads about this many bytes. */
   readonly bytes: number;
 }
 
-const nsPerMs = 1_000_000n;
 const clockAheadMs = 60_000;
 const lateMs = 3_600_000;
 /** Few row groups have spans with other times. */
@@ -47,7 +47,7 @@ export const finderIn =
 
 interface Wanted {
   readonly spans: SpanCondition;
-  readonly time: TimeSpan;
+  readonly time: TimeRangeNs;
   readonly signal: AbortSignal;
   readonly most: number;
 }
@@ -102,7 +102,7 @@ function batchFrom(parts: readonly Part[], from: number): readonly Part[] {
 }
 
 /** The parts that can have spans from this time, the latest first. */
-function partsIn(files: readonly ArchivedFile[], { fromNs, toNs }: TimeSpan): readonly Part[] {
+function partsIn(files: readonly ArchivedFile[], { fromNs, toNs }: TimeRangeNs): readonly Part[] {
   const parts = files.flatMap((file): Part[] => {
     const [earliest, latest] = [BigInt(file.earliestNanos), BigInt(file.latestNanos)];
     const begin = BigInt(Math.max(0, file.firstMs - lateMs)) * nsPerMs;
@@ -125,7 +125,7 @@ function partsIn(files: readonly ArchivedFile[], { fromNs, toNs }: TimeSpan): re
 }
 
 /** What a search of this time may have to read. */
-export function reachOf(files: readonly ArchivedFile[], time: TimeSpan): Pick<ArchiveReach, 'files' | 'bytes'> {
+export function reachOf(files: readonly ArchivedFile[], time: TimeRangeNs): Pick<ArchiveReach, 'files' | 'bytes'> {
   const read = new Set(partsIn(files, time).map(({ file }) => file));
   return { files: read.size, bytes: [...read].reduce((sum, { bytes }) => sum + bytes, 0) };
 }

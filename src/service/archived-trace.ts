@@ -12,25 +12,19 @@ import {
   type TracePlace,
   UnknownFilesError,
 } from '../archive/archive-reader.ts';
-import {
-  ArchiveFileError,
-  type FileFault,
-  maskHeldTrace,
-  skippedFilesOf,
-  uniqueFaults,
-} from '../common/archive-faults.ts';
 import { spansKey } from '../archive/file-name.ts';
+import { ArchiveFileError, type FileFault, skippedFilesOf, uniqueFaults } from '../common/archive-faults.ts';
 import { errorOf, QuorateError } from '../common/errors.ts';
 import { limits } from '../common/limits.ts';
-import type { Services } from '../otlp/services.ts';
 import { readTrace } from '../otlp/read-trace.ts';
 import { mergingTrace } from '../otlp/trace-merge.ts';
 import type { Clock } from '../platform/clock.ts';
 import type { Executor } from '../platform/executor.ts';
 import { within } from '../platform/pause.ts';
+import type { Semaphore } from '../platform/semaphore.ts';
+import type { Visibility } from '../query/visibility.ts';
 import { asIndex, type LogIndex } from '../raft/types.ts';
 import type { ArchivedFile } from '../store/log/archive-record.ts';
-import type { LargeLookups } from './large-lookups.ts';
 import type { PageEnd, TracePage } from './lookup.ts';
 
 /** The end of a page names an own log. For the archive, it has this word instead. */
@@ -44,7 +38,7 @@ export const isInArchive = (after: PageEnd | null): boolean => after?.origin ===
 
 export interface ArchivedLookup {
   readonly traceId: Uint8Array;
-  readonly services: Services;
+  readonly visibility: Visibility;
   /** The page before; null for the first one. */
   readonly after: PageEnd | null;
   /** The first entry that the index of the log knows. */
@@ -55,7 +49,7 @@ export interface ArchivedMeans {
   readonly archive: ReadableArchive;
   readonly clock: Clock;
   readonly executor: Executor;
-  readonly large: LargeLookups;
+  readonly large: Semaphore;
 }
 
 /** The files that may have spans of the trace which the log no longer has, as far as its index tells. */
@@ -72,7 +66,7 @@ export async function withArchive<Page extends TracePage>(
   lookup: ArchivedLookup,
   { archive, clock, executor, large }: ArchivedMeans,
 ): Promise<Page> {
-  const { traceId, services, after } = lookup;
+  const { traceId, visibility, after } = lookup;
   let leave = (): void => undefined;
   /** Files that may have the trace, or not; null: it is known that the archive has more, or nothing is known. */
   let unknown: readonly ArchivedFile[] | null = null;
@@ -86,7 +80,7 @@ export async function withArchive<Page extends TracePage>(
     const found = await inTime(knownPlaces(archive.reader.placesOf(traceId, unknown)), clock);
     const { places } = found;
     if (places.length === 0 && after === null)
-      return { ...page, expired, ...describeGaps(page.trace, { found, skipped: [], services }) };
+      return { ...page, expired, ...describeGaps(page.trace, { found, skipped: [], visibility }) };
     unknown = null;
     const read = await inTime(readPage(lookup, places, { archive, clock, executor }), clock);
     await requireStillArchived(archive, files, read.skipped);
@@ -94,9 +88,9 @@ export async function withArchive<Page extends TracePage>(
     const bytes = slices.reduce((sum, { length }) => sum + length, 0);
     if (bytes > limits.largeLookupBytes) {
       page.release();
-      leave = await large.enter(clock.monotonicMs() + limits.readDeadlineMs);
+      leave = await large.acquire(clock.monotonicMs() + limits.readDeadlineMs);
     }
-    const trace = await executor.run(mergingTrace(slices, traceId, services));
+    const trace = await executor.run(mergingTrace(slices, traceId, visibility.allowsScope));
     const next = read.next ?? page.next;
     const shown = trace.length === 0 && next === null && after === null ? null : trace;
     return {
@@ -104,7 +98,7 @@ export async function withArchive<Page extends TracePage>(
       trace: shown,
       next,
       isArchived: read.slices.length > 0,
-      ...describeGaps(shown, { found, skipped: read.skipped, services }),
+      ...describeGaps(shown, { found, skipped: read.skipped, visibility }),
       expired,
       release: () => {
         leave();
@@ -120,7 +114,7 @@ export async function withArchive<Page extends TracePage>(
     page.release();
     if (error instanceof ArchiveFileError)
       throw new ArchiveFileError(
-        visibleTo(services, skippedFilesOf(error)),
+        visibility.maskFaults(skippedFilesOf(error)),
         'this trace may be in a part of the archive that cannot be read: ',
       );
     throw new QuorateError(
@@ -149,13 +143,13 @@ interface Gaps {
   readonly found: KnownPlaces;
   /** Files that have the trace according to their filters, but could not be read. */
   readonly skipped: readonly FileFault[];
-  readonly services: Services;
+  readonly visibility: Visibility;
 }
 
 /** Marks a page that may lack spans. Throws if `trace` is null, because "not found" might then be wrong. */
 function describeGaps(
   trace: Uint8Array | null,
-  { found: { unknown, error }, skipped, services }: Gaps,
+  { found: { unknown, error }, skipped, visibility }: Gaps,
 ): Pick<TracePage, 'lacksArchive' | 'skippedFiles'> {
   const relevant = new Set(filesThatMayHaveMore(trace, unknown).map(({ name }) => spansKey(name)));
   if (error !== null && relevant.size > 0 && error.faults.length === 0) {
@@ -165,11 +159,8 @@ function describeGaps(
   const faults = uniqueFaults([...skipped, ...(error?.faults ?? []).filter(({ name }) => relevant.has(name))]);
   if (faults.length === 0) return {};
   if (trace === null) throw new ArchiveFileError(faults);
-  return { lacksArchive: true, skippedFiles: visibleTo(services, faults) };
+  return { lacksArchive: true, skippedFiles: visibility.maskFaults(faults) };
 }
-
-const visibleTo = (services: Services, faults: readonly FileFault[]): readonly FileFault[] =>
-  services === null ? faults : faults.map(maskHeldTrace);
 
 /** Clocks of clients and nodes differ by less than this. */
 const clockDifferenceMs = 3_600_000;
@@ -194,7 +185,7 @@ interface ArchivePage {
 
 /** Reads row groups in the order of the log, until a page is full. */
 async function readPage(
-  { traceId, services, after }: ArchivedLookup,
+  { traceId, visibility, after }: ArchivedLookup,
   places: readonly TracePlace[],
   { archive: { reader }, clock, executor }: Omit<ArchivedMeans, 'large'>,
 ): Promise<ArchivePage> {
@@ -219,7 +210,9 @@ async function readPage(
       ? readIntact(reader, traceId, wanted, skipped)
       : reader.readTrace(traceId, wanted));
     // Spans that the client may not read use up no budget, or an empty page would tell of them.
-    const seen = services === null ? found : [await executor.run(mergingTrace(found, traceId, services))];
+    const seen = visibility.isRestricted
+      ? [await executor.run(mergingTrace(found, traceId, visibility.allowsScope))]
+      : found;
     slices.push(...seen.filter(({ length }) => length > 0));
     bytes += seen.reduce((sum, { length }) => sum + length, 0);
     read += some.length;

@@ -1,9 +1,11 @@
 /** What one block tells those who follow the log: a CloudEvent with its traces, services and errors (docs/events.md). */
 import { limits } from '../common/limits.ts';
-import { isAmong, type Services } from '../otlp/services.ts';
+import { statusCode as statusCodes, traceIdBytes } from '../otlp/constants.ts';
+import type { Services } from '../otlp/services.ts';
 import { serviceName, SpanFields } from '../otlp/span-fields.ts';
-import type { Entry, LogIndex } from '../raft/types.ts';
 import { type StoredSpan, walkingSpans } from '../query/scan/block-spans.ts';
+import { Visibility } from '../query/visibility.ts';
+import type { Entry, LogIndex } from '../raft/types.ts';
 import type { BlockReader } from '../store/blocks/block-reader.ts';
 import { labelBits } from '../store/blocks/block-summary.ts';
 import type { Scope } from '../store/blocks/scope-table.ts';
@@ -14,6 +16,11 @@ export interface EventFilter {
   readonly services: Services;
   /** Only spans with status error. */
   readonly onlyErrors: boolean;
+}
+
+/** An `EventFilter` combined with the client's permissions. */
+export interface VisibleEventFilter extends Pick<EventFilter, 'onlyErrors'> {
+  readonly visibility: Visibility;
 }
 
 export interface BlockEvent {
@@ -36,9 +43,6 @@ export interface BlockFacts {
   /** By trace id. */
   readonly traces: ReadonlyMap<string, readonly ServiceInTrace[]>;
 }
-
-const statusError = 2;
-const traceIdBytes = 16;
 
 /** Reads every span of a block. A job that can pause. Throws `DamagedError` or `WireError`. */
 export function* readingFacts({ index, timeMs }: Entry, block: BlockReader): Generator<void, BlockFacts, void> {
@@ -67,9 +71,9 @@ export function* readingFacts({ index, timeMs }: Entry, block: BlockReader): Gen
       trace.push(found);
     }
     found.spans += 1;
-    if (statusCode === statusError) found.errors += 1;
+    if (statusCode === statusCodes.error) found.errors += 1;
   };
-  yield* walkingSpans(block, null, take, new Uint8Array(limits.frameRawBytesTarget + 1));
+  yield* walkingSpans(block, Visibility.all, take, new Uint8Array(limits.frameRawBytesTarget + 1));
   return { index, timeMs, traces };
 }
 
@@ -86,14 +90,14 @@ interface Totals {
   readonly traceIds: readonly string[];
 }
 
-function totalsOf({ traces }: BlockFacts, { services, onlyErrors }: EventFilter): Totals {
+function totalsOf({ traces }: BlockFacts, { visibility, onlyErrors }: VisibleEventFilter): Totals {
   const traceIds = new Set<string>();
   const names = new Set<string>();
   let spans = 0;
   let errors = 0;
   for (const [traceId, inTrace] of traces)
     for (const found of inTrace) {
-      if ((onlyErrors && found.errors === 0) || !isAmong(services, found.service)) continue;
+      if ((onlyErrors && found.errors === 0) || !visibility.allowsService(found.service)) continue;
       traceIds.add(traceId);
       names.add(found.service);
       spans += onlyErrors ? found.errors : found.spans;
@@ -112,7 +116,7 @@ export function* readingEvent(
   name: EventName,
 ): Generator<void, BlockEvent | null, void> {
   if (block.header.spanCount === 0) return null;
-  const totals = (yield* readingTotals(block)) ?? totalsOf(yield* readingFacts(entry, block), everything);
+  const totals = (yield* readingTotals(block)) ?? totalsOf(yield* readingFacts(entry, block), allEvents);
   return eventWith(entry, totals, name);
 }
 
@@ -126,7 +130,7 @@ function* readingTotals(block: BlockReader): Generator<void, Totals | null, void
   let errors = 0;
   for (let series = 1; series < columns.bits.length; series += 1) {
     services.add(columns.texts.textAt(columns.service[series] as number));
-    const isError = (((columns.bits[series] as number) >>> labelBits.status) & 3) === statusError;
+    const isError = (((columns.bits[series] as number) >>> labelBits.status) & 3) === statusCodes.error;
     if (isError) errors += spans[series] as number;
   }
   const traceIds = new Set<string>();
@@ -142,7 +146,7 @@ function* readingTotals(block: BlockReader): Generator<void, Totals | null, void
   return { spans: block.header.spanCount, errors, services: [...services], traceIds: [...traceIds] };
 }
 
-const everything: EventFilter = { services: null, onlyErrors: false };
+export const allEvents: VisibleEventFilter = { visibility: Visibility.all, onlyErrors: false };
 
 export interface EventName {
   readonly id: string;
@@ -150,7 +154,7 @@ export interface EventName {
 }
 
 /** The event of a block; null if no span in it passes the filter. */
-export function eventOf(facts: BlockFacts, filter: EventFilter, name: EventName): BlockEvent | null {
+export function eventOf(facts: BlockFacts, filter: VisibleEventFilter, name: EventName): BlockEvent | null {
   const totals = totalsOf(facts, filter);
   return totals.spans === 0 ? null : eventWith(facts, totals, name);
 }

@@ -7,18 +7,18 @@
  *   a listener that goes on after a place gets every block after it, or is told that some have expired
  */
 import { QuorateError } from '../common/errors.ts';
-import type { RaftNode } from '../replication/raft-node.ts';
-import type { NodeParts } from '../replication/log-group.ts';
 import { limits } from '../common/limits.ts';
-import { inBoth, type Services } from '../otlp/services.ts';
-import { asIndex, type Entry, type LogIndex } from '../raft/types.ts';
 import type { SearchPace } from '../query/scan/pace.ts';
-import type { BaseRecord } from '../store/log/base-record.ts';
-import { decodeConfiguration } from '../store/log/configuration-record.ts';
+import type { Visibility } from '../query/visibility.ts';
+import { asIndex, type Entry, type LogIndex } from '../raft/types.ts';
+import type { NodeParts } from '../replication/log-group.ts';
+import type { RaftNode } from '../replication/raft-node.ts';
 import { BlockReader } from '../store/blocks/block-reader.ts';
-import { NotInLogError } from '../store/log/block-log.ts';
-import { DiskReads } from '../store/log/disk-reads.ts';
 import { epochOf } from '../store/epoch.ts';
+import type { BaseRecord } from '../store/log/base-record.ts';
+import { NotInLogError } from '../store/log/block-log.ts';
+import { decodeConfiguration } from '../store/log/configuration-record.ts';
+import { DiskReads } from '../store/log/disk-reads.ts';
 import {
   type BlockEvent,
   type BlockFacts,
@@ -27,6 +27,7 @@ import {
   eventOf,
   readingEvent,
   readingFacts,
+  type VisibleEventFilter,
 } from './block-event.ts';
 import { changeEvent, changeIn } from './changes/change-event.ts';
 
@@ -91,7 +92,7 @@ export class EventMeans {
   async read(
     first: LogIndex,
     last: LogIndex,
-    filter: EventFilter & { readonly withChanges: boolean },
+    filter: VisibleEventFilter & { readonly withChanges: boolean },
     nameOf: (index: LogIndex) => EventName,
   ): Promise<EventPage> {
     const { clock, executor, codec } = this.#platform;
@@ -102,7 +103,7 @@ export class EventMeans {
     const isRecent = this.#log.cached(first, last) !== null;
     const entries = await (isRecent ? read() : this.#reads.until(untilMs)(read));
     const pace = isRecent ? executor : this.#pace;
-    const isAll = filter.services === null && !filter.onlyErrors;
+    const isAll = !filter.visibility.isRestricted && !filter.onlyErrors;
     const events = entries
       // A change from before a deletion may name what was deleted.
       .filter(({ kind, index }) => kind === 'block' || (kind === 'notice' && filter.withChanges && index > erasedTo))
@@ -123,13 +124,12 @@ export class EventMeans {
 export class Events {
   readonly #node: RaftNode;
   readonly #means: EventMeans;
-  readonly #services: Services;
+  readonly #visibility: Visibility;
 
-  /** Events are as if the node only had spans of these services. */
-  constructor(node: RaftNode, means: EventMeans, services: Services) {
+  constructor(node: RaftNode, means: EventMeans, visibility: Visibility) {
     this.#node = node;
     this.#means = means;
-    this.#services = services;
+    this.#visibility = visibility;
   }
 
   /** The place that this node has reached. Throws `not-ready`. */
@@ -213,9 +213,10 @@ export class Events {
   async read(after: LogIndex, { services: asked, onlyErrors }: EventFilter): Promise<EventPage> {
     const applied = this.now;
     const filter = {
-      ...{ services: inBoth(this.#services, asked), onlyErrors },
+      visibility: this.#visibility.narrow(asked),
+      onlyErrors,
       // What changed may depend on services that this client must not see.
-      withChanges: this.#services === null,
+      withChanges: !this.#visibility.isRestricted,
     };
     if (applied <= after) return { events: [], upTo: after };
     this.#check(after);

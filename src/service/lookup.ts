@@ -16,20 +16,20 @@
 import type { FileFault } from '../common/archive-faults.ts';
 import { QuorateError } from '../common/errors.ts';
 import { limits } from '../common/limits.ts';
-import type { Services } from '../otlp/services.ts';
 import { FoundSpans } from '../otlp/found-spans.ts';
 import { mergingSpans } from '../otlp/trace-merge.ts';
 import { WireError } from '../otlp/wire.ts';
 import type { Clock } from '../platform/clock.ts';
 import type { Codec } from '../platform/codec.ts';
 import type { Executor } from '../platform/executor.ts';
-import { emptyLog, type Entry, type LogIndex } from '../raft/types.ts';
+import { Semaphore } from '../platform/semaphore.ts';
 import { walkingTrace } from '../query/scan/block-spans.ts';
+import type { Visibility } from '../query/visibility.ts';
+import { emptyLog, type Entry, type LogIndex } from '../raft/types.ts';
 import { BlockReader } from '../store/blocks/block-reader.ts';
-import { type BlockLog, NotInLogError } from '../store/log/block-log.ts';
-import { DamagedEntryError, DamagedError } from '../store/damaged.ts';
 import { type Fingerprint, fingerprintOf } from '../store/blocks/fingerprint.ts';
-import type { LargeLookups } from './large-lookups.ts';
+import { DamagedEntryError, DamagedError } from '../store/damaged.ts';
+import { type BlockLog, NotInLogError } from '../store/log/block-log.ts';
 
 /** The most that one answer covers; it always covers at least one block. */
 export interface LookupBudget {
@@ -62,7 +62,7 @@ export interface LookupOptions extends Shelf {
   readonly clock: Pick<Clock, 'monotonicMs'>;
   readonly codec: Codec;
   readonly executor: Executor;
-  readonly large: LargeLookups;
+  readonly large: Semaphore;
   readonly budget: LookupBudget;
 }
 
@@ -70,8 +70,7 @@ export interface LookupRequest {
   readonly traceId: Uint8Array;
   /** The last block of the previous page; null for the first page. */
   readonly after: PageEnd | null;
-  /** Only their spans are in the answer. */
-  readonly services: Services;
+  readonly visibility: Visibility;
   /** Blocks of the log after this one are left out; absent: none. */
   readonly upTo?: LogIndex | null;
   /** The monotonic time at which a lookup gives up, if it waits for its turn or has to start again. */
@@ -98,6 +97,14 @@ export interface TracePage {
   /** To be called once `trace` is no longer held. Until then, a large trace keeps other large lookups waiting. */
   readonly release: () => void;
 }
+
+/** Limits the lookups that hold more than `largeLookupBytes` (rule D4). Smaller ones never wait. */
+export const createLargeLookupSemaphore = (clock: Clock, permits: number = limits.largeLookupsAtOnce): Semaphore =>
+  new Semaphore({
+    clock,
+    permits,
+    timeoutMessage: 'too many large traces are being read on this node: retry later, or ask another node',
+  });
 
 /** Blocks that one lookup reads at the same time. */
 const readsAtOnce = 4;
@@ -222,7 +229,7 @@ class Lookup {
   /** Whether the pages after this one would have no span that the client may read. */
   async #hasNoMore(): Promise<boolean> {
     const { request, options } = this.#plan;
-    if (request.services === null) return this.#isAtEnd;
+    if (!request.visibility.isRestricted) return this.#isAtEnd;
     while (!this.#isAtEnd)
       for (const { payload } of await this.#readBatch()) {
         if (await options.executor.run(this.#taking(payload))) return false;
@@ -255,7 +262,7 @@ class Lookup {
     for (const { payload } of batch) {
       if (this.#isFull) break;
       const hasSpans = yield* this.#taking(payload);
-      if (hasSpans || request.services === null) {
+      if (hasSpans || !request.visibility.isRestricted) {
         this.#last = blocks[this.#visited] ?? null;
         this.#counted += 1;
       }
@@ -282,7 +289,7 @@ class Lookup {
     const { executor, large } = this.#plan.options;
     const step = await executor.run(this.#untilLarge(job));
     if (step.done === true) return step.value;
-    this.#leave = await large.enter(this.#plan.request.untilMs);
+    this.#leave = await large.acquire(this.#plan.request.untilMs);
     return executor.run(job);
   }
 

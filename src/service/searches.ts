@@ -5,44 +5,40 @@
  * there, so any node can answer the next page, and nothing is kept for a client.
  */
 import { type ReadableArchive, requireStillArchived } from '../archive/archive-reader.ts';
-import { type FileFault, maskHeldTrace, uniqueFaults } from '../common/archive-faults.ts';
+import { type FileFault, uniqueFaults } from '../common/archive-faults.ts';
 import { QuorateError } from '../common/errors.ts';
-import type { RaftNode } from '../replication/raft-node.ts';
 import type { ArchiveReach } from '../common/http-answers.ts';
 import { limits } from '../common/limits.ts';
+import { nsPerMsNumber } from '../common/units.ts';
 import { crc32 } from '../platform/digest.ts';
-import type { Services } from '../otlp/services.ts';
-import { asIndex, emptyLog, type LogIndex } from '../raft/types.ts';
+import { type CountedOverTime, SpansOfTraces, StepSum } from '../query/aggregate/spans-over-time.ts';
 import { type AgentUsage, agentUsage, type AskedUsage } from '../query/analysis/agent-usage.ts';
+import { type ComparedSamples, type ComparedTraces, compareTraces } from '../query/analysis/compare-traces.ts';
+import { formatQuery } from '../query/language/format-query.ts';
 import type { Query, TraceCondition } from '../query/language/query.ts';
+import type { TimeSteps } from '../query/scan/time-steps.ts';
 import { hasChoices, ranked } from '../query/search/ranking.ts';
 import {
   type RankedSummary,
   search,
-  type SearchedLog,
   type SearchOptions,
   type SearchPosition,
   type SearchResults,
 } from '../query/search/search.ts';
-import { SpansOfTraces } from '../query/aggregate/spans-over-time.ts';
-import { type CountedOverTime, StepSum } from '../query/aggregate/step-sum.ts';
-import type { TimeSteps } from '../query/scan/time-steps.ts';
-import type { TimeSpan } from '../query/filter/trace-check.ts';
-import { type ComparedSamples, type ComparedTraces, compareTraces } from '../query/analysis/compare-traces.ts';
 import { sampleSlices, sampleTraces, type TraceSample } from '../query/search/trace-sample.ts';
-import { formatQuery } from '../query/language/format-query.ts';
-import { finderIn, reachOf } from './archive-finder.ts';
+import type { TimeRangeNs } from '../query/time-range.ts';
+import { asIndex, emptyLog, type LogIndex } from '../raft/types.ts';
 import type { ArchivedFile } from '../store/log/archive-record.ts';
-import { type Consistency, type FreshNode, type Freshness, readFresh } from './consistency.ts';
+import { finderIn, reachOf } from './archive-finder.ts';
+import { type Consistency, type Freshness, type FreshNode, readFresh } from './consistency.ts';
 import { matchesOnPartialTrace } from './partial-match.ts';
-import { readableLogs } from './readable-logs.ts';
-import type { SearchMeans } from './search-means.ts';
+import type { ReadViews } from './read-views.ts';
 import { TraceTail } from './trace-tail.ts';
 
 export interface SearchRequest {
   readonly query: Query;
   /** Spans that started in this time count. A later page takes the time of the first one. */
-  readonly time: TimeSpan;
+  readonly time: TimeRangeNs;
   /** Traces on a page, at most. */
   readonly limit: number;
   /** `next` of the page before; null for the first page. */
@@ -81,7 +77,7 @@ export interface SampledOverTime {
 export interface Continuation {
   /** The last entry of the log that the search covers. */
   readonly upTo: LogIndex;
-  readonly time: TimeSpan;
+  readonly time: TimeRangeNs;
   readonly position: SearchPosition | null;
 }
 
@@ -107,23 +103,17 @@ export interface ArchivedTraces {
   readonly archive: ReadableArchive | null;
   readonly readEverywhere: (
     traceId: Uint8Array,
-    services: Services,
     /** Later entries of the log do not count. */
     upTo: LogIndex,
   ) => Promise<TraceEverywhere>;
 }
 
 export class Searches {
-  readonly #node: RaftNode;
-  readonly #means: SearchMeans;
-  readonly #services: Services;
+  readonly #views: ReadViews;
   readonly #archived: ArchivedTraces;
 
-  /** Searches find what they would find if the node only had spans of these services. */
-  constructor(node: RaftNode, means: SearchMeans, services: Services, archived: ArchivedTraces) {
-    this.#node = node;
-    this.#means = means;
-    this.#services = services;
+  constructor(views: ReadViews, archived: ArchivedTraces) {
+    this.#views = views;
     this.#archived = archived;
   }
 
@@ -134,7 +124,7 @@ export class Searches {
   ): Promise<{ readonly traces: readonly RankedSummary[]; readonly end: SearchPageEnd } & Freshness> {
     const after = continuationOf(request);
     return this.#read(request, asked, async (fresh) => {
-      const found = await this.#open(request, after, fresh);
+      const found = this.#search(request, after, fresh);
       const traces: RankedSummary[] = [];
       for (;;) {
         const step = await found.next();
@@ -151,7 +141,7 @@ export class Searches {
   stream(request: SearchRequest, asked: Consistency | null): Promise<{ readonly found: FoundTraces } & Freshness> {
     const after = continuationOf(request);
     const look = async (fresh: FreshNode): Promise<{ readonly found: FoundTraces }> => {
-      const found = await this.#open(request, after, fresh);
+      const found = this.#search(request, after, fresh);
       return { found: resumed(await found.next(), found) };
     };
     return this.#read(request, asked, look, ({ found }) => void found.return({ ...wholeEnd, hasExpired: false }));
@@ -159,7 +149,7 @@ export class Searches {
 
   /** Follows the traces that match. Throws `bad-request` if a pattern of the query is wrong. */
   tail(query: Query): TraceTail {
-    return new TraceTail(query, this.#node, this.#means, this.#services);
+    return new TraceTail(query, this.#views);
   }
 
   /** What traces that match `inside` have in common, and those that match `outside` have not, from a sample of both. */
@@ -181,49 +171,31 @@ export class Searches {
     return this.within(limits.searchStreamMs, asked, (options) => agentUsage(wanted, options));
   }
 
-  get #scope(): Pick<SearchOptions, 'executor' | 'services'> {
-    return { executor: this.#means.pace, services: this.#services };
-  }
-
-  /** Waits for a turn, and gives `look` what it needs for searches that end after `workMs`. */
+  /** Runs `look` on a view whose searches end after `workMs`. */
   within<Result extends object>(
     workMs: number,
     asked: Consistency | null,
     look: (options: SearchOptions) => Promise<Result>,
   ): Promise<Result & Freshness> {
-    return readFresh(this.#node, asked, async (fresh) => {
-      const leave = await this.#means.turns.enter(fresh.untilMs);
-      const { platform } = this.#node.parts;
-      const inTurn = this.#means.reads.until(fresh.untilMs);
-      let release = (): void => undefined;
-      try {
-        const readable = readableLogs(this.#node.parts, fresh, inTurn);
-        ({ release } = readable);
-        const untilMs = Math.min(platform.clock.monotonicMs() + workMs, fresh.untilMs);
-        return await look({ ...platform, ...this.#scope, logs: readable.logs, inTurn, untilMs });
-      } finally {
-        release();
-        leave();
-      }
-    });
+    return this.#views.withView(asked, { kind: 'search', workMs }, look);
   }
 
   /** What a search of the archive may have to read. */
-  async reach(time: TimeSpan): Promise<ArchiveReach> {
+  async reach(time: TimeRangeNs): Promise<ArchiveReach> {
     const { archive } = this.#archived;
     return { hasArchive: archive !== null, ...reachOf(await this.#expiredFiles(), time) };
   }
 
   /** Files with entries that the log no longer has, the oldest first. */
   async #expiredFiles(): Promise<readonly ArchivedFile[]> {
-    const { base } = this.#node.parts.log;
+    const { base } = this.#views.node.parts.log;
     const files = (await this.#archived.archive?.files()) ?? [];
     return files.filter(({ first }) => first <= (base?.position.index ?? emptyLog.index));
   }
 
   /** When the oldest entry that the search covers was written; 0: it covers all that there ever was. */
   #oldestMs([oldest]: readonly ArchivedFile[]): number {
-    if (oldest === undefined) return this.#node.parts.log.base?.timeMs ?? 0;
+    if (oldest === undefined) return this.#views.node.parts.log.base?.timeMs ?? 0;
     return oldest.first <= emptyLog.index + 1 ? 0 : oldest.firstMs;
   }
 
@@ -234,10 +206,10 @@ export class Searches {
     look: (fresh: FreshNode) => Promise<Result>,
     dropped?: (result: Result) => void,
   ): Promise<Result & Freshness> {
-    if (archive === undefined) return readFresh(this.#node, asked, look, dropped);
+    if (archive === undefined) return readFresh(this.#views.node, asked, look, dropped);
     if (this.#archived.archive === null) throw withoutArchive();
-    const { fresh, ...freshness } = await readFresh(this.#node, asked, async (now) => ({ fresh: now }));
-    const untilMs = this.#node.parts.platform.clock.monotonicMs() + limits.archiveSearchMs;
+    const { fresh, ...freshness } = await readFresh(this.#views.node, asked, async (now) => ({ fresh: now }));
+    const untilMs = this.#views.node.parts.platform.clock.monotonicMs() + limits.archiveSearchMs;
     return { ...(await look({ ...fresh, untilMs })), ...freshness };
   }
 
@@ -251,7 +223,7 @@ export class Searches {
     const { archive, readEverywhere } = this.#archived;
     if (signal === undefined || archive === null) return {};
     const read = async (traceId: Uint8Array): Promise<readonly Uint8Array[]> => {
-      const { slices, isArchived, skippedFiles } = await readEverywhere(traceId, this.#services, upTo);
+      const { slices, isArchived, skippedFiles } = await readEverywhere(traceId, upTo);
       if (isArchived) archived.add(Buffer.from(traceId).toString('hex'));
       for (const fault of skippedFiles) skipped.set(fault.name, fault);
       return skippedFiles.length === 0 || matchesOnPartialTrace(query.traces) ? slices : [];
@@ -259,48 +231,35 @@ export class Searches {
     return { remote: { finders: [finderIn({ files, reader: archive.reader, skipped }, signal)], read } };
   }
 
-  /** Waits for a turn, then begins the search. Everything is given back when the generator ends. */
-  async #open(request: SearchRequest, after: Continuation | null, fresh: FreshNode): Promise<FoundTraces> {
-    const { turns, archiveTurns } = this.#means;
-    const leave = await (request.archive === undefined ? turns : archiveTurns).enter(fresh.untilMs);
-    return this.#search(request, after, fresh, leave);
-  }
-
-  async *#search(request: SearchRequest, after: Continuation | null, fresh: FreshNode, leave: () => void): FoundTraces {
-    const { parts } = this.#node;
-    const { platform } = parts;
-    const { untilMs } = fresh;
-    const inTurn = this.#means.reads.until(untilMs);
-    let release = (): void => undefined;
+  /** Holds its view until the generator ends. */
+  async *#search(request: SearchRequest, after: Continuation | null, fresh: FreshNode): FoundTraces {
+    const kind = request.archive === undefined ? 'search' : 'archive-search';
+    const { view, covered, release } = await this.#views.open(fresh, {
+      kind,
+      workMs: request.workMs,
+      upTo: after?.upTo,
+    });
     try {
-      const readable = readableLogs(parts, fresh, inTurn);
-      ({ release } = readable);
-      const raftLog = readable.logs.at(-1) as SearchedLog;
-      const upTo = after?.upTo ?? raftLog.upTo;
-      if (upTo > raftLog.upTo) throw isBehind();
+      const { untilMs } = fresh;
+      const { upTo } = covered;
       const time = after?.time ?? request.time;
-      const beginMs = platform.clock.monotonicMs();
+      const beginMs = view.clock.monotonicMs();
       const files = request.archive === undefined ? [] : await this.#expiredFiles();
       const findings: ArchiveFindings = { archived: new Set(), skipped: new Map() };
       const results = search(
         { traces: request.query.traces, time, limit: request.limit, after: after?.position ?? null },
         {
-          ...platform,
-          ...this.#scope,
+          ...view,
           ...(request.visit === undefined ? {} : { visit: request.visit }),
-          logs: [...readable.logs.slice(0, -1), { ...raftLog, upTo }],
           ...this.#remoteFor(request, files, findings, upTo),
-          inTurn,
-          untilMs: Math.min(beginMs + request.workMs, untilMs),
           emptyUntilMs: request.archive === undefined ? Math.min(beginMs + limits.searchStreamMs, untilMs) : untilMs,
         },
       );
-      const isDeleted = (traceId: string): boolean => parts.shown.for(Buffer.from(traceId, 'hex')) === null;
-      const { next, ...end } = yield* marking(results, findings.archived, isDeleted);
+      const { next, ...end } = yield* marking(results, findings.archived);
       const skipped = [...findings.skipped.values()];
       if (this.#archived.archive !== null) await requireStillArchived(this.#archived.archive, files, skipped);
-      const skippedFiles = this.#services === null ? skipped : uniqueFaults(skipped.map(maskHeldTrace));
-      const hasTrimmed = raftLog.above > emptyLog.index && this.#oldestMs(files) * nsPerMs > Number(time.fromNs);
+      const skippedFiles = uniqueFaults(view.visibility.maskFaults(skipped));
+      const hasTrimmed = covered.above > emptyLog.index && this.#oldestMs(files) * nsPerMsNumber > Number(time.fromNs);
       return {
         ...end,
         next: next === null ? null : tokenOf(request.query, { upTo, time, position: next }),
@@ -309,21 +268,15 @@ export class Searches {
       };
     } finally {
       release();
-      leave();
     }
   }
 }
 
-/** Marks the traces whose ids are in `archived` by the time they are found. Leaves out those that were deleted since the search began. */
-export async function* marking(
-  results: SearchResults,
-  archived: ReadonlySet<string>,
-  isDeleted: (traceId: string) => boolean = () => false,
-): SearchResults {
+/** Marks the traces whose ids are in `archived` by the time they are found. */
+export async function* marking(results: SearchResults, archived: ReadonlySet<string>): SearchResults {
   for (;;) {
     const step = await results.next();
     if (step.done === true) return step.value;
-    if (isDeleted(step.value.traceId)) continue;
     yield archived.has(step.value.traceId) ? { ...step.value, isArchived: true } : step.value;
   }
 }
@@ -342,7 +295,7 @@ export async function countOverTime(
     { traces: query, time, most: limits.sampleTracesMax, visit: (spans) => counter.add(spans) },
     options,
   );
-  return { steps, counted: sum.scaled(1), sample };
+  return { steps, counted: sum.result(1), sample };
 }
 
 const withoutArchive = (): QuorateError =>
@@ -351,10 +304,6 @@ const withoutArchive = (): QuorateError =>
     'this node has no archive: search without archive=true, or start all nodes with --archive',
   );
 
-export const isBehind = (): QuorateError =>
-  new QuorateError('not-ready', 'this node is behind the one that answered before: ask another node, or retry');
-
-const nsPerMs = 1_000_000;
 const wholeEnd = { next: null, searchedToNs: null, isCut: false } as const;
 
 /**

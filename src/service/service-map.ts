@@ -1,43 +1,43 @@
 /** Reads the service map (named-map.ts). A node and a gateway do it in the same way, and count differently. */
 import { limits } from '../common/limits.ts';
-import type { Services } from '../otlp/services.ts';
+import { hourMs, nsPerMs } from '../common/units.ts';
+import { byAddress, type CallRatesAnswer, type Grouping } from '../query/aggregate/statistics.ts';
 import type { CalledNames } from '../query/analysis/called-names.ts';
+import type { FoundCalls } from '../query/analysis/joined-calls.ts';
 import {
   type Around,
   linesIn,
   type MapLine,
   type NamedLine,
   namedMap,
+  type ServiceMapAnswer,
   spansOfLine,
 } from '../query/analysis/named-map.ts';
 import { formatQuery } from '../query/language/format-query.ts';
-import { byAddress, type Grouping } from '../query/aggregate/statistics.ts';
 import type { TimeSteps } from '../query/scan/time-steps.ts';
-import type { TimeSpan } from '../query/filter/trace-check.ts';
+import type { TimeRangeNs } from '../query/time-range.ts';
+import type { Visibility } from '../query/visibility.ts';
 import type { Consistency } from './consistency.ts';
 import type { Searches } from './searches.ts';
-import type { CallRatesAnswer, JoinedAnswer, ServiceMapAnswer, StatisticsRead } from './statistics-answers.ts';
+import type { StatisticsRead } from './statistics-answers.ts';
 
 interface MapSources {
   readonly statistics: {
     callRates(asked: Consistency | null, steps: TimeSteps, by: Grouping): Promise<StatisticsRead<CallRatesAnswer>>;
-    joinedCalls(asked: Consistency | null, time: TimeSpan): Promise<StatisticsRead<JoinedAnswer>>;
+    joinedCalls(asked: Consistency | null, time: TimeRangeNs): Promise<StatisticsRead<FoundCalls>>;
   };
   readonly searches: Pick<Searches, 'within'>;
   readonly names: Pick<CalledNames, 'known' | 'answerers'>;
-  /** Those that the client may read. */
-  readonly services: Services;
+  readonly visibility: Visibility;
 }
 
-const hourMs = 3_600_000;
 const hoursMax = 100;
 const searchesAtOnce = 4;
-const nsPerMs = 1_000_000n;
 
 export async function readServiceMap(
   sources: MapSources,
   asked: Consistency | null,
-  time: TimeSpan,
+  time: TimeRangeNs,
   around: Around,
 ): Promise<StatisticsRead<ServiceMapAnswer>> {
   const hours = hoursOf(time);
@@ -57,14 +57,14 @@ export async function readServiceMap(
 async function nameLines(
   lines: readonly MapLine[],
   steps: TimeSteps,
-  { searches, names, services }: MapSources,
+  { searches, names, visibility }: MapSources,
   asked: Consistency | null,
 ): Promise<{ readonly named: readonly NamedLine[]; readonly isCut: boolean }> {
   const all = lines.map((line) => {
     const spans = spansOfLine(line);
     const hours = hoursWith(line, steps);
     const name = formatQuery({ traces: { kind: 'some', spans }, lastMs: null });
-    return { line, name, calls: { spans, hours }, answerers: names.known(name, hours, services) };
+    return { line, name, calls: { spans, hours }, answerers: names.known(name, hours, visibility) };
   });
   const named = (): NamedLine[] => all.map(({ line, answerers = [] }) => ({ ...line, answerers }));
   const unknown = all.filter(({ answerers }) => answerers === undefined);
@@ -82,14 +82,14 @@ async function nameLines(
 }
 
 /** Whole hours, or several of them if the time is long. Only the spans in `time` count. */
-function hoursOf(time: TimeSpan): TimeSteps {
+function hoursOf(time: TimeRangeNs): TimeSteps {
   const [firstMs, lastMs] = [Number(time.fromNs / nsPerMs), Number(time.toNs / nsPerMs)];
   const fromMs = hourMs * Math.floor(firstMs / hourMs);
   const stepMs = hourMs * Math.ceil((lastMs + 1 - fromMs) / hourMs / hoursMax);
   return { fromMs, stepMs, count: Math.ceil((lastMs + 1 - fromMs) / stepMs), time };
 }
 
-function hoursWith({ series: { calls } }: MapLine, { fromMs, stepMs }: TimeSteps): TimeSpan[] {
+function hoursWith({ series: { calls } }: MapLine, { fromMs, stepMs }: TimeSteps): TimeRangeNs[] {
   const startOf = (step: number): bigint => BigInt(fromMs + stepMs * step) * nsPerMs;
   return calls
     .flatMap((count, step) => (count === 0 ? [] : { fromNs: startOf(step), toNs: startOf(step + 1) - 1n }))

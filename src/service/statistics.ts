@@ -1,344 +1,171 @@
-/**
- * Listings and statistics of one node, as fresh as lookups. They come from the summaries of the index windows, and from
- * samples of the blocks. In mode ap, a node also counts the blocks that only its own log has so far.
- */
-import type { RaftNode } from '../replication/raft-node.ts';
-import { isAmong, type Services, withName } from '../otlp/services.ts';
-import { AttributeValues, type CountedValue, notingNames } from '../query/aggregate/attribute-values.ts';
-import { type WindowBlocks, findingBlocks, sampleBlocks } from '../query/scan/block-sample.ts';
-import type { CalledNames } from '../query/analysis/called-names.ts';
-import { countedSpans, onlyOf } from '../query/language/counted-spans.ts';
-import { type Grouped, groupedSpans } from '../query/aggregate/grouped-spans.ts';
-import type { CallSamples } from '../query/analysis/joined-calls.ts';
-import type { Around } from '../query/analysis/named-map.ts';
-import { areSomeLong } from '../query/language/long-service.ts';
-import { NamedConditions } from '../query/aggregate/named-conditions.ts';
-import { highestStart } from '../query/scan/candidate-blocks.ts';
-import type { SearchPace } from '../query/scan/pace.ts';
-import type { TraceCondition } from '../query/language/query.ts';
-import { completeFrom, type ReadableWindow } from '../query/scan/readable-window.ts';
-import { type CountedCalls, countCalls } from '../query/aggregate/count-calls.ts';
-import { type SpansOverTime, spansOverTime } from '../query/aggregate/spans-over-time.ts';
-import { AttributeNames, byOperation, type Grouping, type NamedAttribute } from '../query/aggregate/statistics.ts';
-import { countedOnce, repeatedInRows } from '../query/aggregate/repeated-spans.ts';
-import { addingRows } from '../query/scan/window-rows.ts';
-import { minuteMs, oneStep, type TimeSteps } from '../query/scan/time-steps.ts';
-import type { TimeSpan as StartTime } from '../query/filter/trace-check.ts';
-import { UsualDurations } from '../query/aggregate/usual-durations.ts';
-import { WholeHours } from '../query/scan/whole-hours.ts';
-import type { RowLabels, SpanRow, SpanRows } from '../store/blocks/span-rows.ts';
-import type { SummarisedBlock, WindowSummary } from '../store/index/window-summary.ts';
-import type { DiskReads } from '../store/log/disk-reads.ts';
-import { type Consistency, type Freshness, readFresh } from './consistency.ts';
-import { readableWindows, type TimeSpan, type WantedTime } from './readable-windows.ts';
-import type { RecountedWindows } from './recounted-windows.ts';
+/** The aggregations and listings of one node, for one client. Each runs on its own read view. */
+import { addRollups, type Aggregator } from '../query/aggregate/aggregate.ts';
+import {
+  type AttributeNameList,
+  type AttributeValueList,
+  type AttributeValueRequest,
+  listAttributeNames,
+  listAttributeValues,
+} from '../query/aggregate/attribute-values.ts';
+import { type Grouped, groupedSpans, type SpanGroupsAnswer } from '../query/aggregate/grouped-spans.ts';
+import { moreIf, type Summarised } from '../query/aggregate/merge.ts';
+import { type ConditionList, suggestConditions } from '../query/aggregate/named-conditions.ts';
+import { type HistogramAnswer, spansOverTime, type SpansOverTime } from '../query/aggregate/spans-over-time.ts';
+import { byOperation, type CallRatesAnswer, countCalls, type Grouping } from '../query/aggregate/statistics.ts';
+import { computeBaselines, type UsualAnswer } from '../query/aggregate/usual-durations.ts';
+import type { FoundCalls } from '../query/analysis/joined-calls.ts';
+import type { Around, ServiceMapAnswer } from '../query/analysis/named-map.ts';
+import { everySpan, type TraceCondition } from '../query/language/query.ts';
+import type { ReadView } from '../query/read-view.ts';
+import { completeFrom } from '../query/scan/rollups.ts';
+import { oneStep, type TimeSteps } from '../query/scan/time-steps.ts';
+import { type TimeRangeMs, type TimeRangeNs, toTimeRangeNs } from '../query/time-range.ts';
+import type { Consistency, Freshness } from './consistency.ts';
+import type { ReadViews } from './read-views.ts';
 import type { Searches } from './searches.ts';
 import { readServiceMap } from './service-map.ts';
-import type {
-  CallRatesAnswer,
-  HistogramAnswer,
-  JoinedAnswer,
-  More,
-  Sampled,
-  ServiceMapAnswer,
-  SpanGroupsAnswer,
-  StatisticsRead,
-  Summarised,
-  UsualAnswer,
-} from './statistics-answers.ts';
-
-/** What a node shares among the statistics of all clients. */
-export interface StatisticsMeans {
-  readonly reads: DiskReads;
-  /** What takes long works at the pace of searches. */
-  readonly pace: SearchPace;
-  readonly names: CalledNames;
-  readonly calls: CallSamples;
-  readonly recounted: RecountedWindows;
-}
+import type { StatisticsRead } from './statistics-answers.ts';
 
 export class Statistics {
-  readonly #node: RaftNode;
-  readonly #means: StatisticsMeans;
+  readonly #views: ReadViews;
   readonly #searches: Pick<Searches, 'within'>;
-  readonly #services: Services;
 
-  /** Only spans of these services count. `searches` find only those, too. */
-  constructor(node: RaftNode, means: StatisticsMeans, searches: Pick<Searches, 'within'>, services: Services) {
-    this.#node = node;
-    this.#means = means;
+  constructor(views: ReadViews, searches: Pick<Searches, 'within'>) {
+    this.#views = views;
     this.#searches = searches;
-    this.#services = services;
   }
 
   /** Calls, errors and durations over time. */
   callRates(asked: Consistency | null, steps: TimeSteps, grouping: Grouping): Promise<StatisticsRead<CallRatesAnswer>> {
-    return this.#read(asked, { started: steps.time }, async (windows) => {
-      const { rates, counted, uncounted } = await this.#countCalls(steps, grouping, windows);
+    return this.#read(asked, async (view) => {
+      const { series, hasMore, counted, uncounted } = await countCalls(view, steps, grouping);
       const { fromMs, stepMs } = steps;
-      const summarisedFrom = completeFrom(uncounted);
-      return { fromMs, stepMs, series: rates.series, counted, summarisedFrom, ...moreIf(rates.hasMore) };
+      return { fromMs, stepMs, series, counted, summarisedFrom: completeFrom(uncounted), ...moreIf(hasMore) };
     });
   }
 
   operations(
     asked: Consistency | null,
-    time: TimeSpan,
+    time: TimeRangeMs,
     service: string,
   ): Promise<
     StatisticsRead<
       Summarised & { readonly operations: readonly { readonly name: string; readonly kind: string | undefined }[] }
     >
   > {
-    // Only names are wanted, so the rest of a minute does not matter.
-    const steps = oneStep(time.fromMs, time.toMs);
-    return this.#read(asked, { started: steps.time }, async (windows) => {
-      const { rates, uncounted } = await this.#countCalls(steps, byOperation(service), windows);
-      const operations = rates.series.map(({ name, kind }) => ({ name, kind }));
-      return { operations, summarisedFrom: completeFrom(uncounted), ...moreIf(rates.hasMore) };
+    return this.#read(asked, async (view) => {
+      // Only names are needed, so the range can be rounded to whole minutes.
+      const { series, hasMore, uncounted } = await countCalls(
+        view,
+        oneStep(time.fromMs, time.toMs),
+        byOperation(service),
+      );
+      const operations = series.map(({ name, kind }) => ({ name, kind }));
+      return { operations, summarisedFrom: completeFrom(uncounted), ...moreIf(hasMore) };
     });
   }
 
-  #countCalls(steps: TimeSteps, grouping: Grouping, windows: readonly ReadableWindow[]): Promise<CountedCalls> {
-    const seriesOf: Grouping['seriesOf'] = (labels) =>
-      isAmong(this.#services, labels.service) ? grouping.seriesOf(labels) : null;
-    const hasLongNames = areSomeLong(withName(this.#services, grouping.service));
-    return countCalls(steps, { ...grouping, seriesOf, hasLongNames }, windows, this.#node.parts.platform);
+  usual(asked: Consistency | null, time: TimeRangeMs, query: TraceCondition): Promise<StatisticsRead<UsualAnswer>> {
+    return this.#read(asked, (view) => computeBaselines(view, time, query));
   }
 
-  /** How long the calls that a query is about usually take, in all minutes that this time touches: see `UsualDurations`. */
-  usual(asked: Consistency | null, time: TimeSpan, query: TraceCondition): Promise<StatisticsRead<UsualAnswer>> {
-    const minutes = { first: Math.floor(time.fromMs / minuteMs), end: Math.ceil(time.toMs / minuteMs) };
-    const [fromMs, toMs] = [minutes.first * minuteMs, minutes.end * minuteMs];
-    const started = { fromNs: BigInt(fromMs) * 1_000_000n, toNs: BigInt(toMs) * 1_000_000n - 1n };
-    return this.#read(asked, { started }, async (windows) => {
-      const { platform } = this.#node.parts;
-      const open = (): UsualDurations => new UsualDurations(query, minutes, this.#services);
-      const found = open();
-      const uncounted = await addingRows(windows, platform, (rows) => found.add(rows));
-      const repeated = await repeatedInRows(windows, platform, function* (rows) {
-        const ofBlock = open();
-        yield* ofBlock.add(rows);
-        return ofBlock.calls;
-      });
-      const { operations, all, calls, hasMore } = found;
-      const counted = countedOnce(calls, repeated);
-      const summarisedFrom = completeFrom(uncounted);
-      return { fromMs, toMs, operations, all, counted, summarisedFrom, ...moreIf(hasMore) };
-    });
-  }
-
-  /** The names of attributes. Those of some services come from a sample, because the summaries do not tell them apart. */
   attributes(
     asked: Consistency | null,
-    time: TimeSpan,
+    time: TimeRangeMs,
     service: string | null,
-  ): Promise<StatisticsRead<(Summarised | Sampled) & { readonly attributes: readonly NamedAttribute[] }>> {
-    const started = startTimeOf(time);
-    return this.#read(asked, { started }, async (windows) => {
-      const names = new AttributeNames();
-      const services = withName(this.#services, service);
-      if (services === null) {
-        const summarisedFrom = await this.#addAll(windows, (summary) =>
-          names.adding(summary, (block) => highestStart(block, started) !== null),
-        );
-        return { attributes: names.attributes, summarisedFrom, ...moreIf(names.hasMore) };
-      }
-      const windowBlocks = await this.#blocksWith(windows, { services, key: null, started });
-      const { platform } = this.#node.parts;
-      const sample = await sampleBlocks(windowBlocks, platform, (block) =>
-        notingNames(block, services, names, started),
-      );
-      return { attributes: names.attributes, sample, ...moreIf(names.hasMore) };
-    });
+  ): Promise<StatisticsRead<AttributeNameList>> {
+    return this.#read(asked, (view) => listAttributeNames(view, toTimeRangeNs(time), service));
   }
 
-  /** The most frequent values of an attribute, from a sample. */
   attributeValues(
     asked: Consistency | null,
-    time: TimeSpan,
-    wanted: { readonly key: string; readonly service: string | null; readonly prefix: string; readonly limit: number },
-  ): Promise<StatisticsRead<Sampled & { readonly values: readonly CountedValue[] }>> {
-    const started = startTimeOf(time);
-    return this.#read(asked, { started }, async (windows) => {
-      const services = withName(this.#services, wanted.service);
-      const found = new AttributeValues({ ...wanted, services, started });
-      // The names in a block are those of all its services. So the size of the sample would say who has this attribute.
-      const key = this.#services === null ? wanted.key : null;
-      const windowBlocks = await this.#blocksWith(windows, { services, key, started });
-      const sample = await sampleBlocks(windowBlocks, this.#node.parts.platform, (block, { timeMs }) =>
-        found.add(block, timeMs),
-      );
-      const { values, hasMore } = found.top(wanted.limit);
-      return { values, sample, ...moreIf(hasMore) };
-    });
+    time: TimeRangeMs,
+    request: AttributeValueRequest,
+  ): Promise<StatisticsRead<AttributeValueList>> {
+    return this.#read(asked, (view) => listAttributeValues(view, toTimeRangeNs(time), request));
   }
 
-  /** What a text could mean in a query. Values of attributes come from a sample. */
-  conditions(asked: Consistency | null, time: TimeSpan, text: string, limit: number): Promise<StatisticsRead<object>> {
-    const started = startTimeOf(time);
-    return this.#read(asked, { started }, async (windows) => {
-      const found = new NamedConditions(text, this.#services, started);
-      await this.#addAll(windows, (summary) => found.addNames(summary));
-      if (!found.hasValues) return { conditions: found.top(limit), ...moreIf(found.hasMore(limit)) };
-      const windowBlocks = await this.#blocksWith(windows, { services: this.#services, key: null, started });
-      const sample = await sampleBlocks(windowBlocks, this.#node.parts.platform, (block) => found.addValues(block));
-      return { conditions: found.top(limit), sample, ...moreIf(found.hasMore(limit)) };
-    });
+  conditions(
+    asked: Consistency | null,
+    time: TimeRangeMs,
+    text: string,
+    limit: number,
+  ): Promise<StatisticsRead<ConditionList>> {
+    return this.#read(asked, (view) => suggestConditions(view, toTimeRangeNs(time), text, limit));
   }
 
-  /** Which services call which, and which addresses: all of them, or those around the service `at`. */
-  serviceMap(asked: Consistency | null, time: StartTime, around: Around): Promise<StatisticsRead<ServiceMapAnswer>> {
-    const { names } = this.#means;
-    const sources = { statistics: this, searches: this.#searches, names, services: this.#services };
+  serviceMap(asked: Consistency | null, time: TimeRangeNs, around: Around): Promise<StatisticsRead<ServiceMapAnswer>> {
+    const { resources, visibility } = this.#views;
+    const sources = { statistics: this, searches: this.#searches, names: resources.caches().names, visibility };
     return readServiceMap(sources, asked, time, around);
   }
 
-  /** Calls whose callers name no address. If there are many spans, from a sample: the same one for the same log. */
-  joinedCalls(asked: Consistency | null, time: StartTime): Promise<StatisticsRead<JoinedAnswer>> {
-    const { platform, limits } = this.#node.parts;
-    return this.#read(asked, { started: time }, (windows, untilMs) => {
-      // On a busy node, half of the time is left to count what the sample stands for.
-      const isOver = (): boolean => platform.clock.monotonicMs() >= untilMs - limits.readDeadlineMs / 2;
-      return this.#means.calls.find(windows, { services: this.#services, time }, platform, isOver);
+  /** Finds the calls whose callers name no address. With many spans it samples, identically for identical logs. */
+  joinedCalls(asked: Consistency | null, time: TimeRangeNs): Promise<StatisticsRead<FoundCalls>> {
+    const { node, resources } = this.#views;
+    return this.#read(asked, (view) => {
+      // Half of the time is reserved for weighting the sample.
+      const isLate = (): boolean => view.clock.monotonicMs() >= view.untilMs - node.parts.limits.readDeadlineMs / 2;
+      return resources.caches().calls.find(view, time, isLate);
     });
   }
 
-  /** See `spansOverTime`. `takePart` gets what is there after a while, and again after the same time. */
+  /** `onProgress` periodically gets the partial result of a long scan. */
   histogram(
     asked: Consistency | null,
     steps: TimeSteps,
     query: TraceCondition,
-    takePart: (part: HistogramAnswer) => void = () => undefined,
+    onProgress?: (partial: HistogramAnswer) => void,
   ): Promise<StatisticsRead<HistogramAnswer>> {
-    const answerOf = ({ sample, uncounted, ...found }: SpansOverTime): HistogramAnswer => {
+    const toResponse = ({ sample, uncounted, ...counts }: SpansOverTime): HistogramAnswer => {
       const completeMs = completeFrom(uncounted);
       const searchedTo = completeMs === null ? null : `${completeMs}000000`;
-      const { fromMs, stepMs } = steps;
-      return { fromMs, stepMs, ...found, searchedTo, ...(sample === null ? {} : { sample }) };
+      return { fromMs: steps.fromMs, stepMs: steps.stepMs, ...counts, searchedTo, ...(sample && { sample }) };
     };
-    return this.#read(asked, { started: steps.time }, async (windows) => {
-      const wanted = onlyOf({ kind: 'some', spans: countedSpans(query) }, this.#services);
-      const platform = { ...this.#node.parts.platform, executor: this.#means.pace };
-      return answerOf(await spansOverTime(wanted, steps, windows, platform, (part) => takePart(answerOf(part))));
-    });
+    return this.#read(asked, async (view) =>
+      toResponse(
+        await spansOverTime(this.#throttle(view), query, steps, (partial) => onProgress?.(toResponse(partial))),
+      ),
+    );
   }
 
-  /** See `groupedSpans`. */
   groups(
     asked: Consistency | null,
     grouped: Grouped,
     query: TraceCondition,
   ): Promise<StatisticsRead<SpanGroupsAnswer>> {
-    return this.#read(asked, { started: grouped.steps.time }, async (windows) => {
+    return this.#read(asked, async (view) => {
       const { counted, uncounted, groups, others, without, hasMore } = await groupedSpans(
-        onlyOf({ kind: 'some', spans: countedSpans(query) }, this.#services),
+        this.#throttle(view),
+        query,
         grouped,
-        windows,
-        { ...this.#node.parts.platform, executor: this.#means.pace },
       );
       return { groups, others, without, counted, summarisedFrom: completeFrom(uncounted), ...moreIf(hasMore) };
     });
   }
 
-  /**
-   * Gives `take` how many spans started in each minute, or in each hour that is in one step, by their labels (null: any labels), until
-   * it returns false. Resolves with the time from which on all blocks count: ms, or null.
-   */
-  minutes(
+  /** Adds all rollups in `steps`, which must be whole minutes. `isDecided` is false if the aggregator rejected one. */
+  rollups(
     asked: Consistency | null,
     steps: TimeSteps,
-    take: (labels: RowLabels | null, row: SpanRow) => boolean,
-  ): Promise<{ readonly summarisedFrom: number | null } & Freshness> {
-    const services = this.#services;
-    const taking = function* ({ labels, rows }: SpanRows): Generator<void, boolean, void> {
-      let seen = 0;
-      for (const row of rows) {
-        seen += 1;
-        if (seen % rowsPerStep === 0) yield;
-        const one = labels[row.series] ?? null;
-        // Spans of any labels could be those of other services.
-        if (services !== null && (one === null || !isAmong(services, one.service))) continue;
-        if (!take(one, row)) return false;
-      }
-      return true;
-    };
-    return this.#read(asked, { started: steps.time }, async (windows) => {
-      const uncounted = await addingRows(windows, this.#node.parts.platform, taking, WholeHours.of(steps));
-      return { summarisedFrom: completeFrom(uncounted) };
-    }).then(({ answer, ...freshness }) => ({ ...answer, ...freshness }));
-  }
-
-  /** Answers from the windows that may have something of this time. Rejects like `readFresh`. */
-  #read<Answer extends object>(
-    asked: Consistency | null,
-    time: WantedTime,
-    look: (windows: readonly ReadableWindow[], untilMs: number) => Promise<Answer>,
-  ): Promise<StatisticsRead<Answer>> {
-    return readFresh(this.#node, asked, async (fresh) => {
-      const { parts } = this.#node;
-      const { reads, recounted } = this.#means;
-      const inTurn = reads.until(fresh.untilMs);
-      const { windows, release } = await readableWindows(parts, fresh, time, { inTurn, recounted });
-      try {
-        return { answer: await look(windows, fresh.untilMs) };
-      } finally {
-        release();
-      }
+    aggregator: Aggregator<unknown>,
+  ): Promise<{ readonly isDecided: boolean; readonly summarisedFrom: number | null } & Freshness> {
+    return this.#views.withView(asked, { kind: 'aggregation' }, async (view) => {
+      const request = { condition: everySpan, time: steps.time, steps };
+      const uncounted = await addRollups(view, await view.rollupWindows(steps.time), request, aggregator);
+      return { isDecided: uncounted !== null, summarisedFrom: completeFrom(uncounted ?? []) };
     });
   }
 
-  /**
-   * Runs a job for the summary of each window. Resolves with the time from which on the windows are summarised, or null if
-   * all are.
-   */
-  async #addAll(
-    windows: readonly ReadableWindow[],
-    add: (summary: WindowSummary) => Iterator<void, void, void>,
-  ): Promise<number | null> {
-    const unsummarised: ReadableWindow[] = [];
-    for (const window of windows) {
-      const summary = await window.summary();
-      if (summary === null) continue;
-      if (!summary.isWhole) unsummarised.push(window);
-      await this.#node.parts.platform.executor.run(add(summary));
-    }
-    return completeFrom(unsummarised);
+  #read<Result extends object>(
+    consistency: Consistency | null,
+    read: (view: ReadView) => Promise<Result>,
+  ): Promise<StatisticsRead<Result>> {
+    return this.#views.withView(consistency, { kind: 'aggregation' }, async (view) => ({ answer: await read(view) }));
   }
 
-  /** The blocks that may have spans of these services and this time with this attribute. */
-  async #blocksWith(
-    windows: readonly ReadableWindow[],
-    {
-      services,
-      key,
-      started,
-    }: { readonly services: Services; readonly key: string | null; readonly started: StartTime },
-  ): Promise<WindowBlocks[]> {
-    const windowBlocks: WindowBlocks[] = [];
-    // Spans of any labels have services with very long names. Otherwise the size of the sample would tell of them.
-    const isAnyMeant = this.#services === null || areSomeLong(services);
-    for (const window of windows) {
-      const summary = await window.summary();
-      if (summary === null) continue;
-      const name = key === null ? -1 : summary.names.indexOf(key);
-      const isOf = summary.labels.map((labels) => (labels === null ? isAnyMeant : isAmong(services, labels.service)));
-      const mayHold = ({ series, names, hasMoreNames, ...block }: SummarisedBlock): boolean =>
-        highestStart(block, started) !== null &&
-        (key === null || hasMoreNames || names.includes(name)) &&
-        series.some((number) => isOf[number] === true);
-      windowBlocks.push(await this.#node.parts.platform.executor.run(findingBlocks(window, summary, mayHold)));
-    }
-    return windowBlocks;
+  /** Aggregations that can fall back to a scan are throttled like searches. */
+  #throttle(view: ReadView): ReadView {
+    return { ...view, executor: this.#views.resources.pace };
   }
 }
-
-const startTimeOf = ({ fromMs, toMs }: TimeSpan): StartTime => ({
-  fromNs: BigInt(Math.floor(fromMs)) * nsPerMs,
-  toNs: BigInt(Math.floor(toMs)) * nsPerMs - 1n,
-});
-const nsPerMs = 1_000_000n;
-
-const rowsPerStep = 64;
-
-const moreIf = (hasMore: boolean): More => (hasMore ? { more: true } : {});

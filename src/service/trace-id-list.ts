@@ -1,5 +1,5 @@
 /** Trace ids, 16 bytes each, in one piece of memory: a million of them need 16 MB. */
-const traceIdBytes = 16;
+import { traceIdBytes } from '../otlp/constants.ts';
 
 export class TraceIdList {
   #bytes = Buffer.alloc(1_024 * traceIdBytes);

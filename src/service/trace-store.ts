@@ -2,35 +2,33 @@
  * One node of the trace store, without its HTTP and gRPC servers. This class turns exports into blocks of the log, and
  * blocks into traces. The simulator runs exactly this code.
  */
-import { Archive } from '../archive/archive.ts';
 import type { ArchiveReader, ReadableArchive } from '../archive/archive-reader.ts';
+import { Archive } from '../archive/archive.ts';
 import type { ArchiveOptions } from '../archive/archivist.ts';
 import { type FileFault, skippedFilesOf } from '../common/archive-faults.ts';
 import { QuorateError } from '../common/errors.ts';
-import { ClusterAdmin } from '../replication/cluster-admin.ts';
-import { RaftNode, type RaftNodeOptions } from '../replication/raft-node.ts';
-import type { Services } from '../otlp/services.ts';
 import type { Redactor } from '../otlp/redaction/redactor.ts';
-import { Deletions } from './deletion/deletions.ts';
+import type { Services } from '../otlp/services.ts';
+import type { Semaphore } from '../platform/semaphore.ts';
+import { Visibility } from '../query/visibility.ts';
 import { formatRange } from '../raft/format-level.ts';
 import { emptyLog, type LogIndex, type NodeId, nodeIdOf } from '../raft/types.ts';
+import { ClusterAdmin } from '../replication/cluster-admin.ts';
 import type { LogGroup } from '../replication/log-group.ts';
-import { CalledNames } from '../query/analysis/called-names.ts';
-import { CallSamples } from '../query/analysis/joined-calls.ts';
+import { RaftNode, type RaftNodeOptions } from '../replication/raft-node.ts';
 import type { ExportOrigin } from '../store/blocks/export-list.ts';
-import { DiskReads, type InTurn } from '../store/log/disk-reads.ts';
+import type { InTurn } from '../store/log/disk-reads.ts';
 import { isInArchive, withArchive } from './archived-trace.ts';
 import { Changes } from './changes/service.ts';
-import { type Consistency, type FreshNode, type Freshness, readFresh } from './consistency.ts';
-import { EventMeans, Events } from './events.ts';
-import { type SearchMeans, searchMeans } from './search-means.ts';
-import { isBehind, Searches, type TraceEverywhere } from './searches.ts';
-import { Ingest, type WriteResult } from './ingest.ts';
-import { LargeLookups } from './large-lookups.ts';
-import { RecountedWindows } from './recounted-windows.ts';
-import { lookUpTrace, type OwnShelf, type PageEnd, type TracePage } from './lookup.ts';
-import { Statistics, type StatisticsMeans } from './statistics.ts';
 import { ToldChanges } from './changes/told-changes.ts';
+import { type Consistency, type Freshness, type FreshNode, readFresh } from './consistency.ts';
+import { Deletions } from './deletion/deletions.ts';
+import { EventMeans, Events } from './events.ts';
+import { Ingest, type WriteResult } from './ingest.ts';
+import { createLargeLookupSemaphore, lookUpTrace, type OwnShelf, type PageEnd, type TracePage } from './lookup.ts';
+import { isBehind, ReadResources, ReadViews } from './read-views.ts';
+import { Searches, type TraceEverywhere } from './searches.ts';
+import { Statistics } from './statistics.ts';
 
 export interface TraceStoreOptions extends RaftNodeOptions {
   /** Takes sensitive data out of spans before they are stored; absent or null: they are stored as they came. */
@@ -44,8 +42,8 @@ export interface TraceStoreOptions extends RaftNodeOptions {
 export interface ReadOptions {
   /** The `next` of the previous page. */
   readonly after?: PageEnd | null;
-  /** Only their spans are in the answer; absent: those of all. */
-  readonly services?: Services;
+  /** The default is all spans. */
+  readonly visibility?: Visibility;
   /** Leaves out blocks of the log after this one; absent: none. */
   readonly upTo?: LogIndex | null;
 }
@@ -56,7 +54,7 @@ export type TraceRead = TracePage & Freshness;
 /** What answers about traces are made of. A gateway has the same for several clusters. */
 export interface TraceReads extends Pick<TraceStore, 'read'> {
   readonly searches: Pick<Searches, 'page' | 'stream' | 'reach' | 'differences' | 'histogram' | 'usage' | 'within'>;
-  readonly statistics: Omit<Statistics, 'minutes'>;
+  readonly statistics: Omit<Statistics, 'rollups'>;
 }
 
 /** All ways to read spans. */
@@ -90,10 +88,8 @@ export class TraceStore {
   readonly #readable: ReadableArchive | null;
   readonly #node: RaftNode;
   readonly #ingest: Ingest;
-  readonly #large: LargeLookups;
-  readonly #reads: DiskReads;
-  readonly #searchMeans: SearchMeans;
-  readonly #statisticsMeans: StatisticsMeans;
+  readonly #large: Semaphore;
+  readonly #resources: ReadResources;
   readonly #eventMeans: EventMeans;
   /** Begun so far. */
   #lookups = 0;
@@ -122,34 +118,19 @@ export class TraceStore {
     this.archive = new Archive(node, archive && { ...archive, reader: archiveReader });
     this.deletions = new Deletions(node);
     this.#readable = archiveReader && { files: () => this.archive.whole(), reader: archiveReader };
-    this.#reads = new DiskReads(platform.clock, limits.lookupReadsAtOnce);
-    this.#searchMeans = searchMeans(node, () => this.#lookups);
-    this.searches = this.#searchesFor(null);
-    this.#large = new LargeLookups({ clock: platform.clock, atOnce: limits.largeLookupsAtOnce });
-    const { pace } = this.#searchMeans;
-    const names = node.parts.shown.keeping(() => new CalledNames(platform.clock));
-    const calls = node.parts.shown.keeping(() => new CallSamples());
-    const recounted = node.parts.shown.keeping(() => new RecountedWindows(platform));
-    this.#statisticsMeans = {
-      ...{ reads: this.#reads, pace },
-      get names() {
-        return names();
-      },
-      get calls() {
-        return calls();
-      },
-      get recounted() {
-        return recounted();
-      },
-    };
-    this.statistics = new Statistics(node, this.#statisticsMeans, this.searches, null);
-    this.#eventMeans = new EventMeans(node, this.#searchMeans.pace);
-    this.events = new Events(node, this.#eventMeans, null);
+    this.#resources = new ReadResources(node, () => this.#lookups);
+    this.#large = createLargeLookupSemaphore(platform.clock, limits.largeLookupsAtOnce);
+    const { pace } = this.#resources;
+    this.#eventMeans = new EventMeans(node, pace);
+    const { searches, statistics, events } = this.#createReads(Visibility.all);
+    this.searches = searches;
+    this.statistics = statistics;
+    this.events = events;
     this.changes = new Changes({
       parts: node.parts,
-      events: this.events,
-      pace: this.#searchMeans.pace,
-      countersFor: (services) => this.readsFor(services),
+      events,
+      pace,
+      countersFor: (visibility) => this.#createReads(visibility),
     });
     this.told = new ToldChanges(node, this.events, this.changes);
     this.cluster = new ClusterAdmin(node, this.#ingest);
@@ -206,20 +187,27 @@ export class TraceStore {
     return this.#ingest.write(request, origin);
   }
 
-  #searchesFor(services: Services): Searches {
-    return new Searches(this.#node, this.#searchMeans, services, {
+  #createReads(visibility: Visibility): NodeReads {
+    const views = new ReadViews(this.#node, this.#resources, visibility);
+    const searches = new Searches(views, {
       archive: this.#readable,
-      readEverywhere: (traceId, of, upTo) => this.#readEverywhere(traceId, of, upTo),
+      readEverywhere: (traceId, upTo) => this.#readEverywhere(traceId, visibility, upTo),
     });
+    return {
+      read: (traceId, asked, options) => this.read(traceId, asked, { ...options, visibility }),
+      searches,
+      statistics: new Statistics(views, searches),
+      events: new Events(this.#node, this.#eventMeans, visibility),
+    };
   }
 
-  async #readEverywhere(traceId: Uint8Array, services: Services, upTo: LogIndex): Promise<TraceEverywhere> {
+  async #readEverywhere(traceId: Uint8Array, visibility: Visibility, upTo: LogIndex): Promise<TraceEverywhere> {
     const slices: Uint8Array[] = [];
     const skippedFiles: FileFault[] = [];
     let isArchived = false;
     let after: PageEnd | null = null;
     do {
-      const page: TraceRead | null = await this.read(traceId, 'stale', { after, services, upTo }).catch(
+      const page: TraceRead | null = await this.read(traceId, 'stale', { after, visibility, upTo }).catch(
         (error: unknown) => {
           if (skippedFilesOf(error).length === 0) throw error;
           skippedFiles.push(...skippedFilesOf(error));
@@ -240,14 +228,7 @@ export class TraceStore {
 
   /** The reads of a client that may only see spans of these services: every answer is as if there were no others. */
   readsFor(services: Services): NodeReads {
-    if (services === null) return this;
-    const searches = this.#searchesFor(services);
-    return {
-      read: (traceId, asked, options) => this.read(traceId, asked, { ...options, services }),
-      searches,
-      statistics: new Statistics(this.#node, this.#statisticsMeans, searches, services),
-      events: new Events(this.#node, this.#eventMeans, services),
-    };
+    return services === null ? this : this.#createReads(Visibility.forServices(services));
   }
 
   /**
@@ -258,7 +239,7 @@ export class TraceStore {
   async read(
     traceId: Uint8Array,
     asked: Consistency | null,
-    { after = null, services = null, upTo = null }: ReadOptions = {},
+    { after = null, visibility = Visibility.all, upTo = null }: ReadOptions = {},
   ): Promise<TraceRead> {
     const { platform, limits, log, shown } = this.#node.parts;
     this.#lookups += 1;
@@ -266,9 +247,9 @@ export class TraceStore {
       if (upTo !== null && upTo > group.index.applied) throw isBehind();
       const entries = shown.for(traceId);
       if (entries === null) return deletedTrace;
-      const inTurn = this.#reads.until(untilMs);
+      const inTurn = this.#resources.lookupReads.until(untilMs);
       return lookUpTrace(
-        { traceId, after: isInArchive(after) ? null : after, services, upTo, untilMs },
+        { traceId, after: isInArchive(after) ? null : after, visibility, upTo, untilMs },
         {
           ...platform,
           log: { read: (block) => entries.read(block, untilMs, inTurn), pin: () => log.pin() },
@@ -284,7 +265,7 @@ export class TraceStore {
     if (archive === null || (after !== null && !isInArchive(after)) || shown.for(traceId) === null) return page;
     // Read after the lookup, because the index can forget entries meanwhile.
     const indexedFrom = this.#node.requireGroup().index.first;
-    return withArchive(page, { traceId, services, after, indexedFrom }, { ...platform, archive, large: this.#large });
+    return withArchive(page, { traceId, visibility, after, indexedFrom }, { ...platform, archive, large: this.#large });
   }
 
   /** See `RaftNode.leave`. */

@@ -12,6 +12,7 @@ import { simCodec } from '../sim/platform/codec.ts';
 import { traceIdOf } from '../store/exports.ts';
 import { type ClusterNode, StoreCluster, type StoreClusterOptions } from '../service/store-cluster.ts';
 import { MemoryWorker } from './memory-worker.ts';
+import { Visibility } from '../../src/query/visibility.ts';
 
 const everyMs = 5_000;
 /** Instead of a minute. */
@@ -35,7 +36,7 @@ class Archived extends StoreCluster {
     const spans: string[] = [];
     for (const { payload } of [...this.place.files.values()].flat())
       finish(
-        walkingSpans(new BlockReader(payload, simCodec), null, ({ bytes, fields }) =>
+        walkingSpans(new BlockReader(payload, simCodec), Visibility.all, ({ bytes, fields }) =>
           spans.push(bytes.toString('hex', fields.start, fields.end)),
         ),
       );

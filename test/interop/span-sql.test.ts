@@ -8,7 +8,7 @@ import { writeFile } from '../../src/archive/process/parquet/file-writer.ts';
 import { spansOfBlocks } from '../../src/archive/process/parquet/row-groups.ts';
 import { spanSql } from '../../src/archive/span-sql.ts';
 import type { SpanCondition } from '../../src/query/language/query.ts';
-import type { TimeSpan } from '../../src/query/filter/trace-check.ts';
+import type { TimeRangeNs } from '../../src/query/time-range.ts';
 import { naiveMatches, type NaiveSpan } from '../query/naive-search.ts';
 import { RandomLog } from '../query/random-log.ts';
 import { spanConditionOf } from '../query/random-query.ts';
@@ -24,7 +24,7 @@ const startOf = ({ startTimeUnixNano = '0' }: NaiveSpan): bigint => BigInt(start
 
 interface Asked {
   readonly condition: SpanCondition;
-  readonly time: TimeSpan;
+  readonly time: TimeRangeNs;
 }
 
 function askedOf(random: SeededRandom, spans: readonly NaiveSpan[]): Asked {

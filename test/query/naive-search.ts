@@ -12,7 +12,8 @@ import type {
   TraceCondition,
   ValueTest,
 } from '../../src/query/language/query.ts';
-import type { TimeSpan, TraceSummary } from '../../src/query/filter/trace-check.ts';
+import type { TimeRangeNs } from '../../src/query/time-range.ts';
+import type { TraceSummary } from '../../src/query/filter/trace-check.ts';
 
 /** A span with what stands around it, as OTLP JSON has it: defaults are left out. */
 export interface NaiveSpan extends Attributed {
@@ -72,13 +73,13 @@ export interface NaiveResult {
   readonly rank: bigint;
 }
 
-const always: TimeSpan = { fromNs: 0n, toNs: 1n << 64n };
+const always: TimeRangeNs = { fromNs: 0n, toNs: 1n << 64n };
 
 /** The traces that match, in order. Only spans that started in `time` make a trace match, and none may start later. */
 export function naiveSearch(
   spans: readonly NaiveSpan[],
   { traces }: Pick<Query, 'traces'>,
-  time: TimeSpan = always,
+  time: TimeRangeNs = always,
 ): NaiveResult[] {
   const found = [...Map.groupBy(spans, ({ traceId }) => traceId)].flatMap(([traceId, trace]) => {
     const rank = naiveRank(trace, traces, time);
@@ -88,7 +89,7 @@ export function naiveSearch(
 }
 
 /** The highest start time of the spans that make the trace match; null if it does not match. */
-function naiveRank(trace: readonly NaiveSpan[], condition: TraceCondition, time: TimeSpan): bigint | null {
+function naiveRank(trace: readonly NaiveSpan[], condition: TraceCondition, time: TimeRangeNs): bigint | null {
   const inTime = trace.filter((span) => startOf(span) >= time.fromNs && startOf(span) <= time.toNs);
   switch (condition.kind) {
     case 'some':

@@ -1,11 +1,23 @@
 /** The index windows of a node, as statistics see them. */
-import type { ReadableWindow } from '../../src/query/scan/readable-window.ts';
+import type { HourRollups, RollupWindow } from '../../src/query/read-view.ts';
 import { now } from '../../src/store/log/disk-reads.ts';
 import type { CountedNode } from '../store/index/counted-node.ts';
+import type { SearchableHour } from '../../src/store/index/searchable-window.ts';
 
 /** `read`: how often a sum of an hour and a block were read. */
-export function readable(node: CountedNode, read: { hours: number; blocks: number }): ReadableWindow[] {
+export function readable(node: CountedNode, read: { hours: number; blocks: number }): RollupWindow[] {
   const windows = node.indexer.searchableAbove(node.base).toReversed();
+  const hours = new Map<object, HourRollups>();
+  const findHour = ({ sum, rows }: SearchableHour): HourRollups => {
+    const hour = hours.get(sum) ?? {
+      rows: () => {
+        read.hours += 1;
+        return rows(now);
+      },
+    };
+    hours.set(sum, hour);
+    return hour;
+  };
   return windows.map((window) => ({
     log: '',
     ...window,
@@ -17,12 +29,6 @@ export function readable(node: CountedNode, read: { hours: number; blocks: numbe
       read.blocks += 1;
       return node.log.read(index);
     },
-    hour: window.hour && {
-      sum: window.hour.sum,
-      rows: async () => {
-        read.hours += 1;
-        return (await window.hour?.rows(now)) ?? null;
-      },
-    },
+    hour: window.hour && findHour(window.hour),
   }));
 }

@@ -5,8 +5,7 @@ import { walkExport } from '../../src/otlp/walk.ts';
 import { realCodec } from '../../src/platform/real/codec.ts';
 import { openRealExecutor } from '../../src/platform/real/executor.ts';
 import { emptyLog, type Entry } from '../../src/raft/types.ts';
-import type { SamplePlatform } from '../../src/query/scan/block-sample.ts';
-import type { ReadableWindow } from '../../src/query/scan/readable-window.ts';
+import { createReadView, type ReadView, type RollupWindow } from '../../src/query/read-view.ts';
 import { BlockBuilder } from '../../src/store/blocks/block-builder.ts';
 import { BlockReader } from '../../src/store/blocks/block-reader.ts';
 import { Summariser } from '../../src/store/blocks/summariser.ts';
@@ -16,13 +15,26 @@ import { OtlpWorkload } from '../support/otlp-workload.ts';
 import { SeededRandom } from '../support/seeded-random.ts';
 import { naiveRows } from './naive-rows.ts';
 import { type NaiveSpan, naiveSpans } from './naive-search.ts';
+import { Visibility } from '../../src/query/visibility.ts';
+
+type ViewPlatform = Pick<ReadView, 'clock' | 'codec' | 'executor'>;
 
 /** Its clock stands still, so no sample ends early. */
-export const platform: SamplePlatform = {
+export const platform: ViewPlatform = {
   clock: { monotonicMs: () => 0 },
   codec: realCodec,
   executor: openRealExecutor(),
 };
+
+/** Returns a view whose aggregations read `windows`. */
+export const createTestView = (
+  windows: readonly RollupWindow[],
+  { clock, codec, executor }: ViewPlatform = platform,
+  visibility = Visibility.all,
+): ReadView => ({
+  ...createReadView({ clock, codec, executor, visibility, logs: [], untilMs: Infinity }),
+  rollupWindows: async () => windows,
+});
 
 export interface StoredExport {
   /** When its block entered the log. */
@@ -32,7 +44,7 @@ export interface StoredExport {
 
 export interface StoredWindows {
   /** Newest first. */
-  readonly windows: readonly ReadableWindow[];
+  readonly windows: readonly RollupWindow[];
   readonly exports: readonly StoredExport[];
 }
 
@@ -65,7 +77,7 @@ export function storedWindows(options: StoredOptions): StoredWindows {
     entries.push(entryAfter(entries.at(-1) ?? emptyLog, { timeMs, payload: builder.seal(at, timeMs).payload }));
     exports.push({ timeMs, spans: naiveSpans(tracesToJson(request)) });
   }
-  const windows: ReadableWindow[] = [];
+  const windows: RollupWindow[] = [];
   for (let at = 0; at < blocks; at += perWindow) {
     const end = at + perWindow;
     const spans = exports.slice(at, end).flatMap((one) => one.spans);
@@ -74,7 +86,7 @@ export function storedWindows(options: StoredOptions): StoredWindows {
   return { windows, exports };
 }
 
-function windowOf(entries: readonly Entry[], spans: readonly NaiveSpan[]): ReadableWindow {
+function windowOf(entries: readonly Entry[], spans: readonly NaiveSpan[]): RollupWindow {
   const [first, last] = [entries[0], entries.at(-1)];
   if (first === undefined || last === undefined) throw new Error('a window has entries');
   const summary = new WindowSummary();

@@ -2,9 +2,7 @@
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { mergeTrace } from '../../src/otlp/trace-merge.ts';
-import { isAmong } from '../../src/otlp/services.ts';
 import { search, type SearchPosition } from '../../src/query/search/search.ts';
-import { now } from '../../src/store/log/disk-reads.ts';
 import { finderIn } from '../../src/service/archive-finder.ts';
 import { ArchivedRanges, type FileRange } from '../archive/archived-files.ts';
 import { naiveSearch, naiveService } from '../query/naive-search.ts';
@@ -13,6 +11,8 @@ import { traceConditionOf } from '../query/random-query.ts';
 import { Machine } from '../store/machine.ts';
 import { isDeep } from '../support/depth.ts';
 import { SeededRandom } from '../support/seeded-random.ts';
+import { createReadView } from '../../src/query/read-view.ts';
+import { Visibility } from '../../src/query/visibility.ts';
 
 const always = { fromNs: 0n, toNs: (1n << 64n) - 1n };
 
@@ -41,7 +41,9 @@ test('a search of the archive finds what a full scan finds, in order and in page
       for (let query = 0; query < 5; query += 1) {
         const services = random.below(3) === 0 ? new Set([naiveService(random.pick(stored.flat()))]) : null;
         const traces = traceConditionOf(random, random.pick(stored), 2);
-        const readable = stored.map((trace) => trace.filter((span) => isAmong(services, naiveService(span))));
+        const readable = stored.map((trace) =>
+          trace.filter((span) => Visibility.forServices(services).allowsService(naiveService(span))),
+        );
         const expected = naiveSearch(readable.flat(), { traces });
         const finder = finderIn(
           { files: archive.all, reader: archive, skipped: new Map() },
@@ -56,11 +58,15 @@ test('a search of the archive finds what a full scan finds, in order and in page
         do {
           const results = search(
             { traces, time: always, limit: 1 + random.below(9), after },
-            {
-              ...{ codec, executor, services, logs: [], inTurn: now, untilMs: random.pick([1, 30, Infinity]) },
+            createReadView({
+              codec,
+              executor,
+              visibility: Visibility.forServices(services),
+              logs: [],
+              untilMs: random.pick([1, 30, Infinity]),
               clock: { monotonicMs: () => random.below(60) },
               remote: { finders: [finder], read },
-            },
+            }),
           );
           let step = await machine.wait(results.next());
           for (; step.done !== true; step = await machine.wait(results.next()))

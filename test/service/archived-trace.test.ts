@@ -8,13 +8,13 @@ import type { Services } from '../../src/otlp/services.ts';
 import { asIndex } from '../../src/raft/types.ts';
 import type { ArchivedFile } from '../../src/store/log/archive-record.ts';
 import { isInArchive, withArchive } from '../../src/service/archived-trace.ts';
-import { LargeLookups } from '../../src/service/large-lookups.ts';
-import type { PageEnd, TracePage } from '../../src/service/lookup.ts';
+import { createLargeLookupSemaphore, type PageEnd, type TracePage } from '../../src/service/lookup.ts';
 import { ArchivedRanges } from '../archive/archived-files.ts';
 import { spanFields, traceIdA, traceIdB } from '../otlp/bytes.ts';
 import { Machine } from '../store/machine.ts';
 import { readTrace } from '../../src/otlp/read-trace.ts';
 import { bytesField, fixed64Field, messageField } from '../support/protobuf-writer.ts';
+import { Visibility } from '../../src/query/visibility.ts';
 
 /** One span of trace A, of this service. */
 function slice(name: string, service = 'cart', size = 0, startNs = 1_000n): Uint8Array {
@@ -66,7 +66,7 @@ function lookUp({
   readMs = 0,
 }: Asked): Promise<TracePage> {
   const { platform } = new Machine(1);
-  const large = new LargeLookups({ clock: platform.clock, atOnce: 1 });
+  const large = createLargeLookupSemaphore(platform.clock, 1);
   const page = {
     trace,
     next: null,
@@ -84,7 +84,7 @@ function lookUp({
   const executor = { ...platform.executor, run: async <Result>(job: Iterator<void, Result, void>) => ran(job) };
   return withArchive(
     page,
-    { traceId, services, after, indexedFrom: asIndex(indexedFrom) },
+    { traceId, visibility: Visibility.forServices(services), after, indexedFrom: asIndex(indexedFrom) },
     { archive, clock, large, executor },
   );
 }

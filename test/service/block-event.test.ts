@@ -5,7 +5,7 @@ import { limits } from '../../src/common/limits.ts';
 import { asIndex, type Entry } from '../../src/raft/types.ts';
 import { BlockBuilder } from '../../src/store/blocks/block-builder.ts';
 import { BlockReader } from '../../src/store/blocks/block-reader.ts';
-import { type BlockEvent, eventOf, readingEvent, readingFacts } from '../../src/service/block-event.ts';
+import { allEvents, type BlockEvent, eventOf, readingEvent, readingFacts } from '../../src/service/block-event.ts';
 import { OtlpWorkload } from '../support/otlp-workload.ts';
 
 function finish<Result>(job: Generator<void, Result, void>): Result {
@@ -49,7 +49,5 @@ test('the event of a large block, made from its summary, says what its spans say
   const event = dataOf(step.value);
   expect(event.errors).toBeGreaterThan(0);
   expect(event).toMatchObject({ spans: 1_536 });
-  expect(event).toEqual(
-    dataOf(eventOf(finish(readingFacts(entry, block)), { services: null, onlyErrors: false }, name)),
-  );
+  expect(event).toEqual(dataOf(eventOf(finish(readingFacts(entry, block)), allEvents, name)));
 });

@@ -15,8 +15,9 @@ import { encodeBaseRecord } from '../../src/store/log/base-record.ts';
 import { NotInLogError, type Pin } from '../../src/store/log/block-log.ts';
 import { DamagedEntryError, DamagedError } from '../../src/store/damaged.ts';
 import { baseKey, entryKey } from '../../src/store/log/log-keys.ts';
-import { LargeLookups } from '../../src/service/large-lookups.ts';
+import type { Semaphore } from '../../src/platform/semaphore.ts';
 import {
+  createLargeLookupSemaphore,
   type LookupBudget,
   type LookupOptions,
   lookUpTrace,
@@ -29,6 +30,7 @@ import { exportOf, spansIn, type SpanText, traceIdOf } from '../store/exports.ts
 import { entryAfter } from '../store/support.ts';
 import { isDeep } from '../support/depth.ts';
 import { freshState, LoneNode, voters } from './lone-node.ts';
+import { Visibility } from '../../src/query/visibility.ts';
 
 const wanted = traceIdOf(1);
 
@@ -52,7 +54,7 @@ interface Stored {
   readonly blocks: readonly (readonly SpanText[])[];
   readonly budget: LookupBudget;
   readonly executor?: Executor;
-  readonly large?: LargeLookups;
+  readonly large?: Semaphore;
   /** Blocks that cannot be read. */
   readonly damaged?: ReadonlySet<number>;
   readonly beginning?: Beginning;
@@ -113,7 +115,7 @@ function storeOf({ blocks, budget, executor = openRealExecutor(), large, damaged
     clock: realClock,
     codec: realCodec,
     executor,
-    large: large ?? new LargeLookups({ clock: realClock, atOnce: 2 }),
+    large: large ?? createLargeLookupSemaphore(realClock, 2),
     budget,
   };
   return { options, read };
@@ -125,7 +127,7 @@ const endAt = (after: number | PageEnd | null): PageEnd | null =>
 /** `after`: a block of the log, or the end of a page before. */
 const pageOf = (options: LookupOptions, after: number | PageEnd | null = null): Promise<TracePage> =>
   lookUpTrace(
-    { traceId: wanted, after: endAt(after), services: null, untilMs: realClock.monotonicMs() + 5_000 },
+    { traceId: wanted, after: endAt(after), visibility: Visibility.all, untilMs: realClock.monotonicMs() + 5_000 },
     options,
   );
 
@@ -344,7 +346,10 @@ describe('a log whose beginning has expired', () => {
     const { options, beginning } = replacing(missing, [10, 20, 30, 40]);
     let nowMs = 0;
     const clock = { monotonicMs: () => (nowMs += 10) };
-    const asked = lookUpTrace({ traceId: wanted, after: null, services: null, untilMs: 25 }, { ...options, clock });
+    const asked = lookUpTrace(
+      { traceId: wanted, after: null, visibility: Visibility.all, untilMs: 25 },
+      { ...options, clock },
+    );
     await expect(asked).rejects.toMatchObject({ code: 'unavailable' });
     expect([nowMs, beginning.base, beginning.held]).toEqual([30, 30, []]);
   });
@@ -406,7 +411,7 @@ test('a hot trace is opened a frame at a time and merged in short steps', async 
 });
 
 describe('large lookups', () => {
-  const large = (atOnce: number): LargeLookups => new LargeLookups({ clock: realClock, atOnce });
+  const large = (atOnce: number): Semaphore => createLargeLookupSemaphore(realClock, atOnce);
   const budget = { blocksMax: 100, bytesMax: manyBytes };
   const manySpans = [0, 1, 2].map((block) =>
     Array.from({ length: 700 }, (_, number) => spanOf(block * 700 + number, 'y'.repeat(900))),
@@ -433,7 +438,7 @@ describe('large lookups', () => {
     await expect(pageOf(options)).rejects.toBeInstanceOf(DamagedError);
     const { options: whole } = storeOf({ blocks: manySpans, budget, large: gate });
     const held = await pageOf(whole);
-    const request = { traceId: wanted, after: null, services: null, untilMs: realClock.monotonicMs() + 50 };
+    const request = { traceId: wanted, after: null, visibility: Visibility.all, untilMs: realClock.monotonicMs() + 50 };
     await expect(lookUpTrace(request, whole)).rejects.toMatchObject({ code: 'unavailable' });
     held.release();
     expect((await pageOf(whole)).next).toBeNull();

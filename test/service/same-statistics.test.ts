@@ -2,7 +2,8 @@
 import { describe, expect, test } from 'vitest';
 import { asNodeId } from '../../src/raft/types.ts';
 import { byOperation, byService } from '../../src/query/aggregate/statistics.ts';
-import { minuteMs, stepsBetween } from '../../src/query/scan/time-steps.ts';
+import { minuteMs } from '../../src/common/units.ts';
+import { stepsBetween } from '../../src/query/scan/time-steps.ts';
 import type { RowLabels, SpanRow } from '../../src/store/blocks/span-rows.ts';
 import { epochMs } from '../sim/platform/clock.ts';
 import { randomExport } from '../store/blocks/random-spans.ts';
@@ -45,7 +46,15 @@ class Stage {
     const [labels, rows]: [(RowLabels | null)[], SpanRow[]] = [[], []];
     const take = (one: RowLabels | null, { minute, longestUs, buckets, counts }: SpanRow): boolean =>
       rows.push({ minute, longestUs, buckets, counts, series: labels.push(one) - 1 }) > 0;
-    const { summarisedFrom } = await this.cluster.scheduler.complete(opened.statistics.minutes(null, eachMinute, take));
+    const aggregator = {
+      spans: 0,
+      addRollup: take,
+      addUnlabeled: (row: SpanRow) => take(null, row),
+      result: () => null,
+    };
+    const { summarisedFrom } = await this.cluster.scheduler.complete(
+      opened.statistics.rollups(null, eachMinute, aggregator),
+    );
     return summarisedFrom === null ? toldBy([{ labels, rows }]) : null;
   }
 

@@ -3,7 +3,7 @@ import { expect, test } from 'vitest';
 import type { MapEdge } from '../../src/common/http-answers.ts';
 import { parseQuery } from '../../src/query/language/parse-query.ts';
 import { stepsWithin } from '../../src/query/scan/time-steps.ts';
-import type { ServiceMapAnswer } from '../../src/service/statistics-answers.ts';
+import type { ServiceMapAnswer } from '../../src/query/analysis/named-map.ts';
 import { bytesField, type Encoded, fixed64Field, messageField, varintField } from '../support/protobuf-writer.ts';
 import { SeededRandom } from '../support/seeded-random.ts';
 import { attribute } from '../support/shop-model.ts';

@@ -6,7 +6,7 @@ import { minutesKept } from '../../src/service/changes/call-table.ts';
 import { QuorateError } from '../../src/common/errors.ts';
 import type { Change } from '../../src/common/http-answers.ts';
 import { asIndex, type Entry } from '../../src/raft/types.ts';
-import { minuteMs } from '../../src/query/scan/time-steps.ts';
+import { minuteMs } from '../../src/common/units.ts';
 import { NotInLogError } from '../../src/store/log/block-log.ts';
 import { decodeErase } from '../../src/store/log/erase-record.ts';
 import { decodeTrim } from '../../src/store/log/trim-record.ts';

@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
 import type { Counted } from '../../src/common/http-answers.ts';
-import type { CountedOverTime } from '../../src/query/aggregate/step-sum.ts';
+import type { CountedOverTime } from '../../src/query/aggregate/spans-over-time.ts';
 import { TestCluster } from '../support/cluster.ts';
 import { type AddOperation, checkHistory, type History, type HistoryOperation } from '../support/history.ts';
 import { TestGateways } from '../support/gateways.ts';

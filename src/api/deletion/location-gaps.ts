@@ -3,7 +3,7 @@ import { describeFaults, type FileFault } from '../../common/archive-faults.ts';
 import type { Archive } from '../../archive/archive.ts';
 import type { SearchBarrier } from '../../service/deletion/deletions.ts';
 import type { CleanedNode, DeletionGap } from '../../common/http-answers.ts';
-import type { TimeSpan } from '../../query/filter/trace-check.ts';
+import type { TimeRangeNs } from '../../query/time-range.ts';
 import { latestNs } from '../query/time-range.ts';
 import { createGap } from './gaps.ts';
 
@@ -75,7 +75,7 @@ export function findFileGaps(faults: readonly FileFault[]): DeletionGap[] {
   return [createGap('archive-unreadable', names, message)];
 }
 
-export function findTimeGaps({ fromNs, toNs }: TimeSpan, hasExpired: boolean): DeletionGap[] {
+export function findTimeGaps({ fromNs, toNs }: TimeRangeNs, hasExpired: boolean): DeletionGap[] {
   const gaps: DeletionGap[] = [];
   if (fromNs > 0n || toNs < latestNs)
     gaps.push(createGap('time-range', [], 'Only spans that started in the given time range were searched.'));

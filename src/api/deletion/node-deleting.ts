@@ -6,7 +6,7 @@ import type { FileFault } from '../../common/archive-faults.ts';
 import { bug, QuorateError } from '../../common/errors.ts';
 import type { Deletion, DeletionGap } from '../../common/http-answers.ts';
 import { limits } from '../../common/limits.ts';
-import type { TimeSpan } from '../../query/filter/trace-check.ts';
+import type { TimeRangeNs } from '../../query/time-range.ts';
 import type { Searches } from '../../service/searches.ts';
 import { tracesToDelete } from '../../service/deletion/traces-to-delete.ts';
 import type { ApiOptions } from '../api-options.ts';
@@ -91,7 +91,7 @@ export function nodeDeleting({ archive, cluster, store, deletions, redaction }: 
 /** Searches one page of the newest spans in the log: the flags of other nodes and of earlier runs are not recorded anywhere. */
 async function probeForeignHashes(
   { foreignHashProbe: probe }: SearchPlan,
-  time: TimeSpan,
+  time: TimeRangeNs,
   searches: Pick<Searches, 'page'>,
 ): Promise<DeletionGap[]> {
   if (probe === null) return [];

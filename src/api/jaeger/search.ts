@@ -7,8 +7,9 @@ import type { SpanCondition } from '../../query/language/query.ts';
 import { spanKinds } from '../../query/language/query-words.ts';
 import { readStored } from '../../query/traceql/stored-span.ts';
 import type { RankedSummary } from '../../query/search/search.ts';
-import { spanKey } from '../../query/analysis/service-map.ts';
-import type { TimeSpan, TraceSummary } from '../../query/filter/trace-check.ts';
+import { spanKey } from '../../query/scan/block-spans.ts';
+import type { TimeRangeNs } from '../../query/time-range.ts';
+import type { TraceSummary } from '../../query/filter/trace-check.ts';
 import type { FoundSpan } from '../../query/scan/trace-spans.ts';
 import type { TraceReads } from '../../service/trace-store.ts';
 import { findAtOnce, type FoundAtOnce } from '../query/find-at-once.ts';
@@ -25,7 +26,7 @@ export interface JaegerSearch {
   readonly minNs: bigint | null;
   readonly maxNs: bigint | null;
   readonly tags: readonly (readonly [key: string, value: string])[];
-  readonly time: TimeSpan;
+  readonly time: TimeRangeNs;
   /** Traces in the answer, at most. */
   readonly limit: number;
 }

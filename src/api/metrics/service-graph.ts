@@ -16,15 +16,16 @@ import type { Codec } from '../../platform/codec.ts';
 import type { Executor } from '../../platform/executor.ts';
 import type { Entry, Term } from '../../raft/types.ts';
 import type { LogConsumer } from '../../replication/replica/log-consumer.ts';
-import { type StoredSpan, walkingSpans } from '../../query/scan/block-spans.ts';
+import { spanKey, type StoredSpan, walkingSpans } from '../../query/scan/block-spans.ts';
 import { placeOf } from '../../query/analysis/named-map.ts';
 import { spanKinds, statuses } from '../../query/language/query-words.ts';
-import { spanKey, systemIn, systemKeys } from '../../query/analysis/service-map.ts';
+import { systemIn, systemKeys } from '../../query/analysis/service-map.ts';
 import { textAt } from '../../query/filter/text-check.ts';
 import { BlockReader } from '../../store/blocks/block-reader.ts';
 import type { Scope } from '../../store/blocks/scope-table.ts';
 import { DurationsByLabels, registerHistogram, registerMetric } from './histogram.ts';
 import type { Meters } from './meters.ts';
+import { Visibility } from '../../query/visibility.ts';
 
 /** A span that may have called, or may have been called by, a span that comes later. */
 interface Side {
@@ -160,7 +161,7 @@ export class ServiceGraph implements LogConsumer {
 
   *#counting(block: BlockReader): Generator<void, void, void> {
     const services = new Map<Scope, string>();
-    yield* walkingSpans(block, null, (span) => {
+    yield* walkingSpans(block, Visibility.all, (span) => {
       let service = services.get(span.scope);
       if (service === undefined) {
         service = Buffer.from(serviceName(span.scope.resourceBytes)).toString();

@@ -1,6 +1,6 @@
 /** How much a sample of whole traces says about all spans that a query may count. */
 import type { Counted } from '../../common/http-answers.ts';
-import { sumOf } from '../../query/aggregate/statistics.ts';
+import { sumOf } from '../../query/counts.ts';
 
 /** `most`: the same spans, whatever the rest of their traces is like. */
 export function countedBetween(

@@ -5,13 +5,19 @@ import { limits } from '../../common/limits.ts';
 import { countedSpans, isOnlyAboutSpans, narrowed, tookSo } from '../../query/language/counted-spans.ts';
 import { formatQuery } from '../../query/language/format-query.ts';
 import { groupKeyOf, hasNone, hasOthers, hasValue } from '../../query/language/group-key.ts';
-import { type Grouped, groupsMax, GroupSums, type SpanSeries } from '../../query/aggregate/grouped-spans.ts';
+import {
+  type Grouped,
+  groupsMax,
+  GroupSums,
+  type SpanGroupsAnswer,
+  type SpanSeries,
+} from '../../query/aggregate/grouped-spans.ts';
 import type { SpanCondition, TraceCondition } from '../../query/language/query.ts';
 import { SpansOfTraces } from '../../query/aggregate/spans-over-time.ts';
-import { sumOf } from '../../query/aggregate/statistics.ts';
+import { sumOf } from '../../query/counts.ts';
 import { sampleTraces } from '../../query/search/trace-sample.ts';
 import type { Consistency } from '../../service/consistency.ts';
-import type { SpanGroupsAnswer, StatisticsRead } from '../../service/statistics-answers.ts';
+import type { StatisticsRead } from '../../service/statistics-answers.ts';
 import type { TraceReads } from '../../service/trace-store.ts';
 import { countedBetween } from './counted-between.ts';
 import { resolveRange, resolveSteps } from './time-range.ts';
@@ -69,7 +75,7 @@ async function groupsInTraces(
       { traces, time: steps.time, most: limits.sampleTracesMax, visit: (trace) => spans.add(trace) },
       options,
     );
-    return { found: sums.scaled(1), isAll: sample.isAll };
+    return { found: sums.result(1), isAll: sample.isAll };
   });
   const { hasMore, ...groups } = found;
   const rest = { summarisedFrom: null, ...(hasMore ? ({ more: true } as const) : {}) };

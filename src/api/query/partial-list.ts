@@ -1,6 +1,6 @@
 /** Marks a list as incomplete, for APIs whose responses have no field for that. */
 import type { FastifyReply } from 'fastify';
-import type { Sampled, Summarised } from '../../service/statistics-answers.ts';
+import type { Sampled, Summarised } from '../../query/aggregate/merge.ts';
 
 /** `limit`: there are more items. `sample`: only some spans were read. `time`: only the newer spans were read. */
 export type PartialReason = 'limit' | 'sample' | 'time';

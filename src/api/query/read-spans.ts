@@ -3,11 +3,12 @@
  * ones. Only some answers with large traces are made at the same time, so their memory has a bound.
  */
 import { limits } from '../../common/limits.ts';
-import { type ReadSpan, readingSpans } from '../../otlp/read-trace.ts';
+import { readingSpans, type ReadSpan } from '../../otlp/read-trace.ts';
 import type { Clock } from '../../platform/clock.ts';
 import type { Executor } from '../../platform/executor.ts';
-import { LargeLookups } from '../../service/large-lookups.ts';
+import type { Semaphore } from '../../platform/semaphore.ts';
 import type { WholeTrace } from './whole-trace.ts';
+import { createLargeLookupSemaphore } from '../../service/lookup.ts';
 
 /** To sort this many spans into a tree keeps the node from everything else for about 50 ms. */
 const spansMax = 5_000;
@@ -29,11 +30,11 @@ interface Options {
 /** What the answers of a server share. */
 export class SpanReaders {
   readonly #options: Options;
-  readonly #large: LargeLookups;
+  readonly #large: Semaphore;
 
   constructor(options: Options) {
     this.#options = options;
-    this.#large = new LargeLookups({ clock: options.clock, atOnce: limits.largeLookupsAtOnce });
+    this.#large = createLargeLookupSemaphore(options.clock);
   }
 
   /** For one answer. */
@@ -44,11 +45,11 @@ export class SpanReaders {
 
 export class SpanReader {
   readonly #options: Options;
-  readonly #large: LargeLookups;
+  readonly #large: Semaphore;
   #leave: (() => void) | null = null;
   #isReleased = false;
 
-  constructor(options: Options, large: LargeLookups) {
+  constructor(options: Options, large: Semaphore) {
     this.#options = options;
     this.#large = large;
   }
@@ -85,7 +86,7 @@ export class SpanReader {
   async enter(): Promise<void> {
     if (this.#leave !== null) return;
     const { clock } = this.#options;
-    this.#leave = await this.#large.enter(clock.monotonicMs() + limits.readDeadlineMs);
+    this.#leave = await this.#large.acquire(clock.monotonicMs() + limits.readDeadlineMs);
     // The client has gone.
     if (this.#isReleased) this.#leave();
   }

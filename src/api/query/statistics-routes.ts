@@ -10,9 +10,9 @@ import {
   byVersion,
   type CallSeries,
   inAll,
-  sumOf,
 } from '../../query/aggregate/statistics.ts';
-import type { TimeSpan } from '../../service/readable-windows.ts';
+import { sumOf } from '../../query/counts.ts';
+import type { TimeRangeMs } from '../../query/time-range.ts';
 import type { TraceReads } from '../../service/trace-store.ts';
 import type { StatisticsRead } from '../../service/statistics-answers.ts';
 import type { ApiOptions, Queried } from '../api-options.ts';
@@ -138,7 +138,7 @@ function* writingJson(answer: object, bodyOf: BodyOf): Generator<void, string, v
   return `{${fields.join(',')}}`;
 }
 
-const inMs = ({ fromNs, toNs }: AskedRange): TimeSpan => ({
+const inMs = ({ fromNs, toNs }: AskedRange): TimeRangeMs => ({
   fromMs: Number(fromNs / nsPerMs),
   toMs: Number(toNs / nsPerMs),
 });

@@ -2,7 +2,7 @@
 import type { FastifyInstance } from 'fastify';
 import { withinNs } from '../../common/duration-quantile.ts';
 import type { UsualCalls } from '../../common/http-answers.ts';
-import type { TimeSpan } from '../../service/readable-windows.ts';
+import type { TimeRangeMs } from '../../query/time-range.ts';
 import type { ApiOptions, Queried } from '../api-options.ts';
 import { freshnessHeaders } from './freshness.ts';
 import { type AskedRange, resolveRange } from './time-range.ts';
@@ -34,12 +34,12 @@ const withQuantiles = ({ fineDurations, ...calls }: UsualCalls) => ({
   fineDurations,
 });
 
-function toEnclosingMs({ fromNs, toNs }: AskedRange): TimeSpan {
+function toEnclosingMs({ fromNs, toNs }: AskedRange): TimeRangeMs {
   return { fromMs: Number(fromNs / nsPerMs), toMs: Number((toNs + nsPerMs - 1n) / nsPerMs) };
 }
 
 /** 60 whole minutes, with the time in the middle. */
-function hourAround(ns: bigint): TimeSpan {
+function hourAround(ns: bigint): TimeRangeMs {
   const fromMs = minuteMs * Math.max(0, Math.floor((Number(ns / nsPerMs) - hourMs / 2) / minuteMs));
   return { fromMs, toMs: fromMs + hourMs };
 }

@@ -2,6 +2,8 @@
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify';
 import { badRequest } from '../../common/errors.ts';
 import { limits } from '../../common/limits.ts';
+import { nsPerHour, nsPerMinute, nsPerMs, nsPerSecond } from '../../common/units.ts';
+import { mergeProgress } from '../../query/aggregate/merge.ts';
 import { calculateSeries } from '../../query/traceql/calculate-series.ts';
 import { compareSpans } from '../../query/traceql/compare.ts';
 import type { Progress } from '../../query/traceql/find-traces.ts';
@@ -12,18 +14,14 @@ import type { ApiOptions, Queried } from '../api-options.ts';
 import { freshnessHeaders, repeatedHeaders } from '../query/freshness.ts';
 import { type Asked, type Parameters, textIn } from '../query/parameters.ts';
 import { anyValue } from './any-value.ts';
-import { type AskedTime, lengthIn, metricTimeIn, traceqlIn } from './parameters.ts';
 import { countsFor, countsIn, countsType, packCounts } from './cell-counts.ts';
-import { latest, noneInTime, progressBody } from './progress.ts';
+import { type AskedTime, lengthIn, metricTimeIn, traceqlIn } from './parameters.ts';
+import { noneInTime, progressBody } from './progress.ts';
 import type { CountSpans, MetricQuestion } from './span-counts.ts';
 
-const nsPerSecond = 1_000_000_000n;
-const minuteNs = 60n * nsPerSecond;
 /** Samples of a series, at most, and if the request does not say it. */
 const samplesMax = 10_000;
 const samplesByDefault = 240n;
-const nsPerMs = 1_000_000n;
-const hourNs = 3_600_000n * nsPerMs;
 /** A step that nobody gave is a multiple of the first of these that is shorter, as in Tempo. */
 const roundSteps = [3_600_000n, 300_000n, 60_000n, 15_000n, 5_000n, 1_000n].map((ms) => ms * nsPerMs);
 /** The same if the whole time is shorter than a minute. */
@@ -77,16 +75,16 @@ export async function metricRoutes(
     const question = questionIn(request.query, (time, isByMinute) => {
       const asked = stepIn(request.query, time);
       // Whole hours are counted much faster (whole-hours.ts).
-      const isLong = textIn(request.query, 'step') === null && 2n * asked >= hourNs;
-      if (isLong && (isByMinute || isGateway)) return rangeGrid(time, upTo(asked, hourNs));
-      return rangeGrid(time, isByMinute ? upTo(asked, minuteNs) : asked);
+      const isLong = textIn(request.query, 'step') === null && 2n * asked >= nsPerHour;
+      if (isLong && (isByMinute || isGateway)) return rangeGrid(time, upTo(asked, nsPerHour));
+      return rangeGrid(time, isByMinute ? upTo(asked, nsPerMinute) : asked);
     });
     return answer(request, reply, question, rangeBody);
   });
 
   server.get<Asked>('/api/metrics/query', read, async (request, reply) => {
     const question = questionIn(request.query, ({ startNs, endNs }, isByMinute) => {
-      const unit = isByMinute ? minuteNs : nsPerSecond;
+      const unit = isByMinute ? nsPerMinute : nsPerSecond;
       const afterNs = (startNs / unit) * unit;
       const firstNs = upTo(endNs, unit);
       return { firstNs, stepNs: firstNs - afterNs, count: 1, afterNs };
@@ -132,7 +130,7 @@ async function calculated(
     ...right,
     series: calculateSeries(metric, left.series, right.series),
     hasMore: left.hasMore || right.hasMore,
-    searchedToNs: latest([left.searchedToNs, right.searchedToNs]),
+    searchedToNs: mergeProgress([left.searchedToNs, right.searchedToNs]),
     isByMinute: left.isByMinute || right.isByMinute,
     isSample: left.isSample === true || right.isSample === true,
     repeated: (left.repeated ?? 0) + (right.repeated ?? 0),
@@ -154,7 +152,7 @@ function stepIn(query: Parameters, { startNs, endNs }: AskedTime): bigint {
   const rangeNs = endNs - startNs;
   if (text === null) {
     const least = rangeNs / samplesByDefault;
-    const unit = rangeNs < minuteNs ? roundShortStep : (roundSteps.find((one) => one < least) ?? nsPerSecond);
+    const unit = rangeNs < nsPerMinute ? roundShortStep : (roundSteps.find((one) => one < least) ?? nsPerSecond);
     return least < unit ? unit : (least / unit) * unit;
   }
   const stepNs = lengthIn('step', text);

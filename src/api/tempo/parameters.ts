@@ -1,14 +1,14 @@
 /** The parameters of requests in the form of Tempo's API. All functions throw `bad-request`. */
 import { badRequest } from '../../common/errors.ts';
 import { limits } from '../../common/limits.ts';
-import type { TimeSpan } from '../../query/filter/trace-check.ts';
+import { nsPerSecond } from '../../common/units.ts';
+import type { TimeRangeNs } from '../../query/time-range.ts';
 import { parseTraceql } from '../../query/traceql/parse.ts';
 import type { TraceqlQuery } from '../../query/traceql/syntax.ts';
 import { durationIn, TraceqlError, unquoted } from '../../query/traceql/tokens.ts';
 import { type Parameters, textIn } from '../query/parameters.ts';
 import { parseTime } from '../query/time-range.ts';
 
-const nsPerSecond = 1_000_000_000n;
 /** Clocks of the senders may be ahead, by hours too. */
 const endOfTimeNs = 2n ** 64n - 1n;
 const tracesByDefault = 20;
@@ -75,7 +75,7 @@ function inOrder(query: Parameters, time: AskedTime): AskedTime {
 }
 
 /** The whole last second counts, so that a span is found at once. Without `start` and `end`: everything. */
-export function timeIn(query: Parameters, nowMs: number): TimeSpan {
+export function timeIn(query: Parameters, nowMs: number): TimeRangeNs {
   const time = askedTimeIn(query, nowMs);
   if (time === null) return { fromNs: 0n, toNs: endOfTimeNs };
   return { fromNs: time.startNs, toNs: (time.endNs / nsPerSecond + 1n) * nsPerSecond - 1n };

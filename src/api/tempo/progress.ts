@@ -1,7 +1,7 @@
 /** What an answer says if the time was up before everything was searched. */
 import type { FastifyReply } from 'fastify';
 import { QuorateError } from '../../common/errors.ts';
-import type { TimeSpan } from '../../query/filter/trace-check.ts';
+import type { TimeRangeNs } from '../../query/time-range.ts';
 import type { Progress } from '../../query/traceql/find-traces.ts';
 
 export const noneInTime = (): QuorateError =>
@@ -10,14 +10,10 @@ export const noneInTime = (): QuorateError =>
     'nothing was found in the time that a search may take, and not everything was searched: ask for a shorter time, or name a service',
   );
 
-/** How far all of several searches got: each went from the newest spans to the oldest. */
-export const latest = (searchedToNs: readonly (bigint | null)[]): bigint | null =>
-  searchedToNs.reduce((one, other) => (one === null || (other !== null && other > one) ? other : one), null);
-
 const jobs = 100;
 
 /** Says how far the answer goes, in the only fields that Grafana has for it, and in headers. */
-export function progressBody(reply: FastifyReply, { searchedToNs }: Progress, { fromNs, toNs }: TimeSpan): object {
+export function progressBody(reply: FastifyReply, { searchedToNs }: Progress, { fromNs, toNs }: TimeRangeNs): object {
   if (searchedToNs === null) return {};
   void reply.headers({ 'quorate-partial': 'time', 'quorate-searched-to': String(searchedToNs) });
   const share = Number(toNs - searchedToNs) / Number(toNs - fromNs);

@@ -1,13 +1,14 @@
 /** The spans that a metric of TraceQL is about, counted on one node. */
 import { limits } from '../../common/limits.ts';
-import { repeatedSpans } from '../../query/scan/scan-spans.ts';
+import { nsPerMinute, nsPerMs } from '../../common/units.ts';
+import { countRepeatedSpans } from '../../query/aggregate/repeated-spans.ts';
 import {
   bytesIn,
   type CountedMetric,
   type Measured,
   measureSpans,
+  MetricAggregator,
   minuteSteps,
-  minuteSum,
   sampleMetric,
   spanCondition,
   timeOf,
@@ -38,8 +39,6 @@ export interface SpanCounts extends Measured, Freshness {
   readonly repeated?: number;
 }
 
-const minuteNs = 60_000_000_000n;
-
 /** `gridOf`: the samples that were asked for, or the nearest ones whose steps are whole minutes. */
 export type CountSpans = (of: CountedMetric, gridOf: (isByMinute: boolean) => Grid) => Promise<SpanCounts>;
 
@@ -56,7 +55,7 @@ export const countingOn = (reads: Pick<NodeReads, 'searches' | 'statistics'>): C
     if (condition === null) return found;
     const time = timeOf(gridOf(found.isByMinute));
     const { repeated } = await reads.searches.within(limits.searchStreamMs, null, async (means) => ({
-      repeated: await repeatedSpans({ condition, time }, means),
+      repeated: await countRepeatedSpans({ condition, time }, means),
     }));
     return { ...found, repeated };
   };
@@ -66,32 +65,33 @@ const countingOnce =
   ({ searches, statistics }: Pick<NodeReads, 'searches' | 'statistics'>): CountSpans =>
   async ({ spans, metric }, gridOf) => {
     const coarse = gridOf(true);
-    const sum = minuteSum(spans, metric, coarse);
+    const aggregator = new MetricAggregator(spans, metric, coarse);
+    const { usesRollups } = aggregator;
     const grid = gridOf(false);
     const countSpans = (bytesMax: number) =>
       searches.within(limits.searchStreamMs, null, async (means): Promise<{ readonly found: Measured | null }> => ({
         found: bytesIn(timeOf(grid), means) > bytesMax ? null : await measureSpans(spans, metric, grid, means),
       }));
-    const exact = await countSpans(sum === null ? Infinity : limits.countedBytesMax);
+    const exact = await countSpans(usesRollups ? limits.countedBytesMax : Infinity);
     if (exact.found !== null)
       return { ...exact, ...exact.found, isByMinute: false, wholeFromNs: exact.found.searchedToNs };
-    const condition = grid.stepNs < minuteNs ? spanCondition(spans, metric) : null;
-    if (sum !== null && condition !== null) {
+    const condition = grid.stepNs < nsPerMinute ? spanCondition(spans, metric) : null;
+    if (usesRollups && condition !== null) {
       const { sampled, ...freshness } = await searches.within(limits.sampleMs, null, (means) =>
         sampleMetric(condition, metric, grid, means),
       );
       if (sampled === null) throw noneInTime();
       return { ...freshness, ...sampled, searchedToNs: null, isByMinute: false, wholeFromNs: null };
     }
-    if (sum !== null) {
-      let isDecided = true;
-      const { summarisedFrom, ...freshness } = await statistics.minutes(
+    if (usesRollups) {
+      const { isDecided, summarisedFrom, ...freshness } = await statistics.rollups(
         null,
         minuteSteps(coarse),
-        (labels, row) => (isDecided = sum.add(labels, row)),
+        aggregator,
       );
-      const searchedToNs = summarisedFrom === null ? null : BigInt(summarisedFrom) * 1_000_000n;
-      if (isDecided) return { ...freshness, series: sum.series, searchedToNs, isByMinute: true, wholeFromNs: null };
+      const searchedToNs = summarisedFrom === null ? null : BigInt(summarisedFrom) * nsPerMs;
+      if (isDecided)
+        return { ...freshness, series: aggregator.result(), searchedToNs, isByMinute: true, wholeFromNs: null };
     }
     const { found, ...freshness } = await countSpans(Infinity);
     if (found === null) throw noneInTime();

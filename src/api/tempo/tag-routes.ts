@@ -2,8 +2,8 @@
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify';
 import { badRequest, QuorateError } from '../../common/errors.ts';
 import { limits } from '../../common/limits.ts';
-import type { SpanCondition } from '../../query/language/query.ts';
 import { statuses } from '../../query/language/query-words.ts';
+import { everySpan, type SpanCondition } from '../../query/language/query.ts';
 import { parseField } from '../../query/traceql/parse-expression.ts';
 import { aliases, type Field, intrinsics, type Scalar } from '../../query/traceql/syntax.ts';
 import { tagNames } from '../../query/traceql/tag-names.ts';
@@ -30,7 +30,6 @@ const intrinsicTags = [...Object.keys(intrinsics), ...Object.keys(aliases)]
   .filter((name) => !name.startsWith('nestedSet') && name !== 'span:childCount')
   .toSorted();
 const scopes = ['none', 'trace', 'intrinsic', 'event', 'instrumentation', 'link', 'resource', 'span'];
-const everySpan: SpanCondition = { kind: 'and', of: [] };
 
 interface Scope {
   readonly name: string;

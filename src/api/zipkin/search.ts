@@ -5,7 +5,7 @@
 import { badRequest } from '../../common/errors.ts';
 import { SpanFields } from '../../otlp/span-fields.ts';
 import type { SpanCondition, TextTest, TraceCondition } from '../../query/language/query.ts';
-import type { TimeSpan } from '../../query/filter/trace-check.ts';
+import type { TimeRangeNs } from '../../query/time-range.ts';
 import type { TraceReads } from '../../service/trace-store.ts';
 import { anySpan, checked } from '../jaeger/search.ts';
 import { findAtOnce, type FoundAtOnce } from '../query/find-at-once.ts';
@@ -15,7 +15,7 @@ import { annotationText } from './show-spans.ts';
 
 export interface ZipkinSearch {
   readonly traces: TraceCondition;
-  readonly time: TimeSpan;
+  readonly time: TimeRangeNs;
   readonly limit: number;
 }
 

@@ -9,10 +9,10 @@ import type { IncomingHttpHeaders } from 'node:http';
 import type { Readable } from 'node:stream';
 import { buffer, text } from 'node:stream/consumers';
 import { skippedFilesOf } from '../../common/archive-faults.ts';
+import { type ErrorCode, errorCodes, errorOf, isErrorCode, QuorateError } from '../../common/errors.ts';
 import { limits } from '../../common/limits.ts';
 import type { Clock } from '../../platform/clock.ts';
-import type { LargeLookups } from '../../service/large-lookups.ts';
-import { type ErrorCode, errorCodes, errorOf, isErrorCode, QuorateError } from '../../common/errors.ts';
+import type { Semaphore } from '../../platform/semaphore.ts';
 import { asIndex, asNodeId, type Mode, type NodeId } from '../../raft/types.ts';
 import type { Consistency, Freshness } from '../../service/consistency.ts';
 
@@ -77,7 +77,7 @@ export interface AskOptions {
   readonly cells: () => readonly AskedCell[];
   readonly clock: Clock;
   /** Who reads large traces waits for a turn here, so that the memory of the gateway has a bound. */
-  readonly large: LargeLookups;
+  readonly large: Semaphore;
   /** Absent: the one of `askingFor`. */
   readonly client?: AskingClient;
 }
@@ -234,7 +234,7 @@ export class AskedCells {
   /** Until then, the rest of `body` waits at the node. */
   async #waitForTurn(body: Readable): Promise<void> {
     const { clock, large } = this.#options;
-    this.#turn ??= large.enter(clock.monotonicMs() + limits.readDeadlineMs);
+    this.#turn ??= large.acquire(clock.monotonicMs() + limits.readDeadlineMs);
     try {
       await this.#turn;
     } catch (error) {

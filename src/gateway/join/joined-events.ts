@@ -2,6 +2,8 @@
  * Events of all cells, as they come, each cell in the order of its log. While a cell is silent, the events of the others go on, and
  * its own come once it is back: the id of each event says how far the listener is in every cell.
  */
+import { extractFromMessages } from '../../query/scan/trace-spans.ts';
+import { Visibility } from '../../query/visibility.ts';
 import type { IncomingHttpHeaders } from 'node:http';
 import { Readable } from 'node:stream';
 import { text } from 'node:stream/consumers';
@@ -21,17 +23,16 @@ import {
 } from '../../api/query/event-stream.ts';
 import { traceBody } from '../../api/query/search-routes.ts';
 import { errorCodes, errorOf, QuorateError } from '../../common/errors.ts';
+import { sentEvents } from '../../common/sent-events.ts';
 import { Pause } from '../../platform/pause.ts';
+import { TraceChecker } from '../../query/filter/trace-check.ts';
 import { countedSpans, isOnlyAboutSpans } from '../../query/language/counted-spans.ts';
 import { formatQuery } from '../../query/language/format-query.ts';
 import type { TraceCondition } from '../../query/language/query.ts';
 import { ranked } from '../../query/search/ranking.ts';
-import { TraceChecker } from '../../query/filter/trace-check.ts';
-import { spansInSlices } from '../../query/scan/trace-spans.ts';
-import { sentEvents } from '../../common/sent-events.ts';
 import { clientSignal } from '../client-signal.ts';
 import { AskedCells, type Parameters, silentCell } from './asked-cells.ts';
-import { inAllCells, placesIn, type Places, textOf } from './event-places.ts';
+import { inAllCells, type Places, placesIn, textOf } from './event-places.ts';
 import type { JoinOptions } from './joined-reads.ts';
 import { merged } from './merged.ts';
 import { readWhole } from './read-page.ts';
@@ -228,7 +229,7 @@ interface TailNews {
   readonly truncated?: true;
 }
 
-/** Checks the traces that a cell tells of as a whole, with the spans of all cells. */
+/** Checks each trace that a cell reports against its spans from all cells, which apply the client's permissions. */
 function checkedTail(
   condition: TraceCondition,
   cells: AskedCells,
@@ -242,7 +243,7 @@ function checkedTail(
       const id = Buffer.from(traceId, 'hex');
       try {
         const { slices } = await readWhole(cells, id, new Map());
-        await executor.run(checker.check(await executor.run(spansInSlices(slices, id, null))));
+        await executor.run(checker.check(await executor.run(extractFromMessages(slices, id, Visibility.all))));
       } finally {
         cells.release();
       }

@@ -4,11 +4,11 @@
  */
 import type { FastifyInstance } from 'fastify';
 import { type CellCounts, countsType, unpackCounts } from '../../api/tempo/cell-counts.ts';
-import { metricRoutes, type MetricOptions } from '../../api/tempo/metric-routes.ts';
-import { latest } from '../../api/tempo/progress.ts';
+import { type MetricOptions, metricRoutes } from '../../api/tempo/metric-routes.ts';
 import type { CountSpans, MetricQuestion } from '../../api/tempo/span-counts.ts';
 import { QuorateError } from '../../common/errors.ts';
 import { limits } from '../../common/limits.ts';
+import { mergeProgress } from '../../query/aggregate/merge.ts';
 import { measureSpans, metricsIn, spanCondition } from '../../query/traceql/metrics.ts';
 import { areSame, MetricSeries } from '../../query/traceql/series.ts';
 import { AskedCells, type AskOptions, type CellAnswer, type Parameters } from './asked-cells.ts';
@@ -45,8 +45,8 @@ export async function joinedMetricRoutes(
         if (isFine && isByMinute && !answers.every((answer) => answer.isByMinute)) answers = await ask(true);
         const series = new MetricSeries(metric, gridOf(isByMinute));
         for (const { counts } of answers) series.addCounts(counts);
-        const searchedToNs = latest(answers.map((answer) => answer.searchedToNs));
-        const wholeFromNs = latest(answers.map((answer) => answer.wholeFromNs));
+        const searchedToNs = mergeProgress(answers.map((answer) => answer.searchedToNs));
+        const wholeFromNs = mergeProgress(answers.map((answer) => answer.wholeFromNs));
         const isSample = answers.some((answer) => answer.isSample);
         const repeated = answers.reduce((sum, answer) => sum + (answer.repeated ?? 0), 0);
         return { ...cells.freshness, series, searchedToNs, wholeFromNs, isByMinute, isSample, repeated };

@@ -4,13 +4,14 @@
  */
 import { badRequest } from '../../common/errors.ts';
 import { limits } from '../../common/limits.ts';
-import { mergingTrace } from '../../otlp/trace-merge.ts';
 import type { Services } from '../../otlp/services.ts';
-import { asIndex } from '../../raft/types.ts';
+import { mergingTrace } from '../../otlp/trace-merge.ts';
+import { Semaphore } from '../../platform/semaphore.ts';
 import { CalledNames } from '../../query/analysis/called-names.ts';
+import { Visibility } from '../../query/visibility.ts';
+import { asIndex } from '../../raft/types.ts';
 import type { Consistency } from '../../service/consistency.ts';
-import { LargeLookups } from '../../service/large-lookups.ts';
-import type { PageEnd } from '../../service/lookup.ts';
+import { createLargeLookupSemaphore, type PageEnd } from '../../service/lookup.ts';
 import type { ReadOptions, TraceRead, TraceReads } from '../../service/trace-store.ts';
 import { type AskedCell, AskedCells } from './asked-cells.ts';
 import { JoinedSearches, type JoinedSearchOptions } from './joined-searches.ts';
@@ -26,11 +27,11 @@ export interface JoinOptions extends JoinedSearchOptions {
 /** Adds the bounds that all reads of a gateway share. */
 export function boundedReads(options: Omit<JoinOptions, 'turns' | 'large' | 'names'>): JoinOptions {
   const { clock } = options;
-  const busy = 'too many searches are running on this gateway: retry later, or ask another one';
+  const timeoutMessage = 'too many searches are running on this gateway: retry later, or ask another one';
   return {
     ...options,
-    turns: new LargeLookups({ clock, atOnce: limits.searchesAtOnce, busy }),
-    large: new LargeLookups({ clock, atOnce: limits.largeLookupsAtOnce }),
+    turns: new Semaphore({ clock, permits: limits.searchesAtOnce, timeoutMessage }),
+    large: createLargeLookupSemaphore(clock),
     names: new CalledNames(clock),
   };
 }
@@ -39,13 +40,14 @@ export class JoinedReads implements TraceReads {
   readonly searches: JoinedSearches;
   readonly statistics: TraceReads['statistics'];
   readonly #options: JoinOptions;
-  readonly #services: Services;
+  readonly #visibility: Visibility;
 
   constructor(options: JoinOptions, services: Services) {
     this.#options = options;
-    this.#services = services;
-    this.searches = new JoinedSearches(options, services);
-    this.statistics = joinedStatistics({ ...options, services }, this.searches);
+    const visibility = Visibility.forServices(services);
+    this.#visibility = visibility;
+    this.searches = new JoinedSearches(options, visibility);
+    this.statistics = joinedStatistics({ ...options, visibility }, this.searches);
   }
 
   /** A page has the next page of each cell that has more. */
@@ -54,7 +56,7 @@ export class JoinedReads implements TraceReads {
     const release = (): void => cells.release();
     try {
       const { slices, next, ...gaps } = await readPage(cells, traceId, placesIn(after));
-      const trace = await this.#options.executor.run(mergingTrace(slices, traceId, this.#services));
+      const trace = await this.#options.executor.run(mergingTrace(slices, traceId, this.#visibility.allowsScope));
       const isUnknown = trace.length === 0 && after === null && next.size === 0;
       return {
         ...cells.freshness,

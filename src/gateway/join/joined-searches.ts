@@ -9,41 +9,40 @@ import type { FileFault } from '../../common/archive-faults.ts';
 import { QuorateError } from '../../common/errors.ts';
 import type { ArchiveReach } from '../../common/http-answers.ts';
 import { limits } from '../../common/limits.ts';
-import type { Services } from '../../otlp/services.ts';
 import type { Codec } from '../../platform/codec.ts';
 import type { Executor } from '../../platform/executor.ts';
-import { asIndex, type LogIndex } from '../../raft/types.ts';
+import type { Semaphore } from '../../platform/semaphore.ts';
 import type { AgentUsage, AskedUsage } from '../../query/analysis/agent-usage.ts';
 import { type ComparedSamples, type ComparedTraces, compareTraces } from '../../query/analysis/compare-traces.ts';
 import { formatQuery } from '../../query/language/format-query.ts';
-import type { SpanCondition, TraceCondition } from '../../query/language/query.ts';
-import { type FoundIds, type RankedSummary, search, type SearchOptions } from '../../query/search/search.ts';
+import { everySpan, type SpanCondition, type TraceCondition } from '../../query/language/query.ts';
+import { createReadView, type FoundIds } from '../../query/read-view.ts';
 import type { TimeSteps } from '../../query/scan/time-steps.ts';
-import type { TimeSpan } from '../../query/filter/trace-check.ts';
-import { sampleTraces, type TraceSample } from '../../query/search/trace-sample.ts';
 import type { FoundSpan } from '../../query/scan/trace-spans.ts';
-import { now } from '../../store/log/disk-reads.ts';
+import { type RankedSummary, search, type SearchOptions } from '../../query/search/search.ts';
+import { sampleTraces, type TraceSample } from '../../query/search/trace-sample.ts';
+import type { TimeRangeNs } from '../../query/time-range.ts';
+import type { Visibility } from '../../query/visibility.ts';
+import { asIndex, type LogIndex } from '../../raft/types.ts';
 import type { Consistency, Freshness } from '../../service/consistency.ts';
+import { matchesOnPartialTrace } from '../../service/partial-match.ts';
 import {
   type Continuation,
   continuationOf,
   countOverTime,
   type FoundTraces,
-  resumed,
-  type SampledOverTime,
   marking,
   noPage,
+  resumed,
+  type SampledOverTime,
   type SearchRequest,
   tokenOf,
 } from '../../service/searches.ts';
-import type { LargeLookups } from '../../service/large-lookups.ts';
-import { matchesOnPartialTrace } from '../../service/partial-match.ts';
 import type { TraceReads } from '../../service/trace-store.ts';
 import { AskedCells, type AskOptions, type CellAnswer, type Parameters, timeText } from './asked-cells.ts';
 import { joinUsage } from './joined-usage.ts';
 import { locateFaults, readWhole } from './read-page.ts';
 
-const everySpan: SpanCondition = { kind: 'and', of: [] };
 /** Traces that a cell is asked for at first. Later pages are larger. */
 const idsMin = 20;
 
@@ -76,16 +75,16 @@ export interface JoinedSearchOptions extends AskOptions {
   readonly codec: Codec;
   readonly executor: Executor;
   /** Searches wait for their turn. */
-  readonly turns: LargeLookups;
+  readonly turns: Semaphore;
 }
 
 export class JoinedSearches implements NodeSearches {
   readonly #options: JoinedSearchOptions;
-  readonly #services: Services;
+  readonly #visibility: Visibility;
 
-  constructor(options: JoinedSearchOptions, services: Services) {
+  constructor(options: JoinedSearchOptions, visibility: Visibility) {
     this.#options = options;
-    this.#services = services;
+    this.#visibility = visibility;
   }
 
   async page(request: SearchRequest, asked: Consistency | null): ReturnType<NodeSearches['page']> {
@@ -105,7 +104,7 @@ export class JoinedSearches implements NodeSearches {
     return { found: resumed(await found.next(), found), ...cells.freshness };
   }
 
-  async reach({ fromNs, toNs }: TimeSpan): Promise<ArchiveReach> {
+  async reach({ fromNs, toNs }: TimeRangeNs): Promise<ArchiveReach> {
     const parameters = { from: timeText(fromNs), to: timeText(toNs) };
     const answers = await AskedCells.during(this.#options, null, (cells) =>
       Promise.all(
@@ -142,7 +141,7 @@ export class JoinedSearches implements NodeSearches {
   /** Some traces of a time, each whole. */
   sample(
     asked: Consistency | null,
-    time: TimeSpan,
+    time: TimeRangeNs,
     most: number,
     visit: (spans: readonly FoundSpan[]) => Iterable<void>,
   ): Promise<TraceSample> {
@@ -158,7 +157,7 @@ export class JoinedSearches implements NodeSearches {
   ): Promise<Result & Freshness> {
     const { clock, turns } = this.#options;
     const cells = new AskedCells(this.#options, asked);
-    const leave = await turns.enter(clock.monotonicMs() + limits.readDeadlineMs);
+    const leave = await turns.acquire(clock.monotonicMs() + limits.readDeadlineMs);
     // Each trace takes a request to each cell. In the time that a node needs, a sample would often have nothing.
     const longerMs = Math.max(workMs, limits.searchStreamMs);
     try {
@@ -187,7 +186,7 @@ export class JoinedSearches implements NodeSearches {
       skippedFiles: new Map(),
     };
     const time = after?.time ?? request.time;
-    const leave = await turns.enter(clock.monotonicMs() + limits.readDeadlineMs);
+    const leave = await turns.acquire(clock.monotonicMs() + limits.readDeadlineMs);
     try {
       const results = search(
         { traces: request.query.traces, time, limit: request.limit, after: after?.position ?? null },
@@ -212,13 +211,13 @@ export class JoinedSearches implements NodeSearches {
   #optionsFor(cells: AskedCells, workMs: number, findings: Findings, acceptsPartial = false): SearchOptions {
     const { clock, codec, executor } = this.#options;
     const until = (ms: number): number => clock.monotonicMs() + Math.min(ms, limits.readDeadlineMs);
-    return {
-      ...{ clock, codec, executor },
-      services: this.#services,
+    const view = createReadView({
+      clock,
+      codec,
+      executor,
+      visibility: this.#visibility,
       logs: [],
-      inTurn: now,
       untilMs: until(workMs),
-      emptyUntilMs: until(limits.searchStreamMs),
       remote: {
         finders: cells.names.map((cell) => (spans, time) => finding(cell, { spans, time }, cells, findings)),
         read: async (traceId) => {
@@ -232,13 +231,14 @@ export class JoinedSearches implements NodeSearches {
           return skippedFiles.length === 0 || acceptsPartial ? slices : [];
         },
       },
-    };
+    });
+    return { ...view, emptyUntilMs: until(limits.searchStreamMs) };
   }
 }
 
 async function* finding(
   cell: string,
-  { spans, time }: { readonly spans: SpanCondition; readonly time: TimeSpan },
+  { spans, time }: { readonly spans: SpanCondition; readonly time: TimeRangeNs },
   cells: AskedCells,
   findings: Findings,
 ): AsyncGenerator<FoundIds, void, void> {

@@ -1,38 +1,33 @@
 /** Listings and statistics of several cells. Each cell counts its own spans, and the counts are added here. */
 import { bug } from '../../common/errors.ts';
 import { limits } from '../../common/limits.ts';
-import type { Services } from '../../otlp/services.ts';
+import { nsPerMs } from '../../common/units.ts';
+import {
+  type AttributeNameList,
+  type AttributeValueList,
+  mergeAttributeNames,
+  mergeAttributeValues,
+} from '../../query/aggregate/attribute-values.ts';
+import { mergeGroups, type SpanGroupsAnswer } from '../../query/aggregate/grouped-spans.ts';
+import { type ConditionList, mergeConditions } from '../../query/aggregate/named-conditions.ts';
+import { type HistogramAnswer, mergeHistograms } from '../../query/aggregate/spans-over-time.ts';
+import { byOperation, type CallRatesAnswer, type Grouping, mergeRates } from '../../query/aggregate/statistics.ts';
+import { mergeBaselines, type UsualAnswer } from '../../query/aggregate/usual-durations.ts';
+import type { CalledNames } from '../../query/analysis/called-names.ts';
+import { type FoundCalls, mergeCalls, togetherShare } from '../../query/analysis/joined-calls.ts';
+import { ServiceMap } from '../../query/analysis/service-map.ts';
+import { sumOf } from '../../query/counts.ts';
 import { formatQuery } from '../../query/language/format-query.ts';
 import { groupKeyText } from '../../query/language/group-key.ts';
 import { spanKinds } from '../../query/language/query-words.ts';
-import type { CalledNames } from '../../query/analysis/called-names.ts';
-import { ServiceMap } from '../../query/analysis/service-map.ts';
-import { byOperation, type Grouping, sumOf } from '../../query/aggregate/statistics.ts';
 import { oneStep, stepsWithin, type TimeSteps, usualSteps } from '../../query/scan/time-steps.ts';
+import type { TimeRangeMs, TimeRangeNs } from '../../query/time-range.ts';
+import type { Visibility } from '../../query/visibility.ts';
 import type { Consistency } from '../../service/consistency.ts';
-import type { TimeSpan } from '../../query/filter/trace-check.ts';
-import type { TimeSpan as MsSpan } from '../../service/readable-windows.ts';
 import { readServiceMap } from '../../service/service-map.ts';
-import type { JoinedAnswer, StatisticsRead } from '../../service/statistics-answers.ts';
+import type { StatisticsRead } from '../../service/statistics-answers.ts';
 import type { TraceReads } from '../../service/trace-store.ts';
 import { AskedCells, type AskOptions, markOf, type Parameters } from './asked-cells.ts';
-import {
-  type Attributes,
-  type Conditions,
-  type Histogram,
-  joinAttributes,
-  joinConditions,
-  joinHistograms,
-  joinMaps,
-  joinRates,
-  joinUsual,
-  joinValues,
-  type Rates,
-  togetherShare,
-  type Usual,
-  type Values,
-} from './join-answers.ts';
-import { type Groups, joinGroups } from './join-groups.ts';
 import type { JoinedSearches } from './joined-searches.ts';
 
 /** Fewer spans are read, so that the service map has every call between them. */
@@ -42,7 +37,7 @@ const readTracesMax = 500;
 type NodeStatistics = TraceReads['statistics'];
 
 export function joinedStatistics(
-  options: AskOptions & { readonly names: CalledNames; readonly services: Services },
+  options: AskOptions & { readonly names: CalledNames; readonly visibility: Visibility },
   searches: JoinedSearches,
 ): NodeStatistics {
   const read = <Answer extends object>(
@@ -62,27 +57,33 @@ export function joinedStatistics(
       read(asked, async (cells) => {
         const { fromMs, toMs } = time;
         const q = formatQuery({ traces: query, lastMs: null });
-        const answers = await cells.json<Usual>('/api/v1/usual', { ...rangeOf(time), q });
-        return { fromMs: answers[0]?.fromMs ?? fromMs, toMs: answers[0]?.toMs ?? toMs, ...joinUsual(answers) };
+        const answers = await cells.json<UsualAnswer>('/api/v1/usual', { ...rangeOf(time), q });
+        return { fromMs: answers[0]?.fromMs ?? fromMs, toMs: answers[0]?.toMs ?? toMs, ...mergeBaselines(answers) };
       }),
     attributes: (asked, time, service) =>
       read(asked, async (cells) =>
-        joinAttributes(await cells.json<Attributes>('/api/v1/attributes', { ...rangeOf(time), service })),
+        mergeAttributeNames(await cells.json<AttributeNameList>('/api/v1/attributes', { ...rangeOf(time), service })),
       ),
     attributeValues: (asked, time, { key, ...wanted }) =>
       read(asked, async (cells) => {
         const path = `/api/v1/attributes/${encodeURIComponent(key)}/values`;
-        return joinValues(await cells.json<Values>(path, { ...rangeOf(time), ...wanted }), wanted.limit);
+        return mergeAttributeValues(
+          await cells.json<AttributeValueList>(path, { ...rangeOf(time), ...wanted }),
+          wanted.limit,
+        );
       }),
     conditions: (asked, time, text, limit) =>
       read(asked, async (cells) =>
-        joinConditions(await cells.json<Conditions>('/api/v1/conditions', { ...rangeOf(time), text, limit }), limit),
+        mergeConditions(
+          await cells.json<ConditionList>('/api/v1/conditions', { ...rangeOf(time), text, limit }),
+          limit,
+        ),
       ),
     groups: (asked, { key, steps, limit }, query) =>
       read(asked, async (cells) => {
         const q = formatQuery({ traces: query, lastMs: null });
         const wanted = { q, by: groupKeyText(key), limit: limits.statisticsSeriesMax };
-        return joinGroups(await inSteps<Groups>(cells, '/api/v1/groups', steps, wanted), limit);
+        return mergeGroups(await inSteps<SpanGroupsAnswer>(cells, '/api/v1/groups', steps, wanted), limit);
       }),
     joinedCalls: (asked, time) => read(asked, (cells) => joinedCalls(cells, asked, time)),
     serviceMap: (asked, time, around) => {
@@ -91,59 +92,63 @@ export function joinedStatistics(
         known: (name, ...rest) => options.names.known(`${mark} ${name}`, ...rest),
         answerers: (name, ...rest) => options.names.answerers(`${mark} ${name}`, ...rest),
       };
-      return readServiceMap({ statistics, searches, names, services: options.services }, asked, time, around);
+      return readServiceMap({ statistics, searches, names, visibility: options.visibility }, asked, time, around);
     },
     histogram: (asked, steps, query) =>
       read(asked, async (cells) => {
         const q = formatQuery({ traces: query, lastMs: null });
-        const [first, ...others] = await inSteps<Histogram>(cells, '/api/v1/traces/histogram', steps, { q });
-        if (first === undefined) throw bug('A gateway has no cells');
+        const results = await inSteps<HistogramAnswer>(cells, '/api/v1/traces/histogram', steps, { q });
+        if (results.length === 0) throw bug('A gateway has no cells');
         const { fromMs, stepMs } = steps;
-        return { fromMs, stepMs, ...joinHistograms([first, ...others]) };
+        return { fromMs, stepMs, ...mergeHistograms(results) };
       }),
   };
 
   return statistics;
 
-  /** All calls of a small number of spans, from whole traces. Of many spans, an estimate: see `joinMaps`. */
-  async function joinedCalls(cells: AskedCells, asked: Consistency | null, time: TimeSpan): Promise<JoinedAnswer> {
+  /** All calls of a small number of spans, from whole traces. Of many spans, an estimate: see `mergeCalls`. */
+  async function joinedCalls(cells: AskedCells, asked: Consistency | null, time: TimeRangeNs): Promise<FoundCalls> {
     const range = { from: digitsOf(time.fromNs), to: digitsOf(time.toNs) };
-    const answers = await cells.jsonWith<JoinedAnswer>('/api/v1/map', range, { addresses: 'false' });
-    const { firstMs } = joinMaps(answers, 1);
+    const answers = await cells.jsonWith<FoundCalls>('/api/v1/map', range, { addresses: 'false' });
+    const { firstMs } = mergeCalls(answers, 1);
     if (answers.length > 1 && spansOf(answers) <= readSpansMax) {
-      const map = new ServiceMap(null, time);
+      const map = new ServiceMap(options.visibility, time);
       const { isAll } = await searches.sample(asked, time, readTracesMax, (spans) => map.addTrace(spans));
       // Spans can come long after they started. Then these traces are others than those of the cells.
       if (isAll && 2 * map.spans >= spansOf(answers))
         return { ...map.result(), sample: { spans: map.spans, of: map.spans }, firstMs };
     }
     const steps = usualSteps(time);
-    const rates = await inSteps<Rates>(cells, '/api/v1/services', steps);
+    const rates = await inSteps<CallRatesAnswer>(cells, '/api/v1/services', steps);
     const spans = rates.map(({ series }) =>
       Array.from({ length: steps.count }, (_, step) => sumOf(series.map(({ calls }) => calls[step] ?? 0))),
     );
-    return joinMaps(answers, togetherShare(spans));
+    return mergeCalls(answers, togetherShare(spans));
   }
 }
 
-const spansOf = (answers: readonly JoinedAnswer[]): number => sumOf(answers.map(({ sample }) => sample.of));
+const spansOf = (answers: readonly FoundCalls[]): number => sumOf(answers.map(({ sample }) => sample.of));
 
-async function ratesOf(cells: AskedCells, steps: TimeSteps, { by, service, kinds }: Grouping): Promise<Rates> {
+async function ratesOf(
+  cells: AskedCells,
+  steps: TimeSteps,
+  { by, service, kinds }: Grouping,
+): Promise<CallRatesAnswer> {
   const { fromMs, stepMs } = steps;
   if (service === null) {
-    const rates = await inSteps<Rates>(cells, '/api/v1/services', steps, {}, by === 'address' ? { by } : {});
-    return { fromMs, stepMs, ...joinRates(rates) };
+    const rates = await inSteps<CallRatesAnswer>(cells, '/api/v1/services', steps, {}, by === 'address' ? { by } : {});
+    return { fromMs, stepMs, ...mergeRates(rates) };
   }
   const path = `/api/v1/services/${encodeURIComponent(service)}/red`;
   const wanted = kinds === undefined ? by : 'operation';
   const found =
     wanted === 'call'
-      ? await inSteps<Rates>(cells, path, steps, {}, { by: wanted })
-      : await inSteps<Rates>(cells, path, steps, { by: wanted });
-  return { fromMs, stepMs, ...joinRates(kinds === undefined ? found : found.map(onlyKinds)) };
+      ? await inSteps<CallRatesAnswer>(cells, path, steps, {}, { by: wanted })
+      : await inSteps<CallRatesAnswer>(cells, path, steps, { by: wanted });
+  return { fromMs, stepMs, ...mergeRates(kinds === undefined ? found : found.map(onlyKinds)) };
 
   /** Operations say of which kind their spans are, and a service does not. */
-  function onlyKinds({ series, ...rest }: Rates): Rates {
+  function onlyKinds({ series, ...rest }: CallRatesAnswer): CallRatesAnswer {
     const counted = series.filter(({ kind = '' }) => kinds?.has(spanKinds.findIndex((one) => one === kind)));
     return {
       ...rest,
@@ -156,10 +161,9 @@ async function ratesOf(cells: AskedCells, steps: TimeSteps, { by, service, kinds
 }
 
 const digitsOf = (ns: bigint): string => ns.toString().padStart(17, '0');
-const nsPerMs = 1_000_000n;
 const nsText = (ms: number): string => digitsOf(BigInt(Math.floor(ms)) * nsPerMs);
 
-const rangeOf = ({ fromMs, toMs }: MsSpan): Parameters => ({ from: nsText(fromMs), to: nsText(toMs) });
+const rangeOf = ({ fromMs, toMs }: TimeRangeMs): Parameters => ({ from: nsText(fromMs), to: nsText(toMs) });
 
 /** Asks all cells for the same steps, and for the same time to the nanosecond. `added`: see `jsonWith`. */
 function inSteps<Body>(

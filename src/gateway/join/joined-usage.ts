@@ -2,20 +2,21 @@
  * The usage of AI agents across cells. Each cell counts its own model calls, at its own prices. An agent's total may include calls that
  * another cell has, so the cells defer totals, and the gateway counts what remains of them in the whole trace. It has no prices for that.
  */
-import { latest } from '../../api/tempo/progress.ts';
 import type { UsageAnswer } from '../../common/http-answers.ts';
 import { limits } from '../../common/limits.ts';
+import { nsPerMs } from '../../common/units.ts';
+import { mergeProgress } from '../../query/aggregate/merge.ts';
 import { type AgentUsage, type AskedUsage, ModelCallCounter } from '../../query/analysis/agent-usage.ts';
+import { UsageSums } from '../../query/analysis/usage-sums.ts';
 import { formatQuery } from '../../query/language/format-query.ts';
 import type { TraceCondition } from '../../query/language/query.ts';
-import type { SearchOptions } from '../../query/search/search.ts';
-import { spansInSlices } from '../../query/scan/trace-spans.ts';
-import { UsageSums } from '../../query/analysis/usage-sums.ts';
+import type { ReadView } from '../../query/read-view.ts';
+import { OpenBlocks } from '../../query/scan/open-blocks.ts';
+import { readTraceSpans } from '../../query/scan/trace-spans.ts';
 import type { Consistency, Freshness } from '../../service/consistency.ts';
 import type { TraceReads } from '../../service/trace-store.ts';
 import { AskedCells, type AskOptions, timeText } from './asked-cells.ts';
 
-const nsPerMs = 1_000_000n;
 const concurrentTraces = 16;
 
 export async function joinUsage(
@@ -46,19 +47,22 @@ export async function joinUsage(
   const deferred = [...new Set(responses.flatMap(({ deferredTraces = [] }) => deferredTraces))];
   if (deferred.length > 0)
     await within(limits.searchStreamMs, consistency, (search) => countTotals(deferred, { wanted, sums }, search));
-  const searchedToNs = latest(responses.map(({ searchedTo }) => (searchedTo === null ? null : BigInt(searchedTo))));
+  const searchedToNs = mergeProgress(
+    responses.map(({ searchedTo }) => (searchedTo === null ? null : BigInt(searchedTo))),
+  );
   return { ...sums.answer(), searchedToNs, ...freshness };
 }
 
 async function countTotals(
   traceIds: readonly string[],
   { wanted, sums }: { readonly wanted: AskedUsage; readonly sums: UsageSums },
-  { remote, executor, clock, untilMs, services = null }: SearchOptions,
+  view: ReadView,
 ): Promise<object> {
+  const { executor, clock, untilMs } = view;
+  const blocks = new OpenBlocks(view.codec);
   const counter = new ModelCallCounter(wanted, sums, ({ isTotal }) => isTotal);
   const count = async (traceId: string): Promise<void> => {
-    const id = Buffer.from(traceId, 'hex');
-    const spans = await executor.run(spansInSlices((await remote?.read(id)) ?? [], id, services));
+    const spans = await executor.run(await readTraceSpans(view, Buffer.from(traceId, 'hex'), blocks));
     await executor.run(counter.add(traceId, spans));
   };
   let at = 0;

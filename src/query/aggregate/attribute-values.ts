@@ -1,17 +1,29 @@
-/** Names and values of the attributes of single spans, to be gathered from a sample of blocks. */
-import type { AttributeRanges } from '../../otlp/span-fields.ts';
-import type { Services } from '../../otlp/services.ts';
-import { resourceAttributes, scopeAttributes } from '../../otlp/span-fields.ts';
+/** Lists the names and values of attributes. Names come from the index where possible, and values from a sample. */
+import { limits } from '../../common/limits.ts';
+import { type AttributeRanges, resourceAttributes, scopeAttributes } from '../../otlp/span-fields.ts';
 import { tagOf, WireReader, wireTypes } from '../../otlp/wire.ts';
-import type { BlockReader } from '../../store/blocks/block-reader.ts';
-import type { Scope } from '../../store/blocks/scope-table.ts';
+import { manyValues } from '../../store/blocks/block-summary.ts';
 import { canonicalType, canonicalValues, valueTypes } from '../../store/blocks/canonical-value.ts';
+import type { Scope } from '../../store/blocks/scope-table.ts';
+import type { WindowSummary } from '../../store/index/window-summary.ts';
 import { viewOf } from '../../store/record.ts';
-import { type StoredSpan, walkingSpans } from '../scan/block-spans.ts';
-import type { AttributeNames } from './statistics.ts';
-import { anyTime, startingIn } from '../scan/started-spans.ts';
 import { isAt, textAt } from '../filter/text-check.ts';
-import type { TimeSpan } from '../filter/trace-check.ts';
+import type { ReadView, RollupWindow } from '../read-view.ts';
+import type { StoredSpan } from '../scan/block-spans.ts';
+import { completeFrom } from '../scan/rollups.ts';
+import type { BlockSpans } from '../scan/sample.ts';
+import { attributeNameReader, sampleListing } from '../scan/summaries.ts';
+import { highestStart, type TimeRangeNs } from '../time-range.ts';
+import {
+  compareStrings,
+  mergeByKey,
+  mergeMore,
+  mergeSamples,
+  mergeSummarisedFrom,
+  moreIf,
+  type Sampled,
+  type Summarised,
+} from './merge.ts';
 
 /** Longer values are no help to someone who types a query. */
 export const valueBytesMax = 256;
@@ -36,36 +48,64 @@ interface SharedValues {
 const none: readonly string[] = [];
 const keyTag = tagOf(1, wireTypes.bytes);
 
-/** Counts the values of one attribute, on the spans of some services or of all. */
-export class AttributeValues {
+export interface AttributeValueRequest {
+  readonly key: string;
+  /** Null selects all services. */
+  readonly service: string | null;
+  readonly prefix: string;
+  readonly limit: number;
+}
+
+export interface AttributeValueList extends Sampled {
+  /** In descending order of frequency. */
+  readonly values: readonly CountedValue[];
+}
+
+export async function listAttributeValues(
+  view: ReadView,
+  time: TimeRangeNs,
+  { key, service, prefix, limit }: AttributeValueRequest,
+): Promise<AttributeValueList> {
+  const counter = new AttributeValues(key, prefix);
+  const sample = await sampleListing(view, { time, service, key }, (spans, timeMs) => counter.add(spans, timeMs));
+  const { values, hasMore } = counter.top(limit);
+  return { values, sample, ...moreIf(hasMore) };
+}
+
+export function mergeAttributeValues(results: readonly AttributeValueList[], limit: number): AttributeValueList {
+  const values = mergeByKey(
+    results.flatMap((result) => result.values),
+    ({ value }) => value,
+    (a, b) => ({
+      value: a.value,
+      count: a.count + b.count,
+      firstMs: Math.min(a.firstMs, b.firstMs),
+      lastMs: Math.max(a.lastMs, b.lastMs),
+    }),
+  ).toSorted(byFrequency);
+  return {
+    values: values.slice(0, limit),
+    sample: mergeSamples(results),
+    ...mergeMore(results, values.length > limit),
+  };
+}
+
+const byFrequency = (a: CountedValue, b: CountedValue): number => b.count - a.count || compareStrings(a.value, b.value);
+
+class AttributeValues {
   readonly #key: Uint8Array;
-  readonly #services: Services;
   readonly #prefix: string;
-  readonly #started: TimeSpan;
   readonly #found = new Map<string, { count: number; firstMs: number; lastMs: number }>();
   /** A span has a long value, a map or bytes, which are not listed. */
   #hasOthers = false;
 
-  constructor({
-    key,
-    services,
-    prefix,
-    started = anyTime,
-  }: {
-    readonly key: string;
-    readonly services: Services;
-    readonly prefix: string;
-    /** Only spans that start in this time count. */
-    readonly started?: TimeSpan;
-  }) {
+  constructor(key: string, prefix: string) {
     this.#key = Buffer.from(key);
-    this.#services = services;
     this.#prefix = prefix;
-    this.#started = started;
   }
 
   /** `timeMs`: when the block was stored. A job that can pause. */
-  *add(block: BlockReader, timeMs: number): Generator<void, void, void> {
+  *add(blockSpans: BlockSpans, timeMs: number): Generator<void, void, void> {
     const scopes = new Map<Scope, SharedValues>();
     const take = ({ bytes, fields, scope }: StoredSpan): void => {
       let shared = scopes.get(scope);
@@ -75,7 +115,7 @@ export class AttributeValues {
       for (const value of own.length < 2 ? own : new Set(own))
         if (!shared.values.has(value)) this.#count(value, 1, timeMs);
     };
-    yield* walkingSpans(block, this.#services, startingIn(this.#started, take));
+    yield* blockSpans(take);
     for (const { values, spans } of scopes.values()) for (const value of values) this.#count(value, spans, timeMs);
   }
 
@@ -122,29 +162,115 @@ export class AttributeValues {
 
   /** The most frequent ones first, and whether there are more. */
   top(limit: number): { readonly values: readonly CountedValue[]; readonly hasMore: boolean } {
-    const values = [...this.#found]
-      .map(([value, found]) => ({ value, ...found }))
-      .toSorted((one, other) => other.count - one.count || (one.value < other.value ? -1 : 1));
+    const values = [...this.#found].map(([value, found]) => ({ value, ...found })).toSorted(byFrequency);
     return { values: values.slice(0, limit), hasMore: this.#hasOthers || values.length > limit };
   }
 }
 
-/** Notes the names of all attributes on the spans of these services that start in this time. A job that can pause. */
-export function* notingNames(
-  block: BlockReader,
-  services: Services,
-  names: AttributeNames,
-  started: TimeSpan = anyTime,
+export interface NamedAttribute {
+  readonly name: string;
+  /** Some of: text, integer, double, bool, other. */
+  readonly types: readonly string[];
+}
+
+/** The names of all attributes, and the types of their values. */
+class AttributeNames {
+  readonly #types = new Map<string, number>();
+  /** There may be names that are not known. */
+  hasMore = false;
+
+  /** Notes the names in the blocks that overlap `time`. A job that can pause. */
+  *adding(
+    { names, blocks, isWhole }: Pick<WindowSummary, 'names' | 'blocks' | 'isWhole'>,
+    time: TimeRangeNs,
+  ): Generator<void, void, void> {
+    const flags = new Map<number, number>();
+    for (const block of blocks) {
+      yield;
+      if (highestStart(block, time) === null) continue;
+      for (const [at, name] of block.names.entries())
+        flags.set(name, (flags.get(name) ?? 0) | (block.nameFlags[at] as number));
+      if (isWhole && block.hasMoreNames) this.hasMore = true;
+    }
+    for (const [name, types] of flags) this.note(names[name] as string, types & ~manyValues);
+  }
+
+  /** `types`: bits of `valueTypes`. */
+  note(name: string, types: number): void {
+    const known = this.#types.get(name);
+    if (known === undefined && this.#types.size >= limits.statisticsSeriesMax) this.hasMore = true;
+    else this.#types.set(name, (known ?? 0) | types);
+  }
+
+  get attributes(): NamedAttribute[] {
+    return [...this.#types].map(([name, types]) => ({ name, types: typeNames(types) })).toSorted(byName);
+  }
+}
+
+/** The types of values, as they are listed. */
+const typeOrder: readonly string[] = Object.keys(valueTypes);
+
+function typeNames(types: number): string[] {
+  return Object.entries(valueTypes).flatMap(([name, bit]) => ((types & bit) === 0 ? [] : [name]));
+}
+
+export type AttributeNameList = (Summarised | Sampled) & { readonly attributes: readonly NamedAttribute[] };
+
+/** The index does not record which service has an attribute, so the names of specific services come from a sample. */
+export async function listAttributeNames(
+  view: ReadView,
+  time: TimeRangeNs,
+  service: string | null,
+): Promise<AttributeNameList> {
+  const names = new AttributeNames();
+  const readNames = service === null ? attributeNameReader(view) : null;
+  if (readNames === null) {
+    const sample = await sampleListing(view, { time, service }, (spans) =>
+      visitAttributes(spans, (bytes, attributes) => noteNames(bytes, attributes, names)),
+    );
+    return { attributes: names.attributes, sample, ...moreIf(names.hasMore) };
+  }
+  const unsummarised: RollupWindow[] = [];
+  for (const window of await view.rollupWindows(time)) {
+    const summary = await readNames(window);
+    if (summary === null) continue;
+    if (!summary.isWhole) unsummarised.push(window);
+    await view.executor.run(names.adding(summary, time));
+  }
+  return { attributes: names.attributes, summarisedFrom: completeFrom(unsummarised), ...moreIf(names.hasMore) };
+}
+
+export function mergeAttributeNames(results: readonly AttributeNameList[]): AttributeNameList {
+  const attributes = mergeByKey(
+    results.flatMap((result) => result.attributes),
+    ({ name }) => name,
+    (a, b) => ({
+      ...a,
+      types: [...new Set([...a.types, ...b.types])].toSorted((x, y) => typeOrder.indexOf(x) - typeOrder.indexOf(y)),
+    }),
+  ).toSorted(byName);
+  const sampled = results.filter((result) => 'sample' in result);
+  const summarised = results.filter((result) => 'summarisedFrom' in result);
+  return sampled.length > 0
+    ? { attributes, sample: mergeSamples(sampled), ...mergeMore(results) }
+    : { attributes, summarisedFrom: mergeSummarisedFrom(summarised), ...mergeMore(results) };
+}
+
+const byName = (a: NamedAttribute, b: NamedAttribute): number => compareStrings(a.name, b.name);
+
+/** Visits the attributes of each span, and those of each resource and scope once. */
+export function visitAttributes(
+  spans: BlockSpans,
+  visit: (bytes: Uint8Array, attributes: AttributeRanges) => void,
 ): Generator<void, void, void> {
   const scopes = new Set<Scope>();
-  const take = ({ bytes, fields, scope }: StoredSpan): void => {
-    noteNames(bytes, fields.attributes, names);
+  return spans(({ bytes, fields, scope }) => {
+    visit(bytes, fields.attributes);
     if (scopes.has(scope)) return;
     scopes.add(scope);
-    noteNames(scope.resourceBytes, resourceAttributes(scope.resourceBytes), names);
-    noteNames(scope.scopeBytes, scopeAttributes(scope.scopeBytes), names);
-  };
-  yield* walkingSpans(block, services, startingIn(started, take));
+    visit(scope.resourceBytes, resourceAttributes(scope.resourceBytes));
+    visit(scope.scopeBytes, scopeAttributes(scope.scopeBytes));
+  });
 }
 
 function noteNames(bytes: Uint8Array, { length, start, end }: AttributeRanges, names: AttributeNames): void {

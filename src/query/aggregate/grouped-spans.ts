@@ -1,22 +1,38 @@
 /**
  * The spans that match a query, by the values of a field or an attribute: how many there were over time, how many failed, and
- * how long they took. They are counted in the ways of spans-over-time.ts.
+ * how long they took.
  */
-import { type CountedDurations, DurationSum, scaledDurations, singleDuration } from '../../common/duration-quantile.ts';
+import {
+  type CountedDurations,
+  DurationSum,
+  joinedDurations,
+  scaledDurations,
+  singleDuration,
+} from '../../common/duration-quantile.ts';
+import type { Counted } from '../../common/http-answers.ts';
 import { limits } from '../../common/limits.ts';
+import { minuteMs, nsPerMs } from '../../common/units.ts';
+import { statusCode as statusCodes } from '../../otlp/constants.ts';
 import type { SpanFields } from '../../otlp/span-fields.ts';
 import type { Scope } from '../../store/blocks/scope-table.ts';
 import type { RowLabels, SpanRow } from '../../store/blocks/span-rows.ts';
+import { durationsOf, spansOf, sumOf } from '../counts.ts';
 import { countedSpans } from '../language/counted-spans.ts';
 import type { GroupKey } from '../language/group-key.ts';
-import { type GroupTexts, groupValues, type GroupValues, namesOfOthers, textOfLabels } from './group-values.ts';
 import type { TraceCondition } from '../language/query.ts';
-import type { ReadableWindow } from '../scan/readable-window.ts';
-import { type CountedSpans, type CountPlatform, countSpans, type SpanSum } from './count-spans.ts';
-import { countRows } from './spans-over-time.ts';
-import { durationsOf, spansOf } from './statistics.ts';
-import { errorStatus } from './step-sum.ts';
-import { minuteMs, stepAt, type TimeSteps } from '../scan/time-steps.ts';
+import type { ReadView } from '../read-view.ts';
+import { stepAt, type TimeSteps } from '../scan/time-steps.ts';
+import { aggregate, type Aggregated, type Aggregator } from './aggregate.ts';
+import { type GroupTexts, groupValues, type GroupValues, namesOfOthers, textOfLabels } from './group-values.ts';
+import {
+  addCounts,
+  compareStrings,
+  mergeByKey,
+  mergeCounted,
+  mergeMore,
+  mergeSummarisedFrom,
+  type Summarised,
+} from './merge.ts';
 
 export interface SpanSeries {
   /** One number for each step. */
@@ -48,7 +64,6 @@ export interface Grouped {
   readonly limit: number;
 }
 
-const nsPerMs = 1_000_000n;
 /** Different values that are counted. If there are more, those with the fewest spans are no longer told apart. */
 const valuesMax = 20_000;
 
@@ -56,21 +71,15 @@ const valuesMax = 20_000;
 export const groupsMax = (steps: number): number =>
   Math.min(limits.statisticsSeriesMax, Math.ceil(limits.statisticsCellsMax / steps));
 
-/** Throws a PatternError if the query has a pattern that is wrong or too large. */
-export async function groupedSpans(
-  query: TraceCondition,
-  grouped: Grouped,
-  windows: readonly ReadableWindow[],
-  platform: CountPlatform,
-): Promise<CountedSpans<SpanGroups>> {
-  const condition = countedSpans(query);
-  const { steps } = grouped;
-  const rows =
-    'field' in grouped.key ? await countRows(condition, steps, windows, platform, new GroupSums(grouped)) : null;
-  if (rows !== null && !rows.hasMore) return rows;
-  const spans = await countSpans(condition, steps.time, windows, platform, new GroupSums(grouped));
-  // Rows without all names say more than a sample.
-  return rows !== null && spans.counted !== 'all' ? rows : spans;
+export interface SpanGroupsAnswer extends Summarised, Omit<SpanGroups, 'hasMore'> {
+  readonly counted: Counted;
+}
+
+/** See `aggregate`. */
+export function groupedSpans(view: ReadView, query: TraceCondition, grouped: Grouped): Promise<Aggregated<SpanGroups>> {
+  const { key, steps } = grouped;
+  const request = { condition: countedSpans(query), time: steps.time, steps, needsSpans: !('field' in key) };
+  return aggregate(view, request, () => new GroupSums(grouped));
 }
 
 interface SpansAlike {
@@ -114,7 +123,7 @@ function addTo(counts: Map<number, number>, at: number, spans: number): void {
   counts.set(at, (counts.get(at) ?? 0) + spans);
 }
 
-export class GroupSums implements SpanSum<SpanGroups> {
+export class GroupSums implements Aggregator<SpanGroups> {
   readonly #grouped: Grouped;
   readonly #values: GroupValues;
   /** Spans with one value. */
@@ -123,7 +132,7 @@ export class GroupSums implements SpanSum<SpanGroups> {
   readonly #several = new Map<string, { readonly texts: readonly string[]; readonly sum: SeriesSum }>();
   readonly #others = new SeriesSum();
   readonly #without = new SeriesSum();
-  #hasMore = false;
+  hasMore = false;
   spans = 0;
 
   constructor(grouped: Grouped) {
@@ -131,15 +140,15 @@ export class GroupSums implements SpanSum<SpanGroups> {
     this.#values = groupValues(grouped.key);
   }
 
-  addRow(labels: RowLabels, row: SpanRow): void {
+  addRollup(labels: RowLabels, row: SpanRow): void {
     const { key, steps } = this.#grouped;
     if (!('field' in key)) return;
-    if (labels.isOthers && namesOfOthers.has(key.field)) this.#hasMore = true;
+    if (labels.isOthers && namesOfOthers.has(key.field)) this.hasMore = true;
     const text = textOfLabels(key.field, labels);
     this.#add(text === null ? [] : [text], {
       step: stepAt(steps, row.minute * minuteMs),
       durations: durationsOf(row),
-      isError: labels.status === errorStatus,
+      isError: labels.status === statusCodes.error,
       spans: spansOf(row),
     });
   }
@@ -149,7 +158,7 @@ export class GroupSums implements SpanSum<SpanGroups> {
     this.#add(this.#values.ofSpan(scope, bytes, fields), {
       step: stepAt(this.#grouped.steps, Number(startNs / nsPerMs)),
       durations: singleDuration(durationNs),
-      isError: statusCode === errorStatus,
+      isError: statusCode === statusCodes.error,
       spans: 1,
     });
   }
@@ -179,7 +188,7 @@ export class GroupSums implements SpanSum<SpanGroups> {
 
   /** Those with the fewest spans, half of all, become others. */
   #forgetSmall(): void {
-    this.#hasMore = true;
+    this.hasMore = true;
     const all = [
       ...Array.from(this.#single, ([id, sum]) => ({ sum, forget: () => this.#single.delete(id) })),
       ...Array.from(this.#several, ([id, { sum }]) => ({ sum, forget: () => this.#several.delete(id) })),
@@ -207,7 +216,7 @@ export class GroupSums implements SpanSum<SpanGroups> {
     return sums;
   }
 
-  scaled(scale: number): SpanGroups {
+  result(scale: number): SpanGroups {
     const { steps, limit } = this.#grouped;
     const sums = this.#byText();
     const listed = [...sums]
@@ -223,7 +232,46 @@ export class GroupSums implements SpanSum<SpanGroups> {
       groups: listed.map(([value, sum]) => ({ value, ...sum.series(steps.count, scale) })),
       others: seriesIn(others),
       without: seriesIn(this.#without),
-      hasMore: this.#hasMore,
+      hasMore: this.hasMore,
     };
   }
+}
+
+/** Drops the other fields of a cell's response, such as a query that names only that cell's values. */
+const pickCounts = ({ calls, errors, fineDurations }: SpanSeries): SpanSeries => ({ calls, errors, fineDurations });
+
+const addSeries = <Series extends SpanSeries>(a: Series, b: SpanSeries): Series => ({
+  ...a,
+  calls: addCounts(a.calls, b.calls),
+  errors: addCounts(a.errors, b.errors),
+  fineDurations: joinedDurations([a.fineDurations, b.fineDurations]),
+});
+
+const sumSeries = (all: readonly SpanSeries[]): SpanSeries | null =>
+  all.length === 0 ? null : all.map(pickCounts).reduce((a, b) => addSeries(a, b));
+
+/**
+ * Each result should list as many groups as its cell allows. A span with several values counts in `others` once for each
+ * value that `limit` cuts off.
+ */
+export function mergeGroups(results: readonly SpanGroupsAnswer[], limit: number): SpanGroupsAnswer {
+  const cellGroups = results.flatMap(({ groups }) =>
+    groups.map((group) => ({ value: group.value, ...pickCounts(group) })),
+  );
+  const merged = mergeByKey(cellGroups, ({ value }) => value, addSeries)
+    .map((group) => ({ group, spans: sumOf(group.calls) }))
+    .toSorted((a, b) => b.spans - a.spans || compareStrings(a.group.value, b.group.value))
+    .map(({ group }) => group);
+  // A cell that truncated its list may have unlisted spans of a value that another cell lists.
+  const isTruncated = results.some(({ groups }) => groups.length >= groupsMax(groups[0]?.calls.length ?? 1));
+  return {
+    groups: merged.slice(0, limit),
+    others: sumSeries([...merged.slice(limit), ...results.flatMap(({ others }) => others ?? [])]),
+    without: sumSeries(results.flatMap(({ without }) => without ?? [])),
+    counted: mergeCounted(
+      results.map(({ groups, counted }) => ({ counts: groups.map(({ calls }) => sumOf(calls)), counted })),
+    ),
+    summarisedFrom: mergeSummarisedFrom(results),
+    ...mergeMore(results, isTruncated),
+  };
 }

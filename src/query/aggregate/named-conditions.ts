@@ -2,19 +2,18 @@
  * What a text could mean in a query: a service or an operation with such a name, or an attribute with such a value. People
  * know the name of a customer, and not which attribute has it.
  */
-import { isAmong, type Services } from '../../otlp/services.ts';
-import { type AttributeRanges, resourceAttributes, scopeAttributes } from '../../otlp/span-fields.ts';
-import type { BlockReader } from '../../store/blocks/block-reader.ts';
-import type { Scope } from '../../store/blocks/scope-table.ts';
+import type { AttributeRanges } from '../../otlp/span-fields.ts';
 import { canonicalType, valueTypes } from '../../store/blocks/canonical-value.ts';
-import type { WindowSummary } from '../../store/index/window-summary.ts';
-import { textOf } from './attribute-values.ts';
-import { type StoredSpan, walkingSpans } from '../scan/block-spans.ts';
+import type { Labels } from '../../store/blocks/series-labels.ts';
+import { textAt } from '../filter/text-check.ts';
 import { formatQuery } from '../language/format-query.ts';
 import type { SpanCondition } from '../language/query.ts';
-import { anyTime, startingIn } from '../scan/started-spans.ts';
-import { textAt } from '../filter/text-check.ts';
-import type { TimeSpan } from '../filter/trace-check.ts';
+import type { ReadView } from '../read-view.ts';
+import type { BlockSpans, Sample } from '../scan/sample.ts';
+import { readLabels, sampleListing } from '../scan/summaries.ts';
+import type { TimeRangeNs } from '../time-range.ts';
+import { textOf, visitAttributes } from './attribute-values.ts';
+import { mergeByKey, mergeMore, mergeOptionalSamples, type More, moreIf } from './merge.ts';
 
 export interface NamedCondition {
   /** In the query language. */
@@ -37,17 +36,47 @@ const valueCharactersMin = 2;
 const labelsPerStep = 256;
 const kinds = ['service', 'operation', 'attribute'];
 
-export class NamedConditions {
+export interface ConditionList extends More {
+  readonly conditions: readonly NamedCondition[];
+  readonly sample?: Sample;
+}
+
+/** Services and operations come from the index, and attribute values from a sample. */
+export async function suggestConditions(
+  view: ReadView,
+  time: TimeRangeNs,
+  text: string,
+  limit: number,
+): Promise<ConditionList> {
+  const found = new NamedConditions(text);
+  for (const window of await view.rollupWindows(time))
+    await view.executor.run(found.addNames(await readLabels(view, window)));
+  const sample = found.hasValues
+    ? await sampleListing(view, { time, service: null }, (spans) => found.addValues(spans))
+    : null;
+  return { conditions: found.top(limit), ...(sample && { sample }), ...moreIf(found.hasMore(limit)) };
+}
+
+/** Exact matches come first, then the others by their best rank in any cell. */
+export function mergeConditions(results: readonly ConditionList[], limit: number): ConditionList {
+  const merged = mergeByKey(
+    results.flatMap(({ conditions }) => conditions.map((condition, rank) => ({ ...condition, rank }))),
+    ({ condition }) => condition,
+    (a, b) => ({ ...a, rank: Math.min(a.rank, b.rank) }),
+  ).toSorted((a, b) => Number(b.isExact) - Number(a.isExact) || a.rank - b.rank);
+  return {
+    conditions: merged.slice(0, limit).map(({ condition, isExact }) => ({ condition, isExact })),
+    ...mergeOptionalSamples(results),
+    ...mergeMore(results, merged.length > limit),
+  };
+}
+
+class NamedConditions {
   readonly #text: string;
-  readonly #services: Services;
-  readonly #started: TimeSpan;
   readonly #found = new Map<string, Found>();
 
-  /** `services`: whose spans count. `started`: values are those of spans that start in this time. */
-  constructor(text: string, services: Services, started: TimeSpan = anyTime) {
+  constructor(text: string) {
     this.#text = text.toLowerCase();
-    this.#services = services;
-    this.#started = started;
   }
 
   get hasValues(): boolean {
@@ -55,10 +84,9 @@ export class NamedConditions {
   }
 
   /** Looks at services and operations. A job that can pause. */
-  *addNames({ labels }: WindowSummary): Generator<void, void, void> {
+  *addNames(labels: readonly Labels[]): Generator<void, void, void> {
     for (const [at, label] of labels.entries()) {
       if (at % labelsPerStep === 0) yield;
-      if (label === null || !isAmong(this.#services, label.service)) continue;
       const { service, operation, isCut } = label;
       this.#note(`s${service}`, service, () => ({ kind: 'service', test: { kind: 'equals', text: service } }));
       this.#note(`o${operation}`, operation, () => ({
@@ -69,16 +97,8 @@ export class NamedConditions {
   }
 
   /** Looks at the values of attributes. A job that can pause. */
-  *addValues(block: BlockReader): Generator<void, void, void> {
-    const scopes = new Set<Scope>();
-    const take = ({ bytes, fields, scope }: StoredSpan): void => {
-      this.#look(bytes, fields.attributes);
-      if (scopes.has(scope)) return;
-      scopes.add(scope);
-      this.#look(scope.resourceBytes, resourceAttributes(scope.resourceBytes));
-      this.#look(scope.scopeBytes, scopeAttributes(scope.scopeBytes));
-    };
-    yield* walkingSpans(block, this.#services, startingIn(this.#started, take));
+  addValues(spans: BlockSpans): Generator<void, void, void> {
+    return visitAttributes(spans, (bytes, attributes) => this.#look(bytes, attributes));
   }
 
   #look(bytes: Uint8Array, { length, start, end }: AttributeRanges): void {

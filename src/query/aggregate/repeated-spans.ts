@@ -1,59 +1,116 @@
 /**
- * How many of the counted spans may be there twice, because their export came again. A block does not say which of its spans came in
- * which export. So of each block, as many count as match in it, but no more than came again.
+ * Handles spans that are stored twice because their export was resent (rule C4). A scan drops the copies with `SeenSpans`.
+ * Where that is impossible, `countRepeated` gives an upper bound on them.
  */
 import type { Counted } from '../../common/http-answers.ts';
-import { Summariser } from '../../store/blocks/summariser.ts';
-import type { SpanRows } from '../../store/blocks/span-rows.ts';
-import { countedBlock } from '../../store/index/counted-blocks.ts';
+import type { SpanFields } from '../../otlp/span-fields.ts';
+import type { LogIndex } from '../../raft/types.ts';
+import type { Scope } from '../../store/blocks/scope-table.ts';
 import type { RepeatedSpans } from '../../store/index/recent-exports.ts';
-import type { ReadableWindow } from '../scan/readable-window.ts';
-import { sumOf } from './statistics.ts';
-import type { ScanPlatform } from '../scan/window-scan.ts';
+import { sumOf } from '../counts.ts';
+import type { ReadView, ViewWindow } from '../read-view.ts';
+import { spanKey } from '../scan/block-spans.ts';
+import type { CandidateBlock } from '../scan/candidate-blocks.ts';
+import { SpanScan, type SpanSelection } from '../scan/span-scan.ts';
 
-/** A look at a block takes about a millisecond. Of older ones, all spans that came again count: that is never too few. */
-const repeatedBlocksMax = 500;
-
-/** Of `spans`, `repeated` may be there twice. */
+/** Returns the bounds on a count of `spans`, up to `repeated` of which may be copies. */
 export const countedOnce = (spans: number, repeated: number): Counted =>
   repeated === 0 ? 'all' : { atLeast: Math.max(0, spans - repeated), atMost: spans };
 
-/** How many spans that was said of. Nodes before version 0.4.0 do not say it. */
+/** The inverse of `countedOnce`. Nodes before version 0.4.0 do not report `counted`. */
 export const mayBeTwice = ({ counted = 'all' }: { readonly counted?: Counted }): number =>
   typeof counted === 'object' && 'atLeast' in counted ? counted.atMost - counted.atLeast : 0;
 
-/** `matching` is a job that counts the spans in rows that the answer has. */
-export async function repeatedInRows(
-  windows: readonly ReadableWindow[],
-  platform: ScanPlatform,
-  matching: (rows: SpanRows) => Iterator<void, number, void>,
-): Promise<number> {
-  const summariser = new Summariser();
-  return repeatedIn(windows, async ({ read }, { block }) => {
-    const entry = await read(block);
-    if (entry?.kind !== 'block') return 0;
-    const { rows } = await countedBlock(entry, summariser, platform);
-    return platform.executor.run(matching(rows));
-  });
+interface RepeatedOptions {
+  /** Selects the resent exports that may have been counted twice. */
+  readonly filter?: (repeated: RepeatedSpans) => boolean;
+  /** Reading a block takes about a millisecond. In older blocks, all resent spans are assumed to match. */
+  readonly blocksMax?: number;
 }
 
-/** `matching` counts the spans of a block that the answer has. `isMeant`: only these may be there twice. */
-export async function repeatedIn(
-  windows: readonly ReadableWindow[],
-  matching: (window: ReadableWindow, repeated: RepeatedSpans) => Promise<number>,
-  isMeant: (repeated: RepeatedSpans) => boolean = () => true,
+/**
+ * A block does not record which export a span came from. So each block contributes the smaller of two numbers: its resent
+ * spans, and its spans that are in the result, which `countMatches` provides.
+ */
+export async function countRepeated<Window extends Pick<ViewWindow, 'repeated'>>(
+  windows: Iterable<Window>,
+  countMatches: (window: Window, block: LogIndex) => Promise<number>,
+  { filter = () => true, blocksMax = 500 }: RepeatedOptions = {},
 ): Promise<number> {
-  const blocks = windows.flatMap((window) =>
-    [...Map.groupBy(window.repeated.filter(isMeant), ({ block }) => block).values()].map((exports) => ({
-      window,
-      first: exports[0] as RepeatedSpans,
-      spans: sumOf(exports.map(({ spans }) => spans)),
-    })),
+  const blocks = [...windows].flatMap((window) =>
+    Array.from(
+      Map.groupBy(window.repeated.filter(filter), ({ block }) => block),
+      ([block, exports]) => ({
+        window,
+        block,
+        spans: sumOf(exports.map(({ spans }) => spans)),
+      }),
+    ),
   );
   let sum = 0;
-  for (const [at, { window, first, spans }] of blocks
-    .toSorted((one, other) => other.first.block - one.first.block)
-    .entries())
-    sum += at < repeatedBlocksMax ? Math.min(spans, await matching(window, first)) : spans;
+  for (const [rank, { window, block, spans }] of blocks.toSorted((a, b) => b.block - a.block).entries())
+    sum += rank < blocksMax ? Math.min(spans, await countMatches(window, block)) : spans;
+  return sum;
+}
+
+/** Like `countRepeated`, for the spans that `scan` finds in `blocks`. */
+export function countRepeatedByScan(
+  scan: SpanScan,
+  blocks: readonly CandidateBlock[],
+  options: RepeatedOptions,
+): Promise<number> {
+  const byWindow = Map.groupBy(blocks, ({ window }) => window);
+  const countMatches = async (window: ViewWindow, block: LogIndex): Promise<number> => {
+    let spans = 0;
+    await scan.visit(byWindow.get(window)?.filter(({ index }) => index === block) ?? [], () => (spans += 1));
+    return spans;
+  };
+  return countRepeated(byWindow.keys(), countMatches, options);
+}
+
+/** Like `countRepeated`, for the spans that `scanSpans` finds. */
+export async function countRepeatedSpans({ condition, time }: SpanSelection, view: ReadView): Promise<number> {
+  const scan = new SpanScan(view, condition, time);
+  const blocks: CandidateBlock[] = [];
+  for (const window of view.windows(time))
+    if (window.repeated.length > 0) blocks.push(...(await scan.findCandidates(window)));
+  return countRepeatedByScan(scan, blocks, { blocksMax: Infinity });
+}
+
+export class SeenSpans {
+  readonly #most: number;
+  readonly #seen = new Set<string>();
+  readonly #scopes = new WeakMap<Scope, number>();
+
+  /** After so many spans, it remembers no further ones. */
+  constructor(most: number) {
+    this.#most = most;
+  }
+
+  /** It does not know all spans that it was asked about. */
+  get isFull(): boolean {
+    return this.#seen.size >= this.#most;
+  }
+
+  /** `fields` has read the span in `bytes`. */
+  isNew(scope: Scope, bytes: Uint8Array, { start, end, traceIdAt, spanIdAt }: SpanFields): boolean {
+    let ofScope = this.#scopes.get(scope);
+    if (ofScope === undefined) {
+      const { resourceBytes, scopeBytes } = scope;
+      ofScope = sumOfBytes(resourceBytes, 0, resourceBytes.length) + sumOfBytes(scopeBytes, 0, scopeBytes.length);
+      this.#scopes.set(scope, ofScope);
+    }
+    // Both ends of a call can have the same id. The order of attributes can differ, so it must not matter.
+    const content = `${end - start} ${sumOfBytes(bytes, start, end)} ${ofScope}`;
+    const key = `${spanKey(bytes, traceIdAt, spanIdAt)} ${content}`;
+    if (this.#seen.has(key)) return false;
+    if (this.#seen.size < this.#most) this.#seen.add(key);
+    return true;
+  }
+}
+
+function sumOfBytes(bytes: Uint8Array, start: number, end: number): number {
+  let sum = 0;
+  for (let at = start; at < end; at += 1) sum += bytes[at] as number;
   return sum;
 }

@@ -2,15 +2,14 @@
  * The rows of spans that are looked at one by one: for minutes of which only a part counts, and for blocks whose rows nobody
  * has made yet.
  */
+import { nsPerMinute, nsPerUsNumber } from '../../common/units.ts';
 import { calledAddress } from '../../otlp/called-address.ts';
 import { resourceAttributes, serviceName, serviceVersion, type SpanFields } from '../../otlp/span-fields.ts';
-import { fineBucketOf, type RowLabels, type SpanRow, type SpanRows } from '../../store/blocks/span-rows.ts';
 import type { Scope } from '../../store/blocks/scope-table.ts';
+import { fineBucketOf, type RowLabels, type SpanRow, type SpanRows } from '../../store/blocks/span-rows.ts';
 import { nameBytesMax } from '../../store/blocks/summary-numbers.ts';
 import { textAt } from '../filter/text-check.ts';
 
-const nsPerMinute = 60_000_000_000n;
-const nsPerUs = 1_000;
 /** More than any number of series. */
 const seriesMax = 2 ** 24;
 
@@ -60,7 +59,7 @@ export class ScannedRows implements SpanRows {
       return {
         minute,
         series,
-        longestUs: Math.ceil(longestNs / nsPerUs),
+        longestUs: Math.ceil(longestNs / nsPerUsNumber),
         buckets: Uint16Array.from(ordered, ([bucket]) => bucket),
         counts: Uint32Array.from(ordered, ([, count]) => count),
       };

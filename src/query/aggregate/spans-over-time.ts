@@ -1,131 +1,128 @@
-/**
- * How many spans match a query, over time and duration. The first of these that can tell does:
- *
- *   rows of the index       services, operations, kinds, statuses, roots, and durations at the limit of a bucket decide
- *   all blocks that may     up to `countedSpansMax` spans; one that was sent twice counts once, unless many match
- *   a sample of the blocks  otherwise
- *
- * Each counts a span in the minute of its start, so a chart has as many spans as the list of them.
- */
-import { limits } from '../../common/limits.ts';
+/** The histogram: how many spans match a query, by start time and duration. */
+import { coarseBucketOf } from '../../common/duration-buckets.ts';
+import type { Counted } from '../../common/http-answers.ts';
+import { minuteMs, nsPerMs } from '../../common/units.ts';
+import { statusCode as statusCodes } from '../../otlp/constants.ts';
 import { SpanFields } from '../../otlp/span-fields.ts';
-import type { SpanRows } from '../../store/blocks/span-rows.ts';
-import {
-  blocksIn,
-  type CountedSpans,
-  type CountPlatform,
-  countSpans,
-  type SpanSum,
-  type TakePart,
-} from './count-spans.ts';
-import { countedSpans } from '../language/counted-spans.ts';
-import { hasLongService } from '../language/long-service.ts';
-import { compilePruner } from '../filter/pruning.ts';
-import type { SpanCondition, TraceCondition } from '../language/query.ts';
-import type { ReadableWindow } from '../scan/readable-window.ts';
-import { RowVerdicts } from '../filter/row-verdicts.ts';
-import { countedOnce, repeatedInRows } from './repeated-spans.ts';
+import type { Scope } from '../../store/blocks/scope-table.ts';
+import type { RowLabels, SpanRow } from '../../store/blocks/span-rows.ts';
+import { bucketOf } from '../../store/blocks/summariser.ts';
+import { addTo, sumOf } from '../counts.ts';
 import { compileSpanCondition, type SpanMatcher } from '../filter/span-matcher.ts';
-import { sumOf } from './statistics.ts';
-import { type CountedOverTime, StepSum } from './step-sum.ts';
-import { CountedMinutes, type TimeSteps } from '../scan/time-steps.ts';
-import type { TimeSpan } from '../filter/trace-check.ts';
+import { countedSpans } from '../language/counted-spans.ts';
+import type { TraceCondition } from '../language/query.ts';
+import type { ReadView } from '../read-view.ts';
+import type { TakeSpan } from '../scan/block-scan.ts';
+import type { Sample } from '../scan/sample.ts';
+import { stepAt, type TimeSteps } from '../scan/time-steps.ts';
 import type { FoundSpan } from '../scan/trace-spans.ts';
-import { WholeHours } from '../scan/whole-hours.ts';
-import { addingRows, sumWith } from '../scan/window-rows.ts';
-import { WindowScan } from '../scan/window-scan.ts';
+import type { TimeRangeNs } from '../time-range.ts';
+import { aggregate, type Aggregated, type Aggregator } from './aggregate.ts';
+import { addBucketCounts, addCounts, mergeCounted, mergeOptionalSamples, mergeProgress } from './merge.ts';
 
-export type SpansOverTime = CountedSpans<CountedOverTime>;
+export interface CountedOverTime {
+  /** Matching spans in each step. */
+  readonly counts: readonly number[];
+  /** Those with status error. */
+  readonly errors: readonly number[];
+  /** `counts` by duration: `[step][k]` counts durations in (2^(k-1), 2^k] ns, `[0]` those up to 1 ns. */
+  readonly durations: readonly (readonly number[])[];
+  /** The same for `errors`. */
+  readonly errorDurations: readonly (readonly number[])[];
+}
 
-const spansPerStep = 64;
-const rowsPerStep = 64;
+/** Spans by step and duration: all, and those with status error. */
+export class StepSum implements Aggregator<CountedOverTime> {
+  readonly #steps: TimeSteps;
+  readonly #all: readonly number[][];
+  readonly #errors: readonly number[][];
+  spans = 0;
 
-/**
- * If it takes long, `takePart` gets what was counted so far, the newest time first. Throws a PatternError if the query has a pattern
- * that is wrong or too large.
- */
-export async function spansOverTime(
+  constructor(steps: TimeSteps) {
+    this.#steps = steps;
+    this.#all = Array.from({ length: steps.count }, () => []);
+    this.#errors = Array.from({ length: steps.count }, () => []);
+  }
+
+  addRollup({ status }: RowLabels, { minute, buckets, counts }: SpanRow): void {
+    const step = stepAt(this.#steps, minute * minuteMs);
+    if (step < 0) return;
+    // A week has millions of buckets, and `entries` would make an object for each.
+    for (let at = 0; at < buckets.length; at += 1)
+      this.#add(step, coarseBucketOf(buckets[at] as number), status === statusCodes.error, counts[at] as number);
+  }
+
+  addSpan(_: Scope, __: Buffer, { startNs, durationNs, statusCode }: SpanFields): void {
+    const step = stepAt(this.#steps, Number(startNs / nsPerMs));
+    if (step >= 0) this.#add(step, bucketOf(durationNs), statusCode === statusCodes.error, 1);
+  }
+
+  #add(step: number, bucket: number, isError: boolean, spans: number): void {
+    this.spans += spans;
+    addTo(this.#all[step] as number[], bucket, spans);
+    if (isError) addTo(this.#errors[step] as number[], bucket, spans);
+  }
+
+  result(scale: number): CountedOverTime {
+    const scaled = (steps: readonly number[][]): number[][] =>
+      steps.map((buckets) => buckets.map((spans) => Math.round(spans * scale)));
+    const [durations, errorDurations] = [scaled(this.#all), scaled(this.#errors)];
+    return { counts: durations.map(sumOf), errors: errorDurations.map(sumOf), durations, errorDurations };
+  }
+}
+
+export type SpansOverTime = Aggregated<CountedOverTime>;
+
+export interface HistogramAnswer extends CountedOverTime {
+  readonly fromMs: number;
+  readonly stepMs: number;
+  readonly counted: Counted;
+  /** The time in ns from which the counts are complete, or null if all are. */
+  readonly searchedTo: string | null;
+  readonly sample?: Sample;
+}
+
+/** See `aggregate`. */
+export function spansOverTime(
+  view: ReadView,
   query: TraceCondition,
   steps: TimeSteps,
-  windows: readonly ReadableWindow[],
-  platform: CountPlatform,
-  takePart?: TakePart<CountedOverTime>,
+  onProgress?: (partial: SpansOverTime) => void,
 ): Promise<SpansOverTime> {
-  const condition = countedSpans(query);
-  const byRows = await countRows(condition, steps, windows, platform, new StepSum(steps));
-  return byRows ?? countSpans(condition, steps.time, windows, platform, new StepSum(steps), takePart);
+  return aggregate(
+    view,
+    { condition: countedSpans(query), time: steps.time, steps },
+    () => new StepSum(steps),
+    onProgress,
+  );
 }
 
-/** null: the rows cannot tell. */
-export async function countRows<Found extends object>(
-  condition: SpanCondition,
-  steps: TimeSteps,
-  windows: readonly ReadableWindow[],
-  platform: CountPlatform,
-  sum: SpanSum<Found>,
-): Promise<CountedSpans<Found> | null> {
-  const pruner = compilePruner(condition);
-  const minutes = new CountedMinutes(steps.time);
-  const atEdges = new Set<ReadableWindow>();
-  /** Windows, and sums of hours. */
-  const withLongServices = new Set<object>();
-  let isDecided = true;
-  const adding = function* ({ labels, rows }: SpanRows, window: ReadableWindow): Generator<void, boolean, void> {
-    const verdicts = new RowVerdicts(pruner, { labels });
-    let seen = 0;
-    for (const row of rows) {
-      seen += 1;
-      if (seen % rowsPerStep === 0) yield;
-      const isWhole = minutes.isWhole(row.minute);
-      if (!isWhole && !minutes.isEdge(row.minute)) continue;
-      const matching = verdicts.matching(row);
-      if (matching === null) continue;
-      const ofSeries = labels[row.series] ?? null;
-      // Their spans are looked at, whatever the labels say.
-      if (!isWhole) atEdges.add(window);
-      else if (ofSeries === null) withLongServices.add(sumWith(window));
-      else if (!matching.isDecided) return (isDecided = false);
-      else sum.addRow(ofSeries, matching.row);
-    }
-    return true;
+export function mergeHistograms(results: readonly HistogramAnswer[]): Omit<HistogramAnswer, 'fromMs' | 'stepMs'> {
+  const searchedToNs = mergeProgress(
+    results.map(({ searchedTo }) => (searchedTo === null ? null : BigInt(searchedTo))),
+  );
+  return {
+    counts: results.map(({ counts }) => counts).reduce((a, b) => addCounts(a, b)),
+    errors: results.map(({ errors }) => errors).reduce((a, b) => addCounts(a, b)),
+    durations: results.map(({ durations }) => durations).reduce((a, b) => addBucketCounts(a, b)),
+    errorDurations: results.map(({ errorDurations }) => errorDurations).reduce((a, b) => addBucketCounts(a, b)),
+    counted: mergeCounted(results),
+    searchedTo: searchedToNs === null ? null : String(searchedToNs),
+    ...mergeOptionalSamples(results),
   };
-  const uncounted = await addingRows(windows, platform, adding, WholeHours.of(steps));
-  if (!isDecided) return null;
-  if (withLongServices.size > 0) {
-    const scan = new WindowScan({ kind: 'and', of: [condition, hasLongService] }, minutes.whole, platform);
-    const { blocks, spans } = await blocksIn(
-      windows.filter((window) => withLongServices.has(sumWith(window))),
-      scan,
-    );
-    if (spans > limits.countedSpansMax) return null;
-    await scan.look(blocks, (...span) => sum.addSpan(...span));
-  }
-  for (const time of minutes.edges) {
-    const scan = new WindowScan(condition, time, platform);
-    for (const window of atEdges) await scan.look(await scan.blocksOf(window), (...span) => sum.addSpan(...span));
-  }
-  const repeated = await repeatedInRows(windows, platform, function* ({ labels, rows }) {
-    const verdicts = new RowVerdicts(pruner, { labels });
-    let matching = 0;
-    for (const row of rows) {
-      if (!minutes.isWhole(row.minute) && !minutes.isEdge(row.minute)) continue;
-      matching += sumOf(verdicts.matching(row)?.row.counts ?? []);
-      yield;
-    }
-    return matching;
-  });
-  return { ...sum.scaled(1), counted: countedOnce(sum.spans, repeated), sample: null, uncounted };
 }
+
+const spansPerStep = 64;
 
 /** Counts the same spans in whole traces. */
 export class SpansOfTraces {
   readonly #matcher: SpanMatcher;
-  readonly #time: TimeSpan;
-  readonly #sum: Pick<SpanSum<object>, 'addSpan'>;
+  readonly #time: TimeRangeNs;
+  readonly #sum: { readonly addSpan: TakeSpan };
   readonly #fields = new SpanFields();
 
   /** Throws a PatternError if the query has a pattern that is wrong or too large. */
-  constructor(query: TraceCondition, time: TimeSpan, sum: Pick<SpanSum<object>, 'addSpan'>) {
+  constructor(query: TraceCondition, time: TimeRangeNs, sum: { readonly addSpan: TakeSpan }) {
     this.#matcher = compileSpanCondition(countedSpans(query));
     this.#time = time;
     this.#sum = sum;

@@ -1,24 +1,40 @@
-/**
- * Calls, errors and durations of services and operations, and the names of attributes. No block is opened for whole minutes:
- * they come from the rows and summaries of index windows. A repeated export counts twice.
- */
-import { coarseBucketOf, fineBucketEnd } from '../../common/duration-buckets.ts';
-import { type CountedDurations, DurationSum } from '../../common/duration-quantile.ts';
+/** Call rates: the calls, errors and durations of services and operations over time. A resent span counts twice. */
+import { coarseBucketOf } from '../../common/duration-buckets.ts';
+import {
+  type CountedDurations,
+  DurationSum,
+  fromDoublingBuckets,
+  joinedDurations,
+} from '../../common/duration-quantile.ts';
+import type { Counted } from '../../common/http-answers.ts';
 import { limits } from '../../common/limits.ts';
+import { minuteMs } from '../../common/units.ts';
 import { hasAddress } from '../../otlp/address-keys.ts';
 import { tellingAddress } from '../../otlp/called-address.ts';
-import { type Labels, manyValues } from '../../store/blocks/block-summary.ts';
-import { valueTypes } from '../../store/blocks/canonical-value.ts';
+import { statusCode } from '../../otlp/constants.ts';
+import type { Labels } from '../../store/blocks/block-summary.ts';
 import type { RowLabels, SpanRow, SpanRows } from '../../store/blocks/span-rows.ts';
-import type { SummarisedBlock, WindowSummary } from '../../store/index/window-summary.ts';
+import { addTo, durationsOf, spansOf, sumOf } from '../counts.ts';
+import { isLongService } from '../language/long-service.ts';
 import { spanKinds } from '../language/query-words.ts';
-import { minuteMs, stepAt, type TimeSteps } from '../scan/time-steps.ts';
+import { everySpan, type SpanCondition } from '../language/query.ts';
+import type { ReadView } from '../read-view.ts';
+import { stepAt, type TimeSteps } from '../scan/time-steps.ts';
+import { aggregate, type Aggregated, type Aggregator } from './aggregate.ts';
+import {
+  addBucketCounts,
+  addCounts,
+  compareStrings,
+  mergeByKey,
+  mergeMore,
+  mergeSummarisedFrom,
+  type Summarised,
+} from './merge.ts';
+import { countedOnce, mayBeTwice } from './repeated-spans.ts';
 
-const errorStatus = 2;
 const server = 2;
 const consumer = 5;
 const rowsPerStep = 256;
-const nsPerUs = 1_000;
 
 const kindName = (kind: number): string => spanKinds[kind] ?? 'unknown';
 
@@ -44,8 +60,6 @@ export interface Grouping {
   readonly service: string | null;
   /** Only spans of these kinds count; absent: all. */
   readonly kinds?: ReadonlySet<number>;
-  /** Spans of any labels can be those of services with very long names; false: nobody asks about these. */
-  readonly hasLongNames?: boolean;
   /** The series of spans with these labels; null: they do not count. */
   readonly seriesOf: (labels: RowLabels) => SeriesOf | null;
 }
@@ -125,19 +139,37 @@ interface FoundSeries {
   open: OpenSeries | null;
 }
 
-interface FoundInWindow {
-  readonly byName: ReadonlyMap<string, FoundSeries>;
-  /** By the number in the window, if a row has it. null: such spans do not count. */
-  readonly byNumber: readonly (FoundSeries | null | undefined)[];
+export interface CallRatesAnswer extends Summarised {
+  readonly fromMs: number;
+  readonly stepMs: number;
+  readonly series: readonly CallSeries[];
+  readonly counted: Counted;
 }
 
-/** Sums up calls, errors and durations. Windows are added newest first. */
-export class CallRates {
+interface CallSeriesList {
+  /** In descending order of calls. */
+  readonly series: CallSeries[];
+  /** There are more series, or spans whose labels are unknown. */
+  readonly hasMore: boolean;
+}
+
+export function countCalls(view: ReadView, steps: TimeSteps, grouping: Grouping): Promise<Aggregated<CallSeriesList>> {
+  const { service } = grouping;
+  const condition: SpanCondition =
+    service === null ? everySpan : { kind: 'service', test: { kind: 'equals', text: service } };
+  return aggregate(view, { condition, time: steps.time, steps }, () => new CallRates(steps, grouping));
+}
+
+class CallRates implements Aggregator<CallSeriesList> {
   readonly #steps: TimeSteps;
   readonly #grouping: Grouping;
   readonly #seriesMax: number;
   readonly #series = new Map<string, OpenSeries>();
-  #hasMore = false;
+  /** By series number in the current batch. Null for spans that do not count. */
+  #batch: (FoundSeries | null | undefined)[] = [];
+  spans = 0;
+  hasMore = false;
+  readonly addUnlabeled?: () => void;
 
   constructor(steps: TimeSteps, grouping: Grouping) {
     this.#steps = steps;
@@ -147,77 +179,58 @@ export class CallRates {
       steps.count === 1
         ? limits.listedSeriesMax
         : Math.min(statisticsSeriesMax, Math.ceil(statisticsCellsMax / steps.count));
+    // Unlabeled spans cannot belong to a service with a short name, so they need no scan.
+    if (grouping.service !== null && !isLongService(grouping.service)) this.addUnlabeled = () => undefined;
   }
 
-  /** There are more series than those, or spans whose labels are not known. */
-  get hasMore(): boolean {
-    return this.#hasMore;
+  selects(labels: RowLabels | null): boolean {
+    return labels !== null && !this.#isNameless(labels) && this.#grouping.seriesOf(labels)?.isCall === true;
   }
 
-  /** Those of all series. */
-  get calls(): number {
-    return sumOf([...this.#series.values()].map(({ calls }) => sumOf(calls)));
-  }
-
-  /** Those with the most calls first. */
-  get series(): CallSeries[] {
-    return [...this.#series.values()]
-      .map((series) => ({ series, calls: sumOf(series.calls) }))
-      .toSorted((one, other) => other.calls - one.calls || compareNames(one.series, other.series))
-      .map(({ series: { fineDurations, ...series } }) => ({
-        ...series,
-        durations: fineDurations.map(doublingBuckets),
-        fineDurations,
-      }));
-  }
-
-  /** Some spans cannot be counted. */
-  noteMore(): void {
-    this.#hasMore = true;
-  }
-
-  /** Adds the rows whose minute `counts`, but for those without labels. Returns whether there are any. A job that can pause. */
-  *add({ labels, rows }: SpanRows, counts: (minute: number) => boolean): Generator<void, boolean, void> {
-    let isNamed = true;
-    const countsToo = (row: SpanRow): boolean => {
-      if (!counts(row.minute)) return false;
-      const hasLabels = (labels[row.series] ?? null) !== null;
-      isNamed &&= hasLabels;
-      return hasLabels;
-    };
-    const found = yield* this.#finding({ labels, rows }, countsToo);
-    // If there are too many series, those with the most calls in the newest window stay.
-    for (const [key, one] of [...found.byName].toSorted(([, a], [, b]) => b.calls - a.calls))
-      one.open = this.#seriesFor(key, one.series);
-    let seen = 0;
-    for (const row of rows) {
-      seen += 1;
-      if (seen % rowsPerStep === 0) yield;
-      const series = found.byNumber[row.series]?.open ?? null;
-      if (series !== null && counts(row.minute)) this.#count(series, row, labels[row.series]?.status === errorStatus);
-    }
-    return !isNamed;
-  }
-
-  *#finding({ labels, rows }: SpanRows, counts: (row: SpanRow) => boolean): Generator<void, FoundInWindow, void> {
+  /** Admits the busiest series first. Batches arrive newest first, so the limit keeps the series that are busy now. */
+  *beginRollups({ labels, rows }: SpanRows, isCounted: (minute: number) => boolean): Generator<void, void, void> {
     const byName = new Map<string, FoundSeries>();
-    const byNumber: (FoundSeries | null | undefined)[] = [];
-    let seen = 0;
+    const batch: (FoundSeries | null | undefined)[] = [];
+    let visited = 0;
     for (const row of rows) {
-      seen += 1;
-      if (seen % rowsPerStep === 0) yield;
-      if (!counts(row)) continue;
-      let one = byNumber[row.series];
-      if (one === undefined) byNumber[row.series] = one = this.#foundWith(labels[row.series] as RowLabels, byName);
-      if (one !== null) one.calls += spansOf(row);
+      visited += 1;
+      if (visited % rowsPerStep === 0) yield;
+      const rowLabels = labels[row.series] ?? null;
+      if (rowLabels === null || !isCounted(row.minute)) continue;
+      let found = batch[row.series];
+      if (found === undefined) batch[row.series] = found = this.#foundWith(rowLabels, byName);
+      if (found !== null) found.calls += spansOf(row);
     }
-    return { byName, byNumber };
+    for (const [key, found] of [...byName].toSorted(([, a], [, b]) => b.calls - a.calls))
+      found.open = this.#seriesFor(key, found.series);
+    this.#batch = batch;
+  }
+
+  addRollup({ status }: RowLabels, row: SpanRow): void {
+    const series = this.#batch[row.series]?.open ?? null;
+    if (series === null) return;
+    const { calls, errors, fineDurations } = series;
+    const step = stepAt(this.#steps, row.minute * minuteMs);
+    const spans = spansOf(row);
+    this.spans += spans;
+    calls[step] = (calls[step] as number) + spans;
+    if (status === statusCode.error) errors[step] = (errors[step] as number) + spans;
+    (fineDurations[step] ??= new DurationSum()).add(durationsOf(row));
+  }
+
+  result(): CallSeriesList {
+    const series = sortByCalls([...this.#series.values()]).map(({ fineDurations, ...counts }) => ({
+      ...counts,
+      durations: fineDurations.map(doublingBuckets),
+      fineDurations,
+    }));
+    return { series, hasMore: this.hasMore };
   }
 
   /** The series of spans with these labels. null: they do not count. */
   #foundWith(labels: RowLabels, found: Map<string, FoundSeries>): FoundSeries | null {
     const series = this.#grouping.seriesOf(labels);
-    if (series !== null && this.#isNameless(labels)) this.#hasMore = true;
+    if (series !== null && this.#isNameless(labels)) this.hasMore = true;
     else if (series !== null) {
       const key = `${series.kind}\0${series.to}\0${series.name}`;
       const one = found.get(key) ?? { series, calls: 0, open: null };
@@ -236,7 +249,7 @@ export class CallRates {
     const known = this.#series.get(key);
     if (known !== undefined) return known;
     if (this.#series.size >= this.#seriesMax) {
-      this.#hasMore = true;
+      this.hasMore = true;
       return null;
     }
     const forEach = <Value>(value: () => Value): Value[] => Array.from({ length: this.#steps.count }, value);
@@ -249,24 +262,7 @@ export class CallRates {
     this.#series.set(key, series);
     return series;
   }
-
-  #count({ calls, errors, fineDurations }: OpenSeries, row: SpanRow, hasFailed: boolean): void {
-    const step = stepAt(this.#steps, row.minute * minuteMs);
-    const spans = spansOf(row);
-    calls[step] = (calls[step] as number) + spans;
-    if (hasFailed) errors[step] = (errors[step] as number) + spans;
-    (fineDurations[step] ??= new DurationSum()).add(durationsOf(row));
-  }
 }
-
-export function durationsOf({ longestUs, buckets, counts }: SpanRow): CountedDurations {
-  // Below 16 us, the end of the bucket says it better than a whole number of microseconds.
-  const longestNs = Math.min(longestUs * nsPerUs, fineBucketEnd(buckets.at(-1) ?? 0));
-  return { longestNs, buckets, counts };
-}
-
-/** How many spans the row has. */
-export const spansOf = ({ counts }: SpanRow): number => sumOf(counts);
 
 /** The same in buckets that double: see `CallSeries.durations`. */
 function doublingBuckets(durations: CountedDurations | null): number[] {
@@ -278,70 +274,42 @@ function doublingBuckets(durations: CountedDurations | null): number[] {
   return doubling;
 }
 
-/** Adds to a bucket. The list ends with the last bucket that is not zero. */
-export function addTo(buckets: number[], bucket: number, count: number): void {
-  while (buckets.length <= bucket) buckets.push(0);
-  buckets[bucket] = (buckets[bucket] as number) + count;
+const toSeriesKey = ({ name, kind, to }: Pick<CallSeries, 'name' | 'kind' | 'to'>): string => `${name}\0${kind}\0${to}`;
+
+/** Sorts by descending calls, then by name. */
+const sortByCalls = <Series extends Omit<CallSeries, 'durations'>>(all: readonly Series[]): Series[] =>
+  all
+    .map((series) => ({ series, calls: sumOf(series.calls) }))
+    .toSorted((a, b) => b.calls - a.calls || compareStrings(toSeriesKey(a.series), toSeriesKey(b.series)))
+    .map(({ series }) => series);
+
+type CellRates = Omit<CallRatesAnswer, 'fromMs' | 'stepMs'>;
+
+export function mergeRates(results: readonly CellRates[]): CellRates {
+  const series = mergeByKey(
+    results.flatMap((result) => result.series.map(withFineDurations)),
+    toSeriesKey,
+    (a, b) => ({
+      ...a,
+      calls: addCounts(a.calls, b.calls),
+      errors: addCounts(a.errors, b.errors),
+      durations: addBucketCounts(a.durations, b.durations),
+      fineDurations: a.fineDurations.map((durations, step) => {
+        const other = b.fineDurations[step] ?? null;
+        return durations === null || other === null ? (durations ?? other) : joinedDurations([durations, other]);
+      }),
+    }),
+  );
+  return {
+    series: sortByCalls(series),
+    counted: countedOnce(sumOf(series.map(({ calls }) => sumOf(calls))), sumOf(results.map(mayBeTwice))),
+    summarisedFrom: mergeSummarisedFrom(results),
+    ...mergeMore(results),
+  };
 }
 
-export function sumOf(counts: ArrayLike<number>): number {
-  let sum = 0;
-  // `for of` makes an object for each number, and a week has millions of them.
-  for (let at = 0; at < counts.length; at += 1) sum += counts[at] as number;
-  return sum;
-}
-
-type SeriesNames = Pick<CallSeries, 'name' | 'kind' | 'to'>;
-
-/** By name, in the order of the characters' codes. */
-function compareNames(one: SeriesNames, other: SeriesNames): number {
-  const [a, b] = [one, other].map(({ name, kind, to }) => `${name}\0${kind}\0${to}`) as [string, string];
-  return a < b ? -1 : a > b ? 1 : 0;
-}
-
-export interface NamedAttribute {
-  readonly name: string;
-  /** Some of: text, integer, double, bool, other. */
-  readonly types: readonly string[];
-}
-
-/** The names of all attributes, and the types of their values. */
-export class AttributeNames {
-  readonly #types = new Map<string, number>();
-  /** There may be names that are not known. */
-  hasMore = false;
-
-  /** Notes the names in the blocks that are meant. A job that can pause. */
-  *adding(
-    { names, blocks, isWhole }: WindowSummary,
-    isMeant: (block: SummarisedBlock) => boolean = () => true,
-  ): Generator<void, void, void> {
-    const flags = new Map<number, number>();
-    for (const block of blocks) {
-      yield;
-      if (!isMeant(block)) continue;
-      for (const [at, name] of block.names.entries())
-        flags.set(name, (flags.get(name) ?? 0) | (block.nameFlags[at] as number));
-      if (isWhole && block.hasMoreNames) this.hasMore = true;
-    }
-    for (const [name, types] of flags) this.note(names[name] as string, types & ~manyValues);
-  }
-
-  /** `types`: bits of `valueTypes`. */
-  note(name: string, types: number): void {
-    const known = this.#types.get(name);
-    if (known === undefined && this.#types.size >= limits.statisticsSeriesMax) this.hasMore = true;
-    else this.#types.set(name, (known ?? 0) | types);
-  }
-
-  get attributes(): NamedAttribute[] {
-    return [...this.#types].map(([name, types]) => ({ name, types: typeNames(types) })).toSorted(compareNames);
-  }
-}
-
-/** The types of values, as they are listed. */
-export const typeOrder: readonly string[] = Object.keys(valueTypes);
-
-function typeNames(types: number): string[] {
-  return Object.entries(valueTypes).flatMap(([name, bit]) => ((types & bit) === 0 ? [] : [name]));
-}
+/** Nodes before version 0.4.0 report only power-of-two buckets. */
+const withFineDurations = (series: Omit<CallSeries, 'fineDurations'> & Partial<CallSeries>): CallSeries => ({
+  ...series,
+  fineDurations: series.fineDurations ?? series.durations.map(fromDoublingBuckets),
+});

@@ -2,90 +2,132 @@
  * How long calls usually take, by operation: what a slow one is compared with. It comes from the rows of the index, so only
  * the labels of spans can choose which operations count, and minutes count whole.
  */
-import { type CountedDurations, DurationSum, withinNs } from '../../common/duration-quantile.ts';
-import type { UsualCalls } from '../../common/http-answers.ts';
+import { type CountedDurations, DurationSum, joinedDurations, withinNs } from '../../common/duration-quantile.ts';
+import type { Counted, UsualCalls } from '../../common/http-answers.ts';
 import { limits } from '../../common/limits.ts';
+import { minuteMs } from '../../common/units.ts';
 import { tellingAddress } from '../../otlp/called-address.ts';
-import { isAmong, type Services } from '../../otlp/services.ts';
 import type { RowLabels, SpanRow, SpanRows } from '../../store/blocks/span-rows.ts';
+import { durationsOf, sumOf } from '../counts.ts';
+import { compilePruner, type Pruner } from '../filter/pruning.ts';
 import { countedSpans } from '../language/counted-spans.ts';
 import { formatQuery } from '../language/format-query.ts';
-import { compilePruner, type Pruner } from '../filter/pruning.ts';
-import type { SpanCondition, TraceCondition } from '../language/query.ts';
 import { spanKinds } from '../language/query-words.ts';
-import { durationsOf, sumOf } from './statistics.ts';
-
-/** Whole minutes since the Unix epoch: [first, end). */
-export interface Minutes {
-  readonly first: number;
-  readonly end: number;
-}
+import { everySpan, type SpanCondition, type TraceCondition } from '../language/query.ts';
+import type { ReadView } from '../read-view.ts';
+import { completeFrom } from '../scan/rollups.ts';
+import { type TimeRangeMs, toTimeRangeNs } from '../time-range.ts';
+import { aggregate, type Aggregator } from './aggregate.ts';
+import { mergeByKey, mergeMore, mergeSummarisedFrom, moreIf, type Summarised } from './merge.ts';
+import { countedOnce, mayBeTwice } from './repeated-spans.ts';
 
 /** Operations in an answer. */
 const operationsMax = 200;
-const rowsPerStep = 64;
 
 interface OpenCalls extends UsualCalls {
   calls: number;
   readonly fineDurations: DurationSum;
 }
 
-export class UsualDurations {
+interface Baselines {
+  readonly operations: readonly UsualCalls[];
+  /** The durations of all calls that can match, including those of unlisted operations. */
+  readonly all: CountedDurations;
+  readonly hasMore: boolean;
+}
+
+export interface UsualAnswer extends Summarised, TimeRangeMs, Omit<Baselines, 'hasMore'> {
+  readonly counted: Counted;
+}
+
+/** Covers every minute that `time` touches. Throws a PatternError if the query has an invalid or oversized pattern. */
+export async function computeBaselines(view: ReadView, time: TimeRangeMs, query: TraceCondition): Promise<UsualAnswer> {
+  const range = {
+    fromMs: Math.floor(time.fromMs / minuteMs) * minuteMs,
+    toMs: Math.ceil(time.toMs / minuteMs) * minuteMs,
+  };
+  const request = { condition: everySpan, time: toTimeRangeNs(range) };
+  const { operations, all, hasMore, counted, uncounted } = await aggregate(
+    view,
+    request,
+    () => new UsualDurations(query),
+  );
+  return { ...range, operations, all, counted, summarisedFrom: completeFrom(uncounted), ...moreIf(hasMore) };
+}
+
+/** All results must cover the same time range. */
+export function mergeBaselines(results: readonly UsualAnswer[]): Omit<UsualAnswer, 'fromMs' | 'toMs'> {
+  const merged = mergeByKey(
+    results.flatMap(({ operations }) => operations),
+    keyOf,
+    (a, b) => ({
+      ...a,
+      calls: a.calls + b.calls,
+      fineDurations: joinedDurations([a.fineDurations, b.fineDurations]),
+    }),
+  );
+  const operations = busiest(merged);
+  const all = joinedDurations(results.map((result) => result.all));
+  return {
+    operations,
+    all,
+    counted: countedOnce(sumOf(all.counts), sumOf(results.map(mayBeTwice))),
+    summarisedFrom: mergeSummarisedFrom(results),
+    ...mergeMore(results, operations.length < merged.length),
+  };
+}
+
+class UsualDurations implements Aggregator<Baselines> {
   readonly #pruner: Pruner;
-  readonly #minutes: Minutes;
-  readonly #services: Services;
   readonly #operations = new Map<string, OpenCalls>();
-  #hasMore = false;
-  /** Of all spans that can match, also those of operations that are not listed. */
-  readonly all = new DurationSum();
+  readonly #all = new DurationSum();
+  /** By series number in the current batch. See `#callsOf`. */
+  #batch: (OpenCalls | null | undefined)[] = [];
+  #hasUnlisted = false;
 
-  /** Throws a PatternError if the query has a pattern that is wrong or too large. */
-  constructor(query: TraceCondition, minutes: Minutes, services: Services) {
+  constructor(query: TraceCondition) {
     this.#pruner = compilePruner(countedSpans(query));
-    this.#minutes = minutes;
-    this.#services = services;
   }
 
-  /** There are more operations than those that are listed. */
-  get hasMore(): boolean {
-    return this.#hasMore || this.#operations.size > operationsMax;
+  get spans(): number {
+    return sumOf(this.#all.counts);
   }
 
-  /** Those of `all`. */
-  get calls(): number {
-    return sumOf(this.all.counts);
+  selects(labels: RowLabels | null): boolean {
+    return labels === null || this.#pruner.decide(labels.isOthers ? { ...labels, isCut: true } : labels) !== false;
   }
 
-  get operations(): UsualCalls[] {
-    return busiest([...this.#operations.values()]);
+  beginRollups({ labels }: SpanRows): Iterable<void> {
+    this.#batch = labels.map((series) => this.#callsOf(series));
+    return [];
   }
 
-  /** A job that can pause. */
-  *add({ labels, rows }: SpanRows): Generator<void, boolean, void> {
-    const byNumber = labels.map((each) => this.#callsOf(each));
-    let seen = 0;
-    for (const row of rows) {
-      seen += 1;
-      if (seen % rowsPerStep === 0) yield;
-      if (row.minute < this.#minutes.first || row.minute >= this.#minutes.end) continue;
-      const calls = byNumber[row.series];
-      if (calls === undefined) continue;
-      const durations = durationsOf(row);
-      this.all.add(durations);
-      if (calls === null) this.#hasMore = true;
-      else addRow(calls, row, durations);
+  addRollup(_: RowLabels | null, row: SpanRow): void {
+    const calls = this.#batch[row.series];
+    if (calls === undefined) return;
+    const durations = durationsOf(row);
+    this.#all.add(durations);
+    if (calls === null) this.#hasUnlisted = true;
+    else {
+      calls.calls += sumOf(row.counts);
+      calls.fineDurations.add(durations);
     }
-    return true;
   }
 
-  /** undefined: such spans do not count. null: nobody knows their operation. */
+  addUnlabeled(row: SpanRow): void {
+    this.addRollup(null, row);
+  }
+
+  result(): Baselines {
+    const hasMore = this.#hasUnlisted || this.#operations.size > operationsMax;
+    return { operations: busiest([...this.#operations.values()]), all: this.#all, hasMore };
+  }
+
+  /** Returns undefined if such spans do not count, and null if their operation cannot be listed. */
   #callsOf(labels: RowLabels | null): OpenCalls | null | undefined {
-    // Spans of any labels could be those of other services.
-    if (labels === null) return this.#services === null ? null : undefined;
-    if (!isAmong(this.#services, labels.service)) return undefined;
-    const { service, operation: name, isOthers, isCut, to } = labels;
-    if (this.#pruner.decide(isOthers ? { ...labels, isCut: true } : labels) === false) return undefined;
-    if (isOthers || isCut) return null;
+    if (!this.selects(labels)) return undefined;
+    if (labels === null || labels.isOthers || labels.isCut) return null;
+    const { service, operation: name, to } = labels;
     const kind = spanKinds[labels.kind] ?? 'unknown';
     const key = keyOf({ service, name, kind, to });
     const known = this.#operations.get(key);
@@ -97,17 +139,12 @@ export class UsualDurations {
   }
 }
 
-function addRow(calls: OpenCalls, { counts }: SpanRow, durations: CountedDurations): void {
-  calls.calls += sumOf(counts);
-  calls.fineDurations.add(durations);
-}
-
 /** The same for the same calls. */
-export const keyOf = ({ service, name, kind, to }: Pick<UsualCalls, 'service' | 'name' | 'kind' | 'to'>): string =>
+const keyOf = ({ service, name, kind, to }: Pick<UsualCalls, 'service' | 'name' | 'kind' | 'to'>): string =>
   [service, name, kind, to].join('\0');
 
 /** Those that are listed, the ones with the most calls first. */
-export const busiest = (operations: readonly UsualCalls[]): UsualCalls[] =>
+const busiest = (operations: readonly UsualCalls[]): UsualCalls[] =>
   operations
     .filter(({ calls }) => calls > 0)
     .toSorted((one, other) => other.calls - one.calls || (keyOf(one) < keyOf(other) ? -1 : 1))

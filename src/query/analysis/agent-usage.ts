@@ -3,23 +3,24 @@
  * trace by trace, because only a whole trace shows which spans report the same tokens. The newest traces come first.
  */
 import { limits } from '../../common/limits.ts';
+import { nsPerMs } from '../../common/units.ts';
 import { overlaps, type ReportingSpan } from '../../otlp/agents/model-calls.ts';
 import { SpanFields } from '../../otlp/span-fields.ts';
+import { SeenSpans } from '../aggregate/repeated-spans.ts';
+import { SpansOfTraces } from '../aggregate/spans-over-time.ts';
+import { compileSpanCondition, type SpanMatcher } from '../filter/span-matcher.ts';
 import { callsOf, usageReports } from '../language/agent-words.ts';
-import type { TakeSpan } from '../scan/block-scan.ts';
 import { countedSpans, isOnlyAboutSpans } from '../language/counted-spans.ts';
 import { isOfTrace } from '../language/of-whole-trace.ts';
-import type { SpanCondition, TraceCondition } from '../language/query.ts';
-import { scanSpans } from '../scan/scan-spans.ts';
-import { search, type SearchOptions } from '../search/search.ts';
-import { SeenSpans } from '../aggregate/seen-spans.ts';
-import { compileSpanCondition, type SpanMatcher } from '../filter/span-matcher.ts';
-import { SpansOfTraces } from '../aggregate/spans-over-time.ts';
+import { everySpan, type SpanCondition, type TraceCondition } from '../language/query.ts';
+import type { TakeSpan } from '../scan/block-scan.ts';
+import { scanSpans } from '../scan/span-scan.ts';
 import { stepAt, type TimeSteps } from '../scan/time-steps.ts';
-import type { TimeSpan } from '../filter/trace-check.ts';
-import { type CostOf, findTraceCalls, readCallSpans, toCallSpan, toUsage, type TraceCall } from './trace-calls.ts';
 import type { FoundSpan } from '../scan/trace-spans.ts';
+import { search, type SearchOptions } from '../search/search.ts';
+import type { TimeRangeNs } from '../time-range.ts';
 import { readShort } from '../traceql/stored-span.ts';
+import { type CostOf, findTraceCalls, readCallSpans, toCallSpan, toUsage, type TraceCall } from './trace-calls.ts';
 import { type SummedUsage, UsageSums } from './usage-sums.ts';
 
 /** By what calls are counted together. */
@@ -40,7 +41,6 @@ export interface WantedCalls {
   readonly traces: TraceCondition | null;
 }
 
-const everySpan: SpanCondition = { kind: 'and', of: [] };
 export const allCalls: WantedCalls = { condition: everySpan, traces: null };
 
 /**
@@ -69,7 +69,6 @@ export interface AskedUsage {
   readonly defersTotals?: boolean;
 }
 
-const nsPerMs = 1_000_000n;
 const deferredTracesMax = 10_000;
 
 export async function agentUsage(asked: AskedUsage, options: SearchOptions): Promise<AgentUsage> {
@@ -161,7 +160,7 @@ async function countToolCalls({ calls, steps, costOf }: AskedUsage, options: Sea
 }
 
 /** Resolves with the time down to which all matching traces were visited, or null if none are left. */
-async function visitTraces(traces: TraceCondition, time: TimeSpan, options: SearchOptions): Promise<bigint | null> {
+async function visitTraces(traces: TraceCondition, time: TimeRangeNs, options: SearchOptions): Promise<bigint | null> {
   const found = search({ traces, time, limit: Infinity, after: null }, options);
   for (;;) {
     const step = await found.next();

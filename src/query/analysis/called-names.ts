@@ -3,16 +3,18 @@
  * The traces of a few of its calls do, from the beginning of the newest hour that is over. The answer is remembered for that hour, so
  * a map is the same after each reload.
  */
-import type { Services } from '../../otlp/services.ts';
+import { nsPerMinute, nsPerMs } from '../../common/units.ts';
 import { serviceName, SpanFields } from '../../otlp/span-fields.ts';
+import { BoundedCache } from '../../platform/bounded-cache.ts';
 import type { Clock } from '../../platform/clock.ts';
 import type { Scope } from '../../store/blocks/scope-table.ts';
-import type { SpanCondition } from '../language/query.ts';
-import { search, type SearchOptions } from '../search/search.ts';
-import { systemIn, systemKeys } from './service-map.ts';
 import { compileSpanCondition, type SpanMatcher } from '../filter/span-matcher.ts';
-import type { TimeSpan } from '../filter/trace-check.ts';
+import type { SpanCondition } from '../language/query.ts';
 import type { FoundSpan } from '../scan/trace-spans.ts';
+import { search, type SearchOptions } from '../search/search.ts';
+import type { TimeRangeNs } from '../time-range.ts';
+import type { Visibility } from '../visibility.ts';
+import { systemIn, systemKeys } from './service-map.ts';
 
 /** What a call found at an address. */
 export interface Answerer {
@@ -27,17 +29,15 @@ export interface Answerer {
 interface AddressedCalls {
   readonly spans: SpanCondition;
   /** Those with such calls, the newest first. */
-  readonly hours: readonly TimeSpan[];
+  readonly hours: readonly TimeRangeNs[];
 }
 
 /** Half of the calls to an address can go to another service. With fewer traces, one of the two would often be missed. */
 const callsMin = 8;
-const nsPerMs = 1_000_000n;
-const minuteNs = 60_000n * nsPerMs;
 /** The first of these parts of the hour with enough calls is looked at: most addresses are called all the time. */
-const partsNs = [minuteNs, 10n * minuteNs];
+const partsNs = [nsPerMinute, 10n * nsPerMinute];
 /** Spans of the other side come a little later than the call. */
-const settledNs = 2n * minuteNs;
+const settledNs = 2n * nsPerMinute;
 const keptMax = 10_000;
 const spansPerStep = 64;
 /** Spans of servers and consumers. */
@@ -46,16 +46,16 @@ const served: ReadonlySet<number> = new Set([2, 5]);
 export class CalledNames {
   readonly #clock: Pick<Clock, 'nowMs'>;
   /** By client, hour and name. */
-  readonly #known = new Map<string, readonly Answerer[]>();
+  readonly #known = new BoundedCache<string, readonly Answerer[]>(keptMax);
 
   constructor(clock: Pick<Clock, 'nowMs'>) {
     this.#clock = clock;
   }
 
   /** Who answered some of these calls, if that was found before. `name` tells them from others. */
-  known(name: string, hours: AddressedCalls['hours'], services: Services): readonly Answerer[] | undefined {
+  known(name: string, hours: AddressedCalls['hours'], visibility: Visibility): readonly Answerer[] | undefined {
     const hour = this.#hourOf(hours);
-    return hour === undefined ? [] : this.#known.get(keyOf(name, hour, services));
+    return hour === undefined ? [] : this.#known.peek(keyOf(name, hour, visibility));
   }
 
   /** Looks for them. */
@@ -74,29 +74,27 @@ export class CalledNames {
       if (found.length >= callsMin) break;
     }
     if (this.#isSettled(toNs) && options.clock.monotonicMs() < options.untilMs)
-      this.#keep(keyOf(name, hour, options.services ?? null), found);
+      this.#known.set(keyOf(name, hour, options.visibility), found);
     return found;
   }
 
-  #hourOf(hours: AddressedCalls['hours']): TimeSpan | undefined {
+  #hourOf(hours: AddressedCalls['hours']): TimeRangeNs | undefined {
     return hours.find(({ toNs }) => this.#isSettled(toNs)) ?? hours[0];
   }
 
   #isSettled(toNs: bigint): boolean {
     return toNs + settledNs < BigInt(Math.floor(this.#clock.nowMs())) * nsPerMs;
   }
-
-  #keep(key: string, answerers: readonly Answerer[]): void {
-    this.#known.set(key, answerers);
-    const [oldest] = this.#known.keys();
-    if (this.#known.size > keptMax && oldest !== undefined) this.#known.delete(oldest);
-  }
 }
 
-const keyOf = (name: string, hour: TimeSpan, services: Services): string =>
-  JSON.stringify([services === null ? null : [...services].toSorted(), String(hour.fromNs), name]);
+const keyOf = (name: string, hour: TimeRangeNs, visibility: Visibility): string =>
+  JSON.stringify([visibility.cacheKey, String(hour.fromNs), name]);
 
-async function answerersIn(spans: SpanCondition, time: TimeSpan, options: SearchOptions): Promise<readonly Answerer[]> {
+async function answerersIn(
+  spans: SpanCondition,
+  time: TimeRangeNs,
+  options: SearchOptions,
+): Promise<readonly Answerer[]> {
   const matcher = compileSpanCondition(spans);
   const byTrace = new Map<string, readonly Answerer[]>();
   const visit = function* (traceId: string, trace: readonly FoundSpan[]): Generator<void, void, void> {

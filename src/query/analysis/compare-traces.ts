@@ -1,21 +1,21 @@
 /** Says how some traces differ from others, from a sample of both. */
-import { serviceName, SpanFields } from '../../otlp/span-fields.ts';
 import { limits } from '../../common/limits.ts';
-import { countedSpans, narrowed } from '../language/counted-spans.ts';
-import type { SpanCondition, TraceCondition } from '../language/query.ts';
-import type { SearchOptions } from '../search/search.ts';
+import { serviceName, SpanFields } from '../../otlp/span-fields.ts';
 import { compileSpanCondition, type SpanMatcher } from '../filter/span-matcher.ts';
 import { textAt } from '../filter/text-check.ts';
-import type { TimeSpan } from '../filter/trace-check.ts';
-import { type TraceDifference, TraceDifferences } from './trace-differences.ts';
-import { sampleTraces, type TraceSample } from '../search/trace-sample.ts';
+import { countedSpans, narrowed } from '../language/counted-spans.ts';
+import type { SpanCondition, TraceCondition } from '../language/query.ts';
 import type { FoundSpan } from '../scan/trace-spans.ts';
+import type { SearchOptions } from '../search/search.ts';
+import { sampleTraces, type TraceSample } from '../search/trace-sample.ts';
+import type { TimeRangeNs } from '../time-range.ts';
+import { type TraceDifference, TraceDifferences } from './trace-differences.ts';
 
 /** Two kinds of traces. */
 export interface ComparedTraces {
   readonly inside: TraceCondition;
   readonly outside: TraceCondition;
-  readonly time: TimeSpan;
+  readonly time: TimeRangeNs;
   /**
    * Traces outside have the operations of the spans that `inside` counts, and have them equally often. Otherwise an operation that
    * always takes long would be the reason for whatever is slow.

@@ -2,11 +2,19 @@
  * Finds the calls whose callers name no address. If there are many spans, a sample says who calls whom, and the index how many spans
  * each one stands for. The sample does not depend on the time that is asked for, so it is remembered.
  */
+import { fromDoublingBuckets, joinedDurations, scaledDurations } from '../../common/duration-quantile.ts';
 import { QuorateError } from '../../common/errors.ts';
+import type { MapEdge } from '../../common/http-answers.ts';
 import { limits } from '../../common/limits.ts';
-import type { Services } from '../../otlp/services.ts';
+import { nsPerMinute } from '../../common/units.ts';
+import { BoundedCache } from '../../platform/bounded-cache.ts';
 import type { Entry } from '../../raft/types.ts';
 import type { BlockReader } from '../../store/blocks/block-reader.ts';
+import { addRollups } from '../aggregate/aggregate.ts';
+import { addCounts, mergeByKey } from '../aggregate/merge.ts';
+import { sumOf } from '../counts.ts';
+import { everySpan } from '../language/query.ts';
+import type { ReadView, ScanPlatform } from '../read-view.ts';
 import {
   type AdjacentBlock,
   adjacentBlocks,
@@ -14,14 +22,11 @@ import {
   type BlockVisitor,
   lookAtBlocks,
 } from '../scan/adjacent-blocks.ts';
-import type { ReadableWindow } from '../scan/readable-window.ts';
+import { usualSteps } from '../scan/time-steps.ts';
+import { allTime, type TimeRangeNs } from '../time-range.ts';
+import type { Visibility } from '../visibility.ts';
 import { type JoinedCalls, ServiceMap } from './service-map.ts';
 import { SpanWeights } from './span-weights.ts';
-import { usualSteps } from '../scan/time-steps.ts';
-import type { TimeSpan } from '../filter/trace-check.ts';
-import { WholeHours } from '../scan/whole-hours.ts';
-import { addingRows } from '../scan/window-rows.ts';
-import type { ScanPlatform } from '../scan/window-scan.ts';
 
 export interface FoundCalls extends JoinedCalls {
   /** Spans that were looked at, and about how many there are. */
@@ -30,35 +35,35 @@ export interface FoundCalls extends JoinedCalls {
   readonly firstMs: number | null;
 }
 
-const ever: TimeSpan = { fromNs: 0n, toNs: (1n << 64n) - 1n };
 /** For several times and clients. Names made of ids make a sample large. */
 const keptMax = 4;
 
 export class CallSamples {
   readonly #runBytes: number;
-  readonly #known = new Map<string, CallSample>();
+  readonly #known = new BoundedCache<string, CallSample>(keptMax);
 
   constructor(runBytes: number = limits.sampleRunBytes) {
     this.#runBytes = runBytes;
   }
 
-  /** `windows`: newest first. When the time `isOver`, what was seen by then is the sample. */
-  async find(
-    windows: readonly ReadableWindow[],
-    { services, time }: { readonly services: Services; readonly time: TimeSpan },
-    platform: ScanPlatform,
-    isOver: () => boolean = () => false,
-  ): Promise<FoundCalls> {
+  /** Once `isOver` returns true, the blocks that were read by then are the sample. */
+  async find(view: ReadView, time: TimeRangeNs, isOver: () => boolean = () => false): Promise<FoundCalls> {
+    const windows = await view.rollupWindows(time);
     const blocks = adjacentBlocks(windows, this.#runBytes);
     const weigh = async (map: ServiceMap): Promise<FoundCalls> => {
-      const weights = new SpanWeights(map.sampled, services, time);
-      await addingRows(windows, platform, (rows) => weights.add(rows), WholeHours.of(usualSteps(time)));
+      const weights = new SpanWeights(map.sampled, time);
+      // The weights prorate partial minutes, which saves scanning them.
+      const wholeMinutes = {
+        fromNs: time.fromNs - (time.fromNs % nsPerMinute),
+        toNs: time.toNs - (time.toNs % nsPerMinute) + nsPerMinute - 1n,
+      };
+      await addRollups(view, windows, { condition: everySpan, time: wholeMinutes, steps: usualSteps(time) }, weights);
       const of = Math.round(weights.spans);
       return { ...map.result(weights), sample: { spans: Math.min(map.spans, of), of }, firstMs: map.firstMs };
     };
-    if (blocks.some(({ part }) => part !== 'all')) return this.#sampled(blocks, services, platform, isOver, weigh);
-    const sample = new CallSample(services, time);
-    return sample.look(blocks, platform, isOver, async (map) => {
+    if (blocks.some(({ part }) => part !== 'all')) return this.#sampled(blocks, view, isOver, weigh);
+    const sample = new CallSample(view.visibility, time);
+    return sample.look(blocks, view, isOver, async (map) => {
       if (sample.looked < blocks.length) return weigh(map);
       return { ...map.result(), sample: { spans: map.spans, of: map.spans }, firstMs: map.firstMs };
     });
@@ -66,21 +71,15 @@ export class CallSamples {
 
   async #sampled(
     blocks: readonly AdjacentBlock[],
-    services: Services,
-    platform: ScanPlatform,
+    view: ReadView,
     isOver: () => boolean,
     weigh: UseSample,
   ): Promise<FoundCalls> {
     const runs = new Set(blocks.map(({ window: { log }, run }) => `${log} ${run}`));
-    const names = services === null ? null : [...services].toSorted();
-    const key = JSON.stringify([names, blocks.length, ...runs]);
-    const sample = this.#known.get(key) ?? new CallSample(services, ever);
-    this.#known.delete(key);
-    this.#known.set(key, sample);
-    const [oldest] = this.#known.keys();
-    if (this.#known.size > keptMax && oldest !== undefined) this.#known.delete(oldest);
+    const key = JSON.stringify([view.visibility.cacheKey, blocks.length, ...runs]);
+    const sample = this.#known.getOrCreate(key, () => new CallSample(view.visibility, allTime));
     try {
-      return await sample.look(blocks, platform, isOver, weigh);
+      return await sample.look(blocks, view, isOver, weigh);
     } catch (error) {
       // If only the time was up, the next request goes on.
       if (!(error instanceof QuorateError)) this.#known.delete(key);
@@ -96,8 +95,8 @@ class CallSample implements BlockVisitor {
   readonly #map: ServiceMap;
   #turn: Promise<unknown> = Promise.resolve();
 
-  constructor(services: Services, time: TimeSpan) {
-    this.#map = new ServiceMap(services, time);
+  constructor(visibility: Visibility, time: TimeRangeNs) {
+    this.#map = new ServiceMap(visibility, time);
   }
 
   /** Looks at the rest of the blocks, which are always the same. Until `use` is done, no other request adds to the sample. */
@@ -123,3 +122,71 @@ class CallSample implements BlockVisitor {
     this.#map.join();
   }
 }
+
+/**
+ * The likelihood that two spans of a trace are in the same cell, if chance chose the cell of each export. `spans`: how many
+ * spans each cell got in each step of time.
+ */
+export function togetherShare(spans: readonly (readonly number[])[]): number {
+  let together = 0;
+  let all = 0;
+  for (const step of spans[0]?.keys() ?? []) {
+    const counts = spans.map((cell) => cell[step] ?? 0);
+    const sum = sumOf(counts);
+    if (sum === 0) continue;
+    all += sum;
+    together += sumOf(counts.map((count) => count ** 2)) / sum;
+  }
+  return all === 0 ? 1 : together / all;
+}
+
+/**
+ * A cell finds a call between two services only if it has the spans of both. The calls that it misses are estimated from `together`.
+ * Calls to databases and message brokers need one span, so all are found.
+ */
+export function mergeCalls(results: readonly FoundCalls[], together: number): FoundCalls {
+  const nodes = mergeByKey(
+    results.flatMap((result) => result.nodes),
+    ({ name }) => name,
+    (one, other) => (one.kind === 'service' ? other : one),
+  );
+  const services = new Set(nodes.filter(({ kind }) => kind === 'service').map(({ name }) => name));
+  const edges = mergeByKey(
+    results.flatMap((result) => result.edges.map(withFineEdge)),
+    ({ from, to }) => `${from}\0${to}`,
+    (one, other) => ({
+      ...one,
+      calls: one.calls + other.calls,
+      errors: one.errors + other.errors,
+      durations: addCounts(one.durations, other.durations),
+      fineDurations: joinedDurations([one.fineDurations, other.fineDurations]),
+    }),
+  ).map((edge) => {
+    const scale = services.has(edge.from) && services.has(edge.to) ? 1 / together : 1;
+    const scaled = (count: number): number => Math.round(count * scale);
+    return {
+      ...edge,
+      calls: scaled(edge.calls),
+      errors: scaled(edge.errors),
+      durations: edge.durations.map(scaled),
+      fineDurations: scaledDurations(edge.fineDurations, scale),
+      ...(scale === 1 ? {} : { about: true as const }),
+    };
+  });
+  const times = results.flatMap(({ firstMs }) => firstMs ?? []);
+  return {
+    nodes,
+    edges: edges.toSorted((one, other) => other.calls - one.calls),
+    sample: {
+      spans: sumOf(results.map(({ sample }) => sample.spans)),
+      of: sumOf(results.map(({ sample }) => sample.of)),
+    },
+    firstMs: times.length === 0 ? null : Math.min(...times),
+  };
+}
+
+/** Nodes before version 0.4.0 report only power-of-two buckets. */
+const withFineEdge = (edge: Omit<MapEdge, 'fineDurations'> & Partial<MapEdge>): MapEdge => ({
+  ...edge,
+  fineDurations: edge.fineDurations ?? joinedDurations([fromDoublingBuckets(edge.durations)]),
+});

@@ -5,12 +5,15 @@
 import { joinedDurations } from '../../common/duration-quantile.ts';
 import type { MapEdge, MapNode } from '../../common/http-answers.ts';
 import { limits } from '../../common/limits.ts';
-import type { Answerer } from './called-names.ts';
+import type { Summarised } from '../aggregate/merge.ts';
+import type { CallSeries } from '../aggregate/statistics.ts';
+import { addTo, sumOf } from '../counts.ts';
 import { formatQuery } from '../language/format-query.ts';
-import type { SpanCondition } from '../language/query.ts';
 import { spanKinds } from '../language/query-words.ts';
+import type { SpanCondition } from '../language/query.ts';
+import type { Answerer } from './called-names.ts';
+import type { FoundCalls } from './joined-calls.ts';
 import { type JoinedCalls, nodesNear } from './service-map.ts';
-import { addTo, type CallSeries, sumOf } from '../aggregate/statistics.ts';
 
 export interface MapLine {
   readonly series: CallSeries;
@@ -27,6 +30,8 @@ export interface Around {
   readonly at: string | null;
   readonly hops: number;
 }
+
+export interface ServiceMapAnswer extends FoundCalls, Summarised {}
 
 /** The lines among series `byAddress`. */
 export function linesIn(all: readonly CallSeries[]): MapLine[] {

@@ -6,20 +6,21 @@
 import { DurationSum, scaledDurations, singleDuration } from '../../common/duration-quantile.ts';
 import type { MapEdge, MapNode } from '../../common/http-answers.ts';
 import { calledAddress } from '../../otlp/called-address.ts';
-import type { Services } from '../../otlp/services.ts';
-import { serviceName, type AttributeRanges, SpanFields } from '../../otlp/span-fields.ts';
+import { spanIdBytes, statusCode as statusCodes } from '../../otlp/constants.ts';
+import { type AttributeRanges, serviceName, SpanFields } from '../../otlp/span-fields.ts';
 import type { BlockReader } from '../../store/blocks/block-reader.ts';
+import { canonicalType, valueTypes } from '../../store/blocks/canonical-value.ts';
 import type { Fingerprint } from '../../store/blocks/fingerprint.ts';
 import type { Scope } from '../../store/blocks/scope-table.ts';
 import { bucketOf } from '../../store/blocks/summariser.ts';
-import { canonicalType, valueTypes } from '../../store/blocks/canonical-value.ts';
-import type { BlockPart } from '../scan/adjacent-blocks.ts';
-import { type StoredSpan, walkingTraces } from '../scan/block-spans.ts';
-import { SampledSpans, type SampledSeries, type SpanWeights } from './span-weights.ts';
-import { addTo } from '../aggregate/statistics.ts';
+import { addTo } from '../counts.ts';
 import { isAt, textAt } from '../filter/text-check.ts';
-import type { TimeSpan } from '../filter/trace-check.ts';
+import type { BlockPart } from '../scan/adjacent-blocks.ts';
+import { spanKey, type StoredSpan, walkingTraces } from '../scan/block-spans.ts';
 import type { FoundSpan } from '../scan/trace-spans.ts';
+import type { TimeRangeNs } from '../time-range.ts';
+import type { Visibility } from '../visibility.ts';
+import { type SampledSeries, SampledSpans, type SpanWeights } from './span-weights.ts';
 
 /** What an edge needs to know of a span. */
 interface Call {
@@ -51,9 +52,7 @@ interface OpenEdge {
 }
 
 const kinds = { server: 2, client: 3, producer: 4, consumer: 5 } as const;
-const errorStatus = 2;
 const spansPerStep = 64;
-const idBytes = 8;
 /** A sample counts every fourth trace. If it had all traces of fewer blocks, more parents would be in other blocks. */
 export const sampledTraces = 4;
 /** The attribute that names a system, with its older form. */
@@ -73,8 +72,8 @@ export class ServiceMap {
   /** The entry time of the first block with such spans. */
   firstMs: number | null = null;
   readonly sampled = new SampledSpans();
-  readonly #read: Services;
-  readonly #time: TimeSpan;
+  readonly #visibility: Visibility;
+  readonly #time: TimeRangeNs;
   readonly #kinds = new Map<string, MapNode['kind']>();
   readonly #edges = new Map<string, OpenEdge>();
   /** Of the blocks since the last `join`, by `spanKey`. */
@@ -83,9 +82,9 @@ export class ServiceMap {
   readonly #addressed = new Set<number>();
   #called: CalledSpan[] = [];
 
-  /** `services`: whose spans count, if they start in `time`. */
-  constructor(services: Services, time: TimeSpan) {
-    this.#read = services;
+  /** Counts the visible spans that start in `time`. */
+  constructor(visibility: Visibility, time: TimeRangeNs) {
+    this.#visibility = visibility;
     this.#time = time;
   }
 
@@ -94,7 +93,7 @@ export class ServiceMap {
     const before = this.spans;
     const names = new Map<Scope, string>();
     const isMeant = (trace: Fingerprint): boolean => part === 'all' || trace % sampledTraces === 0;
-    yield* walkingTraces(block, this.#read, isMeant, (span) => {
+    yield* walkingTraces(block, this.#visibility, isMeant, (span) => {
       let service = names.get(span.scope);
       if (service === undefined) {
         const name = serviceName(span.scope.resourceBytes);
@@ -131,7 +130,7 @@ export class ServiceMap {
     this.spans += 1;
     this.sampled.count(series);
     this.#note(service, 'service');
-    const call = { isError: statusCode === errorStatus, durationNs: fields.durationNs };
+    const call = { isError: statusCode === statusCodes.error, durationNs: fields.durationNs };
     const database = kind === kinds.client && !isAddressed ? systemIn(bytes, attributes, systemKeys.database) : null;
     const broker =
       !isAddressed && (kind === kinds.producer || kind === kinds.consumer)
@@ -142,7 +141,7 @@ export class ServiceMap {
       this.#note(broker, 'messaging');
       if (kind === kinds.producer) this.#count(service, broker, [series], call);
       else this.#count(broker, service, [series], call);
-    } else if (parentSpanIdLength === idBytes && !(isAddressed && kind === kinds.consumer)) {
+    } else if (parentSpanIdLength === spanIdBytes && !(isAddressed && kind === kinds.consumer)) {
       const served = kind === kinds.server || kind === kinds.consumer ? key : null;
       this.#called.push({ ...call, service, series, parent: spanKey(bytes, traceIdAt, parentSpanIdAt), served });
     }
@@ -228,22 +227,6 @@ export function nodesNear(
     }
   }
   return near;
-}
-
-/** 53 bits made of a trace id and a span id. Two spans of a sample share them in about one sample of a million. */
-export function spanKey(bytes: Uint8Array, traceIdAt: number, spanIdAt: number): number {
-  const high = uint32At(bytes, spanIdAt) ^ Math.imul(uint32At(bytes, traceIdAt + 8), 0x85ebca6b);
-  const low = uint32At(bytes, spanIdAt + 4) ^ Math.imul(uint32At(bytes, traceIdAt + 12), 0x9e3779b1);
-  return (high & 0x1f_ffff) * 2 ** 32 + (low >>> 0);
-}
-
-function uint32At(bytes: Uint8Array, at: number): number {
-  return (
-    ((bytes[at] as number) << 24) |
-    ((bytes[at + 1] as number) << 16) |
-    ((bytes[at + 2] as number) << 8) |
-    (bytes[at + 3] as number)
-  );
 }
 
 /** The value of the first of these attributes that the span has, or null. */

@@ -2,14 +2,15 @@
  * How many spans each one of a sample stands for. The index knows how many there are of each service, kind and operation. So the calls
  * of a large import count as they are, and not as if the whole log were like it.
  */
-import { isAmong, type Services } from '../../otlp/services.ts';
+import { nsPerMinute } from '../../common/units.ts';
 import type { SpanFields } from '../../otlp/span-fields.ts';
-import type { RowLabels, SpanRows } from '../../store/blocks/span-rows.ts';
+import type { RowLabels, SpanRow } from '../../store/blocks/span-rows.ts';
 import { nameBytesMax } from '../../store/blocks/summary-numbers.ts';
-import { isLongService } from '../language/long-service.ts';
-import { spansOf } from '../aggregate/statistics.ts';
+import type { Aggregator } from '../aggregate/aggregate.ts';
+import { spansOf } from '../counts.ts';
 import { textAt } from '../filter/text-check.ts';
-import type { TimeSpan } from '../filter/trace-check.ts';
+import { isLongService } from '../language/long-service.ts';
+import type { TimeRangeNs } from '../time-range.ts';
 
 /** Spans of a sample that have the same service, kind and operation. */
 export interface SampledSeries {
@@ -61,46 +62,40 @@ export class SampledSpans {
   }
 }
 
-const rowsPerStep = 256;
-const nsPerMinute = 60_000_000_000n;
-
-export class SpanWeights {
+export class SpanWeights implements Aggregator<SpanWeights> {
   readonly #sampled: SampledSpans;
-  readonly #services: Services;
-  readonly #time: TimeSpan;
+  /** The share of each minute that lies in the time range. */
+  readonly #shares = new Map<number, number>();
+  readonly #time: TimeRangeNs;
   readonly #stored = new Map<SampledSeries, number>();
   /** Stored spans of operations that the sample does not have. */
   readonly #others = new Map<SampledGroup, number>();
   /** About how many spans of this time are stored. */
   spans = 0;
 
-  /** Each span of the sample stands for stored ones of these services that started in `time`. */
-  constructor(sampled: SampledSpans, services: Services, time: TimeSpan) {
+  /** Each span of the sample stands for stored ones that started in `time`. */
+  constructor(sampled: SampledSpans, time: TimeRangeNs) {
     this.#sampled = sampled;
-    this.#services = services;
     this.#time = time;
   }
 
-  /** Counts stored spans. A job that can pause. */
-  *add({ labels, rows }: SpanRows): Generator<void, boolean, void> {
-    const shares = new Map<number, number>();
-    let seen = 0;
-    for (const row of rows) {
-      seen += 1;
-      if (seen % rowsPerStep === 0) yield;
-      const one = labels[row.series] ?? null;
-      if (this.#services !== null && (one === null || !isAmong(this.#services, one.service))) continue;
-      const share = shares.get(row.minute) ?? this.#shareOf(row.minute);
-      shares.set(row.minute, share);
-      if (share === 0) continue;
-      const spans = share * spansOf(row);
-      this.spans += spans;
-      const group = one === null ? undefined : this.#sampled.groupOf(one);
-      const series = group?.series.get(one?.operation ?? '');
-      if (series !== undefined && series.spans > 0) addTo(this.#stored, series, spans);
-      else if (group !== undefined) addTo(this.#others, group, spans);
-    }
-    return true;
+  addRollup(labels: RowLabels | null, row: SpanRow): void {
+    const share = this.#shares.get(row.minute) ?? this.#shareOf(row.minute);
+    this.#shares.set(row.minute, share);
+    const spans = share * spansOf(row);
+    this.spans += spans;
+    const group = labels === null ? undefined : this.#sampled.groupOf(labels);
+    const series = group?.series.get(labels?.operation ?? '');
+    if (series !== undefined && series.spans > 0) addTo(this.#stored, series, spans);
+    else if (group !== undefined) addTo(this.#others, group, spans);
+  }
+
+  addUnlabeled(row: SpanRow): void {
+    this.addRollup(null, row);
+  }
+
+  result(): this {
+    return this;
   }
 
   /** How much of a minute is in the time. */

@@ -9,11 +9,12 @@ import {
   type ReportingSpan,
   sumTokens,
 } from '../../otlp/agents/model-calls.ts';
+import { spanIdBytes, statusCode } from '../../otlp/constants.ts';
 import type { ReadSpan } from '../../otlp/read-trace.ts';
 import { SpanFields } from '../../otlp/span-fields.ts';
 import { walkTree } from '../../otlp/span-tree.ts';
-import { callsOf, usageReports } from '../language/agent-words.ts';
 import { compileSpanCondition } from '../filter/span-matcher.ts';
+import { callsOf, usageReports } from '../language/agent-words.ts';
 import type { FoundSpan } from '../scan/trace-spans.ts';
 import { readShort } from '../traceql/stored-span.ts';
 import { keptValue, together } from './usage-sums.ts';
@@ -33,8 +34,6 @@ export interface CallSpan<Source> extends Omit<ReportingSpan, 'depth'>, Pick<Rea
 export type TraceCall<Source> = ModelCall<CallSpan<Source>> & Inherited;
 
 const spansPerStep = 16;
-const errorStatus = 2;
-const spanIdBytes = 8;
 const relevant = compileSpanCondition({ kind: 'or', of: [usageReports, callsOf('agent'), callsOf('tool')] });
 
 export const toCallSpan = <Source>(span: ReadSpan, source: Source): CallSpan<Source> => ({
@@ -44,7 +43,7 @@ export const toCallSpan = <Source>(span: ReadSpan, source: Source): CallSpan<Sou
   name: span.name,
   startNs: span.startTimeUnixNano,
   endNs: span.endTimeUnixNano,
-  isError: span.status.code === errorStatus,
+  isError: span.status.code === statusCode.error,
   facts: readFacts(span),
 });
 

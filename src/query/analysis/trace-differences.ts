@@ -2,21 +2,24 @@
  * What some traces have in common, and others have not. Every attribute value, operation, slow call and failure is a trait,
  * and it counts in how many traces of each side it occurs. What remains are differences that chance does not explain.
  */
+import { nsPerMsNumber } from '../../common/units.ts';
 import { calledAddress, tellingAddress } from '../../otlp/called-address.ts';
+import { spanIdBytes, statusCode } from '../../otlp/constants.ts';
 import {
+  type AttributeRanges,
   resourceAttributes,
   scopeAttributes,
   serviceName,
-  type AttributeRanges,
   SpanFields,
 } from '../../otlp/span-fields.ts';
-import type { Scope } from '../../store/blocks/scope-table.ts';
 import { canonicalType, canonicalValues, valueTypes } from '../../store/blocks/canonical-value.ts';
+import type { Scope } from '../../store/blocks/scope-table.ts';
 import { textOf, valueBytesMax } from '../aggregate/attribute-values.ts';
+import { textAt } from '../filter/text-check.ts';
 import { formatQuery } from '../language/format-query.ts';
 import type { SpanCondition } from '../language/query.ts';
-import { textAt } from '../filter/text-check.ts';
 import type { FoundSpan } from '../scan/trace-spans.ts';
+import { signedLikelihoodRoot } from './likelihood-ratio.ts';
 
 export interface TraceDifference {
   /** A trace of the count has a span that meets it. null: these traces only have `calls` in common. */
@@ -79,16 +82,13 @@ const spansPerStep = 64;
 const traitsPerStep = 512;
 /** Fewer traces on a side may have anything in common. */
 const tracesMin = 4;
-const spanIdBytes = 8;
 const differencesMax = 20;
 const alsoMax = 10;
-const errorStatus = 2;
 /** Of this many standard errors, chance gives fewer than one in 10,000. */
 const errorsMin = 3.7;
 
 /** A call is slow in each of these ways that it exceeds. */
 const slowMs = [1, 10, 100, 1_000, 10_000, 100_000].flatMap((ms) => [ms, 2 * ms, 5 * ms]);
-const nsPerMs = 1_000_000;
 /** A trace calls an operation often in each of these ways that it exceeds. */
 const manyCalls = [2, 5, 10, 20, 50, 100, 200, 500, 1_000, 2_000];
 /** A number that has more values in one trace only counts its calls, or names what each of them is about. */
@@ -146,7 +146,7 @@ export class TraceDifferences {
         numbers.set(name, values);
         if (values > numbersMax) this.#counters.add(name);
       }
-      if (fields.statusCode === errorStatus) note(errorMark);
+      if (fields.statusCode === statusCode.error) note(errorMark);
       if (nameLength > valueBytesMax) continue;
       const name = textIn(nameAt, nameLength);
       const address = Buffer.from(calledAddress(bytes, fields)).toString('latin1');
@@ -161,7 +161,7 @@ export class TraceDifferences {
       if (at % spansPerStep === 0) yield;
       if (parents.has(id)) continue;
       for (const [number, ms] of slowMs.entries())
-        if (ns > ms * nsPerMs) note(slowMark + String.fromCodePoint(number) + operation);
+        if (ns > ms * nsPerMsNumber) note(slowMark + String.fromCodePoint(number) + operation);
     }
     for (const [operation, times] of callsOf) {
       const known = this.#calls.get(operation);
@@ -283,15 +283,7 @@ function clearnessOf(has: Readonly<Record<Side, number>>, of: Readonly<Record<Si
   const share = (has.inside + has.outside) / (of.inside + of.outside);
   const error = Math.sqrt(share * (1 - share) * (1 / of.inside + 1 / of.outside));
   const beyond = Math.abs(has.inside / of.inside - has.outside / of.outside) - errorsMin * error;
-  return evidence(has, of, share) < errorsMin ? 0 : beyond;
-}
-
-/** The root of the likelihood ratio. It is right for few traces, too, where a standard error is too small. */
-function evidence(has: Readonly<Record<Side, number>>, of: Readonly<Record<Side, number>>, share: number): number {
-  const term = (count: number, expected: number): number => (count === 0 ? 0 : count * Math.log(count / expected));
-  const sideTerm = (side: Side): number =>
-    term(has[side], share * of[side]) + term(of[side] - has[side], (1 - share) * of[side]);
-  return Math.sqrt(2 * Math.max(0, sideTerm('inside') + sideTerm('outside')));
+  return Math.abs(signedLikelihoodRoot(has.inside, of.inside, has.outside, of.outside)) < errorsMin ? 0 : beyond;
 }
 
 /** Attributes say more than names, and short texts are read first. */
@@ -322,12 +314,12 @@ function partsOf(bytes: Buffer): { readonly service: string; readonly to: string
 
 /** null: the text is not UTF-8, so no query can name it. */
 function conditionOf(trait: string): SpanCondition | null {
-  if (trait === errorMark) return { kind: 'status', value: errorStatus };
+  if (trait === errorMark) return { kind: 'status', value: statusCode.error };
   const bytes = Buffer.from(trait.slice(1), 'latin1');
   const isSound = (...texts: readonly string[]): boolean => texts.every((text) => !text.includes('\uFFFD'));
   if (trait.startsWith(slowMark)) {
     const operation = conditionOf(operationMark + trait.slice(2));
-    const ns = BigInt((slowMs[trait.codePointAt(1) ?? 0] ?? 0) * nsPerMs);
+    const ns = BigInt((slowMs[trait.codePointAt(1) ?? 0] ?? 0) * nsPerMsNumber);
     return operation?.kind !== 'and'
       ? null
       : { kind: 'and', of: [...operation.of, { kind: 'duration', compare: '>', ns }] };

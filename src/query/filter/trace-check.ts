@@ -1,17 +1,13 @@
 /** Decides whether a whole trace matches a query, and sums it up: which services took part, how long, how many errors. */
+import { statusCode } from '../../otlp/constants.ts';
 import { serviceName, SpanFields } from '../../otlp/span-fields.ts';
 import type { Scope } from '../../store/blocks/scope-table.ts';
 import type { TraceCondition } from '../language/query.ts';
+import type { FoundSpan } from '../scan/trace-spans.ts';
+import type { TimeRangeNs } from '../time-range.ts';
 import { compileSpanCondition, type ScopeMatcher, type SpanMatcher } from './span-matcher.ts';
 import { textAt } from './text-check.ts';
-import type { FoundSpan } from '../scan/trace-spans.ts';
 import { holds } from './value-check.ts';
-
-/** ns since the Unix epoch, both ends included. */
-export interface TimeSpan {
-  readonly fromNs: bigint;
-  readonly toNs: bigint;
-}
 
 /** A trace as a search answers it. Times and durations in ns. */
 export interface TraceSummary {
@@ -68,7 +64,6 @@ interface Service extends Times {
   errors: number;
 }
 
-const statusError = 2;
 /** Spans that are checked without a pause. */
 const spansPerStep = 32;
 /** The rank of what has none of its own: above every time. */
@@ -76,7 +71,7 @@ const unranked = 1n << 64n;
 
 export class TraceChecker {
   readonly #condition: TraceCondition;
-  readonly #time: TimeSpan;
+  readonly #time: TimeRangeNs;
   readonly #fields = new SpanFields();
   readonly #leaves = new Map<TraceCondition, Leaf>();
   readonly #scopes = new WeakMap<Scope, KnownScope>();
@@ -87,7 +82,7 @@ export class TraceChecker {
   #root: (RootSummary & { readonly startNs: bigint }) | null = null;
 
   /** `condition` is ranked. Throws a PatternError if one of its patterns is wrong. */
-  constructor(condition: TraceCondition, time: TimeSpan) {
+  constructor(condition: TraceCondition, time: TimeRangeNs) {
     this.#condition = condition;
     this.#time = time;
     this.#addLeaves(condition);
@@ -135,7 +130,7 @@ export class TraceChecker {
     const { service, matchers } = this.#known(scope);
     const { startNs, endNs } = fields;
     this.#spans += 1;
-    const errors = fields.statusCode === statusError ? 1 : 0;
+    const errors = fields.statusCode === statusCode.error ? 1 : 0;
     this.#errors += errors;
     this.#all = widened(this.#all, startNs, endNs);
     this.#addTo(service, startNs, endNs, errors);

@@ -2,10 +2,7 @@
  * The spans that a query is about: those that meet its first group, as `{service:cart error}` in
  * `{service:cart error} {user.id=4711}`. Charts count them, and a part of a chart is chosen by how long they took.
  */
-import type { Services } from '../../otlp/services.ts';
-import type { SpanCondition, TraceCondition } from './query.ts';
-
-const everySpan: SpanCondition = { kind: 'and', of: [] };
+import { everySpan, type SpanCondition, type TraceCondition } from './query.ts';
 
 /** If the query only says what a trace must not have, or how long it takes, every span counts. */
 export const countedSpans = (query: TraceCondition): SpanCondition => spansOf(query) ?? everySpan;
@@ -80,21 +77,6 @@ export function narrowed(query: TraceCondition, condition: SpanCondition): Trace
     return { kind: 'and', of: traces.of.map((one, at) => (at === first ? narrow(one) : one)) };
   };
   return narrow(query);
-}
-
-/** The same query about the spans of these services. `duration` stays: it is about the spans that are left of a trace. */
-export function onlyOf(query: TraceCondition, services: Services): TraceCondition {
-  if (services === null) return query;
-  const isOf: SpanCondition = {
-    kind: 'or',
-    of: [...services].map((text) => ({ kind: 'service', test: { kind: 'equals', text } })),
-  };
-  const limit = (traces: TraceCondition): TraceCondition => {
-    if (traces.kind === 'some' || traces.kind === 'none')
-      return { kind: traces.kind, spans: { kind: 'and', of: [traces.spans, isOf] } };
-    return traces.kind === 'duration' ? traces : { kind: traces.kind, of: traces.of.map(limit) };
-  };
-  return limit(query);
 }
 
 /** The same query, with one more condition on the trace. */

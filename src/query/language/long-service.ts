@@ -2,7 +2,6 @@
  * Services whose names are longer than the index keeps. Their rows do not say whose spans they count, so these spans are looked at one
  * by one.
  */
-import type { Services } from '../../otlp/services.ts';
 import { serviceName } from '../../otlp/span-fields.ts';
 import { nameBytesMax } from '../../store/blocks/summary-numbers.ts';
 import type { SpanCondition } from './query.ts';
@@ -18,6 +17,3 @@ export const hasLongService: SpanCondition = {
   of: { kind: 'service', test: { kind: 'pattern', pattern: `(?s).{${charactersMin}}` } },
   passes: ({ resourceBytes }) => serviceName(resourceBytes).length > nameBytesMax,
 };
-
-/** Whether one of the services has such a name. */
-export const areSomeLong = (services: Services): boolean => services === null || [...services].some(isLongService);

@@ -42,6 +42,8 @@ export type SpanCondition =
       readonly needle?: Buffer | null;
     };
 
+export const everySpan: SpanCondition = { kind: 'and', of: [] };
+
 /** A condition that consists of no others. condition-kinds.ts describes each kind. */
 export type SingleCondition =
   /** The resource attribute service.name ('' if absent), and the name of the span. */

@@ -5,9 +5,8 @@
  */
 import { asIndex, type Entry, type LogIndex } from '../../raft/types.ts';
 import { BlockReader } from '../../store/blocks/block-reader.ts';
-import type { ReadableWindow } from './readable-window.ts';
-import { sumOf } from '../aggregate/statistics.ts';
-import type { ScanPlatform } from './window-scan.ts';
+import { sumOf } from '../counts.ts';
+import type { RollupWindow, ScanPlatform } from '../read-view.ts';
 
 /**
  * What a block is for: all blocks are looked at; it is one of a sample; or it is at the end of a run, where some calls have their other
@@ -16,7 +15,7 @@ import type { ScanPlatform } from './window-scan.ts';
 export type BlockPart = 'all' | 'sample' | 'beside';
 
 export interface AdjacentBlock {
-  readonly window: ReadableWindow;
+  readonly window: RollupWindow;
   readonly index: LogIndex;
   readonly part: BlockPart;
   /** The first entry of its run. */
@@ -31,7 +30,7 @@ const runBlocksMin = 4;
 const readsAtOnce = 16;
 
 /** `windows`: newest first. `runBytes`: about how many a run has, at most. */
-export function adjacentBlocks(windows: readonly ReadableWindow[], runBytes: number): AdjacentBlock[] {
+export function adjacentBlocks(windows: readonly RollupWindow[], runBytes: number): AdjacentBlock[] {
   const entries = sumOf(windows.map(({ first, last }) => last - first + 1));
   const runs = sumOf(windows.map(({ bytes }) => bytes)) / runBytes;
   const isAll = runs <= runsOfAll;

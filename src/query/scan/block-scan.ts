@@ -4,10 +4,10 @@ import { SpanFields } from '../../otlp/span-fields.ts';
 import type { Scope } from '../../store/blocks/scope-table.ts';
 import { SpanCursor } from '../../store/blocks/span-cursor.ts';
 import { NeedleFinder } from '../filter/needle-finder.ts';
-import type { OpenBlock } from './open-blocks.ts';
-import type { SpanCondition } from '../language/query.ts';
 import { compileSpanCondition, type ScopeMatcher, type SpanMatcher } from '../filter/span-matcher.ts';
-import type { TimeSpan } from '../filter/trace-check.ts';
+import type { SpanCondition } from '../language/query.ts';
+import type { TimeRangeNs } from '../time-range.ts';
+import type { OpenBlock } from './open-blocks.ts';
 
 /** `fields` has read the span in `bytes`, and holds the next one afterwards. */
 export type TakeSpan = (scope: Scope, bytes: Buffer, fields: SpanFields) => void;
@@ -17,13 +17,13 @@ const spansPerStep = 32;
 
 export class BlockScan {
   readonly #matcher: SpanMatcher;
-  readonly #time: TimeSpan;
+  readonly #time: TimeRangeNs;
   readonly #fields = new SpanFields();
   /** For a frame that is only looked through. */
   readonly #room = new Uint8Array(limits.frameRawBytesTarget + 1);
 
   /** Throws a PatternError if the condition has a pattern that is wrong or too large. */
-  constructor(condition: SpanCondition, time: TimeSpan) {
+  constructor(condition: SpanCondition, time: TimeRangeNs) {
     this.#matcher = compileSpanCondition(condition);
     this.#time = time;
   }

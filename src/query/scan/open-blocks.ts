@@ -1,17 +1,11 @@
 /** Blocks that a search has opened, with their frames decompressed: a trace that it found often lies in them, too. */
 import type { Codec } from '../../platform/codec.ts';
-import type { Entry, LogIndex } from '../../raft/types.ts';
+import type { LogIndex } from '../../raft/types.ts';
 import { BlockReader } from '../../store/blocks/block-reader.ts';
+import type { BlockSource } from '../read-view.ts';
 
 /** Bytes before compression that are kept. */
 const keptBytesMax = 16 * 1024 * 1024;
-
-export interface BlockSource {
-  /** Names the log among those of the search. */
-  readonly name: string;
-  /** Resolves with null if the entry has expired. */
-  readonly read: (index: LogIndex) => Promise<Entry | null>;
-}
 
 type Frame = ReturnType<BlockReader['frame']>;
 
@@ -72,8 +66,8 @@ export class OpenBlocks {
   }
 
   /** The block at `index`; null if it has expired, or if the entry is no block. */
-  async open({ name, read }: BlockSource, index: LogIndex): Promise<OpenBlock | null> {
-    const key = `${name} ${index}`;
+  async open({ log, read }: BlockSource, index: LogIndex): Promise<OpenBlock | null> {
+    const key = `${log} ${index}`;
     let block = this.#blocks.get(key);
     if (block === undefined) {
       const entry = await read(index);

@@ -3,7 +3,8 @@
  * list below it. The index has counts for whole minutes. If a time begins or ends within a minute, the spans of that minute
  * are looked at one by one.
  */
-import type { TimeSpan } from '../filter/trace-check.ts';
+import { hourMs, minuteMs, nsPerMinute, nsPerMs } from '../../common/units.ts';
+import type { TimeRangeNs } from '../time-range.ts';
 
 /** Equal steps of time. They begin with a minute, and each one is a whole number of minutes. */
 export interface TimeSteps {
@@ -12,13 +13,9 @@ export interface TimeSteps {
   readonly stepMs: number;
   readonly count: number;
   /** Only spans that start in this time count, both ends included. It is all of the steps, or a part of them. */
-  readonly time: TimeSpan;
+  readonly time: TimeRangeNs;
 }
 
-export const minuteMs = 60_000;
-const nsPerMs = 1_000_000n;
-const minuteNs = BigInt(minuteMs) * nsPerMs;
-const hourMs = 60 * minuteMs;
 /** About how many steps an answer has if nobody says how long they are. */
 const stepsByDefault = 60;
 
@@ -32,20 +29,20 @@ export function stepsBetween(fromMs: number, toMs: number, stepMs: number): Time
 
 /** The same steps, but nothing outside of `time` counts. `fromMs`: the first step can begin before the time. */
 export const stepsWithin = (
-  time: TimeSpan,
+  time: TimeRangeNs,
   stepMs: number,
   fromMs: number = Number(time.fromNs / nsPerMs),
 ): TimeSteps => ({ ...stepsBetween(fromMs, Number((time.toNs + nsPerMs - 1n) / nsPerMs), stepMs), time });
 
 /** How long a step is if nobody says it: whole hours if the time is long, because they are counted much faster (whole-hours.ts). */
-export function usualStepMs({ fromNs, toNs }: TimeSpan): number {
+export function usualStepMs({ fromNs, toNs }: TimeRangeNs): number {
   const wantedMs = Number((toNs - fromNs) / nsPerMs) / stepsByDefault;
   const unitMs = 2 * wantedMs >= hourMs ? hourMs : minuteMs;
   return unitMs * Math.max(1, Math.round(wantedMs / unitMs));
 }
 
 /** Such steps. Those of whole hours begin with an hour. */
-export function usualSteps(time: TimeSpan): TimeSteps {
+export function usualSteps(time: TimeRangeNs): TimeSteps {
   const stepMs = usualStepMs(time);
   const unitMs = stepMs % hourMs === 0 ? hourMs : minuteMs;
   return stepsWithin(time, stepMs, Math.floor(Number(time.fromNs / nsPerMs) / unitMs) * unitMs);
@@ -75,28 +72,28 @@ export class CountedMinutes {
   readonly #first: number;
   readonly #end: number;
   /** The parts of other minutes that count: one of each. */
-  readonly edges: readonly TimeSpan[];
+  readonly edges: readonly TimeRangeNs[];
   readonly #edgeMinutes: readonly number[];
 
-  constructor({ fromNs, toNs }: TimeSpan) {
-    const first = (fromNs + minuteNs - 1n) / minuteNs;
-    const end = (toNs + 1n) / minuteNs;
+  constructor({ fromNs, toNs }: TimeRangeNs) {
+    const first = (fromNs + nsPerMinute - 1n) / nsPerMinute;
+    const end = (toNs + 1n) / nsPerMinute;
     this.#first = Number(first);
     this.#end = Number(end);
     const parts =
       first > end
         ? [{ fromNs, toNs }]
         : [
-            { fromNs, toNs: first * minuteNs - 1n },
-            { fromNs: end * minuteNs, toNs },
+            { fromNs, toNs: first * nsPerMinute - 1n },
+            { fromNs: end * nsPerMinute, toNs },
           ];
     this.edges = parts.filter((part) => part.fromNs <= part.toNs);
-    this.#edgeMinutes = this.edges.map((part) => Number(part.fromNs / minuteNs));
+    this.#edgeMinutes = this.edges.map((part) => Number(part.fromNs / nsPerMinute));
   }
 
   /** The time of all that count whole. */
-  get whole(): TimeSpan {
-    return { fromNs: BigInt(this.#first) * minuteNs, toNs: BigInt(this.#end) * minuteNs - 1n };
+  get whole(): TimeRangeNs {
+    return { fromNs: BigInt(this.#first) * nsPerMinute, toNs: BigInt(this.#end) * nsPerMinute - 1n };
   }
 
   isWhole(minute: number): boolean {

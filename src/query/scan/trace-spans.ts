@@ -1,12 +1,14 @@
 /** The spans of one trace, each once: what a lookup would answer, without putting it together. */
 import { FoundSpans } from '../../otlp/found-spans.ts';
-import type { Services } from '../../otlp/services.ts';
 import { SpanFields } from '../../otlp/span-fields.ts';
 import { findingSpans, groupingSpans } from '../../otlp/trace-merge.ts';
 import type { Scope } from '../../store/blocks/scope-table.ts';
 import { getUint32 } from '../../store/record.ts';
+import type { ReadView } from '../read-view.ts';
+import type { Visibility } from '../visibility.ts';
 import { type StoredSpan, walkingTrace } from './block-spans.ts';
-import type { OpenBlock } from './open-blocks.ts';
+import type { OpenBlock, OpenBlocks } from './open-blocks.ts';
+import { scanConcurrency } from './span-scan.ts';
 
 /** The span message is bytes[start, end). */
 export interface FoundSpan {
@@ -19,11 +21,31 @@ export interface FoundSpan {
 /** Spans that are read again without a pause. */
 const spansPerStep = 256;
 
-/** Those of these services. A job that can pause (Executor.run). `blocks` are all blocks that may hold the trace. */
-export function* spansOfTrace(
+/**
+ * Reads the data that holds a trace: from `view.remote` if there is one, otherwise the last `blocksMax` of its blocks.
+ * Resolves with a job that extracts the visible spans.
+ */
+export async function readTraceSpans(
+  view: ReadView,
+  traceId: Uint8Array,
+  cache: OpenBlocks,
+  blocksMax = Infinity,
+): Promise<Generator<void, FoundSpan[], void>> {
+  const { remote, visibility } = view;
+  if (remote !== undefined) return extractFromMessages(await remote.read(traceId), traceId, visibility);
+  const addresses = (await view.findBlocks(traceId)).slice(-blocksMax);
+  const blocks: OpenBlock[] = [];
+  for (let at = 0; at < addresses.length; at += scanConcurrency) {
+    const batch = addresses.slice(at, at + scanConcurrency).map(({ source, index }) => cache.open(source, index));
+    for (const block of await Promise.all(batch)) if (block !== null) blocks.push(block);
+  }
+  return extractFromBlocks(blocks, traceId, visibility);
+}
+
+function* extractFromBlocks(
   blocks: readonly OpenBlock[],
   traceId: Uint8Array,
-  services: Services,
+  visibility: Visibility,
 ): Generator<void, FoundSpan[], void> {
   const spans: FoundSpan[] = [];
   const ids = new Set<number>();
@@ -33,7 +55,7 @@ export function* spansOfTrace(
     ids.add(((high >>> 12) ^ (high & 0xfff)) * 2 ** 32 + getUint32(bytes, spanIdAt + 4));
     spans.push({ scope, bytes, start, end });
   };
-  for (const block of blocks) yield* walkingTrace(block.reader, { traceId, services }, take, block);
+  for (const block of blocks) yield* walkingTrace(block.reader, { traceId, visibility }, take, block);
   if (ids.size === spans.length) return spans;
   // Spans with the same id can be one that was sent twice. Only the merge of a lookup can tell.
   const found = new FoundSpans();
@@ -46,13 +68,13 @@ export function* spansOfTrace(
   return yield* distinct(found);
 }
 
-/** The spans of a trace in TracesData messages, each once: those of these services. A job that can pause. */
-export function* spansInSlices(
+/** `messages` are TracesData. */
+export function* extractFromMessages(
   messages: readonly Uint8Array[],
   traceId: Uint8Array,
-  services: Services,
+  visibility: Visibility,
 ): Generator<void, FoundSpan[], void> {
-  return yield* distinct(yield* findingSpans(messages, traceId, services));
+  return yield* distinct(yield* findingSpans(messages, traceId, visibility.allowsScope));
 }
 
 function* distinct(found: FoundSpans): Generator<void, FoundSpan[], void> {

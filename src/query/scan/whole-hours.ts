@@ -2,31 +2,33 @@
  * Which hours can be counted as a whole, by the sums of hours: those that lie in one step of an answer. If a step or the time begins
  * inside an hour, its spans are counted by the minute.
  */
-import type { SpanRow, SpanRows } from '../../store/blocks/span-rows.ts';
+import { hourMs, nsPerHour } from '../../common/units.ts';
+import type { SpanRows } from '../../store/blocks/span-rows.ts';
 import type { SpanTimes } from '../../store/index/index-records.ts';
-import { highestStart } from './candidate-blocks.ts';
+import { highestStart, type TimeRangeNs } from '../time-range.ts';
+import { filterRows } from '../visibility.ts';
 import { endOf, type TimeSteps } from './time-steps.ts';
-import type { TimeSpan } from '../filter/trace-check.ts';
 
-const hourMs = 3_600_000;
-const hourNs = BigInt(hourMs) * 1_000_000n;
 const minutesPerHour = 60;
 
 export class WholeHours {
   /** Since the Unix epoch. */
   readonly #cut: ReadonlySet<number>;
-  readonly #times: readonly TimeSpan[];
+  readonly #times: readonly TimeRangeNs[];
 
   private constructor(cut: ReadonlySet<number>) {
     this.#cut = cut;
-    this.#times = [...cut].map((hour) => ({ fromNs: BigInt(hour) * hourNs, toNs: BigInt(hour + 1) * hourNs - 1n }));
+    this.#times = [...cut].map((hour) => ({
+      fromNs: BigInt(hour) * nsPerHour,
+      toNs: BigInt(hour + 1) * nsPerHour - 1n,
+    }));
   }
 
   /** null: most hours are cut, so their sums are of no use. */
   static of(steps: TimeSteps): WholeHours | null {
     const { fromMs, stepMs, count, time } = steps;
     const cut = new Set<number>();
-    for (const ns of [time.fromNs, time.toNs + 1n]) if (ns % hourNs !== 0n) cut.add(Number(ns / hourNs));
+    for (const ns of [time.fromNs, time.toNs + 1n]) if (ns % nsPerHour !== 0n) cut.add(Number(ns / nsPerHour));
     for (let step = 0; step <= count; step += 1) {
       const ms = fromMs + step * stepMs;
       if (ms % hourMs !== 0) cut.add(Math.floor(ms / hourMs));
@@ -40,12 +42,12 @@ export class WholeHours {
 
   /** The sums of whole hours among these. */
   whole({ labels, rows }: SpanRows): SpanRows {
-    return { labels, rows: only(rows, ({ minute }) => !this.#isCut(minute)) };
+    return { labels, rows: filterRows(rows, ({ minute }) => !this.#isCut(minute)) };
   }
 
   /** The rows for the rest. */
   cut({ labels, rows }: SpanRows): SpanRows {
-    return { labels, rows: only(rows, ({ minute }) => this.#isCut(minute)) };
+    return { labels, rows: filterRows(rows, ({ minute }) => this.#isCut(minute)) };
   }
 
   /** Whether these sums have spans of hours that are cut. */
@@ -59,9 +61,3 @@ export class WholeHours {
     return this.#times.some((time) => highestStart(times, time) !== null);
   }
 }
-
-const only = (rows: Iterable<SpanRow>, isMeant: (row: SpanRow) => boolean): Iterable<SpanRow> => ({
-  *[Symbol.iterator]() {
-    for (const row of rows) if (isMeant(row)) yield row;
-  },
-});

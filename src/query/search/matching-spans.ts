@@ -3,14 +3,15 @@
  * the first spans of all are in the first traces of all.
  */
 import type { MatchingSpan, RankedTrace } from '../../common/http-answers.ts';
+import { spanIdBytes, statusCode as statusCodes } from '../../otlp/constants.ts';
 import { serviceName, SpanFields } from '../../otlp/span-fields.ts';
-import { countedSpans } from '../language/counted-spans.ts';
-import type { TraceCondition } from '../language/query.ts';
 import { compileSpanCondition } from '../filter/span-matcher.ts';
 import { textAt } from '../filter/text-check.ts';
-import type { TimeSpan } from '../filter/trace-check.ts';
-import { columnsOfSpan } from './trace-columns.ts';
+import { countedSpans } from '../language/counted-spans.ts';
+import type { TraceCondition } from '../language/query.ts';
 import type { FoundSpan } from '../scan/trace-spans.ts';
+import type { TimeRangeNs } from '../time-range.ts';
+import { columnsOfSpan } from './trace-columns.ts';
 
 /** Which spans come first. Higher ranks do. */
 const ranks = {
@@ -39,8 +40,6 @@ export interface MatchingSpansOptions {
 /** Of all traces, twice as many are in memory at most. Those that come last go first. */
 const heldMax = 5_000;
 const spansPerStep = 64;
-const spanIdBytes = 8;
-const statusError = 2;
 
 export class MatchingSpans {
   readonly #matcher;
@@ -64,10 +63,10 @@ export class MatchingSpans {
     traceId: string,
     spans: readonly FoundSpan[],
     _rankNs: bigint,
-    time: TimeSpan,
+    time: TimeRangeNs,
   ): Iterable<void, void> => this.#choosing(traceId, spans, time);
 
-  *#choosing(traceId: string, spans: readonly FoundSpan[], { fromNs, toNs }: TimeSpan): Generator<void, void, void> {
+  *#choosing(traceId: string, spans: readonly FoundSpan[], { fromNs, toNs }: TimeRangeNs): Generator<void, void, void> {
     const fields = this.#fields;
     const first: (Ranked & { readonly found: FoundSpan })[] = [];
     let count = 0;
@@ -96,7 +95,7 @@ export class MatchingSpans {
       name: textAt(bytes, nameAt, nameAt + nameLength),
       startNs: String(startNs),
       durationNs: String(durationNs),
-      failed: statusCode === statusError,
+      failed: statusCode === statusCodes.error,
       ...(columns === undefined ? {} : { columns }),
     };
   }

@@ -1,10 +1,10 @@
 /** Traces that match, each with a number that orders them: a search alone gives them by time, the newest first. */
 import { SpanFields } from '../../otlp/span-fields.ts';
-import { countedSpans } from '../language/counted-spans.ts';
-import { type RankedSummary, search, type SearchOptions, type SearchRequest } from './search.ts';
 import { compileSpanCondition } from '../filter/span-matcher.ts';
-import type { TimeSpan } from '../filter/trace-check.ts';
+import { countedSpans } from '../language/counted-spans.ts';
 import type { FoundSpan } from '../scan/trace-spans.ts';
+import type { TimeRangeNs } from '../time-range.ts';
+import { type RankedSummary, search, type SearchOptions, type SearchRequest } from './search.ts';
 
 export interface MeasuredTraces {
   /** Those with the highest numbers first. */
@@ -30,7 +30,7 @@ export async function measuredTraces(
     traceId: string,
     spans: readonly FoundSpan[],
     rankNs: bigint,
-    searched: TimeSpan,
+    searched: TimeRangeNs,
   ): Generator<void, boolean | void, void> {
     let most = -Infinity;
     for (const [at, { scope, bytes, start, end }] of spans.entries()) {

@@ -2,14 +2,15 @@
  * The traces that matched first: for "when did it begin?". A search finds the newest first, so it looks into a beginning of
  * the time that has few enough traces to take all of them, and enough to choose from.
  */
+import { nsPerMs } from '../../common/units.ts';
+import type { ReadView } from '../read-view.ts';
+import type { TimeRangeNs } from '../time-range.ts';
 import type { OrderedTraces } from './longest-traces.ts';
 import { measuredTraces } from './measured-traces.ts';
 import type { SearchOptions, SearchRequest } from './search.ts';
-import type { TimeSpan } from '../filter/trace-check.ts';
 
 /** So many times `limit` are few enough. */
 const enough = 4;
-const nsPerMs = 1_000_000n;
 
 export async function oldestTraces(
   { traces, time, limit }: Pick<SearchRequest, 'traces' | 'time' | 'limit'>,
@@ -38,9 +39,10 @@ export async function oldestTraces(
 }
 
 /** Nothing starts before, as far as the index knows. */
-function beginOf({ fromNs, toNs }: TimeSpan, { logs, remote }: Pick<SearchOptions, 'logs' | 'remote'>): bigint {
+function beginOf(time: TimeRangeNs, { windows, remote }: ReadView): bigint {
+  const { fromNs, toNs } = time;
   if (remote !== undefined) return fromNs;
-  const begins = logs.flatMap(({ windows }) => windows.map(({ times: { near, far } }) => Math.min(near.min, far.min)));
+  const begins = windows(time).map(({ times: { near, far } }) => Math.min(near.min, far.min));
   const firstMs = begins.reduce((least, ms) => Math.min(least, ms), Infinity);
   const firstNs = Number.isFinite(firstMs) ? BigInt(firstMs - 1) * nsPerMs : toNs;
   return firstNs > fromNs ? firstNs : fromNs;

@@ -9,58 +9,19 @@
  *
  * A gateway has no logs. There, other clusters find the traces, and stand in the queue in place of windows and blocks.
  */
-import type { Clock } from '../../platform/clock.ts';
-import type { Codec } from '../../platform/codec.ts';
-import type { Executor } from '../../platform/executor.ts';
-import type { LogIndex } from '../../raft/types.ts';
-import type { Services } from '../../otlp/services.ts';
-import { type Fingerprint, fingerprintOf } from '../../store/blocks/fingerprint.ts';
-import type { SearchableWindow } from '../../store/index/searchable-window.ts';
-import type { InTurn } from '../../store/log/disk-reads.ts';
-import { BestFirst } from '../scan/best-first.ts';
-import { type BlockSource, OpenBlocks, type OpenBlock } from '../scan/open-blocks.ts';
-import { onlyOf } from '../language/counted-spans.ts';
-import { BlockScan } from '../scan/block-scan.ts';
+import { traceIdBytes } from '../../otlp/constants.ts';
+import { compilePruner, type Pruner } from '../filter/pruning.ts';
+import { TraceChecker, type TraceSummary } from '../filter/trace-check.ts';
 import { byId } from '../language/by-id.ts';
-import { candidateBlocks, highestStart, minuteAbove } from '../scan/candidate-blocks.ts';
-import { compilePruner, type Candidate, type Pruner } from '../filter/pruning.ts';
 import type { SpanCondition, TraceCondition } from '../language/query.ts';
+import type { FoundIds, ReadView, ScanWindow } from '../read-view.ts';
+import { BestFirst } from '../scan/best-first.ts';
+import { BlockScan } from '../scan/block-scan.ts';
+import { type CandidateBlock, candidateBlocks } from '../scan/candidate-blocks.ts';
+import { type OpenBlock, OpenBlocks } from '../scan/open-blocks.ts';
+import { type FoundSpan, readTraceSpans } from '../scan/trace-spans.ts';
+import type { TimeRangeNs } from '../time-range.ts';
 import { cheapestDriver, chosenDriver, type Driver, ranked } from './ranking.ts';
-import { TraceChecker, type TimeSpan, type TraceSummary } from '../filter/trace-check.ts';
-import { type FoundSpan, spansInSlices, spansOfTrace } from '../scan/trace-spans.ts';
-
-/** A log with its index, as a search sees it. */
-export interface SearchedLog extends BlockSource {
-  readonly windows: readonly SearchableWindow[];
-  /** The search covers the entries in (above, upTo]. */
-  readonly above: LogIndex;
-  readonly upTo: LogIndex;
-  /** The entries that may hold a trace. */
-  readonly lookup: (fingerprint: Fingerprint) => Promise<readonly LogIndex[]>;
-  /** Whether the names in the summary of a window may be those of deleted traces. Absent: they never are. */
-  readonly hasDeletedNames?: (window: Pick<SearchableWindow, 'first' | 'last'>) => Promise<boolean>;
-}
-
-/** Traces that other clusters have. A trace can have spans in several of them. */
-export interface RemoteTraces {
-  readonly finders: readonly TraceFinder[];
-  /** TracesData messages with all spans of the trace. */
-  readonly read: (traceId: Uint8Array) => Promise<readonly Uint8Array[]>;
-}
-
-/** Finds the traces of one cluster with a span that meets the condition and starts in the time: page by page, newest first. */
-export type TraceFinder = (spans: SpanCondition, time: TimeSpan) => AsyncGenerator<FoundIds, void, void>;
-
-export interface FoundIds {
-  readonly traces: readonly {
-    /** The 16 bytes as latin1. */
-    readonly id: string;
-    /** The start of its newest such span. */
-    readonly newestNs: bigint;
-  }[];
-  /** Of all others, no such span starts later; null: there are no others. */
-  readonly searchedToNs: bigint | null;
-}
 
 /** Where a page ends. */
 export interface SearchPosition {
@@ -74,25 +35,17 @@ export interface SearchPosition {
 
 export interface SearchRequest {
   readonly traces: TraceCondition;
-  readonly time: TimeSpan;
+  readonly time: TimeRangeNs;
   /** Only traces with a span that meets the driver and starts in this time. Other conditions may be met at any `time`. */
-  readonly driverTime?: TimeSpan;
+  readonly driverTime?: TimeRangeNs;
   /** Results on the page, at most. */
   readonly limit: number;
   /** The end of the page before; null for the first page. */
   readonly after: SearchPosition | null;
 }
 
-export interface SearchOptions {
-  readonly logs: readonly SearchedLog[];
-  /** Absent: there are none. */
-  readonly remote?: RemoteTraces;
-  readonly inTurn: InTurn;
-  readonly clock: Pick<Clock, 'monotonicMs'>;
-  readonly codec: Codec;
-  readonly executor: Pick<Executor, 'run'>;
-  /** The search finds what it would find if no other spans were stored. Absent: all. */
-  readonly services?: Services;
+/** A search ends its page at `untilMs`, provided that it has advanced beyond the previous page. */
+export interface SearchOptions extends ReadView {
   /**
    * Gets the spans of each trace that matches, before it is a result; also of some that come after the last one. If it
    * returns false, the trace is no result. `rankNs`: see ranking.ts. `time`: that of the search, the same on all pages.
@@ -101,11 +54,9 @@ export interface SearchOptions {
     traceId: string,
     spans: readonly FoundSpan[],
     rankNs: bigint,
-    time: TimeSpan,
+    time: TimeRangeNs,
   ) => Iterable<void, boolean | void>;
-  /** The search ends its page early at this monotonic time, as soon as it has got any further than the page before. */
-  readonly untilMs: number;
-  /** The same for a page without results. Each page begins some of the work anew. Absent: `untilMs`. */
+  /** Replaces `untilMs` while the page has no results, because each page repeats some of the work. */
   readonly emptyUntilMs?: number;
 }
 
@@ -124,13 +75,11 @@ interface Item {
 }
 interface WindowItem extends Item {
   readonly kind: 'window';
-  readonly log: SearchedLog;
-  readonly window: SearchableWindow;
+  readonly window: ScanWindow;
 }
 interface BlockItem extends Item {
   readonly kind: 'block';
-  readonly log: SearchedLog;
-  readonly candidate: Candidate;
+  readonly block: CandidateBlock;
 }
 interface RemoteItem extends Item {
   readonly kind: 'remote';
@@ -155,7 +104,6 @@ const orders = { remote: '0', window: '0', block: '1', trace: '2', result: '3' }
 const atOnce = 4;
 /** Traces that other clusters are asked for at the same time. */
 const remoteAtOnce = 16;
-const traceIdBytes = 16;
 /** Windows that are looked at to choose a driver. */
 const sampledWindows = 2;
 
@@ -172,7 +120,7 @@ export type SearchResults = AsyncGenerator<RankedSummary, SearchEnd, void>;
 
 /** Rejects with `DamagedError`, or as the reads do. */
 export async function* search(request: SearchRequest, options: SearchOptions): SearchResults {
-  const condition = onlyOf(ranked(request.traces), options.services ?? null);
+  const condition = options.visibility.restrictTraces(ranked(request.traces));
   const driver =
     request.after === null
       ? await chooseDriver(condition, request.time, options)
@@ -183,8 +131,8 @@ export async function* search(request: SearchRequest, options: SearchOptions): S
 /** Where a choice is left, counts the blocks that each part of the query would open in the newest windows. */
 async function chooseDriver(
   condition: TraceCondition,
-  time: TimeSpan,
-  { logs, inTurn, executor }: SearchOptions,
+  time: TimeRangeNs,
+  { windows, executor }: ReadView,
 ): Promise<Driver> {
   const costs = new Map<SpanCondition, number>();
   const first = cheapestDriver(condition, (spans) => {
@@ -192,8 +140,11 @@ async function chooseDriver(
     return 0;
   });
   if (first.choices.length === 0) return first;
-  const windows = logs.flatMap((log) => log.windows).filter(({ times }) => highestStart(times, time) !== null);
-  const summaries = await Promise.all(windows.slice(-sampledWindows).map((window) => window.summary(inTurn)));
+  const summaries = await Promise.all(
+    windows(time)
+      .slice(-sampledWindows)
+      .map((window) => window.summary()),
+  );
   for (const spans of costs.keys()) {
     const pruner = compilePruner(spans);
     let blocks = 0;
@@ -221,7 +172,7 @@ class Search {
   readonly #request: SearchRequest;
   readonly #driver: Driver;
   /** The time in which spans that meet the driver are looked for. */
-  readonly #time: TimeSpan;
+  readonly #time: TimeRangeNs;
   readonly #pruner: Pruner;
   readonly #scan: BlockScan;
   readonly #checker: TraceChecker;
@@ -246,7 +197,8 @@ class Search {
     this.#blocks = new OpenBlocks(options.codec);
     for (const id of ids) this.#addTrace(Buffer.from(id, 'hex').toString('latin1'), this.#time.toNs);
     if (rest === null) return;
-    for (const log of options.logs) for (const window of log.windows) this.#addWindow(log, window);
+    for (const window of options.windows(this.#time))
+      this.#queue.push({ kind: 'window', order: orders.window, boundNs: window.boundNs, window });
     for (const find of options.remote?.finders ?? []) {
       const pages = find(rest, this.#time);
       this.#queue.push({ kind: 'remote', order: orders.remote, boundNs: this.#time.toNs, pages });
@@ -285,7 +237,7 @@ class Search {
           queue.pop();
           results += 1;
           last = { rankNs: top.boundNs, traceId: top.summary.traceId, driverToNs: 0n, choices: [] };
-          yield { ...top.summary, rankNs: top.boundNs };
+          if (!this.#options.isDeleted(top.summary.traceId)) yield { ...top.summary, rankNs: top.boundNs };
       }
     }
     return { next: null, searchedToNs: null, isCut: false };
@@ -305,8 +257,8 @@ class Search {
    * nothing of the times of others: it is the rank of the last result of the page, or a whole minute.
    */
   #tellable(boundNs: bigint, last: SearchPosition | null): bigint {
-    if ((this.#options.services ?? null) === null) return boundNs;
-    return last?.rankNs ?? minuteAbove(boundNs);
+    const { visibility } = this.#options;
+    return visibility.isRestricted && last !== null ? last.rankNs : visibility.roundProgress(boundNs);
   }
 
   /** The end of a page on which everything above `boundNs` is. */
@@ -332,16 +284,10 @@ class Search {
     return items;
   }
 
-  #addWindow(log: SearchedLog, window: SearchableWindow): void {
-    if (window.first > log.upTo || window.last <= log.above) return;
-    const boundNs = highestStart(window.times, this.#time);
-    if (boundNs !== null) this.#queue.push({ kind: 'window', order: orders.window, boundNs, log, window });
-  }
-
   /** Puts the blocks of a window that may hold a span into the queue. */
-  async #lookInto({ log, window }: WindowItem): Promise<void> {
-    for (const found of await candidateBlocks(log, window, this.#pruner, this.#time, this.#options))
-      this.#queue.push({ kind: 'block', order: orders.block, log, ...found });
+  async #lookInto({ window }: WindowItem): Promise<void> {
+    for (const block of await candidateBlocks(window, this.#pruner, this.#time, this.#options.executor))
+      this.#queue.push({ kind: 'block', order: orders.block, boundNs: block.boundNs, block });
   }
 
   /** Takes the next traces that another cluster finds. */
@@ -353,13 +299,13 @@ class Search {
   }
 
   async #searchBlocks(items: readonly BlockItem[]): Promise<void> {
-    const blocks = await Promise.all(items.map(({ log, candidate }) => this.#blocks.open(log, candidate.block.index)));
+    const blocks = await Promise.all(items.map(({ block }) => this.#blocks.open(block.window, block.index)));
     await this.#options.executor.run(this.#searching(items, blocks));
   }
 
   *#searching(items: readonly BlockItem[], blocks: readonly (OpenBlock | null)[]): Generator<void, void, void> {
     for (const [at, block] of blocks.entries())
-      if (block !== null) yield* this.#searchingBlock(block, (items[at] as BlockItem).candidate.frames);
+      if (block !== null) yield* this.#searchingBlock(block, (items[at] as BlockItem).block.frames);
   }
 
   *#searchingBlock(block: OpenBlock, frames: number): Generator<void, void, void> {
@@ -384,30 +330,10 @@ class Search {
     // A trace that was found again, with a newer span, is further up in the queue, too.
     const due = items.filter(({ id, boundNs }) => !this.#checked.has(id) && this.#found.get(id) === boundNs);
     for (const { id } of due) this.#checked.add(id);
-    const spans = await Promise.all(due.map(({ id }) => this.#spansOf(Buffer.from(id, 'latin1'))));
+    const spans = await Promise.all(
+      due.map(({ id }) => readTraceSpans(this.#options, Buffer.from(id, 'latin1'), this.#blocks)),
+    );
     await this.#options.executor.run(this.#checking(due, spans));
-  }
-
-  /** Reads what holds the trace. The spans in it are found by a job that can pause. */
-  async #spansOf(traceId: Buffer): Promise<Generator<void, FoundSpan[], void>> {
-    const { remote, services = null } = this.#options;
-    return remote === undefined
-      ? spansOfTrace(await this.#blocksOf(traceId), traceId, services)
-      : spansInSlices(await remote.read(traceId), traceId, services);
-  }
-
-  /** All blocks of the search that may hold the trace. */
-  async #blocksOf(traceId: Uint8Array): Promise<OpenBlock[]> {
-    const fingerprint = fingerprintOf(traceId);
-    const blocks: (OpenBlock | null)[] = [];
-    for (const log of this.#options.logs) {
-      const indices = (await log.lookup(fingerprint)).filter((index) => index > log.above && index <= log.upTo);
-      for (let at = 0; at < indices.length; at += atOnce)
-        blocks.push(
-          ...(await Promise.all(indices.slice(at, at + atOnce).map((index) => this.#blocks.open(log, index)))),
-        );
-    }
-    return blocks.filter((block) => block !== null);
   }
 
   *#checking(

@@ -1,9 +1,11 @@
 /** Some of the traces that match a query, spread over its time: a search alone finds the newest. */
-import { spreadOrder } from '../scan/block-sample.ts';
+import { nsPerMs } from '../../common/units.ts';
 import type { TraceCondition } from '../language/query.ts';
-import { search, type SearchOptions, type SearchPosition } from './search.ts';
-import type { TimeSpan } from '../filter/trace-check.ts';
+import type { ReadView } from '../read-view.ts';
+import { spreadOrder } from '../scan/sample.ts';
 import type { FoundSpan } from '../scan/trace-spans.ts';
+import type { TimeRangeNs } from '../time-range.ts';
+import { search, type SearchOptions, type SearchPosition } from './search.ts';
 
 export interface TraceSample {
   readonly traces: number;
@@ -13,7 +15,7 @@ export interface TraceSample {
 
 export interface SampledTraces {
   readonly traces: TraceCondition;
-  readonly time: TimeSpan;
+  readonly time: TimeRangeNs;
   /** About how many traces are wanted. */
   readonly most: number;
   /** Gets each trace once: a job that can pause. */
@@ -26,7 +28,6 @@ export const sampleSlices = 16;
 const atOnce = 4;
 /** The same if each slice takes several requests to other clusters. A search reads as many traces side by side. */
 const remoteAtOnce = 16;
-const nsPerMs = 1_000_000n;
 
 /** Ends early at `untilMs`. Rejects as `search` does. */
 export async function sampleTraces(
@@ -41,10 +42,10 @@ export async function sampleTraces(
   };
   const slices = slicesOf(time, options);
   const fromSlice = options.remote === undefined ? atOnce : remoteAtOnce;
-  const left: { readonly driverTime: TimeSpan; readonly after: SearchPosition | null }[] = spreadOrder(
+  const left: { readonly driverTime: TimeRangeNs; readonly after: SearchPosition | null }[] = spreadOrder(
     slices.length,
     slices.length,
-  ).map((at) => ({ driverTime: slices[at] as TimeSpan, after: null }));
+  ).map((at) => ({ driverTime: slices[at] as TimeRangeNs, after: null }));
   for (let slice = left.shift(); slice !== undefined; slice = left.shift()) {
     // What some slices do not have, the others may fill.
     const limit = Math.min(fromSlice, Math.ceil((most - seen.size) / (left.length + 1)));
@@ -59,12 +60,12 @@ export async function sampleTraces(
 }
 
 /** The time in slices that are equal where the index has spans. */
-function slicesOf({ fromNs, toNs }: TimeSpan, { logs, remote }: Pick<SearchOptions, 'logs' | 'remote'>): TimeSpan[] {
+function slicesOf({ fromNs, toNs }: TimeRangeNs, { windows, remote }: ReadView): TimeRangeNs[] {
   // Nobody knows where other clusters have spans.
   let first = remote === undefined ? toNs : fromNs;
   let last = remote === undefined ? fromNs : toNs;
   // Spans of clients with a wrong clock would stretch the slices (`far`).
-  const ranges = logs.flatMap(({ windows }) => windows.map(({ times }) => times.near));
+  const ranges = windows({ fromNs, toNs }).map(({ times }) => times.near);
   for (const { min, max } of ranges.filter((range) => range.min <= range.max)) {
     const [minNs, maxNs] = [BigInt(min) * nsPerMs, BigInt(max) * nsPerMs];
     if (minNs > toNs || maxNs < fromNs) continue;

@@ -8,11 +8,11 @@
 import { limits } from '../../common/limits.ts';
 import type { ReadSpan } from '../../otlp/read-trace.ts';
 import type { SpanCondition } from '../language/query.ts';
-import { sampleSpans } from '../scan/scan-spans.ts';
-import type { SearchOptions } from '../search/search.ts';
-import type { TimeSpan } from '../filter/trace-check.ts';
-import { sampleTraces, type TraceSample } from '../search/trace-sample.ts';
+import { sampleSpans } from '../scan/sample.ts';
 import type { FoundSpan } from '../scan/trace-spans.ts';
+import type { SearchOptions } from '../search/search.ts';
+import { sampleTraces, type TraceSample } from '../search/trace-sample.ts';
+import type { TimeRangeNs } from '../time-range.ts';
 import { compileCheck, elementsOf, searchable, valueOf } from './evaluate.ts';
 import { bytesIn, timeOf } from './metrics.ts';
 import { compileStages, type Note } from './run.ts';
@@ -63,8 +63,8 @@ export async function compareSpans(
 async function countSpans(
   of: SpanCondition,
   selected: SpanCondition,
-  selectedTime: TimeSpan | null,
-  time: TimeSpan,
+  selectedTime: TimeRangeNs | null,
+  time: TimeRangeNs,
   options: SearchOptions,
   counts: ComparedValues,
 ): Promise<boolean> {
@@ -95,7 +95,7 @@ async function countSpans(
 async function countTraces(
   stage: Stage,
   { selection, time: selectedTime }: Comparison,
-  time: TimeSpan,
+  time: TimeRangeNs,
   most: number,
   options: SearchOptions,
   counts: ComparedValues,
@@ -103,7 +103,7 @@ async function countTraces(
   const [run, meets] = [compileStages(stage), compileCheck(selection)];
   const isSelected = (span: ReadSpan, place: SpanPlace): boolean =>
     (selectedTime === null || isWithin(selectedTime, place.startNs)) && meets(span, place);
-  const sample = (side: Side, of: Stage, within: TimeSpan): Promise<TraceSample> => {
+  const sample = (side: Side, of: Stage, within: TimeRangeNs): Promise<TraceSample> => {
     const visit = function* (spans: readonly FoundSpan[]): Generator<void, void, void> {
       for (const set of yield* run(yield* placing(spans)))
         for (const [at, place] of set.spans.entries()) {
@@ -122,9 +122,9 @@ async function countTraces(
   return samples.some(({ isAll }) => !isAll);
 }
 
-const isWithin = ({ fromNs, toNs }: TimeSpan, ns: bigint): boolean => ns >= fromNs && ns <= toNs;
+const isWithin = ({ fromNs, toNs }: TimeRangeNs, ns: bigint): boolean => ns >= fromNs && ns <= toNs;
 
-const overlap = (one: TimeSpan, other: TimeSpan): TimeSpan => ({
+const overlap = (one: TimeRangeNs, other: TimeRangeNs): TimeRangeNs => ({
   fromNs: one.fromNs > other.fromNs ? one.fromNs : other.fromNs,
   toNs: one.toNs < other.toNs ? one.toNs : other.toNs,
 });

@@ -1,7 +1,8 @@
 /** Searches with TraceQL: the search finds traces that may match, and the query then runs over each whole trace. */
+import type { TraceSummary } from '../filter/trace-check.ts';
 import { search, type SearchOptions } from '../search/search.ts';
-import type { TimeSpan, TraceSummary } from '../filter/trace-check.ts';
-import { answerFor, type AnsweredSet } from './answer.ts';
+import type { TimeRangeNs } from '../time-range.ts';
+import { type AnsweredSet, answerFor } from './answer.ts';
 import { compileStages, type SpanSet } from './run.ts';
 import { placing } from './span-tree.ts';
 import type { Stage, TraceqlQuery } from './syntax.ts';
@@ -21,7 +22,7 @@ export interface Progress {
 export interface TraceqlSearch {
   readonly query: TraceqlQuery;
   /** Traces with a matching span that starts in this time count. */
-  readonly time: TimeSpan;
+  readonly time: TimeRangeNs;
   /** Traces, at most. */
   readonly limit: number;
   /** Spans of each set, at most. */

@@ -2,15 +2,21 @@
  * Metrics of TraceQL. If services, names, kinds and statuses decide, and the spans are many, the counts come from the
  * summaries of the index. Otherwise the spans are counted one by one.
  */
+import { nsPerMinute, nsPerMs } from '../../common/units.ts';
+import type { SpanFields } from '../../otlp/span-fields.ts';
+import type { Scope } from '../../store/blocks/scope-table.ts';
 import type { RowLabels, SpanRow } from '../../store/blocks/span-rows.ts';
-import { highestStart } from '../scan/candidate-blocks.ts';
-import type { SpanCondition } from '../language/query.ts';
+import type { Aggregator } from '../aggregate/aggregate.ts';
+import { sumOf } from '../counts.ts';
+import { compilePruner, type Pruner } from '../filter/pruning.ts';
 import { spanKinds, statuses } from '../language/query-words.ts';
-import { sampleSpans, scanSpans } from '../scan/scan-spans.ts';
-import type { SearchOptions } from '../search/search.ts';
-import { compilePruner } from '../filter/pruning.ts';
+import type { SpanCondition } from '../language/query.ts';
+import type { ReadView } from '../read-view.ts';
+import { sampleSpans } from '../scan/sample.ts';
+import { scanSpans } from '../scan/span-scan.ts';
 import type { TimeSteps } from '../scan/time-steps.ts';
-import type { TimeSpan } from '../filter/trace-check.ts';
+import type { SearchOptions } from '../search/search.ts';
+import type { TimeRangeNs } from '../time-range.ts';
 import { adjustedCount } from './adjusted-count.ts';
 import { type Subject, valueOf, viewsFor } from './evaluate.ts';
 import { type Progress, searchTraces } from './find-traces.ts';
@@ -38,7 +44,6 @@ export function metricsIn({ spans, metric }: Pick<TraceqlQuery, 'spans' | 'metri
 }
 
 const spansPerStep = 32;
-const nsPerMs = 1_000_000n;
 
 /** The same steps for spans that are counted by the minute. Those of `grid` are whole minutes. */
 export function minuteSteps(grid: Grid): TimeSteps {
@@ -49,30 +54,18 @@ export function minuteSteps(grid: Grid): TimeSteps {
 }
 
 /** The time in which spans start that count. */
-export const timeOf = (grid: Grid): TimeSpan => ({ fromNs: grid.afterNs + 1n, toNs: lastOf(grid) });
+export const timeOf = (grid: Grid): TimeRangeNs => ({ fromNs: grid.afterNs + 1n, toNs: lastOf(grid) });
 
-/** Counts the spans one by one, the newest first. */
-export async function measureSpans(
-  stage: Stage,
-  metric: Metric,
-  grid: Grid,
-  options: SearchOptions,
-): Promise<Measured> {
-  const series = new MetricSeries(metric, grid);
+/** Counts the spans one by one, newest first. */
+export async function measureSpans(stage: Stage, metric: Metric, grid: Grid, view: ReadView): Promise<Measured> {
+  const aggregator = new MetricAggregator(stage, metric, grid);
   const time = timeOf(grid);
-  const add = adderFor(metric, series);
-  const isPlain = !metric.isExtrapolated && metric.by.length === 0 && (metric.of === null || isDuration(metric.of));
   const condition = spanCondition(stage, metric);
   const { searchedToNs } =
     condition === null
-      ? await ofTraces(stage, time, options, add)
-      : await scanSpans({ condition, time }, options, (scope, bytes, fields) => {
-          const { start, end } = fields;
-          // To read whole spans takes long.
-          if (isPlain) series.add(fields.startNs, fields.durationNs, []);
-          else add({ span: readStored({ scope, bytes, start, end }), place: null, event: null, link: null });
-        });
-  return { series, searchedToNs };
+      ? await ofTraces(stage, time, view, aggregator.addSubject)
+      : await scanSpans({ condition, time }, view, (scope, bytes, fields) => aggregator.addSpan(scope, bytes, fields));
+  return { series: aggregator.result(), searchedToNs };
 }
 
 /** Of each block that is looked into. */
@@ -83,11 +76,11 @@ export async function sampleMetric(
   condition: SpanCondition,
   metric: Metric,
   grid: Grid,
-  options: SearchOptions,
+  options: ReadView,
 ): Promise<{ readonly sampled: { readonly series: MetricSeries; readonly isSample: boolean } | null }> {
   const series = new MetricSeries(metric, grid);
   const add = adderFor(metric, series);
-  const wanted = { condition, time: timeOf(grid), most: Infinity, ofBlockMax: sampledOfBlockMax };
+  const wanted = { condition, time: timeOf(grid), most: Infinity, perBlockMax: sampledOfBlockMax };
   let isSample = false;
   const share = await sampleSpans(wanted, options, (found, standsFor) => {
     isSample ||= standsFor > 1;
@@ -108,7 +101,7 @@ const isDuration = ({ kind, name }: Field): boolean => kind === 'intrinsic' && n
 
 async function ofTraces(
   stage: Stage,
-  time: TimeSpan,
+  time: TimeRangeNs,
   options: SearchOptions,
   add: (subject: Subject) => void,
 ): Promise<Progress> {
@@ -153,46 +146,71 @@ function adderFor(
 
 const labelOf = (field: Field): string => (field.kind === 'attribute' ? `${field.level}.${field.name}` : field.name);
 
-/** Sums up what the index counted by the minute. */
-export interface MinuteSum {
-  /** False: the labels do not decide, so the answer would be wrong. */
-  readonly add: (labels: RowLabels | null, row: SpanRow) => boolean;
-  readonly series: MetricSeries;
-}
+/** Accumulates a metric from spans or, if `usesRollups`, from rollups. Those require a grid of whole minutes. */
+export class MetricAggregator implements Aggregator<MetricSeries> {
+  readonly #metric: Metric;
+  readonly #series: MetricSeries;
+  /** The metric needs only start times and durations, which saves decoding each span. */
+  readonly #isPlain: boolean;
+  /** Null if rollups lack what the metric needs. */
+  readonly #pruner: Pruner | null;
+  readonly #labels: readonly { readonly field: Field; readonly read: ReturnType<typeof labelValue> }[];
+  readonly addSubject: (subject: Subject) => void;
+  spans = 0;
 
-const minuteNs = 60_000_000_000n;
+  constructor(stage: Stage, metric: Metric, grid: Grid) {
+    const { word, of, by, isExtrapolated } = metric;
+    this.#metric = metric;
+    this.#series = new MetricSeries(metric, grid);
+    this.addSubject = adderFor(metric, this.#series);
+    this.#isPlain = !isExtrapolated && by.length === 0 && (of === null || isDuration(of));
+    this.#labels = by.map((field) => ({ field, read: labelValue(field) }));
+    const isCount =
+      word === 'rate' ||
+      word === 'count_over_time' ||
+      (['histogram_over_time', 'quantile_over_time'].includes(word) && of !== null && isDuration(of));
+    const isInRollups = isCount && !isExtrapolated && this.#labels.every(({ read }) => read !== null);
+    const condition = isInRollups && stage.kind === 'filter' ? exactCondition(stage.of) : null;
+    this.#pruner = condition && compilePruner(condition);
+  }
 
-/** null: the index does not have what the metric asks for. The steps of `grid` are whole minutes. */
-export function minuteSum(stage: Stage, metric: Metric, grid: Grid): MinuteSum | null {
-  const { word, of, by } = metric;
-  const isCounted =
-    word === 'rate' ||
-    word === 'count_over_time' ||
-    (['histogram_over_time', 'quantile_over_time'].includes(word) && of !== null && isDuration(of));
-  const condition = stage.kind === 'filter' ? exactCondition(stage.of) : null;
-  const fields = by.map((field) => ({ field, valueIn: labelValue(field) }));
-  if (!isCounted || metric.isExtrapolated || condition === null || fields.some(({ valueIn }) => valueIn === null))
-    return null;
-  const { decide } = compilePruner(condition);
-  const series = new MetricSeries(metric, grid);
-  const needsNames = by.some(({ name }) => name === 'name');
-  return {
-    add: (labels, row) => {
-      // Each name of an operation can be among the others.
-      const isNameless = labels?.isOthers === true;
-      const isMet = decide(isNameless ? { ...labels, isCut: true } : labels);
-      if (isMet === false) return true;
-      if (isMet === null || (labels === null && by.length > 0) || (isNameless && needsNames)) return false;
-      const notes = fields.map(({ field, valueIn }): Note => {
-        return { name: labelOf(field), value: labels === null ? undefined : valueIn?.(labels), type: field.type };
-      });
-      // The last moment of the minute, so that a step ends with its last minute.
-      const atNs = BigInt(row.minute + 1) * minuteNs;
-      series.addRow(atNs, row, notes);
-      return true;
-    },
-    series,
-  };
+  get usesRollups(): boolean {
+    return this.#pruner !== null;
+  }
+
+  addRollup(labels: RowLabels | null, row: SpanRow): boolean {
+    const { by } = this.#metric;
+    // The overflow series can have any operation name.
+    const isNameless = labels?.isOthers === true;
+    const matches = this.#pruner?.decide(isNameless ? { ...labels, isCut: true } : labels) ?? null;
+    if (matches === false) return true;
+    if (matches === null || (labels === null && by.length > 0)) return false;
+    if (isNameless && by.some(({ name }) => name === 'name')) return false;
+    const notes = this.#labels.map(({ field, read }): Note => ({
+      name: labelOf(field),
+      value: labels === null ? undefined : read?.(labels),
+      type: field.type,
+    }));
+    this.spans += sumOf(row.counts);
+    // A step includes its end, so a minute is placed at its last instant.
+    this.#series.addRow(BigInt(row.minute + 1) * nsPerMinute, row, notes);
+    return true;
+  }
+
+  addUnlabeled(row: SpanRow): boolean {
+    return this.addRollup(null, row);
+  }
+
+  addSpan(scope: Scope, bytes: Buffer, fields: SpanFields): void {
+    const { start, end } = fields;
+    this.spans += 1;
+    if (this.#isPlain) this.#series.add(fields.startNs, fields.durationNs, []);
+    else this.addSubject({ span: readStored({ scope, bytes, start, end }), place: null, event: null, link: null });
+  }
+
+  result(): MetricSeries {
+    return this.#series;
+  }
 }
 
 function labelValue(field: Field): ((labels: RowLabels) => string) | null {
@@ -211,9 +229,6 @@ function labelValue(field: Field): ((labels: RowLabels) => string) | null {
 }
 
 /** How many bytes of blocks may hold spans that start in this time. */
-export function bytesIn(time: TimeSpan, { logs }: Pick<SearchOptions, 'logs'>): number {
-  let bytes = 0;
-  for (const { windows } of logs)
-    for (const { times, weight } of windows) if (highestStart(times, time) !== null) bytes += weight.bytes;
-  return bytes;
+export function bytesIn(time: TimeRangeNs, view: ReadView): number {
+  return sumOf(view.windows(time).map(({ bytes }) => bytes));
 }

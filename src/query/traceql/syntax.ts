@@ -4,7 +4,7 @@
  * An expression is about one span. A stage takes sets of spans of one trace, and gives sets of spans.
  */
 import type { Pattern } from '../language/pattern.ts';
-import type { TimeSpan } from '../filter/trace-check.ts';
+import type { TimeRangeNs } from '../time-range.ts';
 
 /** Where an attribute stands. '': on the span, or if the span has none, on its resource. */
 export type Level = '' | 'span' | 'resource' | 'event' | 'link' | 'instrumentation';
@@ -135,7 +135,7 @@ export interface Comparison {
   /** Values of each attribute in the answer, at most. */
   readonly valuesMax: number;
   /** Only spans that start in this time are selected; null: all can be. */
-  readonly time: TimeSpan | null;
+  readonly time: TimeRangeNs | null;
 }
 
 export type Choice =

@@ -1,18 +1,18 @@
 /** The names of attributes, and where they stand: for people who type a query. */
+import { nsPerMs } from '../../common/units.ts';
 import type { Attributes, ReadSpan } from '../../otlp/read-trace.ts';
 import type { Scope } from '../../store/blocks/scope-table.ts';
-import { highestStart } from '../scan/candidate-blocks.ts';
-import type { SpanCondition } from '../language/query.ts';
-import { scanSpans } from '../scan/scan-spans.ts';
-import type { SearchOptions } from '../search/search.ts';
 import { textAt } from '../filter/text-check.ts';
-import type { TimeSpan } from '../filter/trace-check.ts';
+import { everySpan, type SpanCondition } from '../language/query.ts';
+import type { ReadView } from '../read-view.ts';
+import { scanSpans } from '../scan/span-scan.ts';
+import { attributeNameReader } from '../scan/summaries.ts';
+import type { TimeRangeNs } from '../time-range.ts';
 import { readStored } from './stored-span.ts';
 
 const tagLevels = ['event', 'instrumentation', 'link', 'resource', 'span'] as const;
 export type TagLevel = (typeof tagLevels)[number];
 
-const everySpan: SpanCondition = { kind: 'and', of: [] };
 /** Batches of blocks that are opened for the names in them, and then for names that these did not have. */
 const newestBatches = 5;
 const furtherBatches = 20;
@@ -22,20 +22,19 @@ const alikeMax = 4;
 const unsampledSpansMax = 2_000;
 /** Names that are looked for one by one. */
 const soughtMax = 200;
-const nsPerMs = 1_000_000n;
 
 /** The names on spans that meet the condition. Without one: all names, and those of very few spans as names on spans. */
 export async function tagNames(
   condition: SpanCondition | null,
-  time: TimeSpan,
-  options: SearchOptions,
+  time: TimeRangeNs,
+  view: ReadView,
   onPartial: (reason: 'sample' | 'time') => void,
 ): Promise<ReadonlyMap<TagLevel, ReadonlySet<string>>> {
   const names = new Map(tagLevels.map((level) => [level, new Set<string>()]));
   /** Returns whether it has read every span. */
   const look = async (
     of: SpanCondition,
-    range: TimeSpan,
+    range: TimeRangeNs,
     batchesMax: number,
     isDone: () => boolean,
   ): Promise<boolean> => {
@@ -45,7 +44,7 @@ export async function tagNames(
     let isSample = false;
     const { searchedToNs } = await scanSpans(
       { condition: of, time: range },
-      options,
+      view,
       (scope, bytes, fields) => {
         let ofScope = seen.get(scope);
         if (ofScope === undefined) seen.set(scope, (ofScope = new Map<string, number>()));
@@ -68,15 +67,15 @@ export async function tagNames(
     if (!(await look(condition, time, furtherBatches, () => false))) onPartial('sample');
     return names;
   }
-  const range = rangeOfWindows(time, options);
+  const range = rangeOfWindows(time, view);
   const isComplete = await look(everySpan, range, newestBatches, () => false);
-  // The summaries have all names, but do not tell whose they are.
-  if ((options.services ?? null) !== null) {
+  const readNames = attributeNameReader(view);
+  if (readNames === null) {
     if (!isComplete) onPartial('sample');
     return names;
   }
   const isKnown = (name: string): boolean => [...names.values()].some((known) => known.has(name));
-  const left = (await allNames(time, options, isComplete ? null : onPartial)).filter((name) => !isKnown(name));
+  const left = (await allNames(time, view, readNames, isComplete ? null : onPartial)).filter((name) => !isKnown(name));
   const sought = left
     .slice(0, soughtMax)
     .map((key): SpanCondition => ({ kind: 'attribute', key, test: { kind: 'exists' } }));
@@ -100,33 +99,28 @@ function note(
   for (const link of links) add('link', link.attributes);
 }
 
-const windowsIn = (
-  time: TimeSpan,
-  { logs }: Pick<SearchOptions, 'logs'>,
-): SearchOptions['logs'][number]['windows'][number][] =>
-  logs.flatMap(({ windows }) => windows).filter(({ times }) => highestStart(times, time) !== null);
-
 async function allNames(
-  time: TimeSpan,
-  options: SearchOptions,
+  time: TimeRangeNs,
+  view: ReadView,
+  readNames: NonNullable<ReturnType<typeof attributeNameReader>>,
   onPartial: ((reason: 'sample' | 'time') => void) | null,
 ): Promise<string[]> {
   const found = new Set<string>();
-  for (const log of options.logs.toReversed())
-    for (const window of windowsIn(time, { logs: [log] }).toReversed()) {
-      if (options.clock.monotonicMs() >= options.untilMs) {
-        onPartial?.('time');
-        return [...found];
-      }
-      if ((await log.hasDeletedNames?.(window)) === true) onPartial?.('sample');
-      else for (const name of (await window.summary(options.inTurn))?.names ?? []) found.add(name);
+  for (const window of view.windows(time).toReversed()) {
+    if (view.clock.monotonicMs() >= view.untilMs) {
+      onPartial?.('time');
+      return [...found];
     }
+    if (await window.hasDeletedSpans()) onPartial?.('sample');
+    else for (const name of (await readNames(window))?.names ?? []) found.add(name);
+  }
   return [...found];
 }
 
 /** The time of the index windows that have spans in `time`. */
-function rangeOfWindows(time: TimeSpan, options: SearchOptions): TimeSpan {
-  const ranges = windowsIn(time, options)
+function rangeOfWindows(time: TimeRangeNs, view: ReadView): TimeRangeNs {
+  const ranges = view
+    .windows(time)
     .flatMap(({ times }) => [times.near, times.far])
     .filter(({ min, max }) => min <= max);
   const fromNs = ranges.map(({ min }) => BigInt(min) * nsPerMs).reduce((a, b) => (a < b ? a : b), time.fromNs);

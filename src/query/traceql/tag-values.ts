@@ -1,13 +1,12 @@
 /** The values that a field has on spans: for people who type a query. */
-import { isAmong } from '../../otlp/services.ts';
 import type { Labels } from '../../store/blocks/block-summary.ts';
-import { highestStart } from '../scan/candidate-blocks.ts';
-import type { SpanCondition } from '../language/query.ts';
-import { spanKinds, statuses } from '../language/query-words.ts';
-import { scanSpans } from '../scan/scan-spans.ts';
-import type { SearchOptions } from '../search/search.ts';
 import { compilePruner } from '../filter/pruning.ts';
-import type { TimeSpan } from '../filter/trace-check.ts';
+import { spanKinds, statuses } from '../language/query-words.ts';
+import type { SpanCondition } from '../language/query.ts';
+import { scanSpans } from '../scan/span-scan.ts';
+import { readLabels } from '../scan/summaries.ts';
+import type { SearchOptions } from '../search/search.ts';
+import type { TimeRangeNs } from '../time-range.ts';
 import { type Subject, valueOf, viewsFor } from './evaluate.ts';
 import { searchTraces } from './find-traces.ts';
 import { readStored } from './stored-span.ts';
@@ -17,7 +16,7 @@ export interface TagValues {
   readonly field: Field;
   /** Only values on spans that meet it count. */
   readonly condition: SpanCondition;
-  readonly time: TimeSpan;
+  readonly time: TimeRangeNs;
   /** Values, at most. */
   readonly limit: number;
   /** Called if values may be missing. */
@@ -95,23 +94,20 @@ async function fromLabels(
   if (nameOf === null) return null;
   const { decide } = compilePruner(condition);
   const names = new Set<string>();
-  for (const { windows, hasDeletedNames } of options.logs)
-    for (const window of windows.toReversed()) {
-      if (highestStart(window.times, time) === null) continue;
-      if ((await hasDeletedNames?.(window)) === true) return null;
-      if (options.clock.monotonicMs() >= options.untilMs) {
-        onPartial?.('time');
-        return [...names];
-      }
-      for (const labels of (await window.summary(options.inTurn))?.labels.slice(1) ?? []) {
-        if (labels === null || !isAmong(options.services ?? null, labels.service)) continue;
-        const isMet = decide(labels);
-        if (isMet === null) return null;
-        const name = isMet ? nameOf(labels) : null;
-        if (name !== null) names.add(name);
-        else if (isMet) onPartial?.('limit');
-      }
+  for (const window of options.windows(time).toReversed()) {
+    if (await window.hasDeletedSpans()) return null;
+    if (options.clock.monotonicMs() >= options.untilMs) {
+      onPartial?.('time');
+      return [...names];
     }
+    for (const labels of await readLabels(options, window)) {
+      const isMet = decide(labels);
+      if (isMet === null) return null;
+      const name = isMet ? nameOf(labels) : null;
+      if (name !== null) names.add(name);
+      else if (isMet) onPartial?.('limit');
+    }
+  }
   return [...names];
 }
 

@@ -4,23 +4,22 @@
  */
 import type { SpanFields } from '../../otlp/span-fields.ts';
 import type { Scope } from '../../store/blocks/scope-table.ts';
-import type { SpanCondition, TextTest, TraceCondition } from '../language/query.ts';
 import { spanKinds, statuses } from '../language/query-words.ts';
+import { everySpan, type SpanCondition, type TextTest, type TraceCondition } from '../language/query.ts';
 import { compileCheck } from './evaluate.ts';
+import { ownAttributeCheck } from './own-attribute.ts';
+import { readStored } from './stored-span.ts';
 import {
   comparedIn,
   type CompareSign,
+  eventOrLinkOf,
   type Expression,
   type Field,
   fieldsIn,
   isOfTrace,
-  eventOrLinkOf,
   type Stage,
 } from './syntax.ts';
-import { ownAttributeCheck } from './own-attribute.ts';
-import { readStored } from './stored-span.ts';
 
-const everySpan: SpanCondition = { kind: 'and', of: [] };
 const noSpan: SpanCondition = { kind: 'or', of: [] };
 
 export interface Translation {

@@ -1,7 +1,7 @@
 /** For whom a change matters: what was asked from outside, where such calls are part of the answer. */
 import type { Change } from '../../common/http-answers.ts';
 import type { TraceCondition } from '../../query/language/query.ts';
-import type { TimeSpan } from '../../query/filter/trace-check.ts';
+import type { TimeRangeNs } from '../../query/time-range.ts';
 import type { Searches } from '../searches.ts';
 
 const tracesMax = 40;
@@ -11,7 +11,7 @@ const namesMax = 3;
 /** The roots of some traces that have such a span, the most frequent first. */
 export async function affectedBy(
   such: TraceCondition,
-  time: TimeSpan,
+  time: TimeRangeNs,
   searches: Pick<Searches, 'page'>,
 ): Promise<NonNullable<Change['affects']>> {
   const request = { query: { traces: such, lastMs: null }, time, limit: tracesMax, after: null, workMs };

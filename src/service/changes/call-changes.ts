@@ -5,7 +5,8 @@
  *
  * The limits were found with rounds of a made-up bank, and test/service/changes/rounds.test.ts holds them.
  */
-import { isAmong, type Services } from '../../otlp/services.ts';
+import { signedLikelihoodRoot } from '../../query/analysis/likelihood-ratio.ts';
+import type { Visibility } from '../../query/visibility.ts';
 import { callsNotTold, type CallTable, copyOf, emptySums, type Operation, type Sums } from './call-table.ts';
 import type { CallAttribute } from './watched-span.ts';
 
@@ -72,22 +73,22 @@ const nearlyAsClear = 6;
 
 /** Whether a change of this kind is clear with such numbers. */
 export const isClear = (kind: FaultKind, such: number, calls: number, otherSuch: number, otherCalls: number): boolean =>
-  such >= faults[kind].least && clearnessOf(such, calls, otherSuch, otherCalls) > faults[kind].clear;
+  such >= faults[kind].least && signedLikelihoodRoot(such, calls, otherSuch, otherCalls) > faults[kind].clear;
 
 /** A part of the table that ends at `end`, without that minute, and the services that count. */
 export interface LookedAt extends Part {
   readonly table: CallTable;
-  readonly services: Services;
+  readonly visibility: Visibility;
 }
 
 /** The clearest change of each row and kind, the clearest first. A job that can pause. */
-export function* findingChanges({ table, services, begin, end }: LookedAt): Generator<void, CallChange[], void> {
+export function* findingChanges({ table, visibility, begin, end }: LookedAt): Generator<void, CallChange[], void> {
   const parts = partsOf(end - begin);
   const found: CallChange[] = [];
   // Thousands of rows are looked at, and few have changed.
   const scratch = emptySums(end - begin);
   const requests = new Map<string, Sums>();
-  const operations = [...table.operations.values()].filter(({ service }) => isAmong(services, service));
+  const operations = [...table.operations.values()].filter(({ service }) => visibility.allowsService(service));
   for (const { service, name, rows } of operations) {
     const all = rows.get('');
     if (name === null && all !== undefined) requests.set(service, table.sums(all, begin, end));
@@ -96,7 +97,7 @@ export function* findingChanges({ table, services, begin, end }: LookedAt): Gene
     const row = operation.rows.get('');
     if (row === undefined) continue;
     const allSums = table.sums(row, begin, end);
-    const rowSearch = new OperationSearch(operation, allSums, parts, services);
+    const rowSearch = new OperationSearch(operation, allSums, parts, visibility);
     for (const { attribute, slot } of operation.rows.values()) {
       const sums = attribute === null ? allSums : table.sums({ attribute, slot }, begin, end, scratch);
       found.push(...rowSearch.changesOf(attribute, sums));
@@ -117,11 +118,11 @@ class OperationSearch {
   readonly #minutes: number;
   readonly #weather: number;
 
-  constructor(operation: Operation, all: Sums, parts: readonly Part[], services: Services) {
+  constructor(operation: Operation, all: Sums, parts: readonly Part[], visibility: Visibility) {
     this.#operation = operation;
     this.#all = all;
     this.#parts = parts;
-    this.#isAnswered = isAnswered(operation, services);
+    this.#isAnswered = isAnswered(operation, visibility);
     this.#minutes = all.calls.length - 1;
     this.#weather = Math.sqrt(weatherOf(all));
   }
@@ -157,17 +158,22 @@ class OperationSearch {
     // Failures have no weather, or it is news.
     const weather = kind === 'failed' ? 1 : this.#weather;
     // All values have the same weather.
-    const clearness = clearnessOf(such, calls, suchRest, rest) / (isAll ? weather : 1);
+    const clearness = signedLikelihoodRoot(such, calls, suchRest, rest) / (isAll ? weather : 1);
     if (clearness <= limit.clear || clearness <= least) return 0;
     if (kind === 'slow' && !this.#isMuchLonger(sums, part)) return 0;
     const own = (sums.calls[last] as number) - calls;
-    if (own >= comparedCallsMin && clearnessOf(such, calls, (mine[last] as number) - such, own) / weather < clearAlone)
+    if (
+      own >= comparedCallsMin &&
+      signedLikelihoodRoot(such, calls, (mine[last] as number) - such, own) / weather < clearAlone
+    )
       return 0;
     if (kind === 'slow' && clearness < clearIfAnswered && this.#isAnswered) return 0;
     const others = between(this.#all.calls, begin, end) - calls;
     const suchOthers = between(all, begin, end) - such;
     const isLikeOthers =
-      !isAll && others >= comparedCallsMin && clearnessOf(such, calls, suchOthers, others) < limit.clearAmongOthers;
+      !isAll &&
+      others >= comparedCallsMin &&
+      signedLikelihoodRoot(such, calls, suchOthers, others) < limit.clearAmongOthers;
     return isLikeOthers ? 0 : clearness;
   }
 
@@ -194,7 +200,7 @@ class OperationSearch {
     ];
     const since: [number, number] = [begin, begin];
     for (let from = Math.max(1, begin - beginsWithin); from < Math.min(end, begin + beginsWithin); from += 1) {
-      const other = clearnessOf(between(mine, from, end), between(sums.calls, from, end), ...restOf(from));
+      const other = signedLikelihoodRoot(between(mine, from, end), between(sums.calls, from, end), ...restOf(from));
       if (other <= 0 || other ** 2 <= clearness ** 2 - nearlyAsClear) continue;
       since[0] = Math.min(since[0], from);
       since[1] = Math.max(since[1], from);
@@ -238,28 +244,11 @@ class OperationSearch {
 }
 
 /** Whether the calls go to a service that sends spans itself. */
-export const isAnswered = ({ callee }: Operation, services: Services): boolean =>
-  callee !== null && isAmong(services, callee);
+export const isAnswered = ({ callee }: Operation, visibility: Visibility): boolean =>
+  callee !== null && visibility.allowsService(callee);
 
 export const between = (sums: Float64Array, begin: number, end: number): number =>
   (sums[end] as number) - (sums[begin] as number);
-
-/**
- * How clearly two shares differ: the signed root of the likelihood ratio of `such` of `calls` and `otherSuch` of `otherCalls`. It is
- * like a number of standard errors, but right for small numbers, too.
- */
-function clearnessOf(such: number, calls: number, otherSuch: number, otherCalls: number): number {
-  if (calls === 0 || otherCalls === 0) return 0;
-  const share = (such + otherSuch) / (calls + otherCalls);
-  const ratio =
-    surprise(such, calls * share) +
-    surprise(calls - such, calls * (1 - share)) +
-    surprise(otherSuch, otherCalls * share) +
-    surprise(otherCalls - otherSuch, otherCalls * (1 - share));
-  return Math.sign(such / calls - otherSuch / otherCalls) * Math.sqrt(Math.max(0, 2 * ratio));
-}
-
-const surprise = (found: number, expected: number): number => (found === 0 ? 0 : found * Math.log(found / expected));
 
 const lengths = [2, 3, 4, 6, 8, 10, 12, 15, 20, 25, 30, 40, 50, 60, 80, 100, 120, 160];
 const beginsMax = 32;

@@ -2,7 +2,7 @@
  * Counts the calls of whole traces. A request fails or is slow only if none of the calls that it made was, so a fault counts where
  * it began, and not in every caller. Calls take the attributes of the request that made them, so a slow query has a tenant.
  */
-import { minuteMs } from '../../query/scan/time-steps.ts';
+import { minuteMs } from '../../common/units.ts';
 import { CallTable, type CountedCall, type Operation } from './call-table.ts';
 import { PlaceKeys } from './place-keys.ts';
 import { RequestKeys } from './request-keys.ts';

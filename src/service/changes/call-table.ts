@@ -3,7 +3,7 @@
  * all of them, and those with one value of a key. The memory never grows: once it is full, the rows with the fewest calls go.
  */
 import { limits } from '../../common/limits.ts';
-import { isAmong, type Services } from '../../otlp/services.ts';
+import type { Visibility } from '../../query/visibility.ts';
 import { invariant } from '../../raft/invariant.ts';
 import { UsualDuration } from './usual-duration.ts';
 import type { Attribute, CallAttribute } from './watched-span.ts';
@@ -85,8 +85,8 @@ export class CallTable {
   #last = -1;
 
   /** The first minute in which these services have calls; after all others if they have none. */
-  firstMinute(services: Services): number {
-    const all = [...this.operations.values()].filter(({ service }) => isAmong(services, service));
+  firstMinute(visibility: Visibility): number {
+    const all = [...this.operations.values()].filter(({ service }) => visibility.allowsService(service));
     const slots = all.flatMap(({ rows }) => rows.get('')?.slot ?? []);
     for (let minute = Math.max(0, this.#last - minutesKept + 1); minute <= this.#last; minute += 1) {
       const at = (minute % minutesKept) * columns * rowsMax;

@@ -5,7 +5,7 @@
 import { changeText } from '../../common/change-text.ts';
 import type { Change } from '../../common/http-answers.ts';
 import type { Entry } from '../../raft/types.ts';
-import type { BlockEvent, EventFilter, EventName } from '../block-event.ts';
+import type { BlockEvent, EventName, VisibleEventFilter } from '../block-event.ts';
 
 export const noticeOf = (change: Change): Uint8Array => Buffer.from(JSON.stringify(change));
 
@@ -15,10 +15,10 @@ export const changeIn = ({ payload }: Pick<Entry, 'payload'>): Change =>
 /** null: the filter leaves it out. */
 export function changeEvent(
   change: Change,
-  { services, onlyErrors }: EventFilter,
+  { visibility, onlyErrors }: VisibleEventFilter,
   { id, source }: EventName,
 ): BlockEvent | null {
-  if (services?.has(change.service) === false || (onlyErrors && change.kind !== 'failed')) return null;
+  if (!visibility.allowsService(change.service) || (onlyErrors && change.kind !== 'failed')) return null;
   const event = {
     ...{ specversion: '1.0', id, source, type: 'io.quorate.change.found' },
     // oxlint-disable-next-line no-restricted-globals -- It formats a time, and does not read the clock.

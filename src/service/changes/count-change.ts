@@ -1,11 +1,11 @@
 /** Counts what the queries of a change find, so that its numbers agree with the lists that they link to. */
-import type { Change } from '../../common/http-answers.ts';
+import type { Change, Counted } from '../../common/http-answers.ts';
+import { minuteMs } from '../../common/units.ts';
+import { sumOf } from '../../query/counts.ts';
 import { countedSpans, isOnlyAboutSpans } from '../../query/language/counted-spans.ts';
 import type { TraceCondition } from '../../query/language/query.ts';
-import type { Counted } from '../../common/http-answers.ts';
-import { sumOf } from '../../query/aggregate/statistics.ts';
-import { minuteMs, stepsWithin, wholeStepMs } from '../../query/scan/time-steps.ts';
-import type { TimeSpan } from '../../query/filter/trace-check.ts';
+import { stepsWithin, wholeStepMs } from '../../query/scan/time-steps.ts';
+import type { TimeRangeNs } from '../../query/time-range.ts';
 import type { Searches } from '../searches.ts';
 import type { Statistics } from '../statistics.ts';
 
@@ -18,7 +18,7 @@ export interface Counters {
 export interface CountedChange {
   readonly such: TraceCondition;
   readonly all: TraceCondition;
-  readonly time: TimeSpan;
+  readonly time: TimeRangeNs;
 }
 
 export async function countChange(
@@ -36,7 +36,7 @@ export async function countChange(
 
 async function countSpans(
   query: TraceCondition,
-  time: TimeSpan,
+  time: TimeRangeNs,
   { searches, statistics }: Counters,
 ): Promise<{ readonly spans: number; readonly counted: Counted }> {
   // A busy node runs out of time after the newest spans. It is asked again for the others, as long as it gets further.

@@ -3,8 +3,8 @@
  * Only the log decides, so all nodes look at the same ones.
  */
 import { limits } from '../../common/limits.ts';
+import { minuteMs } from '../../common/units.ts';
 import type { Entry } from '../../raft/types.ts';
-import { minuteMs } from '../../query/scan/time-steps.ts';
 
 const spansMax = 60 * limits.watchedSpansPerSecond;
 

@@ -5,7 +5,7 @@
  *   what callers have of it, if they have nothing of their own: a value that others lack
  *   calls to a service that sends spans itself, if anything below has changed
  */
-import { isAmong, type Services } from '../../otlp/services.ts';
+import type { Visibility } from '../../query/visibility.ts';
 import { between, type CallChange, isAnswered, isClear, type Part } from './call-changes.ts';
 
 export interface ChangeLine {
@@ -16,10 +16,10 @@ export interface ChangeLine {
 export function oneLineEach(
   changes: readonly CallChange[],
   callees: ReadonlyMap<string, ReadonlySet<string>>,
-  services: Services,
+  visibility: Visibility,
 ): ChangeLine[] {
-  const below = servicesBelow(callees, services);
-  const isAnsweredOne = ({ operation }: CallChange): boolean => isAnswered(operation, services);
+  const below = servicesBelow(callees, visibility);
+  const isAnsweredOne = ({ operation }: CallChange): boolean => isAnswered(operation, visibility);
   const isEchoOf = (one: CallChange, first: CallChange): boolean => {
     if (one.begin - 1 > first.end || first.begin > one.end + 1 || areOfDifferentCalls(one, first)) return false;
     const [service, cause] = [one.operation.service, first.operation.service];
@@ -68,7 +68,7 @@ function isClearWithout({ kind, begin, end, sums, allSums }: CallChange, other: 
 /** The services that a service calls, directly or through others. */
 function servicesBelow(
   callees: ReadonlyMap<string, ReadonlySet<string>>,
-  services: Services,
+  visibility: Visibility,
 ): (service: string) => ReadonlySet<string> {
   const known = new Map<string, ReadonlySet<string>>();
   return (service) => {
@@ -78,7 +78,7 @@ function servicesBelow(
     const queue = [service];
     for (let next = queue.pop(); next !== undefined; next = queue.pop())
       for (const callee of callees.get(next) ?? [])
-        if (isAmong(services, callee) && !found.has(callee)) {
+        if (visibility.allowsService(callee) && !found.has(callee)) {
           found.add(callee);
           queue.push(callee);
         }

@@ -2,6 +2,7 @@
  * Puts the spans of a trace together, which come in several blocks: the services of a request, and often its calls, are exported one
  * after the other. Only the time of the log counts, so all nodes get the same traces.
  */
+import { traceIdBytes } from '../../otlp/constants.ts';
 import type { StoredSpan } from '../../query/scan/block-spans.ts';
 import { PackedSpans } from './packed-spans.ts';
 import { Places } from './places.ts';
@@ -11,7 +12,6 @@ import type { Place, WatchedSpan } from './watched-span.ts';
 const waitMs = 15_000;
 /** The oldest traces go first. */
 const spansMax = 20_000;
-const traceIdBytes = 16;
 
 interface OpenTrace {
   readonly sinceMs: number;

@@ -5,10 +5,22 @@
  * A record: start and duration in ms, the ids of the span and its parent, kind, flags, length of the name, length of the record, the
  * name, and the attributes, each after its length.
  */
+import { nsPerMsNumber } from '../../common/units.ts';
+import { addressKeys, addressPlace } from '../../otlp/address-keys.ts';
+import { spanIdBytes, statusCode } from '../../otlp/constants.ts';
+import { isAt } from '../../query/filter/text-check.ts';
 import type { StoredSpan } from '../../query/scan/block-spans.ts';
 import { addText, isShort } from './attribute-texts.ts';
-import { addressIn, isAddress } from './called-address.ts';
-import { isCall, isRequest, isServed, noParent, type Place, unknownParent, type WatchedSpan } from './watched-span.ts';
+import {
+  type Attribute,
+  isCall,
+  isRequest,
+  isServed,
+  noParent,
+  type Place,
+  unknownParent,
+  type WatchedSpan,
+} from './watched-span.ts';
 
 const at = {
   start: 0,
@@ -21,13 +33,10 @@ const at = {
   length: 44,
   name: 48,
 } as const;
-const idBytes = 8;
 const hasFailedFlag = 1;
 const isRootFlag = 2;
 const chunkBytes = 16_384;
 const bytesMax = 8 * 1024 * 1024;
-const nsPerMs = 1e6;
-const errorStatus = 2;
 const none: ReadonlyMap<string, string> = new Map();
 
 /** Clients of Zipkin use one id for both sides of a call. */
@@ -63,15 +72,15 @@ export class PackedSpans {
     const nameLength = counts ? fields.nameLength : 0;
     const length = at.name + nameLength + (counts ? this.#findAttributes({ bytes, fields }) : 0);
     const { chunk, start } = this.#room(length);
-    chunk.writeDoubleLE((fields.startHigh * 2 ** 32 + fields.startLow) / nsPerMs, start + at.start);
-    chunk.writeDoubleLE(fields.durationNs / nsPerMs, start + at.took);
-    bytes.copy(chunk, start + at.id, spanIdAt, spanIdAt + idBytes);
+    chunk.writeDoubleLE((fields.startHigh * 2 ** 32 + fields.startLow) / nsPerMsNumber, start + at.start);
+    chunk.writeDoubleLE(fields.durationNs / nsPerMsNumber, start + at.took);
+    bytes.copy(chunk, start + at.id, spanIdAt, spanIdAt + spanIdBytes);
     // No span has the id 0.
-    if (fields.parentSpanIdLength === idBytes)
-      bytes.copy(chunk, start + at.parent, parentSpanIdAt, parentSpanIdAt + idBytes);
-    else chunk.fill(0, start + at.parent, start + at.parent + idBytes);
+    if (fields.parentSpanIdLength === spanIdBytes)
+      bytes.copy(chunk, start + at.parent, parentSpanIdAt, parentSpanIdAt + spanIdBytes);
+    else chunk.fill(0, start + at.parent, start + at.parent + spanIdBytes);
     chunk.writeInt32LE(kind, start + at.kind);
-    const hasFailed = fields.statusCode === errorStatus;
+    const hasFailed = fields.statusCode === statusCode.error;
     chunk.writeInt32LE((hasFailed ? hasFailedFlag : 0) | (isRoot ? isRootFlag : 0), start + at.flags);
     chunk.writeInt32LE(nameLength, start + at.nameLength);
     chunk.writeInt32LE(length, start + at.length);
@@ -124,7 +133,7 @@ export class PackedSpans {
 
   #text(place: number, field: number): string {
     const start = (place % chunkBytes) + field;
-    return this.#chunkOf(place).toString('latin1', start, start + idBytes);
+    return this.#chunkOf(place).toString('latin1', start, start + spanIdBytes);
   }
 
   #chunkOf(place: number): Buffer {
@@ -143,7 +152,7 @@ export class PackedSpans {
       place,
       name: chunk.toString('utf8', start + at.name, attributesAt),
       kind,
-      to: isCall({ kind }) ? addressIn(attributes) : null,
+      to: isCall({ kind }) ? findAddress(kind, attributes) : null,
       startMs: chunk.readDoubleLE(start + at.start),
       tookMs: chunk.readDoubleLE(start + at.took),
       hasFailed: (flags & hasFailedFlag) !== 0,
@@ -184,4 +193,23 @@ function attributesIn(bytes: Buffer, start: number, end: number): ReadonlyMap<st
     addText(texts, bytes, from, next);
   }
   return texts;
+}
+
+const addressKeyBytes = addressKeys.map((key) => Buffer.from(key));
+
+/** Whether the short KeyValue message at `start` has one of the `addressKeys`. */
+function isAddress(bytes: Uint8Array, start: number): boolean {
+  const length = bytes[start + 1];
+  return addressKeyBytes.some((key) => key.length === length && isAt(key, bytes, start + 2));
+}
+
+/** Returns the attribute that best names the target of a call. */
+function findAddress(kind: number, attributes: ReadonlyMap<string, string>): Attribute | null {
+  let best: Attribute | null = null;
+  let bestRank = Infinity;
+  for (const [key, value] of attributes) {
+    const rank = addressPlace(kind, key, value) ?? Infinity;
+    if (rank < bestRank) [best, bestRank] = [{ key, value }, rank];
+  }
+  return best;
 }

@@ -3,34 +3,36 @@
  * numbers from the query that it links to. A client that may only see some services gets the lines that it would get if there were
  * no others.
  */
+import { errorOf } from '../../common/errors.ts';
+import type { Change, ChangesAnswer } from '../../common/http-answers.ts';
+import { limits } from '../../common/limits.ts';
+import { minuteMs } from '../../common/units.ts';
+import type { Services } from '../../otlp/services.ts';
+import { BoundedCache } from '../../platform/bounded-cache.ts';
+import { waitUntil } from '../../platform/pause.ts';
+import { formatQuery } from '../../query/language/format-query.ts';
+import type { SearchPace } from '../../query/scan/pace.ts';
+import { Visibility } from '../../query/visibility.ts';
+import { asIndex } from '../../raft/types.ts';
+import type { NodeParts } from '../../replication/log-group.ts';
+import type { Events } from '../events.ts';
+import type { Searches } from '../searches.ts';
+import { affectedBy } from './affected.ts';
 import { alternativesTo } from './alternatives.ts';
 import { findingChanges } from './call-changes.ts';
 import { minutesKept } from './call-table.ts';
-import { queriesFor } from './change-queries.ts';
-import { type ChangeLine, oneLineEach } from './one-line-each.ts';
-import { Watcher, type Watched, type WatchedLog } from './watcher.ts';
-import { errorOf } from '../../common/errors.ts';
-import type { NodeParts } from '../../replication/log-group.ts';
-import type { Change, ChangesAnswer } from '../../common/http-answers.ts';
-import { limits } from '../../common/limits.ts';
-import type { Services } from '../../otlp/services.ts';
-import { waitUntil } from '../../platform/pause.ts';
-import { asIndex } from '../../raft/types.ts';
-import type { SearchPace } from '../../query/scan/pace.ts';
-import { formatQuery } from '../../query/language/format-query.ts';
-import { minuteMs } from '../../query/scan/time-steps.ts';
-import { affectedBy } from './affected.ts';
 import { changeIn } from './change-event.ts';
-import { type Counters, countChange } from './count-change.ts';
-import type { Events } from '../events.ts';
-import type { Searches } from '../searches.ts';
+import { queriesFor } from './change-queries.ts';
+import { countChange, type Counters } from './count-change.ts';
+import { type ChangeLine, oneLineEach } from './one-line-each.ts';
+import { type Watched, type WatchedLog, Watcher } from './watcher.ts';
 
 export interface ChangesOptions {
   readonly parts: NodeParts;
   readonly events: Pick<Events, 'now' | 'nowMs' | 'placeBefore'>;
   readonly pace: SearchPace;
   /** What counts for a client that may see these services. */
-  readonly countersFor: (services: Services) => Counters & { readonly searches: Pick<Searches, 'page'> };
+  readonly countersFor: (visibility: Visibility) => Counters & { readonly searches: Pick<Searches, 'page'> };
 }
 
 /** What was found at one minute, for clients with the same rights. */
@@ -56,13 +58,13 @@ export class Changes {
   readonly #options: ChangesOptions;
   readonly #log: WatchedLog;
   readonly #watcher: Watcher;
-  readonly #boards: () => Map<string, Board>;
+  readonly #boards: () => BoundedCache<string, Board>;
 
   constructor(options: ChangesOptions) {
     this.#options = options;
     const { parts, events, pace } = options;
     const { clock, codec } = parts.platform;
-    this.#boards = parts.shown.keeping(() => new Map<string, Board>());
+    this.#boards = parts.shown.keeping(() => new BoundedCache<string, Board>(boardsMax));
     this.#log = {
       get now() {
         return events.now;
@@ -86,17 +88,18 @@ export class Changes {
 
   /** What is known by now. The first question begins the search, and gets `isReading` until that has read everything. */
   async read(services: Services): Promise<ChangesAnswer> {
+    const visibility = Visibility.forServices(services);
     const { clock } = this.#options.parts.platform;
     // Nobody has asked for a while: what was found then may be over.
     if (this.#watcher.watched === null) this.#boards().clear();
     this.#watcher.wake();
-    const board = this.#boardOf(services);
+    const board = this.#boardOf(visibility);
     const isDone = (): boolean => this.#isNewest(board);
     const untilMs = clock.monotonicMs() + patienceMs;
     await waitUntil(clock, () => isDone() || this.#watcher.isUpToDate, { untilMs, everyMs: lookEveryMs });
     const { watched } = this.#watcher;
     if (watched !== null && this.#watcher.isUpToDate && !isDone())
-      board.work ??= this.#look(board, watched, services).finally(() => (board.work = null));
+      board.work ??= this.#look(board, watched, visibility).finally(() => (board.work = null));
     await waitUntil(clock, () => board.work === null, { untilMs, everyMs: lookEveryMs });
     return isDone() ? board.answer : { ...board.answer, isReading: true };
   }
@@ -120,15 +123,8 @@ export class Changes {
     return this.#watcher.close();
   }
 
-  #boardOf(services: Services): Board {
-    const key = services === null ? '' : JSON.stringify([...services].toSorted());
-    const boards = this.#boards();
-    const board = boards.get(key) ?? { answer: nothing, work: null };
-    boards.delete(key);
-    boards.set(key, board);
-    const [oldest] = boards.keys();
-    if (boards.size > boardsMax && oldest !== undefined) boards.delete(oldest);
-    return board;
+  #boardOf(visibility: Visibility): Board {
+    return this.#boards().getOrCreate(visibility.cacheKey, () => ({ answer: nothing, work: null }));
   }
 
   /** Nothing has been counted since. */
@@ -137,18 +133,18 @@ export class Changes {
     return isUpToDate && looked?.toMs === (watched?.endMinute ?? 0) * minuteMs;
   }
 
-  async #look(board: Board, watched: Watched, services: Services): Promise<void> {
+  async #look(board: Board, watched: Watched, visibility: Visibility): Promise<void> {
     const { parts, pace } = this.#options;
     const { table, callees } = watched.counter;
     const end = watched.endMinute;
-    const begin = Math.min(table.firstMinute(services), end);
+    const begin = Math.min(table.firstMinute(visibility), end);
     const looked = { fromMs: (end - minutesKept) * minuteMs, toMs: end * minuteMs };
     try {
-      const found = begin < end ? await pace.run(findingChanges({ table, services, begin, end })) : [];
-      const lines = oneLineEach(found, callees, services).slice(0, linesMax);
+      const found = begin < end ? await pace.run(findingChanges({ table, visibility, begin, end })) : [];
+      const lines = oneLineEach(found, callees, visibility).slice(0, linesMax);
       const changes: Change[] = [];
       for (const line of lines) {
-        const change = await this.#count(line, { begin, end }, services);
+        const change = await this.#count(line, { begin, end }, visibility);
         if (change.spans > 0) changes.push(change);
       }
       changes.sort(byEnd);
@@ -161,7 +157,7 @@ export class Changes {
   async #count(
     line: ChangeLine,
     { begin: first, end: last }: { readonly begin: number; readonly end: number },
-    services: Services,
+    visibility: Visibility,
   ): Promise<Change> {
     const { first: change } = line;
     const { kind, operation, attribute, since, before, tookMs, usualMs } = change;
@@ -169,7 +165,7 @@ export class Changes {
     const goesOn = first + change.end >= last - stillMinutes;
     const time = { fromNs: nsOf(atMs(change.begin)), toNs: nsOf(atMs(change.end)) - 1n };
     const { such, all } = queriesFor(change);
-    const reads = this.#options.countersFor(services);
+    const reads = this.#options.countersFor(visibility);
     const numbers = await countChange({ such, all, time }, reads);
     return {
       kind,

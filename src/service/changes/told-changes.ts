@@ -5,17 +5,16 @@
  *
  * The events also go to the webhook of this node. If the node dies between the two, the webhook lacks one.
  */
-import { limits } from '../../common/limits.ts';
-import type { RaftNode } from '../../replication/raft-node.ts';
 import type { Change } from '../../common/http-answers.ts';
+import { limits } from '../../common/limits.ts';
 import { waitUntil } from '../../platform/pause.ts';
-import type { BlockEvent, EventFilter } from '../block-event.ts';
-import { changeEvent, noticeOf } from './change-event.ts';
-import type { Changes } from './service.ts';
+import type { RaftNode } from '../../replication/raft-node.ts';
+import { allEvents, type BlockEvent } from '../block-event.ts';
 import type { Events } from '../events.ts';
+import { changeEvent, noticeOf } from './change-event.ts';
 import { isSameChange } from './same-change.ts';
+import type { Changes } from './service.ts';
 
-const everything: EventFilter = { services: null, onlyErrors: false };
 const lookEveryMs = 20;
 
 export class ToldChanges {
@@ -53,7 +52,7 @@ export class ToldChanges {
       // Another leader has put something else there.
       if (entry.term !== term) return;
       told.push(change);
-      const event = changeEvent(change, everything, { id: this.#events.idOf(index), source: this.#events.source });
+      const event = changeEvent(change, allEvents, { id: this.#events.idOf(index), source: this.#events.source });
       if (event !== null) yield event;
     }
   }

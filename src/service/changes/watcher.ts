@@ -4,13 +4,13 @@
  */
 import { errorOf } from '../../common/errors.ts';
 import type { Logger } from '../../common/logger.ts';
+import { minuteMs } from '../../common/units.ts';
 import type { Clock } from '../../platform/clock.ts';
 import type { Codec } from '../../platform/codec.ts';
 import { Pause } from '../../platform/pause.ts';
-import { emptyLog, type Entry, type LogIndex } from '../../raft/types.ts';
 import { walkingFrames } from '../../query/scan/block-spans.ts';
 import type { SearchPace } from '../../query/scan/pace.ts';
-import { minuteMs } from '../../query/scan/time-steps.ts';
+import { emptyLog, type Entry, type LogIndex } from '../../raft/types.ts';
 import { BlockReader } from '../../store/blocks/block-reader.ts';
 import { CallCounter } from './call-counter.ts';
 import { minutesKept } from './call-table.ts';

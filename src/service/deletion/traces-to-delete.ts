@@ -4,15 +4,15 @@
  */
 import { type FileFault, uniqueFaults } from '../../common/archive-faults.ts';
 import { limits } from '../../common/limits.ts';
-import { MatchingSpans } from '../../query/search/matching-spans.ts';
 import type { Query } from '../../query/language/query.ts';
-import type { TimeSpan } from '../../query/filter/trace-check.ts';
+import { MatchingSpans } from '../../query/search/matching-spans.ts';
+import type { TimeRangeNs } from '../../query/time-range.ts';
 import type { Searches, SearchRequest } from '../searches.ts';
 
 export interface ToDelete {
   readonly query: Query;
   /** A trace counts if a span that matches started in this time. It is deleted whole. */
-  readonly time: TimeSpan;
+  readonly time: TimeRangeNs;
 }
 
 /** Some of the traces. */

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { asIndex } from '../../../src/raft/types.ts';
-import type { ReadableWindow } from '../../../src/query/scan/readable-window.ts';
-import { repeatedIn } from '../../../src/query/aggregate/repeated-spans.ts';
+import type { RollupWindow } from '../../../src/query/read-view.ts';
+import { countRepeated } from '../../../src/query/aggregate/repeated-spans.ts';
 
 test('of thousands of repeated exports, only the newest blocks are looked at, however the windows are cut', async () => {
   const repeated = Array.from({ length: 2_000 }, (_, at) => ({
@@ -10,11 +10,11 @@ test('of thousands of repeated exports, only the newest blocks are looked at, ho
     spans: 10,
   }));
   for (const perWindow of [7, 2_000]) {
-    const windows: Pick<ReadableWindow, 'repeated'>[] = [];
+    const windows: Pick<RollupWindow, 'repeated'>[] = [];
     for (let at = 0; at < repeated.length; at += perWindow)
       windows.push({ repeated: repeated.slice(at, at + perWindow) });
     const looked: number[] = [];
-    const spans = await repeatedIn(windows as ReadableWindow[], async (_, { block }) => {
+    const spans = await countRepeated(windows, async (_, block) => {
       looked.push(block);
       return 1;
     });

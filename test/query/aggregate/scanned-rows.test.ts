@@ -15,13 +15,14 @@ import { isDeep } from '../../support/depth.ts';
 import { bytesField, messageField, varintField } from '../../support/protobuf-writer.ts';
 import { SeededRandom } from '../../support/seeded-random.ts';
 import { attribute } from '../../support/shop-model.ts';
+import { Visibility } from '../../../src/query/visibility.ts';
 
 function rowsOf(request: Uint8Array): ScannedRows {
   const builder = new BlockBuilder({ codec: realCodec, bootId: 'ab'.repeat(16), frameRawBytesTarget: 4_000 });
   builder.add(request, walkExport(request, limits));
   const rows = new ScannedRows();
   const block = new BlockReader(builder.seal(1, 1).payload, realCodec);
-  finish(walkingSpans(block, null, ({ scope, bytes, fields }) => rows.add(scope, bytes, fields)));
+  finish(walkingSpans(block, Visibility.all, ({ scope, bytes, fields }) => rows.add(scope, bytes, fields)));
   return rows;
 }
 

@@ -1,26 +1,26 @@
 /** Statistics over the summaries of the index, against plain counts of the same spans. */
 import { describe, expect, test } from 'vitest';
 import { limits } from '../../../src/common/limits.ts';
-import { spreadOrder, sampleBlocks, entriesOf } from '../../../src/query/scan/block-sample.ts';
-import { AttributeValues, notingNames } from '../../../src/query/aggregate/attribute-values.ts';
-import { countCalls } from '../../../src/query/aggregate/count-calls.ts';
+import { spreadOrder } from '../../../src/query/scan/sample.ts';
+import {
+  byCall,
+  byOperation,
+  byService,
+  type CallSeries,
+  countCalls,
+  type Grouping,
+  inAll,
+} from '../../../src/query/aggregate/statistics.ts';
 import { withinNs } from '../../../src/common/duration-quantile.ts';
-import { completeFrom, type ReadableWindow } from '../../../src/query/scan/readable-window.ts';
+import { completeFrom } from '../../../src/query/scan/rollups.ts';
+import type { RollupWindow } from '../../../src/query/read-view.ts';
 import { parseQuery } from '../../../src/query/language/parse-query.ts';
 import { spanKinds } from '../../../src/query/language/query-words.ts';
 import { CallSamples } from '../../../src/query/analysis/joined-calls.ts';
 import { tellingAddress } from '../../../src/otlp/called-address.ts';
 import { type SpansOverTime, spansOverTime } from '../../../src/query/aggregate/spans-over-time.ts';
-import {
-  AttributeNames,
-  byCall,
-  byOperation,
-  byService,
-  type CallSeries,
-  type Grouping,
-  inAll,
-} from '../../../src/query/aggregate/statistics.ts';
-import { endOf, minuteMs, stepsBetween, stepsWithin } from '../../../src/query/scan/time-steps.ts';
+import { endOf, stepsBetween, stepsWithin } from '../../../src/query/scan/time-steps.ts';
+import { minuteMs } from '../../../src/common/units.ts';
 import type { RowLabels } from '../../../src/store/blocks/span-rows.ts';
 import {
   type AnyValue,
@@ -29,10 +29,17 @@ import {
   naiveDuration,
   naiveMatches,
   naiveSearch,
-  type NaiveSpan,
   naiveService,
+  type NaiveSpan,
 } from '../naive-search.ts';
-import { platform, storedWindows } from '../stored-windows.ts';
+import { createTestView, platform, storedWindows } from '../stored-windows.ts';
+import {
+  type AttributeValueList,
+  listAttributeNames,
+  listAttributeValues,
+} from '../../../src/query/aggregate/attribute-values.ts';
+import { Visibility } from '../../../src/query/visibility.ts';
+import { allTime } from '../../../src/query/time-range.ts';
 
 const startMs = 29_000_000 * minuteMs + 12_345;
 const { windows, exports } = storedWindows({
@@ -62,7 +69,7 @@ const isCall = ({ kind, parentSpanId }: NaiveSpan): boolean => kind === 2 || kin
 const sumOf = (counts: readonly number[]): number => counts.reduce((sum, count) => sum + count, 0);
 
 async function rates(grouping: Grouping): Promise<CallSeries[]> {
-  const { rates: found, uncounted } = await countCalls(steps, grouping, windows, platform);
+  const { uncounted, ...found } = await countCalls(createTestView(windows), steps, grouping);
   expect({ hasMore: found.hasMore, uncounted }).toEqual({ hasMore: false, uncounted: [] });
   return found.series;
 }
@@ -161,13 +168,13 @@ describe('calls, errors and durations', () => {
         counts: Uint32Array.of(7),
       },
     ];
-    const window = { ...(windows[0] as ReadableWindow), rows: async () => ({ labels, rows }) };
-    const byName = await countCalls(steps, byOperation('cart'), [window], platform);
-    expect(byName.rates).toMatchObject({ series: [], hasMore: true });
-    const ofOther = await countCalls(steps, byOperation('ads'), [window], platform);
-    expect(ofOther.rates).toMatchObject({ series: [], hasMore: false });
-    const whole = await countCalls(steps, inAll('cart'), [window], platform);
-    expect(whole.rates.series.map(({ calls }) => sumOf(calls))).toEqual([7]);
+    const window = { ...(windows[0] as RollupWindow), rows: async () => ({ labels, rows }) };
+    const byName = await countCalls(createTestView([window]), steps, byOperation('cart'));
+    expect(byName).toMatchObject({ series: [], hasMore: true });
+    const ofOther = await countCalls(createTestView([window]), steps, byOperation('ads'));
+    expect(ofOther).toMatchObject({ series: [], hasMore: false });
+    const whole = await countCalls(createTestView([window]), steps, inAll('cart'));
+    expect(whole.series.map(({ calls }) => sumOf(calls))).toEqual([7]);
   });
 });
 
@@ -201,10 +208,10 @@ describe('matching spans over time', () => {
     }));
     const { traces } = parseQuery(text);
     const inSteps = all.filter((span) => stepOf(span) >= 0 && stepOf(span) < steps.count);
-    expect(sumOf((await spansOverTime(traces, whole, closed, platform)).counts)).toBe(
+    expect(sumOf((await spansOverTime(createTestView(closed), traces, whole)).counts)).toBe(
       inSteps.filter(matching(text)).length,
     );
-    const found = await spansOverTime(traces, steps, windows, platform);
+    const found = await spansOverTime(createTestView(windows), traces, steps);
     const isFound = matching(text);
     expect(found).toMatchObject({ counts: naiveCounts(isFound), counted: 'all', sample: null });
     expect(found.errors).toEqual(naiveCounts((span) => isFound(span) && isError(span)));
@@ -217,7 +224,7 @@ describe('matching spans over time', () => {
   test.each(['user.tier=gold', 'service:checkout >10ms', 'db.system=postgresql or service:cart'])(
     '%j is exact, because all blocks that may match are opened',
     async (text) => {
-      const found = await spansOverTime(parseQuery(text).traces, steps, windows, platform);
+      const found = await spansOverTime(createTestView(windows), parseQuery(text).traces, steps);
       expect(found).toMatchObject({ counts: naiveCounts(matching(text)), counted: 'all', sample: null });
       expect(bucketsOf(found)).toEqual(naiveBuckets(matching(text)));
     },
@@ -237,7 +244,7 @@ describe('matching spans over time', () => {
   ])('the chart of %j has as many traces as the list', async (text) => {
     const query = parseQuery(text);
     const { length } = naiveSearch(all, query, time);
-    const { counts } = await spansOverTime(query.traces, steps, windows, platform);
+    const { counts } = await spansOverTime(createTestView(windows), query.traces, steps);
     expect(sumOf(counts)).toBe(length);
   });
 
@@ -246,7 +253,7 @@ describe('matching spans over time', () => {
     const slow = { ...platform, clock: { monotonicMs: () => (nowMs += 0.6 * limits.searchWorkMs) } };
     const parts: SpansOverTime[] = [];
     const { traces } = parseQuery('user.tier=gold');
-    const found = await spansOverTime(traces, steps, windows, slow, (part) => parts.push(part));
+    const found = await spansOverTime(createTestView(windows, slow), traces, steps, (part) => parts.push(part));
     expect(parts.length).toBeGreaterThan(0);
     const expected = naiveCounts(matching('user.tier=gold'));
     let before = Infinity;
@@ -264,8 +271,8 @@ describe('matching spans over time', () => {
     if (newest === undefined || old === undefined) throw new Error('there are several windows');
     const unknown = { ...old, rows: async () => null };
     const { traces } = parseQuery('');
-    const found = await spansOverTime(traces, steps, [newest, unknown, ...rest], platform);
-    const without = await spansOverTime(traces, steps, [newest, ...rest], platform);
+    const found = await spansOverTime(createTestView([newest, unknown, ...rest]), traces, steps);
+    const without = await spansOverTime(createTestView([newest, ...rest]), traces, steps);
     expect(found).toEqual({ ...without, uncounted: [unknown] });
     const fromMs = completeFrom(found.uncounted) ?? 0;
     expect(fromMs % minuteMs).toBe(0);
@@ -273,14 +280,14 @@ describe('matching spans over time', () => {
     expect(spans.every((span) => startOf(span) < BigInt(fromMs) * 1_000_000n)).toBe(true);
     // A window that has expired meanwhile is no reason to say so.
     const expired = { ...unknown, summary: async () => null };
-    expect((await spansOverTime(traces, steps, [expired], platform)).uncounted).toEqual([]);
+    expect((await spansOverTime(createTestView([expired]), traces, steps)).uncounted).toEqual([]);
   });
 
   test('a span that was sent twice counts once, if spans are looked at', async () => {
     const { traces } = parseQuery('user.tier=gold');
-    const once = await spansOverTime(traces, steps, windows, platform);
+    const once = await spansOverTime(createTestView(windows), traces, steps);
     expect(sumOf(once.counts)).toBeGreaterThan(0);
-    expect(await spansOverTime(traces, steps, [...windows, ...windows], platform)).toEqual(once);
+    expect(await spansOverTime(createTestView([...windows, ...windows]), traces, steps)).toEqual(once);
   });
 });
 
@@ -312,7 +319,7 @@ describe('a sample', () => {
 
   test('is taken if too many spans may match, says its share, and is about right', async () => {
     const query = parseQuery('thread>=0').traces;
-    const { counts, counted, sample } = await spansOverTime(query, whole, large, platform);
+    const { counts, counted, sample } = await spansOverTime(createTestView(large), query, whole);
     const { share } = counted as { readonly share: number };
     expect(share).toBeGreaterThan(0.05);
     expect(share).toBeLessThan(0.25);
@@ -320,15 +327,19 @@ describe('a sample', () => {
     const { length } = spans.filter(matching('thread>=0'));
     expect(Math.abs(sumOf(counts) / length - 1)).toBeLessThan(0.25);
     // Chance has no part in it.
-    expect(await spansOverTime(query, whole, large, platform)).toMatchObject({ counts, counted });
+    expect(await spansOverTime(createTestView(large), query, whole)).toMatchObject({ counts, counted });
   });
 
   test('is not taken of fewer spans if the time is up: the newest steps are complete', async () => {
     let nowMs = 0;
     const clock = { monotonicMs: () => (nowMs += limits.searchStreamMs / 20) };
     const query = parseQuery('thread>=0').traces;
-    const { counts, uncounted } = await spansOverTime(query, whole, blocks.windows, { ...platform, clock });
-    const every = await spansOverTime(query, whole, blocks.windows, platform);
+    const { counts, uncounted } = await spansOverTime(
+      createTestView(blocks.windows, { ...platform, clock }),
+      query,
+      whole,
+    );
+    const every = await spansOverTime(createTestView(blocks.windows), query, whole);
     expect(sumOf(every.counts)).toBe(spans.filter(matching('thread>=0')).length);
     const first = Math.ceil(((completeFrom(uncounted) ?? 0) - whole.fromMs) / whole.stepMs);
     expect(first).toBeGreaterThan(0);
@@ -339,7 +350,7 @@ describe('a sample', () => {
   test('is not needed for a rare value in a large store, because few blocks can have it', async () => {
     const ids = spans.flatMap((span) => naiveAttributes(span).filter(({ key }) => key === 'order.id'));
     const text = `order.id=${ids[ids.length >> 1]?.value?.stringValue}`;
-    const { counts, counted } = await spansOverTime(parseQuery(text).traces, whole, large, platform);
+    const { counts, counted } = await spansOverTime(createTestView(large), parseQuery(text).traces, whole);
     expect(counted).toBe('all');
     const { length } = spans.filter(matching(text));
     expect(length).toBeGreaterThan(0);
@@ -348,15 +359,12 @@ describe('a sample', () => {
 });
 
 describe('attributes', () => {
+  const view = createTestView(windows);
   const keysOf = (spans: readonly NaiveSpan[]): string[] =>
     [...new Set(spans.flatMap((span) => naiveAttributes(span).map(({ key = '' }) => key)))].toSorted();
 
   test('all names, with the types of their values', async () => {
-    const names = new AttributeNames();
-    for (const window of windows) {
-      const summary = await window.summary();
-      if (summary !== null) await platform.executor.run(names.adding(summary));
-    }
+    const names = await listAttributeNames(view, allTime, null);
     expect(names.attributes.map(({ name }) => name)).toEqual(keysOf(all));
     expect(names.attributes).toContainEqual({ name: 'db.rows', types: ['integer'] });
     expect(names.attributes).toContainEqual({ name: 'amount', types: ['double'] });
@@ -364,8 +372,7 @@ describe('attributes', () => {
   });
 
   test('the names of one service', async () => {
-    const names = new AttributeNames();
-    await sampleBlocks(windows.map(entriesOf), platform, (block) => notingNames(block, new Set(['ads']), names));
+    const names = await listAttributeNames(view, allTime, 'ads');
     expect(names.attributes.map(({ name }) => name)).toEqual(
       keysOf(all.filter((span) => naiveService(span) === 'ads')),
     );
@@ -378,8 +385,8 @@ describe('attributes', () => {
     ['canary', null, ''],
     ['service.name', null, 'c'],
   ])('the values of %s, on the spans of %s, that begin with %j', async (key, service, prefix) => {
-    const values = new AttributeValues({ key, services: service === null ? null : new Set([service]), prefix });
-    await sampleBlocks(windows.map(entriesOf), platform, (block, { timeMs }) => values.add(block, timeMs));
+    const list = (limit: number): Promise<AttributeValueList> =>
+      listAttributeValues(view, allTime, { key, service, prefix, limit });
     /** The times of the blocks of all spans that have a value. */
     const naive = new Map<string, number[]>();
     for (const { span, timeMs } of exports.flatMap(({ spans, timeMs: of }) =>
@@ -391,7 +398,7 @@ describe('attributes', () => {
         if (value.startsWith(prefix)) naive.set(value, [...(naive.get(value) ?? []), timeMs]);
     }
     expect(naive.size).toBeGreaterThan(0);
-    const { values: found, hasMore } = values.top(1_000);
+    const { values: found, more } = await list(1_000);
     expect(new Map(found.map(({ value, ...about }) => [value, about]))).toEqual(
       new Map(
         [...naive].map(([value, times]) => [
@@ -400,26 +407,27 @@ describe('attributes', () => {
         ]),
       ),
     );
-    expect(hasMore).toBe(false);
-    const [most] = values.top(1).values;
+    expect(more).toBeUndefined();
+    const [most] = (await list(1)).values;
     expect(most?.count).toBe(Math.max(...[...naive.values()].map((times) => times.length)));
   });
 
   test('names and values of spans that started in some time, whenever they came', async () => {
     const started = { fromNs: starts[500] as bigint, toNs: starts[700] as bigint };
     const wanted = all.filter((span) => startOf(span) >= started.fromNs && startOf(span) <= started.toNs);
-    const [names, values] = [
-      new AttributeNames(),
-      new AttributeValues({ key: 'user.tier', services: null, prefix: '', started }),
-    ];
-    await sampleBlocks(windows.map(entriesOf), platform, function* (block, { timeMs }) {
-      yield* notingNames(block, null, names, started);
-      yield* values.add(block, timeMs);
+    // A restricted view reads the names from the spans.
+    const restricted = createTestView(windows, platform, Visibility.forServices(new Set(all.map(naiveService))));
+    const names = await listAttributeNames(restricted, started, null);
+    const { values } = await listAttributeValues(view, started, {
+      key: 'user.tier',
+      service: null,
+      prefix: '',
+      limit: 1_000,
     });
     expect(names.attributes.map(({ name }) => name)).toEqual(keysOf(wanted));
     const tiers = wanted.flatMap((span) => naiveAttributes(span).filter(({ key }) => key === 'user.tier'));
     expect(tiers.length).toBeGreaterThan(0);
-    expect(sumOf(values.top(1_000).values.map(({ count }) => count))).toBe(tiers.length);
+    expect(sumOf(values.map(({ count }) => count))).toBe(tiers.length);
   });
 
   const naiveText = ({ stringValue, intValue, boolValue, doubleValue }: AnyValue = {}): string =>
@@ -431,7 +439,7 @@ describe('calls without an address', () => {
 
   test('are those between two services, and those to databases', async () => {
     const asked = { fromNs: 0n, toNs: starts.at(-1) as bigint };
-    const { nodes, edges, sample } = await new CallSamples().find(windows, { services: null, time: asked }, platform);
+    const { nodes, edges, sample } = await new CallSamples().find(createTestView(windows), asked);
     expect(sample).toEqual({ spans: all.length, of: all.length });
     // Rows have the calls of these.
     const addressed = new Set(

@@ -5,12 +5,14 @@ import type { UsualCalls } from '../../../src/common/http-answers.ts';
 import { formatQuery } from '../../../src/query/language/format-query.ts';
 import { parseQuery } from '../../../src/query/language/parse-query.ts';
 import { spanKinds } from '../../../src/query/language/query-words.ts';
-import { minuteMs } from '../../../src/query/scan/time-steps.ts';
-import { slowForTheirKind, UsualDurations } from '../../../src/query/aggregate/usual-durations.ts';
-import { addingRows } from '../../../src/query/scan/window-rows.ts';
+import { minuteMs } from '../../../src/common/units.ts';
+import { computeBaselines, slowForTheirKind, type UsualAnswer } from '../../../src/query/aggregate/usual-durations.ts';
 import type { RowLabels } from '../../../src/store/blocks/span-rows.ts';
 import { naiveDuration, naiveMatches, naiveService, type NaiveSpan } from '../naive-search.ts';
-import { platform, storedWindows } from '../stored-windows.ts';
+import { createTestView, platform, storedWindows } from '../stored-windows.ts';
+import { Visibility } from '../../../src/query/visibility.ts';
+import type { RollupWindow } from '../../../src/query/read-view.ts';
+import type { Services } from '../../../src/otlp/services.ts';
 
 const first = 29_000_000;
 const { windows, exports } = storedWindows({
@@ -23,9 +25,11 @@ const inTime = exports
   .flatMap(({ spans }) => spans)
   .filter((span) => minuteOf(span) >= minutes.first && minuteOf(span) < minutes.end);
 
-async function usualOf(q: string, services: ReadonlySet<string> | null = null): Promise<UsualDurations> {
-  const found = new UsualDurations(parseQuery(q).traces, minutes, services);
-  expect(await addingRows(windows, platform, (rows) => found.add(rows))).toEqual([]);
+async function usualOf(q: string, services: Services = null, stored = windows): Promise<UsualAnswer> {
+  const view = createTestView(stored, platform, Visibility.forServices(services));
+  const time = { fromMs: minutes.first * minuteMs, toMs: minutes.end * minuteMs };
+  const found = await computeBaselines(view, time, parseQuery(q).traces);
+  expect(found.summarisedFrom).toBeNull();
   return found;
 }
 
@@ -40,8 +44,8 @@ test.each(['', 'root', 'service:checkout', 'service:checkout kind:client', 'erro
   async (q) => {
     const { traces } = parseQuery(q);
     const spans = inTime.filter((span) => traces.kind !== 'some' || naiveMatches(span, traces.spans));
-    const { operations, all, hasMore } = await usualOf(q);
-    expect(hasMore).toBe(false);
+    const { operations, all, more } = await usualOf(q);
+    expect(more).toBeUndefined();
     expect(operations.reduce((sum, { calls }) => sum + calls, 0)).toBe(spans.length);
     expect(all.longestNs).toBe(1_000 * Math.ceil(longest(spans) / 1_000));
     for (const one of operations) {
@@ -98,19 +102,18 @@ test('requests to a slow server are not slow for their kind', () => {
   expect(textOf(callsTo('customers', 5))).toMatch(new RegExp(`^${kind} >\\d+ns$`));
 });
 
-test('spans of an operation that nobody knows count together, and not for a client that may not see all', () => {
+test('spans of an operation that nobody knows count together, and not for a client that may not see all', async () => {
   const labels: RowLabels = {
     ...{ service: 'cart', operation: '', isCut: true, kind: 2, status: 0, isRoot: false },
     ...{ version: '', to: '', isOthers: true },
   };
-  const row = { minute: 7, longestUs: 1, buckets: Uint16Array.of(9), counts: Uint32Array.of(3) };
+  const row = { minute: minutes.first, longestUs: 1, buckets: Uint16Array.of(9), counts: Uint32Array.of(3) };
   const rows = { labels: [labels, null], rows: [0, 1].map((series) => ({ ...row, series })) };
-  const countsFor = (services: ReadonlySet<string> | null): object => {
-    const found = new UsualDurations(parseQuery('').traces, { first: 7, end: 8 }, services);
-    Array.from(found.add(rows));
-    return { counts: found.all.counts, operations: found.operations, hasMore: found.hasMore };
+  const countsFor = async (services: Services): Promise<object> => {
+    const found = await usualOf('', services, [{ ...(windows[0] as RollupWindow), rows: async () => rows }]);
+    return { counts: found.all.counts, operations: found.operations, hasMore: found.more === true };
   };
-  expect(countsFor(null)).toEqual({ counts: [6], operations: [], hasMore: true });
-  expect(countsFor(new Set(['cart']))).toEqual({ counts: [3], operations: [], hasMore: true });
-  expect(countsFor(new Set(['shop']))).toEqual({ counts: [], operations: [], hasMore: false });
+  expect(await countsFor(null)).toEqual({ counts: [6], operations: [], hasMore: true });
+  expect(await countsFor(new Set(['cart']))).toEqual({ counts: [3], operations: [], hasMore: true });
+  expect(await countsFor(new Set(['shop']))).toEqual({ counts: [], operations: [], hasMore: false });
 });

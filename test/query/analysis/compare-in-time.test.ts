@@ -7,7 +7,8 @@ import { openRealExecutor } from '../../../src/platform/real/executor.ts';
 import { compareTraces } from '../../../src/query/analysis/compare-traces.ts';
 import { formatQuery } from '../../../src/query/language/format-query.ts';
 import { parseQuery } from '../../../src/query/language/parse-query.ts';
-import type { RemoteTraces } from '../../../src/query/search/search.ts';
+import { createReadView, type RemoteTraces } from '../../../src/query/read-view.ts';
+import { Visibility } from '../../../src/query/visibility.ts';
 
 const routes = ['a', 'b', 'c', 'd'];
 /** 200 traces of one span each, as many of each route. Every fourth round is slow. */
@@ -48,10 +49,15 @@ test.each([60, 90, 1_000])('after %i steps, no route seems to be why traces are 
       ...{ inside: parseQuery('slow=yes').traces, outside: parseQuery('slow=no').traces },
       ...{ time: { fromNs: 0n, toNs: 200n }, isAlike: true, isGiven: () => false },
     },
-    {
-      ...{ clock: { monotonicMs: () => (nowMs += 1) }, untilMs, codec: realCodec, executor: openRealExecutor() },
-      ...{ logs: [], inTurn: (work) => work(), remote },
-    },
+    createReadView({
+      clock: { monotonicMs: () => (nowMs += 1) },
+      untilMs,
+      codec: realCodec,
+      executor: openRealExecutor(),
+      visibility: Visibility.all,
+      logs: [],
+      remote,
+    }),
   );
   const texts = differences.map(
     ({ condition }) => condition && formatQuery({ traces: { kind: 'some', spans: condition }, lastMs: null }),

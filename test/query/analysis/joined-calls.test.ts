@@ -8,6 +8,7 @@ import { bytesField, type Encoded, fixed64Field, messageField, varintField } fro
 import { SeededRandom } from '../../support/seeded-random.ts';
 import { attribute } from '../../support/shop-model.ts';
 import { readable } from '../readable-windows.ts';
+import { createTestView } from '../stored-windows.ts';
 
 const random = new SeededRandom(35);
 const blocks = 200;
@@ -75,7 +76,7 @@ test('are about as many as were sent, also after large imports, and the same whe
     const windows = readable(node, { hours: 0, blocks: 0 });
     const samples = new CallSamples(8_000);
     const find = (): Promise<FoundCalls> =>
-      node.machine.wait(samples.find(windows, { services: null, time }, node.machine.platform));
+      node.machine.wait(samples.find(createTestView(windows, node.machine.platform), time));
     answers.push(await find());
     expect(await find()).toEqual(answers.at(-1));
   }
@@ -100,7 +101,7 @@ test('on a node that is too busy for all blocks, those that it has seen are the 
   const windows = readable(node, { hours: 0, blocks: 0 });
   for (const runBytes of [1e9, 4_000]) {
     const ask = (samples: CallSamples, isOver: boolean): Promise<FoundCalls> =>
-      samples.find(windows, { services: null, time }, node.machine.platform, () => isOver);
+      samples.find(createTestView(windows, node.machine.platform), time, () => isOver);
     const find = (samples: CallSamples, isOver: boolean): Promise<FoundCalls> =>
       node.machine.wait(ask(samples, isOver));
     const samples = new CallSamples(runBytes);

@@ -21,14 +21,16 @@ import { narrowed } from '../../../src/query/language/counted-spans.ts';
 import { formatQuery } from '../../../src/query/language/format-query.ts';
 import { parseQuery } from '../../../src/query/language/parse-query.ts';
 import type { SpanCondition } from '../../../src/query/language/query.ts';
-import type { RemoteTraces } from '../../../src/query/search/search.ts';
-import { minuteMs } from '../../../src/query/scan/time-steps.ts';
-import { slowForTheirKind, UsualDurations } from '../../../src/query/aggregate/usual-durations.ts';
+import { createReadView, type RemoteTraces, type RollupWindow } from '../../../src/query/read-view.ts';
+import { minuteMs } from '../../../src/common/units.ts';
+import { computeBaselines, slowForTheirKind } from '../../../src/query/aggregate/usual-durations.ts';
 import { BankRound, roundMinutes, roundStartMs } from '../../service/changes/bank-round.ts';
 import { type Differences, mostTelling } from '../../../ui/views/traces/differences.ts';
 import { type CloserLook, lookCloser } from '../../../ui/views/traces/each-operation.ts';
 import { isDeep } from '../../support/depth.ts';
 import { naiveRows } from '../naive-rows.ts';
+import { Visibility } from '../../../src/query/visibility.ts';
+import { createTestView } from '../stored-windows.ts';
 
 const executor = openRealExecutor();
 const minutes = { first: roundStartMs / minuteMs, end: roundStartMs / minuteMs + roundMinutes };
@@ -132,8 +134,9 @@ async function differencesOf(traces: readonly BankTrace[], q: string): Promise<D
       resource: { attributes: [{ key: 'service.name', value: { stringValue: root.place.service } }] },
     })),
   );
-  const usual = new UsualDurations(query, minutes, null);
-  await executor.run(usual.add(rows));
+  const window = { rows: async () => rows, repeated: [], hour: null } as unknown as RollupWindow;
+  const time = { fromMs: minutes.first * minuteMs, toMs: minutes.end * minuteMs };
+  const usual = await computeBaselines(createTestView([window]), time, query);
   const slow = slowForTheirKind(usual.operations);
   const { inside, outside, differences } = await compareTraces(
     {
@@ -141,10 +144,15 @@ async function differencesOf(traces: readonly BankTrace[], q: string): Promise<D
       time: { fromNs: traces[0]?.startNs ?? 0n, toNs: traces.at(-1)?.startNs ?? 0n },
       ...{ isAlike: true, isGiven: () => false },
     },
-    {
-      ...{ clock: { monotonicMs: () => 0 }, untilMs: 1, codec: realCodec, executor },
-      ...{ logs: [], inTurn: (work) => work(), remote: remoteOf(traces) },
-    },
+    createReadView({
+      clock: { monotonicMs: () => 0 },
+      untilMs: 1,
+      codec: realCodec,
+      executor,
+      visibility: Visibility.all,
+      logs: [],
+      remote: remoteOf(traces),
+    }),
   );
   const textOf = (spans: SpanCondition): string => formatQuery({ traces: { kind: 'some', spans }, lastMs: null });
   return {

@@ -1,15 +1,16 @@
 /** A service whose name is longer than the index keeps must not make statistics read the spans of all others. */
 import { expect, test } from 'vitest';
-import { countCalls } from '../../../src/query/aggregate/count-calls.ts';
+import { byService, countCalls, inAll } from '../../../src/query/aggregate/statistics.ts';
+import { sumOf } from '../../../src/query/counts.ts';
 import { groupedSpans } from '../../../src/query/aggregate/grouped-spans.ts';
 import { parseQuery } from '../../../src/query/language/parse-query.ts';
 import { spansOverTime } from '../../../src/query/aggregate/spans-over-time.ts';
-import { byService, inAll, sumOf } from '../../../src/query/aggregate/statistics.ts';
 import { stepsBetween } from '../../../src/query/scan/time-steps.ts';
 import { CountedNode, nowMs } from '../../store/index/counted-node.ts';
 import { bytesField, type Encoded, fixed64Field, messageField, varintField } from '../../support/protobuf-writer.ts';
 import { attribute } from '../../support/shop-model.ts';
 import { readable } from '../readable-windows.ts';
+import { createTestView } from '../stored-windows.ts';
 
 const [entries, minuteMs] = [60, 60_000];
 /** Three bytes a character, so the name has fewer characters than the index keeps bytes. */
@@ -45,7 +46,9 @@ test('only blocks with such a service are read', async () => {
   const read = { hours: 0, blocks: 0 };
   const windows = readable(node, read);
   const grouped = { key: { field: 'service' }, steps, limit: 10 } as const;
-  const found = await node.machine.wait(groupedSpans(parseQuery('').traces, grouped, windows, platform));
+  const found = await node.machine.wait(
+    groupedSpans(createTestView(windows, platform), parseQuery('').traces, grouped),
+  );
   expect(found.groups.map(({ value, calls }) => [value, sumOf(calls)])).toEqual([
     ['cart', count('cart')],
     [whole, count(whole)],
@@ -55,22 +58,24 @@ test('only blocks with such a service are read', async () => {
   // Those with names that are nearly as long may be read, too.
   expect(read.blocks).toBeLessThanOrEqual(count(longName) + count(whole));
 
-  const { rates } = await node.machine.wait(countCalls(steps, byService, windows, platform));
+  const rates = await node.machine.wait(countCalls(createTestView(windows, platform), steps, byService));
   expect(rates.series.map(({ name, calls, errors: failed }) => [name, sumOf(calls), sumOf(failed)])).toEqual(
     [...new Set(services)]
       .toSorted((one, other) => count(other) - count(one) || (one < other ? -1 : 1))
       .map((name) => [name, count(name), services.filter((one, at) => one === name && at % 2 === 0).length]),
   );
   expect(rates.hasMore).toBe(false);
-  const one = await node.machine.wait(countCalls(steps, inAll(longName), windows, platform));
-  expect(one.rates.calls).toBe(count(longName));
+  const one = await node.machine.wait(countCalls(createTestView(windows, platform), steps, inAll(longName)));
+  expect(sumOf(one.series.flatMap(({ calls }) => calls))).toBe(count(longName));
 
   for (const [q, expected] of [
     ['', entries],
     ['service:cart', count('cart')],
     [`service:${longName}`, count(longName)],
   ] as const) {
-    const { counts } = await node.machine.wait(spansOverTime(parseQuery(q).traces, steps, windows, platform));
+    const { counts } = await node.machine.wait(
+      spansOverTime(createTestView(windows, platform), parseQuery(q).traces, steps),
+    );
     expect(sumOf(counts), q).toBe(expected);
   }
 });

@@ -1,19 +1,17 @@
 /** Long times are counted by sums of hours: always what a scan of all exports counts (issue 35, point 3). */
 import { expect, test } from 'vitest';
-import { byService } from '../../../src/query/aggregate/statistics.ts';
-import { countCalls } from '../../../src/query/aggregate/count-calls.ts';
-import type { ReadableWindow } from '../../../src/query/scan/readable-window.ts';
+import { byService, countCalls } from '../../../src/query/aggregate/statistics.ts';
+import type { RollupWindow } from '../../../src/query/read-view.ts';
 import { spansOverTime } from '../../../src/query/aggregate/spans-over-time.ts';
 import { stepsBetween, type TimeSteps } from '../../../src/query/scan/time-steps.ts';
-import { minuteSteps, minuteSum } from '../../../src/query/traceql/metrics.ts';
+import { MetricAggregator, minuteSteps } from '../../../src/query/traceql/metrics.ts';
 import { parseTraceql } from '../../../src/query/traceql/parse.ts';
 import type { Metric } from '../../../src/query/traceql/syntax.ts';
-import { WholeHours } from '../../../src/query/scan/whole-hours.ts';
-import { addingRows } from '../../../src/query/scan/window-rows.ts';
-import type { SpanRows } from '../../../src/store/blocks/span-rows.ts';
 import { isDeep } from '../../support/depth.ts';
 import { CountedNode, nowMs } from '../../store/index/counted-node.ts';
 import { readable } from '../readable-windows.ts';
+import { createTestView } from '../stored-windows.ts';
+import { addRollups } from '../../../src/query/aggregate/aggregate.ts';
 
 const small = { windowBytes: 4_000, flushWindows: 1, flushEntries: 1_000 };
 const [minuteMs, hourMs] = [60_000, 3_600_000];
@@ -21,21 +19,23 @@ const everySpan = { kind: 'some', spans: { kind: 'and', of: [] } } as const;
 
 /** What TraceQL counts in the same steps. */
 async function measured(
-  windows: readonly ReadableWindow[],
+  windows: readonly RollupWindow[],
   { fromMs, stepMs, count }: TimeSteps,
   platform: CountedNode['machine']['platform'],
 ): Promise<number[]> {
   const [afterNs, stepNs] = [BigInt(fromMs) * 1_000_000n, BigInt(stepMs) * 1_000_000n];
   const grid = { firstNs: afterNs + stepNs, stepNs, count, afterNs };
   const { spans, metric } = parseTraceql('{} | count_over_time()');
-  const sum = minuteSum(spans, metric as Metric, grid);
-  const adding = function* ({ labels, rows }: SpanRows): Generator<void, boolean, void> {
-    yield;
-    for (const row of rows) sum?.add(labels[row.series] ?? null, row);
-    return true;
-  };
-  await addingRows(windows, platform, adding, WholeHours.of(minuteSteps(grid)));
-  return sum?.series.result(null)[0]?.samples.map(({ value }) => value) ?? [];
+  const aggregator = new MetricAggregator(spans, metric as Metric, grid);
+  const steps = minuteSteps(grid);
+  const request = { condition: everySpan.spans, time: steps.time, steps };
+  await addRollups(createTestView(windows, platform), windows, request, aggregator);
+  return (
+    aggregator
+      .result()
+      .result(null)[0]
+      ?.samples.map(({ value }) => value) ?? []
+  );
 }
 
 /** By a full scan: the spans in each step. */
@@ -72,14 +72,18 @@ test('after late spans, trims, restarts and rebuilds', async () => {
         const fromMs = Math.floor(nowMs / hourMs) * hourMs - hourMs * random.below(4) - minuteMs * 7 * random.below(2);
         const steps = stepsBetween(fromMs, fromMs + 14 * hourMs, stepMs);
         const windows = readable(node, read);
-        const { counts } = await machine.wait(spansOverTime(everySpan, steps, windows, machine.platform));
+        const { counts } = await machine.wait(
+          spansOverTime(createTestView(windows, machine.platform), everySpan, steps),
+        );
         expect(counts, `seed ${seed}, round ${round}, steps of ${stepMs}`).toEqual(scanned(node, steps));
         expect(await machine.wait(measured(windows, steps, machine.platform))).toEqual(counts);
         const byMinute = windows.map((window) => ({ ...window, hour: null }));
         const [sums, minutes] = await machine.wait(
-          Promise.all([windows, byMinute].map((some) => countCalls(steps, byService, some, machine.platform))),
+          Promise.all(
+            [windows, byMinute].map((some) => countCalls(createTestView(some, machine.platform), steps, byService)),
+          ),
         );
-        expect(sums?.rates.series).toEqual(minutes?.rates.series);
+        expect(sums?.series).toEqual(minutes?.series);
       }
     }
   }

@@ -5,23 +5,22 @@
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { asIndex, type LogIndex } from '../../../src/raft/types.ts';
-import { isAmong, type Services } from '../../../src/otlp/services.ts';
+import type { Services } from '../../../src/otlp/services.ts';
 import type { TraceCondition } from '../../../src/query/language/query.ts';
 import {
   type RankedSummary,
   search,
-  type SearchedLog,
   type SearchEnd,
   type SearchOptions,
   type SearchPosition,
   type SearchRequest,
 } from '../../../src/query/search/search.ts';
-import type { TimeSpan } from '../../../src/query/filter/trace-check.ts';
+import { createReadView, type PinnedLog } from '../../../src/query/read-view.ts';
+import type { TimeRangeNs } from '../../../src/query/time-range.ts';
 import { sampleTraces } from '../../../src/query/search/trace-sample.ts';
 import { Summariser } from '../../../src/store/blocks/summariser.ts';
 import { indexedBlock } from '../../../src/store/blocks/indexed-block.ts';
 import { TraceIndex } from '../../../src/store/index/trace-index.ts';
-import { now } from '../../../src/store/log/disk-reads.ts';
 import { weightOf } from '../../../src/store/log/entry.ts';
 import { Machine } from '../../store/machine.ts';
 import { isDeep } from '../../support/depth.ts';
@@ -29,6 +28,7 @@ import { SeededRandom } from '../../support/seeded-random.ts';
 import { naiveSearch, naiveService, type NaiveSpan, naiveSummary } from '../naive-search.ts';
 import { RandomLog } from '../random-log.ts';
 import { traceConditionOf } from '../random-query.ts';
+import { Visibility } from '../../../src/query/visibility.ts';
 
 interface Searched {
   readonly above: LogIndex;
@@ -96,7 +96,7 @@ class Searcher {
 
   #optionsFor({ above, upTo, workMax, services }: Searched): SearchOptions {
     const { codec, executor } = this.#machine.platform;
-    const log: SearchedLog = {
+    const log: PinnedLog = {
       name: '',
       windows: this.#index.searchable,
       above,
@@ -107,7 +107,14 @@ class Searcher {
     let work = 0;
     // Each look at the clock counts, so that a page can end anywhere.
     const clock = { monotonicMs: () => (work += 1) };
-    return { logs: [log], inTurn: now, clock, codec, executor, untilMs: workMax, services };
+    return createReadView({
+      logs: [log],
+      clock,
+      codec,
+      executor,
+      untilMs: workMax,
+      visibility: Visibility.forServices(services),
+    });
   }
 
   /** The ids of about so many traces, and whether these are all. */
@@ -152,7 +159,7 @@ const show = (value: object): string =>
 
 interface Asked {
   readonly traces: TraceCondition;
-  readonly time: TimeSpan;
+  readonly time: TimeRangeNs;
   readonly above: LogIndex;
   readonly upTo: LogIndex;
   /** The search is for somebody who may read only their spans; null: those of all. */
@@ -199,7 +206,7 @@ async function searchAll(
 }
 
 /** Both ends included; mostly everything, otherwise from one span to another. */
-function timeOf(random: SeededRandom, spans: readonly NaiveSpan[]): TimeSpan {
+function timeOf(random: SeededRandom, spans: readonly NaiveSpan[]): TimeRangeNs {
   const some = (): bigint => BigInt(random.pick(spans).startTimeUnixNano ?? 0) + BigInt(random.below(2));
   const ends = [random.below(3) === 0 ? some() : 0n, random.below(3) === 0 ? some() : (1n << 64n) - 1n];
   const [fromNs = 0n, toNs = 0n] = ends.toSorted((a, b) => (a < b ? -1 : 1));
@@ -234,7 +241,7 @@ test('a search finds what a full scan finds, in order, in pages from any node', 
             services,
           };
           const readable = stored
-            .map((trace) => trace.filter((span) => isAmong(services, naiveService(span))))
+            .map((trace) => trace.filter((span) => Visibility.forServices(services).allowsService(naiveService(span))))
             .filter((trace) => trace.length > 0);
           const count = await expectAll(searchers, asked, readable, random);
           seen[count > 0 ? 'found' : 'nothing'] += 1;

@@ -4,7 +4,6 @@ import { limits } from '../../../src/common/limits.ts';
 import { walkExport } from '../../../src/otlp/walk.ts';
 import { realCodec } from '../../../src/platform/real/codec.ts';
 import { asIndex } from '../../../src/raft/types.ts';
-import type { SearchOptions } from '../../../src/query/search/search.ts';
 import { tagValues } from '../../../src/query/traceql/tag-values.ts';
 import { BlockBuilder } from '../../../src/store/blocks/block-builder.ts';
 import { BlockReader } from '../../../src/store/blocks/block-reader.ts';
@@ -12,7 +11,8 @@ import { Summariser } from '../../../src/store/blocks/summariser.ts';
 import { WindowSummary } from '../../../src/store/index/window-summary.ts';
 import { exportOf, spanFields } from '../../otlp/bytes.ts';
 import { bytesField } from '../../support/protobuf-writer.ts';
-import { platform } from '../stored-windows.ts';
+import type { ScanWindow } from '../../../src/query/read-view.ts';
+import { createTestView } from '../stored-windows.ts';
 
 test('the "others" of a block with too many operations have no name to choose', async () => {
   const spans = Array.from({ length: 1_100 }, (_, number) => spanFields(bytesField(5, `operation ${number}`)));
@@ -21,8 +21,8 @@ test('the "others" of a block with too many operations have no name to choose', 
   builder.add(request, walkExport(request, limits));
   const summary = new WindowSummary();
   summary.add(asIndex(1), new BlockReader(builder.seal(1, 0, 2).payload, realCodec).summary(new Summariser(), 0));
-  const window = { times: { near: summary.near, far: summary.far }, summary: async () => summary };
-  const options = { ...platform, logs: [{ windows: [window] }], untilMs: Infinity } as unknown as SearchOptions;
+  const window = { times: summary, summary: async () => summary, hasDeletedSpans: async () => false };
+  const options = { ...createTestView([]), windows: () => [window as unknown as ScanWindow] };
   const values = await tagValues(
     {
       field: { kind: 'intrinsic', name: 'name', type: 'string' },

@@ -2,7 +2,7 @@
  * Three quarters of an hour in the life of a bank, with three small faults: a tenant for whom one call takes longer, a version of
  * which some calls fail, and a storm of retries. A seed always gives the same round.
  */
-import { minuteMs } from '../../../src/query/scan/time-steps.ts';
+import { minuteMs } from '../../../src/common/units.ts';
 import { noParent, type Place, type WatchedSpan } from '../../../src/service/changes/watched-span.ts';
 import { SeededRandom } from '../../support/seeded-random.ts';
 import { bank, entries, type Leaf, type ServiceCall, type Step } from './bank-model.ts';

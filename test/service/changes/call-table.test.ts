@@ -4,6 +4,7 @@ import { CallTable, minutesKept, type OperationLabels } from '../../../src/servi
 import { FrameChoice } from '../../../src/service/changes/frame-choice.ts';
 import type { CallAttribute } from '../../../src/service/changes/watched-span.ts';
 import { asIndex } from '../../../src/raft/types.ts';
+import { Visibility } from '../../../src/query/visibility.ts';
 
 const begin = 29_000_000;
 const labels = (service: string, name: string): OperationLabels => ({
@@ -44,11 +45,13 @@ test('a minute that is too old is forgotten', () => {
   const operation = table.operation(labels('shop', 'pay'));
   table.add(operation, [], call(begin));
   table.reach(begin + minutesKept - 1);
-  expect([table.counts(begin), table.firstMinute(null), table.firstMinute(new Set())]).toEqual([
-    ...[true, begin, begin + minutesKept],
-  ]);
+  expect([
+    table.counts(begin),
+    table.firstMinute(Visibility.all),
+    table.firstMinute(Visibility.forServices(new Set())),
+  ]).toEqual([...[true, begin, begin + minutesKept]]);
   table.reach(begin + minutesKept);
-  expect([table.counts(begin), table.firstMinute(null)]).toEqual([false, begin + minutesKept + 1]);
+  expect([table.counts(begin), table.firstMinute(Visibility.all)]).toEqual([false, begin + minutesKept + 1]);
 });
 
 test('of too many spans, the same share is looked at on every node', () => {

@@ -1,8 +1,9 @@
 /** The numbers of a change are about the whole time, however busy the node is. */
 import { expect, test } from 'vitest';
 import { parseQuery } from '../../../src/query/language/parse-query.ts';
-import { endOf, minuteMs, type TimeSteps } from '../../../src/query/scan/time-steps.ts';
-import { type Counters, countChange } from '../../../src/service/changes/count-change.ts';
+import { endOf, type TimeSteps } from '../../../src/query/scan/time-steps.ts';
+import { minuteMs } from '../../../src/common/units.ts';
+import { countChange, type Counters } from '../../../src/service/changes/count-change.ts';
 
 const fromMs = 1_798_090_740_000;
 const minutes = 44;

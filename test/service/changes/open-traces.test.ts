@@ -13,6 +13,7 @@ import { BlockBuilder } from '../../../src/store/blocks/block-builder.ts';
 import { BlockReader } from '../../../src/store/blocks/block-reader.ts';
 import { BankRound, roundStartMs } from './bank-round.ts';
 import { exportOf } from './span-export.ts';
+import { Visibility } from '../../../src/query/visibility.ts';
 
 const place: Place = { service: 'shop', attributes: new Map([['host.name', 'a']]) };
 const request: WatchedSpan = {
@@ -26,7 +27,7 @@ function send(open: OpenTraces, sent: object, nowMs: number): void {
   const { request: body } = exportFromJson(Buffer.from(JSON.stringify(sent)), limits);
   builder.add(body, walkExport(body, limits));
   const block = new BlockReader(builder.seal(1, nowMs, 2).payload, realCodec);
-  finish(walkingSpans(block, null, (span) => open.add(span, nowMs)));
+  finish(walkingSpans(block, Visibility.all, (span) => open.add(span, nowMs)));
 }
 
 const usOf = (ms: number): number => Math.round(ms * 1_000);

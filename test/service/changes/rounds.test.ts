@@ -7,10 +7,11 @@ import { CallCounter } from '../../../src/service/changes/call-counter.ts';
 import { type CallChange, findingChanges } from '../../../src/service/changes/call-changes.ts';
 import { oneLineEach } from '../../../src/service/changes/one-line-each.ts';
 import { finish } from '../../../src/platform/executor.ts';
-import { minuteMs } from '../../../src/query/scan/time-steps.ts';
+import { minuteMs } from '../../../src/common/units.ts';
 import { deepTest, isDeep } from '../../support/depth.ts';
 import { BankRound, roundMinutes, type RoundOptions, roundStartMs } from './bank-round.ts';
 import { faultsIn, isNear, type ToldLine } from './hidden-faults.ts';
+import { Visibility } from '../../../src/query/visibility.ts';
 
 interface Judged {
   found: number;
@@ -23,8 +24,8 @@ function linesOf(round: BankRound): readonly CallChange[] {
   for (const trace of round.traces()) counter.add(trace, trace[0]?.startMs ?? 0);
   const begin = roundStartMs / minuteMs;
   const time = { begin, end: begin + roundMinutes };
-  const changes = finish(findingChanges({ table: counter.table, services: null, ...time }));
-  return oneLineEach(changes, counter.callees, null).map(({ first }) => first);
+  const changes = finish(findingChanges({ table: counter.table, visibility: Visibility.all, ...time }));
+  return oneLineEach(changes, counter.callees, Visibility.all).map(({ first }) => first);
 }
 
 const toldBy = ({ kind, operation, attribute, begin, since }: CallChange): ToldLine => ({

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { highestStart } from '../../../src/query/scan/candidate-blocks.ts';
+import { highestStart } from '../../../src/query/time-range.ts';
 import { timesKey } from '../../../src/store/index/index-records.ts';
 import { now } from '../../../src/store/log/disk-reads.ts';
 import { keyOf } from '../../sim/platform/ordered-bytes.ts';

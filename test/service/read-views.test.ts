@@ -3,12 +3,14 @@ import { describe, expect, test } from 'vitest';
 import type { NodeParts } from '../../src/replication/log-group.ts';
 import { ShownLog } from '../../src/replication/shown-log.ts';
 import { asIndex, type LogIndex } from '../../src/raft/types.ts';
-import { now } from '../../src/store/log/disk-reads.ts';
 import type { FreshNode } from '../../src/service/consistency.ts';
-import { RecountedWindows } from '../../src/service/recounted-windows.ts';
-import { readableWindows, type WantedTime } from '../../src/service/readable-windows.ts';
 import { bytesField, fixed64Field, messageField } from '../support/protobuf-writer.ts';
 import { type Counted, CountedNode, nowMs, toldBy } from '../store/index/counted-node.ts';
+import { Visibility } from '../../src/query/visibility.ts';
+import type { TimeRangeNs } from '../../src/query/time-range.ts';
+import { limits } from '../../src/common/limits.ts';
+import { ReadResources, ReadViews } from '../../src/service/read-views.ts';
+import type { RaftNode } from '../../src/replication/raft-node.ts';
 
 const minuteMs = 60_000;
 
@@ -32,7 +34,7 @@ interface Logs {
   readonly own?: { readonly node: CountedNode; readonly copied: () => LogIndex };
 }
 
-async function counted({ common, own }: Logs, wanted: WantedTime): Promise<Counted> {
+async function counted({ common, own }: Logs, wanted: TimeRangeNs): Promise<Counted> {
   const { indexer, log, machine } = common;
   const shelf =
     own === undefined
@@ -51,14 +53,14 @@ async function counted({ common, own }: Logs, wanted: WantedTime): Promise<Count
         };
   const { platform } = machine;
   const shown = new ShownLog({ platform, entries: log, erased: () => null });
-  const parts = { log, shown, platform } as unknown as NodeParts;
+  const parts = { log, shown, platform, limits } as unknown as NodeParts;
   const clean = { known: async () => [] };
   const group = { index: indexer, ownWrites: { shelf }, unclean: clean, uncleanOwn: clean };
   const fresh = { group, consistency: 'stale', applied: indexer.applied, untilMs: Infinity } as unknown as FreshNode;
-  const { windows, release } = await readableWindows(parts, fresh, wanted, {
-    inTurn: now,
-    recounted: new RecountedWindows(platform),
-  });
+  const node = { parts } as RaftNode;
+  const views = new ReadViews(node, new ReadResources(node, () => 0), Visibility.all);
+  const { view, release } = await views.open(fresh, { kind: 'aggregation' });
+  const windows = await view.rollupWindows(wanted);
   let isRead = false;
   const reads = Promise.all(windows.map((window) => window.rows())).finally(() => (isRead = true));
   // Here, each log is on a machine of its own.
@@ -68,8 +70,9 @@ async function counted({ common, own }: Logs, wanted: WantedTime): Promise<Count
   return toldBy(rows.filter((each) => each !== null));
 }
 
-const startedFrom = (fromMs: number, toMs: number): WantedTime => ({
-  started: { fromNs: BigInt(fromMs) * 1_000_000n, toNs: BigInt(toMs) * 1_000_000n },
+const startedFrom = (fromMs: number, toMs: number): TimeRangeNs => ({
+  fromNs: BigInt(fromMs) * 1_000_000n,
+  toNs: BigInt(toMs) * 1_000_000n,
 });
 const spansIn = (found: Counted): number =>
   Object.values(found)

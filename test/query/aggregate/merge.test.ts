@@ -1,9 +1,10 @@
 /** The answers of several cells, joined to one. */
 import { expect, test } from 'vitest';
 import { joinedDurations, singleDuration } from '../../../src/common/duration-quantile.ts';
-import { joinAttributes, joinCounted, joinRates } from '../../../src/gateway/join/join-answers.ts';
+import { mergeAttributeNames } from '../../../src/query/aggregate/attribute-values.ts';
+import { mergeCounted } from '../../../src/query/aggregate/merge.ts';
+import { type CallSeries, mergeRates } from '../../../src/query/aggregate/statistics.ts';
 import type { Counted } from '../../../src/common/http-answers.ts';
-import type { CallSeries } from '../../../src/query/aggregate/statistics.ts';
 
 test('the types of an attribute come in the order of one node, whichever cell has which', () => {
   const cells = [['integer'], ['bool', 'text'], ['integer', 'double']].map((types) => ({
@@ -11,7 +12,9 @@ test('the types of an attribute come in the order of one node, whichever cell ha
     summarisedFrom: null,
   }));
   for (const order of [cells, cells.toReversed()])
-    expect(joinAttributes(order).attributes).toEqual([{ name: 'size', types: ['text', 'integer', 'double', 'bool'] }]);
+    expect(mergeAttributeNames(order).attributes).toEqual([
+      { name: 'size', types: ['text', 'integer', 'double', 'bool'] },
+    ]);
 });
 
 test('durations of several cells are as if one had counted them all', () => {
@@ -27,11 +30,11 @@ test('durations of several cells are as if one had counted them all', () => {
     [3e6, 120e6, 5],
     [300e6, 3e6],
   ] as const;
-  const { series } = joinRates([cell(seriesOf(...one)), cell(seriesOf(...other))]);
+  const { series } = mergeRates([cell(seriesOf(...one)), cell(seriesOf(...other))]);
   expect(series).toEqual([seriesOf(...one, ...other)]);
   // A node of an earlier version says less, and its limits still hold.
   const { fineDurations: _, ...early } = { ...seriesOf(3), durations: [[0, 0, 1]] };
-  const [both] = joinRates([cell(early as CallSeries), cell(seriesOf(2))]).series;
+  const [both] = mergeRates([cell(early as CallSeries), cell(seriesOf(2))]).series;
   expect(both?.fineDurations).toEqual([{ longestNs: 4, buckets: [16, 47], counts: [1, 1] }]);
 });
 
@@ -41,9 +44,9 @@ test('an answer of several cells says how it was counted', () => {
     ...(counted === undefined ? {} : { counted }),
     ...(sample === undefined ? {} : { sample }),
   });
-  expect(joinCounted([cell(3, 'all'), cell(4)])).toBe('all');
-  expect(joinCounted([cell(3, 'all'), cell(4, { atLeast: 4, atMost: 9 })])).toEqual({ atLeast: 7, atMost: 12 });
+  expect(mergeCounted([cell(3, 'all'), cell(4)])).toBe('all');
+  expect(mergeCounted([cell(3, 'all'), cell(4, { atLeast: 4, atMost: 9 })])).toEqual({ atLeast: 7, atMost: 12 });
   // 100 of 100 spans were looked at, and 50 of 200.
-  expect(joinCounted([cell(100, 'all'), cell(200, { share: 0.25 })])).toEqual({ share: 0.5 });
-  expect(joinCounted([cell(0, 'all'), cell(0, undefined, { blocks: 1, of: 4 })])).toEqual({ share: 0.25 });
+  expect(mergeCounted([cell(100, 'all'), cell(200, { share: 0.25 })])).toEqual({ share: 0.5 });
+  expect(mergeCounted([cell(0, 'all'), cell(0, undefined, { blocks: 1, of: 4 })])).toEqual({ share: 0.25 });
 });

@@ -1,9 +1,11 @@
 /** Scans look only into blocks that may have what is asked for. */
 import { expect, test } from 'vitest';
-import { repeatedSpans, scanSpans } from '../../../src/query/scan/scan-spans.ts';
-import { now } from '../../../src/store/log/disk-reads.ts';
+import { scanSpans } from '../../../src/query/scan/span-scan.ts';
 import { CountedNode, nowMs } from '../../store/index/counted-node.ts';
 import { bytesField, fixed64Field, messageField } from '../../support/protobuf-writer.ts';
+import { countRepeatedSpans } from '../../../src/query/aggregate/repeated-spans.ts';
+import { createReadView } from '../../../src/query/read-view.ts';
+import { Visibility } from '../../../src/query/visibility.ts';
 
 const nsOf = (ms: number): bigint => BigInt(ms) * 1_000_000n;
 const exportOf = (id: number, startMs: number): Uint8Array =>
@@ -32,10 +34,18 @@ test('exports that came again at other times, or with other spans, are not read 
     },
   };
   const time = { fromNs: nsOf(nowMs - hourMs), toNs: nsOf(nowMs + hourMs) };
-  const options = { ...node.machine.platform, logs: [log], inTurn: now, untilMs: Infinity };
+  const options = createReadView({
+    ...node.machine.platform,
+    visibility: Visibility.all,
+    logs: [log],
+    untilMs: Infinity,
+  });
   const count = (operation: string): Promise<number> =>
     node.machine.wait(
-      repeatedSpans({ condition: { kind: 'operation', test: { kind: 'equals', text: operation } }, time }, options),
+      countRepeatedSpans(
+        { condition: { kind: 'operation', test: { kind: 'equals', text: operation } }, time },
+        options,
+      ),
     );
   expect([await count('job 2'), read]).toEqual([1, [4]]);
   expect([await count('job 1'), read]).toEqual([0, [4]]);
@@ -50,9 +60,13 @@ test('a client with a limited token does not learn when the spans of other servi
   const logs = [{ ...log, read: (index: Parameters<typeof node.log.read>[0]) => node.log.read(index) }];
   const asked = { condition: { kind: 'root' }, time: { fromNs: 0n, toNs: nsOf(nowMs) } } as const;
   // There is no time for any block.
-  const options = { ...node.machine.platform, logs, inTurn: now, untilMs: 0 };
+  const options = { ...node.machine.platform, logs, untilMs: 0 };
   const reach = async (services: ReadonlySet<string> | null): Promise<bigint> =>
-    (await node.machine.wait(scanSpans(asked, { ...options, services }, () => undefined))).searchedToNs ?? 0n;
+    (
+      await node.machine.wait(
+        scanSpans(asked, createReadView({ ...options, visibility: Visibility.forServices(services) }), () => undefined),
+      )
+    ).searchedToNs ?? 0n;
   const [exact, told] = [await reach(null), await reach(new Set(['mine']))];
   expect(exact % nsOf(60_000)).not.toBe(0n);
   expect([told % nsOf(60_000), told > exact]).toEqual([0n, true]);

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { completeFrom } from '../../../src/query/scan/readable-window.ts';
+import { completeFrom } from '../../../src/query/scan/rollups.ts';
 import { noTime } from '../../../src/store/blocks/block-summary.ts';
 
 test('after an upgrade, each window of a month can be one that nobody has counted yet', () => {

@@ -1,0 +1,92 @@
+/**
+ * Fields that several results share, and helpers to merge the results of a gateway's cells. Each export is stored in
+ * exactly one cell, so span counts add up.
+ */
+import type { Counted } from '../../common/http-answers.ts';
+import { addTo, sumOf } from '../counts.ts';
+import type { Sample } from '../scan/sample.ts';
+
+/** `more` is present if the result omits something. */
+export interface More {
+  readonly more?: true;
+}
+
+export interface Summarised extends More {
+  /** The time in ms from which the result is complete, or null if all of it is. */
+  readonly summarisedFrom: number | null;
+}
+
+export interface Sampled extends More {
+  readonly sample: Sample;
+}
+
+export const moreIf = (hasMore: boolean): More => (hasMore ? { more: true } : {});
+
+export const mergeMore = (results: readonly More[], isTruncated = false): More =>
+  moreIf(isTruncated || results.some(({ more }) => more === true));
+
+export function mergeSummarisedFrom(results: readonly Summarised[]): number | null {
+  const times = results.flatMap(({ summarisedFrom }) => summarisedFrom ?? []);
+  return times.length === 0 ? null : Math.max(...times);
+}
+
+/** Returns the progress that several newest-first reads have all reached, or null if all are complete. */
+export const mergeProgress = (searchedToNs: readonly (bigint | null)[]): bigint | null =>
+  searchedToNs.reduce((a, b) => (a === null || (b !== null && b > a) ? b : a), null);
+
+export const mergeSamples = (results: readonly Sampled[]): Sample => ({
+  blocks: sumOf(results.map(({ sample }) => sample.blocks)),
+  of: sumOf(results.map(({ sample }) => sample.of)),
+});
+
+/** A cell that needed no sample does not report its number of blocks. */
+export function mergeOptionalSamples(results: readonly Partial<Sampled>[]): { readonly sample?: Sample } {
+  const sampled = results.flatMap(({ sample }) => (sample === undefined ? [] : [{ sample }]));
+  return sampled.length === 0 ? {} : { sample: mergeSamples(sampled) };
+}
+
+export function addCounts(a: readonly number[], b: readonly number[]): number[] {
+  const sum = [...a];
+  for (const [at, count] of b.entries()) addTo(sum, at, count);
+  return sum;
+}
+
+export const addBucketCounts = (a: readonly (readonly number[])[], b: readonly (readonly number[])[]): number[][] =>
+  a.map((buckets, step) => addCounts(buckets, b[step] ?? []));
+
+/** Combines the items that have the same key, in order of first appearance. */
+export function mergeByKey<Item>(
+  items: readonly Item[],
+  toKey: (item: Item) => string,
+  combine: (a: Item, b: Item) => Item,
+): Item[] {
+  return Array.from(Map.groupBy(items, toKey).values(), (group) => group.reduce((a, b) => combine(a, b)));
+}
+
+/** Orders by UTF-16 code unit, independent of the locale. */
+export const compareStrings = (a: string, b: string): number => (a < b ? -1 : a > b ? 1 : 0);
+
+interface CellCount {
+  readonly counts: readonly number[];
+  /** Nodes before version 0.4.0 report only `sample`. */
+  readonly counted?: Counted;
+  readonly sample?: Sample;
+}
+
+/** Bounds add up. Sampled shares are averaged, weighted by each cell's spans. */
+export function mergeCounted(results: readonly CellCount[]): Counted {
+  const cells = results.map(({ counts, sample, counted = toCounted(sample) }) => {
+    const spans = sumOf(counts);
+    const bounds = typeof counted === 'object' && 'atLeast' in counted ? counted : { atLeast: spans, atMost: spans };
+    return { spans, share: typeof counted === 'object' && 'share' in counted ? counted.share : 1, ...bounds };
+  });
+  const spans = sumOf(cells.map((cell) => cell.spans));
+  const shares = cells.map(({ share }) => share);
+  if (shares.some((share) => share < 1))
+    return { share: spans === 0 ? Math.min(...shares) : sumOf(cells.map((cell) => cell.spans * cell.share)) / spans };
+  const [atLeast, atMost] = [sumOf(cells.map((cell) => cell.atLeast)), sumOf(cells.map((cell) => cell.atMost))];
+  return results.every(({ counted = 'all' }) => counted === 'all') ? 'all' : { atLeast, atMost };
+}
+
+const toCounted = (sample: Sample | undefined): Counted =>
+  sample === undefined ? 'all' : { share: sample.blocks / Math.max(1, sample.of) };

@@ -1,0 +1,320 @@
+/**
+ * The data that one read can access: a set of pinned logs, as one client may see them, until a deadline. src/service
+ * opens a view once the node is as fresh as the request requires, and releases the logs afterward.
+ *
+ * Tombstones: blocks are read without deleted traces. The index still describes those traces until their blocks are
+ * purged, so `windows` is for pruning, and `rollupWindows` rebuilds the affected summaries and rollups.
+ *
+ * Permissions: windows and blocks hold the spans of all clients. Only the functions in scan/ read their contents, and
+ * they apply `visibility`.
+ */
+import { QuorateError } from '../common/errors.ts';
+import { BoundedCache } from '../platform/bounded-cache.ts';
+import type { Clock } from '../platform/clock.ts';
+import type { Codec } from '../platform/codec.ts';
+import type { Executor } from '../platform/executor.ts';
+import { type Limiter, unlimited } from '../platform/semaphore.ts';
+import { asIndex, type Entry, type LogIndex } from '../raft/types.ts';
+import { type Fingerprint, fingerprintOf } from '../store/blocks/fingerprint.ts';
+import type { SpanRows } from '../store/blocks/span-rows.ts';
+import { Summariser } from '../store/blocks/summariser.ts';
+import { countedBlock } from '../store/index/counted-blocks.ts';
+import type { SpanTimes } from '../store/index/index-records.ts';
+import type { RepeatedSpans } from '../store/index/recent-exports.ts';
+import { RowSums } from '../store/index/row-sums.ts';
+import type { SearchableWindow } from '../store/index/searchable-window.ts';
+import type { WindowRows } from '../store/index/window-rows.ts';
+import { WindowSummary } from '../store/index/window-summary.ts';
+import type { SpanCondition } from './language/query.ts';
+import { highestStart, type TimeRangeNs } from './time-range.ts';
+import type { Visibility } from './visibility.ts';
+
+export interface ScanPlatform {
+  readonly codec: Codec;
+  readonly executor: Pick<Executor, 'run'>;
+}
+
+export interface ReadView extends ScanPlatform {
+  readonly clock: Pick<Clock, 'monotonicMs'>;
+  readonly visibility: Visibility;
+  /** The monotonic time at which the read returns what it has found so far. */
+  readonly untilMs: number;
+  /** Traces outside the logs: in the archive or, for a gateway, in its cells. */
+  readonly remote?: RemoteTraces;
+  /** Returns the index windows that may have spans starting in `time`, oldest first within each log. */
+  readonly windows: (time: TimeRangeNs) => ScanWindow[];
+  /** Like `windows`, but newest first and without deleted traces. Index reads reject after `untilMs`. */
+  readonly rollupWindows: (time: TimeRangeNs) => Promise<readonly RollupWindow[]>;
+  /** Returns the blocks that may hold spans of a trace, in log order. */
+  readonly findBlocks: (traceId: Uint8Array) => Promise<BlockAddress[]>;
+  /** Also true for a trace that was deleted after the view was opened. */
+  readonly isDeleted: (traceId: string) => boolean;
+}
+
+/** Traces that other clusters have. A trace can have spans in several of them. */
+export interface RemoteTraces {
+  readonly finders: readonly TraceFinder[];
+  /** TracesData messages with all spans of the trace. */
+  readonly read: (traceId: Uint8Array) => Promise<readonly Uint8Array[]>;
+}
+
+/** Finds the traces of one cluster with a span that meets the condition and starts in the time: page by page, newest first. */
+export type TraceFinder = (spans: SpanCondition, time: TimeRangeNs) => AsyncGenerator<FoundIds, void, void>;
+
+export interface FoundIds {
+  readonly traces: readonly {
+    /** The 16 bytes as latin1. */
+    readonly id: string;
+    /** The start of its newest such span. */
+    readonly newestNs: bigint;
+  }[];
+  /** Of all others, no such span starts later; null: there are no others. */
+  readonly searchedToNs: bigint | null;
+}
+
+export interface BlockSource {
+  /** The name of the log, which is unique within the view. */
+  readonly log: string;
+  /** Resolves with null if the entry has expired. */
+  readonly read: (index: LogIndex) => Promise<Entry | null>;
+}
+
+export interface BlockAddress {
+  readonly source: BlockSource;
+  readonly index: LogIndex;
+}
+
+/** The part of an index window that a view covers. Its methods resolve with null if the window has expired. */
+export interface ViewWindow extends BlockSource {
+  readonly first: LogIndex;
+  readonly last: LogIndex;
+  /** The size of its entries. */
+  readonly bytes: number;
+  /** The start times of its spans. */
+  readonly times: SpanTimes;
+  /** Spans that may have been stored before, because their export was resent. The rollups include them. */
+  readonly repeated: readonly RepeatedSpans[];
+  summary(): Promise<WindowSummary | null>;
+  /** Reads one shard of the value filters of all its blocks. */
+  filterShard(shard: number): Promise<Uint8Array | null>;
+}
+
+export interface ScanWindow extends ViewWindow {
+  /** An upper bound on the start times of its spans within the requested range. */
+  readonly boundNs: bigint;
+  /** Whether its summary may still have names from deleted traces. */
+  hasDeletedSpans(): Promise<boolean>;
+}
+
+export interface RollupWindow extends ViewWindow {
+  /** The time of its last entry. */
+  readonly timeMs: number;
+  /** Reads the rollups per minute. Also null if they have not been computed yet. */
+  readonly rows: () => Promise<SpanRows | null>;
+  /** The hourly rollups that include this window, if there are any. */
+  readonly hour: HourRollups | null;
+}
+
+/** Shared by all windows that it includes. */
+export interface HourRollups {
+  /** Each row has the first minute of its hour. Null if some of the windows have expired. */
+  readonly rows: () => Promise<SpanRows | null>;
+}
+
+/** A log and its index, protected from retention while a view is open. */
+export interface PinnedLog {
+  readonly name: string;
+  readonly windows: readonly SearchableWindow[];
+  /** The view covers the entries in (above, upTo]. */
+  readonly above: LogIndex;
+  readonly upTo: LogIndex;
+  /** Reads an entry without its deleted traces. Resolves with null if it has expired. */
+  readonly read: (index: LogIndex) => Promise<Entry | null>;
+  readonly lookup: (fingerprint: Fingerprint) => Promise<readonly LogIndex[]>;
+  /** Lists the blocks that still hold deleted traces on disk. */
+  readonly unpurged?: () => Promise<readonly LogIndex[]>;
+}
+
+export interface ReadViewOptions extends Pick<ReadView, 'clock' | 'codec' | 'executor' | 'untilMs' | 'remote'> {
+  readonly visibility: Visibility;
+  readonly logs: readonly PinnedLog[];
+  /** Limits concurrent index reads. */
+  readonly limiter?: Limiter;
+  readonly recounted?: RecountedWindows;
+  readonly isDeleted?: ReadView['isDeleted'];
+}
+
+export function createReadView(options: ReadViewOptions): ReadView {
+  const { clock, codec, executor, untilMs, visibility, remote, logs } = options;
+  const { limiter = unlimited, isDeleted = () => false } = options;
+  return {
+    clock,
+    codec,
+    executor,
+    untilMs,
+    visibility,
+    ...(remote && { remote }),
+    isDeleted,
+    windows(time) {
+      const windows: ScanWindow[] = [];
+      for (const log of logs)
+        for (const window of log.windows) {
+          const boundNs = isCovered(window, log) ? highestStart(window.times, time) : null;
+          if (boundNs !== null) windows.push(new PruningWindow(log, window, boundNs, limiter));
+        }
+      return windows;
+    },
+    rollupWindows: async (time) => (await Promise.all(logs.map((log) => listRollupWindows(log, time, options)))).flat(),
+    async findBlocks(traceId) {
+      const fingerprint = fingerprintOf(traceId);
+      const blocks: BlockAddress[] = [];
+      for (const { name, read, lookup, above, upTo } of logs) {
+        const source = { log: name, read };
+        for (const index of await lookup(fingerprint))
+          if (index > above && index <= upTo) blocks.push({ source, index });
+      }
+      return blocks;
+    },
+  };
+}
+
+type EntryRange = Pick<ViewWindow, 'first' | 'last'>;
+
+const isCovered = ({ first, last }: EntryRange, { above, upTo }: PinnedLog): boolean => first <= upTo && last > above;
+
+const includesAny = ({ first, last }: EntryRange, blocks: readonly LogIndex[]): boolean =>
+  blocks.some((block) => block >= first && block <= last);
+
+/** A class, so that a search over the tens of thousands of windows of a week allocates no closures for them. */
+class PruningWindow implements ScanWindow {
+  readonly log: string;
+  readonly read: BlockSource['read'];
+  readonly first: LogIndex;
+  readonly last: LogIndex;
+  readonly bytes: number;
+  readonly times: SpanTimes;
+  readonly repeated: readonly RepeatedSpans[];
+  readonly boundNs: bigint;
+  readonly #pinned: PinnedLog;
+  readonly #window: SearchableWindow;
+  readonly #limiter: Limiter;
+
+  constructor(log: PinnedLog, window: SearchableWindow, boundNs: bigint, limiter: Limiter) {
+    this.log = log.name;
+    this.read = log.read;
+    this.first = asIndex(Math.max(window.first, log.above + 1));
+    this.last = asIndex(Math.min(window.last, log.upTo));
+    this.bytes = window.weight.bytes;
+    this.times = window.times;
+    this.repeated = window.repeated;
+    this.boundNs = boundNs;
+    this.#pinned = log;
+    this.#window = window;
+    this.#limiter = limiter;
+  }
+
+  summary(): Promise<WindowSummary | null> {
+    return this.#window.summary(this.#limiter);
+  }
+
+  filterShard(shard: number): Promise<Uint8Array | null> {
+    return this.#window.filterShard(shard, this.#limiter);
+  }
+
+  async hasDeletedSpans(): Promise<boolean> {
+    return includesAny(this.#window, (await this.#pinned.unpurged?.()) ?? []);
+  }
+}
+
+async function listRollupWindows(log: PinnedLog, time: TimeRangeNs, options: ReadViewOptions): Promise<RollupWindow[]> {
+  const { clock, untilMs, limiter = unlimited, recounted = new RecountedWindows(options) } = options;
+  const unpurged = (await log.unpurged?.()) ?? [];
+  // After the deadline the client has its error, and further reads would only keep the node busy.
+  const beforeDeadline = async <Result>(read: () => Promise<Result>): Promise<Result> => {
+    if (clock.monotonicMs() < untilMs) return read();
+    throw new QuorateError('unavailable', 'this node could not count so many spans in time: ask for a shorter time');
+  };
+  const hours = new Map<object, HourRollups | null>();
+  // Hourly rollups that include deleted traces are unusable for all windows of the hour.
+  if (unpurged.length > 0)
+    for (const window of log.windows)
+      if (window.hour !== null && includesAny(window, unpurged)) hours.set(window.hour.sum, null);
+  const findHour = ({ hour }: SearchableWindow): HourRollups | null => {
+    if (hour === null) return null;
+    if (!hours.has(hour.sum)) hours.set(hour.sum, { rows: () => beforeDeadline(() => hour.rows(limiter)) });
+    return hours.get(hour.sum) ?? null;
+  };
+  // Windows are selected by span time, not by entry time: a late span can be in any later window.
+  return log.windows
+    .filter(({ times }) => highestStart(times, time) !== null)
+    .filter(({ last }) => last > log.above)
+    .map((stored) => {
+      const window: RollupWindow = {
+        log: log.name,
+        read: log.read,
+        first: asIndex(Math.max(stored.first, log.above + 1)),
+        last: stored.last,
+        bytes: stored.weight.bytes,
+        timeMs: stored.weight.timeMs,
+        times: stored.times,
+        repeated: stored.repeated,
+        hour: findHour(stored),
+        rows: () => beforeDeadline(() => stored.rows(limiter)),
+        summary: () => beforeDeadline(() => stored.summary(limiter)),
+        filterShard: (shard) => stored.filterShard(shard, limiter),
+      };
+      return includesAny(window, unpurged) ? recounted.replace(window) : window;
+    })
+    .toReversed();
+}
+
+interface Recounted {
+  readonly summary: WindowSummary;
+  readonly rows: WindowRows;
+}
+
+/** A window has about 8,000 traces. */
+const cachedWindowsMax = 64;
+
+/**
+ * Rebuilds the summary and rollups of windows that still include deleted traces. Blocks are read without those traces, so
+ * the result is what the index will hold after the purge. The owner must discard the instance after each deletion.
+ */
+export class RecountedWindows {
+  readonly #platform: ScanPlatform;
+  readonly #cache = new BoundedCache<string, Promise<Recounted>>(cachedWindowsMax);
+
+  constructor(platform: ScanPlatform) {
+    this.#platform = platform;
+  }
+
+  replace(window: RollupWindow): RollupWindow {
+    return {
+      ...window,
+      hour: null,
+      summary: async () => (await this.#get(window)).summary,
+      rows: async () => (await this.#get(window)).rows,
+      filterShard: async (shard) => (await this.#get(window)).summary.filterShard(shard),
+    };
+  }
+
+  #get(window: RollupWindow): Promise<Recounted> {
+    const key = `${window.log} ${window.first} ${window.last}`;
+    const recounted = this.#cache.getOrCreate(key, () => this.#recount(window));
+    // Failures are not cached.
+    recounted.catch(() => this.#cache.delete(key));
+    return recounted;
+  }
+
+  async #recount({ first, last, read }: RollupWindow): Promise<Recounted> {
+    const [summary, rows, summariser] = [new WindowSummary(), new RowSums(), new Summariser()];
+    for (let index = first; index <= last; index = asIndex(index + 1)) {
+      const entry = await read(index);
+      if (entry?.kind !== 'block') continue;
+      const block = await countedBlock(entry, summariser, this.#platform);
+      summary.add(index, block.summary);
+      rows.add(block.rows);
+    }
+    return { summary, rows: rows.note()() };
+  }
+}

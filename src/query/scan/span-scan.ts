@@ -1,0 +1,115 @@
+/** Scans blocks for the visible spans that meet a condition and start in a time range. A resent span appears twice. */
+import { limits } from '../../common/limits.ts';
+import { BlockReader } from '../../store/blocks/block-reader.ts';
+import { sumOf } from '../counts.ts';
+import { compilePruner, type Pruner } from '../filter/pruning.ts';
+import type { SpanCondition } from '../language/query.ts';
+import type { ReadView, RollupWindow, ScanWindow, ViewWindow } from '../read-view.ts';
+import type { TimeRangeNs } from '../time-range.ts';
+import { BestFirst, type Bounded } from './best-first.ts';
+import { BlockScan, type TakeSpan } from './block-scan.ts';
+import { type CandidateBlock, candidateBlocks } from './candidate-blocks.ts';
+import { OpenBlock } from './open-blocks.ts';
+
+/** Blocks that are read concurrently. */
+export const scanConcurrency = 4;
+/** The size of a small span in a block. */
+const bytesPerSpan = 50;
+
+export class SpanScan {
+  readonly #view: ReadView;
+  readonly #time: TimeRangeNs;
+  readonly #pruner: Pruner;
+  readonly #blockScan: BlockScan;
+
+  /** Throws a PatternError if the condition has an invalid or oversized pattern. */
+  constructor(view: ReadView, condition: SpanCondition, time: TimeRangeNs) {
+    const visible = view.visibility.restrictSpans(condition);
+    this.#view = view;
+    this.#time = time;
+    this.#pruner = compilePruner(visible);
+    this.#blockScan = new BlockScan(visible, time);
+  }
+
+  /** Returns the blocks of a window that the index cannot rule out. */
+  findCandidates(window: ViewWindow): Promise<CandidateBlock[]> {
+    return candidateBlocks(window, this.#pruner, this.#time, this.#view.executor);
+  }
+
+  /** Returns the candidates of all windows, and estimates the scan's cost as the number of spans in them. */
+  async plan(windows: readonly RollupWindow[]): Promise<{ readonly blocks: CandidateBlock[]; readonly spans: number }> {
+    const blocks: CandidateBlock[] = [];
+    const shares: { readonly window: RollupWindow; readonly share: number }[] = [];
+    for (const window of windows) {
+      const found = await this.findCandidates(window);
+      blocks.push(...found);
+      if (found.length > 0) shares.push({ window, share: found.length / (window.last - window.first + 1) });
+    }
+    // This bound settles nearly all queries for rare values. Reading the rollups would take longer than their scan.
+    const upperBound = sumOf(shares.map(({ window, share }) => (share * window.bytes) / bytesPerSpan));
+    if (upperBound <= limits.countedSpansMax) return { blocks, spans: upperBound };
+    let spans = 0;
+    for (const { window, share } of shares) spans += (await estimateSpans(window)) * share;
+    return { blocks, spans };
+  }
+
+  /** Resolves with false if `shouldStop` ended the scan before the last block. */
+  async visit(blocks: readonly CandidateBlock[], take: TakeSpan, shouldStop?: () => boolean): Promise<boolean> {
+    const { codec, executor } = this.#view;
+    for (let at = 0; at < blocks.length; at += scanConcurrency) {
+      if (shouldStop?.() === true) return false;
+      const batch = blocks.slice(at, at + scanConcurrency);
+      const entries = await Promise.all(batch.map(({ window, index }) => window.read(index)));
+      for (const [position, { frames }] of batch.entries()) {
+        const entry = entries[position];
+        if (entry?.kind !== 'block') continue;
+        const block = new OpenBlock(new BlockReader(entry.payload, codec));
+        await executor.run(this.#blockScan.searching(block, frames, take));
+      }
+    }
+    return true;
+  }
+}
+
+async function estimateSpans(window: RollupWindow): Promise<number> {
+  const rollups = await window.rows();
+  if (rollups === null) return window.bytes / bytesPerSpan;
+  let spans = 0;
+  for (const { counts } of rollups.rows) spans += sumOf(counts);
+  return spans;
+}
+
+export interface SpanSelection {
+  readonly condition: SpanCondition;
+  readonly time: TimeRangeNs;
+}
+
+/**
+ * Scans the newest blocks first, until the view's deadline or until `isDone`, which is called after each batch of blocks.
+ * It reads a window's summary only on reaching that window. If it times out, `searchedToNs` is the time after which all
+ * spans were visited; otherwise it is null.
+ */
+export async function scanSpans(
+  { condition, time }: SpanSelection,
+  view: ReadView,
+  take: TakeSpan,
+  isDone: () => boolean = () => false,
+): Promise<{ readonly searchedToNs: bigint | null }> {
+  const scan = new SpanScan(view, condition, time);
+  const queue = new BestFirst<Bounded & { readonly item: ScanWindow | CandidateBlock }>();
+  const enqueue = (item: ScanWindow | CandidateBlock): void => queue.push({ boundNs: item.boundNs, order: '', item });
+  for (const window of view.windows(time)) enqueue(window);
+  for (let top = queue.pop()?.item; top !== undefined; top = queue.pop()?.item) {
+    if (view.clock.monotonicMs() >= view.untilMs) return { searchedToNs: view.visibility.roundProgress(top.boundNs) };
+    if (!('frames' in top)) {
+      for (const block of await scan.findCandidates(top)) enqueue(block);
+      continue;
+    }
+    const batch = [top];
+    while (batch.length < scanConcurrency && queue.first !== undefined && 'frames' in queue.first.item)
+      batch.push(queue.pop()?.item as CandidateBlock);
+    await scan.visit(batch, take);
+    if (isDone()) break;
+  }
+  return { searchedToNs: null };
+}

@@ -1,0 +1,64 @@
+/** Reads names from the summaries of index windows, for listings. */
+import type { Labels } from '../../store/blocks/series-labels.ts';
+import type { WindowSummary } from '../../store/index/window-summary.ts';
+import type { BlockAddress, ReadView, ViewWindow } from '../read-view.ts';
+import { highestStart, type TimeRangeNs } from '../time-range.ts';
+import { type Sample, sampleBlocks } from './sample.ts';
+
+/** Returns the labels of the visible series in a window. */
+export async function readLabels({ visibility }: ReadView, window: ViewWindow): Promise<Labels[]> {
+  const labels = (await window.summary())?.labels ?? [];
+  return labels.filter((series): series is Labels => series !== null && visibility.allowsLabels(series));
+}
+
+/**
+ * Returns a function that reads the attribute names of a window. A summary does not record which service has an attribute,
+ * so this returns null for a restricted view, whose names must come from a sample of its spans.
+ */
+export function attributeNameReader({
+  visibility,
+}: ReadView): ((window: ViewWindow) => Promise<Pick<WindowSummary, 'names' | 'blocks' | 'isWhole'> | null>) | null {
+  return visibility.isRestricted ? null : (window) => window.summary();
+}
+
+export interface ListingScope {
+  readonly time: TimeRangeNs;
+  /** Null selects all services. */
+  readonly service: string | null;
+  /** Only blocks that may have this attribute are needed. */
+  readonly key?: string;
+}
+
+/** Samples the spans in `scope`, as `sampleBlocks` does. The size of the sample reveals nothing about hidden spans. */
+export async function sampleListing(
+  view: ReadView,
+  { time, service, key }: ListingScope,
+  visit: Parameters<typeof sampleBlocks>[3],
+): Promise<Sample> {
+  const { isRestricted } = view.visibility;
+  const visibility = view.visibility.narrow(service === null ? null : [service]);
+  const includesUnlabeled = !isRestricted || visibility.includesUnlabeled;
+  // A block lists the attributes of all its services, so pruning by name would reveal that a hidden span has one.
+  const requiredKey = isRestricted ? undefined : key;
+  const found: BlockAddress[] = [];
+  const findBlocks = function* (source: ViewWindow, summary: WindowSummary): Generator<void, void, void> {
+    const name = requiredKey === undefined ? null : summary.names.indexOf(requiredKey);
+    const isSelected = summary.labels.map((labels) =>
+      labels === null ? includesUnlabeled : visibility.allowsLabels(labels),
+    );
+    for (const block of summary.blocks) {
+      const isCandidate =
+        block.index >= source.first &&
+        highestStart(block, time) !== null &&
+        (name === null || block.hasMoreNames || block.names.includes(name)) &&
+        block.series.some((series) => isSelected[series] === true);
+      if (isCandidate) found.push({ source, index: block.index });
+      yield;
+    }
+  };
+  for (const window of await view.rollupWindows(time)) {
+    const summary = await window.summary();
+    if (summary !== null) await view.executor.run(findBlocks(window, summary));
+  }
+  return sampleBlocks({ ...view, visibility }, found, time, visit);
+}

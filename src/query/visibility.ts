@@ -1,0 +1,114 @@
+/**
+ * Decides which spans a client may see. No other code makes that decision.
+ *
+ * Every response must be the same as if the hidden spans had never been stored. That includes counts, sample sizes,
+ * attribute names and progress, so reads apply the visibility before they match, count or join anything.
+ */
+import { type FileFault, maskHeldTrace } from '../common/archive-faults.ts';
+import { nsPerMinute } from '../common/units.ts';
+import type { Services } from '../otlp/services.ts';
+import { serviceName } from '../otlp/span-fields.ts';
+import type { Labels } from '../store/blocks/series-labels.ts';
+import type { SpanRow, SpanRows } from '../store/blocks/span-rows.ts';
+import { isLongService } from './language/long-service.ts';
+import type { SpanCondition, TraceCondition } from './language/query.ts';
+
+/** Invalid UTF-8 decodes to this character. Different names then look alike, so none of them can be granted. */
+const replacementCharacter = '\uFFFD';
+
+export class Visibility {
+  static readonly all = new Visibility(null);
+
+  readonly #services: Services;
+
+  private constructor(services: Services) {
+    this.#services = services;
+  }
+
+  static forServices(services: Services): Visibility {
+    return Visibility.all.narrow(services);
+  }
+
+  /** Returns the part of this visibility that covers `services`, or all of it for null. */
+  narrow(services: Iterable<string> | null): Visibility {
+    if (services === null) return this;
+    const names = [...services].filter((name) => this.allowsService(name) && !name.includes(replacementCharacter));
+    return new Visibility(new Set(names));
+  }
+
+  /** If true, nothing that is derived from all spans, such as the attribute names in a summary, may be returned. */
+  get isRestricted(): boolean {
+    return this.#services !== null;
+  }
+
+  /** Equal for equal visibilities. It must be part of the key of every cached result. */
+  get cacheKey(): string {
+    return this.#services === null ? '' : JSON.stringify([...this.#services].toSorted());
+  }
+
+  /** Whether a visible span can be unlabeled in the index, because its service name is too long. */
+  get includesUnlabeled(): boolean {
+    return this.#services === null || [...this.#services].some(isLongService);
+  }
+
+  allowsService(name: string): boolean {
+    return this.#services === null || this.#services.has(name);
+  }
+
+  /** Whether the spans with this resource are visible. */
+  readonly allowsScope = ({ resourceBytes }: { readonly resourceBytes: Uint8Array }): boolean =>
+    this.#services === null || this.#services.has(Buffer.from(serviceName(resourceBytes)).toString());
+
+  /** Whether all spans of an index series are visible. An unlabeled series (null) can mix several services. */
+  allowsLabels(labels: Pick<Labels, 'service'> | null): boolean {
+    return labels === null ? !this.isRestricted : this.allowsService(labels.service);
+  }
+
+  /** Returns a condition that only visible spans can meet. */
+  restrictSpans(condition: SpanCondition): SpanCondition {
+    if (this.#services === null) return condition;
+    const services = [...this.#services].map((text): SpanCondition => ({
+      kind: 'service',
+      test: { kind: 'equals', text },
+    }));
+    return { kind: 'and', of: [condition, { kind: 'or', of: services }] };
+  }
+
+  /** Restricts every span condition of a query. A trace's duration is computed from its visible spans anyway. */
+  restrictTraces(query: TraceCondition): TraceCondition {
+    if (this.#services === null || query.kind === 'duration') return query;
+    if ('spans' in query) return { kind: query.kind, spans: this.restrictSpans(query.spans) };
+    return { kind: query.kind, of: query.of.map((operand) => this.restrictTraces(operand)) };
+  }
+
+  /**
+   * Removes hidden rows and their labels. Unlabeled rows remain if they can include visible spans. They then show where
+   * a scan is needed, but may be counted only if `allowsLabels(null)`.
+   */
+  filterRollups(rollups: SpanRows): SpanRows {
+    if (this.#services === null) return rollups;
+    const { includesUnlabeled } = this;
+    const isKept = rollups.labels.map((labels) => (labels === null ? includesUnlabeled : this.allowsLabels(labels)));
+    return {
+      labels: rollups.labels.map((labels, series) => (isKept[series] === true ? labels : null)),
+      rows: filterRows(rollups.rows, ({ series }) => isKept[series] === true),
+    };
+  }
+
+  /** Rounds the progress of a read up to a whole minute, because the exact time can be that of a hidden span. */
+  roundProgress(boundNs: bigint): bigint {
+    return this.isRestricted ? (boundNs / nsPerMinute + 1n) * nsPerMinute : boundNs;
+  }
+
+  /** Masks the trace IDs in the names of unreadable archive files. */
+  maskFaults(faults: readonly FileFault[]): readonly FileFault[] {
+    return this.isRestricted ? faults.map(maskHeldTrace) : faults;
+  }
+}
+
+/** Filters lazily, because a row is valid only until the next one is read. The result can be iterated repeatedly. */
+export const filterRows = (rows: Iterable<SpanRow>, predicate: (row: SpanRow) => boolean): Iterable<SpanRow> => ({
+  *[Symbol.iterator]() {
+    for (const row of rows) if (predicate(row)) yield row;
+  },
+});

@@ -1,0 +1,239 @@
+/** Opens the read views of a node: waits for consistency and for a permit, pins the logs, and releases both afterward. */
+import { QuorateError } from '../common/errors.ts';
+import { limits } from '../common/limits.ts';
+import { type Limiter, Semaphore } from '../platform/semaphore.ts';
+import { CalledNames } from '../query/analysis/called-names.ts';
+import { CallSamples } from '../query/analysis/joined-calls.ts';
+import { createReadView, type PinnedLog, type ReadView, RecountedWindows } from '../query/read-view.ts';
+import { SearchPace } from '../query/scan/pace.ts';
+import type { Visibility } from '../query/visibility.ts';
+import { emptyLog, type LogIndex } from '../raft/types.ts';
+import type { LogGroup, NodeParts } from '../replication/log-group.ts';
+import type { RaftNode } from '../replication/raft-node.ts';
+import { DamagedEntryError } from '../store/damaged.ts';
+import { NotInLogError } from '../store/log/block-log.ts';
+import { DiskReads } from '../store/log/disk-reads.ts';
+import { type Consistency, type Freshness, type FreshNode, readFresh } from './consistency.ts';
+
+/** What the reads of all clients share, so that they do not disturb the node's other work. */
+export class ReadResources {
+  /** Disk reads of lookups and aggregations, which must not queue behind those of searches. */
+  readonly lookupReads: DiskReads;
+  readonly searchReads: DiskReads;
+  readonly searches: Semaphore;
+  /** Each archive search runs DuckDB. */
+  readonly archiveSearches: Semaphore;
+  readonly pace: SearchPace;
+  /** Each deletion discards these caches. */
+  readonly caches: () => {
+    readonly names: CalledNames;
+    readonly calls: CallSamples;
+    readonly recounted: RecountedWindows;
+  };
+
+  /** `countLookups` returns the number of lookups that the node has started. */
+  constructor(node: RaftNode, countLookups: () => number) {
+    const { platform, shown } = node.parts;
+    const { clock } = platform;
+    this.lookupReads = new DiskReads(clock, node.parts.limits.lookupReadsAtOnce);
+    this.searchReads = new DiskReads(clock, limits.searchReadsAtOnce);
+    this.searches = new Semaphore({
+      clock,
+      permits: limits.searchesAtOnce,
+      timeoutMessage: 'too many searches are running on this node: retry later, or ask another node',
+    });
+    this.archiveSearches = new Semaphore({
+      clock,
+      permits: 1,
+      timeoutMessage: 'another search of the archive is running on this node: retry later, or ask another node',
+    });
+    this.pace = new SearchPace({
+      ...platform,
+      otherWork: () => (node.group?.replica.status.applied ?? 0) + countLookups(),
+    });
+    this.caches = shown.keeping(() => ({
+      names: new CalledNames(clock),
+      calls: new CallSamples(),
+      recounted: new RecountedWindows(platform),
+    }));
+  }
+}
+
+export interface ViewRequest {
+  /** Searches wait for a permit and are throttled. Aggregations mostly read rollups, and start at once. */
+  readonly kind: 'search' | 'archive-search' | 'aggregation';
+  /** The read returns a partial result after this time. The default is the read deadline. */
+  readonly workMs?: number;
+  /** The last entry of the Raft log to cover. The default is the last applied entry. */
+  readonly upTo?: LogIndex | undefined;
+}
+
+export interface OpenView {
+  readonly view: ReadView;
+  /** The entries of the Raft log that the view covers. */
+  readonly covered: Pick<PinnedLog, 'above' | 'upTo'>;
+  readonly limiter: Limiter;
+  readonly release: () => void;
+}
+
+/** The source of views for one client. */
+export class ReadViews {
+  readonly node: RaftNode;
+  readonly resources: ReadResources;
+  readonly visibility: Visibility;
+
+  constructor(node: RaftNode, resources: ReadResources, visibility: Visibility) {
+    this.node = node;
+    this.resources = resources;
+    this.visibility = visibility;
+  }
+
+  /** Runs `read` on a view with the requested consistency. Rejects like `readFresh` and `open`. */
+  withView<Result extends object>(
+    consistency: Consistency | null,
+    request: ViewRequest,
+    read: (view: ReadView) => Promise<Result>,
+  ): Promise<Result & Freshness> {
+    return readFresh(this.node, consistency, async (fresh) => {
+      const { view, release } = await this.open(fresh, request);
+      try {
+        return await read(view);
+      } finally {
+        release();
+      }
+    });
+  }
+
+  /**
+   * For reads that outlive a callback; the caller must release the view. Rejects with `unavailable` if no permit is free
+   * before the deadline, and with `not-ready` while an index is rebuilt or if the node has not applied `upTo`.
+   */
+  async open(fresh: FreshNode, { kind, workMs = Infinity, upTo }: ViewRequest): Promise<OpenView> {
+    const { parts } = this.node;
+    const { platform, shown } = parts;
+    const { resources, visibility } = this;
+    const isAggregation = kind === 'aggregation';
+    const releases: (() => void)[] = [];
+    const release = (): void => {
+      for (const each of releases.splice(0).toReversed()) each();
+    };
+    try {
+      if (!isAggregation)
+        releases.push(
+          await (kind === 'search' ? resources.searches : resources.archiveSearches).acquire(fresh.untilMs),
+        );
+      const limiter = (isAggregation ? resources.lookupReads : resources.searchReads).until(fresh.untilMs);
+      // Listed before pinning: otherwise a purge in between would make a stale window look clean.
+      const unpurged = isAggregation ? await listUnpurged(fresh.group) : null;
+      const { local, raftLog } = pinLogs(parts, fresh, { limiter, unpurged, releases });
+      if (upTo !== undefined && upTo > raftLog.upTo) throw isBehind();
+      const covered = { ...raftLog, upTo: upTo ?? raftLog.upTo };
+      const view = createReadView({
+        clock: platform.clock,
+        codec: platform.codec,
+        executor: isAggregation ? platform.executor : resources.pace,
+        untilMs: Math.min(platform.clock.monotonicMs() + workMs, fresh.untilMs),
+        visibility,
+        logs: [...local, covered],
+        limiter,
+        recounted: resources.caches().recounted,
+        isDeleted: (traceId) => shown.erased?.has(Buffer.from(traceId, 'hex')) === true,
+      });
+      return { view, covered, limiter, release };
+    } catch (error) {
+      release();
+      throw error;
+    }
+  }
+}
+
+export const isBehind = (): QuorateError =>
+  new QuorateError('not-ready', 'this node is behind the one that answered before: ask another node, or retry');
+
+/** The blocks that still hold deleted traces on disk. */
+type Unpurged = Readonly<Record<'raft' | 'local', readonly LogIndex[]>>;
+
+async function listUnpurged({ unclean, uncleanOwn }: LogGroup): Promise<Unpurged> {
+  const [raft, local] = await Promise.all([unclean.known(), uncleanOwn.known()]);
+  return { raft, local };
+}
+
+interface PinOptions {
+  readonly limiter: Limiter;
+  /** If null, the blocks are listed on demand. */
+  readonly unpurged: Unpurged | null;
+  /** Collects the functions that release the pins. */
+  readonly releases: (() => void)[];
+}
+
+/**
+ * In mode ap, a node also has spans that are only in its local log. Blocks move from there to the Raft log and never back,
+ * so the local log is read first (rule H8). Both are pinned synchronously, so that a moving block counts exactly once.
+ */
+function pinLogs(
+  parts: NodeParts,
+  fresh: FreshNode,
+  options: PinOptions,
+): { readonly local: readonly PinnedLog[]; readonly raftLog: PinnedLog } {
+  const local = fresh.consistency === 'linearizable' ? [] : pinLocalLog(parts, fresh, options);
+  return { local, raftLog: pinRaftLog(parts, fresh, options) };
+}
+
+function pinRaftLog(
+  { log, shown }: NodeParts,
+  { group, untilMs }: FreshNode,
+  { limiter, unpurged, releases }: PinOptions,
+): PinnedLog {
+  const pin = log.pin();
+  releases.push(() => pin.release());
+  return {
+    name: '',
+    windows: group.index.searchableAbove(pin.base),
+    above: pin.base,
+    upTo: group.index.applied,
+    read: async (index) => {
+      try {
+        return await shown.read(index, untilMs, limiter);
+      } catch (error) {
+        // Only a base that another node sent can remove a pinned entry.
+        const hasExpired = index <= (log.base?.position.index ?? emptyLog.index);
+        if (hasExpired && (error instanceof NotInLogError || error instanceof DamagedEntryError)) return null;
+        throw error;
+      }
+    },
+    lookup: (fingerprint) => group.index.lookup(fingerprint, limiter),
+    unpurged: async () => unpurged?.raft ?? group.unclean.known(),
+  };
+}
+
+function pinLocalLog(
+  { shown }: NodeParts,
+  { group }: FreshNode,
+  { limiter, unpurged, releases }: PinOptions,
+): PinnedLog[] {
+  const { shelf } = group.ownWrites;
+  if (shelf === null) return [];
+  const { own, copied, origin } = shelf;
+  const pin = own.pin();
+  releases.push(() => pin.release());
+  const alsoCopied = own.exports.alsoIn(group.index.exports, copied);
+  const windows = own.searchableAbove(copied).map((window) => ({
+    ...window,
+    repeated: [...window.repeated, ...alsoCopied.filter(({ block }) => block >= window.first && block <= window.last)],
+  }));
+  return [
+    {
+      name: origin,
+      windows,
+      above: copied,
+      upTo: own.end.index,
+      // A damaged block of this log has no replica, so it is lost. The node reported that at startup.
+      read: async (index) => {
+        const entry = await limiter(() => own.read(index));
+        return entry && shown.shown(entry);
+      },
+      lookup: (fingerprint) => own.lookup(fingerprint, limiter),
+      unpurged: async () => unpurged?.local ?? group.uncleanOwn.known(),
+    },
+  ];
+}

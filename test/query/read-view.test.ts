@@ -1,0 +1,40 @@
+import { expect, test } from 'vitest';
+import { CountedNode, nowMs } from '../store/index/counted-node.ts';
+import type { LogIndex } from '../../src/raft/types.ts';
+import { Visibility } from '../../src/query/visibility.ts';
+import { stepsBetween } from '../../src/query/scan/time-steps.ts';
+import { createReadView, type PinnedLog } from '../../src/query/read-view.ts';
+import { parseQuery } from '../../src/query/language/parse-query.ts';
+import { hourMs } from '../../src/common/units.ts';
+import { spansOverTime } from '../../src/query/aggregate/spans-over-time.ts';
+
+test('each span counts once while a window of an hour with rollups awaits its purge', async () => {
+  const node = new CountedNode(1, { windowBytes: 4_000, flushWindows: 1, flushEntries: 1_000 });
+  node.everyMs = 600_000;
+  await node.start();
+  for (let at = 0; at < 48; at += 1) await node.take();
+  const { machine, indexer, log, base } = node;
+  for (let poll = 0; poll < 5; poll += 1) {
+    void indexer.maybeFlush();
+    await machine.scheduler.run({ untilMs: machine.scheduler.nowMs + 1_000, atRest: () => false });
+  }
+  const windows = indexer.searchableAbove(base);
+  const shared = windows.filter(({ hour }, at) => hour !== null && hour.sum === windows[at - 1]?.hour?.sum);
+  expect(shared).not.toEqual([]);
+  const fromMs = Math.floor(nowMs / hourMs) * hourMs - 4 * hourMs;
+  const steps = stepsBetween(fromMs, fromMs + 14 * hourMs, hourMs);
+  const count = async (unpurged: readonly LogIndex[]): Promise<readonly number[]> => {
+    const pinned: PinnedLog = {
+      name: '',
+      windows,
+      above: base,
+      upTo: indexer.applied,
+      read: (index) => log.read(index),
+      lookup: async () => [],
+      unpurged: async () => unpurged,
+    };
+    const view = createReadView({ ...machine.platform, visibility: Visibility.all, logs: [pinned], untilMs: Infinity });
+    return (await machine.wait(spansOverTime(view, parseQuery('').traces, steps))).counts;
+  };
+  expect(await count(shared.slice(0, 1).map(({ first }) => first))).toEqual(await count([]));
+});
