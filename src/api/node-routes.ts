@@ -18,6 +18,7 @@ import { mcpRoutes } from './mcp/mcp-routes.ts';
 import { changeRoutes } from './query/change-routes.ts';
 import { differenceRoutes } from './query/difference-routes.ts';
 import { eventRoutes } from './query/event-routes.ts';
+import { openApiRoute } from './v1/openapi-route.ts';
 import { checkQueryParameters } from './v1/unknown-parameters.ts';
 import { SpanReaders } from './query/read-spans.ts';
 import { searchRoutes } from './query/search-routes.ts';
@@ -44,6 +45,7 @@ export const createServer = (options: ApiOptions): Promise<HttpServer> =>
     await dataRoutes(server, statusOptions);
     await server.register(healthRoutes, options);
     await server.register(metricsRoutes, statusOptions);
+    await server.register(openApiRoute, options);
     await server.register(uiRoutes, options);
     if (options.signInRoutes !== undefined) await server.register(options.signInRoutes, options);
   });

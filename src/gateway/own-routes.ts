@@ -1,8 +1,9 @@
-/** What a gateway answers itself: probes and metrics. */
+/** What a gateway answers itself: probes, metrics and the OpenAPI document. */
 import type { FastifyInstance } from 'fastify';
 import { serveMetrics } from '../api/metrics/metrics-routes.ts';
 import type { ServerOptions } from '../api/api-options.ts';
 import { answerProbes } from '../api/admin/health-routes.ts';
+import { openApiRoute } from '../api/v1/openapi-route.ts';
 import type { Cell } from './cell.ts';
 import type { Cells } from './cells.ts';
 
@@ -20,6 +21,7 @@ export async function ownRoutes(
   });
 
   serveMetrics(server, options, 'gateway', () => registerCells(cells, options));
+  await server.register(openApiRoute, options);
 }
 
 function registerCells(cells: Cells, { meters }: Pick<ServerOptions, 'meters'>): void {

@@ -4,13 +4,15 @@ import { hangTimeoutMs } from '../support/timeouts.ts';
 
 /** Objects whose keys are data, such as the names of services. */
 const maps: readonly string[] = ['asked', 'onDiskMicros', 'processes', 'serviceStats', 'tags'];
+/** These parts of the OpenAPI document describe the other routes, whose own responses are recorded. */
+const opaque: readonly string[] = ['.paths', '.components'];
 
 /** A line for each field of a JSON value, such as `members[].id: string`. */
 export function* fieldsOf(value: unknown, at = ''): Generator<string, void, void> {
   if (Array.isArray(value)) {
     if (value.length === 0) yield `${at.replace(/^\./, '')}[]: nothing`;
     for (const one of value) yield* fieldsOf(one, `${at}[]`);
-  } else if (typeof value === 'object' && value !== null) {
+  } else if (typeof value === 'object' && value !== null && !opaque.includes(at)) {
     const isMap = maps.some((name) => at.endsWith(name));
     for (const [name, one] of Object.entries(value)) yield* fieldsOf(one, `${at}.${isMap ? '*' : name}`);
   } else yield `${at.replace(/^\./, '')}: ${value === null ? 'null' : typeof value}`;

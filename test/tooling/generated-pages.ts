@@ -1,6 +1,7 @@
 /** The pages of docs/ that are made from tables in the code: `make docs` writes them, a test fails when they are stale. */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { buildOpenApiDocument } from '../../src/api/v1/openapi.ts';
 import { nodeAccess } from '../../src/config/command-flags.ts';
 import { gatewaySettings } from '../../src/config/gateway-flags.ts';
 import { accessSettings } from '../../src/config/node-access.ts';
@@ -20,6 +21,7 @@ export function generatedPages(): { readonly path: string; readonly text: string
     { path: 'cluster/k8s/monitoring/alerts.yaml', text: prometheusRule() },
     { path: 'docs/configuration.md', text: configurationPage() },
     { path: 'docs/limits.md', text: limitsPage() },
+    { path: 'docs/openapi.json', text: `${JSON.stringify(buildOpenApiDocument(), null, 2)}\n` },
   ];
 }
 

@@ -3,4 +3,17 @@ import { adminRoutes } from './admin-routes.ts';
 import { readRoutes } from './read-routes.ts';
 import type { Route } from './route.ts';
 
-export const routes = { ...readRoutes, ...adminRoutes } as const satisfies Record<string, Route>;
+export const routes = {
+  ...readRoutes,
+  ...adminRoutes,
+  getOpenApiDocument: {
+    method: 'GET',
+    path: '/api/v1/openapi.json',
+    summary: 'Get this OpenAPI document',
+    role: 'read',
+    gateway: 'local',
+    audit: { isAudited: false },
+    skipsParameterCheck: true,
+    response: { description: 'The API of the release that the server runs.', json: 'openApiDocument' },
+  },
+} as const satisfies Record<string, Route>;

@@ -111,6 +111,7 @@ test('the role of each route', () => {
     'GET /api/v1/groups': 'read',
     'GET /api/v1/map': 'read',
     'GET /api/v1/changes': 'read',
+    'GET /api/v1/openapi.json': 'read',
     'GET /api/v1/cluster': 'read',
     'GET /api/v1/cluster/digest': 'read',
     'GET /api/v1/cluster/history': 'read',

@@ -95,7 +95,7 @@ afterAll(async () => {
 /** Answers without an end. */
 const streams = ['GET /api/v1/tail'];
 /** They answer about the nodes, and have nothing from spans. */
-const aboutNodes = ['GET /api/v1/cluster', 'GET /api/v1/cluster/history'];
+const aboutNodes = ['GET /api/v1/cluster', 'GET /api/v1/cluster/history', 'GET /api/v1/openapi.json'];
 /** They answer about all spans together. */
 const aboutAll = ['GET /api/v1/cluster/digest'];
 /** It names archive files, which contain the spans of all services. */

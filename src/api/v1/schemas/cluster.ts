@@ -1,4 +1,4 @@
-/** The responses about the members, the leader and the health of a cluster. */
+/** The responses about the members, the leader and the health of a cluster, and about the server itself. */
 import { z } from 'zod';
 import { spaceLevels } from '../../../platform/disk-space.ts';
 import { modes } from '../../../raft/types.ts';
@@ -217,3 +217,5 @@ export const stopPermit = object({
   nodes: [strings.optional(), 'With `all`, the nodes that may stop.'],
   forMs: [number, 'How long the permit is valid, in milliseconds.'],
 });
+
+export const openApiDocument = z.looseObject({ openapi: string.describe('The version of the OpenAPI specification.') });

@@ -1,0 +1,181 @@
+/** Builds the OpenAPI 3.1 document of /api/v1 from the route declarations. */
+import { z } from 'zod';
+import { type ErrorCode, errorCodes } from '../../common/errors.ts';
+import { version } from '../../common/version.ts';
+import type { Fields, RequestBody, Route, RouteResponse, SchemaName } from './route.ts';
+import { routes } from './routes.ts';
+import * as schemas from './schemas/index.ts';
+
+type JsonSchema = z.core.JSONSchema.BaseSchema;
+
+const overview = `The native HTTP API of Quorate. Every node and gateway serves it.
+
+Later releases may add fields to responses, so clients must ignore fields that they do not know. Nanosecond times are decimal strings. Read routes ignore unknown query parameters and list them in the \`Quorate-Ignored-Parameters\` header, but reject a parameter that is clearly a misspelling.
+
+Spans are sent with OTLP to \`/v1/traces\`, which this document does not cover.`;
+
+const errorDescriptions: Readonly<Record<number, string>> = {
+  400: 'The request is invalid.',
+  401: 'The credentials are missing or invalid.',
+  403: 'The client is not allowed to make this request.',
+  404: 'The requested item does not exist.',
+  409: 'The request conflicts with the state of the cluster.',
+  410: 'Retention has deleted the requested log entries.',
+  413: 'The request is too large.',
+  415: 'The media type or encoding of the request is not supported.',
+  429: 'The server is overloaded.',
+  500: 'The request failed because of a bug.',
+  503: 'The server cannot serve the request at the moment.',
+};
+
+/** The tag of a route is that of the first matching path. */
+const tags = [
+  {
+    name: 'Archive',
+    paths: /\/cluster\/(archive|holds|checkpoint|proofs)/,
+    description: 'The archive, legal holds and proofs.',
+  },
+  { name: 'Cluster', paths: /\/(cluster|log|openapi)/, description: 'Status, membership, backups and metadata.' },
+  { name: 'Deletions', paths: /\/deletions/, description: 'Permanent deletion of traces.' },
+  { name: 'Agents', paths: /\/(turns|usage|prices)/, description: 'Conversations, token usage and cost of AI agents.' },
+  { name: 'Events', paths: /\/(events|tail)/, description: 'Streams of new spans.' },
+  { name: 'Traces', paths: /\/traces/, description: 'Lookup, search and comparison of traces.' },
+  { name: 'Statistics', paths: /./, description: 'Aggregations and listings.' },
+];
+
+const securitySchemes = {
+  bearer: {
+    type: 'http',
+    scheme: 'bearer',
+    description: 'A token from the `--auth` file, or one that the OpenID Connect provider issued.',
+  },
+  basic: { type: 'http', scheme: 'basic', description: 'A token as the password.' },
+  clientCertificate: {
+    type: 'mutualTLS',
+    description: 'A TLS client certificate, if the server is configured to ask for one.',
+  },
+};
+
+export function buildOpenApiDocument(): object {
+  const paths: Record<string, Record<string, object>> = {};
+  for (const [operationId, route] of Object.entries<Route>(routes)) {
+    const operations = (paths[route.path.replaceAll(/:(\w+)/g, '{$1}')] ??= {});
+    operations[route.method.toLowerCase()] = buildOperation(operationId, route);
+  }
+  const errors = Object.keys(errorDescriptions).map((status) => [`Error${status}`, buildErrorResponse(Number(status))]);
+  return {
+    openapi: '3.1.0',
+    info: {
+      title: 'Quorate',
+      version,
+      description: overview,
+      license: { name: 'Apache 2.0', identifier: 'Apache-2.0' },
+    },
+    servers: [{ url: '/', description: 'The node or gateway that serves this document, on port 4318 by default.' }],
+    tags: tags.map(({ name, description }) => ({ name, description })),
+    paths,
+    components: { schemas: buildResponseSchemas(), responses: Object.fromEntries(errors), securitySchemes },
+  };
+}
+
+function buildOperation(operationId: string, route: Route): object {
+  const { path, summary, role, requiresAllServices, params = {}, query = {}, body, response } = route;
+  const scope = requiresAllServices === undefined ? '' : ' and access to all services';
+  const errors = Object.keys(errorDescriptions).map((status) => [
+    status,
+    { $ref: `#/components/responses/Error${status}` },
+  ]);
+  return {
+    operationId,
+    summary,
+    description: `With \`--auth\`, this requires the role \`${role}\`${scope}.`,
+    tags: [tags.find(({ paths }) => paths.test(path))?.name],
+    // The empty requirement stands for a server without `--auth`, or one that grants the role to anonymous clients.
+    security: [...Object.keys(securitySchemes).map((scheme) => ({ [scheme]: [role] })), {}],
+    parameters: [...buildParameters(params, 'path'), ...buildParameters(query, 'query')],
+    ...(body !== undefined && { requestBody: buildRequestBody(body) }),
+    responses: { 200: buildResponse(response), ...Object.fromEntries(errors) },
+  };
+}
+
+const isRequired = (schema: z.ZodType): boolean => !schema.safeParse(undefined).success;
+
+function buildParameters(fields: Fields, location: 'path' | 'query'): object[] {
+  return Object.entries(fields)
+    .filter(([, { isUnused }]) => isUnused !== true)
+    .map(([name, field]) => {
+      const { description, ...schema } = convertRequestSchema(field.schema);
+      return { name, in: location, description, required: isRequired(field.schema), schema };
+    });
+}
+
+function buildRequestBody({ schema, binary }: RequestBody): object {
+  return {
+    required: isRequired(schema),
+    content: {
+      'application/json': { schema: convertRequestSchema(schema) },
+      ...(binary !== undefined && { 'application/octet-stream': { schema: { ...binarySchema, description: binary } } }),
+    },
+  };
+}
+
+const binarySchema = { type: 'string', format: 'binary' };
+const formatComponentName = (name: string): string => name.charAt(0).toUpperCase() + name.slice(1);
+const refer = (name: SchemaName): object => ({ $ref: `#/components/schemas/${formatComponentName(name)}` });
+
+function buildResponse({ description, json, eventBatch, lines, events, binary, headers = {} }: RouteResponse): object {
+  // OpenAPI 3.1 cannot describe the items of a stream. An extension refers to the schema of one line or event.
+  const stream = (name: SchemaName): object => ({ schema: { type: 'string' }, 'x-item-schema': refer(name) });
+  return {
+    description,
+    headers: Object.fromEntries(
+      Object.entries(headers).map(([name, text]) => [name, { description: text, schema: { type: 'string' } }]),
+    ),
+    content: {
+      ...(json !== undefined && { 'application/json': { schema: refer(json) } }),
+      ...(eventBatch !== undefined && { 'application/cloudevents-batch+json': { schema: refer(eventBatch) } }),
+      ...(lines !== undefined && { 'application/x-ndjson': stream(lines) }),
+      ...(events !== undefined && { 'text/event-stream': stream(events) }),
+      ...(binary !== undefined && { [binary]: { schema: binarySchema } }),
+    },
+  };
+}
+
+function buildErrorResponse(status: number): object {
+  const codes = (Object.keys(errorCodes) as ErrorCode[]).filter((code) => errorCodes[code].http === status);
+  const retryAfter = { description: 'The number of seconds to wait before a retry.', schema: { type: 'integer' } };
+  return {
+    description: `${errorDescriptions[status]} Error codes: ${codes.map((code) => `\`${code}\``).join(', ')}.`,
+    ...(codes.some((code) => errorCodes[code].retryable) && { headers: { 'Retry-After': retryAfter } }),
+    content: { 'application/json': { schema: refer('errorResponse') } },
+  };
+}
+
+function convertRequestSchema(schema: z.ZodType): JsonSchema {
+  const converted = z.toJSONSchema(schema, { io: 'input' });
+  delete converted.$schema;
+  return converted;
+}
+
+function buildResponseSchemas(): Record<string, JsonSchema> {
+  const registry = z.registry<{ id: string }>();
+  for (const [name, schema] of Object.entries(schemas)) registry.add(schema, { id: formatComponentName(name) });
+  const converted = z.toJSONSchema(registry, {
+    uri: (id) => `#/components/schemas/${id}`,
+    override: ({ jsonSchema }) => {
+      // Tests reject undeclared fields, but a generated client must accept those of later releases.
+      if (jsonSchema.additionalProperties === false) delete jsonSchema.additionalProperties;
+      // Zod bounds every integer by the safe range, which only adds noise.
+      if (jsonSchema.minimum === Number.MIN_SAFE_INTEGER) delete jsonSchema.minimum;
+      if (jsonSchema.maximum === Number.MAX_SAFE_INTEGER) {
+        delete jsonSchema.maximum;
+        jsonSchema.format = 'int64';
+      }
+    },
+  }).schemas;
+  for (const schema of Object.values(converted)) {
+    delete schema.$schema;
+    delete schema.$id;
+  }
+  return converted;
+}

@@ -1,0 +1,65 @@
+/** The OpenAPI document is served everywhere, is self-contained, and agrees with the parsers. */
+import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
+import { z } from 'zod';
+import { buildOpenApiDocument } from '../../../src/api/v1/openapi.ts';
+import type { Route } from '../../../src/api/v1/route.ts';
+import { routes } from '../../../src/api/v1/routes.ts';
+import { OneGateway } from '../../gateway/one-gateway.ts';
+import { OneNode } from '../one-node.ts';
+
+interface Document {
+  readonly paths: Record<string, Record<string, { readonly operationId: string }>>;
+}
+
+const json = JSON.stringify(buildOpenApiDocument());
+const document = JSON.parse(json) as Document;
+
+let node: OneNode;
+beforeAll(async () => {
+  node = await OneNode.start();
+});
+afterAll(() => node.stop());
+
+test('a node and a gateway serve the document', async () => {
+  const gateway = await OneGateway.start({ members: [node.url] });
+  onTestFinished(() => gateway.stop());
+  for (const { url } of [node, gateway]) {
+    const response = await fetch(`${url}/api/v1/openapi.json`);
+    expect(response.headers.get('content-type')).toMatch(/^application\/json/);
+    expect(await response.json()).toEqual(document);
+  }
+});
+
+test('the document has one operation for each route', () => {
+  const operations = Object.values(document.paths).flatMap((methods) => Object.values(methods));
+  expect(operations.map(({ operationId }) => operationId).toSorted()).toEqual(Object.keys(routes).toSorted());
+});
+
+test('every reference resolves within the document', () => {
+  const resolve = (reference: string): unknown =>
+    reference
+      .split('/')
+      .slice(1)
+      .reduce<unknown>((parent, key) => (parent as Record<string, unknown> | undefined)?.[key], document);
+  const references = [...json.matchAll(/"\$ref":"([^"]*)"/g)].map(([, reference = '']) => reference);
+  expect(references).not.toEqual([]);
+  expect(references.filter((reference) => resolve(reference) === undefined)).toEqual([]);
+});
+
+test.each(Object.entries<Route>(routes))('%s parses the documented defaults, choices and bounds', (_id, route) => {
+  for (const [name, { schema, parse }] of Object.entries(route.query ?? {})) {
+    const documented = z.toJSONSchema(schema, { io: 'input' });
+    const parseValue = (value: unknown): unknown => parse({ [name]: String(value) }, name, 0);
+    if (schema.safeParse(undefined).success) expect(() => parse({}, name, 0), name).not.toThrow();
+    else expect(() => parse({}, name, 0), name).toThrow();
+    if (documented.default !== undefined) expect(parse({}, name, 0), name).toBe(documented.default);
+    const booleans = documented.type === 'boolean' ? (documented.const === true ? [true] : [true, false]) : [];
+    for (const value of [...(documented.enum ?? []), ...booleans]) expect(parseValue(value), name).toBe(value);
+    const { minimum, maximum } = documented;
+    if (minimum !== undefined) expect(parseValue(minimum), name).toBe(minimum);
+    if (maximum !== undefined && maximum < Number.MAX_SAFE_INTEGER) {
+      expect(parseValue(maximum), name).toBe(maximum);
+      expect(() => parseValue(maximum + 1), name).toThrow();
+    }
+  }
+});
