@@ -74,8 +74,9 @@ export class ApWitness {
     const applied = this.#applied.get(this.#options.bootOf(node)) ?? { epoch, step: 0 };
     demand(epoch % 2 === 1, () => `N1: ${node} acknowledged alone, but its hard state names epoch ${epoch}`);
     // The answer may have left in the very step in which the node applied the switch, right before that.
+    // A later epoch in the hard state arrived with an installed base, which is not observed as an applied entry.
     demand(
-      applied.epoch % 2 === 1 || applied.step === this.#options.step(),
+      applied.epoch % 2 === 1 || applied.epoch < epoch || applied.step === this.#options.step(),
       () => `N1: ${node} acknowledged alone, but has applied epoch ${applied.epoch}`,
     );
     this.#epoch = Math.max(this.#epoch, epoch);
