@@ -22,6 +22,11 @@ export interface Freshness {
   readonly unsettled: readonly NodeId[];
 }
 
+/** The result of an aggregation or listing, and how it was read. */
+export interface StatisticsRead<Answer extends object> extends Freshness {
+  readonly answer: Answer;
+}
+
 /** What a read may look at, now that the node is as fresh as it must be. */
 export interface FreshNode {
   readonly group: LogGroup;

@@ -1,7 +1,7 @@
 /** Reads the service map (named-map.ts). A node and a gateway do it in the same way, and count differently. */
 import { limits } from '../common/limits.ts';
 import { hourMs, nsPerMs } from '../common/units.ts';
-import { byAddress, type CallRatesAnswer, type Grouping } from '../query/aggregate/statistics.ts';
+import { byAddress, type CallRatesAnswer, type Grouping } from '../query/aggregate/call-rates.ts';
 import type { CalledNames } from '../query/analysis/called-names.ts';
 import type { FoundCalls } from '../query/analysis/joined-calls.ts';
 import {
@@ -17,9 +17,8 @@ import { formatQuery } from '../query/language/format-query.ts';
 import type { TimeSteps } from '../query/scan/time-steps.ts';
 import type { TimeRangeNs } from '../query/time-range.ts';
 import type { Visibility } from '../query/visibility.ts';
-import type { Consistency } from './consistency.ts';
+import type { Consistency, StatisticsRead } from './consistency.ts';
 import type { Searches } from './searches.ts';
-import type { StatisticsRead } from './statistics-answers.ts';
 
 interface MapSources {
   readonly statistics: {

@@ -7,11 +7,11 @@ import {
   listAttributeNames,
   listAttributeValues,
 } from '../query/aggregate/attribute-values.ts';
+import { byOperation, type CallRatesAnswer, countCalls, type Grouping } from '../query/aggregate/call-rates.ts';
 import { type Grouped, groupedSpans, type SpanGroupsAnswer } from '../query/aggregate/grouped-spans.ts';
 import { moreIf, type Summarised } from '../query/aggregate/merge.ts';
 import { type ConditionList, suggestConditions } from '../query/aggregate/named-conditions.ts';
 import { type HistogramAnswer, spansOverTime, type SpansOverTime } from '../query/aggregate/spans-over-time.ts';
-import { byOperation, type CallRatesAnswer, countCalls, type Grouping } from '../query/aggregate/statistics.ts';
 import { computeBaselines, type UsualAnswer } from '../query/aggregate/usual-durations.ts';
 import type { FoundCalls } from '../query/analysis/joined-calls.ts';
 import type { Around, ServiceMapAnswer } from '../query/analysis/named-map.ts';
@@ -20,11 +20,10 @@ import type { ReadView } from '../query/read-view.ts';
 import { completeFrom } from '../query/scan/rollups.ts';
 import { oneStep, type TimeSteps } from '../query/scan/time-steps.ts';
 import { type TimeRangeMs, type TimeRangeNs, toTimeRangeNs } from '../query/time-range.ts';
-import type { Consistency, Freshness } from './consistency.ts';
+import type { Consistency, Freshness, StatisticsRead } from './consistency.ts';
 import type { ReadViews } from './read-views.ts';
 import type { Searches } from './searches.ts';
 import { readServiceMap } from './service-map.ts';
-import type { StatisticsRead } from './statistics-answers.ts';
 
 export class Statistics {
   readonly #views: ReadViews;

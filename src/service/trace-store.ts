@@ -275,16 +275,16 @@ export class TraceStore {
 
   /** See `RaftNode.close`. */
   async close(): Promise<void> {
-    await Promise.all([
-      ...[this.changes.close(), this.archive.close(), this.#readable?.reader.close()],
-      this.#node.close(),
-    ]);
+    await Promise.all([this.changes.close(), this.archive.close(), this.#readable?.reader.close(), this.#node.close()]);
   }
 }
 
 /** Nobody can tell it from a trace that never was. */
 const deletedTrace: TracePage = {
-  ...{ trace: null, next: null, base: emptyLog.index, expired: false },
+  trace: null,
+  next: null,
+  base: emptyLog.index,
+  expired: false,
   release: () => undefined,
 };
 

@@ -1,7 +1,7 @@
 /** Statistics of a whole cluster against a full scan of the exports that it took (acceptance tests 3, 4, 5 and 9 of issue 35). */
 import { describe, expect, test } from 'vitest';
 import { asNodeId } from '../../src/raft/types.ts';
-import { byOperation, byService } from '../../src/query/aggregate/statistics.ts';
+import { byOperation, byService } from '../../src/query/aggregate/call-rates.ts';
 import { minuteMs } from '../../src/common/units.ts';
 import { stepsBetween } from '../../src/query/scan/time-steps.ts';
 import type { RowLabels, SpanRow } from '../../src/store/blocks/span-rows.ts';

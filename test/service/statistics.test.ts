@@ -1,9 +1,9 @@
 /** Statistics of a cluster: equal on all nodes in mode cp, and with what only one node has in mode ap. */
 import { expect, test } from 'vitest';
 import type { Mode } from '../../src/raft/types.ts';
-import { byService } from '../../src/query/aggregate/statistics.ts';
+import { byService } from '../../src/query/aggregate/call-rates.ts';
 import { stepsBetween } from '../../src/query/scan/time-steps.ts';
-import type { StatisticsRead } from '../../src/service/statistics-answers.ts';
+import type { StatisticsRead } from '../../src/service/consistency.ts';
 import { type ClusterNode, smallExport, StoreCluster } from './store-cluster.ts';
 
 async function founded(mode: Mode): Promise<StoreCluster> {

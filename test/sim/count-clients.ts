@@ -1,5 +1,5 @@
 /** Clients of a simulated cluster that send spans of many minutes, and ask any node how many there are (invariant Q6). */
-import { byService } from '../../src/query/aggregate/statistics.ts';
+import { byService } from '../../src/query/aggregate/call-rates.ts';
 import { minuteMs } from '../../src/common/units.ts';
 import { stepsWithin } from '../../src/query/scan/time-steps.ts';
 import type { ClientOptions, Target } from './client.ts';

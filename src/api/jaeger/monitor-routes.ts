@@ -7,7 +7,7 @@ import { type CountedDurations, joinedDurations, withinNs } from '../../common/d
 import { badRequest } from '../../common/errors.ts';
 import { spanKinds } from '../../query/language/query-words.ts';
 import { mayBeTwice } from '../../query/aggregate/repeated-spans.ts';
-import type { CallSeries, Grouping } from '../../query/aggregate/statistics.ts';
+import type { CallSeries, Grouping } from '../../query/aggregate/call-rates.ts';
 import { sumOf } from '../../query/counts.ts';
 import { endOf, stepsBetween } from '../../query/scan/time-steps.ts';
 import type { ApiOptions, Queried } from '../api-options.ts';

@@ -8,7 +8,7 @@ import { type AgentWord, agentWordOf } from '../../query/language/agent-words.ts
 import { formatQuery } from '../../query/language/format-query.ts';
 import { durationText } from '../../query/language/format-value.ts';
 import type { Query, SpanCondition, TraceCondition } from '../../query/language/query.ts';
-import { byService } from '../../query/aggregate/statistics.ts';
+import { byService } from '../../query/aggregate/call-rates.ts';
 import { oneStep } from '../../query/scan/time-steps.ts';
 import type { TraceReads } from '../../service/trace-store.ts';
 import { quoted } from './outline.ts';

@@ -11,11 +11,11 @@ import { callsOf, errorsOf, groupOrderNames, groupOrders } from '../../common/gr
 import type { CountedGroup, FoundTurn, MapEdge } from '../../common/http-answers.ts';
 import { limits } from '../../common/limits.ts';
 import { Conversation } from '../../otlp/agents/conversation.ts';
-import { turnSteps, type TurnStep } from '../../otlp/agents/turn.ts';
+import { type TurnStep, turnSteps } from '../../otlp/agents/turn.ts';
 import type { ReadSpan } from '../../otlp/read-trace.ts';
 import { usageKeys } from '../../query/analysis/agent-usage.ts';
 import type { Query } from '../../query/language/query.ts';
-import { byOperation, byService, type CallSeries } from '../../query/aggregate/statistics.ts';
+import { byOperation, byService, type CallSeries } from '../../query/aggregate/call-rates.ts';
 import { stepsWithin, wholeStepMs } from '../../query/scan/time-steps.ts';
 import type { TraceSummary } from '../../query/filter/trace-check.ts';
 import { TraceTurns } from '../../query/analysis/trace-turns.ts';

@@ -16,8 +16,7 @@ import type { SpanCondition, TraceCondition } from '../../query/language/query.t
 import { SpansOfTraces } from '../../query/aggregate/spans-over-time.ts';
 import { sumOf } from '../../query/counts.ts';
 import { sampleTraces } from '../../query/search/trace-sample.ts';
-import type { Consistency } from '../../service/consistency.ts';
-import type { StatisticsRead } from '../../service/statistics-answers.ts';
+import type { Consistency, StatisticsRead } from '../../service/consistency.ts';
 import type { TraceReads } from '../../service/trace-store.ts';
 import { countedBetween } from './counted-between.ts';
 import { resolveRange, resolveSteps } from './time-range.ts';

@@ -5,7 +5,7 @@ import { isIp } from '../../otlp/address-keys.ts';
 import type { Clock } from '../../platform/clock.ts';
 import type { SpanCondition } from '../../query/language/query.ts';
 import { search } from '../../query/search/search.ts';
-import { byAddress, byOperation, byService, type CallSeries, type Grouping } from '../../query/aggregate/statistics.ts';
+import { byAddress, byOperation, byService, type CallSeries, type Grouping } from '../../query/aggregate/call-rates.ts';
 import { oneStep } from '../../query/scan/time-steps.ts';
 import type { TraceReads } from '../../service/trace-store.ts';
 import { findPartialReasons, type HeaderSink, markPartial, type PartialReason } from './partial-list.ts';

@@ -10,11 +10,11 @@ import {
   byVersion,
   type CallSeries,
   inAll,
-} from '../../query/aggregate/statistics.ts';
+} from '../../query/aggregate/call-rates.ts';
 import { sumOf } from '../../query/counts.ts';
 import type { TimeRangeMs } from '../../query/time-range.ts';
 import type { TraceReads } from '../../service/trace-store.ts';
-import type { StatisticsRead } from '../../service/statistics-answers.ts';
+import type { StatisticsRead } from '../../service/consistency.ts';
 import type { ApiOptions, Queried } from '../api-options.ts';
 import { ndjson, sendParts } from '../http/streaming.ts';
 import { countedBetween } from './counted-between.ts';

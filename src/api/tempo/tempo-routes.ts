@@ -2,6 +2,11 @@
  * `/tempo/`: the HTTP API of Grafana Tempo, as far as Grafana uses it (docs/grafana.md). Errors are plain text, which Grafana
  * shows.
  */
+import type { TraceSummary } from '../../query/filter/trace-check.ts';
+import type { AnsweredSet, AnsweredSpan } from '../../query/traceql/answer.ts';
+import type { FoundTrace } from '../../query/traceql/find-traces.ts';
+import type { Note } from '../../query/traceql/run.ts';
+import { anyValue } from './any-value.ts';
 import type { FastifyInstance } from 'fastify';
 import { badRequest, QuorateError } from '../../common/errors.ts';
 import { limits } from '../../common/limits.ts';
@@ -13,7 +18,6 @@ import { type Asked, textIn } from '../query/parameters.ts';
 import { metricRoutes } from './metric-routes.ts';
 import { oldFormIn, spansIn, timeIn, traceqlIn, tracesIn } from './parameters.ts';
 import { noneInTime, progressBody } from './progress.ts';
-import { traceBody } from './search-answer.ts';
 import { countingOn } from './span-counts.ts';
 import { tagRoutes } from './tag-routes.ts';
 import { traceByIdRoutes } from './trace-by-id.ts';
@@ -73,3 +77,53 @@ export async function tempoTraceRoutes(
     };
   });
 }
+
+/** What Tempo calls a root that it does not have. */
+const noRoot = '<root span not yet received>';
+
+/**
+ * Formats a trace as in Tempo's SearchResponse. Grafana rejects a response with unknown fields. `hasSets` is false for
+ * requests that select no spans.
+ */
+function traceBody({ summary, sets }: FoundTrace, hasSets: boolean): object {
+  const { traceId, root, startNs, durationNs, services } = summary;
+  return {
+    traceID: traceId,
+    rootServiceName: root === null || root.service === '' ? noRoot : root.service,
+    ...(root === null ? {} : { rootTraceName: root.name }),
+    startTimeUnixNano: String(startNs),
+    durationMs: Number(durationNs / 1_000_000n),
+    ...(hasSets ? { ...setsBody(sets), serviceStats: statsOf(services) } : {}),
+  };
+}
+
+/** Kiali reads only `spanSet`. Of several sets, Grafana would then show only that one. */
+function setsBody(sets: FoundTrace['sets']): object {
+  const spanSets = sets.map(setBody);
+  return spanSets.length === 1 ? { spanSet: spanSets[0], spanSets } : { spanSets };
+}
+
+const statsOf = (services: TraceSummary['services']): object =>
+  Object.fromEntries(
+    services.map(({ name, spans, errors }) => [
+      name,
+      { spanCount: spans, ...(errors === 0 ? {} : { errorCount: errors }) },
+    ]),
+  );
+
+function setBody({ spans, matched, notes }: AnsweredSet): object {
+  return { spans: spans.map(spanBody), matched, ...attributesOf(notes) };
+}
+
+function spanBody({ spanId, name, startNs, durationNs, attributes }: AnsweredSpan): object {
+  return {
+    spanID: spanId,
+    ...(name === null ? {} : { name }),
+    startTimeUnixNano: String(startNs),
+    ...(durationNs === 0n ? {} : { durationNanos: String(durationNs) }),
+    ...attributesOf(attributes),
+  };
+}
+
+const attributesOf = (notes: readonly Note[]): object =>
+  notes.length === 0 ? {} : { attributes: notes.map((note) => ({ key: note.name, value: anyValue(note) })) };

@@ -2,12 +2,6 @@
  * Events of all cells, as they come, each cell in the order of its log. While a cell is silent, the events of the others go on, and
  * its own come once it is back: the id of each event says how far the listener is in every cell.
  */
-import { extractFromMessages } from '../../query/scan/trace-spans.ts';
-import { Visibility } from '../../query/visibility.ts';
-import type { IncomingHttpHeaders } from 'node:http';
-import { Readable } from 'node:stream';
-import { text } from 'node:stream/consumers';
-import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify';
 import { isUpgrade } from '../../api/http/web-sockets.ts';
 import { eventBatch, pathAfter } from '../../api/query/event-routes.ts';
 import {
@@ -22,22 +16,26 @@ import {
   wantsStream,
 } from '../../api/query/event-stream.ts';
 import { traceBody } from '../../api/query/search-routes.ts';
-import { errorCodes, errorOf, QuorateError } from '../../common/errors.ts';
+import { createRouter } from '../../api/v1/route.ts';
+import { routes } from '../../api/v1/routes.ts';
+import { badRequest, errorCodes, errorOf, QuorateError } from '../../common/errors.ts';
 import { sentEvents } from '../../common/sent-events.ts';
 import { Pause } from '../../platform/pause.ts';
 import { TraceChecker } from '../../query/filter/trace-check.ts';
 import { countedSpans, isOnlyAboutSpans } from '../../query/language/counted-spans.ts';
 import { formatQuery } from '../../query/language/format-query.ts';
 import type { TraceCondition } from '../../query/language/query.ts';
+import { extractFromMessages } from '../../query/scan/trace-spans.ts';
 import { ranked } from '../../query/search/ranking.ts';
+import { Visibility } from '../../query/visibility.ts';
 import { clientSignal } from '../client-signal.ts';
 import { AskedCells, type Parameters, silentCell } from './asked-cells.ts';
-import { inAllCells, type Places, placesIn, textOf } from './event-places.ts';
 import type { JoinOptions } from './joined-reads.ts';
-import { merged } from './merged.ts';
 import { readWhole } from './read-page.ts';
-import { createRouter } from '../../api/v1/route.ts';
-import { routes } from '../../api/v1/routes.ts';
+import type { IncomingHttpHeaders } from 'node:http';
+import { Readable } from 'node:stream';
+import { text } from 'node:stream/consumers';
+import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify';
 
 const allTime = { fromNs: 0n, toNs: (1n << 64n) - 1n };
 
@@ -252,4 +250,62 @@ function checkedTail(
     if (found.length === 0 && skipped === 0 && truncated === undefined) return null;
     return JSON.stringify({ traces: found, skipped, ...(truncated === undefined ? {} : { truncated }) });
   };
+}
+
+/** The values of several sources in one, as they come. Each source waits until its value is taken. */
+async function* merged<Value>(
+  sources: readonly AsyncGenerator<Value, void, void>[],
+): AsyncGenerator<Value, void, void> {
+  const next = async (source: AsyncGenerator<Value, void, void>) => ({ source, step: await source.next() });
+  const waiting = new Map(sources.map((source) => [source, next(source)]));
+  try {
+    while (waiting.size > 0) {
+      const { source, step } = await Promise.race(waiting.values());
+      if (step.done === true) waiting.delete(source);
+      else {
+        waiting.set(source, next(source));
+        yield step.value;
+      }
+    }
+  } finally {
+    // Nobody waits for these any more, so nobody would hear why they end.
+    for (const one of waiting.values()) one.catch(() => undefined);
+    for (const source of sources) source.return().catch(() => undefined);
+  }
+}
+
+/**
+ * A listener's last event ID in each cell, serialized as one ID: `a:687f40c2-12,b:03bd91aa-7`. A missing cell is new, and
+ * the listener has none of its events yet.
+ */
+type Places = ReadonlyMap<string, string>;
+
+/** null: the listener begins with what comes from now on. Throws `bad-request`. */
+function placesIn(after: string | string[] | undefined, cells: readonly string[]): Places | null {
+  if (after === undefined || after === '') return null;
+  const places = new Map(cells.map((cell) => [cell, '0']));
+  if (after === '0') return places;
+  for (const part of typeof after === 'string' ? after.split(',') : ['']) {
+    const [, cell, id] = /^([\w.-]{1,63}):([\w-]{1,40})$/.exec(part) ?? [];
+    if (cell === undefined || id === undefined)
+      throw badRequest(
+        'after is not the id of an event: give the id of the last one that you have from this gateway, or 0 for all events that are left',
+      );
+    if (places.has(cell)) places.set(cell, id);
+  }
+  return places;
+}
+
+const textOf = (places: Places): string => [...places].map(([cell, id]) => `${cell}:${id}`).join(',');
+
+/** An event of the cell has expired. Its answer names the oldest one that is left, in its own words. */
+function inAllCells(error: unknown, cell: string, places: Places): unknown {
+  if (!(error instanceof QuorateError) || error.code !== 'expired') return error;
+  const { oldest } = error.details;
+  const whole = textOf(new Map([...places, [cell, String(oldest)]]));
+  return new QuorateError(
+    'expired',
+    `some of the events after this id have expired in cell ${cell}: to go on with the oldest event that is left, ask with ?after=${whole}`,
+    { details: { oldest: whole } },
+  );
 }

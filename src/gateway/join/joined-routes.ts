@@ -1,4 +1,7 @@
 /** The routes of a node that read traces, over several cells: they are the same code, with another store. */
+import type { PriceList } from '../../api/prices/prices.ts';
+import type { PricesAnswer } from '../../common/http-answers.ts';
+import { AskedCells, type AskOptions } from './asked-cells.ts';
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify';
 import { answeringErrors } from '../../api/http/error-responses.ts';
 import type { ApiOptions } from '../../api/api-options.ts';
@@ -12,7 +15,6 @@ import { askingFor, type AskingClient } from './asked-cells.ts';
 import { joinedChanges } from './joined-changes.ts';
 import { joinedEventRoutes } from './joined-events.ts';
 import { joinedMetricRoutes } from './joined-metrics.ts';
-import { joinedPrices } from './joined-prices.ts';
 import { JoinedReads, type JoinOptions } from './joined-reads.ts';
 import { tempoTagRoutes } from './tempo-tags.ts';
 
@@ -74,3 +76,15 @@ function clientOf(
     signal: archive === 'true' ? cancelSignal(reply) : clientSignal(reply),
   };
 }
+
+/** Combines the `--prices` of all cells. */
+const joinedPrices = (options: AskOptions): PriceList => ({
+  // Each cell says what its calls cost.
+  costOf: () => null,
+  pricesOf: (models) =>
+    AskedCells.during(options, null, async (cells) => {
+      const answers = await cells.json<PricesAnswer>('/api/v1/prices', { model: models });
+      const byModel = new Map(answers.flatMap(({ prices }) => prices).map((price) => [price.model, price]));
+      return { prices: [...byModel.values()] };
+    }),
+});

@@ -8,10 +8,10 @@ import {
   mergeAttributeNames,
   mergeAttributeValues,
 } from '../../query/aggregate/attribute-values.ts';
+import { byOperation, type CallRatesAnswer, type Grouping, mergeRates } from '../../query/aggregate/call-rates.ts';
 import { mergeGroups, type SpanGroupsAnswer } from '../../query/aggregate/grouped-spans.ts';
 import { type ConditionList, mergeConditions } from '../../query/aggregate/named-conditions.ts';
 import { type HistogramAnswer, mergeHistograms } from '../../query/aggregate/spans-over-time.ts';
-import { byOperation, type CallRatesAnswer, type Grouping, mergeRates } from '../../query/aggregate/statistics.ts';
 import { mergeBaselines, type UsualAnswer } from '../../query/aggregate/usual-durations.ts';
 import type { CalledNames } from '../../query/analysis/called-names.ts';
 import { type FoundCalls, mergeCalls, togetherShare } from '../../query/analysis/joined-calls.ts';
@@ -23,9 +23,8 @@ import { spanKinds } from '../../query/language/query-words.ts';
 import { oneStep, stepsWithin, type TimeSteps, usualSteps } from '../../query/scan/time-steps.ts';
 import type { TimeRangeMs, TimeRangeNs } from '../../query/time-range.ts';
 import type { Visibility } from '../../query/visibility.ts';
-import type { Consistency } from '../../service/consistency.ts';
+import type { Consistency, StatisticsRead } from '../../service/consistency.ts';
 import { readServiceMap } from '../../service/service-map.ts';
-import type { StatisticsRead } from '../../service/statistics-answers.ts';
 import type { TraceReads } from '../../service/trace-store.ts';
 import { AskedCells, type AskOptions, markOf, type Parameters } from './asked-cells.ts';
 import type { JoinedSearches } from './joined-searches.ts';
@@ -154,7 +153,10 @@ async function ratesOf(
       ...rest,
       series: counted.map(({ name, calls, errors, durations, fineDurations }) => ({
         name: by === 'operation' ? name : (service ?? ''),
-        ...{ calls, errors, durations, fineDurations },
+        calls,
+        errors,
+        durations,
+        fineDurations,
       })),
     };
   }

@@ -54,7 +54,9 @@ async function sampleAlike(
   const nowMs = options.clock.monotonicMs();
   const ours = await sampleTraces(
     {
-      ...{ traces: inside, time, most: limits.comparedTracesMax },
+      traces: inside,
+      time,
+      most: limits.comparedTracesMax,
       *visit(spans) {
         operations.add(spans);
         yield* found.add('inside', spans);
@@ -74,7 +76,9 @@ async function sampleAlike(
   const sampleOthers = (traces: TraceCondition, most: number, turns: number): Promise<TraceSample> =>
     sampleTraces(
       {
-        ...{ traces, time, most },
+        traces,
+        time,
+        most,
         visit(spans, traceId) {
           // It can have several of the operations.
           if (seen.has(traceId)) return [];

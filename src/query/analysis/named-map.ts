@@ -5,8 +5,8 @@
 import { joinedDurations } from '../../common/duration-quantile.ts';
 import type { MapEdge, MapNode } from '../../common/http-answers.ts';
 import { limits } from '../../common/limits.ts';
+import type { CallSeries } from '../aggregate/call-rates.ts';
 import type { Summarised } from '../aggregate/merge.ts';
-import type { CallSeries } from '../aggregate/statistics.ts';
 import { addTo, sumOf } from '../counts.ts';
 import { formatQuery } from '../language/format-query.ts';
 import { spanKinds } from '../language/query-words.ts';
@@ -145,7 +145,8 @@ function edgeOf({ from, to, lines }: OpenEdge): MapEdge {
   const spans = withService(first.series.name, condition);
   const query = formatQuery({ traces: { kind: 'some', spans }, lastMs: null });
   return {
-    ...{ from, to },
+    from,
+    to,
     ...(query.length < limits.suggestedQueryCharactersMax ? { query } : {}),
     ...numbersOf(lines.map(({ series }) => series)),
   };
@@ -171,7 +172,11 @@ function partOf({ series }: NamedLine, from: string, to: string, share: number):
   const scaled = (count: number): number => Math.round(count * share);
   return {
     about: true,
-    ...{ from, to, calls: scaled(calls), errors: scaled(errors), durations: durations.map(scaled) },
+    from,
+    to,
+    calls: scaled(calls),
+    errors: scaled(errors),
+    durations: durations.map(scaled),
     fineDurations: { ...fineDurations, counts: Array.from(fineDurations.counts, scaled) },
   };
 }
@@ -185,7 +190,9 @@ function joinedEdges(all: readonly MapEdge[]): MapEdge[] {
     const durations: number[] = [];
     for (const edge of same) for (const [bucket, count] of edge.durations.entries()) addTo(durations, bucket, count);
     return {
-      ...{ from: first.from, to: first.to, durations },
+      from: first.from,
+      to: first.to,
+      durations,
       ...(same.some(({ about }) => about === true) ? { about: true as const } : {}),
       calls: sumOf(same.map(({ calls }) => calls)),
       errors: sumOf(same.map(({ errors }) => errors)),

@@ -206,7 +206,11 @@ function joinedEdge(edges: readonly [OpenEdge, ...OpenEdge[]], weights: SpanWeig
     fineDurations.add({ longestNs, buckets, counts: counts.map((count) => weight * count) });
   }
   return {
-    ...{ from, to, calls: Math.round(calls), errors: Math.round(errors), durations: durations.map(Math.round) },
+    from,
+    to,
+    calls: Math.round(calls),
+    errors: Math.round(errors),
+    durations: durations.map(Math.round),
     fineDurations: scaledDurations(fineDurations, 1),
     ...(weights === null ? {} : { about: true }),
   };

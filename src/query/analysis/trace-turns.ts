@@ -76,7 +76,9 @@ export class TraceTurns {
     const firstOf = (fact: 'agent' | 'conversation'): string | null =>
       all.find(({ facts }) => facts[fact] !== null)?.facts[fact] ?? null;
     return {
-      ...{ agent: firstOf('agent'), conversation: firstOf('conversation'), failed: failureIn(all) },
+      agent: firstOf('agent'),
+      conversation: firstOf('conversation'),
+      failed: failureIn(all),
       tokens: models.reduce((sum, { tokens }) => sum + tokens.read + tokens.written, 0),
       cost: costs.length === 0 ? null : costs.reduce((sum, cost) => sum + cost, 0),
       ...(costs.length > 0 && unpricedCalls > 0 && { unpricedCalls }),
@@ -90,7 +92,9 @@ export class TraceTurns {
 }
 
 const foundCall = (found: FoundSpan, span: ReadSpan, facts: CallFacts): FoundCall => ({
-  ...{ found, facts, startNs: span.startTimeUnixNano },
+  found,
+  facts,
+  startNs: span.startTimeUnixNano,
   error: hasFailed(span) ? whyFailed(span) : null,
 });
 

@@ -49,16 +49,41 @@ export const units: ReadonlyMap<string, bigint> = new Map([
 
 /** How longer names of units begin. */
 export const unitWords = Object.entries({
-  ...{ nano: 'ns', micro: 'us', usec: 'us', milli: 'ms', msec: 'ms' },
-  ...{ sec: 's', min: 'm', hour: 'h', hr: 'h', day: 'd', week: 'w' },
+  nano: 'ns',
+  micro: 'us',
+  usec: 'us',
+  milli: 'ms',
+  msec: 'ms',
+  sec: 's',
+  min: 'm',
+  hour: 'h',
+  hr: 'h',
+  day: 'd',
+  week: 'w',
 });
 
 /** Operators and words of other languages, and what they are here. */
 export const foreignOperators: ReadonlyMap<string, string> = new Map(
   Object.entries({
-    ...{ '==': '=', '===': '=', '::': ':', ':=': ':', '=~': '=', '~': '=', '~=': '=' },
-    ...{ '!': '!=', '=!': '!=', '!==': '!=', '<>': '!=', ':!=': '!=', '!~': '!=' },
-    ...{ '=<': '<=', '=>': '>=', ':<': '<', ':<=': '<=', ':>': '>', ':>=': '>=' },
+    '==': '=',
+    '===': '=',
+    '::': ':',
+    ':=': ':',
+    '=~': '=',
+    '~': '=',
+    '~=': '=',
+    '!': '!=',
+    '=!': '!=',
+    '!==': '!=',
+    '<>': '!=',
+    ':!=': '!=',
+    '!~': '!=',
+    '=<': '<=',
+    '=>': '>=',
+    ':<': '<',
+    ':<=': '<=',
+    ':>': '>',
+    ':>=': '>=',
   }),
 );
 
@@ -67,8 +92,15 @@ const choice = { fix: 'or ', sentence: 'Write `or`.' };
 const minus = { fix: '-', sentence: 'Write a minus directly before the condition.' };
 export const foreignWords = new Map(
   Object.entries({
-    ...{ and: sideBySide, AND: sideBySide, '&&': sideBySide, '&': sideBySide },
-    ...{ '||': choice, '|': choice, Or: choice, not: minus, NOT: minus },
+    and: sideBySide,
+    AND: sideBySide,
+    '&&': sideBySide,
+    '&': sideBySide,
+    '||': choice,
+    '|': choice,
+    Or: choice,
+    not: minus,
+    NOT: minus,
   }),
 );
 

@@ -17,7 +17,6 @@ import { scanSpans } from '../scan/span-scan.ts';
 import type { TimeSteps } from '../scan/time-steps.ts';
 import type { SearchOptions } from '../search/search.ts';
 import type { TimeRangeNs } from '../time-range.ts';
-import { adjustedCount } from './adjusted-count.ts';
 import { type Subject, valueOf, viewsFor } from './evaluate.ts';
 import { type Progress, searchTraces } from './find-traces.ts';
 import type { Note } from './run.ts';
@@ -231,4 +230,17 @@ function labelValue(field: Field): ((labels: RowLabels) => string) | null {
 /** How many bytes of blocks may hold spans that start in this time. */
 export function bytesIn(time: TimeRangeNs, view: ReadView): number {
   return sumOf(view.windows(time).map(({ bytes }) => bytes));
+}
+
+/**
+ * How many spans a stored span stands for, if a sampler of OpenTelemetry dropped the others. The sampler notes its threshold in
+ * the trace state: `ot=th:c` are the first digits of a number of 14, and 3 of 4 spans are dropped.
+ */
+const digits = 14;
+const whole = 16 ** digits;
+
+function adjustedCount(traceState: string): number {
+  const [, threshold] = /(?:^|,)\s*ot=(?:[^,]*;)?th:([\da-f]{1,14})(?:[;,\s]|$)/.exec(traceState) ?? [];
+  if (threshold === undefined) return 1;
+  return whole / (whole - Number.parseInt(threshold.padEnd(digits, '0'), 16));
 }

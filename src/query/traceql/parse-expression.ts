@@ -17,16 +17,36 @@ import { type Sign, type Token, tokensOf, TraceqlError } from './tokens.ts';
 export const compareSigns: readonly string[] = ['=', '!=', '<', '<=', '>', '>='] satisfies CompareSign[];
 /** How strongly a sign binds. */
 const fieldPower: Readonly<Partial<Record<Sign, number>>> = {
-  ...{ '&&': 1, '||': 1 },
-  ...{ '=': 2, '!=': 2, '<': 2, '<=': 2, '>': 2, '>=': 2, '=~': 2, '!~': 2 },
-  ...{ '+': 3, '-': 3, '*': 5, '/': 5, '%': 5, '^': 6 },
+  '&&': 1,
+  '||': 1,
+  '=': 2,
+  '!=': 2,
+  '<': 2,
+  '<=': 2,
+  '>': 2,
+  '>=': 2,
+  '=~': 2,
+  '!~': 2,
+  '+': 3,
+  '-': 3,
+  '*': 5,
+  '/': 5,
+  '%': 5,
+  '^': 6,
 };
 const minusPower = 3;
 const notPower = 4;
 
 const wordTypes: Readonly<Record<string, ValueType>> = {
-  ...{ ok: 'status', error: 'status', unset: 'status' },
-  ...{ unspecified: 'kind', internal: 'kind', server: 'kind', client: 'kind', producer: 'kind', consumer: 'kind' },
+  ok: 'status',
+  error: 'status',
+  unset: 'status',
+  unspecified: 'kind',
+  internal: 'kind',
+  server: 'kind',
+  client: 'kind',
+  producer: 'kind',
+  consumer: 'kind',
 };
 export const integerLimits: ReadonlyMap<string, bigint> = new Map([
   ['minInt', -(2n ** 63n)],

@@ -54,13 +54,14 @@ export function* placing(spans: readonly FoundSpan[]): Generator<void, SpanPlace
     const { bytes, start, end } = found;
     fields.read(bytes, start, end);
     const place = {
-      ...{
-        found,
-        trace,
-        startNs: fields.startNs,
-        endNs: fields.endNs > fields.startNs ? fields.endNs : fields.startNs,
-      },
-      ...{ left: 0, right: 0, parent: 0, children: 0 },
+      found,
+      trace,
+      startNs: fields.startNs,
+      endNs: fields.endNs > fields.startNs ? fields.endNs : fields.startNs,
+      left: 0,
+      right: 0,
+      parent: 0,
+      children: 0,
     };
     if (at === 0 || place.startNs < trace.startNs) trace.startNs = place.startNs;
     if (place.endNs > endNs) endNs = place.endNs;

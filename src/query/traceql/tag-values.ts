@@ -25,8 +25,14 @@ export interface TagValues {
 
 /** Nobody types them. */
 const unlisted: readonly string[] = [
-  ...['duration', 'traceDuration', 'event:timeSinceStart'],
-  ...['trace:id', 'span:id', 'span:parentID', 'link:traceID', 'link:spanID'],
+  'duration',
+  'traceDuration',
+  'event:timeSinceStart',
+  'trace:id',
+  'span:id',
+  'span:parentID',
+  'link:traceID',
+  'link:spanID',
 ];
 /** Batches of blocks that are opened. */
 const batchesMax = 25;

@@ -207,7 +207,13 @@ class OperationSearch {
     }
     const [such, rest] = restOf(begin);
     return {
-      ...{ kind, operation: this.#operation, attribute, begin, end, clearness, since },
+      kind,
+      operation: this.#operation,
+      attribute,
+      begin,
+      end,
+      clearness,
+      since,
       before: such / rest,
       now: between(mine, begin, end) / between(sums.calls, begin, end),
       ...this.#durations(sums, part),
@@ -235,8 +241,18 @@ class OperationSearch {
       const clearness = (made - expected) / Math.sqrt(expected + expected ** 2 / madeElse + spread);
       if (clearness <= callsClear || clearness <= (best?.clearness ?? 0)) continue;
       best = {
-        ...{ kind: 'calls', operation: this.#operation, attribute: null, begin, end, clearness, since: [begin, begin] },
-        ...{ before, now, ...this.#durations(this.#all, { begin, end }), sums: this.#all, allSums: this.#all },
+        kind: 'calls',
+        operation: this.#operation,
+        attribute: null,
+        begin,
+        end,
+        clearness,
+        since: [begin, begin],
+        before,
+        now,
+        ...this.#durations(this.#all, { begin, end }),
+        sums: this.#all,
+        allSums: this.#all,
       };
     }
     return best;

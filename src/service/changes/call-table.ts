@@ -5,7 +5,6 @@
 import { limits } from '../../common/limits.ts';
 import type { Visibility } from '../../query/visibility.ts';
 import { invariant } from '../../raft/invariant.ts';
-import { UsualDuration } from './usual-duration.ts';
 import type { Attribute, CallAttribute } from './watched-span.ts';
 
 /** Three hours, and some minutes before them to compare with. */
@@ -225,3 +224,40 @@ export const copyOf = ({ calls, failed, slow, log }: Sums): Sums => ({
 });
 
 const shortestMs = 0.001;
+
+/**
+ * The duration that 95 % of the calls of an operation usually do not exceed: the median of that limit over parts of the time, so
+ * that some slow minutes do not change it.
+ */
+const share = 0.95;
+const partMinutes = 5;
+/** A part has at least as many calls, or lasts longer. */
+const callsMin = 20;
+/** Of a part, the first ones count. */
+const callsMax = 512;
+/** Three hours. */
+const partsKept = 36;
+
+class UsualDuration {
+  /** Until there have been enough calls, none is slow. */
+  limitMs = Infinity;
+  readonly #limits: number[] = [];
+  #open: number[] = [];
+  #part = 0;
+
+  add(tookMs: number, minute: number): void {
+    const part = Math.floor(minute / partMinutes);
+    if (this.#open.length >= callsMin && (part !== this.#part || this.#limits.length === 0)) this.#close();
+    this.#part = part;
+    if (this.#open.length < callsMax) this.#open.push(tookMs);
+  }
+
+  #close(): void {
+    const calls = this.#open.sort((a, b) => a - b);
+    this.#limits.push(calls[Math.floor(share * calls.length)] as number);
+    if (this.#limits.length > partsKept) this.#limits.shift();
+    this.#open = [];
+    const thresholds = this.#limits.toSorted((a, b) => a - b);
+    this.limitMs = thresholds[Math.floor((thresholds.length - 1) / 2)] as number;
+  }
+}

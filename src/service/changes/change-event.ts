@@ -20,7 +20,10 @@ export function changeEvent(
 ): BlockEvent | null {
   if (!visibility.allowsService(change.service) || (onlyErrors && change.kind !== 'failed')) return null;
   const event = {
-    ...{ specversion: '1.0', id, source, type: 'io.quorate.change.found' },
+    specversion: '1.0',
+    id,
+    source,
+    type: 'io.quorate.change.found',
     // oxlint-disable-next-line no-restricted-globals -- It formats a time, and does not read the clock.
     time: new Date(change.sinceMs[0]).toISOString(),
     datacontenttype: 'application/json',

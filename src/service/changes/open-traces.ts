@@ -3,9 +3,11 @@
  * after the other. Only the time of the log counts, so all nodes get the same traces.
  */
 import { traceIdBytes } from '../../otlp/constants.ts';
+import { resourceAttributes, serviceName } from '../../otlp/span-fields.ts';
 import type { StoredSpan } from '../../query/scan/block-spans.ts';
+import type { Scope } from '../../store/blocks/scope-table.ts';
+import { addText, isShort } from './attribute-texts.ts';
 import { PackedSpans } from './packed-spans.ts';
-import { Places } from './places.ts';
 import type { Place, WatchedSpan } from './watched-span.ts';
 
 /** Exporters send every five seconds, as a rule. */
@@ -72,3 +74,47 @@ export class OpenTraces {
 
 /** Calls that began in a minute are counted once the log is so much further. */
 export const countedAfterMs = waitMs;
+
+const placesMax = 4_096;
+
+/** Interns resources by their bytes, because every block repeats them. */
+class Places {
+  #places = new Map<string, Place>();
+  /** Of the block that is read. */
+  readonly #ofScopes = new Map<Scope, Place>();
+
+  of(scope: Scope): Place {
+    const known = this.#ofScopes.get(scope);
+    if (known !== undefined) return known;
+    const { buffer, byteOffset, length } = scope.resourceBytes;
+    const resource = Buffer.from(buffer, byteOffset, length);
+    const key = resource.toString('latin1');
+    let place = this.#places.get(key);
+    if (place === undefined) {
+      place = placeIn(resource);
+      if (this.#places.size >= placesMax) this.#places = new Map();
+      this.#places.set(key, place);
+    }
+    this.#ofScopes.set(scope, place);
+    return place;
+  }
+
+  /** The next block has other scopes. */
+  endBlock(): void {
+    this.#ofScopes.clear();
+  }
+}
+
+function placeIn(resource: Buffer): Place {
+  const ranges = resourceAttributes(resource);
+  const { length, start, end } = ranges;
+  const attributes = new Map<string, string>();
+  for (let at = 0; at < length; at += 1) {
+    const [from, to] = [start[at] as number, end[at] as number];
+    if (isShort(resource, from, to)) addText(attributes, resource, from, to);
+  }
+  // Whatever its length.
+  const service = Buffer.from(serviceName(resource, ranges)).toString();
+  attributes.delete('service.name');
+  return { service, attributes };
+}

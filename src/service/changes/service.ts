@@ -11,18 +11,18 @@ import type { Services } from '../../otlp/services.ts';
 import { BoundedCache } from '../../platform/bounded-cache.ts';
 import { waitUntil } from '../../platform/pause.ts';
 import { formatQuery } from '../../query/language/format-query.ts';
+import type { SpanCondition, TraceCondition } from '../../query/language/query.ts';
 import type { SearchPace } from '../../query/scan/pace.ts';
+import type { TimeRangeNs } from '../../query/time-range.ts';
 import { Visibility } from '../../query/visibility.ts';
 import { asIndex } from '../../raft/types.ts';
 import type { NodeParts } from '../../replication/log-group.ts';
 import type { Events } from '../events.ts';
 import type { Searches } from '../searches.ts';
-import { affectedBy } from './affected.ts';
 import { alternativesTo } from './alternatives.ts';
-import { findingChanges } from './call-changes.ts';
-import { minutesKept } from './call-table.ts';
+import { type CallChange, findingChanges } from './call-changes.ts';
+import { minutesKept, type Operation } from './call-table.ts';
 import { changeIn } from './change-event.ts';
-import { queriesFor } from './change-queries.ts';
 import { countChange, type Counters } from './count-change.ts';
 import { type ChangeLine, oneLineEach } from './one-line-each.ts';
 import { type Watched, type WatchedLog, Watcher } from './watcher.ts';
@@ -83,7 +83,7 @@ export class Changes {
         return parts.shown.readRange(asIndex(place + 1), now, limits.appendBytesMax, untilMs);
       },
     };
-    this.#watcher = new Watcher({ ...{ clock, codec, pace, logger: parts.logger }, log: this.#log });
+    this.#watcher = new Watcher({ clock, codec, pace, logger: parts.logger, log: this.#log });
   }
 
   /** What is known by now. The first question begins the search, and gets `isReading` until that has read everything. */
@@ -189,3 +189,78 @@ export class Changes {
 }
 
 const nsOf = (ms: number): bigint => BigInt(ms) * 1_000_000n;
+
+const tracesMax = 40;
+const workMs = 300;
+const namesMax = 3;
+
+/** Finds the external requests that a change affects: the roots of some matching traces, most frequent first. */
+async function affectedBy(
+  such: TraceCondition,
+  time: TimeRangeNs,
+  searches: Pick<Searches, 'page'>,
+): Promise<NonNullable<Change['affects']>> {
+  const request = { query: { traces: such, lastMs: null }, time, limit: tracesMax, after: null, workMs };
+  const { traces } = await searches.page(request, null);
+  const roots = traces.flatMap(({ root }) => (root === null ? [] : { service: root.service, operation: root.name }));
+  return [...Map.groupBy(roots, ({ service, operation }) => `${service}\0${operation}`).values()]
+    .toSorted((one, other) => other.length - one.length)
+    .slice(0, namesMax)
+    .flatMap(([first]) => first ?? []);
+}
+
+interface ChangeQueries {
+  /** Those that failed, those that were slow, or all calls: the ones that a line is about. */
+  readonly such: TraceCondition;
+  /** All of these calls, or the requests that made them. */
+  readonly all: TraceCondition;
+}
+
+const kinds = { server: 2, consumer: 5 } as const;
+const failed: SpanCondition = { kind: 'status', value: 2 };
+/** As the list of services counts calls. */
+const isAsked: SpanCondition = {
+  kind: 'or',
+  of: [{ kind: 'span-kind', value: kinds.server }, { kind: 'span-kind', value: kinds.consumer }, { kind: 'root' }],
+};
+
+/** Builds the queries that find the calls of a change. */
+function queriesFor({ kind, operation, attribute }: CallChange): ChangeQueries {
+  const { service } = operation;
+  const ofService: SpanCondition = { kind: 'service', test: { kind: 'equals', text: service } };
+  const has: SpanCondition[] = attribute === null ? [] : [attributeIs(attribute)];
+  // A call has the attributes of its request: another span of the trace.
+  const isOnRequest = attribute !== null && !attribute.isOfPlace && !operation.isRequest;
+  const calls = [ofService, ...(operation.name === null ? [isAsked] : callsOf(operation)), ...(isOnRequest ? [] : has)];
+  const query = (...more: readonly SpanCondition[]): TraceCondition => {
+    const spans: TraceCondition = { kind: 'some', spans: { kind: 'and', of: [...calls, ...more] } };
+    if (!isOnRequest) return spans;
+    return { kind: 'and', of: [spans, { kind: 'some', spans: { kind: 'and', of: [ofService, ...has] } }] };
+  };
+  switch (kind) {
+    case 'failed':
+      return { such: query(failed), all: query() };
+    case 'slow':
+      return { such: query({ kind: 'duration', compare: '>', ns: limitNs(operation.usual.limitMs) }), all: query() };
+    default:
+      return { such: query(), all: { kind: 'some', spans: { kind: 'and', of: [ofService, isAsked] } } };
+  }
+}
+
+function callsOf({ name, kind, to }: Operation): SpanCondition[] {
+  return [
+    { kind: 'operation', test: { kind: 'equals', text: name ?? '' } },
+    { kind: 'span-kind', value: kind },
+    ...(to === null ? [] : [attributeIs(to)]),
+  ];
+}
+
+const attributeIs = ({ key, value }: { readonly key: string; readonly value: string }): SpanCondition => ({
+  kind: 'attribute',
+  key,
+  test: { kind: 'equals', text: value, isText: false },
+});
+
+/** Two digits are easier to read, and as good. */
+const limitNs = (ms: number): bigint => BigInt(Number((Math.min(ms, longestMs) * 1e6).toPrecision(2)));
+const longestMs = 1e9;

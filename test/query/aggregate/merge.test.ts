@@ -3,7 +3,7 @@ import { expect, test } from 'vitest';
 import { joinedDurations, singleDuration } from '../../../src/common/duration-quantile.ts';
 import { mergeAttributeNames } from '../../../src/query/aggregate/attribute-values.ts';
 import { mergeCounted } from '../../../src/query/aggregate/merge.ts';
-import { type CallSeries, mergeRates } from '../../../src/query/aggregate/statistics.ts';
+import { type CallSeries, mergeRates } from '../../../src/query/aggregate/call-rates.ts';
 import type { Counted } from '../../../src/common/http-answers.ts';
 
 test('the types of an attribute come in the order of one node, whichever cell has which', () => {

@@ -10,7 +10,7 @@ import {
   countCalls,
   type Grouping,
   inAll,
-} from '../../../src/query/aggregate/statistics.ts';
+} from '../../../src/query/aggregate/call-rates.ts';
 import { withinNs } from '../../../src/common/duration-quantile.ts';
 import { completeFrom } from '../../../src/query/scan/rollups.ts';
 import type { RollupWindow } from '../../../src/query/read-view.ts';

@@ -4,7 +4,7 @@ import { singleDuration } from '../../../src/common/duration-quantile.ts';
 import type { Answerer } from '../../../src/query/analysis/called-names.ts';
 import { linesIn, namedMap } from '../../../src/query/analysis/named-map.ts';
 import type { JoinedCalls } from '../../../src/query/analysis/service-map.ts';
-import type { CallSeries } from '../../../src/query/aggregate/statistics.ts';
+import type { CallSeries } from '../../../src/query/aggregate/call-rates.ts';
 
 const called = (name: string, kind: string, to: string, calls: number): CallSeries => ({
   ...{ name, kind, to },

@@ -1,6 +1,6 @@
 /** A service whose name is longer than the index keeps must not make statistics read the spans of all others. */
 import { expect, test } from 'vitest';
-import { byService, countCalls, inAll } from '../../../src/query/aggregate/statistics.ts';
+import { byService, countCalls, inAll } from '../../../src/query/aggregate/call-rates.ts';
 import { sumOf } from '../../../src/query/counts.ts';
 import { groupedSpans } from '../../../src/query/aggregate/grouped-spans.ts';
 import { parseQuery } from '../../../src/query/language/parse-query.ts';

@@ -1,6 +1,6 @@
 /** Long times are counted by sums of hours: always what a scan of all exports counts (issue 35, point 3). */
 import { expect, test } from 'vitest';
-import { byService, countCalls } from '../../../src/query/aggregate/statistics.ts';
+import { byService, countCalls } from '../../../src/query/aggregate/call-rates.ts';
 import type { RollupWindow } from '../../../src/query/read-view.ts';
 import { spansOverTime } from '../../../src/query/aggregate/spans-over-time.ts';
 import { stepsBetween, type TimeSteps } from '../../../src/query/scan/time-steps.ts';

@@ -1,7 +1,7 @@
 /** Reads of a cluster while traces are deleted. test/api/query/deleted-traces.test.ts asks every route of one node. */
 import { expect, test } from 'vitest';
 import type { Mode } from '../../../src/raft/types.ts';
-import { byService } from '../../../src/query/aggregate/statistics.ts';
+import { byService } from '../../../src/query/aggregate/call-rates.ts';
 import { stepsBetween } from '../../../src/query/scan/time-steps.ts';
 import { traceIdOf } from '../../store/exports.ts';
 import { type ClusterNode, smallExport, StoreCluster } from '../store-cluster.ts';
