@@ -9,6 +9,7 @@
 import type { IncomingHttpHeaders } from 'node:http';
 import type { Duplex, Readable } from 'node:stream';
 import { Pool } from 'undici';
+import { Backoff } from '../platform/backoff.ts';
 import { busyHeader } from '../api/http/error-responses.ts';
 import { gatewayHeader } from '../api/auth/door.ts';
 import { errorOf, QuorateError } from '../common/errors.ts';
@@ -93,7 +94,7 @@ export class Member {
   /** Whether it has ever answered. A member may name addresses at which only other members reach it. */
   #isKnown = false;
   #isOut = false;
-  #outMs: number = limits.memberOutMsMin;
+  readonly #probeBackoff = new Backoff(limits.memberOutMsMin, limits.memberOutMsMax);
   #lookedMs = -Infinity;
   #isLooking = false;
   #isClosed = false;
@@ -247,7 +248,7 @@ export class Member {
         );
       this.#isOut = false;
       this.#isKnown = true;
-      this.#outMs = limits.memberOutMsMin;
+      this.#probeBackoff.reset();
       this.status = isRefused ? null : (JSON.parse(text) as MemberStatus);
       onStatus(this);
       return limits.memberLookMs;
@@ -255,9 +256,7 @@ export class Member {
       // Requests that wait for the member fail now, and go to another one. The only one may just be busy, and gets a second chance.
       if (this.#isOut || this.#options.hasOther(this)) this.#disconnect(errorOf(error));
       if (!this.#isOut) this.#takeOut(errorOf(error));
-      const waitMs = this.#outMs;
-      this.#outMs = Math.min(2 * waitMs, limits.memberOutMsMax);
-      return waitMs;
+      return this.#probeBackoff.next();
     } finally {
       cancel();
     }

@@ -3,6 +3,7 @@
  * traces in Quorate (docs/integrations.md). All methods read; spans come in over OTLP.
  */
 import { badRequest, QuorateError } from '../../common/errors.ts';
+import { nsPerMs, nsPerSecond } from '../../common/units.ts';
 import { readAttribute } from '../../otlp/read-trace.ts';
 import { splittingTraces } from '../../otlp/regroup-spans.ts';
 import { keyValue, type MessageSchema } from '../../otlp/schema.ts';
@@ -35,8 +36,6 @@ export type JaegerMethod = (
 const query = '/jaeger.api_v3.QueryService';
 const storage = '/jaeger.storage.v2';
 const depthDefault = 100;
-const nsPerSecond = 1_000_000_000n;
-const nsPerMs = 1_000_000n;
 /** Clients take messages up to 4 MiB by default. */
 const messageBytes = 1024 * 1024;
 

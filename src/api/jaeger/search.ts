@@ -1,5 +1,6 @@
 /** Searches as Jaeger's clients ask for them, translated into Quorate's conditions (docs/search.md). */
 import { isDeepStrictEqual } from 'node:util';
+import { statusCode } from '../../otlp/constants.ts';
 import type { Attributes, AttributeValue, ReadSpan } from '../../otlp/read-trace.ts';
 import { SpanFields } from '../../otlp/span-fields.ts';
 import { plainText, valueText } from '../../otlp/value-text.ts';
@@ -100,7 +101,6 @@ const shownFields: Readonly<Record<string, (span: ReadSpan) => readonly string[]
   'w3c.tracestate': ({ traceState }) => [traceState],
   event: ({ events }) => events.map(({ name }) => name),
 };
-const errorStatus = 2;
 const spansPerStep = 256;
 export const anySpan: SpanCondition = { kind: 'and', of: [] };
 
@@ -144,7 +144,7 @@ const equals = (key: string, text: string): SpanCondition => ({
 
 const hasFailed: SpanCondition = {
   kind: 'or',
-  of: [{ kind: 'status', value: errorStatus }, equals('error', 'true')],
+  of: [{ kind: 'status', value: statusCode.error }, equals('error', 'true')],
 };
 
 /**

@@ -4,6 +4,7 @@
  */
 import type { FastifyInstance, FastifyReply } from 'fastify';
 import { badRequest, QuorateError } from '../../common/errors.ts';
+import { nsPerUs } from '../../common/units.ts';
 import { answeringErrors } from '../http/error-responses.ts';
 import type { ApiOptions, Queried } from '../api-options.ts';
 import type { Principal } from '../auth/door.ts';
@@ -36,7 +37,6 @@ const read = { config: { role: 'read' } } as const;
 const limitDefault = 100;
 const lookbackMs = 48 * 3_600_000;
 const dependenciesMs = 24 * 3_600_000;
-const nsPerUs = 1_000n;
 const cutWarning = 'the search took too long, so there can be more traces: choose a shorter time';
 
 export async function jaegerV1Routes(server: FastifyInstance, { store, clock, json, logger }: Options): Promise<void> {

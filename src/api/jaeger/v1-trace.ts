@@ -1,16 +1,21 @@
 /** Writes stored traces in the JSON of Jaeger's first HTTP API: a tag for whatever OTLP has a field for. */
+import { statusCode } from '../../otlp/constants.ts';
+import { nsPerMsNumber, nsPerUs } from '../../common/units.ts';
 import {
   type Attributes,
   type AttributeValue,
-  type ReadResource,
-  type ReadSpan,
   readingSpans,
+  type ReadResource,
+  readScope,
+  type ReadSpan,
 } from '../../otlp/read-trace.ts';
 import { plainText } from '../../otlp/value-text.ts';
 import { spanKinds } from '../../query/language/query-words.ts';
 import { shownService } from './service-names.ts';
 import { partingSharedIds } from './shared-span-ids.ts';
-import { findingWarnings } from './span-warnings.ts';
+import { noSpanLimits } from '../../otlp/span-fault.ts';
+import { SpanFields } from '../../otlp/span-fields.ts';
+import { type Scope, walkingExport } from '../../otlp/walk.ts';
 
 interface Tag {
   readonly key: string;
@@ -21,8 +26,6 @@ interface Tag {
 /** An attribute in which a stock Jaeger stores its remarks about a span. */
 const storedWarnings = '@jaeger@warnings';
 const statusNames = ['', 'OK', 'ERROR'] as const;
-const errorStatus = 2;
-const nsPerUs = 1_000n;
 
 /** Jaeger writes ids of 64 bits with 16 digits. */
 export const shortTraceId = (traceId: string): string => traceId.replace(/^0{16}/, '');
@@ -142,7 +145,7 @@ function tagsOf({ attributes, scope, kind, status, traceState }: ReadSpan): Tag[
   };
   return [
     ...attributes.filter(([key]) => key !== storedWarnings).map(tagOf),
-    ...(status.code === errorStatus ? [{ key: 'error', type: 'bool', value: true } as const] : []),
+    ...(status.code === statusCode.error ? [{ key: 'error', type: 'bool', value: true } as const] : []),
     ...Object.entries(texts).flatMap(([key, text]) => (text === '' ? [] : [textTag(key, text)])),
   ];
 }
@@ -162,4 +165,52 @@ function tagOf([key, value]: readonly [string, AttributeValue]): Tag {
         ? { key, type: 'binary', value: plainText(value) }
         : textTag(key, plainText(value));
   }
+}
+
+interface PlacedSpan {
+  readonly id: string;
+  readonly parent: string;
+  readonly startNs: bigint;
+  /** '' if the resource does not say it. */
+  readonly host: string;
+}
+
+/** The attributes that tell hosts apart. */
+const hostKeys = ['host.id', 'host.ip', 'host.name'];
+const spansPerStep = 256;
+
+/** By span id, for TracesData bytes that hold a whole trace. A job that can pause. */
+function* findingWarnings(trace: Uint8Array): Generator<void, ReadonlyMap<string, string>, void> {
+  const { spanCount, scopes, spans } = yield* walkingExport(trace, noSpanLimits);
+  const hosts = scopes.map(hostOf);
+  const bytes = Buffer.from(trace.buffer, trace.byteOffset, trace.length);
+  const fields = new SpanFields();
+  const placed = new Map<string, PlacedSpan>();
+  for (let row = 0; row < spanCount; row += 1) {
+    if (row % spansPerStep === 0) yield;
+    fields.read(bytes, spans.start[row] as number, spans.end[row] as number);
+    const { spanIdAt, parentSpanIdAt, parentSpanIdLength, startNs } = fields;
+    const id = bytes.toString('hex', spanIdAt, spanIdAt + 8);
+    const parent = fields.isRoot(bytes)
+      ? ''
+      : bytes.toString('hex', parentSpanIdAt, parentSpanIdAt + parentSpanIdLength);
+    placed.set(id, { id, parent, startNs, host: hosts[spans.scope[row] as number] ?? '' });
+  }
+  const warnings = new Map<string, string>();
+  for (const { id, parent, startNs, host } of placed.values()) {
+    if (parent === '') continue;
+    const caller = placed.get(parent);
+    if (caller === undefined) warnings.set(id, `the parent of this span, ${parent}, is not in the trace`);
+    else if (startNs < caller.startNs && (host === '' || host !== caller.host))
+      warnings.set(
+        id,
+        `this span starts ${Number(caller.startNs - startNs) / nsPerMsNumber} ms before its parent: the clocks of their hosts differ`,
+      );
+  }
+  return warnings;
+}
+
+function hostOf(scope: Scope): string {
+  const attributes = new Map(readScope(scope).resource.attributes);
+  return plainText(attributes.get(hostKeys.find((key) => attributes.has(key)) ?? '') ?? null);
 }

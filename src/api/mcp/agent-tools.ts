@@ -2,6 +2,7 @@
 import { z } from 'zod';
 import { badRequest, QuorateError } from '../../common/errors.ts';
 import { limits } from '../../common/limits.ts';
+import { dayMs, nsPerMs } from '../../common/units.ts';
 import { Conversation } from '../../otlp/agents/conversation.ts';
 import { agentCondition } from '../../query/language/agent-words.ts';
 import { usageKeys, wantedCalls } from '../../query/analysis/agent-usage.ts';
@@ -24,7 +25,6 @@ import { priceNotes, usageLines, usedText } from './usage-text.ts';
 const tracesMax = 50;
 const valuesMax = 20;
 const conversationBytesMax = 256 * 1024 * 1024;
-const dayMs = 86_400_000;
 
 interface Means extends Pick<McpOptions, 'clock' | 'executor' | 'prices'> {
   readonly tool: AddTool;
@@ -117,7 +117,7 @@ export function addAgentTools({ tool, reads, read, clock, executor, prices = noP
       if (calls === null)
         throw badRequest('Calls are counted one by one: leave out braces and conditions about traces.');
       const time = parseRange({}, clock.nowMs(), asked.lastMs);
-      const steps = stepsWithin(time, wholeStepMs(Number((time.toNs - time.fromNs) / 1_000_000n)));
+      const steps = stepsWithin(time, wholeStepMs(Number((time.toNs - time.fromNs) / nsPerMs)));
       const { usage, searchedToNs, hasMore } = await reads.searches.usage({ calls, steps, by, costOf }, null);
       const of = by === 'tool' ? 'tools' : 'models';
       const reach =

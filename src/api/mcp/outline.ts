@@ -3,6 +3,7 @@
  * is left out is summed up in its place, so that the text fits into the context of an agent.
  */
 import { formatDuration } from '../../common/format.ts';
+import { nsPerMs } from '../../common/units.ts';
 import { addressPlace, hasAddress } from '../../otlp/address-keys.ts';
 import { tellingAddress } from '../../otlp/called-address.ts';
 import type { ReadSpan } from '../../otlp/read-trace.ts';
@@ -223,7 +224,7 @@ function attributesOf(attributes: ReadSpan['attributes'], most = attributesMax):
 }
 
 // oxlint-disable-next-line no-restricted-globals -- It writes a time, and does not read the clock.
-export const timeText = (ns: bigint): string => new Date(Number(ns / 1_000_000n)).toISOString();
+export const timeText = (ns: bigint): string => new Date(Number(ns / nsPerMs)).toISOString();
 
 /** A name from outside, on one line. */
 export const textOf = (text: string): string => cut(text.replaceAll(/\s+/g, ' '), valueLengthMax);

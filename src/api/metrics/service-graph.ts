@@ -9,6 +9,7 @@
  * the other side is in another cell, or as an outside service.
  */
 import { limits } from '../../common/limits.ts';
+import { nsPerMsNumber } from '../../common/units.ts';
 import { calledAddress } from '../../otlp/called-address.ts';
 import { serviceName } from '../../otlp/span-fields.ts';
 import type { Clock } from '../../platform/clock.ts';
@@ -53,7 +54,6 @@ const kinds = { server: 2, client: 3, consumer: 5 } as const;
 const keptSpans = 100_000;
 /** A call waits so long for a span of the other side. */
 const answeredMs = 30_000;
-const nsPerMs = 1_000_000;
 
 export interface ServiceGraphOptions {
   readonly clock: Pick<Clock, 'nowMs'>;
@@ -173,7 +173,7 @@ export class ServiceGraph implements LogConsumer {
 
   #addSpan({ bytes, fields }: StoredSpan, service: string): void {
     const { kind, statusCode, attributes, traceIdAt, spanIdAt, parentSpanIdAt } = fields;
-    const tookMs = fields.durationNs / nsPerMs;
+    const tookMs = fields.durationNs / nsPerMsNumber;
     const side = { service, tookMs, hasFailed: statusCode === error };
     const called = kind === kinds.client ? calledAddress(bytes, fields) : new Uint8Array(0);
     const operation = textAt(bytes, fields.nameAt, fields.nameAt + fields.nameLength);

@@ -10,8 +10,10 @@ import {
 /** Names of fields in the settings of NATS' server and clients, in JSON and in environment files. */
 const fieldPattern = /^(?:export\s+)?["']?(?:nats_)?(user|username|pass|password|token)["']?\s*[:=]\s*(.+?),?$/i;
 const fieldNames: Readonly<Record<string, 'user' | 'password' | 'token'>> = {
-  ...{ user: 'user', username: 'user' },
-  ...{ pass: 'password', password: 'password' },
+  user: 'user',
+  username: 'user',
+  pass: 'password',
+  password: 'password',
   token: 'token',
 };
 

@@ -1,12 +1,11 @@
 /** The longest or the oldest traces of a time. They are one page, because all others have to be known before the first. */
 import { limits } from '../../common/limits.ts';
+import { nsPerMs } from '../../common/units.ts';
 import { longestTraces, type OrderedTraces } from '../../query/search/longest-traces.ts';
 import { oldestTraces } from '../../query/search/oldest-traces.ts';
 import type { Consistency, Freshness } from '../../service/consistency.ts';
 import type { SearchRequest } from '../../service/searches.ts';
 import type { TraceReads } from '../../service/trace-store.ts';
-
-const nsPerMs = 1_000_000n;
 
 export async function orderedTraces(
   order: 'longest' | 'oldest',

@@ -6,6 +6,7 @@
 import { randomBytes } from 'node:crypto';
 import type { IncomingHttpHeaders } from 'node:http';
 import type { FastifyReply, FastifyRequest } from 'fastify';
+import { statusCode } from '../../otlp/constants.ts';
 import { limits } from '../../common/limits.ts';
 import { exportFromJson } from '../../otlp/json/json-decode.ts';
 import type { Clock } from '../../platform/clock.ts';
@@ -35,7 +36,6 @@ interface Options {
 const gatherMs = 1_000;
 const internalKind = 1;
 const serverKind = 2;
-const errorStatus = 2;
 
 export class SelfTraces {
   readonly #options: Options;
@@ -93,7 +93,7 @@ export class SelfTraces {
       startTimeUnixNano: nanosOf(endMs - tookMs),
       endTimeUnixNano: nanosOf(endMs),
       attributes: attributesOf(attributes),
-      status: failed ? { code: errorStatus } : {},
+      status: failed ? { code: statusCode.error } : {},
     });
     return true;
   }

@@ -10,8 +10,11 @@ import { builtUi } from '../../common/own-files.ts';
 import type { ServerOptions } from '../api-options.ts';
 import { acceptedCoding } from '../http/compression.ts';
 import { noSuchPath } from '../http/wrong-endpoint.ts';
-import { type BuiltFile, builtFile, readBuiltFiles } from './built-files.ts';
 import { policyFor } from './security-policy.ts';
+import { readdir, readFile } from 'node:fs/promises';
+import { extname, join, relative, sep } from 'node:path';
+import { promisify } from 'node:util';
+import { constants, gzip } from 'node:zlib';
 
 const builtFolder = fileURLToPath(builtUi);
 
@@ -109,4 +112,40 @@ async function pageWith(
   // The page then asks who its reader is (ui/session.ts).
   const told = canSignIn ? text.replace('<script', '<meta name="quorate-sign-in" />\n    <script') : text;
   return builtFile(page.type, Buffer.from(told));
+}
+
+interface BuiltFile {
+  readonly type: string;
+  readonly plain: Buffer;
+  readonly gzipped: Buffer;
+}
+
+const types: Readonly<Record<string, string>> = {
+  '.css': 'text/css; charset=utf-8',
+  '.html': 'text/html; charset=utf-8',
+  '.js': 'text/javascript; charset=utf-8',
+  '.svg': 'image/svg+xml',
+};
+
+const compress = promisify(gzip);
+
+const builtFile = async (type: string, plain: Buffer): Promise<BuiltFile> => ({
+  type,
+  plain,
+  gzipped: await compress(plain, { level: constants.Z_BEST_COMPRESSION }),
+});
+
+/** The files by their path in `folder`. Empty if the UI has not been built. */
+async function readBuiltFiles(folder: string): Promise<ReadonlyMap<string, BuiltFile>> {
+  const entries = await readdir(folder, { recursive: true, withFileTypes: true }).catch(() => []);
+  const files = entries.filter((entry) => entry.isFile() && Object.hasOwn(types, extname(entry.name)));
+  return new Map(
+    await Promise.all(
+      files.map(async ({ parentPath, name }): Promise<[string, BuiltFile]> => {
+        const path = join(parentPath, name);
+        const file = await builtFile(types[extname(name)] ?? '', await readFile(path));
+        return [relative(folder, path).split(sep).join('/'), file];
+      }),
+    ),
+  );
 }

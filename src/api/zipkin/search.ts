@@ -3,6 +3,7 @@
  * search names a service, on another span of that service.
  */
 import { badRequest } from '../../common/errors.ts';
+import { dayMs, nsPerMs, nsPerUs } from '../../common/units.ts';
 import { SpanFields } from '../../otlp/span-fields.ts';
 import type { SpanCondition, TextTest, TraceCondition } from '../../query/language/query.ts';
 import type { TimeRangeNs } from '../../query/time-range.ts';
@@ -19,9 +20,6 @@ export interface ZipkinSearch {
   readonly limit: number;
 }
 
-const nsPerMs = 1_000_000n;
-const nsPerUs = 1_000n;
-const dayMs = 86_400_000;
 const limitDefault = 10;
 const spansPerStep = 256;
 const latest = 1n << 64n;

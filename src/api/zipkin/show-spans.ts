@@ -1,4 +1,6 @@
 /** Writes stored spans as Zipkin's: tags of text, times in us, names in lower case. Shared span ids stay shared. */
+import { statusCode } from '../../otlp/constants.ts';
+import { nsPerUs } from '../../common/units.ts';
 import { type AttributeValue, type ReadEvent, type ReadSpan, readingSpans } from '../../otlp/read-trace.ts';
 import { plainText, valueText } from '../../otlp/value-text.ts';
 import { shortTraceId } from '../jaeger/v1-trace.ts';
@@ -6,9 +8,7 @@ import { zipkinKinds } from './take-spans.ts';
 
 const kindNames = new Map<number, string>(Object.entries(zipkinKinds).map(([name, kind]) => [kind, name]));
 const internal = 1;
-const errorStatus = 2;
 const statusNames = ['', 'OK', 'ERROR'] as const;
-const nsPerUs = 1_000n;
 
 /** Attributes that Zipkin has fields for. The name of another service can come from either attribute. */
 const endpointKeys = {
@@ -72,7 +72,7 @@ function tagsOf(
     'otel.status_code': statusNames[status.code] ?? '',
     'otel.status_description': status.message,
     'span.kind': kind === internal ? 'internal' : '',
-    error: status.code === errorStatus ? 'true' : '',
+    error: status.code === statusCode.error ? 'true' : '',
   };
   const tags: Record<string, string> = {};
   const add = (all: Iterable<readonly [string, AttributeValue]>): void => {

@@ -3,7 +3,9 @@
  * name that the OpenTelemetry Collector gives it, so that `show-spans.ts` can give the same span back.
  */
 import { isIPv4, isIPv6 } from 'node:net';
+import { statusCode } from '../../otlp/constants.ts';
 import { badRequest } from '../../common/errors.ts';
+import { nsPerMs, nsPerUs } from '../../common/units.ts';
 import { tracesData } from '../../otlp/schema.ts';
 import type { SpanFault } from '../../otlp/span-fault.ts';
 import { type JsonObject, type JsonValue, messageTag, nestedRanges, readObject } from '../../otlp/trace-object.ts';
@@ -18,8 +20,6 @@ import { zipkinSpan } from './messages.ts';
 export const zipkinKinds = { CLIENT: 3, SERVER: 2, PRODUCER: 4, CONSUMER: 5 } as const;
 const kindNames = [undefined, ...Object.keys(zipkinKinds)];
 const kindsByName = new Map<unknown, number>([...Object.entries(zipkinKinds), ['INTERNAL', 1]]);
-const errorStatus = 2;
-const nsPerUs = 1_000n;
 const portMax = 65_535;
 /** Later times do not fit into 64 bits with a sign. */
 const timeMaxNs = 2n ** 63n - 1n;
@@ -138,7 +138,7 @@ function otlpSpan(span: JsonObject, nowMs: number): JsonObject {
     value: textOf(one, 'value'),
   }));
   const times = [nsOf(span, 'timestamp'), ...annotations.map(({ timeNs }) => timeNs)].filter((ns) => ns > 0n);
-  const start = times[0] ?? BigInt(Math.floor(nowMs)) * 1_000_000n;
+  const start = times[0] ?? BigInt(Math.floor(nowMs)) * nsPerMs;
   const end = start + nsOf(span, 'duration');
   const tags = Object.entries(objectOf(span, 'tags')).map(([key, value]) => [key, textIn(value)] as const);
   const kind = kindsByName.get(textOf(span, 'kind').toUpperCase());
@@ -173,7 +173,7 @@ function statusOf(tags: ReadonlyMap<string, string>): JsonObject {
   if (['OK', '1'].includes(code)) return { status: { code: 1 } };
   if ((error === undefined || error === 'false') && !['ERROR', '2'].includes(code)) return {};
   const message = tags.get('otel.status_description') ?? (error === 'true' ? '' : (error ?? ''));
-  return { status: { code: errorStatus, message } };
+  return { status: { code: statusCode.error, message } };
 }
 
 function endpointAttributes(endpoint: JsonObject, prefix: 'net.host' | 'net.peer'): JsonObject[] {

@@ -1,6 +1,7 @@
 /** Zipkin's API v2 for its UI (Lens) and other tools that read spans (docs/integrations.md). */
 import type { FastifyInstance, FastifyReply } from 'fastify';
 import { badRequest, QuorateError } from '../../common/errors.ts';
+import { dayMs } from '../../common/units.ts';
 import { answeringErrors } from '../http/error-responses.ts';
 import type { ApiOptions, Queried } from '../api-options.ts';
 import type { Principal } from '../auth/door.ts';
@@ -13,7 +14,6 @@ import { findTraces, parseSearch } from './search.ts';
 import { writingSpans } from './show-spans.ts';
 
 const read = { config: { role: 'read' } } as const;
-const dayMs = 86_400_000;
 /** What Lens reads first. */
 const lensSettings = {
   environment: '',

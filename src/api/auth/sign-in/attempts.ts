@@ -1,9 +1,9 @@
 /** Counts what each client asks for in a minute, and refuses it above a limit. */
 import type { FastifyRequest } from 'fastify';
 import { QuorateError } from '../../../common/errors.ts';
+import { minuteMs } from '../../../common/units.ts';
 import type { Clock } from '../../../platform/clock.ts';
 
-const minuteMs = 60_000;
 /** Clients that are counted by themselves. All others share one count. */
 const clientsMax = 10_000;
 /** Clients that one address may use up together. Behind a proxy, they all have its address. */

@@ -64,7 +64,9 @@ export async function browserRoutes(server: FastifyInstance, options: SignInRout
         const address = client.buildAuthorizationUrl(configuration, {
           redirect_uri: `${means.url}/sign-in/callback`,
           scope: means.scopes,
-          ...{ state, nonce, code_challenge_method: 'S256' },
+          state,
+          nonce,
+          code_challenge_method: 'S256',
           code_challenge: await client.calculatePKCECodeChallenge(verifier),
           ...(query.other === undefined ? {} : { prompt: promptForOther(configuration) }),
         });
