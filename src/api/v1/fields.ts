@@ -110,7 +110,7 @@ export const timeFormats =
   'Accepts RFC 3339, a relative time such as `now-1h`, or Unix time in seconds, milliseconds, microseconds or nanoseconds.';
 
 /** Nanoseconds since the Unix epoch. Null if absent or empty. */
-export const time = (description: string): Field<bigint | null> =>
+const time = (description: string): Field<bigint | null> =>
   field(optionalString, `${description} ${timeFormats}`, (value, name, nowMs) => parseOptionalTime(name, value, nowMs));
 
 /** The parameters of routes that cover a time range. */

@@ -28,6 +28,11 @@ const errorDescriptions: Readonly<Record<number, string>> = {
   503: 'The server cannot serve the request at the moment.',
 };
 
+const errorStatuses = Object.keys(errorDescriptions).map(Number);
+const errorReferences = Object.fromEntries(
+  errorStatuses.map((status) => [status, { $ref: `#/components/responses/Error${status}` }]),
+);
+
 /** The tag of a route is that of the first matching path. */
 const tags = [
   {
@@ -62,7 +67,6 @@ export function buildOpenApiDocument(): object {
     const operations = (paths[route.path.replaceAll(/:(\w+)/g, '{$1}')] ??= {});
     operations[route.method.toLowerCase()] = buildOperation(operationId, route);
   }
-  const errors = Object.keys(errorDescriptions).map((status) => [`Error${status}`, buildErrorResponse(Number(status))]);
   return {
     openapi: '3.1.0',
     info: {
@@ -74,17 +78,13 @@ export function buildOpenApiDocument(): object {
     servers: [{ url: '/', description: 'The node or gateway that serves this document, on port 4318 by default.' }],
     tags: tags.map(({ name, description }) => ({ name, description })),
     paths,
-    components: { schemas: buildResponseSchemas(), responses: Object.fromEntries(errors), securitySchemes },
+    components: { schemas: buildResponseSchemas(), responses: buildErrorResponses(), securitySchemes },
   };
 }
 
 function buildOperation(operationId: string, route: Route): object {
   const { path, summary, role, requiresAllServices, params = {}, query = {}, body, response } = route;
   const scope = requiresAllServices === undefined ? '' : ' and access to all services';
-  const errors = Object.keys(errorDescriptions).map((status) => [
-    status,
-    { $ref: `#/components/responses/Error${status}` },
-  ]);
   return {
     operationId,
     summary,
@@ -94,7 +94,7 @@ function buildOperation(operationId: string, route: Route): object {
     security: [...Object.keys(securitySchemes).map((scheme) => ({ [scheme]: [role] })), {}],
     parameters: [...buildParameters(params, 'path'), ...buildParameters(query, 'query')],
     ...(body !== undefined && { requestBody: buildRequestBody(body) }),
-    responses: { 200: buildResponse(response), ...Object.fromEntries(errors) },
+    responses: { 200: buildResponse(response), ...errorReferences },
   };
 }
 
@@ -140,6 +140,9 @@ function buildResponse({ description, json, eventBatch, lines, events, binary, h
     },
   };
 }
+
+const buildErrorResponses = (): object =>
+  Object.fromEntries(errorStatuses.map((status) => [`Error${status}`, buildErrorResponse(status)]));
 
 function buildErrorResponse(status: number): object {
   const codes = (Object.keys(errorCodes) as ErrorCode[]).filter((code) => errorCodes[code].http === status);
