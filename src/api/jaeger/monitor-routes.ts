@@ -5,6 +5,7 @@
 import type { FastifyInstance } from 'fastify';
 import { type CountedDurations, joinedDurations, withinNs } from '../../common/duration-quantile.ts';
 import { badRequest } from '../../common/errors.ts';
+import { hourMs, minuteMs, nsPerMs } from '../../common/units.ts';
 import { spanKinds } from '../../query/language/query-words.ts';
 import { mayBeTwice } from '../../query/aggregate/repeated-spans.ts';
 import type { CallSeries, Grouping } from '../../query/aggregate/call-rates.ts';
@@ -19,9 +20,6 @@ import { storedService } from './service-names.ts';
 import { v1Body } from './v1-answer.ts';
 
 const read = { config: { role: 'read' } } as const;
-const minuteMs = 60_000;
-const hourMs = 60 * minuteMs;
-const nsPerMs = 1_000_000n;
 
 /** What happened in a part of the time. */
 interface Calls {

@@ -3,6 +3,7 @@
  * what else to ask.
  */
 import { nearestName } from '../../common/nearest-name.ts';
+import { hourMs, nsPerMs } from '../../common/units.ts';
 import { allCalls } from '../../query/analysis/agent-usage.ts';
 import { type AgentWord, agentWordOf } from '../../query/language/agent-words.ts';
 import { formatQuery } from '../../query/language/format-query.ts';
@@ -13,14 +14,13 @@ import { oneStep } from '../../query/scan/time-steps.ts';
 import type { TraceReads } from '../../service/trace-store.ts';
 import { quoted } from './outline.ts';
 
-const hourMs = 3_600_000;
 /** Names that are looked up, and that an answer lists. */
 const namesMax = 3;
 const listedMax = 8;
 
 /** `the last 1h` */
 export const timeOf = ({ lastMs }: Pick<Query, 'lastMs'>): string =>
-  `the last ${durationText(BigInt(lastMs ?? hourMs) * 1_000_000n)}`;
+  `the last ${durationText(BigInt(lastMs ?? hourMs) * nsPerMs)}`;
 
 /** Sentences that follow "nothing was found". */
 export async function whyNothing(reads: TraceReads, query: Query, nowMs: number): Promise<string[]> {

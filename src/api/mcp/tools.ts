@@ -10,6 +10,7 @@ import { badRequest, QuorateError } from '../../common/errors.ts';
 import { callsOf, errorsOf, groupOrderNames, groupOrders } from '../../common/group-orders.ts';
 import type { CountedGroup, FoundTurn, MapEdge } from '../../common/http-answers.ts';
 import { limits } from '../../common/limits.ts';
+import { nsPerMs } from '../../common/units.ts';
 import { Conversation } from '../../otlp/agents/conversation.ts';
 import { type TurnStep, turnSteps } from '../../otlp/agents/turn.ts';
 import type { ReadSpan } from '../../otlp/read-trace.ts';
@@ -348,7 +349,7 @@ export function toolsFor(reads: TraceReads, options: McpOptions): McpServer {
   return server;
 }
 
-const nsOf = (ms: number): bigint => BigInt(Math.floor(ms)) * 1_000_000n;
+const nsOf = (ms: number): bigint => BigInt(Math.floor(ms)) * nsPerMs;
 
 const text = (body: string): { content: [{ type: 'text'; text: string }] } => ({
   content: [{ type: 'text', text: body }],

@@ -1,6 +1,7 @@
 /** Services, operations and dependencies for Jaeger and Zipkin. A list covers all stored spans, or its response says that it does not. */
 import { QuorateError } from '../../common/errors.ts';
 import { limits } from '../../common/limits.ts';
+import { dayMs, hourMs, nsPerMs } from '../../common/units.ts';
 import { isIp } from '../../otlp/address-keys.ts';
 import type { Clock } from '../../platform/clock.ts';
 import type { SpanCondition } from '../../query/language/query.ts';
@@ -26,9 +27,6 @@ export interface Dependency {
 
 const valuesMax = 1_000;
 const shownKinds: ReadonlySet<string> = new Set(['service', 'messaging']);
-const nsPerMs = 1_000_000n;
-const hourMs = 3_600_000;
-const dayMs = 24 * hourMs;
 const allTime = { fromNs: 0n, toNs: 2n ** 63n - 1n };
 
 export class Listings {
