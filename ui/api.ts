@@ -1,13 +1,13 @@
-/** Requests to the node that served this page. They use only the public API (docs/http.md). */
+/** HTTP client for the node that served this page. It uses only the public API (docs/http.md). */
 
 import { type SentEvent, sentEvents } from '../src/common/sent-events.ts';
 import { proxyPath } from './proxy-path.ts';
 
-/** An answer that is an error, in the node's words; or no answer at all. */
+/** An error response from the node, or a failure to reach it. */
 export class ApiError extends Error {
   override readonly name = 'ApiError';
   readonly code: string;
-  /** Where the mistake is in a query, and what was probably meant. */
+  /** For query errors: the offset and length of the invalid text, and a suggested correction. */
   readonly position: number | null;
   readonly length: number;
   readonly suggestion: string | null;
@@ -25,108 +25,124 @@ export class ApiError extends Error {
   }
 }
 
-export type Parameters = Readonly<Record<string, string | number | null | undefined>>;
+export type QueryParameters = Readonly<Record<string, string | number | null | undefined>>;
 
-let common = (): Parameters => ({});
+let getDefaultParameters = (): QueryParameters => ({});
 
-/** Every request of `getJson` and `getLines` also gets what `parameters` returns then. */
-export function addToRequests(parameters: () => Parameters): void {
-  common = parameters;
+/** Registers a function that supplies default query parameters for every request built by `buildRequestPath`. */
+export function setDefaultParameters(parameters: () => QueryParameters): void {
+  getDefaultParameters = parameters;
 }
 
 let token: string | null = null;
-let heard: (error: ApiError) => void = () => undefined;
+let errorListener: (error: ApiError) => void = () => undefined;
 
-/** Every request sends `given` from now on; null: none. */
-export function sendToken(given: string | null): void {
-  token = given;
+/** Sets the bearer token for subsequent requests. Null disables it. */
+export function setAuthToken(newToken: string | null): void {
+  token = newToken;
 }
-/** For the workers of this page: they have no part in what it remembers. */
-export const tokenSent = (): string | null => token;
+/** Returns the current token. Web workers share no state with the page, so it must be passed to them. */
+export const getAuthToken = (): string | null => token;
 
-/** `listener` gets every error that a node answers with, unless another token is sent by then. */
-export function onError(listener: (error: ApiError) => void): void {
-  heard = listener;
+/**
+ * Registers the listener for error responses. Errors are dropped if the token has changed since the request was sent.
+ */
+export function setErrorListener(listener: (error: ApiError) => void): void {
+  errorListener = listener;
 }
-/** Tells the listener of an error in the answer to a request that was sent with the token `sent`. */
-export function tellError(error: ApiError, sent: string | null): void {
-  if (sent === token) heard(error);
+/** Notifies the error listener, unless `requestToken` has been replaced in the meantime. */
+export function reportApiError(error: ApiError, requestToken: string | null): void {
+  if (requestToken === token) errorListener(error);
 }
 
-/** `path` with the parameters that are neither null nor undefined. */
-export function pathWith(path: string, parameters: Parameters = {}): string {
-  const given = Object.entries({ ...common(), ...parameters }).flatMap(([key, value]) =>
+/** Appends a query string to `path`, omitting null and undefined values. */
+export function buildRequestPath(path: string, parameters: QueryParameters = {}): string {
+  const entries = Object.entries({ ...getDefaultParameters(), ...parameters }).flatMap(([key, value]) =>
     value == null ? [] : [[key, String(value)]],
   );
-  return given.length === 0 ? path : `${path}?${new URLSearchParams(given).toString()}`;
+  return entries.length === 0 ? path : `${path}?${new URLSearchParams(entries).toString()}`;
 }
 
-interface Options extends RequestInit {
+interface RequestOptions extends RequestInit {
   readonly headers?: Readonly<Record<string, string>>;
 }
 
-/** Sends a request. Throws `ApiError` if there is no answer, or if the answer is an error. */
-export async function request(path: string, options: Options = {}): Promise<Response> {
-  const sent = token;
+/** Sends a request. Throws `ApiError` if the node is unreachable or returns an error. */
+export async function request(path: string, options: RequestOptions = {}): Promise<Response> {
+  const requestToken = token;
   let response: Response;
   try {
-    const authorization = sent === null ? {} : { authorization: `Bearer ${sent}` };
+    const authorization = requestToken === null ? {} : { authorization: `Bearer ${requestToken}` };
     response = await fetch(proxyPath + path, { ...options, headers: { ...authorization, ...options.headers } });
   } catch (error) {
     if (options.signal?.aborted === true) throw error;
     throw new ApiError('no-answer', 'This node does not answer: check that it runs.');
   }
   if (response.ok) return response;
-  const { code = 'unknown', message = `the node answered ${response.status}`, ...details } = await errorIn(response);
+  const {
+    code = 'unknown',
+    message = `the node answered ${response.status}`,
+    ...details
+  } = await parseErrorResponse(response);
   const error = new ApiError(code, message, details);
-  tellError(error, sent);
+  reportApiError(error, requestToken);
   throw error;
 }
 
-/** Tempo's part of the API says what is wrong as plain text. Pages of proxies say nothing here. */
-async function errorIn(response: Response): Promise<{ readonly code?: string; readonly message?: string }> {
+/** The Tempo-compatible API returns errors as plain text. An error page from a proxy yields an empty object. */
+async function parseErrorResponse(response: Response): Promise<{ readonly code?: string; readonly message?: string }> {
   if (response.headers.get('content-type')?.startsWith('text/plain') === true)
     return { message: await response.text() };
   const body = (await response.json().catch(() => ({}))) as { error?: { code: string; message: string } };
   return body.error ?? {};
 }
 
-/** GET, with an answer in JSON. The caller says its shape, as docs/http.md gives it. */
-export async function getJson<Shape>(path: string, parameters: Parameters = {}, signal?: AbortSignal): Promise<Shape> {
-  const response = await request(pathWith(path, parameters), signal === undefined ? {} : { signal });
-  return (await response.json()) as Shape;
+/** Sends a GET request and parses the JSON response. The body is not validated; see docs/http.md for its schema. */
+export async function getJson<Body>(
+  path: string,
+  parameters: QueryParameters = {},
+  signal?: AbortSignal,
+): Promise<Body> {
+  const response = await request(buildRequestPath(path, parameters), signal === undefined ? {} : { signal });
+  return (await response.json()) as Body;
 }
 
-/** GET, with one JSON value on each line, as they come. */
-export async function* getLines(
+/** Sends a GET request and yields each value of the newline-delimited JSON response as it arrives. */
+export async function* streamJsonLines(
   path: string,
-  parameters: Parameters,
+  parameters: QueryParameters,
   signal: AbortSignal,
 ): AsyncGenerator<unknown, void> {
-  const { body } = await request(pathWith(path, parameters), { signal, headers: { accept: 'application/x-ndjson' } });
+  const { body } = await request(buildRequestPath(path, parameters), {
+    signal,
+    headers: { accept: 'application/x-ndjson' },
+  });
   if (body === null) return;
   const reader = body.pipeThrough(new TextDecoderStream()).getReader();
-  let rest = '';
+  let partialLine = '';
   for (;;) {
     const { done, value = '' } = await reader.read().catch((error: unknown) => {
       throw signal.aborted ? error : new ApiError('cut-off', 'The answer of this node broke off: try again.');
     });
-    const lines = (rest + value).split('\n');
-    rest = lines.pop() ?? '';
+    const lines = (partialLine + value).split('\n');
+    partialLine = lines.pop() ?? '';
     for (const line of lines) if (line !== '') yield JSON.parse(line) as unknown;
     if (!done) continue;
-    // A node that knows no lines for this path answers with plain JSON.
-    if (rest !== '') yield JSON.parse(rest) as unknown;
+    // A node that cannot stream this route returns plain JSON, without a trailing newline.
+    if (partialLine !== '') yield JSON.parse(partialLine) as unknown;
     return;
   }
 }
 
-/** GET, with server-sent events, as they come. Ends when the node ends it. */
-export async function* getEvents(
+/** Sends a GET request and yields server-sent events until the node closes the stream. */
+export async function* streamEvents(
   path: string,
-  parameters: Parameters,
+  parameters: QueryParameters,
   signal: AbortSignal,
 ): AsyncGenerator<SentEvent, void> {
-  const { body } = await request(pathWith(path, parameters), { signal, headers: { accept: 'text/event-stream' } });
+  const { body } = await request(buildRequestPath(path, parameters), {
+    signal,
+    headers: { accept: 'text/event-stream' },
+  });
   if (body !== null) yield* sentEvents(body);
 }

@@ -1,11 +1,11 @@
-/** What Vite makes of imports that are no scripts. */
+/** Types for the non-script imports that Vite handles. */
 declare module '*.css' {}
-/** The address of a built worker. */
+/** The URL of a bundled worker. */
 declare module '*?worker&url' {
-  const address: string;
-  export default address;
+  const url: string;
+  export default url;
 }
-/** The HTML of a page that needs no other file (saved/build.ts). */
+/** The HTML of a self-contained page (saved/build.ts). */
 declare module '*?page' {
   const html: string;
   export default html;

@@ -1,28 +1,28 @@
-/** Numbers, durations and times as the UI writes them. */
+/** Formats numbers, durations and times for display. */
 import { longDuration } from '../src/common/format.ts';
 import { nsPerMs } from '../src/common/units.ts';
 
-/** `100,000`. The browser's own `toLocaleString` takes 0.1 s when it is first called. */
-export const countText = (count: number): string => `${Math.round(count)}`.replaceAll(/\B(?=(?:\d{3})+$)/g, ',');
+/** Returns `100,000`. Avoids `toLocaleString`, whose first call takes about 100 ms. */
+export const formatCount = (count: number): string => `${Math.round(count)}`.replaceAll(/\B(?=(?:\d{3})+$)/g, ',');
 
-/** `1 span`, `2 spans`, `100,000 spans`. */
-export const counted = (count: number, one: string, many = `${one}s`): string =>
-  `${countText(count)} ${count === 1 ? one : many}`;
+/** Returns `1 span`, `2 spans` or `100,000 spans`. */
+export const pluralize = (count: number, singular: string, plural = `${singular}s`): string =>
+  `${formatCount(count)} ${count === 1 ? singular : plural}`;
 
-/** Three digits and a unit: `86 ns`, `5.24 ms`, `812 ms`, `9.20 s`, `3 min 20 s`. */
-export function durationText(ns: number): string {
-  if (ns < 0) return `-${durationText(-ns)}`;
+/** Formats three significant digits and a unit: `86 ns`, `5.24 ms`, `812 ms`, `9.20 s`, `3 min 20 s`. */
+export function formatDuration(ns: number): string {
+  if (ns < 0) return `-${formatDuration(-ns)}`;
   if (ns < 999.5) return `${Math.round(ns)} ns`;
-  if (ns < 999.5e3) return `${threeDigits(ns / 1e3)} µs`;
-  if (ns < 999.5e6) return `${threeDigits(ns / 1e6)} ms`;
-  if (ns < 59.95e9) return `${threeDigits(ns / 1e9)} s`;
+  if (ns < 999.5e3) return `${formatThreeDigits(ns / 1e3)} µs`;
+  if (ns < 999.5e6) return `${formatThreeDigits(ns / 1e6)} ms`;
+  if (ns < 59.95e9) return `${formatThreeDigits(ns / 1e9)} s`;
   return longDuration(Math.round(ns / 1e9));
 }
 
-/** `com.example.AbstractSi…oryBean.create`: long texts differ at their beginning or at their end. */
-export function shortened(text: string, most: number): string {
-  if (text.length <= most) return text;
-  const half = Math.floor((most - 1) / 2);
+/** Returns `com.example.AbstractSi…oryBean.create`. Long names usually differ at the start or at the end. */
+export function truncateMiddle(text: string, maxLength: number): string {
+  if (text.length <= maxLength) return text;
+  const half = Math.floor((maxLength - 1) / 2);
   return `${text.slice(0, half).toWellFormed()}…${text.slice(-half).toWellFormed()}`;
 }
 
@@ -33,24 +33,24 @@ const units = [
   { ns: 1, name: 'ns' },
 ] as const;
 
-/** A time on an axis whose ticks are `stepNs` apart: as many digits as tell it from the next one. */
-export function tickText(ns: number, stepNs: number): string {
+/** Formats an axis tick with just enough digits to distinguish it from a tick `stepNs` away. */
+export function formatTick(ns: number, stepNs: number): string {
   if (ns === 0) return '0';
-  if (ns >= 60e9 && stepNs >= 1e9) return durationText(ns);
-  const unit = units.find((one) => ns >= one.ns) ?? units[3];
+  if (ns >= 60e9 && stepNs >= 1e9) return formatDuration(ns);
+  const unit = units.find((candidate) => ns >= candidate.ns) ?? units[3];
   const digits = Math.max(0, Math.ceil(-Math.log10(stepNs / unit.ns) - 1e-9));
   return `${(ns / unit.ns).toFixed(digits)} ${unit.name}`;
 }
 
-function threeDigits(value: number): string {
+function formatThreeDigits(value: number): string {
   if (value < 9.995) return value.toFixed(2);
   return value < 99.95 ? value.toFixed(1) : value.toFixed(0);
 }
 
-export type Zone = 'local' | 'utc';
+export type TimeZone = 'local' | 'utc';
 
-/** `14:21:07.312`; with `date` also `2026-12-21`. */
-export function timeText(ms: number, zone: Zone, { date = false, fraction = true } = {}): string {
+/** Returns `14:21:07.312`, preceded by `2026-12-21` if `date` is set. */
+export function formatTime(ms: number, zone: TimeZone, { date = false, fraction = true } = {}): string {
   const shifted = new Date(zone === 'utc' ? ms : ms - new Date(ms).getTimezoneOffset() * 60_000);
   if (Number.isNaN(shifted.getTime())) return 'at an unknown time';
   const [day = '', time = ''] = shifted.toISOString().split('T');
@@ -58,37 +58,40 @@ export function timeText(ms: number, zone: Zone, { date = false, fraction = true
   return date ? `${day} ${clock}` : clock;
 }
 
-/** `14:21`, with the date if that was more than a day ago */
-export const clockText = (ms: number, zone: Zone, nowMs = Date.now()): string =>
-  timeText(ms, zone, { date: nowMs - ms > 86_400_000, fraction: false }).replace(/:\d\d$/, '');
+/** Returns `14:21`, with the date if the time is more than a day ago. */
+export const formatClock = (ms: number, zone: TimeZone, nowMs = Date.now()): string =>
+  formatTime(ms, zone, { date: nowMs - ms > 86_400_000, fraction: false }).replace(/:\d\d$/, '');
 
-/** ns since 1970, or a duration, as requests take it */
+/** Converts a timestamp or duration in ms to the decimal nanosecond string that the API expects. */
 export const toNs = (ms: number): string => `${Math.round(ms)}000000`;
 export const toMs = (ns: string): number => Number(BigInt(ns) / nsPerMs);
 
-/** ns since 1970, from a time in a link of any tool: s, ms, µs or ns by their digits, or as text. null: it is none. */
-export function nsIn(time: string): string | null {
+/**
+ * Parses a timestamp from another tool's link into ns since the epoch. Accepts an ISO date, or a number whose unit (s,
+ * ms, µs or ns) is inferred from its length. Returns null for anything else.
+ */
+export function parseTimestampNs(time: string): string | null {
   if (/^\d{17,20}$/.test(time)) return time;
-  // So many digits they have from 2001 to 2286.
+  // These digit counts hold for the years 2001 to 2286.
   if (/^(?:\d{10}|\d{13}|\d{16})$/.test(time)) return time.padEnd(19, '0');
   const ms = /^\d{4}-\d\d-\d\d/.test(time) ? Date.parse(time) : Number.NaN;
   return ms > 0 ? toNs(ms) : null;
 }
 
-/** `12.3 MB` */
-export const bytesText = (bytes: number): string => withUnit(bytes, ['B', 'KB', 'MB', 'GB', 'TB']);
+/** Returns `12.3 MB`. */
+export const formatBytes = (bytes: number): string => formatWithUnit(bytes, ['B', 'KB', 'MB', 'GB', 'TB']);
 
-/** Of tokens, which can be very many: `950`, `12.3 k`, `4.71 M`. */
-export const amountText = (count: number): string => withUnit(count, ['', 'k', 'M', 'G']).trimEnd();
+/** Formats a large count, such as tokens: `950`, `12.3 k`, `4.71 M`. */
+export const formatCompact = (count: number): string => formatWithUnit(count, ['', 'k', 'M', 'G']).trimEnd();
 
-function withUnit(value: number, names: readonly string[]): string {
-  let left = value;
+function formatWithUnit(value: number, unitNames: readonly string[]): string {
+  let scaled = value;
   let unit = 0;
-  while (left >= 999.5 && unit < names.length - 1) {
-    left /= 1_000;
+  while (scaled >= 999.5 && unit < unitNames.length - 1) {
+    scaled /= 1_000;
     unit += 1;
   }
-  return `${unit === 0 ? left : threeDigits(left)} ${names[unit]}`;
+  return `${unit === 0 ? scaled : formatThreeDigits(scaled)} ${unitNames[unit]}`;
 }
 
 export { dollarText } from '../src/common/format.ts';

@@ -1,11 +1,11 @@
 /** Starts the web UI. ui/README.md says how its parts fit. */
 import './base.css';
 import { render } from 'preact';
-import { followBrowser, place } from './address.ts';
-import { lookForAgents } from './agents.ts';
-import { addToRequests } from './api.ts';
-import { watchCluster } from './cluster.ts';
-import { watchTheme } from './colours.ts';
+import { startRouter, currentLocation } from './router.ts';
+import { detectAgents } from './agent-detection.ts';
+import { setDefaultParameters } from './api.ts';
+import { startClusterPolling } from './cluster-status.ts';
+import { watchTheme } from './colors.ts';
 import { commonKeys, listenToKeys, traceKeys, viewKeys } from './keys.ts';
 import { rememberColours } from './known-colours.ts';
 import { askWhoReads } from './session.ts';
@@ -17,11 +17,11 @@ rememberSettings();
 rememberToken();
 rememberColours();
 watchTheme();
-followBrowser();
+startRouter();
 listenToKeys(commonKeys, viewKeys, traceKeys);
-watchCluster();
+startClusterPolling();
 void askWhoReads();
 // Without a majority, people can go on with what this node has: see StaleLine in shell/shell.tsx.
-addToRequests(() => ({ consistency: place.peek().parameters['consistency'] }));
-lookForAgents();
+setDefaultParameters(() => ({ consistency: currentLocation.peek().parameters['consistency'] }));
+detectAgents();
 render(<Shell />, document.body);

@@ -1,8 +1,8 @@
 /** The table of views: which path shows which view. The bar at the top shows those with a `word`, and their keys are 1, 2, 3 ... */
 import type { ReadonlySignal } from '@preact/signals';
 import type { ComponentType } from 'preact';
-import type { ViewProps } from './address.ts';
-import { hasAgents } from './agents.ts';
+import type { ViewProps } from './router.ts';
+import { hasAgents } from './agent-detection.ts';
 import { lazy } from './parts/lazy.tsx';
 import { TracesView } from './views/traces/traces.tsx';
 

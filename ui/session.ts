@@ -3,7 +3,7 @@
  * the node says who they are, and until when.
  */
 import { signal } from '@preact/signals';
-import { place, textOf } from './address.ts';
+import { currentLocation, formatUrl } from './router.ts';
 import { getJson, request } from './api.ts';
 import { dropToken } from './token.ts';
 
@@ -36,7 +36,7 @@ export async function askWhoReads(): Promise<void> {
 
 /** The way to the identity provider, and back to what the reader sees now; null: there is none. */
 export function signInLink(): string | null {
-  const to = textOf(place.value).replace(/^\/ui\/?/, '');
+  const to = formatUrl(currentLocation.value).replace(/^\/ui\/?/, '');
   return signInAt.value === null ? null : `${signInAt.value}?to=${encodeURIComponent(to)}`;
 }
 

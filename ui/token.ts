@@ -3,7 +3,7 @@
  * it with the tab.
  */
 import { signal } from '@preact/signals';
-import { type ApiError, onError, sendToken } from './api.ts';
+import { type ApiError, setErrorListener, setAuthToken } from './api.ts';
 import { proxyPath } from './proxy-path.ts';
 
 /** Clusters behind one proxy share the storage of the browser, and not their tokens. */
@@ -20,7 +20,7 @@ export function enterToken(token: string): void {
   } catch {
     // This page still has it, until it is loaded again.
   }
-  sendToken(token);
+  setAuthToken(token);
   refusal.value = null;
   tokenTurn.value += 1;
 }
@@ -37,11 +37,11 @@ export function dropToken(): void {
 /** Sends the token that this tab had before it was loaded again, and notices when a node refuses it. */
 export function rememberToken(): void {
   try {
-    sendToken(sessionStorage.getItem(name));
+    setAuthToken(sessionStorage.getItem(name));
   } catch {
     // The page asks for it.
   }
-  onError((error) => {
+  setErrorListener((error) => {
     if (error.code === 'unauthenticated' || error.code === 'forbidden') refusal.value = error;
   });
 }

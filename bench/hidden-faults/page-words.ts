@@ -56,7 +56,7 @@ export interface Share {
 /** Of `✕ 4.6 %` */
 export const failedIn = (text: string): number => Number(/✕ [<>]?([\d.]+) %/.exec(text)?.[1] ?? 0);
 
-/** The services in the line `Called by accounts ✕ 15 %, payments. Calls limits.` */
+/** The services in the line `CallSeries by accounts ✕ 15 %, payments. Calls limits.` */
 export function neighboursIn(lines: readonly string[], side: 'Called by' | 'Calls'): readonly Share[] {
   const listed = new RegExp(`(?:^|\\. )${side} (.+?)(?: and \\d+ more)?\\.(?: |$)`, 'm');
   const [, list = ''] = listed.exec(lines.join('\n')) ?? [];

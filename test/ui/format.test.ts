@@ -1,8 +1,16 @@
 /** How numbers and times look, and where the ticks of an axis are. */
 import { expect, test } from 'vitest';
-import { panned, ticksIn, within, zoomed } from '../../ui/charts/range.ts';
-import { timeTicks } from '../../ui/charts/time-ticks.ts';
-import { bytesText, countText, durationText, nsIn, shortened, tickText, timeText } from '../../ui/format.ts';
+import { panRange, computeTicks, clampRange, zoomRange } from '../../ui/charts/range.ts';
+import { computeTimeTicks } from '../../ui/charts/time-ticks.ts';
+import {
+  formatBytes,
+  formatCount,
+  formatDuration,
+  parseTimestampNs,
+  truncateMiddle,
+  formatTick,
+  formatTime,
+} from '../../ui/format.ts';
 
 test.each([
   [0, '0 ns'],
@@ -18,26 +26,26 @@ test.each([
   [90_000e9, '1 d 1 h'],
   [-5e6, '-5.00 ms'],
 ])('%d ns is %s', (ns, text) => {
-  expect(durationText(ns)).toBe(text);
+  expect(formatDuration(ns)).toBe(text);
 });
 
 test('counts, for every length', () => {
-  for (let count = 1; count < 1e15; count = count * 10 + 7) expect(countText(count)).toBe(count.toLocaleString('en'));
+  for (let count = 1; count < 1e15; count = count * 10 + 7) expect(formatCount(count)).toBe(count.toLocaleString('en'));
 });
 
 test('bytes and times', () => {
-  expect([bytesText(999), bytesText(27_000_000)]).toEqual(['999 B', '27.0 MB']);
+  expect([formatBytes(999), formatBytes(27_000_000)]).toEqual(['999 B', '27.0 MB']);
   const ms = Date.UTC(2026, 11, 21, 14, 21, 7, 312);
-  expect(timeText(ms, 'utc', { date: true })).toBe('2026-12-21 14:21:07.312');
-  expect(timeText(Number.NaN, 'utc')).toBe('at an unknown time');
+  expect(formatTime(ms, 'utc', { date: true })).toBe('2026-12-21 14:21:07.312');
+  expect(formatTime(Number.NaN, 'utc')).toBe('at an unknown time');
 });
 
 test('zoom keeps what is under the pointer, and never leaves the whole', () => {
-  const whole = { from: 0, to: 100 };
-  expect(zoomed(whole, { factor: 0.5, at: 20, whole, least: 1 })).toEqual({ from: 10, to: 60 });
-  expect(zoomed({ from: 10, to: 20 }, { factor: 100, at: 15, whole, least: 1 })).toEqual(whole);
-  expect(panned({ from: 80, to: 90 }, 5, whole)).toEqual({ from: 90, to: 100 });
-  expect(within({ from: -5, to: 5 }, whole)).toEqual({ from: 0, to: 10 });
+  const bounds = { from: 0, to: 100 };
+  expect(zoomRange(bounds, { factor: 0.5, anchor: 20, bounds, minLength: 1 })).toEqual({ from: 10, to: 60 });
+  expect(zoomRange({ from: 10, to: 20 }, { factor: 100, anchor: 15, bounds, minLength: 1 })).toEqual(bounds);
+  expect(panRange({ from: 80, to: 90 }, 5, bounds)).toEqual({ from: 90, to: 100 });
+  expect(clampRange({ from: -5, to: 5 }, bounds)).toEqual({ from: 0, to: 10 });
 });
 
 test.each([
@@ -49,7 +57,7 @@ test.each([
   [600e9, 60e9, '10 min'],
   [90e9, 30e9, '1 min 30 s'],
 ])('a tick at %d ns, %d ns from the next one, is %s', (ns, step, text) => {
-  expect(tickText(ns, step)).toBe(text);
+  expect(formatTick(ns, step)).toBe(text);
 });
 
 test.each([
@@ -60,27 +68,27 @@ test.each([
   [4 * 86_400, ['0', '12 h', '1 d', '1 d 12 h', '2 d', '2 d 12 h', '3 d', '3 d 12 h', '4 d']],
   [60 * 86_400, ['0', '10 d', '20 d', '30 d', '40 d', '50 d', '60 d']],
 ])('a scale up to %d s has times that people say', (seconds, texts) => {
-  const { step, ticks } = ticksIn({ from: 0, to: seconds * 1e9 }, 9);
-  expect(ticks.map((tick) => tickText(tick, step))).toEqual(texts);
+  const { step, ticks } = computeTicks({ from: 0, to: seconds * 1e9 }, 9);
+  expect(ticks.map((tick) => formatTick(tick, step))).toEqual(texts);
 });
 
 test('a long name keeps its beginning and its end', () => {
-  expect(shortened('GET /offers', 21)).toBe('GET /offers');
-  expect(shortened(`${'a'.repeat(200)}.create`, 21)).toBe('aaaaaaaaaa…aaa.create');
+  expect(truncateMiddle('GET /offers', 21)).toBe('GET /offers');
+  expect(truncateMiddle(`${'a'.repeat(200)}.create`, 21)).toBe('aaaaaaaaaa…aaa.create');
 });
 
 test('ticks are round', () => {
-  expect(ticksIn({ from: 0, to: 9.2 }, 10).ticks).toEqual([0, 1, 2, 3, 4, 5, 6, 7, 8, 9]);
-  expect(ticksIn({ from: 0, to: 0 }, 10).ticks).toEqual([0]);
+  expect(computeTicks({ from: 0, to: 9.2 }, 10).ticks).toEqual([0, 1, 2, 3, 4, 5, 6, 7, 8, 9]);
+  expect(computeTicks({ from: 0, to: 0 }, 10).ticks).toEqual([0]);
   // Nothing is shorter than 1 ns.
-  expect(ticksIn({ from: 0, to: 1 }, 10).ticks).toEqual([0, 1]);
+  expect(computeTicks({ from: 0, to: 1 }, 10).ticks).toEqual([0, 1]);
   const from = Date.UTC(2026, 11, 21, 23, 31);
-  const ticks = timeTicks({ from, to: from + 3_600_000 }, 4, 'utc');
+  const ticks = computeTimeTicks({ from, to: from + 3_600_000 }, 4, 'utc');
   expect(ticks.map(({ text }) => text)).toEqual(['23:45', '12-22', '00:15', '00:30']);
 });
 
 test('a time in a link has one meaning in every unit', () => {
   for (const time of ['1798552320', '1798552320000', '1798552320000000', '1798552320000000000', '2026-12-29T13:52:00Z'])
-    expect(nsIn(time), time).toBe('1798552320000000000');
-  for (const time of ['', 'yesterday', '5']) expect(nsIn(time), time).toBeNull();
+    expect(parseTimestampNs(time), time).toBe('1798552320000000000');
+  for (const time of ['', 'yesterday', '5']) expect(parseTimestampNs(time), time).toBeNull();
 });

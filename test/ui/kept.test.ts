@@ -1,12 +1,12 @@
 /** What people take with them: their searches, and a list as a file. */
 import { expect, test } from 'vitest';
 import type { RankedTrace } from '../../src/common/http-answers.ts';
-import { keptFor } from '../../ui/box/completion.ts';
-import { type KeptSearch, withSearch } from '../../ui/box/searches.ts';
+import { suggestSavedSearches } from '../../ui/search-box/completion.ts';
+import { type SavedSearch, withSearch } from '../../ui/search-box/saved-searches.ts';
 import { csvOf } from '../../ui/views/traces/list-file.ts';
 
 test('the last searches are kept, and the named ones for good', () => {
-  let kept: readonly KeptSearch[] = [];
+  let kept: readonly SavedSearch[] = [];
   for (const q of ['error', ...Array.from({ length: 20 }, (_, at) => `retries=${at}`)])
     kept = withSearch(kept, { q, name: q === 'error' ? 'All errors' : null });
   expect(kept).toHaveLength(9);
@@ -16,8 +16,8 @@ test('the last searches are kept, and the named ones for good', () => {
   ]);
   // It is used again.
   expect(withSearch(kept, { q: 'error', name: null })[0]?.name).toBe('All errors');
-  expect(keptFor(kept, '')).toHaveLength(9);
-  expect(keptFor(kept, 'errors')).toEqual([{ text: 'error', about: 'All errors' }]);
+  expect(suggestSavedSearches(kept, '')).toHaveLength(9);
+  expect(suggestSavedSearches(kept, 'errors')).toEqual([{ text: 'error', description: 'All errors' }]);
 });
 
 test('a spreadsheet gets a row for each trace, and runs nothing that spans say', () => {

@@ -1,6 +1,6 @@
 /** Plain words become conditions by what is stored. */
 import { expect, test } from 'vitest';
-import { type LookUp, meantQueries } from '../../ui/box/meant.ts';
+import { type ConditionLookup, suggestQueries } from '../../ui/search-box/query-correction.ts';
 
 const stored: Readonly<Record<string, readonly string[]>> = {
   acme: ['owner=acme', 'tenant.id=acme'],
@@ -9,7 +9,7 @@ const stored: Readonly<Record<string, readonly string[]>> = {
   trips: ['service:trips'],
   tri: ['service:trips'],
 };
-const lookUp: LookUp = (text) =>
+const lookUp: ConditionLookup = (text) =>
   Promise.resolve((stored[text] ?? []).map((condition) => ({ condition, isExact: text !== 'tri' })));
 
 test.each([
@@ -22,5 +22,5 @@ test.each([
   ['user.id:tri', []],
   ['(acme)', []],
 ])('%s', async (query, meant) => {
-  expect(await meantQueries(query, lookUp)).toEqual(meant);
+  expect(await suggestQueries(query, lookUp)).toEqual(meant);
 });

@@ -2,9 +2,9 @@
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { parseQuery } from '../../src/query/language/parse-query.ts';
-import { wordBefore, ranked, ofKinds } from '../../ui/box/completion.ts';
+import { getWordBeforeCaret, rankMatches, suggestionsByKind } from '../../ui/search-box/completion.ts';
 import { conditionKinds } from '../../src/query/filter/condition-kinds.ts';
-import { attributeCondition, valueText } from '../../ui/box/condition.ts';
+import { formatAttributeCondition, formatQueryValue } from '../../ui/search-box/query-syntax.ts';
 
 const texts = fc.oneof(
   fc.string({ unit: 'grapheme', minLength: 1 }),
@@ -14,7 +14,7 @@ const texts = fc.oneof(
 test('every attribute can be searched for', () => {
   fc.assert(
     fc.property(texts, texts, (key, value) => {
-      const { traces } = parseQuery(attributeCondition(key, value, true));
+      const { traces } = parseQuery(formatAttributeCondition(key, value, true));
       expect(traces).toMatchObject({ spans: { kind: 'attribute', key, test: { kind: 'equals', text: value } } });
     }),
   );
@@ -23,15 +23,15 @@ test('every attribute can be searched for', () => {
 test('every service can be searched for', () => {
   fc.assert(
     fc.property(texts, (name) => {
-      const { traces } = parseQuery(`service:${valueText(name)}`);
+      const { traces } = parseQuery(`service:${formatQueryValue(name)}`);
       expect(traces).toMatchObject({ spans: { kind: 'service', test: { kind: 'equals', text: name } } });
     }),
   );
 });
 
 test('a number is searched for as a number', () => {
-  expect(attributeCondition('http.status_code', '500', false)).toBe('http.status_code=500');
-  expect(attributeCondition('user.id', '500', true)).toBe('user.id="500"');
+  expect(formatAttributeCondition('http.status_code', '500', false)).toBe('http.status_code=500');
+  expect(formatAttributeCondition('user.id', '500', true)).toBe('user.id="500"');
 });
 
 test.each([
@@ -42,13 +42,13 @@ test.each([
   ['error root', 5, { from: 0, text: 'error' }],
   ['error ', 6, { from: 6, text: '' }],
 ])('the word before the caret in %j', (query, caret, word) => {
-  expect(wordBefore(query, caret)).toEqual(word);
+  expect(getWordBeforeCaret(query, caret)).toEqual(word);
 });
 
 test('names that begin with the typed text come first', () => {
-  expect(ranked(['recart', 'cart', 'shop', 'Cartel'], 'cart')).toEqual(['cart', 'Cartel', 'recart']);
+  expect(rankMatches(['recart', 'cart', 'shop', 'Cartel'], 'cart')).toEqual(['cart', 'Cartel', 'recart']);
 });
 
 test('each kind of condition has a suggestion, or null', () => {
-  expect(Object.keys(ofKinds)).toEqual(expect.arrayContaining(Object.keys(conditionKinds)));
+  expect(Object.keys(suggestionsByKind)).toEqual(expect.arrayContaining(Object.keys(conditionKinds)));
 });

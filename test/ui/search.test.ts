@@ -1,6 +1,6 @@
 /** What the page Traces does while a node is gone, and while nothing is there yet. */
 import { afterEach, beforeEach, expect, test, vi } from 'vitest';
-import type { Cluster } from '../../ui/cluster.ts';
+import type { Cluster } from '../../ui/cluster-status.ts';
 import { pagesElsewhere } from '../../ui/parts/elsewhere.tsx';
 import { isOver } from '../../ui/parts/failure.tsx';
 import { retrySearch, search, searchFurther, startSearch, type Wanted } from '../../ui/views/traces/search.ts';

@@ -1,7 +1,7 @@
 /** The list of single spans: its order, its first sentence, and its file. */
 import { expect, test } from 'vitest';
 import type { RankedTrace } from '../../src/common/http-answers.ts';
-import type { Histogram } from '../../ui/charts/cell-grid.ts';
+import type { Histogram } from '../../ui/charts/heatmap-grid.ts';
 import { parametersOf, type Order, type Wanted } from '../../ui/views/traces/search.ts';
 import { spansCsvOf } from '../../ui/views/traces/list-file.ts';
 import { cutTraces, spanLink, spansIn } from '../../ui/views/traces/single-spans.ts';

@@ -2,7 +2,7 @@
 import { expect, test } from 'vitest';
 import type { Usage } from '../../src/common/http-answers.ts';
 import { parseQuery } from '../../src/query/language/parse-query.ts';
-import { amountText, dollarText } from '../../ui/format.ts';
+import { formatCompact, dollarText } from '../../ui/format.ts';
 import { kinds, queryFor, rowsOf, totalOf, unpricedModels } from '../../ui/views/usage/rows.ts';
 import { inOrder } from '../../ui/views/usage/usage-table.tsx';
 
@@ -65,7 +65,7 @@ test('a call can fail in another span than the one that names the conversation',
 });
 
 test('tokens and money', () => {
-  expect([0, 950, 12_345, 4_712_000].map(amountText)).toEqual(['0', '950', '12.3 k', '4.71 M']);
+  expect([0, 950, 12_345, 4_712_000].map(formatCompact)).toEqual(['0', '950', '12.3 k', '4.71 M']);
   expect([0, 0.00421, 0.31, 3.1, 99.996, 12_345.6].map(dollarText)).toEqual([
     '$0',
     '$0.0042',

@@ -1,34 +1,38 @@
-/** A canvas that is as sharp as the screen. */
+/** Canvas helpers for high-DPI rendering and frame scheduling. */
 
-/** Gives the canvas the size of its box on the page. Its context then counts in CSS pixels, and is empty. */
-export function cleared(canvas: HTMLCanvasElement): { pen: CanvasRenderingContext2D; width: number; height: number } {
+/** Resizes the canvas to its CSS size and clears it. The returned context is scaled to CSS pixels. */
+export function prepareCanvas(canvas: HTMLCanvasElement): {
+  ctx: CanvasRenderingContext2D;
+  width: number;
+  height: number;
+} {
   const { clientWidth: width, clientHeight: height } = canvas;
   const ratio = devicePixelRatio;
   const [pixelWidth, pixelHeight] = [Math.round(width * ratio), Math.round(height * ratio)];
-  const pen = canvas.getContext('2d');
-  if (pen === null) throw new Error('this browser has no canvas');
+  const ctx = canvas.getContext('2d');
+  if (ctx === null) throw new Error('this browser has no canvas');
   if (canvas.width !== pixelWidth || canvas.height !== pixelHeight) {
     canvas.width = pixelWidth;
     canvas.height = pixelHeight;
   }
-  pen.setTransform(ratio, 0, 0, ratio, 0, 0);
-  pen.clearRect(0, 0, width, height);
-  return { pen, width, height };
+  ctx.setTransform(ratio, 0, 0, ratio, 0, 0);
+  ctx.clearRect(0, 0, width, height);
+  return { ctx, width, height };
 }
 
 export const chartFont = "11px system-ui, 'Segoe UI', 'Noto Sans', 'DejaVu Sans', sans-serif";
 
-/** Calls `draw` at most once for each frame, however often it is asked to. */
-export function oncePerFrame(draw: () => void): { ask: () => void; stop: () => void } {
+/** Coalesces redraw requests, so that `draw` runs at most once per animation frame. */
+export function oncePerFrame(draw: () => void): { request: () => void; cancel: () => void } {
   let frame = 0;
   return {
-    ask: () => {
+    request: () => {
       if (frame !== 0) return;
       frame = requestAnimationFrame(() => {
         frame = 0;
         draw();
       });
     },
-    stop: () => cancelAnimationFrame(frame),
+    cancel: () => cancelAnimationFrame(frame),
   };
 }

@@ -1,58 +1,61 @@
-/** The part of an axis that is shown, and what zoom and pan make of it. */
+/** The visible interval of an axis, with zoom, pan and tick computation. */
 export interface Range {
   readonly from: number;
   readonly to: number;
 }
 
-export const lengthOf = ({ from, to }: Range): number => to - from;
+export const rangeLength = ({ from, to }: Range): number => to - from;
 
-/** `range` moved into `whole`, and no longer than it. */
-export function within(range: Range, whole: Range): Range {
-  const length = Math.min(lengthOf(range), lengthOf(whole));
-  const from = Math.min(Math.max(range.from, whole.from), whole.to - length);
+/** Shifts `range` into `bounds`, shrinking it if it is too long. */
+export function clampRange(range: Range, bounds: Range): Range {
+  const length = Math.min(rangeLength(range), rangeLength(bounds));
+  const from = Math.min(Math.max(range.from, bounds.from), bounds.to - length);
   return { from, to: from + length };
 }
 
-/** `factor` times as much of the axis. What is at `at` stays there. The range gets no shorter than `least`. */
-export function zoomed(
+/** Scales the length of the range by `factor` around `anchor`, but not below `minLength`. */
+export function zoomRange(
   range: Range,
-  { factor, at, whole, least }: { factor: number; at: number; whole: Range; least: number },
+  { factor, anchor, bounds, minLength }: { factor: number; anchor: number; bounds: Range; minLength: number },
 ): Range {
-  const length = Math.max(least, lengthOf(range) * factor);
-  const share = lengthOf(range) === 0 ? 0.5 : (at - range.from) / lengthOf(range);
-  const from = at - share * length;
-  return within({ from, to: from + length }, whole);
+  const length = Math.max(minLength, rangeLength(range) * factor);
+  const share = rangeLength(range) === 0 ? 0.5 : (anchor - range.from) / rangeLength(range);
+  const from = anchor - share * length;
+  return clampRange({ from, to: from + length }, bounds);
 }
 
-/** The range moved by a share of its length. */
-export function panned(range: Range, share: number, whole: Range): Range {
-  const by = share * lengthOf(range);
-  return within({ from: range.from + by, to: range.to + by }, whole);
+/** Shifts the range by a fraction of its length. */
+export function panRange(range: Range, share: number, bounds: Range): Range {
+  const offset = share * rangeLength(range);
+  return clampRange({ from: range.from + offset, to: range.to + offset }, bounds);
 }
 
 const [minute, hour, day] = [60e9, 3_600e9, 86_400e9];
-/** In ns, from 10 s on: what people say. */
+/** Natural tick intervals of 10 s and more, in ns. */
 const longSteps = [
   ...[10e9, 15e9, 30e9],
   ...[1, 2, 5, 10, 15, 30].map((count) => count * minute),
   ...[1, 2, 3, 6, 12].map((count) => count * hour),
 ];
 
-/** A round duration of at least `rough` ns: 1, 2 or 5 times a power of ten, or of days. */
-function roundStep(rough: number): number {
-  const long = rough <= 5e9 ? undefined : longSteps.find((step) => step >= rough);
-  if (long !== undefined) return long;
-  const unit = rough > 5e9 ? day : 1;
-  const power = unit * 10 ** Math.floor(Math.log10(rough / unit));
-  return power * ([1, 2, 5, 10].find((factor) => factor * power >= rough) ?? 10);
+/** Rounds up to a natural interval: one of `longSteps`, or 1, 2 or 5 times a power of ten of nanoseconds or days. */
+function roundStep(minStepNs: number): number {
+  const longStep = minStepNs <= 5e9 ? undefined : longSteps.find((step) => step >= minStepNs);
+  if (longStep !== undefined) return longStep;
+  const unit = minStepNs > 5e9 ? day : 1;
+  const power = unit * 10 ** Math.floor(Math.log10(minStepNs / unit));
+  return power * ([1, 2, 5, 10].find((factor) => factor * power >= minStepNs) ?? 10);
 }
 
-/** Round durations in a range of ns, at most `most` of them. */
-export function ticksIn(range: Range, most: number): { readonly step: number; readonly ticks: readonly number[] } {
-  const rough = lengthOf(range) / Math.max(1, most);
-  if (!(rough > 0)) return { step: 1, ticks: [range.from] };
-  // Nothing is shorter than 1 ns.
-  const step = roundStep(Math.max(1, rough));
+/** Returns about `maxTicks` round tick positions, or fewer, within a range in ns. */
+export function computeTicks(
+  range: Range,
+  maxTicks: number,
+): { readonly step: number; readonly ticks: readonly number[] } {
+  const minStepNs = rangeLength(range) / Math.max(1, maxTicks);
+  if (!(minStepNs > 0)) return { step: 1, ticks: [range.from] };
+  // The resolution is 1 ns.
+  const step = roundStep(Math.max(1, minStepNs));
   const first = Math.ceil(range.from / step);
   const last = Math.floor(range.to / step);
   return { step, ticks: Array.from({ length: Math.max(0, last - first + 1) }, (_, index) => (first + index) * step) };

@@ -1,7 +1,7 @@
-/** Round times of day for the axis of a chart. */
-import type { Zone } from '../format.ts';
-import { timeText } from '../format.ts';
-import { lengthOf, type Range } from './range.ts';
+/** Computes round wall-clock times for the ticks of a time axis. */
+import type { TimeZone } from '../format.ts';
+import { formatTime } from '../format.ts';
+import { rangeLength, type Range } from './range.ts';
 
 const second = 1_000;
 const minute = 60 * second;
@@ -15,26 +15,26 @@ const steps = [
 ];
 
 export interface TimeTick {
-  /** ms since 1970 */
-  readonly at: number;
+  /** Milliseconds since the epoch. */
+  readonly atMs: number;
   readonly text: string;
 }
 
-/** What happened then: all of it in words, and a short label. */
+/** An event on a chart. `text` is the full description, and `label` a short form. */
 export interface ChartMark extends TimeTick {
   readonly label: string;
 }
 
-/** At most `most` ticks in a range of ms since 1970. */
-export function timeTicks(range: Range, most: number, zone: Zone): TimeTick[] {
-  const step = steps.find((one) => lengthOf(range) / one <= most) ?? day * 365;
-  // Days begin at midnight of the zone.
-  const shift = zone === 'utc' ? 0 : -new Date(range.from).getTimezoneOffset() * minute;
+/** Returns about `maxTicks` ticks, or fewer, within a range in ms since the epoch. */
+export function computeTimeTicks(range: Range, maxTicks: number, zone: TimeZone): TimeTick[] {
+  const step = steps.find((candidate) => rangeLength(range) / candidate <= maxTicks) ?? day * 365;
+  // Align the ticks to midnight in the selected time zone.
+  const zoneOffsetMs = zone === 'utc' ? 0 : -new Date(range.from).getTimezoneOffset() * minute;
   const ticks: TimeTick[] = [];
-  for (let at = Math.ceil((range.from + shift) / step) * step - shift; at <= range.to; at += step) {
-    const [date = '', time = ''] = timeText(at, zone, { date: true, fraction: false }).split(' ');
+  for (let atMs = Math.ceil((range.from + zoneOffsetMs) / step) * step - zoneOffsetMs; atMs <= range.to; atMs += step) {
+    const [date = '', time = ''] = formatTime(atMs, zone, { date: true, fraction: false }).split(' ');
     const isMidnight = time === '00:00:00';
-    ticks.push({ at, text: step >= day || isMidnight ? date.slice(5) : step < minute ? time : time.slice(0, 5) });
+    ticks.push({ atMs, text: step >= day || isMidnight ? date.slice(5) : step < minute ? time : time.slice(0, 5) });
   }
   return ticks;
 }

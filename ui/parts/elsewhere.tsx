@@ -1,6 +1,6 @@
 /** Other nodes, for when the node of this page is gone: each link leads to the same page there. */
-import { type Place, textOf } from '../address.ts';
-import type { Cluster } from '../cluster.ts';
+import { type UiLocation, formatUrl } from '../router.ts';
+import type { Cluster } from '../cluster-status.ts';
 
 export interface PageElsewhere {
   readonly node: string;
@@ -8,9 +8,12 @@ export interface PageElsewhere {
 }
 
 /** Of the nodes that were there when this one answered last. */
-export const pagesElsewhere = ({ id: own, members }: Pick<Cluster, 'id' | 'members'>, at: Place): PageElsewhere[] =>
+export const pagesElsewhere = (
+  { id: own, members }: Pick<Cluster, 'id' | 'members'>,
+  at: UiLocation,
+): PageElsewhere[] =>
   members.flatMap(({ id, http, connected }) =>
-    id === own || http === null || !connected ? [] : [{ node: id, url: http + textOf(at) }],
+    id === own || http === null || !connected ? [] : [{ node: id, url: http + formatUrl(at) }],
   );
 
 /** `n2 or n3` */

@@ -1,8 +1,8 @@
 /** An error in one sentence, and what to do. Once the node can answer again, the page asks again by itself. */
 import { useEffect, useRef } from 'preact/hooks';
-import { amend, place } from '../address.ts';
+import { replaceParameters, currentLocation } from '../router.ts';
 import { ApiError } from '../api.ts';
-import { type Cluster, cluster } from '../cluster.ts';
+import { type Cluster, cluster } from '../cluster-status.ts';
 import { signInLink } from '../session.ts';
 import { pagesElsewhere, PagesElsewhere } from './elsewhere.tsx';
 import { Words } from './words.tsx';
@@ -19,10 +19,11 @@ export function Failure({ error, retry }: { readonly error: unknown; readonly re
   // The shell asks for one (shell/token-line.tsx).
   if (code === 'unauthenticated')
     return <p class="quiet">{signInLink() === null ? 'Enter a token' : 'Sign in'} above to see this.</p>;
-  const isStale = place.value.parameters['consistency'] === 'stale';
+  const isStale = currentLocation.value.parameters['consistency'] === 'stale';
   // That there is no majority is a state of the cluster, and no mistake.
   const mood = withoutMajority.includes(code) ? 'warn' : 'error';
-  const pages = code === 'no-answer' && cluster.value !== null ? pagesElsewhere(cluster.value, place.value) : [];
+  const pages =
+    code === 'no-answer' && cluster.value !== null ? pagesElsewhere(cluster.value, currentLocation.value) : [];
   return (
     <p class={mood} role="alert">
       <Words text={sentence.charAt(0).toUpperCase() + sentence.slice(1)} />{' '}
@@ -33,7 +34,7 @@ export function Failure({ error, retry }: { readonly error: unknown; readonly re
       )}
       {retry === undefined || lasting.includes(code) ? null : <button onClick={retry}>try again</button>}{' '}
       {withoutMajority.includes(code) && !isStale ? (
-        <button onClick={() => amend({ consistency: 'stale' })}>show what this node has</button>
+        <button onClick={() => replaceParameters({ consistency: 'stale' })}>show what this node has</button>
       ) : null}
     </p>
   );

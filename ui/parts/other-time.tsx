@@ -1,5 +1,5 @@
 /** A form for any time: a day last week, or the hour before a payment failed. It begins with the time that is shown. */
-import { timeText, toMs, toNs } from '../format.ts';
+import { formatTime, toMs, toNs } from '../format.ts';
 import { settings, type Settings } from '../settings.ts';
 import { tell } from '../shell/copy.ts';
 import { closeMenu, Menu } from './menu.tsx';
@@ -22,7 +22,7 @@ const nsOr = (ns: string | null, otherMs: number): number => (ns !== null && /^\
 
 /** As the browser writes times into such fields: `2026-12-21T13:52:07`. The end is not before what is shown. */
 export function fieldTexts({ from, to, lengthMs }: ShownTime, zone: Settings['zone'], nowMs: number): [string, string] {
-  const text = (ms: number): string => timeText(ms, zone, { date: true, fraction: false }).replace(' ', 'T');
+  const text = (ms: number): string => formatTime(ms, zone, { date: true, fraction: false }).replace(' ', 'T');
   const endMs = nsOr(to, nowMs);
   return [text(nsOr(from, endMs - lengthMs)), text(endMs + 999)];
 }

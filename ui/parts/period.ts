@@ -1,7 +1,7 @@
 /** The time that statistics are about: `last=6h` in the URL, or `from` and `to` in ns. The last hour is the default. */
-import { changed, place, type Place, textOf } from '../address.ts';
-import type { Parameters } from '../api.ts';
-import { clockText, nsIn, toMs, toNs } from '../format.ts';
+import { withParameters, currentLocation, type UiLocation, formatUrl } from '../router.ts';
+import type { QueryParameters } from '../api.ts';
+import { formatClock, parseTimestampNs, toMs, toNs } from '../format.ts';
 import { nodeUrl } from '../proxy-path.ts';
 import { settings } from '../settings.ts';
 import { copy } from '../shell/copy.ts';
@@ -44,15 +44,15 @@ export interface Period {
   /** null: now. */
   readonly endMs: number | null;
   /** The parameters `from` and `to` of requests, as of now. */
-  readonly asked: () => Parameters;
+  readonly asked: () => QueryParameters;
 }
 
-export function periodOf({ parameters }: Place): Period {
+export function periodOf({ parameters }: UiLocation): Period {
   const { last = usual } = parameters;
-  const [from, to] = [parameters['from'], parameters['to']].map((time) => nsIn(time ?? ''));
+  const [from, to] = [parameters['from'], parameters['to']].map((time) => parseTimestampNs(time ?? ''));
   if (typeof from === 'string' && typeof to === 'string') {
     const { zone } = settings.value;
-    const clock = (ns: string): string => clockText(toMs(ns), zone);
+    const clock = (ns: string): string => formatClock(toMs(ns), zone);
     return {
       last: null,
       key: `${from} ${to}`,
@@ -92,13 +92,13 @@ export function countedTime(
 ): CountedTime {
   const end = endMs ?? nowMs;
   if (firstMs === null || firstMs - (end - lengthMs) < emptyPart * lengthMs) return { ms: lengthMs, words };
-  const begin = clockText(firstMs, settings.value.zone, nowMs);
+  const begin = formatClock(firstMs, settings.value.zone, nowMs);
   return { ms: Math.max(leastMs, end - firstMs), words: endMs === null ? `since ${begin}` : words };
 }
 
 /** Parameters with which a link to another view keeps the period. */
 export function periodParameters(): Readonly<Record<string, string>> {
-  const { last, from, to } = place.value.parameters;
+  const { last, from, to } = currentLocation.value.parameters;
   return Object.fromEntries(
     Object.entries({ last, from, to }).filter((entry): entry is [string, string] => entry[1] !== undefined),
   );
@@ -106,14 +106,14 @@ export function periodParameters(): Readonly<Record<string, string>> {
 
 /** To the traces of this time that match a query. */
 export function tracesLink(query: string): string {
-  const { last } = periodOf(place.value);
-  const { from = '', to = '' } = place.value.parameters;
+  const { last } = periodOf(currentLocation.value);
+  const { from = '', to = '' } = currentLocation.value.parameters;
   const parameters = last === null ? { q: query, from, to } : { q: `${query} last:${last}` };
-  return textOf({ path: '/ui/', parameters });
+  return formatUrl({ path: '/ui/', parameters });
 }
 
 /** Copies a link that shows the same time later, too. */
 export function copyPeriod(fromMs: number, endMs: number): void {
-  const fixed = changed(place.peek(), { last: null, from: toNs(fromMs), to: toNs(endMs) });
-  void copy(nodeUrl() + textOf(fixed), 'the link to what you see');
+  const fixed = withParameters(currentLocation.peek(), { last: null, from: toNs(fromMs), to: toNs(endMs) });
+  void copy(nodeUrl() + formatUrl(fixed), 'the link to what you see');
 }

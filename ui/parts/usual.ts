@@ -3,7 +3,7 @@ import { shorterThan } from '../../src/common/duration-quantile.ts';
 import { slowerText, usualCallsMin } from '../../src/common/format.ts';
 import type { UsualCalls } from '../../src/common/http-answers.ts';
 import { getJson } from '../api.ts';
-import { valueText } from '../box/condition.ts';
+import { formatQueryValue } from '../search-box/query-syntax.ts';
 
 export interface Operation {
   readonly service: string;
@@ -17,7 +17,7 @@ export async function usualCalls(
   stop: AbortSignal,
 ): Promise<readonly UsualCalls[]> {
   const q = operations
-    .map(({ service, name }) => `service:${valueText(service)} operation:${valueText(name)}`)
+    .map(({ service, name }) => `service:${formatQueryValue(service)} operation:${formatQueryValue(name)}`)
     .join(' or ');
   const answer = await getJson<{ operations: readonly UsualCalls[] }>('/api/v1/usual', { q, at: `${atNs}` }, stop);
   return answer.operations;

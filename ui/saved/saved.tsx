@@ -4,12 +4,12 @@
  */
 import '../base.css';
 import '../shell/common.css';
-import '../box/box.css';
+import '../search-box/search-box.css';
 import { render } from 'preact';
 import { useRef } from 'preact/hooks';
-import { amend, parsePlace, place } from '../address.ts';
-import { watchTheme } from '../colours.ts';
-import { timeText } from '../format.ts';
+import { replaceParameters, parseLocation, currentLocation } from '../router.ts';
+import { watchTheme } from '../colors.ts';
+import { formatTime } from '../format.ts';
 import { act, commonKeys, listenToKeys, traceKeys, useKeys } from '../keys.ts';
 import { rememberSettings, set, settings } from '../settings.ts';
 import { notice } from '../shell/copy.ts';
@@ -42,7 +42,7 @@ function Saved({ saved, state }: { readonly saved: SavedTrace; readonly state: T
       <header class="bar">
         <b>quorate</b>
         <span class="quiet">
-          Trace {saved.id}, saved {timeText(saved.savedMs, zone, { date: true, fraction: false })} from {saved.from}
+          Trace {saved.id}, saved {formatTime(saved.savedMs, zone, { date: true, fraction: false })} from {saved.from}
         </span>
         <form
           class="box"
@@ -59,7 +59,9 @@ function Saved({ saved, state }: { readonly saved: SavedTrace; readonly state: T
             value={state.find.value}
             aria-label="Find in this trace"
             placeholder="Find in this trace"
-            onInput={({ currentTarget }) => amend({ find: currentTarget.value === '' ? null : currentTarget.value })}
+            onInput={({ currentTarget }) =>
+              replaceParameters({ find: currentTarget.value === '' ? null : currentTarget.value })
+            }
           />
           <kbd aria-hidden="true">/</kbd>
         </form>
@@ -102,8 +104,8 @@ async function start(): Promise<void> {
   listenToKeys(commonKeys, traceKeys);
   keepAddress();
   linkToNode(saved.from);
-  const now = parsePlace(location.href);
-  place.value = Object.keys(now.parameters).length > 0 ? now : { ...now, parameters: saved.parameters };
+  const now = parseLocation(location.href);
+  currentLocation.value = Object.keys(now.parameters).length > 0 ? now : { ...now, parameters: saved.parameters };
 
   const compressed = Uint8Array.from(atob(saved.spans), (character) => character.charCodeAt(0));
   const stream = new Blob([compressed]).stream().pipeThrough(new DecompressionStream('gzip'));

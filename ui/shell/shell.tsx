@@ -2,8 +2,8 @@
 import './common.css';
 import './shell.css';
 import { useEffect } from 'preact/hooks';
-import { amend, go, place } from '../address.ts';
-import { Box, focusBox } from '../box/box.tsx';
+import { replaceParameters, navigate, currentLocation } from '../router.ts';
+import { SearchBox, focusSearchBox } from '../search-box/search-box.tsx';
 import { act, useKeys } from '../keys.ts';
 import { matchPath } from '../match-path.ts';
 import { type Route, routes } from '../routes.ts';
@@ -12,8 +12,8 @@ import { dropToken, refusal, tokenTurn } from '../token.ts';
 import { copy, notice } from './copy.ts';
 import { Help, helpIsOpen } from './help.tsx';
 import { logLink, logWords } from '../trace/log-link.ts';
-import { cluster, clusterError } from '../cluster.ts';
-import { counted } from '../format.ts';
+import { cluster, clusterError } from '../cluster-status.ts';
+import { pluralize } from '../format.ts';
 import { reader, signInLink, signOut } from '../session.ts';
 import { TokenLine } from './token-line.tsx';
 import { Menu } from '../parts/menu.tsx';
@@ -21,7 +21,7 @@ import { Menu } from '../parts/menu.tsx';
 const viewsInBar = (): Route[] => routes.filter(({ word, isThere }) => word !== undefined && isThere?.value !== false);
 
 export function Shell() {
-  const { path } = place.value;
+  const { path } = currentLocation.value;
   const found = findView(path);
   const inBar = viewsInBar();
   const title = found?.route.title ?? 'No such page';
@@ -30,10 +30,10 @@ export function Shell() {
   }, [title]);
   useKeys(
     {
-      box: focusBox,
+      box: focusSearchBox,
       view: (press) => {
         const route = inBar[Number(press) - 1];
-        if (route !== undefined) go(route.path);
+        if (route !== undefined) navigate(route.path);
       },
       copyLink: () => void copy(location.href, 'the link to this page'),
       zone: () => set({ zone: settings.peek().zone === 'utc' ? 'local' : 'utc' }),
@@ -63,7 +63,7 @@ export function Shell() {
             </a>
           ))}
         </nav>
-        <Box />
+        <SearchBox />
         <Pill />
         <Who />
         <button class="bare" title="Copy a link to what you see (key y)" onClick={() => act('copyLink')}>
@@ -144,7 +144,7 @@ function words(): Words {
   const { leader, members, mode, voterSets } = known;
   const count = new Set(voterSets.flat()).size;
   const present = members.filter(({ connected, voter }) => connected && voter).length;
-  const here = `${present} of ${counted(count, 'node')}`;
+  const here = `${present} of ${pluralize(count, 'node')}`;
   if (leader === null) return { mood: 'warn', text: `no leader · ${here}${mode === 'ap' ? '' : ' · writes wait'}` };
   return { mood: present === count ? 'good' : 'warn', text: `${leader} leads · ${here}` };
 }
@@ -167,7 +167,7 @@ function Pill() {
 // Without a majority, a node cannot say whether it has everything. People can then read what it has: `consistency=stale` in
 // the URL goes with every request of the page, and this line says so.
 
-const isStale = (): boolean => place.value.parameters['consistency'] === 'stale';
+const isStale = (): boolean => currentLocation.value.parameters['consistency'] === 'stale';
 
 function StaleLine() {
   if (!isStale()) return null;
@@ -177,7 +177,7 @@ function StaleLine() {
     <p class="stale" role="status">
       You see what {known?.id ?? 'this node'} has.{' '}
       {isBack ? 'A majority is there again.' : 'The newest spans may be missing.'}{' '}
-      <button onClick={() => amend({ consistency: null })}>show everything</button>
+      <button onClick={() => replaceParameters({ consistency: null })}>show everything</button>
     </p>
   );
 }

@@ -1,5 +1,5 @@
 /** What people can do with a trace: go to others like it, compare it with them, and save it. */
-import { go } from '../address.ts';
+import { navigate } from '../router.ts';
 import { useKeys } from '../keys.ts';
 import { lazy } from '../parts/lazy.tsx';
 import { tell } from '../shell/copy.ts';
@@ -29,12 +29,12 @@ export function Actions({ id, opened, reader }: ActionsProps) {
       const { typicalTrace } = await import('./typical.ts');
       const typical = await typicalTrace(start, { traceId: id, durationNs });
       if (typical === null) return tell('No other trace of this operation succeeded around that time.');
-      return go(`/ui/compare/${id}/${typical.traceId}?like=${typical.count}`);
+      return navigate(`/ui/compare/${id}/${typical.traceId}?like=${typical.count}`);
     }
     const nowNs = BigInt(Date.now()) * nsPerMs;
     const found = await (which === 'before' ? traceBefore(start) : traceAfter(start, nowNs));
     if (found === null) return tell(`No trace of this operation came ${which} this one.`);
-    return go(`/ui/trace/${found}`);
+    return navigate(`/ui/trace/${found}`);
   };
   const save = async (): Promise<void> => {
     if (!opened.isWhole) return tell('The rest of the trace is on its way. Save it when all of it is here.');

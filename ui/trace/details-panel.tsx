@@ -1,8 +1,8 @@
 /** Everything that the selected span says, or what the calls of the selected group have in common. */
 import { useEffect, useMemo, useState } from 'preact/hooks';
-import { textOf } from '../address.ts';
-import { serviceColour } from '../colours.ts';
-import { counted, durationText, timeText } from '../format.ts';
+import { formatUrl } from '../router.ts';
+import { getServiceColor } from '../colors.ts';
+import { pluralize, formatDuration, formatTime } from '../format.ts';
 import { act, isClaimed } from '../keys.ts';
 import { set, settings } from '../settings.ts';
 import { copy } from '../shell/copy.ts';
@@ -49,7 +49,7 @@ export function DetailsPanel({ state, opened, live }: PanelProps) {
       />
       <aside class="details" aria-label="The selected span" style={{ '--details': `${width}px` }}>
         <header>
-          <i style={{ background: serviceColour(trace.texts[trace.service[span] ?? 0] ?? '') }} />
+          <i style={{ background: getServiceColor(trace.texts[trace.service[span] ?? 0] ?? '') }} />
           <div>
             <div class="quiet">
               <bdi title={serviceOf(trace, span)}>{serviceOf(trace, span)}</bdi>
@@ -90,14 +90,14 @@ function Group({
   return (
     <>
       <p>
-        {counted(members.length, 'call')} with the same parent, {durationText(sumNs)} in all.
+        {pluralize(members.length, 'call')} with the same parent, {formatDuration(sumNs)} in all.
       </p>
       <dl>
-        <Fact name="Median">{durationText(at(0.5))}</Fact>
-        <Fact name="99 of 100">{durationText(at(0.99))}</Fact>
+        <Fact name="Median">{formatDuration(at(0.5))}</Fact>
+        <Fact name="99 of 100">{formatDuration(at(0.99))}</Fact>
         <Fact name="Slowest">
           <button class="bare" onClick={() => state.select(slowest)}>
-            {durationText(at(1))}
+            {formatDuration(at(1))}
           </button>
         </Fact>
         <Fact name="Failed">
@@ -153,7 +153,7 @@ function Span({ span, state, opened, live }: PanelProps & { readonly span: numbe
     events.map((event, index) => (
       <Attributes
         key={index}
-        title={`${event.name || 'Event'} after ${durationText(Number(event.atNs - sentNs))}`}
+        title={`${event.name || 'Event'} after ${formatDuration(Number(event.atNs - sentNs))}`}
         attributes={event.attributes}
         pattern={pattern}
         groupLink={groupLink}
@@ -176,18 +176,18 @@ function Span({ span, state, opened, live }: PanelProps & { readonly span: numbe
       ) : null}
       <dl>
         <Fact name="Duration">
-          {durationText(durationNs)}
+          {formatDuration(durationNs)}
           {details === null || Slowness === undefined ? null : <Slowness {...{ state, trace, span, details }} />}
         </Fact>
         <Fact name="Adds">
           {waitNs > 0
-            ? `${durationText(waitNs)} to the trace, without the calls in it`
+            ? `${formatDuration(waitNs)} to the trace, without the calls in it`
             : `nothing to the trace${durationNs === 0 ? '' : ': other work ran until later'}`}
         </Fact>
         <Fact name="Began">
-          {timeText(startMs, zone)}
+          {formatTime(startMs, zone)}
           {trace.movedNs[span] === 0 ? '' : ' by its own clock'},{' '}
-          {startNs === 0 ? 'when' : `${durationText(startNs)} after`} the trace began
+          {startNs === 0 ? 'when' : `${formatDuration(startNs)} after`} the trace began
           {isEarly ? <span class="warn"> and before its parent: clocks differ</span> : null}
         </Fact>
         <Fact name="Kind">{kinds[trace.kind[span] ?? 0] || 'not given'}</Fact>
@@ -234,7 +234,10 @@ function Span({ span, state, opened, live }: PanelProps & { readonly span: numbe
           {details.links.map((link) => (
             <section key={link.traceId + link.spanId}>
               <h3>Link</h3>
-              <a class="plain" href={textOf({ path: `/ui/trace/${link.traceId}`, parameters: { span: link.spanId } })}>
+              <a
+                class="plain"
+                href={formatUrl({ path: `/ui/trace/${link.traceId}`, parameters: { span: link.spanId } })}
+              >
                 Span {link.spanId} of trace {link.traceId.slice(0, 8)}…
               </a>
               <Attributes title="" attributes={link.attributes} pattern={pattern} groupLink={groupLink} />
@@ -244,7 +247,7 @@ function Span({ span, state, opened, live }: PanelProps & { readonly span: numbe
           <p class="quiet">
             {details.scope === '' ? '' : `Instrumented with ${details.scope}.`}{' '}
             {details.dropped > 0
-              ? `The sender left out ${counted(details.dropped, 'attribute, event or link', 'attributes, events or links')}.`
+              ? `The sender left out ${pluralize(details.dropped, 'attribute, event or link', 'attributes, events or links')}.`
               : ''}
           </p>
         </>

@@ -1,7 +1,7 @@
 /** The whole trace in a strip: time by depth, in the colours of the services, with errors below. Dragging zooms. */
-import { cleared } from '../charts/canvas.ts';
+import { prepareCanvas } from '../charts/canvas.ts';
 import type { Range } from '../charts/range.ts';
-import type { Palette } from '../colours.ts';
+import type { Palette } from '../colors.ts';
 import { endOf, type Trace } from './trace.ts';
 
 const empty = 0;
@@ -79,7 +79,7 @@ export class Minimap {
     const shown = [...pictured, range];
     if (width === 0 || isEqual(shown, this.#shown)) return;
     this.#shown = shown;
-    const { pen } = cleared(this.#canvas);
+    const { ctx } = prepareCanvas(this.#canvas);
     if (!isEqual(pictured, this.#pictured)) {
       this.#pictured = pictured;
       this.#picture.width = this.#canvas.width;
@@ -89,8 +89,8 @@ export class Minimap {
       if (brush !== null)
         drawCells(brush, cellsOf(trace, width, Math.floor((height - errorHeight - 6) / 2)), height, look);
     }
-    pen.drawImage(this.#picture, 0, 0, width, height);
-    this.#drawRange(pen, { width, height, range, trace, palette: look.palette });
+    ctx.drawImage(this.#picture, 0, 0, width, height);
+    this.#drawRange(ctx, { width, height, range, trace, palette: look.palette });
   }
 
   #drawRange(

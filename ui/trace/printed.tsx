@@ -4,8 +4,8 @@
  */
 import { render } from 'preact';
 import { useEffect } from 'preact/hooks';
-import { type Range, lengthOf } from '../charts/range.ts';
-import { countText, durationText } from '../format.ts';
+import { type Range, rangeLength } from '../charts/range.ts';
+import { formatCount, formatDuration } from '../format.ts';
 import { coloursOf } from './scene.ts';
 import type { TraceState } from './state.ts';
 import { callOf, endOf, serviceOf, type Trace } from './trace.ts';
@@ -55,10 +55,10 @@ function Printed({ trace, rows, range }: { readonly trace: Trace; readonly rows:
             <span style={{ 'padding-left': `${Math.min(rows.depth[row] ?? 0, 16) * 9}px` }}>
               <span class="quiet">{gap === undefined ? serviceOf(trace, span) : gapText(gap)}</span>{' '}
               {gap === undefined ? callOf(trace, span) : ''}
-              {members.length > 1 ? `×${countText(members.length)}` : ''}
-              {failed > 0 ? <span class="error"> ✕ {countText(failed)}</span> : null}
+              {members.length > 1 ? `×${formatCount(members.length)}` : ''}
+              {failed > 0 ? <span class="error"> ✕ {formatCount(failed)}</span> : null}
             </span>
-            <span class="number">{gap === undefined ? durationText(sumNs) : ''}</span>
+            <span class="number">{gap === undefined ? formatDuration(sumNs) : ''}</span>
             <span>
               {barsOf(trace, members, range).map(([left, right]) => (
                 <i
@@ -74,7 +74,7 @@ function Printed({ trace, rows, range }: { readonly trace: Trace; readonly rows:
           </li>
         );
       })}
-      {rows.count > rowsMost ? <li>{countText(rows.count - rowsMost)} more rows are not printed.</li> : null}
+      {rows.count > rowsMost ? <li>{formatCount(rows.count - rowsMost)} more rows are not printed.</li> : null}
     </>
   );
 }
@@ -82,7 +82,7 @@ function Printed({ trace, rows, range }: { readonly trace: Trace; readonly rows:
 /** Where the bars of these spans are, in % of the range. Those that nobody could tell apart are one. */
 export function barsOf(trace: Trace, members: readonly number[], range: Range): [left: number, right: number][] {
   const placeOf = (ns: number): number =>
-    Math.min(100, Math.max(0, (100 * (ns - range.from)) / Math.max(1, lengthOf(range))));
+    Math.min(100, Math.max(0, (100 * (ns - range.from)) / Math.max(1, rangeLength(range))));
   const bars: [number, number][] = [];
   for (const span of members) {
     const startNs = trace.startNs[span] ?? 0;

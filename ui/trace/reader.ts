@@ -1,5 +1,5 @@
 /** The page's side of the worker that reads a trace. */
-import { ApiError, tellError, tokenSent } from '../api.ts';
+import { ApiError, reportApiError, getAuthToken } from '../api.ts';
 import { trustedScript } from '../trusted-script.ts';
 import type { AgentRun } from './agents/agent-run.ts';
 import type { SpanDetails } from './details.ts';
@@ -20,12 +20,12 @@ export class TraceReader implements Answers {
 
   /** `path` is that of the API: `/api/v1/traces/ID`. */
   constructor(path: string, { onTrace, onError }: TraceListener) {
-    const token = tokenSent();
+    const token = getAuthToken();
     this.#worker.addEventListener('message', ({ data }: MessageEvent<Reply>) => {
       if (data.kind === 'trace') onTrace(data);
       else if (data.kind === 'failed') {
         const error = new ApiError(data.code, data.message);
-        tellError(error, token);
+        reportApiError(error, token);
         onError(error);
       } else {
         this.#waiting.get(data.turn)?.(data);

@@ -1,5 +1,5 @@
 /** The names beside the bars: a few elements, used again for other rows while people scroll. */
-import { countText } from '../format.ts';
+import { formatCount } from '../format.ts';
 import { rowHeight, type Scene, spoken } from './scene.ts';
 import { callOf, serviceOf } from './trace.ts';
 import { gapText } from './words.ts';
@@ -115,7 +115,7 @@ function fill({ row: element, twist, service, name, times, failed, bar }: RowEle
   const level = depth > indentLevelsMax ? `${depth} ` : '';
   write(service, level + (gap === undefined ? serviceOf(trace, span) : ''));
   write(name, gap === undefined ? callOf(trace, span) : gapText(gap));
-  write(times, size > 1 ? `×${countText(size)}` : '');
+  write(times, size > 1 ? `×${formatCount(size)}` : '');
   let own = 0;
   let inside = 0;
   const from = rows.from[row] as number;
@@ -126,7 +126,7 @@ function fill({ row: element, twist, service, name, times, failed, bar }: RowEle
   // Errors are never folded away without a sign.
   const hidden = isOpen === false ? inside : 0;
   const signs = own + hidden;
-  write(failed, signs === 0 ? '' : signs === 1 && own === 1 ? '✕' : `✕${countText(signs)}`);
-  failed.title = hidden > 0 ? `${countText(hidden)} failed below` : '';
+  write(failed, signs === 0 ? '' : signs === 1 && own === 1 ? '✕' : `✕${formatCount(signs)}`);
+  failed.title = hidden > 0 ? `${formatCount(hidden)} failed below` : '';
   write(bar, spoken(scene, row));
 }

@@ -1,6 +1,6 @@
 /** The traces that began with the same operation as another one: those before and after it, and around it. */
 import { getJson } from '../api.ts';
-import { valueText } from '../box/condition.ts';
+import { formatQueryValue } from '../search-box/query-syntax.ts';
 import { nameOf, sentNsOf, serviceOf, type Trace } from './trace.ts';
 
 export interface Root {
@@ -29,7 +29,7 @@ const pageSize = 50;
 
 /** The query for traces that begin with this operation. */
 const queryFor = ({ service, name }: Pick<Root, 'service' | 'name'>): string =>
-  `root service:${valueText(service)} operation:${valueText(name)}`;
+  `root service:${formatQueryValue(service)} operation:${formatQueryValue(name)}`;
 
 const halfHourNs = 1_800_000_000_000n;
 

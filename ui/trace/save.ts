@@ -1,6 +1,6 @@
 /** Saves a trace as one HTML file: the viewer of ui/saved with the trace in it. It needs no node and no network. */
 import page from '../saved/saved.tsx?page';
-import { place } from '../address.ts';
+import { currentLocation } from '../router.ts';
 import { saveFile } from '../parts/save-file.ts';
 import { nodeUrl } from '../proxy-path.ts';
 import { fileOf, type SavedTrace } from '../saved/saved-trace.ts';
@@ -17,7 +17,7 @@ export async function saveTrace(id: string, { trace, source }: OpenedTrace, read
     source,
     from: nodeUrl(),
     savedMs: Date.now(),
-    parameters: place.peek().parameters,
+    parameters: currentLocation.peek().parameters,
     run,
     spans: await base64Of(await new Response(compressed).blob()),
   };

@@ -1,7 +1,7 @@
 /** Everything that a picture of a trace depends on. */
 import type { Range } from '../charts/range.ts';
-import { type Palette, serviceColour } from '../colours.ts';
-import { counted, durationText } from '../format.ts';
+import { type Palette, getServiceColor } from '../colors.ts';
+import { pluralize, formatDuration } from '../format.ts';
 import type { Rows } from './rows.ts';
 import type { Trace } from './trace.ts';
 import type { WaitPath } from './wait-path.ts';
@@ -26,14 +26,14 @@ export interface Scene {
 /** The colours of the services, by their numbers: each has its own. Other texts have none. */
 export function coloursOf({ texts, service }: Trace): string[] {
   const colours: string[] = [];
-  for (const of of new Set(service)) colours[of] = serviceColour(texts[of] ?? '', colours);
+  for (const of of new Set(service)) colours[of] = getServiceColor(texts[of] ?? '', colours);
   return colours;
 }
 
 /** What a screen reader says for a row, and what no bar can say. */
 export function spoken({ trace, rows }: Pick<Scene, 'trace' | 'rows'>, row: number): string {
   const gap = rows.gaps.get(row);
-  if (gap !== undefined) return `after ${durationText(gap.fromNs)}`;
+  if (gap !== undefined) return `after ${formatDuration(gap.fromNs)}`;
   const size = rows.size[row] as number;
   const from = rows.from[row] as number;
   let sumNs = 0;
@@ -42,8 +42,8 @@ export function spoken({ trace, rows }: Pick<Scene, 'trace' | 'rows'>, row: numb
     sumNs += trace.durationNs[rows.members[at] as number] as number;
     failed += trace.isError[rows.members[at] as number] as number;
   }
-  const after = durationText(trace.startNs[rows.span[row] as number] as number);
+  const after = formatDuration(trace.startNs[rows.span[row] as number] as number);
   if (size > 1)
-    return `${counted(size, 'call')}, ${durationText(sumNs)} in all, the first after ${after}${failed > 0 ? `, ${failed} failed` : ''}`;
-  return `${durationText(sumNs)}, after ${after}${failed > 0 ? ', failed' : ''}`;
+    return `${pluralize(size, 'call')}, ${formatDuration(sumNs)} in all, the first after ${after}${failed > 0 ? `, ${failed} failed` : ''}`;
+  return `${formatDuration(sumNs)}, after ${after}${failed > 0 ? ', failed' : ''}`;
 }

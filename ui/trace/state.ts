@@ -3,9 +3,9 @@
  * the zoom are in the URL. What is folded is not, because a selected span unfolds what is around it.
  */
 import { computed, effect, signal } from '@preact/signals';
-import { amend, place } from '../address.ts';
+import { replaceParameters, currentLocation } from '../router.ts';
 import type { ApiError } from '../api.ts';
-import { lengthOf, panned, type Range, within, zoomed } from '../charts/range.ts';
+import { rangeLength, panRange, type Range, clampRange, zoomRange } from '../charts/range.ts';
 import { tell } from '../shell/copy.ts';
 import type { AgentRun } from './agents/agent-run.ts';
 import { asSent, clocksOf } from './align.ts';
@@ -30,7 +30,7 @@ export const runBytesAtFirst = 16 * 1024 * 1024;
 
 const nothingToFind = 'Type something to find into the box first: /';
 
-const parameter = (name: string): string => place.value.parameters[name] ?? '';
+const parameter = (name: string): string => currentLocation.value.parameters[name] ?? '';
 
 /** What knows the bytes of the spans. */
 export interface Answers {
@@ -76,10 +76,10 @@ export class TraceState {
   /** The time that the URL names, or the whole one. */
   readonly #chosen = computed((): Range => {
     const [from = 0, to = 0] = this.#named.value.split(' ').map(Number);
-    return to > from ? within({ from, to }, this.whole) : this.whole;
+    return to > from ? clampRange({ from, to }, this.whole) : this.whole;
   });
   readonly range = computed(() => this.#zoom.value ?? this.#chosen.value);
-  readonly isZoomed = computed(() => lengthOf(this.range.value) < lengthOf(this.whole));
+  readonly isZoomed = computed(() => rangeLength(this.range.value) < rangeLength(this.whole));
 
   readonly #extents = computed((): Extents | null => {
     const trace = this.opened.value?.trace;
@@ -146,10 +146,10 @@ export class TraceState {
     const trace = this.opened.peek()?.trace;
     if (trace === undefined) return;
     const id = span === none ? null : spanIdOf(trace, span);
-    amend({ span: isGroup ? null : id, group: isGroup ? id : null });
+    replaceParameters({ span: isGroup ? null : id, group: isGroup ? id : null });
     if (isGroup || span === none) return;
     // What people go to is shown, whatever was chosen before.
-    if (this.#folding.peek()?.kept?.[span] === 0) amend({ show: null });
+    if (this.#folding.peek()?.kept?.[span] === 0) replaceParameters({ show: null });
     const extents = this.#extents.peek();
     if (extents !== null && !isWithin(extents, span, this.#chosen.peek())) this.showRange(this.whole);
     this.#reveal();
@@ -238,12 +238,12 @@ export class TraceState {
   /** Shows only these spans, or all if it did that already. */
   toggleFilter(filter: Filter): void {
     if (filter === 'matches' && this.find.peek() === '' && this.filter.peek() !== filter) tell(nothingToFind);
-    else amend({ show: this.filter.peek() === filter ? null : filter });
+    else replaceParameters({ show: this.filter.peek() === filter ? null : filter });
   }
 
   /** A selected call is then in the row of its group. */
   toggleGroups(): void {
-    amend({ groups: this.isGrouped.peek() ? 'off' : null });
+    replaceParameters({ groups: this.isGrouped.peek() ? 'off' : null });
     const rows = this.rows.peek();
     let group = none;
     for (let row = this.cursor.peek(); rows !== null && row !== none; row = rows.parent[row] ?? none)
@@ -256,7 +256,7 @@ export class TraceState {
   toggleTimes(): void {
     if (this.clocks.peek()?.calls === 0) tell('The times fit together as they were sent.');
     // The same part of the other time axis would show something else.
-    else amend({ times: this.isAligned.peek() ? 'sent' : null, from: null, to: null });
+    else replaceParameters({ times: this.isAligned.peek() ? 'sent' : null, from: null, to: null });
   }
 
   get whole(): Range {
@@ -265,9 +265,9 @@ export class TraceState {
 
   showRange(range: Range): void {
     clearTimeout(this.#zoomTimer);
-    const { from, to } = within(range, this.whole);
-    const isWhole = to - from >= lengthOf(this.whole);
-    amend(isWhole ? { from: null, to: null } : { from: `${Math.round(from)}`, to: `${Math.round(to)}` });
+    const { from, to } = clampRange(range, this.whole);
+    const isWhole = to - from >= rangeLength(this.whole);
+    replaceParameters(isWhole ? { from: null, to: null } : { from: `${Math.round(from)}`, to: `${Math.round(to)}` });
     this.#zoom.value = null;
   }
 
@@ -281,11 +281,11 @@ export class TraceState {
   zoom(factor: number, at?: number): void {
     const range = this.range.peek();
     const middle = (range.from + range.to) / 2;
-    this.#showSoon(zoomed(range, { factor, at: at ?? middle, whole: this.whole, least: shortestRangeNs }));
+    this.#showSoon(zoomRange(range, { factor, anchor: at ?? middle, bounds: this.whole, minLength: shortestRangeNs }));
   }
 
   pan(share: number): void {
-    this.#showSoon(panned(this.range.peek(), share, this.whole));
+    this.#showSoon(panRange(this.range.peek(), share, this.whole));
   }
 
   /** Zooms to the selected span, or to all calls of the selected group, with some time around. */
@@ -344,7 +344,12 @@ export class TraceState {
     const trace = this.opened.peek()?.trace;
     const folding = this.#folding.peek();
     const selected = this.selected.peek();
-    if (trace === undefined || folding === null || selected === none || place.peek().parameters['group'] !== undefined)
+    if (
+      trace === undefined ||
+      folding === null ||
+      selected === none ||
+      currentLocation.peek().parameters['group'] !== undefined
+    )
       return;
     if (folding.kept?.[selected] === 0) return;
     const rows = this.#allRows.peek();

@@ -1,5 +1,5 @@
 /** What keys do in a trace, in each of its drawings. */
-import { amend } from '../address.ts';
+import { replaceParameters } from '../router.ts';
 import { useKeys } from '../keys.ts';
 import type { TraceState } from './state.ts';
 import { none } from './trace.ts';
@@ -39,7 +39,7 @@ export function useTraceKeys(state: TraceState, { page, leave }: Around): void {
     panRight: () => state.pan(0.25),
     up: () => {
       if (state.selected.peek() !== none) state.select(none);
-      else if (state.filter.peek() !== null) amend({ show: null });
+      else if (state.filter.peek() !== null) replaceParameters({ show: null });
       else if (state.isZoomed.peek()) state.showRange(state.whole);
       else leave();
     },

@@ -2,9 +2,9 @@
 import './trace.css';
 import type { ComponentChildren, ComponentType } from 'preact';
 import { useMemo } from 'preact/hooks';
-import { amend, place, textOf } from '../address.ts';
-import { valueText } from '../box/condition.ts';
-import { counted, durationText, timeText } from '../format.ts';
+import { replaceParameters, currentLocation, formatUrl } from '../router.ts';
+import { formatQueryValue } from '../search-box/query-syntax.ts';
+import { pluralize, formatDuration, formatTime } from '../format.ts';
 import { useKeys } from '../keys.ts';
 import { settings } from '../settings.ts';
 import { DetailsPanel } from './details-panel.tsx';
@@ -31,7 +31,7 @@ export interface TracePageProps extends DrawingProps {
 type Look = 'rows' | 'flame' | 'conversation';
 
 function lookNow(): Look {
-  const { view, as } = place.value.parameters;
+  const { view, as } = currentLocation.value.parameters;
   if (view === 'conversation') return view;
   return as === 'flame' ? as : 'rows';
 }
@@ -39,7 +39,7 @@ function lookNow(): Look {
 /** Shows the trace so, or as rows if that is done already. */
 function toggleLook(wanted: Look): void {
   const next = lookNow() === wanted ? 'rows' : wanted;
-  amend({ view: next === 'conversation' ? next : null, as: next === 'flame' ? next : null });
+  replaceParameters({ view: next === 'conversation' ? next : null, as: next === 'flame' ? next : null });
 }
 
 export function TracePage({ state, opened, actions, conversation, live, leave }: TracePageProps) {
@@ -97,8 +97,8 @@ function Head({ opened, state, actions, hasFlame }: HeadProps) {
         {lengthTexts(trace).map((text) => (
           <span key={text}>{text}</span>
         ))}
-        <span>{counted(trace.count, 'span')}</span>
-        <span>{counted(services, 'service')}</span>
+        <span>{pluralize(trace.count, 'span')}</span>
+        <span>{pluralize(services, 'service')}</span>
         {errors === 0 ? (
           <span>no errors</span>
         ) : (
@@ -107,11 +107,11 @@ function Head({ opened, state, actions, hasFlame }: HeadProps) {
             title="Go to what made the trace fail, then to the next error"
             onClick={() => state.nextError(1)}
           >
-            ✕ {counted(errors, 'error')} <kbd aria-hidden="true">e</kbd>
+            ✕ {pluralize(errors, 'error')} <kbd aria-hidden="true">e</kbd>
           </button>
         )}
         <span>
-          {timeText(Number(trace.originNs / nsPerMs), zone, { date: true })}
+          {formatTime(Number(trace.originNs / nsPerMs), zone, { date: true })}
           {zone === 'utc' ? ' UTC' : ''}
         </span>
         {actions}
@@ -141,7 +141,12 @@ function Head({ opened, state, actions, hasFlame }: HeadProps) {
             </button>
           )}{' '}
           {run.conversation === null ? null : (
-            <a href={textOf({ path: '/ui/story', parameters: { q: `conversation:${valueText(run.conversation)}` } })}>
+            <a
+              href={formatUrl({
+                path: '/ui/story',
+                parameters: { q: `conversation:${formatQueryValue(run.conversation)}` },
+              })}
+            >
               Whole conversation
             </a>
           )}
@@ -155,7 +160,7 @@ function Head({ opened, state, actions, hasFlame }: HeadProps) {
           <div role="group" aria-label="What is shown">
             {state.find.value === ''
               ? null
-              : filter('matches', `only the ${counted(matches, 'match', 'matches')}`, 'm')}
+              : filter('matches', `only the ${pluralize(matches, 'match', 'matches')}`, 'm')}
             {errors === 0 ? null : filter('errors', 'only errors', '')}
             {filter('path', 'only where the time went', 'c')}
             <button aria-pressed={state.isGrouped.value} onClick={() => state.toggleGroups()}>
@@ -164,7 +169,7 @@ function Head({ opened, state, actions, hasFlame }: HeadProps) {
             {clocks === null || clocks.calls === 0 ? null : (
               <button
                 aria-pressed={state.isAligned.value}
-                title={`${counted(clocks.calls, 'call')} did not fit into the time of the parent, by up to ${durationText(clocks.mostNs)}`}
+                title={`${pluralize(clocks.calls, 'call')} did not fit into the time of the parent, by up to ${formatDuration(clocks.mostNs)}`}
                 onClick={() => state.toggleTimes()}
               >
                 clocks differ: align the times <kbd aria-hidden="true">t</kbd>

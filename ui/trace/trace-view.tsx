@@ -1,8 +1,8 @@
 /** One trace, as the node has it. */
 import { useEffect, useMemo } from 'preact/hooks';
-import { amend, go, type ViewProps } from '../address.ts';
-import { pathWith } from '../api.ts';
-import { useBox } from '../box/box.tsx';
+import { replaceParameters, navigate, type ViewProps } from '../router.ts';
+import { buildRequestPath } from '../api.ts';
+import { useSearchBox } from '../search-box/search-box.tsx';
 import { act } from '../keys.ts';
 import { Failure } from '../parts/failure.tsx';
 import { lazy } from '../parts/lazy.tsx';
@@ -26,7 +26,7 @@ const live: LiveParts = {
 export function TraceView({ path }: ViewProps) {
   const id = path['id'] ?? '';
   const [state, reader] = useMemo(() => {
-    const address = pathWith(`/api/v1/traces/${encodeURIComponent(id)}`);
+    const address = buildRequestPath(`/api/v1/traces/${encodeURIComponent(id)}`);
     const its = new TraceReader(address, {
       onTrace: (opened) => made.open(opened),
       onError: (error) => (made.error.value = error),
@@ -35,10 +35,10 @@ export function TraceView({ path }: ViewProps) {
     return [made, its] as const;
   }, [id]);
   useEffect(() => () => state.close(), [state]);
-  useBox({
+  useSearchBox({
     label: 'Find in this trace, or paste a trace id',
     text: state.find.value,
-    onType: (text) => amend({ find: text === '' ? null : text }),
+    onType: (text) => replaceParameters({ find: text === '' ? null : text }),
     onEnter: () => act('nextMatch'),
   });
   const opened = state.opened.value;
@@ -54,7 +54,7 @@ export function TraceView({ path }: ViewProps) {
         actions={<Actions id={id} opened={opened} reader={reader} />}
         conversation={LiveConversation}
         live={live}
-        leave={() => go('/ui/')}
+        leave={() => navigate('/ui/')}
       />
     </>
   );

@@ -4,7 +4,7 @@
  * Always holds: the links form a forest. Whatever the senders wrote, no span is its own ancestor, and every span is reached
  * from `firstRoot`. Siblings are in the order in which they began.
  */
-import { shortened } from '../format.ts';
+import { truncateMiddle } from '../format.ts';
 import { isConsumer, type SpanColumns } from './span-columns.ts';
 import { statusCode } from '../../src/otlp/constants.ts';
 
@@ -264,7 +264,7 @@ export function callOf(trace: Trace, span: number): string {
 
 /** `loans GET → bureau.example`, where there is little room. Some names have hundreds of characters. */
 export const saidOf = (trace: Trace, span: number): string =>
-  `${shortened(serviceOf(trace, span), 40)} ${shortened(callOf(trace, span), 60)}`;
+  `${truncateMiddle(serviceOf(trace, span), 40)} ${truncateMiddle(callOf(trace, span), 60)}`;
 
 export const endOf = ({ startNs, durationNs }: Starts, span: number): number =>
   (startNs[span] as number) + (durationNs[span] as number);

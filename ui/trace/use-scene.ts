@@ -1,6 +1,6 @@
 /** What the drawings of a trace show now. */
 import { useMemo } from 'preact/hooks';
-import { palette } from '../colours.ts';
+import { palette } from '../colors.ts';
 import { coloursOf, type Scene } from './scene.ts';
 import type { TraceState } from './state.ts';
 

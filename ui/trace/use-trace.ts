@@ -1,6 +1,6 @@
 /** A whole trace, for a view that shows more than one, or only a part of it. */
 import { useEffect, useState } from 'preact/hooks';
-import { type ApiError, pathWith } from '../api.ts';
+import { type ApiError, buildRequestPath } from '../api.ts';
 import type { OpenedTrace } from './messages.ts';
 import { TraceReader } from './reader.ts';
 
@@ -21,7 +21,7 @@ export function useTrace(traceId: string, { afterMs = 0 } = {}): ReadTrace {
     setRead(nothing);
     let reader: TraceReader | null = null;
     const timer = setTimeout(() => {
-      const its = new TraceReader(pathWith(`/api/v1/traces/${encodeURIComponent(traceId)}`), {
+      const its = new TraceReader(buildRequestPath(`/api/v1/traces/${encodeURIComponent(traceId)}`), {
         onTrace: (opened) => {
           if (opened.isWhole) setRead({ opened, reader: its, error: null });
         },

@@ -4,10 +4,10 @@
  *
  * Preact does not take part here: the page gives a scene, and at most once a frame all of it is drawn.
  */
-import { chartFont, cleared, oncePerFrame } from '../charts/canvas.ts';
-import { lengthOf, ticksIn } from '../charts/range.ts';
-import type { Palette } from '../colours.ts';
-import { durationText, tickText } from '../format.ts';
+import { chartFont, prepareCanvas, oncePerFrame } from '../charts/canvas.ts';
+import { rangeLength, computeTicks } from '../charts/range.ts';
+import type { Palette } from '../colors.ts';
+import { formatDuration, formatTick } from '../format.ts';
 import { Minimap } from './minimap.ts';
 import { RowElements } from './row-elements.ts';
 import type { Rows } from './rows.ts';
@@ -46,14 +46,14 @@ export class Waterfall {
     this.#parts = parts;
     this.#elements = new RowElements(parts.names);
     this.#minimap = parts.minimap === null ? null : new Minimap(parts.minimap);
-    parts.scroller.addEventListener('scroll', this.#frame.ask, { passive: true });
+    parts.scroller.addEventListener('scroll', this.#frame.request, { passive: true });
     this.#resized.observe(parts.scroller);
   }
 
   close(): void {
-    this.#frame.stop();
+    this.#frame.cancel();
     this.#resized.disconnect();
-    this.#parts.scroller.removeEventListener('scroll', this.#frame.ask);
+    this.#parts.scroller.removeEventListener('scroll', this.#frame.request);
   }
 
   show(scene: Scene): void {
@@ -65,7 +65,7 @@ export class Waterfall {
       this.#parts.tall.style.height = `${height}px`;
       if (before !== null && top > 0) this.#scrollTo(topAfter(before.rows, scene.rows, top));
     }
-    this.#frame.ask();
+    this.#frame.request();
   }
 
   /** What a selected span says can take the place of its row, above all on phones. */
@@ -74,7 +74,7 @@ export class Waterfall {
     const wasInSight = cursor >= 0 && isInSight(cursor, this.#topPx(), this.#height);
     this.#height = this.#parts.scroller.clientHeight;
     if (wasInSight) this.reveal(cursor);
-    this.#frame.ask();
+    this.#frame.request();
   }
 
   /** How many rows fit on the screen. */
@@ -128,12 +128,12 @@ export class Waterfall {
     this.#elements.show(scene, first, last, top);
     this.#minimap?.draw(scene.trace, scene.range, scene);
     drawRuler(ruler, scene);
-    const { pen, width, height } = cleared(bars);
-    const scale = width / lengthOf(scene.range);
-    drawGrid(pen, { width, height }, scene);
-    pen.font = chartFont;
-    pen.textBaseline = 'middle';
-    for (let row = first; row < last; row += 1) drawRow(pen, scene, row, { top: row * rowHeight - top, width, scale });
+    const { ctx, width, height } = prepareCanvas(bars);
+    const scale = width / rangeLength(scene.range);
+    drawGrid(ctx, { width, height }, scene);
+    ctx.font = chartFont;
+    ctx.textBaseline = 'middle';
+    for (let row = first; row < last; row += 1) drawRow(ctx, scene, row, { top: row * rowHeight - top, width, scale });
   }
 }
 
@@ -222,7 +222,7 @@ function drawRow(pen: CanvasRenderingContext2D, scene: Scene, row: number, { top
       );
     }
   }
-  const text = `${durationText(sumNs)}${size > 1 ? ' in all' : ''}`;
+  const text = `${formatDuration(sumNs)}${size > 1 ? ' in all' : ''}`;
   drawLabel(pen, text, { left: leftmost, right: rightmost, width, top, palette });
 }
 
@@ -265,26 +265,26 @@ function drawGrid(
   { range, palette }: Scene,
 ): void {
   pen.fillStyle = palette.line;
-  for (const tick of ticksIn(range, ticksWanted(size.width)).ticks)
-    pen.fillRect(Math.round(((tick - range.from) / lengthOf(range)) * size.width), 0, 1, size.height);
+  for (const tick of computeTicks(range, ticksWanted(size.width)).ticks)
+    pen.fillRect(Math.round(((tick - range.from) / rangeLength(range)) * size.width), 0, 1, size.height);
 }
 
 export function drawRuler(canvas: HTMLCanvasElement, { range, palette }: Scene): void {
-  const { pen, width, height } = cleared(canvas);
-  pen.font = chartFont;
-  pen.textBaseline = 'middle';
-  const { step, ticks } = ticksIn(range, ticksWanted(width));
+  const { ctx, width, height } = prepareCanvas(canvas);
+  ctx.font = chartFont;
+  ctx.textBaseline = 'middle';
+  const { step, ticks } = computeTicks(range, ticksWanted(width));
   /** Where the text before ends. */
   let doneTo = 0;
   for (const tick of ticks) {
-    const at = Math.round(((tick - range.from) / lengthOf(range)) * width);
-    pen.fillStyle = palette.faint;
-    pen.fillRect(at, 0, 1, height);
-    pen.fillStyle = palette.quiet;
-    const text = tickText(tick, step);
-    const size = pen.measureText(text).width;
+    const at = Math.round(((tick - range.from) / rangeLength(range)) * width);
+    ctx.fillStyle = palette.faint;
+    ctx.fillRect(at, 0, 1, height);
+    ctx.fillStyle = palette.quiet;
+    const text = formatTick(tick, step);
+    const size = ctx.measureText(text).width;
     const left = at + 5 + size <= width ? at + 5 : at - 5 - size;
-    if (left > doneTo) pen.fillText(text, left, height / 2 + 0.5);
+    if (left > doneTo) ctx.fillText(text, left, height / 2 + 0.5);
     doneTo = left + size + 5;
   }
 }

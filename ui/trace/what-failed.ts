@@ -1,5 +1,5 @@
 /** What made a trace fail: the deepest failed span, and the reason that it gives. */
-import { shortened } from '../format.ts';
+import { truncateMiddle } from '../format.ts';
 import { detailsOf, type SpanDetails } from './details.ts';
 import type { SpanColumns } from './span-columns.ts';
 import { childrenOf, endOf, mainRoot, none, saidOf, type Trace } from './trace.ts';
@@ -60,7 +60,7 @@ const charactersMost = 120;
 export function failureText(trace: Trace, { span, reason }: WhatFailed): string {
   const where = saidOf(trace, span);
   const line = reason.split('\n', 1)[0]?.replace(/[\s.]+$/, '') ?? '';
-  const short = shortened(line, charactersMost);
+  const short = truncateMiddle(line, charactersMost);
   return short === '' ? `${where} gives no reason` : `${short}, in ${where}`;
 }
 

@@ -1,5 +1,5 @@
 /** The sentences at the top of a trace: where its time went, and whether it is whole. */
-import { counted, durationText, timeText, type Zone } from '../format.ts';
+import { pluralize, formatDuration, formatTime, type TimeZone } from '../format.ts';
 import type { Gap } from './gaps.ts';
 import type { Source } from './messages.ts';
 import { mainRoot, none, saidOf, type Trace } from './trace.ts';
@@ -35,10 +35,10 @@ export function waitSentence(trace: Trace, { root, waitNs }: WaitPath): WaitSent
   const what = saidOf(trace, span);
   const text =
     calls > 1
-      ? `${share} went into ${counted(calls, 'call')} of ${what}, ${durationText(ns / calls)} each.`
+      ? `${share} went into ${pluralize(calls, 'call')} of ${what}, ${formatDuration(ns / calls)} each.`
       : trace.firstChild[span] === none
-        ? `${share} went into ${what}: ${durationText(ns)}.`
-        : `${share} was spent in ${what} itself, outside the calls that it made: ${durationText(ns)}.`;
+        ? `${share} went into ${what}: ${formatDuration(ns)}.`
+        : `${share} was spent in ${what} itself, outside the calls that it made: ${formatDuration(ns)}.`;
   return { text, span, calls };
 }
 
@@ -58,14 +58,14 @@ export const tookNs = (trace: Trace): number =>
 /** The same, and how long all spans took if some went on or came before. */
 export function lengthTexts(trace: Trace): string[] {
   const ns = tookNs(trace);
-  const took = durationText(ns);
+  const took = formatDuration(ns);
   return trace.lengthNs <= (1 + restMin) * ns || isRootMissing(trace)
     ? [took]
-    : [took, `${durationText(trace.lengthNs)} from the first span to the last`];
+    : [took, `${formatDuration(trace.lengthNs)} from the first span to the last`];
 }
 
 export const gapText = ({ fromNs, untilNs }: Gap): string =>
-  `(${durationText(untilNs - fromNs)} in which nothing was traced)`;
+  `(${formatDuration(untilNs - fromNs)} in which nothing was traced)`;
 
 export interface WholeSentence {
   readonly mood: 'good' | 'warn';
@@ -73,12 +73,12 @@ export interface WholeSentence {
 }
 
 /** Whether anything is missing, and whether it can still come. */
-export function wholeSentence(trace: Trace, source: Source, isWhole: boolean, zone: Zone): WholeSentence {
-  if (!isWhole) return { mood: 'warn', text: `${counted(trace.count, 'span')} so far. More are on their way.` };
+export function wholeSentence(trace: Trace, source: Source, isWhole: boolean, zone: TimeZone): WholeSentence {
+  if (!isWhole) return { mood: 'warn', text: `${pluralize(trace.count, 'span')} so far. More are on their way.` };
   const { node, isLinearizable, askedMs, unsettled, lacksArchive = false } = source;
   const hasExpired = source.hasExpired || lacksArchive;
   const { missingParents } = trace;
-  const time = timeText(askedMs, zone, { fraction: false });
+  const time = formatTime(askedMs, zone, { fraction: false });
   const isGood = isLinearizable && !hasExpired && !lacksArchive && unsettled === '' && missingParents === 0;
   const parts: string[] = [];
   if (!isLinearizable) parts.push(`What ${node} had at ${time}. Other nodes may have more.`);
@@ -89,7 +89,7 @@ export function wholeSentence(trace: Trace, source: Source, isWhole: boolean, zo
   if (unsettled !== '') parts.push(`${unsettled} may have spans that the others still lack.`);
   if (missingParents > 0) {
     const isOne = missingParents === 1;
-    const parents = counted(missingParents, 'parent span');
+    const parents = pluralize(missingParents, 'parent span');
     const why = isOne ? 'it was lost, or its sender still has it' : 'they were lost, or their senders still have them';
     parts.push(
       isLinearizable && !hasExpired

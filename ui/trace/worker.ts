@@ -2,7 +2,7 @@
  * Reads a trace beside the page: asks for its pages, turns them into columns, and keeps the bytes to answer questions about
  * single spans. The page gets the trace after each page of it, so that its first rows are there early.
  */
-import { request, sendToken } from '../api.ts';
+import { request, setAuthToken } from '../api.ts';
 import { readRun } from './agents/read-run.ts';
 import { detailsOf } from './details.ts';
 import { findSpans } from './find.ts';
@@ -23,7 +23,7 @@ const pages: Uint8Array<ArrayBuffer>[] = [];
 
 scope.addEventListener('message', ({ data }) => {
   if (data.kind === 'open') {
-    sendToken(data.token);
+    setAuthToken(data.token);
     void open(data.path);
   } else if (data.kind === 'details')
     scope.postMessage({ kind: 'details', turn: data.turn, details: detailsOf(columns, data.span) }, []);

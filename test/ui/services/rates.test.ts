@@ -116,7 +116,7 @@ test('versions come, and may be taken back', () => {
     lastMs: last * minuteMs,
   });
   const textsOf = (...values: ReturnType<typeof version>[]): string[] =>
-    deployments({ values }, minuteMs).map(({ at, text }) => `${at / minuteMs}: ${text}`);
+    deployments({ values }, minuteMs).map(({ atMs, text }) => `${atMs / minuteMs}: ${text}`);
   // A canary that was there from the beginning is no deployment.
   expect(textsOf(version('2.5', 30, 60), version('2.4', 1, 31), version('2.4-canary', 2, 30))).toEqual([
     '30: version 2.5 came',

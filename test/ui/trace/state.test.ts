@@ -1,6 +1,6 @@
 /** What keys and buttons make of a trace. */
 import { afterEach, beforeEach, expect, test, vi } from 'vitest';
-import { go, place } from '../../../ui/address.ts';
+import { navigate, currentLocation } from '../../../ui/router.ts';
 import type { Source } from '../../../ui/trace/messages.ts';
 import { notice } from '../../../ui/shell/copy.ts';
 import { openedOf } from '../../../ui/trace/opened.ts';
@@ -15,7 +15,7 @@ const source: Source = {
 let state: TraceState;
 beforeEach(() => {
   vi.stubGlobal('history', { replaceState: () => undefined, pushState: () => undefined });
-  go('/ui/trace/1');
+  navigate('/ui/trace/1');
 });
 afterEach(() => {
   state.close();
@@ -84,7 +84,7 @@ test('a part of the time has the rows that were busy then', () => {
   state.select(3);
   state.showRange({ from: 20e6, to: 50e6 });
   expect(shown()).toEqual(['order', 'bank']);
-  expect(place.value.parameters).toMatchObject({ from: '20000000', to: '50000000' });
+  expect(currentLocation.value.parameters).toMatchObject({ from: '20000000', to: '50000000' });
   const rows = state.rows.value;
   state.select(1);
   expect(state.rows.value).toBe(rows);

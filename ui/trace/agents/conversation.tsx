@@ -2,7 +2,7 @@
 import './conversation.css';
 import type { ComponentChildren } from 'preact';
 import { useEffect, useMemo, useRef, useState } from 'preact/hooks';
-import { counted, durationText } from '../../format.ts';
+import { pluralize, formatDuration } from '../../format.ts';
 import { useKeys } from '../../keys.ts';
 import { tell } from '../../shell/copy.ts';
 import type { DrawingProps } from '../rows-view.tsx';
@@ -100,7 +100,7 @@ function Steps({ state, leave, more, run, trace }: StepsProps) {
         return (
           <li key={place} class="step" data-span={spanId} {...(place === current ? { 'aria-current': 'true' } : {})}>
             <button class="bare when" title="Show the span" onClick={() => selectId(spanId)}>
-              {startNs === 0 ? '0 s' : durationText(startNs)}
+              {startNs === 0 ? '0 s' : formatDuration(startNs)}
             </button>
             {lines.map(({ who, said, numbers }, index) => (
               <div key={index} class="line">
@@ -118,7 +118,7 @@ function Steps({ state, leave, more, run, trace }: StepsProps) {
             {inner === 0 ? null : (
               <>
                 <button class="fold what" aria-expanded={open.has(place)} onClick={() => toggle(place)}>
-                  {counted(inner, 'step')} of another agent
+                  {pluralize(inner, 'step')} of another agent
                 </button>
                 {open.has(place) ? listOf(place) : null}
               </>

@@ -1,5 +1,5 @@
 /** The conversation of a trace, with what only a node knows: what it cost, and the rest of a large one. */
-import { counted } from '../../format.ts';
+import { pluralize } from '../../format.ts';
 import type { DrawingProps } from '../rows-view.tsx';
 import { Conversation } from './conversation.tsx';
 import { Cost } from './cost.tsx';
@@ -26,7 +26,7 @@ export function LiveConversation(props: DrawingProps) {
           </p>
           {left === 0 ? null : (
             <p class="warn">
-              This trace is large: {counted(left, 'later span')} {left === 1 ? 'is' : 'are'} not read yet.{' '}
+              This trace is large: {pluralize(left, 'later span')} {left === 1 ? 'is' : 'are'} not read yet.{' '}
               <button onClick={() => void state.readRun(Infinity)}>read all</button>
             </p>
           )}

@@ -1,7 +1,7 @@
 /** What agents did, in a sentence. */
 import type { Tokens } from '../../../src/otlp/agents/call.ts';
 import type { Step } from '../../../src/otlp/agents/conversation.ts';
-import { counted, countText, shortened } from '../../format.ts';
+import { pluralize, formatCount, truncateMiddle } from '../../format.ts';
 
 const namesMost = 3;
 const charactersMost = 40;
@@ -12,29 +12,29 @@ export function runSentence(steps: readonly Pick<Step, 'agents' | 'model' | 'too
   const did = [
     ...(asked.length === 0
       ? []
-      : [`made ${counted(asked.length, 'call')} of ${namesOf(asked.map(({ model }) => model ?? 'a model'))}`]),
+      : [`made ${pluralize(asked.length, 'call')} of ${namesOf(asked.map(({ model }) => model ?? 'a model'))}`]),
     ...(asked.length === steps.length ? [] : [`used ${namesOf(steps.flatMap(({ tool }) => tool?.name ?? []))}`]),
   ];
   const who = steps[0]?.agents[0];
-  return `${who === undefined ? 'An agent' : shortened(who, charactersMost)} ${did.join(' and ')}. ${tokensSentence(tokens)}`.trim();
+  return `${who === undefined ? 'An agent' : truncateMiddle(who, charactersMost)} ${did.join(' and ')}. ${tokensSentence(tokens)}`.trim();
 }
 
 /** `once`, `twice`, `4 times` */
 export const timesText = (count: number): string =>
-  count === 1 ? 'once' : count === 2 ? 'twice' : counted(count, 'time');
+  count === 1 ? 'once' : count === 2 ? 'twice' : pluralize(count, 'time');
 
 function namesOf(all: readonly string[]): string {
   const names = [...new Set(all)];
-  const first = names.slice(0, namesMost).map((name) => shortened(name, charactersMost));
+  const first = names.slice(0, namesMost).map((name) => truncateMiddle(name, charactersMost));
   const more = names.length - first.length;
-  const last = more > 0 ? `${countText(more)} more` : first.pop();
+  const last = more > 0 ? `${formatCount(more)} more` : first.pop();
   return first.length === 0 ? `${last}` : `${first.join(', ')} and ${last}`;
 }
 
 /** `only the first 3 of 17 messages came again` */
 export function rewrittenText({ kept, of }: NonNullable<Step['rewritten']>): string {
-  const first = kept === 0 ? 'none' : kept === 1 ? 'only the first' : `only the first ${countText(kept)}`;
-  return `${first} of ${counted(of, 'message')} came again`;
+  const first = kept === 0 ? 'none' : kept === 1 ? 'only the first' : `only the first ${formatCount(kept)}`;
+  return `${first} of ${pluralize(of, 'message')} came again`;
 }
 
 /** Empty: nothing was reported. */
@@ -46,7 +46,7 @@ function tokensSentence(tokens: Tokens): string {
 export function tokensText(tokens: Tokens): string {
   const share = cachedText(tokens);
   const cache = share === '' ? '' : `, ${share} of them from the cache,`;
-  return `read ${counted(tokens.read, 'token')}${cache} and wrote ${countText(tokens.written)}`;
+  return `read ${pluralize(tokens.read, 'token')}${cache} and wrote ${formatCount(tokens.written)}`;
 }
 
 /** `read 382 tokens, 85 % cached` and `wrote 32`. None: nothing was reported. */
@@ -54,7 +54,10 @@ export function tokenTexts(tokens: Tokens): string[] {
   const { read, written } = tokens;
   if (read + written === 0) return [];
   const share = cachedText(tokens);
-  return [`read ${counted(read, 'token')}${share === '' ? '' : `, ${share} cached`}`, `wrote ${countText(written)}`];
+  return [
+    `read ${pluralize(read, 'token')}${share === '' ? '' : `, ${share} cached`}`,
+    `wrote ${formatCount(written)}`,
+  ];
 }
 
 /** `87 %`, and 100 % only of all. Empty: nothing was in the cache. */

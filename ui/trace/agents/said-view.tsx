@@ -1,6 +1,6 @@
 /** A part of what was said. */
 import { useMemo, useState } from 'preact/hooks';
-import { quoted } from '../../box/condition.ts';
+import { quote } from '../../search-box/query-syntax.ts';
 import { JsonText } from '../values/json-text.ts';
 import { Text } from '../values/long-text.tsx';
 import { Structure } from '../values/structure.tsx';
@@ -66,7 +66,7 @@ function Value({ text, pattern }: { readonly text: string; readonly pattern: Reg
       key={pattern?.source}
       json={json}
       pattern={pattern}
-      queryOf={(of, value) => `text:${quoted(of.textOf(of.leavesOf(value, 1)[0] ?? value, charactersMost))}`}
+      queryOf={(of, value) => `text:${quote(of.textOf(of.leavesOf(value, 1)[0] ?? value, charactersMost))}`}
     />
   );
 }

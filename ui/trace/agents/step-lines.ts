@@ -1,7 +1,7 @@
 /** The lines of a step: what was new in it, what came out, how long it took, and how many tokens. */
 import type { Evaluation } from '../../../src/otlp/agents/evaluations.ts';
 import type { TurnStep } from '../../../src/otlp/agents/turn.ts';
-import { bytesText, counted, durationText } from '../../format.ts';
+import { formatBytes, pluralize, formatDuration } from '../../format.ts';
 import { JsonText, whole } from '../values/json-text.ts';
 import { previewOf } from '../values/preview.ts';
 import type { Line, Said } from './agent-run.ts';
@@ -88,7 +88,7 @@ function toolLine(step: TurnStep, { name, args, result }: NonNullable<TurnStep['
       ...(call.length > 1 && answer.length > 0 ? [quiet('answered')] : []),
       ...answer,
     ],
-    durationText(Number(step.durationNs)),
+    formatDuration(Number(step.durationNs)),
   );
 }
 
@@ -142,7 +142,7 @@ function earlierLines({ role, parts }: SaidMessage): Said[] {
 /** Closed, it says what people asked before. */
 const earlierFold = (before: readonly SaidMessage[]): Said =>
   foldOf(
-    `${counted(before.length, 'message')} of earlier turns`,
+    `${pluralize(before.length, 'message')} of earlier turns`,
     before.flatMap(earlierLines),
     before.flatMap(({ role, parts }) =>
       role === 'user' ? parts.flatMap(saidOf).filter(({ kind }) => kind === 'text') : [],
@@ -167,7 +167,7 @@ const addressMost = 2_000;
 function fileOf(type: string, source: string | null): Said {
   if (source === null) return quiet(`${type}, not sent`);
   const image = imageIn(source);
-  const size = bytesText(Math.round((source.length * 3) / 4));
+  const size = formatBytes(Math.round((source.length * 3) / 4));
   if (image !== null) return { kind: 'image', text: `show the image (${size})`, source: image };
   return source.length > addressMost ? quiet(`${type}, ${size}`) : { kind: 'text', text: source };
 }
@@ -177,7 +177,7 @@ const evaluationText = ({ name, score, label, explanation }: Evaluation): string
 
 /** `1.08 s · read 382 tokens, 85 % cached · wrote 32` */
 const numbersOf = ({ durationNs, tokens }: TurnStep): string =>
-  [durationText(Number(durationNs)), ...tokenTexts(tokens)].join(' · ');
+  [formatDuration(Number(durationNs)), ...tokenTexts(tokens)].join(' · ');
 
 // Images that senders wrote into a message. Only forms that hold nothing but a picture are shown.
 

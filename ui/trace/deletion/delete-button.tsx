@@ -2,9 +2,9 @@
 import './deletion.css';
 import { useEffect, useRef, useState } from 'preact/hooks';
 import type { DeletionResult } from '../../../src/common/http-answers.ts';
-import { go } from '../../address.ts';
+import { navigate } from '../../router.ts';
 import { getJson, request } from '../../api.ts';
-import { counted } from '../../format.ts';
+import { pluralize } from '../../format.ts';
 import { Failure } from '../../parts/failure.tsx';
 import { tell } from '../../shell/copy.ts';
 import { tokenTurn } from '../../token.ts';
@@ -53,15 +53,15 @@ function DeleteDialog({ id, spans, close }: DeleteProps & { readonly close: () =
       return;
     }
     close();
-    go('/ui/');
+    navigate('/ui/');
     tell('The trace was deleted.');
   };
   return (
     <dialog ref={dialog} class="deletion" aria-label="Delete this trace" onClose={close}>
       <form onSubmit={(event) => void submit(event)}>
         <p>
-          {spans === 1 ? 'The span' : `All ${counted(spans, 'span')}`} of this trace will be deleted on every node, and
-          in the archive. Nothing brings {spans === 1 ? 'it' : 'them'} back.
+          {spans === 1 ? 'The span' : `All ${pluralize(spans, 'span')}`} of this trace will be deleted on every node,
+          and in the archive. Nothing brings {spans === 1 ? 'it' : 'them'} back.
         </p>
         <label>
           <span>

@@ -1,7 +1,7 @@
 /** Draws a flame graph, and finds what is at a place in it. */
 import { chartFont } from '../../charts/canvas.ts';
-import { lengthOf } from '../../charts/range.ts';
-import { durationText } from '../../format.ts';
+import { rangeLength } from '../../charts/range.ts';
+import { formatDuration } from '../../format.ts';
 import type { Scene } from '../scene.ts';
 import { endOf, none, saidOf } from '../trace.ts';
 import { boxHeight, type FlameLayout } from './flame-layout.ts';
@@ -22,7 +22,7 @@ interface Screen {
 
 export function drawFlame(pen: CanvasRenderingContext2D, scene: FlameScene, { width, height, top }: Screen): void {
   const { trace, rows, range, layout, palette, colours, cursor, matches } = scene;
-  const scale = width / lengthOf(range);
+  const scale = width / rangeLength(range);
   const xOf = (ns: number): number => (ns - range.from) * scale;
   pen.font = chartFont;
   pen.textBaseline = 'middle';
@@ -62,7 +62,7 @@ export function drawFlame(pen: CanvasRenderingContext2D, scene: FlameScene, { wi
         pen.strokeRect(box[0] + 1, box[1] + 1, Math.max(1, box[2] - 2), box[3] - 2);
       }
       if (right - left < textLeast) continue;
-      const text = `${saidOf(trace, span)}  ${durationText(trace.durationNs[span] as number)}`;
+      const text = `${saidOf(trace, span)}  ${formatDuration(trace.durationNs[span] as number)}`;
       pen.fillStyle = palette.text;
       pen.fillText(fitted(pen, text, right - Math.max(0, left) - 12), Math.max(0, left) + 6, y + boxHeight / 2);
     }

@@ -1,8 +1,8 @@
 /** The rows of a trace as a flame graph: nothing but time and calls, at the full width of the page. */
 import { useEffect, useMemo, useRef } from 'preact/hooks';
-import { cleared, oncePerFrame } from '../../charts/canvas.ts';
-import { lengthOf } from '../../charts/range.ts';
-import { durationText } from '../../format.ts';
+import { prepareCanvas, oncePerFrame } from '../../charts/canvas.ts';
+import { rangeLength } from '../../charts/range.ts';
+import { formatDuration } from '../../format.ts';
 import { Minimap } from '../minimap.ts';
 import { usePointer } from '../pointer.ts';
 import { idOfRow } from '../row-elements.ts';
@@ -42,18 +42,18 @@ export function FlameGraph({ state, leave }: DrawingProps) {
       strip ??= new Minimap(map);
       strip.draw(scene.current.trace, scene.current.range, scene.current);
       drawRuler(axis, scene.current);
-      const { pen, width, height } = cleared(canvas);
-      drawFlame(pen, scene.current, { width, height, top: scroller.current?.scrollTop ?? 0 });
+      const { ctx, width, height } = prepareCanvas(canvas);
+      drawFlame(ctx, scene.current, { width, height, top: scroller.current?.scrollTop ?? 0 });
     });
   }, []);
-  useEffect(() => frame.ask());
+  useEffect(() => frame.request());
   useEffect(() => {
-    const resized = new ResizeObserver(() => frame.ask());
+    const resized = new ResizeObserver(() => frame.request());
     if (scroller.current !== null) resized.observe(scroller.current);
     scroller.current?.focus({ preventScroll: true });
     return () => {
       resized.disconnect();
-      frame.stop();
+      frame.cancel();
     };
   }, []);
 
@@ -70,7 +70,7 @@ export function FlameGraph({ state, leave }: DrawingProps) {
     const area = bars.current?.getBoundingClientRect();
     if (scene.current === null || area === undefined) return null;
     const { range } = scene.current;
-    const nsPerPx = lengthOf(range) / area.width;
+    const nsPerPx = rangeLength(range) / area.width;
     return boxAt(scene.current, {
       y: clientY - area.top + (scroller.current?.scrollTop ?? 0),
       ns: range.from + (clientX - area.left) * nsPerPx,
@@ -83,7 +83,7 @@ export function FlameGraph({ state, leave }: DrawingProps) {
     const found = boxUnder(event);
     if (!(event.currentTarget instanceof HTMLElement) || trace === undefined) return;
     event.currentTarget.title =
-      found === null ? '' : `${saidOf(trace, found.span)}\n${durationText(trace.durationNs[found.span] ?? 0)}`;
+      found === null ? '' : `${saidOf(trace, found.span)}\n${formatDuration(trace.durationNs[found.span] ?? 0)}`;
   };
   return (
     <div class="waterfall" style={{ '--names': '0px' }}>
@@ -95,7 +95,7 @@ export function FlameGraph({ state, leave }: DrawingProps) {
         aria-label="Spans, as a flame graph"
         tabIndex={0}
         {...(cursor === none ? {} : { 'aria-activedescendant': idOfRow(cursor) })}
-        onScroll={frame.ask}
+        onScroll={frame.request}
       >
         {now === null ? null : <Spoken scene={now} />}
         <div class="tall" style={{ height: `${(layout?.height ?? 0) + 12}px` }}>

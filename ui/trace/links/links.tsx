@@ -1,7 +1,7 @@
 /** The other side of a message: which span sent it, and which spans took it, in other traces. */
 import { useState } from 'preact/hooks';
-import { textOf } from '../../address.ts';
-import { timeText } from '../../format.ts';
+import { formatUrl } from '../../router.ts';
+import { formatTime } from '../../format.ts';
 import { Failure } from '../../parts/failure.tsx';
 import { useAnswer } from '../../parts/use-answer.ts';
 import { settings } from '../../settings.ts';
@@ -91,10 +91,10 @@ const Linked = ({ spans }: { readonly spans: readonly LinkedSpan[] }) => (
   <>
     {spans.map(({ traceId, spanId, name, startMs }) => (
       <div key={traceId + spanId}>
-        <a class="plain" href={textOf({ path: `/ui/trace/${traceId}`, parameters: { span: spanId } })}>
+        <a class="plain" href={formatUrl({ path: `/ui/trace/${traceId}`, parameters: { span: spanId } })}>
           <bdi>{name || `trace ${traceId.slice(0, 8)}…`}</bdi>
         </a>
-        {startMs === null ? null : <span class="quiet"> {timeText(startMs, settings.value.zone)}</span>}
+        {startMs === null ? null : <span class="quiet"> {formatTime(startMs, settings.value.zone)}</span>}
       </div>
     ))}
   </>

@@ -1,5 +1,5 @@
 /** Finds the lines in what a server of logs answers: Loki, VictoriaLogs, Elasticsearch, or any list of objects in JSON. */
-import { nsIn } from '../../format.ts';
+import { parseTimestampNs } from '../../format.ts';
 
 export interface LogLine {
   /** ns since 1970; null: it has no time. */
@@ -68,7 +68,9 @@ const isEntry = (value: unknown): value is Entry =>
 const fieldOf = (value: unknown, name: string): unknown => (isEntry(value) ? value[name] : undefined);
 
 function timeIn(value: unknown): bigint | null {
-  const ns = nsIn(typeof value === 'number' ? String(Math.trunc(value)) : typeof value === 'string' ? value : '');
+  const ns = parseTimestampNs(
+    typeof value === 'number' ? String(Math.trunc(value)) : typeof value === 'string' ? value : '',
+  );
   return ns === null ? null : BigInt(ns);
 }
 

@@ -1,6 +1,6 @@
 /** The logs of the selected span, from where the settings say. */
 import { useState } from 'preact/hooks';
-import { counted, timeText } from '../../format.ts';
+import { pluralize, formatTime } from '../../format.ts';
 import { useAnswer } from '../../parts/use-answer.ts';
 import { settings } from '../../settings.ts';
 import { trustedScript } from '../../trusted-script.ts';
@@ -32,11 +32,13 @@ export function SpanLogs({ address }: SpanLogsProps) {
   const { lines } = value;
   return (
     <section>
-      <h3>{lines.length === 0 ? 'No logs' : counted(lines.length, 'line of logs', 'lines of logs')}</h3>
+      <h3>{lines.length === 0 ? 'No logs' : pluralize(lines.length, 'line of logs', 'lines of logs')}</h3>
       <ul class="attributes">
         {lines.slice(0, shown).map(({ atNs, text }, line) => (
           <li key={line}>
-            {atNs === null ? null : <time class="quiet">{timeText(Number(atNs / nsPerMs), settings.value.zone)}</time>}
+            {atNs === null ? null : (
+              <time class="quiet">{formatTime(Number(atNs / nsPerMs), settings.value.zone)}</time>
+            )}
             <div class="value">
               <Text name="" text={text} pattern={null} />
             </div>

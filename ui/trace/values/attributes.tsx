@@ -1,7 +1,7 @@
 /** The attributes of a span, an event, a link or a resource, each on one line where it fits. */
 import './values.css';
 import { useMemo, useState } from 'preact/hooks';
-import { amend, textOf } from '../../address.ts';
+import { replaceParameters, formatUrl } from '../../router.ts';
 import { copy } from '../../shell/copy.ts';
 import type { Attribute } from '../details.ts';
 import { JsonText, whole } from './json-text.ts';
@@ -98,8 +98,10 @@ function Row({ attribute, pattern, groupHref }: RowProps) {
         </div>
       )}
       <span class="uses">
-        {value.length > findMost ? null : <button onClick={() => amend({ find: `${key}=${value}` })}>find here</button>}
-        <a href={textOf({ path: '/ui/', parameters: { q: query } })}>search everywhere</a>
+        {value.length > findMost ? null : (
+          <button onClick={() => replaceParameters({ find: `${key}=${value}` })}>find here</button>
+        )}
+        <a href={formatUrl({ path: '/ui/', parameters: { q: query } })}>search everywhere</a>
         <a href={groupHref} title={`Which values of ${key} are slow or fail, among spans that do the same`}>
           group by
         </a>

@@ -1,7 +1,7 @@
 /** A text as people can read it: twelve lines of it, and all of it on a click. */
 import type { ComponentChildren } from 'preact';
 import { useEffect, useRef, useState } from 'preact/hooks';
-import { bytesText } from '../../format.ts';
+import { formatBytes } from '../../format.ts';
 import { lookOf, sqlLines } from './text-look.ts';
 import { linesMost } from './unfolded.ts';
 
@@ -58,7 +58,7 @@ function LongText({ name, text, pattern }: TextProps) {
       </div>
       {isAll || isCut || part.length < whole.length ? (
         <button class="bare" aria-expanded={isAll} onClick={() => setIsAll(!isAll)}>
-          {isAll ? `only ${linesMost} lines` : `all ${bytesText(new Blob([text]).size)}`}
+          {isAll ? `only ${linesMost} lines` : `all ${formatBytes(new Blob([text]).size)}`}
         </button>
       ) : null}
     </>

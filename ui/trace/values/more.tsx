@@ -1,5 +1,5 @@
 /** The last row of a list that shows a hundred things at a time. */
-import { countText } from '../../format.ts';
+import { formatCount } from '../../format.ts';
 import { partsMost } from './unfolded.ts';
 
 interface MoreProps {
@@ -13,7 +13,7 @@ export function More({ shown, all, show }: MoreProps) {
   return (
     <li>
       <button class="bare" onClick={() => show(shown + partsMost)}>
-        {countText(Math.min(partsMost, all - shown))} more of {countText(all)}
+        {formatCount(Math.min(partsMost, all - shown))} more of {formatCount(all)}
       </button>
     </li>
   );

@@ -1,6 +1,6 @@
 /** A map, a list or a JSON text as a tree. Each part of it can be folded, copied, and searched everywhere. */
 import { useMemo, useState } from 'preact/hooks';
-import { textOf } from '../../address.ts';
+import { formatUrl } from '../../router.ts';
 import { copy } from '../../shell/copy.ts';
 import { foundIn } from './filter.ts';
 import { JsonText, knownWord, whole } from './json-text.ts';
@@ -89,7 +89,7 @@ function Part({ tree, value, name }: PartProps & { readonly name: string }) {
         )}
         <span class="uses">
           <button onClick={() => void copy(json.textOf(value), name)}>copy</button>
-          <a href={textOf({ path: '/ui/', parameters: { q: queryOf(json, value, depth) } })}>search everywhere</a>
+          <a href={formatUrl({ path: '/ui/', parameters: { q: queryOf(json, value, depth) } })}>search everywhere</a>
         </span>
       </div>
       {isOpen ? hasParts ? <Parts tree={tree} value={value} /> : <Inner tree={tree} value={value} name={name} /> : null}

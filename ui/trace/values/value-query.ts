@@ -1,5 +1,5 @@
 /** Queries for all spans that say the same. They are short enough for a query, so a long text is found by its beginning. */
-import { attributeCondition, keyText, quoted } from '../../box/condition.ts';
+import { formatAttributeCondition, formatQueryKey, quote } from '../../search-box/query-syntax.ts';
 import type { Attribute } from '../details.ts';
 import type { JsonText } from './json-text.ts';
 
@@ -10,8 +10,8 @@ const patternMost = 60;
 const conditionsMost = 4;
 
 export function textQuery(key: string, text: string, isText: boolean): string {
-  if (text.length <= charactersMost) return attributeCondition(key, text, isText);
-  return `${keyText(key)}=${quoted(text.slice(0, charactersMost).replace(/[\uD800-\uDBFF]$/, ''))}*`;
+  if (text.length <= charactersMost) return formatAttributeCondition(key, text, isText);
+  return `${formatQueryKey(key)}=${quote(text.slice(0, charactersMost).replace(/[\uD800-\uDBFF]$/, ''))}*`;
 }
 
 /**
@@ -27,5 +27,5 @@ export function partQuery({ key, isText }: Attribute, json: JsonText, value: num
   let written = json.entryOf(value, patternMost).replace(/\\(?:u[\da-fA-F]{0,3})?$/, '');
   for (let outer = 0; outer < depth; outer += 1) written = JSON.stringify(written).slice(1, -1);
   const isWord = /[-+.\w]/.test(json.signOf(value));
-  return `${keyText(key)}=/${written.replaceAll(/[\\^$.+*?()[\]{}|/]/g, String.raw`\$&`)}${isWord ? String.raw`\b` : ''}/`;
+  return `${formatQueryKey(key)}=/${written.replaceAll(/[\\^$.+*?()[\]{}|/]/g, String.raw`\$&`)}${isWord ? String.raw`\b` : ''}/`;
 }

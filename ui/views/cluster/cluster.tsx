@@ -1,10 +1,10 @@
 /** The cluster at work: who leads, what an acknowledgement means now, what happened lately, and what would happen if. */
 import './cluster.css';
 import { useEffect, useLayoutEffect, useRef, useState } from 'preact/hooks';
-import { amend, place } from '../../address.ts';
+import { replaceParameters, currentLocation } from '../../router.ts';
 import { getJson } from '../../api.ts';
-import { type Cluster, cluster, clusterError, watchClosely } from '../../cluster.ts';
-import { timeText } from '../../format.ts';
+import { type Cluster, cluster, clusterError, startFastPolling } from '../../cluster-status.ts';
+import { formatTime } from '../../format.ts';
 import { useKeys } from '../../keys.ts';
 import { Failure } from '../../parts/failure.tsx';
 import { Words } from '../../parts/words.tsx';
@@ -31,7 +31,7 @@ interface Picture {
 }
 
 export function ClusterView() {
-  useEffect(() => watchClosely(closelyMs), []);
+  useEffect(() => startFastPolling(closelyMs), []);
   const known = cluster.value === null ? null : withoutLeft(cluster.value);
   const leaderKey = known === null ? '' : `${known.leader} ${known.term} ${known.stalledMs === null}`;
   const past = useAnswer(leaderKey, (stop) => getJson<Past>('/api/v1/cluster/history', {}, stop), { everyMs: 1_000 });
@@ -41,10 +41,10 @@ export function ClusterView() {
   const [chosen, choose] = useState(0);
   const [isAsking, setIsAsking] = useState(false);
   const members = picture?.now.members ?? [];
-  const gone = new Set((place.value.parameters['gone'] ?? '').split(',').filter((id) => id !== ''));
+  const gone = new Set((currentLocation.value.parameters['gone'] ?? '').split(',').filter((id) => id !== ''));
   const toggle = (id: string): void => {
     const next = gone.has(id) ? [...gone].filter((one) => one !== id) : [...gone, id];
-    amend({ gone: next.length === 0 ? null : next.toSorted().join(',') });
+    replaceParameters({ gone: next.length === 0 ? null : next.toSorted().join(',') });
   };
   const select = (row: number): void => {
     setIsAsking(false);
@@ -78,7 +78,7 @@ export function ClusterView() {
     );
   const { now } = picture;
   const { zone } = settings.value;
-  const clock = (ms: number): string => timeText(ms, zone, { fraction: false });
+  const clock = (ms: number): string => formatTime(ms, zone, { fraction: false });
   const notes = cluster.value === null ? [] : notesOf(cluster.value);
   const state = stateOf(now, now.leaderSinceMs === null ? null : clock(now.leaderSinceMs));
   return (

@@ -1,11 +1,11 @@
 /** The node of this page is gone: the same page, from another node. */
-import { place } from '../../address.ts';
-import type { Cluster } from '../../cluster.ts';
+import { currentLocation } from '../../router.ts';
+import type { Cluster } from '../../cluster-status.ts';
 import { useKeys } from '../../keys.ts';
 import { pagesElsewhere, PagesElsewhere } from '../../parts/elsewhere.tsx';
 
 export function Elsewhere({ now }: { readonly now: Cluster }) {
-  const pages = pagesElsewhere(now, place.value);
+  const pages = pagesElsewhere(now, currentLocation.value);
   const [first] = pages;
   useKeys(first === undefined ? {} : { open: () => location.assign(first.url) });
   return (

@@ -1,8 +1,8 @@
 /** One row for each member: its log, how far it is behind, and its disk. The chosen one can be made the leader. */
 import { useLayoutEffect, useRef } from 'preact/hooks';
 import { request } from '../../api.ts';
-import type { Cluster, Member } from '../../cluster.ts';
-import { bytesText, countText } from '../../format.ts';
+import type { Cluster, Member } from '../../cluster-status.ts';
+import { formatBytes, formatCount } from '../../format.ts';
 import { tell } from '../../shell/copy.ts';
 import { msText } from './past.ts';
 import { lagText, missingOf, roleText, whyNotLead } from './words.ts';
@@ -44,14 +44,14 @@ export function Members({ now, gone, chosen, onChoose, isAsking, onAsk }: Member
               </button>
               <LogBar member={member} from={oldest} missing={missingOf(member, commitIndex)} />
               <span class="number newest" title="The newest entry of its log">
-                {lastIndex === null ? '' : countText(lastIndex)}
+                {lastIndex === null ? '' : formatCount(lastIndex)}
               </span>
               <span class={(member.behind ?? 0) > 0 ? '' : 'quiet'}>{lagText(member, commitIndex)}</span>
               {mode === 'ap' ? <OwnLog now={now} member={member} /> : <LastWrite now={now} member={member} />}
               <span class="quiet" title="How long the disk takes to store a write">
                 {syncP50Ms === null || !connected ? '' : `sync ${msText(syncP50Ms)}`}
               </span>
-              <span class={isLow ? 'warn' : 'quiet'} title={disk === null ? '' : `${bytesText(disk.freeBytes)} free`}>
+              <span class={isLow ? 'warn' : 'quiet'} title={disk === null ? '' : `${formatBytes(disk.freeBytes)} free`}>
                 {freeShare === null ? '' : `disk ${Math.floor(100 * freeShare)} % free${isLow ? ' !' : ''}`}
               </span>
               <Lead
@@ -109,7 +109,7 @@ function OwnLog({ now: { members }, member: { uncopied } }: { readonly now: Clus
       <span class="way own">
         <i style={{ width: bytes === 0 ? '0' : `max(2px, ${(100 * bytes) / most}%)` }} />
       </span>
-      <span class="number">{bytes === 0 ? 'nothing' : `${bytesText(bytes)}, ${msText(ageMs)}`}</span>
+      <span class="number">{bytes === 0 ? 'nothing' : `${formatBytes(bytes)}, ${msText(ageMs)}`}</span>
     </span>
   );
 }
@@ -127,7 +127,7 @@ function LogBar({
   if (firstIndex === null || lastIndex === null || missing === null) return <span class="log" />;
   const length = Math.max(1, lastIndex + missing - from + 1);
   return (
-    <span class="log" title={`entries ${countText(firstIndex)} to ${countText(lastIndex)}`}>
+    <span class="log" title={`entries ${formatCount(firstIndex)} to ${formatCount(lastIndex)}`}>
       <i
         style={{
           left: `${(100 * (firstIndex - from)) / length}%`,

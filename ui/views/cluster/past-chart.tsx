@@ -1,7 +1,7 @@
 /** The last ten minutes on one time axis: who led, who was away, and how many spans were acknowledged. */
-import type { Cluster } from '../../cluster.ts';
-import { timeTicks } from '../../charts/time-ticks.ts';
-import { countText } from '../../format.ts';
+import type { Cluster } from '../../cluster-status.ts';
+import { computeTimeTicks } from '../../charts/time-ticks.ts';
+import { formatCount } from '../../format.ts';
 import { settings } from '../../settings.ts';
 import { gapsIn, ledBy, msText, type Past, presenceOf, type Stretch } from './past.ts';
 
@@ -64,7 +64,7 @@ export function PastChart({ past, now }: { readonly past: Past; readonly now: Cl
           <span>
             spans/s{' '}
             <small>
-              {now.mode === 'ap' ? 'copied, ' : ''}up to {countText(most)}
+              {now.mode === 'ap' ? 'copied, ' : ''}up to {formatCount(most)}
             </small>
           </span>
           <svg
@@ -72,7 +72,7 @@ export function PastChart({ past, now }: { readonly past: Past; readonly now: Cl
             viewBox={`0 0 ${spans.length} ${chartHeight}`}
             preserveAspectRatio="none"
             role="img"
-            aria-label={`Spans that a majority stored in each second, at most ${countText(most)}`}
+            aria-label={`Spans that a majority stored in each second, at most ${formatCount(most)}`}
           >
             <path d={`M0 ${chartHeight}${outline}V${chartHeight}Z`} />
           </svg>
@@ -80,11 +80,13 @@ export function PastChart({ past, now }: { readonly past: Past; readonly now: Cl
         <div class="lane axis" aria-hidden="true">
           <span />
           <span class="track">
-            {timeTicks({ from: fromMs, to: toMs - lengthMs / 50 }, 5, settings.value.zone).map(({ at: ms, text }) => (
-              <span key={ms} style={{ left: `${at(ms)}%` }}>
-                {text}
-              </span>
-            ))}
+            {computeTimeTicks({ from: fromMs, to: toMs - lengthMs / 50 }, 5, settings.value.zone).map(
+              ({ atMs: ms, text }) => (
+                <span key={ms} style={{ left: `${at(ms)}%` }}>
+                  {text}
+                </span>
+              ),
+            )}
           </span>
         </div>
         <div class="gaps" aria-hidden="true">

@@ -1,5 +1,5 @@
 /** The last ten minutes: who led, who was away, and what happened, in words. */
-import { durationText } from '../../format.ts';
+import { formatDuration } from '../../format.ts';
 
 /** See `GET /api/v1/cluster/history` in docs/http.md. */
 export interface Past {
@@ -30,7 +30,7 @@ export interface Change {
 
 /** `1.9 ms`, `412 ms`, `1.24 s`: no more digits than people compare here. */
 export const msText = (ms: number): string =>
-  ms < 999.5 ? `${ms < 9.95 ? Number(ms.toFixed(1)) : Math.round(ms)} ms` : durationText(ms * 1e6);
+  ms < 999.5 ? `${ms < 9.95 ? Number(ms.toFixed(1)) : Math.round(ms)} ms` : formatDuration(ms * 1e6);
 
 export interface Stretch {
   readonly fromMs: number;

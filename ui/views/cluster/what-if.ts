@@ -1,5 +1,5 @@
 /** What goes on when nodes are gone: the arithmetic of majorities. Nothing is done to any node. */
-import type { Cluster } from '../../cluster.ts';
+import type { Cluster } from '../../cluster-status.ts';
 
 export interface Outlook {
   /** Whether the nodes that are left can elect a leader and commit. */

@@ -1,6 +1,6 @@
 /** The first sentence of the page, and what stands in the rows. */
-import type { Cluster, Member } from '../../cluster.ts';
-import { bytesText, countText } from '../../format.ts';
+import type { Cluster, Member } from '../../cluster-status.ts';
+import { formatBytes, formatCount } from '../../format.ts';
 import { msText } from './past.ts';
 import { listOf, majorityOf, outlook, spareText } from './what-if.ts';
 
@@ -38,7 +38,7 @@ export function stateOf(cluster: Cluster, since: string | null): State {
     const alone = members.filter(({ uncopied }) => (uncopied?.ageMs ?? 0) >= lateMs);
     const sizes = alone.map(
       ({ id: node, uncopied }) =>
-        `${node} ${bytesText(uncopied?.bytes ?? 0)}, the oldest ${msText(uncopied?.ageMs ?? 0)}`,
+        `${node} ${formatBytes(uncopied?.bytes ?? 0)}, the oldest ${msText(uncopied?.ageMs ?? 0)}`,
     );
     return {
       text: `${leads} An export is acknowledged when the node that took it has it on disk${took}`,
@@ -134,7 +134,7 @@ export function lagText(member: Member, commitIndex: number): string {
   if (missing === null) return '';
   if (missing === 0) return member.connected ? 'up to date' : '';
   const { connected, behindMs } = member;
-  return `${countText(missing)} behind${behindMs === null || !connected ? '' : `, ${msText(behindMs)}`}`;
+  return `${formatCount(missing)} behind${behindMs === null || !connected ? '' : `, ${msText(behindMs)}`}`;
 }
 
 /** Entries that the member lacks. While it is connected, `lastIndex` is a little older than `commitIndex`. */

@@ -2,9 +2,9 @@
 import './compare.css';
 import { type ComponentChildren, Fragment } from 'preact';
 import { useEffect, useMemo, useRef, useState } from 'preact/hooks';
-import { amend, go, place, textOf, type ViewProps } from '../../address.ts';
-import { serviceColour } from '../../colours.ts';
-import { countText, durationText, timeText } from '../../format.ts';
+import { replaceParameters, navigate, currentLocation, formatUrl, type ViewProps } from '../../router.ts';
+import { getServiceColor } from '../../colors.ts';
+import { formatCount, formatDuration, formatTime } from '../../format.ts';
 import { useRowKeys } from '../../keys.ts';
 import { Failure } from '../../parts/failure.tsx';
 import { settings } from '../../settings.ts';
@@ -54,7 +54,7 @@ const linesMore = 100;
 
 function Comparison({ ids, a, b, children }: ComparisonProps) {
   const lines = useMemo(() => billOf(a, b), [a, b]);
-  const { like = null, line: chosen = null } = place.value.parameters;
+  const { like = null, line: chosen = null } = currentLocation.value.parameters;
   const opened = chosen === null ? null : (lines[Number(chosen)] ?? null);
   const [cursor, setCursor] = useState(opened === null ? 0 : Number(chosen));
   const [wanted, setWanted] = useState(() => Math.max(worthReading(lines), opened === null ? 0 : Number(chosen) + 1));
@@ -62,7 +62,7 @@ function Comparison({ ids, a, b, children }: ComparisonProps) {
   const rest = lines.slice(count);
   const last = count - (rest.length === 0 ? 1 : 0);
   const body = useRef<HTMLTableSectionElement>(null);
-  const show = (row: number): void => amend({ line: String(row) });
+  const show = (row: number): void => replaceParameters({ line: String(row) });
   const select = (row: number): void => {
     const next = Math.min(Math.max(row, 0), last);
     setCursor(next);
@@ -71,7 +71,7 @@ function Comparison({ ids, a, b, children }: ComparisonProps) {
   const open = (row: number): void => {
     setCursor(row);
     if (row === count) setWanted(count + linesMore);
-    else if (opened === lines[row]) amend({ line: null });
+    else if (opened === lines[row]) replaceParameters({ line: null });
     else show(row);
   };
   useEffect(() => {
@@ -81,7 +81,7 @@ function Comparison({ ids, a, b, children }: ComparisonProps) {
   }, [cursor, opened]);
   useRowKeys(cursor, select, {
     open: () => open(cursor),
-    up: () => (opened === null ? go(`/ui/trace/${ids[0]}`) : amend({ line: null })),
+    up: () => (opened === null ? navigate(`/ui/trace/${ids[0]}`) : replaceParameters({ line: null })),
   });
   const most = Math.max(1, Math.abs(lines[0]?.moreNs ?? 0));
   const row = (at: number) => ({
@@ -128,7 +128,7 @@ function Comparison({ ids, a, b, children }: ComparisonProps) {
             <tr {...row(count)}>
               <td class="number">{moreText(restNs)}</td>
               <th scope="row">
-                <button class="bare">{countText(rest.length)} others</button>
+                <button class="bare">{formatCount(rest.length)} others</button>
               </th>
               <td colSpan={3}>&nbsp;</td>
               <Bar moreNs={restNs} most={most} colour="var(--bar)" />
@@ -157,16 +157,16 @@ function TraceLine({ letter, id, side: { trace, path, source, isWhole } }: Trace
   return (
     <li>
       <b>{letter}</b>
-      <span class="number">{durationText(tookNs(trace))}</span>
-      <a class="plain" href={textOf({ path: `/ui/trace/${id}`, parameters: {} })}>
+      <span class="number">{formatDuration(tookNs(trace))}</span>
+      <a class="plain" href={formatUrl({ path: `/ui/trace/${id}`, parameters: {} })}>
         <bdi>
           {serviceOf(trace, path.root)} {nameOf(trace, path.root)}
         </bdi>
       </a>
-      <span class="quiet">{timeText(Number(trace.originNs / nsPerMs), zone, { date: true })}</span>
+      <span class="quiet">{formatTime(Number(trace.originNs / nsPerMs), zone, { date: true })}</span>
       {isRootMissing(trace) ? (
         <span class="warn">
-          ! Its root is missing: only the longest part, {durationText(trace.durationNs[path.root] ?? 0)}, is compared.
+          ! Its root is missing: only the longest part, {formatDuration(trace.durationNs[path.root] ?? 0)}, is compared.
         </span>
       ) : null}
       {whole.mood === 'good' ? null : <span class="warn">! {whole.text}</span>}
@@ -199,14 +199,14 @@ function BillLine({ line: { service, name, caller, a, b, moreNs }, most, isOpen,
           </span>
         )}
       </th>
-      <td class="number">{a.calls === 0 ? '' : durationText(a.ns)}</td>
-      <td class="number">{b.calls === 0 ? '' : durationText(b.ns)}</td>
+      <td class="number">{a.calls === 0 ? '' : formatDuration(a.ns)}</td>
+      <td class="number">{b.calls === 0 ? '' : formatDuration(b.ns)}</td>
       <td class="number">
         {a.calls === b.calls
-          ? countText(a.calls)
-          : `${a.calls === 0 ? 'none' : countText(a.calls)} instead of ${b.calls === 0 ? 'none' : countText(b.calls)}`}
+          ? formatCount(a.calls)
+          : `${a.calls === 0 ? 'none' : formatCount(a.calls)} instead of ${b.calls === 0 ? 'none' : formatCount(b.calls)}`}
       </td>
-      <Bar moreNs={moreNs} most={most} colour={serviceColour(service)} />
+      <Bar moreNs={moreNs} most={most} colour={getServiceColor(service)} />
     </tr>
   );
 }

@@ -1,8 +1,8 @@
 /** The same place in both traces, one above the other, on one time scale. */
 import '../../trace/trace.css';
 import { useEffect, useMemo, useRef } from 'preact/hooks';
-import { go, textOf } from '../../address.ts';
-import { palette } from '../../colours.ts';
+import { navigate, formatUrl } from '../../router.ts';
+import { palette } from '../../colors.ts';
 import { coloursOf, rowHeight } from '../../trace/scene.ts';
 import { none, spanIdOf } from '../../trace/trace.ts';
 import { Waterfall } from '../../trace/waterfall.ts';
@@ -55,7 +55,7 @@ function OnePlace({ letter, id, span, around, lengthNs }: OnePlaceProps) {
   }, []);
   const { trace, path, rows, cursor } = around;
   const addressOf = (one: number, size = 1): string =>
-    textOf({ path: `/ui/trace/${id}`, parameters: { [size > 1 ? 'group' : 'span']: spanIdOf(trace, one) } });
+    formatUrl({ path: `/ui/trace/${id}`, parameters: { [size > 1 ? 'group' : 'span']: spanIdOf(trace, one) } });
   const look = palette.value;
   useEffect(() => {
     const range = { from: -lengthNs * 0.01, to: lengthNs * 1.12 };
@@ -76,7 +76,7 @@ function OnePlace({ letter, id, span, around, lengthNs }: OnePlaceProps) {
     const open = ({ clientY }: MouseEvent): void => {
       const row = waterfall.current?.rowAt(clientY) ?? none;
       const clicked = rows.span[row];
-      if (clicked !== undefined) go(addressOf(clicked, rows.size[row]));
+      if (clicked !== undefined) navigate(addressOf(clicked, rows.size[row]));
     };
     scroller.current?.addEventListener('click', open);
     return () => scroller.current?.removeEventListener('click', open);

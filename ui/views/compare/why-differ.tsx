@@ -1,7 +1,7 @@
 /** Below the difference in time: what sets the trace apart that took longer, or failed, and what else the first spans say. */
-import { textOf } from '../../address.ts';
+import { formatUrl } from '../../router.ts';
 import { getJson } from '../../api.ts';
-import { counted } from '../../format.ts';
+import { pluralize } from '../../format.ts';
 import { useAnswer } from '../../parts/use-answer.ts';
 import type { OpenedTrace } from '../../trace/messages.ts';
 import type { Answers } from '../../trace/state.ts';
@@ -91,7 +91,7 @@ function ReasonLine({ reason: { condition, query, inside, outside, service }, na
   return (
     <p class="sentence">
       {names[0]} has{' '}
-      <a href={textOf({ path: '/ui/', parameters: { q: query } })} title="Search for such traces">
+      <a href={formatUrl({ path: '/ui/', parameters: { q: query } })} title="Search for such traces">
         <code>{condition}</code>
       </a>
       {service === null ? null : (
@@ -111,7 +111,7 @@ function Attributes({ all }: { readonly all: readonly Differing[] }) {
   return (
     <details class="differing">
       <summary>
-        {counted(all.length, 'attribute')} of the first span differ{all.length === 1 ? 's' : ''}
+        {pluralize(all.length, 'attribute')} of the first span differ{all.length === 1 ? 's' : ''}
       </summary>
       <table>
         <thead>

@@ -1,20 +1,21 @@
 /** What a comparison says in words. */
-import { countText, durationText } from '../../format.ts';
+import { formatCount, formatDuration } from '../../format.ts';
 import type { OpenedTrace } from '../../trace/messages.ts';
 import { failureText } from '../../trace/what-failed.ts';
 import { tookNs } from '../../trace/words.ts';
 import type { Side } from './bill.ts';
 
 /** `+431 ms`, `−6.00 ms` */
-export const moreText = (ns: number): string => (ns === 0 ? '0' : `${ns > 0 ? '+' : '−'}${durationText(Math.abs(ns))}`);
+export const moreText = (ns: number): string =>
+  ns === 0 ? '0' : `${ns > 0 ? '+' : '−'}${formatDuration(Math.abs(ns))}`;
 
 /** `like`: B is the median of so many traces; null: people chose it. */
 export function differenceSentence(a: Side, b: Side, like: number | null): string {
   const [aNs, bNs] = [tookNs(a.trace), tookNs(b.trace)];
-  const other = like === null ? 'B' : `B, the median of ${countText(like)} that succeeded around that time`;
-  if (aNs === bNs) return `A took as long as ${other}: ${durationText(aNs)}.`;
+  const other = like === null ? 'B' : `B, the median of ${formatCount(like)} that succeeded around that time`;
+  if (aNs === bNs) return `A took as long as ${other}: ${formatDuration(aNs)}.`;
   const words = aNs > bNs ? 'longer' : 'less';
-  return `A took ${durationText(Math.abs(aNs - bNs))} ${words} than ${other}.`;
+  return `A took ${formatDuration(Math.abs(aNs - bNs))} ${words} than ${other}.`;
 }
 
 type Compared = Pick<OpenedTrace, 'trace' | 'failed'>;

@@ -1,6 +1,6 @@
 /** Exceptions that spans have noted, by service and type. TraceQL counts by several attributes at once, and takes those of one event. */
-import { getJson, type Parameters } from '../../api.ts';
-import { attributeCondition, valueText } from '../../box/condition.ts';
+import { getJson, type QueryParameters } from '../../api.ts';
+import { formatAttributeCondition, formatQueryValue } from '../../search-box/query-syntax.ts';
 import type { Period } from '../../parts/period.ts';
 
 /** Of `GET /tempo/api/metrics/query` and `query_range`. */
@@ -51,7 +51,7 @@ const leastStepMs = 15_000;
 export async function askExceptions(service: string | null, period: Period, stop: AbortSignal): Promise<Exceptions> {
   const asked = metricsFor(service);
   const { from, to } = period.asked();
-  const time: Parameters = period.last === null ? { start: from, end: to } : { since: period.last };
+  const time: QueryParameters = period.last === null ? { start: from, end: to } : { since: period.last };
   const stepMs = Math.max(leastStepMs, Math.ceil(period.lengthMs / steps / 1_000) * 1_000);
   const [counted, messages] = await Promise.all([
     getJson<MetricAnswer>(
@@ -108,12 +108,12 @@ export function exceptionsIn(counted: MetricAnswer, messages: MetricAnswer, step
 
 /** Finds the spans with this exception; with `message`, only those that say this. */
 export function queryFor({ service, type }: Exception, message: string | null = null): string {
-  const said = message === null ? [] : [attributeCondition('exception.message', message, true)];
+  const said = message === null ? [] : [formatAttributeCondition('exception.message', message, true)];
   const thrown =
     type === null
       ? message === null
         ? ['exception.message=*']
         : []
-      : [attributeCondition('exception.type', type, true)];
-  return [`service:${valueText(service)}`, ...thrown, ...said].join(' ');
+      : [formatAttributeCondition('exception.type', type, true)];
+  return [`service:${formatQueryValue(service)}`, ...thrown, ...said].join(' ');
 }

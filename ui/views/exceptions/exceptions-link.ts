@@ -1,6 +1,9 @@
-import { textOf } from '../../address.ts';
+import { formatUrl } from '../../router.ts';
 import { periodParameters } from '../../parts/period.ts';
 
 /** To the exceptions of a service, or of all, for the same time. */
 export const exceptionsLink = (service: string | null): string =>
-  textOf({ path: '/ui/exceptions', parameters: { ...periodParameters(), ...(service === null ? {} : { service }) } });
+  formatUrl({
+    path: '/ui/exceptions',
+    parameters: { ...periodParameters(), ...(service === null ? {} : { service }) },
+  });

@@ -2,10 +2,10 @@
 import '../services/rates.css';
 import './exceptions.css';
 import { useRef } from 'preact/hooks';
-import { amend, go, place } from '../../address.ts';
-import { useBox } from '../../box/box.tsx';
-import { SmallLine } from '../../charts/small-line.tsx';
-import { clockText, counted, countText, durationText } from '../../format.ts';
+import { replaceParameters, navigate, currentLocation } from '../../router.ts';
+import { useSearchBox } from '../../search-box/search-box.tsx';
+import { Sparkline } from '../../charts/sparkline.tsx';
+import { formatClock, pluralize, formatCount, formatDuration } from '../../format.ts';
 import { useRowKeys } from '../../keys.ts';
 import { Failure } from '../../parts/failure.tsx';
 import { copyPeriod, type Period, periodOf, tracesLink } from '../../parts/period.ts';
@@ -28,8 +28,8 @@ type Order = keyof typeof orders;
 const linkedMax = 500;
 
 export function ExceptionsView() {
-  const { service = null, find = '', sort = '' } = place.value.parameters;
-  const period = periodOf(place.value);
+  const { service = null, find = '', sort = '' } = currentLocation.value.parameters;
+  const period = periodOf(currentLocation.value);
   const order = Object.hasOwn(orders, sort) ? (sort as Order) : 'count';
   const { value, error, retry } = useAnswer(
     JSON.stringify([service, period.key]),
@@ -42,26 +42,26 @@ export function ExceptionsView() {
     .toSorted(orders[order]);
   const body = useRef<HTMLTableSectionElement>(null);
   const [at, select] = useRowSelection(body, rows.length);
-  useBox({
+  useSearchBox({
     label: 'Find an exception, or paste a trace id',
     text: find,
-    onType: (text) => amend({ find: text === '' ? null : text }),
+    onType: (text) => replaceParameters({ find: text === '' ? null : text }),
     onEnter: () => select(0),
   });
   useRowKeys(at, select, {
     open: () => {
       const row = rows[at];
-      if (row !== undefined) go(tracesLink(queryFor(row)));
+      if (row !== undefined) navigate(tracesLink(queryFor(row)));
     },
     up: () => {
-      if (find !== '') amend({ find: null });
-      else go(service === null ? allServices() : serviceLink(service));
+      if (find !== '') replaceParameters({ find: null });
+      else navigate(service === null ? allServices() : serviceLink(service));
     },
     copyLink: () => copyPeriod((period.endMs ?? Date.now()) - period.lengthMs, period.endMs ?? Date.now()),
   });
   const head = (one: Order, word: string) => (
     <th class={one} aria-sort={one === order ? 'descending' : 'none'}>
-      <button class="bare" onClick={() => amend({ sort: one === 'count' ? null : one })}>
+      <button class="bare" onClick={() => replaceParameters({ sort: one === 'count' ? null : one })}>
         {word}
       </button>
     </th>
@@ -84,7 +84,7 @@ export function ExceptionsView() {
       {value === null || value.all.length === 0 ? null : rows.length === 0 ? (
         <p>
           No exception has “{find}” in its name or message.{' '}
-          <button onClick={() => amend({ find: null })}>show all</button>
+          <button onClick={() => replaceParameters({ find: null })}>show all</button>
         </p>
       ) : (
         <table class="rates exceptions">
@@ -108,7 +108,7 @@ export function ExceptionsView() {
       {value === null || value.all.length === 0 ? null : (
         <p class="quiet">
           A span counts with the first exception that it has noted. First and last are right to{' '}
-          {durationText(value.stepMs * 1e6)}.
+          {formatDuration(value.stepMs * 1e6)}.
           {value.isPart ? ' The time was not enough for the older ones: choose a shorter time.' : ''}
         </p>
       )}
@@ -135,7 +135,7 @@ function ExceptionRow({ row, isCurrent }: { readonly row: Exception; readonly is
               <bdi title={message}>{message}</bdi>
             </a>
           )}
-          {otherMessages === 0 ? null : `, and ${counted(otherMessages, 'other message')}`}
+          {otherMessages === 0 ? null : `, and ${pluralize(otherMessages, 'other message')}`}
         </small>
       </th>
       <td class="service" aria-label={service}>
@@ -143,12 +143,12 @@ function ExceptionRow({ row, isCurrent }: { readonly row: Exception; readonly is
           <bdi>{service || 'without a name'}</bdi>
         </a>
       </td>
-      <td class="number">{countText(total)}</td>
+      <td class="number">{formatCount(total)}</td>
       <td class="line">
-        <SmallLine values={counts} />
+        <Sparkline values={counts} />
       </td>
-      <td class="number first">{clockText(firstMs, zone)}</td>
-      <td class="number">{clockText(Math.min(lastMs, Date.now()), zone)}</td>
+      <td class="number first">{formatClock(firstMs, zone)}</td>
+      <td class="number">{formatClock(Math.min(lastMs, Date.now()), zone)}</td>
     </tr>
   );
 }
@@ -190,10 +190,10 @@ function Sentence({
     );
   return (
     <>
-      {counted(all.length, 'exception')}
+      {pluralize(all.length, 'exception')}
       {whose} {period.words}. <bdi>{most.type ?? most.message}</bdi> in <bdi>{most.service}</bdi> comes most:{' '}
       <a class="plain" href={tracesLink(queryFor(most))}>
-        {counted(most.total, 'time')}
+        {pluralize(most.total, 'time')}
       </a>
       .
     </>

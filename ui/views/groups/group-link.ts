@@ -1,6 +1,6 @@
 /** Links to the table of groups. */
-import { textOf } from '../../address.ts';
-import { nsIn, toMs, toNs } from '../../format.ts';
+import { formatUrl } from '../../router.ts';
+import { parseTimestampNs, toMs, toNs } from '../../format.ts';
 import { lengths, msOf, usual } from '../../parts/period.ts';
 import { lastOf, withLast } from '../traces/last.ts';
 import type { Wanted } from '../traces/search.ts';
@@ -9,7 +9,7 @@ import type { Wanted } from '../traces/search.ts';
 export function groupsLink(by: string, { q, from, to, over, upTo }: Wanted, nowMs = Date.now()): string {
   const all = { q: withLast(q, null), by, ...timeOf(q, from, to, nowMs), over: over ?? '', upTo: upTo ?? '' };
   const given = Object.entries(all).filter(([, value]) => value !== '');
-  return textOf({ path: '/ui/groups', parameters: Object.fromEntries(given) });
+  return formatUrl({ path: '/ui/groups', parameters: Object.fromEntries(given) });
 }
 
 /** `last`, or `from` and `to`: see `periodOf`. */
@@ -18,8 +18,8 @@ function timeOf(q: string, from: string | null, to: string | null, nowMs: number
   if (from === null && to === null && (last === null || Object.hasOwn(lengths, last)))
     return last === null ? {} : { last };
   const lengthMs = msOf(last ?? usual) ?? lengths[usual].ms;
-  const end = nsIn(to ?? '') ?? toNs(nowMs);
-  return { from: nsIn(from ?? '') ?? toNs(toMs(end) - lengthMs), to: end };
+  const end = parseTimestampNs(to ?? '') ?? toNs(nowMs);
+  return { from: parseTimestampNs(from ?? '') ?? toNs(toMs(end) - lengthMs), to: end };
 }
 
 /** The attribute of a condition such as `tenant.id=kestrel`, as the query writes it; null: it has none. */

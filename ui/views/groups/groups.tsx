@@ -4,11 +4,11 @@ import './groups.css';
 import { useMemo, useRef } from 'preact/hooks';
 import { callsOf, errorsOf, type GroupOrder, groupOrders } from '../../../src/common/group-orders.ts';
 import type { CountedGroup, GroupsAnswer } from '../../../src/common/http-answers.ts';
-import { amend, go, goWith, place } from '../../address.ts';
+import { replaceParameters, navigate, pushParameters, currentLocation } from '../../router.ts';
 import { getJson } from '../../api.ts';
-import { useBox } from '../../box/box.tsx';
-import { SmallLine } from '../../charts/small-line.tsx';
-import { clockText, counted, countText, durationText } from '../../format.ts';
+import { useSearchBox } from '../../search-box/search-box.tsx';
+import { Sparkline } from '../../charts/sparkline.tsx';
+import { formatClock, pluralize, formatCount, formatDuration } from '../../format.ts';
 import { useRowKeys } from '../../keys.ts';
 import { Failure } from '../../parts/failure.tsx';
 import { copyPeriod, type Period, periodOf, tracesLink } from '../../parts/period.ts';
@@ -43,8 +43,8 @@ interface Row {
 }
 
 export function GroupsView() {
-  const { q = '', by = 'service', sort = '', over = null, upTo = null } = place.value.parameters;
-  const period = periodOf(place.value);
+  const { q = '', by = 'service', sort = '', over = null, upTo = null } = currentLocation.value.parameters;
+  const period = periodOf(currentLocation.value);
   const order = Object.hasOwn(groupOrders, sort) ? (sort as GroupOrder) : 'calls';
   const asked = { q: withSpans(q), by, over, upTo };
   const { value, error, retry } = useAnswer(
@@ -60,21 +60,21 @@ export function GroupsView() {
   const keys = [...fields, ...(names.value?.attributes.map(({ name }) => name) ?? [])];
   const body = useRef<HTMLTableSectionElement>(null);
   const [at, select] = useRowSelection(body, rows.length);
-  useBox({
+  useSearchBox({
     label: 'Which spans count, for example service:checkout kind:server',
     text: q,
     isQuery: true,
     onEnter: (text) => {
       const last = lastOf(text);
-      goWith({ q: withLast(text, null) || null, ...(last === null ? {} : { last, from: null, to: null }) });
+      pushParameters({ q: withLast(text, null) || null, ...(last === null ? {} : { last, from: null, to: null }) });
     },
   });
   useRowKeys(at, select, {
     open: () => {
       const query = rows[at]?.group.query ?? null;
-      if (query !== null) go(tracesLink(query));
+      if (query !== null) navigate(tracesLink(query));
     },
-    up: () => go(q === '' ? '/ui/' : tracesLink(q)),
+    up: () => navigate(q === '' ? '/ui/' : tracesLink(q)),
     ...(value === null ? {} : { copyLink: () => copyPeriod(value.answer.fromMs, endOf(value.answer)) }),
   });
   return (
@@ -101,7 +101,7 @@ export function GroupsView() {
           defaultValue={by}
           spellcheck={false}
           list="keys"
-          onChange={({ currentTarget }) => goWith({ by: currentTarget.value.trim() || null })}
+          onChange={({ currentTarget }) => pushParameters({ by: currentTarget.value.trim() || null })}
         />
         <datalist id="keys">
           {keys.map((key) => (
@@ -154,7 +154,7 @@ function rowsOf({ groups, others, without }: GroupsAnswer, order: GroupOrder): R
 function Head({ of, order }: { readonly of: GroupOrder; readonly order: GroupOrder }) {
   return (
     <th class={of} aria-sort={of === order ? 'descending' : 'none'}>
-      <button class="bare" onClick={() => amend({ sort: of === 'calls' ? null : of })}>
+      <button class="bare" onClick={() => replaceParameters({ sort: of === 'calls' ? null : of })}>
         {columns[of]}
       </button>
     </th>
@@ -170,23 +170,23 @@ function GroupRow({ row: { value, words, group }, isCurrent }: { readonly row: R
       <th scope="row" class="name">
         {query === null ? name : <a href={tracesLink(query)}>{name}</a>}
       </th>
-      <td class="number">{countText(total)}</td>
+      <td class="number">{formatCount(total)}</td>
       <td class="line">
-        <SmallLine values={calls} errors={errors} />
+        <Sparkline values={calls} errors={errors} />
       </td>
-      <td class="number" title={`${countText(failed)} of ${counted(total, 'span')}`}>
+      <td class="number" title={`${formatCount(failed)} of ${pluralize(total, 'span')}`}>
         {query === null ? null : <FailedShare failed={failed} total={total} href={tracesLink(failedQuery(query))} />}
       </td>
-      <td class="number">{p50Ns === null ? null : durationText(p50Ns)}</td>
-      <td class="number">{p95Ns === null ? null : durationText(p95Ns)}</td>
-      <td class="number">{durationText(longestNs)}</td>
+      <td class="number">{p50Ns === null ? null : formatDuration(p50Ns)}</td>
+      <td class="number">{p95Ns === null ? null : formatDuration(p95Ns)}</td>
+      <td class="number">{formatDuration(longestNs)}</td>
     </tr>
   );
 }
 
 /** The time that the numbers are about: `in the last hour`, or less if the node had no time for the older spans. */
 const timeWords = ({ summarisedFrom }: GroupsAnswer, { words }: Period): string =>
-  summarisedFrom === null ? words : `since ${clockText(summarisedFrom, settings.value.zone)}`;
+  summarisedFrom === null ? words : `since ${formatClock(summarisedFrom, settings.value.zone)}`;
 
 /** Conditions side by side hold for the same span. The first group of several is the one that counts. */
 const failedQuery = (query: string): string =>
@@ -200,19 +200,21 @@ function Sentence(props: { readonly by: string; readonly answer: GroupsAnswer; r
   if (groups.length === 0 && others === null)
     return (
       <>
-        None of the {counted(spans, 'span')} {words} has {by}.{' '}
-        <button onClick={() => goWith({ q: `${by}=*`, over: null, upTo: null })}>count all spans that have it</button>
+        None of the {pluralize(spans, 'span')} {words} has {by}.{' '}
+        <button onClick={() => pushParameters({ q: `${by}=*`, over: null, upTo: null })}>
+          count all spans that have it
+        </button>
       </>
     );
   const slowest = slowestOf(groups);
   return (
     <>
-      {others === null ? counted(groups.length, 'value') : `The ${counted(groups.length, 'largest value')}`} of {by}{' '}
+      {others === null ? pluralize(groups.length, 'value') : `The ${pluralize(groups.length, 'largest value')}`} of {by}{' '}
       {words}.
       {slowest === null ? null : (
         <>
           {' '}
-          <bdi>{slowest.value}</bdi> takes longest: half within {durationText(slowest.p50Ns ?? 0)}.
+          <bdi>{slowest.value}</bdi> takes longest: half within {formatDuration(slowest.p50Ns ?? 0)}.
         </>
       )}
     </>

@@ -1,6 +1,6 @@
 /** The map itself. Every service has a link, and every line with words: so they can be reached and read aloud without a mouse. */
 import { useEffect, useLayoutEffect, useRef, useState } from 'preact/hooks';
-import { serviceColour } from '../../colours.ts';
+import { getServiceColor } from '../../colors.ts';
 import { useKeys } from '../../keys.ts';
 import { perSecondText, shareText } from '../services/rates.ts';
 import { alarm, alarmColour } from './alarm.ts';
@@ -103,7 +103,7 @@ export function Drawing({ map, at, chosen, isWanted, found, seconds, tracesOver,
             onFocus={() => setPointed(node.name)}
             {...isCurrent(chosen !== null && 'name' in chosen && chosen.name === node.name)}
           >
-            <i {...(node.kind === 'service' ? { style: { background: serviceColour(node.name) } } : {})} />
+            <i {...(node.kind === 'service' ? { style: { background: getServiceColor(node.name) } } : {})} />
             <span>
               <bdi>{nameText(node.name)}</bdi>
               {node.kind === 'service' ? null : <small>{node.system ?? kindTexts[node.kind]}</small>}

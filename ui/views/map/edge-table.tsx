@@ -3,8 +3,8 @@ import type { MapEdge } from '../../../src/common/http-answers.ts';
 import '../services/rates.css';
 import { useRef, useState } from 'preact/hooks';
 import { type CountedDurations, withinNs } from '../../../src/common/duration-quantile.ts';
-import { go } from '../../address.ts';
-import { durationText } from '../../format.ts';
+import { navigate } from '../../router.ts';
+import { formatDuration } from '../../format.ts';
 import { useRowKeys } from '../../keys.ts';
 import { FailedShare } from '../services/failed-share.tsx';
 import { perSecondText } from '../services/rates.ts';
@@ -28,12 +28,12 @@ export function EdgeTable({ edges, seconds, tracesOver }: EdgeTableProps) {
   useRowKeys(at, select, {
     open: () => {
       const edge = edges[at];
-      if (edge !== undefined) go(tracesOver(edge, false));
+      if (edge !== undefined) navigate(tracesOver(edge, false));
     },
   });
   const time = (durations: CountedDurations, share: number): string => {
     const ns = withinNs(durations, share);
-    return ns === null ? '' : durationText(ns);
+    return ns === null ? '' : formatDuration(ns);
   };
   return (
     <table class="rates edges">

@@ -1,7 +1,7 @@
 /** What stands out on the map, in words. */
 import type { MapEdge } from '../../../src/common/http-answers.ts';
-import { textOf } from '../../address.ts';
-import { counted } from '../../format.ts';
+import { formatUrl } from '../../router.ts';
+import { pluralize } from '../../format.ts';
 import { periodParameters } from '../../parts/period.ts';
 import { worstOf } from './alarm.ts';
 import { failedText } from '../services/rates.ts';
@@ -30,7 +30,7 @@ export function MapSentence(props: {
     return (
       <>
         <NodeName name={shown.at ?? ''} /> sent no spans {words}. Choose a longer time, or{' '}
-        <a class="plain" href={textOf({ path: '/ui/map', parameters: { ...periodParameters(), as: 'table' } })}>
+        <a class="plain" href={formatUrl({ path: '/ui/map', parameters: { ...periodParameters(), as: 'table' } })}>
           see all calls
         </a>
         .
@@ -43,11 +43,11 @@ export function MapSentence(props: {
   return (
     <>
       {shown.at === null ? (
-        `${counted(services, 'service')} ${words}.`
+        `${pluralize(services, 'service')} ${words}.`
       ) : (
         <>
-          <NodeName name={shown.at} /> had {counted(callers, 'caller')} and called{' '}
-          {called === 0 ? 'none of the others' : counted(called, 'other')} {words}.
+          <NodeName name={shown.at} /> had {pluralize(callers, 'caller')} and called{' '}
+          {called === 0 ? 'none of the others' : pluralize(called, 'other')} {words}.
         </>
       )}{' '}
       {worst === null ? (

@@ -6,9 +6,16 @@ import type { MapEdge, MapNode } from '../../../src/common/http-answers.ts';
 import './map.css';
 import { signal } from '@preact/signals';
 import { useEffect, useMemo, useState } from 'preact/hooks';
-import { amend, changed, go, goWith, place, textOf } from '../../address.ts';
-import { useBox } from '../../box/box.tsx';
-import { counted } from '../../format.ts';
+import {
+  replaceParameters,
+  withParameters,
+  navigate,
+  pushParameters,
+  currentLocation,
+  formatUrl,
+} from '../../router.ts';
+import { useSearchBox } from '../../search-box/search-box.tsx';
+import { pluralize } from '../../format.ts';
 import { act, useKeys } from '../../keys.ts';
 import { Failure } from '../../parts/failure.tsx';
 import { copyPeriod, countedTime, periodOf, tracesLink } from '../../parts/period.ts';
@@ -42,8 +49,8 @@ function useIsNarrow(): boolean {
 }
 
 export function MapView() {
-  const { parameters } = place.value;
-  const period = periodOf(place.value);
+  const { parameters } = currentLocation.value;
+  const period = periodOf(currentLocation.value);
   const { at: wantedAt, find = '' } = parameters;
   const hops = hopsIn(parameters['hops']);
   const isTable = parameters['as'] === 'table';
@@ -77,11 +84,12 @@ export function MapView() {
   /** Who sees that calls fail wants to see those that did. */
   const tracesOver = (edge: MapEdge, isFailed = alarm(edge) > 0): string =>
     tracesLink(queryOver(edge, kindOf, isFailed));
-  const linkTo = (name: string | null): string => textOf(changed(place.value, { at: name, find: null }));
+  const linkTo = (name: string | null): string =>
+    formatUrl(withParameters(currentLocation.value, { at: name, find: null }));
   const middle = (name: string): void => {
     spot.value = { name };
-    if (name !== shown?.at) go(linkTo(name));
-    else if (kindOf(name) === 'service') go(serviceLink(name));
+    if (name !== shown?.at) navigate(linkTo(name));
+    else if (kindOf(name) === 'service') navigate(serviceLink(name));
   };
 
   const matching = found(whole.value?.nodes ?? [], find);
@@ -97,23 +105,23 @@ export function MapView() {
   const move = (direction: Direction): void => {
     if (drawn !== null && chosen !== null) spot.value = walk(drawn, chosen, direction);
   };
-  useBox({
+  useSearchBox({
     label: 'Find a service by a part of its name, or paste a trace id',
     text: find,
     onType: (text) => {
       spot.value = null;
-      amend({ find: text === '' ? null : text });
+      replaceParameters({ find: text === '' ? null : text });
     },
     onEnter: (text) => {
       const [best] = found(whole.value?.nodes ?? [], text);
       // A map that is too large for one answer may lack it.
       if (best !== undefined) middle(best.name);
-      else if (text !== '' && whole.value?.more === true) go(linkTo(text));
+      else if (text !== '' && whole.value?.more === true) navigate(linkTo(text));
     },
   });
   useKeys({
     copyLink: () => copyPeriod((period.endMs ?? Date.now()) - period.lengthMs, period.endMs ?? Date.now()),
-    table: () => amend({ as: isTable ? null : 'table' }),
+    table: () => replaceParameters({ as: isTable ? null : 'table' }),
     ...(shown === null || isTable
       ? {}
       : {
@@ -121,9 +129,9 @@ export function MapView() {
           nearer: () => (shown.at === null ? act('farther') : setHops(hops - 1)),
         }),
     ...(find !== ''
-      ? { up: () => amend({ find: null }) }
+      ? { up: () => replaceParameters({ find: null }) }
       : wantedAt !== undefined
-        ? { up: () => go(linkTo(null)) }
+        ? { up: () => navigate(linkTo(null)) }
         : {}),
     ...(isTable || chosen === null
       ? {}
@@ -134,7 +142,7 @@ export function MapView() {
           rise: () => move('up'),
           open: () => {
             if ('name' in chosen) middle(chosen.name);
-            else if (edge !== undefined) go(tracesOver(edge));
+            else if (edge !== undefined) navigate(tracesOver(edge));
           },
         }),
   });
@@ -203,7 +211,7 @@ function Found({ names: [best, ...others], find }: { readonly names: readonly st
   if (best === undefined) return <>No service has “{find}” in its name.</>;
   return (
     <>
-      {others.length === 0 ? null : `${counted(others.length + 1, 'name')} have “${find}”. `}
+      {others.length === 0 ? null : `${pluralize(others.length + 1, 'name')} have “${find}”. `}
       <kbd>Enter</kbd> puts <NodeName name={best} /> in the middle
     </>
   );
@@ -217,7 +225,7 @@ const within = (hops: number): number => Math.min(hopsMax, Math.max(1, hops));
 const hopsIn = (text = '1'): number => within(Number.parseInt(text, 10) || 1);
 
 function setHops(hops: number): void {
-  amend({ hops: within(hops) === 1 ? null : String(within(hops)) });
+  replaceParameters({ hops: within(hops) === 1 ? null : String(within(hops)) });
 }
 
 interface MapChoicesProps {
@@ -232,7 +240,7 @@ function MapChoices({ at, hops, isTable }: MapChoicesProps) {
     <div class="choices" role="group" aria-label="What is shown">
       {at === null || isTable ? null : (
         <>
-          <button onClick={() => goWith({ at: null })}>
+          <button onClick={() => pushParameters({ at: null })}>
             all services <kbd aria-hidden="true">Esc</kbd>
           </button>
           <button disabled={hops === 1} onClick={() => setHops(hops - 1)}>
@@ -256,7 +264,7 @@ function MapChoices({ at, hops, isTable }: MapChoicesProps) {
           </button>
         </>
       )}
-      <button aria-pressed={isTable} onClick={() => amend({ as: isTable ? null : 'table' })}>
+      <button aria-pressed={isTable} onClick={() => replaceParameters({ as: isTable ? null : 'table' })}>
         as a table <kbd aria-hidden="true">t</kbd>
       </button>
     </div>
@@ -308,7 +316,7 @@ function SpotLine({ node, edge, at, seconds, tracesOver }: SpotLineProps) {
           , <kbd>Enter</kbd> {enter}
         </>
       )}
-      {otherCalls === 0 ? '' : `. ${counted(otherCalls, 'call')} came from callers that send no spans`}
+      {otherCalls === 0 ? '' : `. ${pluralize(otherCalls, 'call')} came from callers that send no spans`}
     </span>
   );
 }

@@ -1,6 +1,6 @@
 /** The calls between services, as the map and its table show them. */
 import type { MapEdge, MapNode } from '../../../src/common/http-answers.ts';
-import { getJson, type Parameters } from '../../api.ts';
+import { getJson, type QueryParameters } from '../../api.ts';
 import { askRates } from '../services/ask-rates.ts';
 import { untilNow } from '../services/rates.ts';
 
@@ -35,7 +35,7 @@ export interface TimedMap extends ServiceMap {
 }
 
 /** The node only knows when it stored the calls, and late ones would seem to be many in a short time. */
-export async function askMap(asked: Parameters, around: Parameters, stop: AbortSignal): Promise<TimedMap> {
+export async function askMap(asked: QueryParameters, around: QueryParameters, stop: AbortSignal): Promise<TimedMap> {
   const [map, rates] = await Promise.all([
     getJson<ServiceMap>('/api/v1/map', { ...asked, ...around }, stop),
     askRates('/api/v1/services', asked, stop),

@@ -1,10 +1,10 @@
 /** The search for traces that went from one service to another, or to a database or broker; or only for those that failed there. */
 import type { MapEdge, MapNode } from '../../../src/common/http-answers.ts';
-import { keyText, valueText } from '../../box/condition.ts';
+import { formatQueryKey, formatQueryValue } from '../../search-box/query-syntax.ts';
 
-const service = (name: string): string => `service:${valueText(name)}`;
+const service = (name: string): string => `service:${formatQueryValue(name)}`;
 const system = (keys: readonly string[], name: string): string =>
-  keys.map((key) => `${keyText(key)}=${valueText(name)}`).join(' or ');
+  keys.map((key) => `${formatQueryKey(key)}=${formatQueryValue(name)}`).join(' or ');
 
 export function queryOver(
   { from, to, query }: Pick<MapEdge, 'from' | 'to' | 'query'>,

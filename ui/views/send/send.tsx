@@ -1,8 +1,8 @@
 /** How applications send their traces here. A cluster without traces shows it first. */
 import './send.css';
 import { useState } from 'preact/hooks';
-import { go } from '../../address.ts';
-import { request, tokenSent } from '../../api.ts';
+import { navigate } from '../../router.ts';
+import { request, getAuthToken } from '../../api.ts';
 import { Failure } from '../../parts/failure.tsx';
 import { nodeUrl } from '../../proxy-path.ts';
 import { copy } from '../../shell/copy.ts';
@@ -12,9 +12,9 @@ export const FirstRun = () => <HowToSend isFirst />;
 
 function HowToSend({ isFirst }: { readonly isFirst: boolean }) {
   const [error, setError] = useState<unknown>(null);
-  const hasToken = tokenSent() !== null;
+  const hasToken = getAuthToken() !== null;
   const of = { url: nodeUrl(), hasToken };
-  const send = (): void => void sendTrace().then((id) => go(`/ui/trace/${id}`), setError);
+  const send = (): void => void sendTrace().then((id) => navigate(`/ui/trace/${id}`), setError);
   return (
     <div class="page send">
       <h1>{isFirst ? `No spans yet${hasToken ? ' that your token may see' : ''}` : 'Send traces'}</h1>

@@ -1,10 +1,10 @@
-import { getJson, type Parameters } from '../../api.ts';
+import { getJson, type QueryParameters } from '../../api.ts';
 import { toNs } from '../../format.ts';
 import { type CallRates, firstStep } from './rates.ts';
 import { minuteMs } from '../../../src/common/units.ts';
 
 /** Asks for rates. If they begin late, it asks once more, for shorter steps: a new cluster has no week behind it. */
-export async function askRates(path: string, asked: Parameters, stop: AbortSignal): Promise<CallRates> {
+export async function askRates(path: string, asked: QueryParameters, stop: AbortSignal): Promise<CallRates> {
   const rates = await getJson<CallRates>(path, asked, stop);
   const { fromMs, stepMs, series } = rates;
   const first = firstStep(rates);

@@ -1,5 +1,5 @@
 /** What the numbers cannot know. */
-import { clockText, countText } from '../../format.ts';
+import { formatClock, formatCount } from '../../format.ts';
 import { settings } from '../../settings.ts';
 import type { Rates } from './rates.ts';
 
@@ -11,9 +11,9 @@ export function Honesty({ rates: { counted = 'all', summarisedFrom, more, series
       A call counts in the minute in which it started. If your applications sample, there were more calls.
       {summarisedFrom === null
         ? null
-        : ` Older spans are still being counted: the numbers are complete from ${clockText(summarisedFrom, zone)} on.`}
+        : ` Older spans are still being counted: the numbers are complete from ${formatClock(summarisedFrom, zone)} on.`}
       {typeof counted === 'object' && 'atMost' in counted
-        ? ` Some exports came twice: these are between ${countText(counted.atLeast)} and ${countText(counted.atMost)} spans.`
+        ? ` Some exports came twice: these are between ${formatCount(counted.atLeast)} and ${formatCount(counted.atMost)} spans.`
         : null}
       {more === true ? ' Some calls are missing: their names are too long, or there are too many names.' : null}
     </p>

@@ -1,7 +1,7 @@
 /** Which services a service is called by, and which it calls: links that lead on. */
 import type { MapEdge } from '../../../src/common/http-answers.ts';
-import { textOf } from '../../address.ts';
-import { counted } from '../../format.ts';
+import { formatUrl } from '../../router.ts';
+import { pluralize } from '../../format.ts';
 import type { ServiceMap } from '../map/service-map.ts';
 import { periodParameters, tracesLink } from '../../parts/period.ts';
 import { exceptionsLink } from '../exceptions/exceptions-link.ts';
@@ -11,7 +11,8 @@ import { serviceLink } from './service-link.ts';
 
 const most = 8;
 
-const mapLink = (name: string): string => textOf({ path: '/ui/map', parameters: { ...periodParameters(), at: name } });
+const mapLink = (name: string): string =>
+  formatUrl({ path: '/ui/map', parameters: { ...periodParameters(), at: name } });
 
 /** Of services that must be there, and are not on the map. If it lacks some calls, that proves nothing. */
 export const absentText = (services: string, isCut: boolean): string =>
@@ -69,7 +70,7 @@ export function Neighbours({ name, map, isCalled, isCalling }: NeighboursProps) 
       {callers.length === 0 ? noCallers : <>Called by{list(callers, 'from')}</>}
       {callers.length === 0 || otherCalls === 0
         ? ''
-        : `And ${counted(otherCalls, 'call')} from callers that send no spans. `}
+        : `And ${pluralize(otherCalls, 'call')} from callers that send no spans. `}
       {called.length === 0 ? noCalled : <>Calls{list(called, 'to')}</>}
       <a href={mapLink(name)}>Show the map</a> <a href={exceptionsLink(name)}>and its exceptions</a>
     </p>

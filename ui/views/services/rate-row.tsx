@@ -2,9 +2,9 @@
 import './rates.css';
 import { useMemo } from 'preact/hooks';
 import { withinNs } from '../../../src/common/duration-quantile.ts';
-import { SmallLine } from '../../charts/small-line.tsx';
-import { serviceColour } from '../../colours.ts';
-import { counted, countText, durationText } from '../../format.ts';
+import { Sparkline } from '../../charts/sparkline.tsx';
+import { getServiceColor } from '../../colors.ts';
+import { pluralize, formatCount, formatDuration } from '../../format.ts';
 import { FailedShare } from './failed-share.tsx';
 import { callText, type Order, perSecond, perSecondText, type Rate, type Rates } from './rates.ts';
 
@@ -70,7 +70,7 @@ export function RateRow({ rate, rates, href, failedHref, isService = false, isCu
   return (
     <tr class={isService ? 'service' : 'operation'} {...(isCurrent ? { 'aria-current': 'true' as const } : {})}>
       <th scope="row" class="name">
-        {isService ? <i style={{ background: serviceColour(name) }} /> : null}
+        {isService ? <i style={{ background: getServiceColor(name) }} /> : null}
         <a href={href} onClick={onChoose}>
           <bdi>{callText({ ...rate, name: name || (isService ? 'without a name' : 'no name') })}</bdi>
         </a>
@@ -85,19 +85,19 @@ function cellsOf(rate: Rate, rates: Rates, failedHref: string) {
   const calls = perSecond(rate.calls, rates);
   return (
     <>
-      <td class="number" title={counted(total, 'call')}>
+      <td class="number" title={pluralize(total, 'call')}>
         {total === 0 ? <span class="quiet">none</span> : perSecondText(rate.perSecond)}
       </td>
       <td class="line">
-        <SmallLine values={calls} errors={perSecond(rate.errors, rates)} />
+        <Sparkline values={calls} errors={perSecond(rate.errors, rates)} />
       </td>
-      <td class="number" title={`${countText(failed)} of ${counted(total, 'call')}`}>
+      <td class="number" title={`${formatCount(failed)} of ${pluralize(total, 'call')}`}>
         <FailedShare failed={failed} total={total} href={failedHref} />
       </td>
-      <td class="number">{p50Ns === null ? null : durationText(p50Ns)}</td>
-      <td class="number">{p95Ns === null ? null : durationText(p95Ns)}</td>
+      <td class="number">{p50Ns === null ? null : formatDuration(p50Ns)}</td>
+      <td class="number">{p95Ns === null ? null : formatDuration(p95Ns)}</td>
       <td class="line">
-        <SmallLine values={rate.fineDurations.slice(0, calls.length).map((step) => step && withinNs(step, 0.95))} />
+        <Sparkline values={rate.fineDurations.slice(0, calls.length).map((step) => step && withinNs(step, 0.95))} />
       </td>
     </>
   );

@@ -1,7 +1,7 @@
 /** Calls, errors and durations of services or operations, from what the node counted (docs/http.md, statistics). */
 import { type CountedDurations, joinedDurations, withinNs } from '../../../src/common/duration-quantile.ts';
 import type { Counted } from '../../../src/common/http-answers.ts';
-import { counted, countText } from '../../format.ts';
+import { pluralize, formatCount } from '../../format.ts';
 
 export interface Series {
   readonly name: string;
@@ -156,11 +156,11 @@ export const fewCalls = 20;
 
 /** `8.3 %`, or of few calls `1 of 3 calls` */
 export const failedText = (failed: number, total: number): string =>
-  total < fewCalls ? `${failed} of ${counted(total, 'call')}` : shareText(failed, total);
+  total < fewCalls ? `${failed} of ${pluralize(total, 'call')}` : shareText(failed, total);
 
 /** `0.02`, `1.40`, `36.2`, `812` */
 export function perSecondText(rate: number): string {
   if (rate > 0 && rate < 0.01) return '<0.01';
   const digits = rate === 0 || rate >= 99.95 ? 0 : rate < 9.995 ? 2 : 1;
-  return digits === 0 ? countText(rate) : rate.toFixed(digits);
+  return digits === 0 ? formatCount(rate) : rate.toFixed(digits);
 }

@@ -2,12 +2,12 @@
 import './services.css';
 import { useSignal } from '@preact/signals';
 import { useEffect, useMemo, useRef, useState } from 'preact/hooks';
-import { amend, go, place, type ViewProps } from '../../address.ts';
+import { replaceParameters, navigate, currentLocation, type ViewProps } from '../../router.ts';
 import { getJson } from '../../api.ts';
-import { useBox } from '../../box/box.tsx';
-import { valueText } from '../../box/condition.ts';
-import { type Pointed, stepsOf } from '../../charts/time-chart.tsx';
-import { clockText, counted, durationText } from '../../format.ts';
+import { useSearchBox } from '../../search-box/search-box.tsx';
+import { formatQueryValue } from '../../search-box/query-syntax.ts';
+import { type ChartCursor, toStepRange } from '../../charts/time-chart.tsx';
+import { formatClock, pluralize, formatDuration } from '../../format.ts';
 import { useRowKeys } from '../../keys.ts';
 import { Failure } from '../../parts/failure.tsx';
 import { copyPeriod, countedTime, periodOf, tracesLink } from '../../parts/period.ts';
@@ -45,9 +45,9 @@ const soonMs = 3_000;
 
 export function ServiceView({ path }: ViewProps) {
   const name = path['name'] ?? '';
-  const { parameters } = place.value;
+  const { parameters } = currentLocation.value;
   const { zone } = settings.value;
-  const period = periodOf(place.value);
+  const period = periodOf(currentLocation.value);
   const order = Object.hasOwn(orders, parameters['sort'] ?? '') ? (parameters['sort'] as Order) : 'calls';
   const often = { everyMs: period.last === null ? 0 : everyMs };
   const { value, error, retry } = useAnswer(period.key, (stop) => askService(name, period, stop), {
@@ -72,7 +72,7 @@ export function ServiceView({ path }: ViewProps) {
       ),
     often,
   );
-  const cursor = useSignal<Pointed | null>(null);
+  const cursor = useSignal<ChartCursor | null>(null);
   const body = useRef<HTMLTableElement>(null);
 
   const { rates = null, whole = together(name, []), isCalled = false } = value ?? {};
@@ -95,22 +95,22 @@ export function ServiceView({ path }: ViewProps) {
   };
   const select = (row: number): void => {
     const next = Math.max(-1, Math.min(row, rows.length - 1));
-    amend(choiceOf(rows, next));
+    replaceParameters(choiceOf(rows, next));
     body.current?.querySelectorAll('tbody tr.operation')[next + 1]?.scrollIntoView({ block: 'nearest' });
   };
   const steps = shown.calls.length;
   /** Moves the cursor, or only its end. */
   const point = (by: number, isWider = false): void => {
     const to = Math.min(steps - 1, Math.max(0, (cursor.value?.to ?? steps) + by));
-    cursor.value = { at: isWider ? (cursor.value?.at ?? to) : to, to };
+    cursor.value = { anchor: isWider ? (cursor.value?.anchor ?? to) : to, to };
   };
   const { fromMs = 0, stepMs = 1, lengthMs = 1 } = rates ?? {};
-  const pointed = cursor.value === null ? null : stepsOf(cursor.value);
+  const pointed = cursor.value === null ? null : toStepRange(cursor.value);
   const traces = pointed === null ? tracesLink(queryFor(behind)) : tracesBetween(behind, { fromMs, stepMs }, pointed);
-  useBox({
+  useSearchBox({
     label: 'Find an operation, or paste a trace id',
     text: find,
-    onType: (text) => amend({ ...choiceOf(rows, -1), find: text === '' ? null : text }),
+    onType: (text) => replaceParameters({ ...choiceOf(rows, -1), find: text === '' ? null : text }),
     onEnter: () => select(0),
   });
   // The first row is that of the whole service.
@@ -118,11 +118,11 @@ export function ServiceView({ path }: ViewProps) {
     earlier: () => point(-1),
     later: () => point(1),
     widen: (press) => point(press === 'Shift+ArrowLeft' ? -1 : 1, true),
-    ...(rates === null ? {} : { open: () => go(traces) }),
+    ...(rates === null ? {} : { open: () => navigate(traces) }),
     up: () => {
       if (cursor.value !== null) cursor.value = null;
-      else if (find !== '') amend({ find: null });
-      else if (parameters['op'] === undefined) go(allServices());
+      else if (find !== '') replaceParameters({ find: null });
+      else if (parameters['op'] === undefined) navigate(allServices());
       else select(-1);
     },
     ...(rates === null ? {} : { copyLink: () => copyPeriod(fromMs, fromMs + lengthMs) }),
@@ -143,7 +143,7 @@ export function ServiceView({ path }: ViewProps) {
   const newest = marks.at(-1);
   const failing = versions.value === null ? null : failingVersion(versions.value.series);
   const isTold = told.value.some(({ service, attribute }) => service === name && attribute?.value === failing?.version);
-  const clock = (ms: number): string => clockText(ms, zone);
+  const clock = (ms: number): string => formatClock(ms, zone);
   return (
     <div class="page">
       <ChangedLines service={name} />
@@ -156,7 +156,7 @@ export function ServiceView({ path }: ViewProps) {
           {newest === undefined ? null : (
             <>
               {' '}
-              At {clock(newest.at)} <bdi>{newest.text}</bdi>.
+              At {clock(newest.atMs)} <bdi>{newest.text}</bdi>.
             </>
           )}
           {failing === null || isTold ? null : (
@@ -192,7 +192,7 @@ export function ServiceView({ path }: ViewProps) {
             <RateHead
               of="Operation"
               order={order}
-              onOrder={(sort) => amend({ sort: sort === 'calls' ? null : sort })}
+              onOrder={(sort) => replaceParameters({ sort: sort === 'calls' ? null : sort })}
             />
             <tbody>
               <RateRow
@@ -236,19 +236,19 @@ export function ServiceView({ path }: ViewProps) {
 }
 
 const versionQuery = (service: string, version: string): string =>
-  `service:${valueText(service)} version:${valueText(version)} error`;
+  `service:${formatQueryValue(service)} version:${formatQueryValue(version)} error`;
 
 const operationOf = ({ name, kind = '', to = '' }: Series): Behind['operation'] => ({ name, kind, to });
 
 function wordsOf({ total, failed, perSecond, p50Ns, p95Ns }: Rate, period: string, isCalled: boolean): string {
   const what = isCalled ? 'had' : 'made';
-  const calls = total < fewCalls ? counted(total, 'call') : `${perSecondText(perSecond)} calls/s`;
+  const calls = total < fewCalls ? pluralize(total, 'call') : `${perSecondText(perSecond)} calls/s`;
   const failures = failed === 0 ? 'none failed' : `${total < fewCalls ? failed : shareText(failed, total)} failed`;
   const times =
     p50Ns === null || p95Ns === null
       ? ''
       : total === 1
-        ? ` It took ${durationText(p95Ns)}.`
-        : ` Half took up to ${durationText(p50Ns)}, 95 % up to ${durationText(p95Ns)}.`;
+        ? ` It took ${formatDuration(p95Ns)}.`
+        : ` Half took up to ${formatDuration(p50Ns)}, 95 % up to ${formatDuration(p95Ns)}.`;
   return `${what} ${calls} ${period}, ${failures}.${times}`;
 }

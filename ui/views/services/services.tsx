@@ -1,9 +1,9 @@
 /** All services: how often each is called, how often it fails, and how long it takes. The sentence says where to look first. */
 import { signal } from '@preact/signals';
 import { useMemo, useRef } from 'preact/hooks';
-import { amend, go, place } from '../../address.ts';
-import { useBox } from '../../box/box.tsx';
-import { counted, durationText } from '../../format.ts';
+import { replaceParameters, navigate, currentLocation } from '../../router.ts';
+import { useSearchBox } from '../../search-box/search-box.tsx';
+import { pluralize, formatDuration } from '../../format.ts';
 import { useRowKeys } from '../../keys.ts';
 import { Failure } from '../../parts/failure.tsx';
 import { copyPeriod, countedTime, periodOf, tracesLink } from '../../parts/period.ts';
@@ -34,8 +34,8 @@ const everyMs = 30_000;
 const chosen = signal<string | null>(null);
 
 export function ServicesView() {
-  const { parameters } = place.value;
-  const period = periodOf(place.value);
+  const { parameters } = currentLocation.value;
+  const period = periodOf(currentLocation.value);
   const find = parameters['find'] ?? '';
   const order = Object.hasOwn(orders, parameters['sort'] ?? '') ? (parameters['sort'] as Order) : 'calls';
   const { value, error, retry } = useAnswer(
@@ -61,17 +61,17 @@ export function ServicesView() {
   };
   const open = (): void => {
     const row = rows[at];
-    if (row !== undefined) go(serviceLink(row.name));
+    if (row !== undefined) navigate(serviceLink(row.name));
   };
-  useBox({
+  useSearchBox({
     label: 'Find a service, or paste a trace id',
     text: find,
-    onType: (text) => amend({ find: text === '' ? null : text }),
+    onType: (text) => replaceParameters({ find: text === '' ? null : text }),
     onEnter: open,
   });
   useRowKeys(at, select, {
     open,
-    ...(find === '' ? {} : { up: () => amend({ find: null }) }),
+    ...(find === '' ? {} : { up: () => replaceParameters({ find: null }) }),
     ...(value === null ? {} : { copyLink: () => copyPeriod(value.fromMs, value.fromMs + value.lengthMs) }),
   });
   return (
@@ -84,11 +84,16 @@ export function ServicesView() {
       {error === null ? null : <Failure error={error} retry={retry} />}
       {value === null || all.length === 0 ? null : rows.length === 0 ? (
         <p>
-          No service has “{find}” in its name. <button onClick={() => amend({ find: null })}>show all</button>
+          No service has “{find}” in its name.{' '}
+          <button onClick={() => replaceParameters({ find: null })}>show all</button>
         </p>
       ) : (
         <table class="rates">
-          <RateHead of="Service" order={order} onOrder={(sort) => amend({ sort: sort === 'calls' ? null : sort })} />
+          <RateHead
+            of="Service"
+            order={order}
+            onOrder={(sort) => replaceParameters({ sort: sort === 'calls' ? null : sort })}
+          />
           <tbody ref={body}>
             {rows.map((rate, row) => (
               <RateRow
@@ -128,7 +133,7 @@ function Sentence({
   const calls = all.reduce((sum, { perSecond }) => sum + perSecond, 0);
   return (
     <>
-      {counted(all.length, 'service')}, {perSecondText(calls)} calls/s {words}.{' '}
+      {pluralize(all.length, 'service')}, {perSecondText(calls)} calls/s {words}.{' '}
       {failing === null ? (
         'No call failed.'
       ) : (
@@ -148,8 +153,8 @@ function Sentence({
       {slowed === null ? null : (
         <>
           <ServiceName name={slowed.name} /> got slower: {slowed.share === 0.5 ? 'half' : '95 %'} of its calls took up
-          to {durationText(slowed.beforeNs)}, and in the last {durationText(slowed.steps * rates.stepMs * 1e6)} up to{' '}
-          {durationText(slowed.nowNs)}.
+          to {formatDuration(slowed.beforeNs)}, and in the last {formatDuration(slowed.steps * rates.stepMs * 1e6)} up
+          to {formatDuration(slowed.nowNs)}.
         </>
       )}
     </>

@@ -1,7 +1,7 @@
 /** The search for the traces behind a number or a part of a chart. */
-import { textOf } from '../../address.ts';
-import { quoted, valueText } from '../../box/condition.ts';
-import type { Durations, Histogram } from '../../charts/cell-grid.ts';
+import { formatUrl } from '../../router.ts';
+import { quote, formatQueryValue } from '../../search-box/query-syntax.ts';
+import type { DurationRange, Histogram } from '../../charts/heatmap-grid.ts';
 import type { Range } from '../../charts/range.ts';
 import { toNs } from '../../format.ts';
 
@@ -18,7 +18,7 @@ export interface Behind {
 const wholeNameMax = 124;
 
 const operationText = (name: string): string =>
-  new TextEncoder().encode(name).length > wholeNameMax ? `${quoted(name)}*` : valueText(name);
+  new TextEncoder().encode(name).length > wholeNameMax ? `${quote(name)}*` : formatQueryValue(name);
 
 const incoming = '(kind:server or kind:consumer or root)';
 const kinds = ['server', 'client', 'producer', 'consumer', 'internal'];
@@ -26,11 +26,11 @@ const kinds = ['server', 'client', 'producer', 'consumer', 'internal'];
 /** `isExact`: other spans of the service do not count, although they are in traces with it. */
 export function queryFor({ service, isCalled, operation, isFailed = false }: Behind, isExact = isFailed): string {
   return [
-    `service:${valueText(service)}`,
+    `service:${formatQueryValue(service)}`,
     ...(operation === null && isCalled && isExact ? [incoming] : []),
     ...(operation === null ? [] : [`operation:${operationText(operation.name)}`]),
     ...(operation !== null && kinds.includes(operation.kind) ? [`kind:${operation.kind}`] : []),
-    ...(operation?.to === undefined || operation.to === '' ? [] : [`to:${valueText(operation.to)}`]),
+    ...(operation?.to === undefined || operation.to === '' ? [] : [`to:${formatQueryValue(operation.to)}`]),
     ...(isFailed ? ['error'] : []),
   ].join(' ');
 }
@@ -40,11 +40,11 @@ export function tracesBetween(
   behind: Behind,
   counted: Pick<Histogram, 'fromMs' | 'stepMs'>,
   steps: Range,
-  durations: Durations = { over: null, upTo: null },
+  durations: DurationRange = { over: null, upTo: null },
 ): string {
   const { over, upTo } = durations;
   const isExact = behind.isFailed === true || over !== null || upTo !== null;
-  return textOf({
+  return formatUrl({
     path: '/ui/',
     parameters: {
       q: queryFor(behind, isExact),

@@ -1,6 +1,6 @@
 /** Deployments: when a service began to send another `service.version`, and when it went back to the one before. */
 import type { ChartMark } from '../../charts/time-ticks.ts';
-import { shortened } from '../../format.ts';
+import { truncateMiddle } from '../../format.ts';
 import type { CallRates } from './rates.ts';
 
 /** When each version had its first and its last spans. */
@@ -34,12 +34,12 @@ export function deployments({ values }: Versions, stepMs: number): ChartMark[] {
   return [
     ...came.map(({ value, firstMs }) => ({
       at: firstMs,
-      label: shortened(value, labelMost),
+      label: truncateMiddle(value, labelMost),
       text: `version ${value} came`,
     })),
     ...went.map(({ value, lastMs }) => ({
       at: lastMs,
-      label: `${shortened(value, labelMost)} went`,
+      label: `${truncateMiddle(value, labelMost)} went`,
       text: `version ${value} went`,
     })),
   ].toSorted((a, b) => a.at - b.at);

@@ -2,10 +2,10 @@
 import './story.css';
 import { useRef, useState } from 'preact/hooks';
 import type { TurnsAnswer } from '../../../src/otlp/agents/turn.ts';
-import { go, place, textOf } from '../../address.ts';
+import { navigate, currentLocation, formatUrl } from '../../router.ts';
 import { getJson } from '../../api.ts';
-import { useBox } from '../../box/box.tsx';
-import { counted } from '../../format.ts';
+import { useSearchBox } from '../../search-box/search-box.tsx';
+import { pluralize } from '../../format.ts';
 import { useRowKeys } from '../../keys.ts';
 import { Failure } from '../../parts/failure.tsx';
 import { useAnswer } from '../../parts/use-answer.ts';
@@ -16,12 +16,12 @@ import { traceLink, TurnRow } from './turn-row.tsx';
 import { useRowSelection } from '../../parts/use-row-selection.ts';
 
 export function StoryView() {
-  const { q = '', from, to } = place.value.parameters;
-  useBox({
+  const { q = '', from, to } = currentLocation.value.parameters;
+  useSearchBox({
     label: 'Tell the story of a search, or paste a trace id',
     text: q,
     isQuery: true,
-    onEnter: (text) => go(textOf({ path: '/ui/story', parameters: text === '' ? {} : { q: text } })),
+    onEnter: (text) => navigate(formatUrl({ path: '/ui/story', parameters: text === '' ? {} : { q: text } })),
   });
   return q === '' ? (
     <div class="page">
@@ -53,13 +53,13 @@ function Story({ asked }: StoryProps) {
   const traces = value?.turns ?? [];
   const rows = useRef<HTMLOListElement>(null);
   const [at, select] = useRowSelection(rows, traces.length);
-  const list = textOf({ path: '/ui/', parameters: { q: asked.q } });
+  const list = formatUrl({ path: '/ui/', parameters: { q: asked.q } });
   useRowKeys(at, select, {
     open: () => {
       const trace = traces[at];
-      if (trace !== undefined) go(traceLink(trace));
+      if (trace !== undefined) navigate(traceLink(trace));
     },
-    up: () => go(list),
+    up: () => navigate(list),
   });
   const next = value?.next ?? null;
   const ids = traces.map(({ traceId }) => traceId);
@@ -93,7 +93,7 @@ function Story({ asked }: StoryProps) {
         return rewritten === null ? null : (
           <p key={trace.traceId} class="warn">
             ! Before turn {index + 1} the history was rewritten: {rewrittenText(rewritten)}. The provider’s cache ended
-            there, and helped with {counted(trace.tokens.cached, 'token')} only.
+            there, and helped with {pluralize(trace.tokens.cached, 'token')} only.
           </p>
         );
       })}

@@ -3,7 +3,7 @@ import type { TurnsAnswer } from '../../../src/otlp/agents/turn.ts';
 import type { Tokens } from '../../../src/otlp/agents/call.ts';
 import type { Evaluation } from '../../../src/otlp/agents/evaluations.ts';
 import type { TurnStep } from '../../../src/otlp/agents/turn.ts';
-import { counted, durationText, shortened } from '../../format.ts';
+import { pluralize, formatDuration, truncateMiddle } from '../../format.ts';
 import { timesText } from '../../trace/agents/run-words.ts';
 
 export type ToldTrace = TurnsAnswer['turns'][number];
@@ -72,7 +72,8 @@ export function storySentence(traces: readonly ToldTrace[]): string {
   const turns = traces.filter(({ steps }) => steps.length > 0);
   const { from, to } = timeOf(traces);
   const lastsNs = Number(BigInt(to) - BigInt(from));
-  if (turns.length === 0) return `${counted(traces.length, 'trace')} in ${durationText(lastsNs)}, the oldest first.`;
+  if (turns.length === 0)
+    return `${pluralize(traces.length, 'trace')} in ${formatDuration(lastsNs)}, the oldest first.`;
   const failed = turns
     .flatMap(({ steps }) => steps)
     .filter(({ tool, error }) => tool !== null && error !== null).length;
@@ -83,7 +84,7 @@ export function storySentence(traces: readonly ToldTrace[]): string {
       : `answered ${answers === turns.length ? timesText(answers) : `${answers} of ${timesText(turns.length)}`}`;
   const who = turns.flatMap(({ steps }) => steps[0]?.agents[0] ?? [])[0];
   const failures = failed === 0 ? '' : `, and a tool failed ${timesText(failed)}`;
-  return `${who === undefined ? 'An agent' : shortened(who, 40)} ${answered} in ${durationText(lastsNs)}${failures}.`;
+  return `${who === undefined ? 'An agent' : truncateMiddle(who, 40)} ${answered} in ${formatDuration(lastsNs)}${failures}.`;
 }
 
 export const tokensOf = (traces: readonly ToldTrace[]): Tokens => ({

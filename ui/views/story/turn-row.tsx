@@ -1,7 +1,7 @@
 /** A trace in a story: question, tools and answer of an agent, or one row about anything else. */
 import { useState } from 'preact/hooks';
-import { textOf } from '../../address.ts';
-import { counted, countText, dollarText, durationText } from '../../format.ts';
+import { formatUrl } from '../../router.ts';
+import { pluralize, formatCount, dollarText, formatDuration } from '../../format.ts';
 import { tokenTexts } from '../../trace/agents/run-words.ts';
 import { Text } from '../../trace/values/long-text.tsx';
 import { tookNs } from '../traces/took.ts';
@@ -10,7 +10,7 @@ import { toldOf, type ToldTrace } from './told.ts';
 
 /** An agent's trace opens with what was said. `span`: what is selected there. */
 export const traceLink = ({ traceId, steps }: ToldTrace, span?: string): string =>
-  textOf({
+  formatUrl({
     path: `/ui/trace/${traceId}`,
     parameters: { ...(steps.length === 0 ? {} : { view: 'conversation' }), ...(span === undefined ? {} : { span }) },
   });
@@ -29,8 +29,8 @@ export function TurnRow({ trace, turn, cost, isCurrent }: TurnRowProps) {
   const { question, tools, answer, unanswered, evaluations } = toldOf(trace);
   const isTurn = steps.length > 0;
   const numbers = [
-    durationText(tookNs(trace)),
-    ...(tokens.read + tokens.written === 0 ? [counted(spans, 'span')] : tokenTexts(tokens)),
+    formatDuration(tookNs(trace)),
+    ...(tokens.read + tokens.written === 0 ? [pluralize(spans, 'span')] : tokenTexts(tokens)),
     ...(cost === null ? [] : [dollarText(cost)]),
   ];
   return (
@@ -45,7 +45,7 @@ export function TurnRow({ trace, turn, cost, isCurrent }: TurnRowProps) {
         {isTurn ? null : (
           <>
             <bdi>{root?.name ?? 'the root is missing'}</bdi>{' '}
-            {errors === 0 ? null : <span class="error">✕ {counted(errors, 'error')}</span>}
+            {errors === 0 ? null : <span class="error">✕ {pluralize(errors, 'error')}</span>}
           </>
         )}
         {question === '' ? null : <Short text={question} />}
@@ -61,7 +61,7 @@ export function TurnRow({ trace, turn, cost, isCurrent }: TurnRowProps) {
                     ✕ <bdi>{name}</bdi>: {error}
                   </a>
                 )}
-                {count === 1 ? '' : ` ×${countText(count)}`}
+                {count === 1 ? '' : ` ×${formatCount(count)}`}
               </span>
             ))}
           </p>

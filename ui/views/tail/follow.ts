@@ -3,7 +3,7 @@
  * what comes is counted. What is computed is in `withNews`.
  */
 import { signal } from '@preact/signals';
-import { ApiError, getEvents } from '../../api.ts';
+import { ApiError, streamEvents } from '../../api.ts';
 import type { FoundTrace } from '../../../src/common/http-answers.ts';
 
 /** A message of `GET /api/v1/tail`. */
@@ -87,7 +87,7 @@ export async function follow(
   let brokeMs: number | null = null;
   while (!stop.aborted) {
     try {
-      for await (const { id, data } of getEvents('/api/v1/tail', { q: q || null, after: reached.peek() }, stop)) {
+      for await (const { id, data } of streamEvents('/api/v1/tail', { q: q || null, after: reached.peek() }, stop)) {
         reached.value = id;
         if (brokeMs !== null) {
           const seconds = Math.max(1, Math.round((Date.now() - brokeMs) / 1_000));

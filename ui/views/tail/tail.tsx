@@ -2,11 +2,11 @@
 import '../traces/traces.css';
 import './tail.css';
 import { useEffect, useRef, useState } from 'preact/hooks';
-import { amend, place } from '../../address.ts';
+import { replaceParameters, currentLocation } from '../../router.ts';
 import { ApiError } from '../../api.ts';
-import { useBox } from '../../box/box.tsx';
-import { cluster, clusterError } from '../../cluster.ts';
-import { counted, timeText } from '../../format.ts';
+import { useSearchBox } from '../../search-box/search-box.tsx';
+import { cluster, clusterError } from '../../cluster-status.ts';
+import { pluralize, formatTime } from '../../format.ts';
 import { useKeys } from '../../keys.ts';
 import { Failure } from '../../parts/failure.tsx';
 import { settings } from '../../settings.ts';
@@ -17,7 +17,7 @@ import { TraceRow } from '../traces/trace-row.tsx';
 import { emptyTail, follow, type Line, reached, shareOf, type Tail } from './follow.ts';
 
 export function TailView() {
-  const { q = '' } = place.value.parameters;
+  const { q = '' } = currentLocation.value.parameters;
   const [error, setError] = useState<unknown>(null);
   const [turn, setTurn] = useState(0);
   const [tail, setTail] = useState(emptyTail);
@@ -26,14 +26,14 @@ export function TailView() {
   const latest = useRef(tail);
   latest.current = tail;
 
-  useBox({
+  useSearchBox({
     label: 'Which traces to show, for example service:checkout error',
     text: q,
     isQuery: true,
-    onEnter: (text) => amend({ q: text || null }),
+    onEnter: (text) => replaceParameters({ q: text || null }),
   });
   useEffect(() => {
-    reached.value = place.peek().parameters['after'] ?? null;
+    reached.value = currentLocation.peek().parameters['after'] ?? null;
     setError(null);
     setTail(emptyTail);
     setHeld(null);
@@ -66,7 +66,7 @@ export function TailView() {
   }, []);
   const isGone = clusterError.value?.code === 'no-answer';
   // Another node goes on from there: nothing is left out.
-  useEffect(() => amend({ after: isGone ? reached.peek() : null }), [isGone]);
+  useEffect(() => replaceParameters({ after: isGone ? reached.peek() : null }), [isGone]);
   useKeys({ hold: () => (held === null ? hold() : goOn()), resume: goOn });
 
   if (error instanceof ApiError && error.position !== null)
@@ -97,7 +97,7 @@ export function TailView() {
             </button>
           ) : (
             <>
-              Paused. {waiting === 0 ? 'Nothing new.' : `${counted(waiting, 'new trace')}.`}{' '}
+              Paused. {waiting === 0 ? 'Nothing new.' : `${pluralize(waiting, 'new trace')}.`}{' '}
               <button onClick={goOn}>
                 go on <kbd aria-hidden="true">r</kbd>
               </button>
@@ -117,7 +117,7 @@ export function TailView() {
         {lines.map((line) =>
           'note' in line ? (
             <li key={`note ${line.atMs}`} class="note">
-              {timeText(line.atMs, settings.value.zone, { fraction: false })} {line.note}
+              {formatTime(line.atMs, settings.value.zone, { fraction: false })} {line.note}
             </li>
           ) : (
             <TraceRow key={line.traceId} trace={line} widthOf={widthOf} isCurrent={false} isMarked={false} />

@@ -1,8 +1,8 @@
 /** The button that goes on in the archive. It first says what that would read. */
 import type { ArchiveReach } from '../../../src/common/http-answers.ts';
-import { amend } from '../../address.ts';
+import { replaceParameters } from '../../router.ts';
 import { getJson } from '../../api.ts';
-import { bytesText, counted } from '../../format.ts';
+import { formatBytes, pluralize } from '../../format.ts';
 import { useAnswer } from '../../parts/use-answer.ts';
 import { parametersOf, type Wanted } from './search.ts';
 
@@ -14,8 +14,8 @@ export function ArchiveOffer({ wanted }: { readonly wanted: Wanted }) {
   if (reach === null || reach.files === 0) return null;
   return (
     <>
-      <button onClick={() => amend({ archive: 'true' })}>Search the archive</button> It reads at most{' '}
-      {bytesText(reach.bytes)} in {counted(reach.files, 'file')}.
+      <button onClick={() => replaceParameters({ archive: 'true' })}>Search the archive</button> It reads at most{' '}
+      {formatBytes(reach.bytes)} in {pluralize(reach.files, 'file')}.
     </>
   );
 }

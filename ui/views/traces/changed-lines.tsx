@@ -6,9 +6,9 @@ import { signal } from '@preact/signals';
 import { useEffect, useState } from 'preact/hooks';
 import { alternativeText, changeText } from '../../../src/common/change-text.ts';
 import type { Change, ChangesAnswer } from '../../../src/common/http-answers.ts';
-import { textOf } from '../../address.ts';
+import { formatUrl } from '../../router.ts';
 import { getJson } from '../../api.ts';
-import { clockText, toMs, type Zone } from '../../format.ts';
+import { formatClock, toMs, type TimeZone } from '../../format.ts';
 import { useAnswer } from '../../parts/use-answer.ts';
 import { settings } from '../../settings.ts';
 
@@ -41,7 +41,7 @@ export function ChangedLines({ service = null }: { readonly service?: string | n
           <li key={`${change.q} ${change.time.from}`} class={change.untilMs === null ? 'goes-on' : ''}>
             <span>{whenText(change, zone)}</span>
             <span>
-              <a class="plain" href={textOf({ path: '/ui/', parameters: { q: change.q, ...change.time } })}>
+              <a class="plain" href={formatUrl({ path: '/ui/', parameters: { q: change.q, ...change.time } })}>
                 <b>{change.service}</b>
                 {changeText(change).slice(change.service.length)}
               </a>
@@ -76,16 +76,16 @@ export function moreText({ kind, service, operation, affects = [], alternatives 
 }
 
 /** A node reads on only while somebody asks, so who opens the page would take old news for all there is; null: it is up to date. */
-export function readingText({ isReading, looked }: ChangesAnswer, zone: Zone, nowMs = Date.now()): string | null {
+export function readingText({ isReading, looked }: ChangesAnswer, zone: TimeZone, nowMs = Date.now()): string | null {
   if (looked === null) return 'This node is reading the last three hours to see what changed.';
   return isReading && nowMs - looked.toMs > exactMs
-    ? `This node is reading what came after ${clockText(looked.toMs, zone)} to see what changed.`
+    ? `This node is reading what came after ${formatClock(looked.toMs, zone)} to see what changed.`
     : null;
 }
 
 /** `since 12:57`, `since about 12:57`, `13:04 to 13:16, over` */
-function whenText({ sinceMs: [firstMs, lastMs], untilMs, time }: Change, zone: Zone): string {
+function whenText({ sinceMs: [firstMs, lastMs], untilMs, time }: Change, zone: TimeZone): string {
   // The traces behind the link begin then.
-  const begin = `${lastMs - firstMs > exactMs ? 'about ' : ''}${clockText(toMs(time.from), zone)}`;
-  return untilMs === null ? `since ${begin}` : `${begin} to ${clockText(untilMs, zone)}, over`;
+  const begin = `${lastMs - firstMs > exactMs ? 'about ' : ''}${formatClock(toMs(time.from), zone)}`;
+  return untilMs === null ? `since ${begin}` : `${begin} to ${formatClock(untilMs, zone)}, over`;
 }

@@ -1,6 +1,6 @@
 /** What the traces view says first: how many traces there are, and how many of them failed. */
-import { type Durations, durationsText, type Histogram, totalOf } from '../../charts/cell-grid.ts';
-import { counted, countText, type Zone, clockText, toMs, toNs } from '../../format.ts';
+import { type DurationRange, formatDurationRange, type Histogram, sumHistogram } from '../../charts/heatmap-grid.ts';
+import { pluralize, formatCount, type TimeZone, formatClock, toMs, toNs } from '../../format.ts';
 import { lengths as periods } from '../../parts/period.ts';
 import { isAboutTraces, lastOf } from './last.ts';
 import { isOnlyPage, type Search, type Wanted } from './search.ts';
@@ -17,10 +17,10 @@ export interface Known {
   readonly hasFailed?: boolean;
   /** Nothing came before this time, in ms; null: the chart begins where the time does. */
   readonly firstMs: number | null;
-  readonly zone: Zone;
+  readonly zone: TimeZone;
 }
 
-export const durationsIn = ({ over, upTo }: Wanted): Durations => ({
+export const durationsIn = ({ over, upTo }: Wanted): DurationRange => ({
   over: over === null ? null : Number(over),
   upTo: upTo === null ? null : Number(upTo),
 });
@@ -56,9 +56,9 @@ export function headline({ wanted, histogram, search, hasFailed = false, firstMs
   if (histogram === null || search === null) return searching;
   const { q } = wanted;
   const chosen = durationsIn(wanted);
-  const time = [durationsText(chosen), timeWords(wanted, zone)].filter((text) => text !== '').join(' ');
-  const first = firstMs === null ? '' : `, none before ${clockText(firstMs, zone)}`;
-  const [count, failed] = totalOf(histogram, chosen);
+  const time = [formatDurationRange(chosen), timeWords(wanted, zone)].filter((text) => text !== '').join(' ');
+  const first = firstMs === null ? '' : `, none before ${formatClock(firstMs, zone)}`;
+  const [count, failed] = sumHistogram(histogram, chosen);
   const { sample } = histogram;
   const listed = listedIn(search, wanted, histogram.fromMs);
   const bound = boundOf(histogram);
@@ -67,17 +67,17 @@ export function headline({ wanted, histogram, search, hasFailed = false, firstMs
     sample === undefined ? bound !== 'at most ' || !listed.isAll : sample.traces === undefined && !listed.isAll;
   if (isAboutTraces(q) && count > 0 && isCounted)
     return sample === undefined
-      ? `${capital(bound)}${counted(count, 'trace')} ${time}, ${failedWords(failed, count)}${first}.`
-      : `About ${counted(rounded(count), 'trace')} ${time}, ${failed === 0 || failed === count ? '' : 'about '}${failedWords(rounded(failed), rounded(count))}${first}.`;
+      ? `${capital(bound)}${pluralize(count, 'trace')} ${time}, ${failedWords(failed, count)}${first}.`
+      : `About ${pluralize(rounded(count), 'trace')} ${time}, ${failed === 0 || failed === count ? '' : 'about '}${failedWords(rounded(failed), rounded(count))}${first}.`;
   if (listed.count === 0) return search.end === null ? searching : `No traces ${time}.`;
   const least = listed.isAll ? '' : search.end === null && !hasFailed ? 'So far, ' : 'At least ';
   const spans =
     isAboutTraces(q) || count === 0 || sample?.traces !== undefined
       ? ''
-      : `. ${capital(`${sample === undefined ? bound : 'about '}${counted(sample === undefined ? count : rounded(count), 'span matches', 'spans match')}`)}`;
+      : `. ${capital(`${sample === undefined ? bound : 'about '}${pluralize(sample === undefined ? count : rounded(count), 'span matches', 'spans match')}`)}`;
   const errors = listed.isAll ? `, ${errorWords(listed)}${first}` : '';
   const most = Math.max(listed.count, sample?.traces ?? 0);
-  return `${least}${counted(most, 'trace')} ${time}${errors}${spans}.`;
+  return `${least}${pluralize(most, 'trace')} ${time}${errors}${spans}.`;
 }
 
 const capital = (text: string): string => text.charAt(0).toUpperCase() + text.slice(1);
@@ -93,16 +93,16 @@ export function boundOf({ counted: how, searchedTo }: Histogram): '' | 'at least
 export const rounded = (count: number): number => Number(count.toPrecision(2));
 
 export const failedWords = (failed: number, count: number): string =>
-  failed === 0 ? 'none failed' : failed === count ? 'all failed' : `${countText(failed)} failed`;
+  failed === 0 ? 'none failed' : failed === count ? 'all failed' : `${formatCount(failed)} failed`;
 
 const errorWords = ({ failed, count }: Listed): string =>
-  failed === 0 ? 'none with errors' : failed === count ? 'all with errors' : `${countText(failed)} with errors`;
+  failed === 0 ? 'none with errors' : failed === count ? 'all with errors' : `${formatCount(failed)} with errors`;
 
-export function timeWords({ q, from, to }: Wanted, zone: Zone): string {
+export function timeWords({ q, from, to }: Wanted, zone: TimeZone): string {
   if (from !== null && to !== null && /^\d+$/.test(from + to))
     // A time that ends just before a minute ends with it.
-    return `from ${clockText(toMs(from), zone)} to ${clockText(toMs(to) + 1, zone)}`;
+    return `from ${formatClock(toMs(from), zone)} to ${formatClock(toMs(to) + 1, zone)}`;
   const last = lastOf(q);
-  if (last === null && to !== null && /^\d+$/.test(to)) return `in the hour before ${clockText(toMs(to), zone)}`;
+  if (last === null && to !== null && /^\d+$/.test(to)) return `in the hour before ${formatClock(toMs(to), zone)}`;
   return `in the last ${last === null ? 'hour' : (periods[last as keyof typeof periods]?.words ?? last)}`;
 }

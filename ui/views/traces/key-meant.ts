@@ -3,7 +3,7 @@
  * dashboards and older services go on with the old ones.
  */
 import { misspeltName } from '../../../src/common/nearest-name.ts';
-import { reserved } from '../../box/condition.ts';
+import { reservedWords } from '../../search-box/query-syntax.ts';
 
 /** Old and new names. */
 const renamed = [
@@ -29,7 +29,7 @@ const renamed = [
 const keys = /(?<=^|[\s({-])[A-Za-z_][\w.-]*(?=!?=|[<>])/g;
 
 /** The attributes that a query names. */
-export const keysIn = (query: string): string[] => (query.match(keys) ?? []).filter((key) => !reserved.has(key));
+export const keysIn = (query: string): string[] => (query.match(keys) ?? []).filter((key) => !reservedWords.has(key));
 
 export interface KeyMeant {
   readonly key: string;

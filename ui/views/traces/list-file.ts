@@ -1,6 +1,6 @@
 /** The rows of a list as a file, for a spreadsheet or a script. */
 import type { RankedTrace } from '../../../src/common/http-answers.ts';
-import { getLines } from '../../api.ts';
+import { streamJsonLines } from '../../api.ts';
 import { toMs } from '../../format.ts';
 import { saveFile } from '../../parts/save-file.ts';
 import { columnsIn, inOrder, isTrace, parametersOf, type Wanted } from './search.ts';
@@ -24,7 +24,7 @@ export async function saveList(wanted: Wanted, kind: Kind): Promise<void> {
 async function findTraces(wanted: Wanted): Promise<readonly RankedTrace[]> {
   const traces: RankedTrace[] = [];
   const parameters = { ...parametersOf(wanted), limit: rowsMax };
-  for await (const line of getLines('/api/v1/traces', parameters, new AbortController().signal))
+  for await (const line of streamJsonLines('/api/v1/traces', parameters, new AbortController().signal))
     if (isTrace(line)) traces.push(line);
   return inOrder(traces, wanted.order);
 }
@@ -35,7 +35,7 @@ async function findSpans(wanted: Wanted): Promise<readonly ListedSpan[]> {
   const parameters = { ...parametersOf(wanted), limit: rowsMax, matching: rowsMax };
   const stop = new AbortController();
   let spans = 0;
-  for await (const line of getLines('/api/v1/traces', parameters, stop.signal)) {
+  for await (const line of streamJsonLines('/api/v1/traces', parameters, stop.signal)) {
     if (!isTrace(line)) break;
     traces.push(line);
     spans += line.matching?.length ?? 0;

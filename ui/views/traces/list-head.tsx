@@ -1,6 +1,6 @@
 /** What stands right above the list: its order, and how new it is. */
-import { amend, place } from '../../address.ts';
-import { timeText } from '../../format.ts';
+import { replaceParameters, currentLocation } from '../../router.ts';
+import { formatTime } from '../../format.ts';
 import { act } from '../../keys.ts';
 import { settings } from '../../settings.ts';
 import { lazy } from '../../parts/lazy.tsx';
@@ -13,7 +13,7 @@ export const orders: Readonly<Record<Order, string>> = {
 };
 
 export function orderNow(): Order {
-  const { order = '' } = place.value.parameters;
+  const { order = '' } = currentLocation.value.parameters;
   return Object.hasOwn(orders, order) ? (order as Order) : 'newest';
 }
 
@@ -32,7 +32,11 @@ export function ListHead({ wanted, now, order, refresh }: ListHeadProps) {
     <div class="list-head">
       <div role="group" aria-label="How the traces are listed">
         {Object.entries(orders).map(([id, words]) => (
-          <button key={id} aria-pressed={id === order} onClick={() => amend({ order: id === 'newest' ? null : id })}>
+          <button
+            key={id}
+            aria-pressed={id === order}
+            onClick={() => replaceParameters({ order: id === 'newest' ? null : id })}
+          >
             {words}
           </button>
         ))}
@@ -48,7 +52,7 @@ export function ListHead({ wanted, now, order, refresh }: ListHeadProps) {
         <span class="asked">
           {now === null || now.traces.length === 0
             ? ''
-            : `searched at ${timeText(now.askedMs, settings.value.zone, { fraction: false })}`}
+            : `searched at ${formatTime(now.askedMs, settings.value.zone, { fraction: false })}`}
         </span>{' '}
         <button onClick={refresh}>
           refresh <kbd aria-hidden="true">r</kbd>

@@ -1,9 +1,9 @@
 /** Choices about the list of traces: its columns, its searches, and the list as a file. */
 import { useState } from 'preact/hooks';
-import { amend, go, textOf } from '../../address.ts';
+import { replaceParameters, navigate, formatUrl } from '../../router.ts';
 import { getJson } from '../../api.ts';
-import { forgetSearch, nameSearch, searches } from '../../box/searches.ts';
-import { countText } from '../../format.ts';
+import { removeSearch, nameSearch, savedSearches } from '../../search-box/saved-searches.ts';
+import { formatCount } from '../../format.ts';
 import { closeMenu, Menu } from '../../parts/menu.tsx';
 import { useAnswer } from '../../parts/use-answer.ts';
 import { set } from '../../settings.ts';
@@ -23,7 +23,7 @@ export function ListTools({ wanted }: { readonly wanted: Wanted }) {
       {wanted.q === '' ? null : (
         <button
           title="All of these traces on one page, the oldest first: a conversation, or what happened to an order"
-          onClick={() => go(storyLink(wanted))}
+          onClick={() => navigate(storyLink(wanted))}
         >
           as a story
         </button>
@@ -41,7 +41,7 @@ export function ListTools({ wanted }: { readonly wanted: Wanted }) {
           </button>
         ))}
         <span class="quiet">
-          Up to {countText(rowsMax)} {wanted.isSpans === true ? 'spans' : 'traces'}.
+          Up to {formatCount(rowsMax)} {wanted.isSpans === true ? 'spans' : 'traces'}.
         </span>
       </Menu>
     </>
@@ -50,7 +50,10 @@ export function ListTools({ wanted }: { readonly wanted: Wanted }) {
 
 /** null: the story chooses its time. */
 export const storyLink = ({ q, from, to }: Pick<Wanted, 'q' | 'from' | 'to'>): string =>
-  textOf({ path: '/ui/story', parameters: { q, ...(from === null ? {} : { from }), ...(to === null ? {} : { to }) } });
+  formatUrl({
+    path: '/ui/story',
+    parameters: { q, ...(from === null ? {} : { from }), ...(to === null ? {} : { to }) },
+  });
 
 /** The text of the only field of a form, which is then empty. */
 function textIn(event: Event): string {
@@ -69,7 +72,7 @@ function Columns({ columns }: { readonly columns: readonly string[] }) {
   const show = (names: readonly string[]): void => {
     set({ columns: [...new Set(names)].slice(-columnsMax).join(',') });
     // Those of a link are here only until the reader chooses.
-    amend({ columns: null });
+    replaceParameters({ columns: null });
   };
   return (
     <Menu word="columns">
@@ -114,19 +117,19 @@ function Searches({ q }: { readonly q: string }) {
           <button>keep this search</button>
         </form>
       )}
-      {searches.value.map((one) => (
+      {savedSearches.value.map((one) => (
         <div key={one.q} class="kept">
           <button
             class="bare"
             title={one.q}
             onClick={({ currentTarget }) => {
               closeMenu(currentTarget);
-              go(textOf({ path: '/ui/', parameters: { q: one.q } }));
+              navigate(formatUrl({ path: '/ui/', parameters: { q: one.q } }));
             }}
           >
             {one.name ?? <code>{one.q}</code>}
           </button>
-          <button aria-label={`Forget ${one.name ?? one.q}`} onClick={() => forgetSearch(one.q)}>
+          <button aria-label={`Forget ${one.name ?? one.q}`} onClick={() => removeSearch(one.q)}>
             ✕
           </button>
         </div>

@@ -1,7 +1,7 @@
 /** Nothing was found, perhaps because no service or attribute has the name that the query wants, or because a field needs a colon. */
-import { amend } from '../../address.ts';
+import { replaceParameters } from '../../router.ts';
 import { getJson } from '../../api.ts';
-import { valueText } from '../../box/condition.ts';
+import { formatQueryValue } from '../../search-box/query-syntax.ts';
 import { useAnswer } from '../../parts/use-answer.ts';
 import { fieldMeant, keyMeant, keysIn } from './key-meant.ts';
 import { nearestName } from '../../../src/common/nearest-name.ts';
@@ -31,7 +31,7 @@ export function Misspelt({ query }: { readonly query: string }) {
     return (
       <>
         With <code>=</code>, this is about an attribute.{' '}
-        <button onClick={() => amend({ q: meant })}>
+        <button onClick={() => replaceParameters({ q: meant })}>
           search for <code>{meant}</code>
         </button>
       </>
@@ -41,7 +41,7 @@ export function Misspelt({ query }: { readonly query: string }) {
     return (
       <>
         Spans of the last hour have <code>{other.meant}</code>, and not <code>{other.key}</code>.{' '}
-        <button onClick={() => amend({ q: other.query })}>
+        <button onClick={() => replaceParameters({ q: other.query })}>
           search for <code>{other.query}</code>
         </button>
       </>
@@ -52,8 +52,12 @@ export function Misspelt({ query }: { readonly query: string }) {
     <>
       In the last hour, no service was called <bdi>{name}</bdi>.{' '}
       {near === undefined ? null : (
-        <button onClick={() => amend({ q: query.replace(named, () => `${before}service${sign}${valueText(near)}`) })}>
-          search for <code>service:{valueText(near)}</code>
+        <button
+          onClick={() =>
+            replaceParameters({ q: query.replace(named, () => `${before}service${sign}${formatQueryValue(near)}`) })
+          }
+        >
+          search for <code>service:{formatQueryValue(near)}</code>
         </button>
       )}
     </>

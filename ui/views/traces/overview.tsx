@@ -1,8 +1,8 @@
 /** What there is, above the list of traces: a sentence, how far back it looks, and all of it by time and duration. */
 import { useMemo } from 'preact/hooks';
-import { amend, go, goWith } from '../../address.ts';
-import { durationsText, type Histogram, totalOf, withoutEmptyEnds } from '../../charts/cell-grid.ts';
-import { type Area, Cells, type Dot } from '../../charts/cells.tsx';
+import { replaceParameters, navigate, pushParameters } from '../../router.ts';
+import { formatDurationRange, type Histogram, sumHistogram, trimEmptySteps } from '../../charts/heatmap-grid.ts';
+import { type HeatmapArea, Heatmap, type HeatmapDot } from '../../charts/heatmap.tsx';
 import { toMs, toNs } from '../../format.ts';
 import { lazy } from '../../parts/lazy.tsx';
 import { OtherTime } from '../../parts/other-time.tsx';
@@ -43,10 +43,10 @@ export interface OverviewProps {
 export function Overview({ histogram, isOld, wanted, search, hasFailed }: OverviewProps) {
   const { q, from, to, isSpans = false } = wanted;
   const chosen = durationsIn(wanted);
-  const durations = durationsText(chosen);
+  const durations = formatDurationRange(chosen);
   const last = lastOf(q);
   const anyTime = { from: null, to: null };
-  const setLast = (length: string | null): void => amend({ q: withLast(q, length) || null, ...anyTime });
+  const setLast = (length: string | null): void => replaceParameters({ q: withLast(q, length) || null, ...anyTime });
   // The chart shows the last hour then.
   const isAnyTime = last === null && from === null && to === null;
   // A new cluster has nothing to show for most of the hour that nobody asked for.
@@ -54,9 +54,7 @@ export function Overview({ histogram, isOld, wanted, search, hasFailed }: Overvi
   // Once for each answer: if a minute began meanwhile, the columns would move under the reader's hands.
   const shown = useMemo(
     () =>
-      histogram !== null && isWhole(histogram) && isUsual
-        ? withoutEmptyEnds(histogram, stepsMin, Date.now())
-        : histogram,
+      histogram !== null && isWhole(histogram) && isUsual ? trimEmptySteps(histogram, stepsMin, Date.now()) : histogram,
     [histogram, isUsual],
   );
   const dots = useMemo(() => (shown === null || search === null ? [] : dotsIn(shown, search)), [shown, search]);
@@ -77,8 +75,8 @@ export function Overview({ histogram, isOld, wanted, search, hasFailed }: Overvi
   const isReady = isDone && histogram !== null && search?.end != null && search.traces.length > 0;
   const why = useExplanation(wanted, isReady ? groupsIn(histogram, wanted) : []);
   const service = serviceIn(q);
-  const choose = (area: Area): void =>
-    goWith({
+  const choose = (area: HeatmapArea): void =>
+    pushParameters({
       q: withLast(q, null) || null,
       // The first column can begin before the time that somebody gave.
       from: toNs(Math.max(area.fromMs, from !== null && /^\d+$/.test(from) ? toMs(from) : 0)),
@@ -86,9 +84,9 @@ export function Overview({ histogram, isOld, wanted, search, hasFailed }: Overvi
       over: area.over === null ? null : String(area.over),
       upTo: area.upTo === null ? null : String(area.upTo),
     });
-  const open = (cell: Area): void =>
+  const open = (cell: HeatmapArea): void =>
     void newestIn(wanted, cell).then(
-      (address) => (address === null ? tell('This trace is not there any more.') : go(address)),
+      (address) => (address === null ? tell('This trace is not there any more.') : navigate(address)),
       (error: unknown) => tell(String(error)),
     );
   return (
@@ -97,7 +95,7 @@ export function Overview({ histogram, isOld, wanted, search, hasFailed }: Overvi
         <div class="said">
           <h1 class="sentence">{sentence}</h1>
           {failedOnly === null ? null : (
-            <button class="bare" onClick={() => amend({ q: failedOnly })}>
+            <button class="bare" onClick={() => replaceParameters({ q: failedOnly })}>
               Show those that failed
             </button>
           )}
@@ -105,11 +103,15 @@ export function Overview({ histogram, isOld, wanted, search, hasFailed }: Overvi
         </div>
         <div role="group" aria-label="Which time and durations">
           {durations === '' ? null : (
-            <button aria-pressed="true" title="Show all durations" onClick={() => amend({ over: null, upTo: null })}>
+            <button
+              aria-pressed="true"
+              title="Show all durations"
+              onClick={() => replaceParameters({ over: null, upTo: null })}
+            >
               {durations} <span aria-hidden="true">✕</span>
             </button>
           )}
-          {from === null && to === null ? null : <button onClick={() => amend(anyTime)}>any time</button>}
+          {from === null && to === null ? null : <button onClick={() => replaceParameters(anyTime)}>any time</button>}
           {Object.entries(lengths).map(([length, words]) => (
             <button
               key={length}
@@ -121,7 +123,7 @@ export function Overview({ histogram, isOld, wanted, search, hasFailed }: Overvi
           ))}
           <OtherTime
             shown={{ from, to, lengthMs: msOf(last ?? usual) ?? periods[usual].ms }}
-            onChoose={(range) => goWith({ q: withLast(q, null) || null, ...anyTime, ...range })}
+            onChoose={(range) => pushParameters({ q: withLast(q, null) || null, ...anyTime, ...range })}
           />
         </div>
       </header>
@@ -129,14 +131,14 @@ export function Overview({ histogram, isOld, wanted, search, hasFailed }: Overvi
         <div class="no-chart" />
       ) : (
         <div class={isOld ? 'old' : ''} inert={isOld}>
-          <Cells
+          <Heatmap
             histogram={shown}
             dots={dots}
             unit={!isSpans && isAboutTraces(q) ? 'trace' : 'matching span'}
             label={`${sentence} By time and duration. Enter opens the newest trace of a cell, Shift and arrow keys choose an area.`}
-            chosen={chosen}
+            selectedRange={chosen}
             onOpen={open}
-            onChoose={choose}
+            onSelect={choose}
           >
             {service === null ? null : (
               <Releases
@@ -145,7 +147,7 @@ export function Overview({ histogram, isOld, wanted, search, hasFailed }: Overvi
                 toMs={shown.fromMs + shown.stepMs * shown.counts.length}
               />
             )}
-          </Cells>
+          </Heatmap>
         </div>
       )}
       {!isWhyOpen() ? null : why === null ? (
@@ -161,7 +163,7 @@ export function Overview({ histogram, isOld, wanted, search, hasFailed }: Overvi
 const isWhole = ({ sample, searchedTo }: Histogram): boolean => sample === undefined && searchedTo === null;
 
 /** A sample can lack what is rare, and the list has it. */
-function dotsIn(histogram: Histogram, { traces }: Search): Dot[] {
+function dotsIn(histogram: Histogram, { traces }: Search): HeatmapDot[] {
   if (isWhole(histogram)) return [];
   const { fromMs, stepMs, counts } = histogram;
   return traces
@@ -175,7 +177,7 @@ function dotsIn(histogram: Histogram, { traces }: Search): Dot[] {
 
 /** The query for the failed traces that the sentence counts; null: there are none, or no others. */
 function failedAmong(histogram: Histogram, wanted: Wanted): string | null {
-  const [count, failed] = totalOf(histogram, durationsIn(wanted));
+  const [count, failed] = sumHistogram(histogram, durationsIn(wanted));
   const q = countedQuery(wanted);
   // Conditions in braces are about one span each, and `error` must be one of the first.
   const isPlain = (wanted.isSpans === true ? !/\bor\b/.test(q) : isAboutTraces(q)) && !q.includes('{');
@@ -186,9 +188,13 @@ function failedAmong(histogram: Histogram, wanted: Wanted): string | null {
 function groupsIn(histogram: Histogram, wanted: Wanted): Group[] {
   const groups: Group[] = [];
   const chosen = durationsIn(wanted);
-  const [count, failed] = totalOf(histogram, { over: null, upTo: null });
-  if (durationsText(chosen) !== '')
-    groups.push({ id: 'chosen', name: `those ${durationsText(chosen)}`, parameters: { ...chosen, alike: 'true' } });
+  const [count, failed] = sumHistogram(histogram, { over: null, upTo: null });
+  if (formatDurationRange(chosen) !== '')
+    groups.push({
+      id: 'chosen',
+      name: `those ${formatDurationRange(chosen)}`,
+      parameters: { ...chosen, alike: 'true' },
+    });
   else if (count >= slowMin) groups.push({ id: 'slow', name: 'slow traces', parameters: { slow: 'true' } });
   if (failed >= failedMin && failed < count)
     groups.push({ id: 'failed', name: 'failed traces', hasFailed: true, parameters: { failed: 'true' } });
@@ -210,7 +216,7 @@ function groupsIn(histogram: Histogram, wanted: Wanted): Group[] {
 // What a click on the chart opens.
 
 /** The address of the newest trace or span in a part of the chart; null: it has none. */
-async function newestIn(wanted: Wanted, area: Area): Promise<string | null> {
+async function newestIn(wanted: Wanted, area: HeatmapArea): Promise<string | null> {
   const { over, upTo } = area;
   const q = countedQuery({ ...wanted, q: withLast(wanted.q, null) });
   const parameters = {

@@ -1,8 +1,8 @@
 /** A query that the node did not understand: where the mistake is, what to do, and what was probably meant. */
 import { useEffect, useRef } from 'preact/hooks';
-import { amend } from '../../address.ts';
+import { replaceParameters } from '../../router.ts';
 import type { ApiError } from '../../api.ts';
-import { meantQueries } from '../../box/meant.ts';
+import { suggestQueries } from '../../search-box/query-correction.ts';
 import { useKeys } from '../../keys.ts';
 import { useAnswer } from '../../parts/use-answer.ts';
 import { Words } from '../../parts/words.tsx';
@@ -11,7 +11,7 @@ export function QueryMistake({ query, error }: { readonly query: string; readonl
   const { position, length, suggestion, message } = error;
   const at = position ?? 0;
   const wrong = query.slice(at, at + Math.max(1, length));
-  const { value: stored, isAsking } = useAnswer(query, () => meantQueries(query));
+  const { value: stored, isAsking } = useAnswer(query, () => suggestQueries(query));
   // The node knows the language, but has not looked what is stored: whether there is a service or an attribute of this name.
   const isWord = !/[:=]$/.test(query.slice(0, at));
   const isInvented = isWord && [`service:${wrong}`, `*=${wrong}`].some((guess) => suggestion?.includes(guess));
@@ -25,7 +25,7 @@ export function QueryMistake({ query, error }: { readonly query: string; readonl
   const isHasty = useRef(false);
   const take = (): void => {
     const [first] = meant;
-    if (first !== undefined) amend({ q: first });
+    if (first !== undefined) replaceParameters({ q: first });
     else isHasty.current = isAsking;
   };
   useEffect(() => {
@@ -47,7 +47,7 @@ export function QueryMistake({ query, error }: { readonly query: string; readonl
       ) : null}
       {meant.map((one, index) => (
         <p key={one}>
-          <button onClick={() => amend({ q: one })}>
+          <button onClick={() => replaceParameters({ q: one })}>
             search for <code>{one}</code> {index === 0 ? <kbd aria-hidden="true">Enter</kbd> : null}
           </button>
         </p>

@@ -1,10 +1,10 @@
 /** What the list says at its end: how much of what matches it has. */
-import { bytesText, counted, countText, timeText, toMs, type Zone } from '../../format.ts';
+import { formatBytes, pluralize, formatCount, formatTime, toMs, type TimeZone } from '../../format.ts';
 import { isOnlyPage, type Search } from './search.ts';
 import { cutTraces } from './single-spans.ts';
 
 /** `rows`: as many as the list has. */
-export function reachText({ end, traces, wanted }: Search, rows: number, zone: Zone): string {
+export function reachText({ end, traces, wanted }: Search, rows: number, zone: TimeZone): string {
   if (end === null) return '';
   const { order, isSpans = false } = wanted;
   const cut = isSpans ? cutTraces(traces) : 0;
@@ -12,10 +12,10 @@ export function reachText({ end, traces, wanted }: Search, rows: number, zone: Z
   const skipped = [...new Set(end.skippedFiles?.map(({ name }) => name))];
   if (isOnlyPage(order, traces))
     sentences.push(
-      `These are the ${countText(rows)} ${order}${end.truncated === true ? ' that were found in time' : ''}.`,
+      `These are the ${formatCount(rows)} ${order}${end.truncated === true ? ' that were found in time' : ''}.`,
     );
   else if (end.searchedTo !== null && end.next !== null)
-    sentences.push(`Searched back to ${timeText(toMs(end.searchedTo), zone, { date: true, fraction: false })}.`);
+    sentences.push(`Searched back to ${formatTime(toMs(end.searchedTo), zone, { date: true, fraction: false })}.`);
   else if (end.truncated === true && end.next === null)
     sentences.push('There was no time to find all: refresh, or choose a shorter time.');
   else if (skipped.length === 0) {
@@ -25,10 +25,11 @@ export function reachText({ end, traces, wanted }: Search, rows: number, zone: Z
   }
   if (skipped.length > 0)
     sentences.push(
-      `The list is incomplete: ${counted(skipped.length, 'archive file', 'archive files')} could not be read (${skipped[0]}${skipped.length > 1 ? ' and others' : ''}).`,
+      `The list is incomplete: ${pluralize(skipped.length, 'archive file', 'archive files')} could not be read (${skipped[0]}${skipped.length > 1 ? ' and others' : ''}).`,
     );
   if (end.patternBytes !== undefined)
-    sentences.push(`The pattern saw only the first ${bytesText(end.patternBytes)} of each value.`);
-  if (cut > 0) sentences.push(`${counted(cut, 'trace has', 'traces have')} more matching spans than are listed here.`);
+    sentences.push(`The pattern saw only the first ${formatBytes(end.patternBytes)} of each value.`);
+  if (cut > 0)
+    sentences.push(`${pluralize(cut, 'trace has', 'traces have')} more matching spans than are listed here.`);
   return sentences.join(' ');
 }

@@ -1,7 +1,7 @@
 /** On the chart of a search that is about one service: when other versions of it came, and when they went. */
 import './releases.css';
 import { getJson } from '../../api.ts';
-import { clockText, toNs } from '../../format.ts';
+import { formatClock, toNs } from '../../format.ts';
 import { useAnswer } from '../../parts/use-answer.ts';
 import { settings } from '../../settings.ts';
 import type { CallRates } from '../services/rates.ts';
@@ -29,11 +29,11 @@ export function Releases({ service, fromMs, toMs }: ReleasesProps) {
   const shareOf = (ms: number): number => Math.min(1, Math.max(0, (ms - fromMs) / (toMs - fromMs)));
   return (
     <ul class="releases" aria-label={`Releases of ${service}`}>
-      {marks.map(({ at, label, text }, mark) => {
-        const isLate = shareOf(at) > lateShare;
+      {marks.map(({ atMs, label, text }, mark) => {
+        const isLate = shareOf(atMs) > lateShare;
         const other = marks[isLate ? mark - labelLines : mark + labelLines];
-        const room = other === undefined ? (isLate ? 0 : 1) : shareOf(other.at);
-        const [left, right] = isLate ? [room, shareOf(at)] : [shareOf(at), room];
+        const room = other === undefined ? (isLate ? 0 : 1) : shareOf(other.atMs);
+        const [left, right] = isLate ? [room, shareOf(atMs)] : [shareOf(atMs), room];
         return (
           <li
             key={text}
@@ -42,7 +42,7 @@ export function Releases({ service, fromMs, toMs }: ReleasesProps) {
           >
             <bdi aria-hidden="true">{label}</bdi>
             <span class="spoken">
-              {clockText(at, settings.value.zone)} {text}
+              {formatClock(atMs, settings.value.zone)} {text}
             </span>
           </li>
         );

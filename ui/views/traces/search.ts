@@ -3,9 +3,9 @@
  * and comes back, and until an answer takes their place: a node that is gone takes nothing away.
  */
 import { signal } from '@preact/signals';
-import { hasAgents } from '../../agents.ts';
-import { ApiError, getLines, type Parameters } from '../../api.ts';
-import { noteFound } from '../../box/searches.ts';
+import { hasAgents } from '../../agent-detection.ts';
+import { ApiError, streamJsonLines, type QueryParameters } from '../../api.ts';
+import { recordSuccessfulSearch } from '../../search-box/saved-searches.ts';
 import { chartTime, listTime, withSpans } from './last.ts';
 import type { FoundTrace, RankedTrace } from '../../../src/common/http-answers.ts';
 import { tookNs } from './took.ts';
@@ -137,7 +137,7 @@ async function readPage(after: string | null): Promise<void> {
   let shownMs = 0;
   try {
     let end: PageEnd | null = null;
-    for await (const line of getLines('/api/v1/traces', { ...parametersOf(known.wanted), turns, after }, stop)) {
+    for await (const line of streamJsonLines('/api/v1/traces', { ...parametersOf(known.wanted), turns, after }, stop)) {
       if (!isTrace(line)) {
         end = line as PageEnd;
         break;
@@ -151,7 +151,7 @@ async function readPage(after: string | null): Promise<void> {
     if (end === null) throw new ApiError('cut-off', 'The node did not finish the search.');
     // While nothing is found, the chart need not be asked for again.
     const isNew = after === null && traces.length > 0;
-    if (isNew) noteFound(known.wanted.q);
+    if (isNew) recordSuccessfulSearch(known.wanted.q);
     const skippedBefore = after === null ? [] : (known.end?.skippedFiles ?? []);
     end = { ...end, skippedFiles: [...skippedBefore, ...(end.skippedFiles ?? [])] };
     change({ traces, end, isAsking: false, tookMs: Date.now() - askedMs, ...(isNew ? { askedMs } : {}) });
@@ -161,7 +161,7 @@ async function readPage(after: string | null): Promise<void> {
 }
 
 /** Those of a request for these traces. */
-export function parametersOf(wanted: Wanted): Parameters {
+export function parametersOf(wanted: Wanted): QueryParameters {
   const { q, from, to, over, upTo, order, columns, isSpans = false, isArchive = false } = wanted;
   // Every trace is wanted without a query, also one that has no root. But only roots say how long a trace took.
   const query = over === null && upTo === null && order !== 'longest' ? q : countedQuery(wanted);

@@ -1,6 +1,6 @@
 /** Single spans in place of traces: those that match the search, in the order of the list. */
 import type { MatchingSpan, RankedTrace } from '../../../src/common/http-answers.ts';
-import { textOf } from '../../address.ts';
+import { formatUrl } from '../../router.ts';
 import { isOnlyPage, type Order, type Search } from './search.ts';
 
 export interface ListedSpan {
@@ -35,7 +35,7 @@ export const listedSpans = ({ traces, end, wanted: { order } }: Search): ListedS
 
 /** To the trace, with the span selected. */
 export const spanLink = ({ trace: { traceId }, span: { spanId } }: ListedSpan): string =>
-  textOf({ path: `/ui/trace/${traceId}`, parameters: { span: spanId } });
+  formatUrl({ path: `/ui/trace/${traceId}`, parameters: { span: spanId } });
 
 /** Traces that have more such spans than the list got. */
 export const cutTraces = (traces: readonly RankedTrace[]): number =>

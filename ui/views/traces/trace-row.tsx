@@ -1,7 +1,7 @@
 /** A trace in a list: when, what, how long, and which services took part at which time. */
 import type { FoundTrace, RankedTrace } from '../../../src/common/http-answers.ts';
-import { serviceColour } from '../../colours.ts';
-import { counted, durationText, timeText, toMs, type Zone } from '../../format.ts';
+import { getServiceColor } from '../../colors.ts';
+import { pluralize, formatDuration, formatTime, toMs, type TimeZone } from '../../format.ts';
 import { settings } from '../../settings.ts';
 import { tookNs } from './took.ts';
 
@@ -28,14 +28,16 @@ export const columnStyle = (columns: readonly string[]): Readonly<Record<string,
 
 interface BeginTimeProps {
   readonly startNs: string;
-  readonly zone: Zone;
+  readonly zone: TimeZone;
 }
 
 export function BeginTime({ startNs, zone }: BeginTimeProps) {
   const startMs = toMs(startNs);
   const isOld = Date.now() - startMs > 86_400_000;
   return (
-    <time dateTime={new Date(startMs).toISOString()}>{timeText(startMs, zone, { date: isOld, fraction: !isOld })}</time>
+    <time dateTime={new Date(startMs).toISOString()}>
+      {formatTime(startMs, zone, { date: isOld, fraction: !isOld })}
+    </time>
   );
 }
 
@@ -100,21 +102,21 @@ export function TraceRow({ trace, widthOf, isCurrent, isMarked, slowness, column
           {trace.archived === true ? <span class="quiet">, from the archive</span> : null}
         </span>
         <ColumnTexts columns={columns} values={trace.columns} />
-        <span class="number">{durationText(tookNs(trace))}</span>
+        <span class="number">{formatDuration(tookNs(trace))}</span>
         <span class="strip" aria-hidden="true" style={{ width: `${100 * widthOf(length)}%` }}>
           {services.map(([name, from, took]) => (
             <i
               key={name}
-              title={`${name}: ${durationText(Number(took))}`}
+              title={`${name}: ${formatDuration(Number(took))}`}
               style={{
                 left: `${(100 * Number(BigInt(from) - BigInt(startNs))) / length}%`,
                 width: `${(100 * Number(took)) / length}%`,
-                background: serviceColour(name),
+                background: getServiceColor(name),
               }}
             />
           ))}
         </span>
-        <span class="number quiet">{counted(spans, 'span')}</span>
+        <span class="number quiet">{pluralize(spans, 'span')}</span>
         <span class="error">{errors === 0 ? '' : `✕ ${errors}`}</span>
         {isMarked ? <span class="spoken">marked</span> : null}
       </a>

@@ -3,10 +3,10 @@ import './traces.css';
 import type { FoundTrace, RankedTrace } from '../../../src/common/http-answers.ts';
 import { signal } from '@preact/signals';
 import { useEffect, useMemo, useRef } from 'preact/hooks';
-import { amend, go, goWith, place, textOf } from '../../address.ts';
-import { ApiError, getLines } from '../../api.ts';
-import { focusBox, useBox } from '../../box/box.tsx';
-import { counted, durationText, toNs } from '../../format.ts';
+import { replaceParameters, navigate, pushParameters, currentLocation, formatUrl } from '../../router.ts';
+import { ApiError, streamJsonLines } from '../../api.ts';
+import { focusSearchBox, useSearchBox } from '../../search-box/search-box.tsx';
+import { pluralize, formatDuration, toNs } from '../../format.ts';
 import { useRowKeys } from '../../keys.ts';
 import { Failure } from '../../parts/failure.tsx';
 import { lazy } from '../../parts/lazy.tsx';
@@ -19,7 +19,7 @@ import { ChangedLines } from './changed-lines.tsx';
 import { chartTime, lastOf, withLast } from './last.ts';
 import { ListHead, orderNow, orders } from './list-head.tsx';
 import { Overview } from './overview.tsx';
-import { serviceColour } from '../../colours.ts';
+import { getServiceColor } from '../../colors.ts';
 import { useTrace } from '../../trace/use-trace.ts';
 import { failureSentence } from '../../trace/what-failed.ts';
 import { waitSentence } from '../../trace/words.ts';
@@ -40,7 +40,7 @@ import {
 import { useSlowness } from './slowness.ts';
 import { type ListedSpan, listedSpans, spanLink } from './single-spans.ts';
 import { BeginTime, ColumnNames, columnStyle, ColumnTexts, type RowProps, TraceRow } from './trace-row.tsx';
-import type { Histogram } from '../../charts/cell-grid.ts';
+import type { Histogram } from '../../charts/heatmap-grid.ts';
 import { type Answer, useAnswer } from '../../parts/use-answer.ts';
 import { useSearch } from './use-search.ts';
 
@@ -55,7 +55,16 @@ const hasPreview = signal(false);
 
 /** A link can bring columns of its own. */
 function wantedNow(): Wanted {
-  const { q = '', from = null, to = null, over = null, upTo = null, columns, as, archive } = place.value.parameters;
+  const {
+    q = '',
+    from = null,
+    to = null,
+    over = null,
+    upTo = null,
+    columns,
+    as,
+    archive,
+  } = currentLocation.value.parameters;
   const shown = { order: orderNow(), columns: columns ?? settings.value.columns, isSpans: as === 'spans' };
   const isArchive = archive === 'true' && shown.order === 'newest';
   return { q, from, to, over, upTo, ...shown, ...(isArchive ? { isArchive } : {}) };
@@ -73,14 +82,14 @@ export function TracesView() {
   const wanted = wantedNow();
   const { q, from, to, isSpans = false } = wanted;
   const now = useSearch(wanted);
-  useBox({
+  useSearchBox({
     label: 'Search for traces, for example service:checkout error >200ms',
     text: q,
     isQuery: true,
     onEnter: (text) => {
       if (text === q) startSearch(wanted);
       // `last:` is about now.
-      else goWith({ q: text || null, ...(lastOf(text) === null ? {} : { from: null, to: null }) });
+      else pushParameters({ q: text || null, ...(lastOf(text) === null ? {} : { from: null, to: null }) });
     },
   });
   const chart = useChart(wanted, now?.askedMs);
@@ -117,30 +126,30 @@ export function TracesView() {
   const compare = (): void => {
     const [a, b] = marked.peek();
     if (a === undefined || b === undefined) tell('Mark two traces first: x');
-    else go(`/ui/compare/${a}/${b}`);
+    else navigate(`/ui/compare/${a}/${b}`);
   };
   useRowKeys(at, select, {
     open: () => {
-      if (current !== undefined) go(linkOf(current));
+      if (current !== undefined) navigate(linkOf(current));
     },
     mark: () => {
       if (current !== undefined) mark(current.trace.traceId);
     },
-    singleSpans: () => amend({ as: isSpans ? null : 'spans' }),
+    singleSpans: () => replaceParameters({ as: isSpans ? null : 'spans' }),
     compare,
     preview: () => (hasPreview.value = !hasPreview.peek()),
     ...(hasPreview.value ? { up: () => (hasPreview.value = false) } : {}),
-    groupBy: () => go(groupsLink('service', wanted)),
+    groupBy: () => navigate(groupsLink('service', wanted)),
     resume: () => startSearch(wanted),
     copyLink: () => {
-      const { parameters } = place.peek();
+      const { parameters } = currentLocation.peek();
       // Whoever opens the link later sees the same time, and not the last hour of then.
       const times =
         histogram === null || now === null || to !== null
           ? {}
           : { ...(last === null ? {} : { q: withLast(q, null), from: toNs(histogram.fromMs) }), to: toNs(now.askedMs) };
       const shown = wanted.columns === '' ? {} : { columns: wanted.columns };
-      const link = textOf({ path: '/ui/', parameters: { ...parameters, ...times, ...shown } });
+      const link = formatUrl({ path: '/ui/', parameters: { ...parameters, ...times, ...shown } });
       void copy(nodeUrl() + link, `the link to these ${isSpans ? 'spans' : 'traces'}`);
     },
   });
@@ -230,7 +239,7 @@ function Foot({ now, rows }: { readonly now: Search | null; readonly rows: numbe
       {traces.length === 0 && end.next === null ? (
         <>
           <Misspelt query={now.wanted.q} />{' '}
-          <button onClick={focusBox}>
+          <button onClick={focusSearchBox}>
             change the query <kbd aria-hidden="true">/</kbd>
           </button>
         </>
@@ -253,8 +262,8 @@ function Preview({ trace }: { readonly trace: FoundTrace }) {
         <bdi>{root === null ? traceId : `${root.service} ${root.name}`}</bdi>
       </h2>
       <p class="quiet">
-        {durationText(tookNs(trace))}, {counted(spans, 'span')},{' '}
-        <span class={errors > 0 ? 'error' : ''}>{errors > 0 ? `✕ ${counted(errors, 'error')}` : 'no errors'}</span>
+        {formatDuration(tookNs(trace))}, {pluralize(spans, 'span')},{' '}
+        <span class={errors > 0 ? 'error' : ''}>{errors > 0 ? `✕ ${pluralize(errors, 'error')}` : 'no errors'}</span>
       </p>
       {opened === null || opened.failed === null ? null : <p>{failureSentence(opened.trace, opened.failed)}</p>}
       <p class="where">{opened === null ? error?.message : waitSentence(opened.trace, opened.path).text}</p>
@@ -262,12 +271,12 @@ function Preview({ trace }: { readonly trace: FoundTrace }) {
         {services.map(([name, from, took]) => (
           <li key={name}>
             <bdi>{name}</bdi>
-            <span class="number">{durationText(Number(took))}</span>
+            <span class="number">{formatDuration(Number(took))}</span>
             <i
               style={{
                 'margin-left': `${Math.min(99, (100 * Number(BigInt(from) - BigInt(startNs))) / length)}%`,
                 width: `${(100 * Number(took)) / length}%`,
-                background: serviceColour(name),
+                background: getServiceColor(name),
               }}
             />
           </li>
@@ -295,11 +304,11 @@ function SpanRow({ listed, widthOf, isCurrent, isMarked, columns }: RowProps & {
           <bdi>{name || '(no name)'}</bdi>
         </span>
         <ColumnTexts columns={columns} values={listed.span.columns} />
-        <span class="number">{durationText(took)}</span>
+        <span class="number">{formatDuration(took)}</span>
         <span
           class="strip"
           aria-hidden="true"
-          style={{ width: `${100 * widthOf(took)}%`, background: serviceColour(service) }}
+          style={{ width: `${100 * widthOf(took)}%`, background: getServiceColor(service) }}
         />
         <span class="error">{failed ? '✕ failed' : ''}</span>
         {isMarked ? <span class="spoken">its trace is marked</span> : null}
@@ -330,7 +339,7 @@ function useChart(wanted: Wanted, askedMs: number | undefined): Chart {
   const { value, ...answer } = useAnswer<Counted>(`${queryKey} ${askedMs}`, async (stop, takePart) => {
     let found: Histogram | null = null;
     const asked = { ...chartTime({ q, from, to }) };
-    for await (const line of getLines('/api/v1/traces/histogram', asked, stop)) {
+    for await (const line of streamJsonLines('/api/v1/traces/histogram', asked, stop)) {
       found = line as Histogram;
       if (found.isPart === true) takePart({ queryKey, histogram: found });
     }

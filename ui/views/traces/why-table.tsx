@@ -1,7 +1,7 @@
 /** All that sets some traces apart from the others: over all operations, and within each of them. */
-import { amend, go } from '../../address.ts';
+import { replaceParameters, navigate } from '../../router.ts';
 import { getJson } from '../../api.ts';
-import { counted } from '../../format.ts';
+import { pluralize } from '../../format.ts';
 import { useAnswer } from '../../parts/use-answer.ts';
 import { groupsLink, keyIn } from '../groups/group-link.ts';
 import { areFew, type Difference, type Differences, isCompared } from './differences.ts';
@@ -34,7 +34,7 @@ export function WhyTable({ found, asked, group, groups, wanted }: Explanation & 
       {groups.length < 2 ? null : (
         <div role="group" aria-label="What is compared with the others">
           {groups.map((one) => (
-            <button key={one.id} aria-pressed={one.id === group.id} onClick={() => amend({ why: one.id })}>
+            <button key={one.id} aria-pressed={one.id === group.id} onClick={() => replaceParameters({ why: one.id })}>
               {one.name}
             </button>
           ))}
@@ -72,7 +72,7 @@ export function WhyTable({ found, asked, group, groups, wanted }: Explanation & 
         {isAsking
           ? 'Comparing the traces of each operation'
           : compared > 0 && within.length === 0
-            ? `${counted(compared, 'operation was', 'operations were')} also compared alone, and nothing more was found.`
+            ? `${pluralize(compared, 'operation was', 'operations were')} also compared alone, and nothing more was found.`
             : null}
       </p>
     </section>
@@ -85,7 +85,7 @@ interface RowsProps {
 }
 
 function Rows({ of, wanted }: RowsProps) {
-  const search = (q: string): void => amend({ q, over: null, upTo: null, why: null });
+  const search = (q: string): void => replaceParameters({ q, over: null, upTo: null, why: null });
   const share = (count: number, all: number) => (
     <td>
       <i class="share" style={{ '--share': count / Math.max(1, all) }} /> {count} of {all}
@@ -128,7 +128,7 @@ function Rows({ of, wanted }: RowsProps) {
 function GroupBy({ condition, wanted }: { readonly condition: string | null; readonly wanted: Wanted }) {
   const key = condition === null ? null : keyIn(condition);
   return key === null ? null : (
-    <button title={`Count by ${key}`} onClick={() => go(groupsLink(key, wanted))}>
+    <button title={`Count by ${key}`} onClick={() => navigate(groupsLink(key, wanted))}>
       group by
     </button>
   );

@@ -2,10 +2,10 @@
  * Why the slow traces are slow, or the failed ones fail, or those that are chosen differ: what they have in common, and the
  * others have not.
  */
-import { amend, place } from '../../address.ts';
-import { getJson, type Parameters } from '../../api.ts';
-import type { Durations } from '../../charts/cell-grid.ts';
-import { counted, countText } from '../../format.ts';
+import { replaceParameters, currentLocation } from '../../router.ts';
+import { getJson, type QueryParameters } from '../../api.ts';
+import type { DurationRange } from '../../charts/heatmap-grid.ts';
+import { pluralize, formatCount } from '../../format.ts';
 import { useKeys } from '../../keys.ts';
 import { useAnswer } from '../../parts/use-answer.ts';
 import {
@@ -30,21 +30,21 @@ export interface Group {
   readonly name: string;
   /** All of them failed. Those that ended early lack the calls that would have followed, and that is no reason. */
   readonly hasFailed?: boolean;
-  readonly parameters: Partial<Durations> & Partial<Readonly<Record<'slow' | 'failed' | 'alike', 'true'>>>;
+  readonly parameters: Partial<DurationRange> & Partial<Readonly<Record<'slow' | 'failed' | 'alike', 'true'>>>;
 }
 
 /** What is said about one of the groups. */
 export interface Explanation {
   readonly found: Differences;
   /** The parameters of the request. */
-  readonly asked: Parameters;
+  readonly asked: QueryParameters;
   readonly group: Group;
   readonly groups: readonly Group[];
 }
 
 /** Whether the reader has asked why. */
 export const isWhyOpen = (): boolean => openId() !== undefined;
-const openId = (): string | undefined => place.value.parameters['why'];
+const openId = (): string | undefined => currentLocation.value.parameters['why'];
 
 /** Explains the group that the reader wants, or else the first; null: there is none, or no answer yet. */
 export function useExplanation({ q, from, to }: Wanted, groups: readonly Group[]): Explanation | null {
@@ -69,18 +69,18 @@ export function useExplanation({ q, from, to }: Wanted, groups: readonly Group[]
   return group === undefined || value?.key !== key ? null : { found: value.found, asked, group, groups };
 }
 
-const toggle = ({ id }: Group): void => amend({ why: openId() === undefined ? id : null });
+const toggle = ({ id }: Group): void => replaceParameters({ why: openId() === undefined ? id : null });
 
 /** `55 calls of fleet GET → seats.example instead of 2` */
 export function CallsWords({ service, operation, to, inside, outside }: RepeatedCalls) {
   return (
     <>
-      {counted(inside, 'call')} of{' '}
+      {pluralize(inside, 'call')} of{' '}
       <bdi>
         {service} {operation}
         {to === undefined ? '' : ` → ${to}`}
       </bdi>{' '}
-      instead of {outside === 0 ? 'none' : countText(outside)}
+      instead of {outside === 0 ? 'none' : formatCount(outside)}
     </>
   );
 }
@@ -98,7 +98,7 @@ export function WhySentence({ found, group }: Explanation) {
       <button
         class="bare"
         title="Show the slowest 5 % of each operation"
-        onClick={() => amend({ q: found.query, order: 'longest' })}
+        onClick={() => replaceParameters({ q: found.query, order: 'longest' })}
       >
         {text}
       </button>

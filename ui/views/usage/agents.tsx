@@ -3,13 +3,13 @@ import '../services/rates.css';
 import '../services/services.css';
 import './usage.css';
 import { useEffect } from 'preact/hooks';
-import { changed, place, replace } from '../../address.ts';
+import { withParameters, currentLocation, replaceLocation } from '../../router.ts';
 import { ConversationsView } from './conversations.tsx';
 import { kinds, type Kind } from './rows.ts';
 import { UsageView } from './usage.tsx';
 
 export function AgentsView() {
-  const { by = '' } = place.value.parameters;
+  const { by = '' } = currentLocation.value.parameters;
   const isOther = by !== 'conversation' && Object.hasOwn(kinds, by);
   return isOther ? <UsageView kind={by as Exclude<Kind, 'conversation'>} /> : <ConversationsView />;
 }
@@ -17,7 +17,11 @@ export function AgentsView() {
 /** The sums once had an address of their own. */
 export function OldUsageView() {
   useEffect(
-    () => replace({ ...changed(place.peek(), { by: place.peek().parameters['by'] ?? 'model' }), path: '/ui/agents' }),
+    () =>
+      replaceLocation({
+        ...withParameters(currentLocation.peek(), { by: currentLocation.peek().parameters['by'] ?? 'model' }),
+        path: '/ui/agents',
+      }),
     [],
   );
   return null;

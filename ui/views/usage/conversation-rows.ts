@@ -1,8 +1,8 @@
 /** Traces of AI agents as a list of conversations, the newest first. */
 import type { FoundTurn, RankedTrace } from '../../../src/common/http-answers.ts';
-import { textOf } from '../../address.ts';
-import { quoted, valueText } from '../../box/condition.ts';
-import { counted, countText } from '../../format.ts';
+import { formatUrl } from '../../router.ts';
+import { quote, formatQueryValue } from '../../search-box/query-syntax.ts';
+import { pluralize, formatCount } from '../../format.ts';
 import type { Row } from './rows.ts';
 
 export interface ConversationRow {
@@ -62,7 +62,7 @@ export function conversationsOf(traces: readonly Found[], used: readonly Row[]):
 }
 
 const storyLink = (conversation: string): string =>
-  textOf({ path: '/ui/story', parameters: { q: `conversation:${valueText(conversation)}` } });
+  formatUrl({ path: '/ui/story', parameters: { q: `conversation:${formatQueryValue(conversation)}` } });
 
 /** Finds the traces of agents that a query is about. */
 export function agentsQuery(q: string, isFailed: boolean): string {
@@ -73,7 +73,7 @@ export function agentsQuery(q: string, isFailed: boolean): string {
 /** Somebody who types words looks for what was said. */
 export function meantText(typed: string): string {
   if (typed === '' || /[:=<>{}]|^[-!(]*(?:error|root)\b/.test(typed)) return typed;
-  return `text:${quoted(typed.replace(/^"(.*)"$/, '$1'))}`;
+  return `text:${quote(typed.replace(/^"(.*)"$/, '$1'))}`;
 }
 
 const dearestMax = 20;
@@ -84,7 +84,7 @@ export function dearestIn(sums: readonly Row[]): string {
     .filter((row): row is Row & { readonly value: string } => row.value !== null)
     .toSorted((a, b) => (b.cost ?? 0) - (a.cost ?? 0) || b.read - a.read)
     .slice(0, dearestMax)
-    .map(({ value }) => `conversation:${valueText(value)}`);
+    .map(({ value }) => `conversation:${formatQueryValue(value)}`);
   return dearest.length === 0 ? '' : `{${dearest.join(' or ')}}`;
 }
 
@@ -97,8 +97,8 @@ interface Listed {
 
 export function conversationsSentence(rows: readonly ConversationRow[], { which, words }: Listed): string {
   if (rows.length === 0) return `No conversations of AI agents ${words}.`;
-  const all = `${counted(rows.length, 'conversation')} of AI agents ${words}`;
+  const all = `${pluralize(rows.length, 'conversation')} of AI agents ${words}`;
   const failed = rows.filter((row) => row.failed !== null).length;
-  const who = failed === 0 ? 'None' : failed < rows.length ? countText(failed) : failed === 1 ? 'It' : 'All';
+  const who = failed === 0 ? 'None' : failed < rows.length ? formatCount(failed) : failed === 1 ? 'It' : 'All';
   return `${which === '' ? all : `The ${which} ${all}`}. ${who} had a failure.`;
 }

@@ -3,10 +3,10 @@ import './conversations.css';
 import { useSignal } from '@preact/signals';
 import { useRef, useState } from 'preact/hooks';
 import type { RankedTrace, UsageAnswer } from '../../../src/common/http-answers.ts';
-import { amend, go, place } from '../../address.ts';
-import { getJson, getLines, type Parameters } from '../../api.ts';
-import type { Pointed } from '../../charts/time-chart.tsx';
-import { amountText, clockText, counted, dollarText, toMs } from '../../format.ts';
+import { replaceParameters, navigate, currentLocation } from '../../router.ts';
+import { getJson, streamJsonLines, type QueryParameters } from '../../api.ts';
+import type { ChartCursor } from '../../charts/time-chart.tsx';
+import { formatCompact, formatClock, pluralize, dollarText, toMs } from '../../format.ts';
 import { useRowKeys } from '../../keys.ts';
 import { Failure } from '../../parts/failure.tsx';
 import { periodOf } from '../../parts/period.ts';
@@ -28,11 +28,11 @@ import { Notes } from './words.tsx';
 import { useRowSelection } from '../../parts/use-row-selection.ts';
 
 export function ConversationsView() {
-  const { q = '', failed, sort } = place.value.parameters;
+  const { q = '', failed, sort } = currentLocation.value.parameters;
   useAgentsBox('Find what was said, or agent:support');
   const wanted = { q, isFailed: failed !== undefined, isDearest: sort === 'cost' };
   // Each list begins anew.
-  return <Conversations key={JSON.stringify([wanted, periodOf(place.value).key])} {...wanted} />;
+  return <Conversations key={JSON.stringify([wanted, periodOf(currentLocation.value).key])} {...wanted} />;
 }
 
 interface ConversationsProps {
@@ -43,7 +43,7 @@ interface ConversationsProps {
 }
 
 function Conversations({ q, isFailed, isDearest }: ConversationsProps) {
-  const period = periodOf(place.value);
+  const period = periodOf(currentLocation.value);
   const used = useAnswer('', (stop) =>
     getJson<UsageAnswer>('/api/v1/usage', { by: 'conversation', ...period.asked() }, stop),
   );
@@ -61,15 +61,15 @@ function Conversations({ q, isFailed, isDearest }: ConversationsProps) {
   );
   const found = conversationsOf(value?.traces ?? [], sums).filter((row) => !isFailed || row.failed !== null);
   const rows = isDearest ? found.toSorted((a, b) => (b.cost ?? 0) - (a.cost ?? 0) || b.tokens - a.tokens) : found;
-  const cursor = useSignal<Pointed | null>(null);
+  const cursor = useSignal<ChartCursor | null>(null);
   const list = useRef<HTMLOListElement>(null);
   const [at, select] = useRowSelection(list, rows.length);
   useRowKeys(at, select, {
     open: () => {
       const row = rows[at];
-      if (row !== undefined) go(row.href);
+      if (row !== undefined) navigate(row.href);
     },
-    up: () => (q === '' ? go('/ui/') : amend({ q: null })),
+    up: () => (q === '' ? navigate('/ui/') : replaceParameters({ q: null })),
   });
   const next = value?.next ?? null;
   // Without prices, tokens decide.
@@ -90,10 +90,14 @@ function Conversations({ q, isFailed, isDearest }: ConversationsProps) {
                 })
         }
       >
-        <button class="filter" aria-pressed={isFailed} onClick={() => amend({ failed: isFailed ? null : '1' })}>
+        <button
+          class="filter"
+          aria-pressed={isFailed}
+          onClick={() => replaceParameters({ failed: isFailed ? null : '1' })}
+        >
           only with failures
         </button>
-        <button aria-pressed={isDearest} onClick={() => amend({ sort: isDearest ? null : 'cost' })}>
+        <button aria-pressed={isDearest} onClick={() => replaceParameters({ sort: isDearest ? null : 'cost' })}>
           {most} first
         </button>
       </Head>
@@ -109,7 +113,7 @@ function Conversations({ q, isFailed, isDearest }: ConversationsProps) {
       {next === null ? null : (
         <button disabled={isAsking} onClick={() => setBefore(value)}>
           {isAsking ? 'Reading' : 'show'} older ones
-          {value?.searchedTo == null ? '' : `, before ${clockText(toMs(value.searchedTo), settings.value.zone)}`}
+          {value?.searchedTo == null ? '' : `, before ${formatClock(toMs(value.searchedTo), settings.value.zone)}`}
         </button>
       )}
       {used.value === null || rows.length === 0 ? null : <Notes kind="conversation" answer={used.value} />}
@@ -132,13 +136,13 @@ const tracesOnPage = 200;
 
 /** `before`: the page before; null: this is the first. `takePart` gets what is there by now. */
 async function askConversations(
-  asked: Parameters,
+  asked: QueryParameters,
   before: FoundTraces | null,
   { stop, takePart }: { readonly stop: AbortSignal; readonly takePart: (part: FoundTraces) => void },
 ): Promise<FoundTraces> {
   const parameters = { ...asked, turns: 'true', limit: tracesOnPage, after: before?.next };
   let traces = before?.traces ?? [];
-  for await (const line of getLines('/api/v1/traces', parameters, stop)) {
+  for await (const line of streamJsonLines('/api/v1/traces', parameters, stop)) {
     if (!isTrace(line)) return { ...(line as Omit<FoundTraces, 'traces'>), traces };
     traces = [...traces, line];
     takePart({ traces, next: null, searchedTo: null });
@@ -167,8 +171,8 @@ function Conversation({ row, isCurrent }: ConversationProps) {
             </span>
           )}
         </span>
-        <span class="number quiet">{turns === null ? '' : counted(turns, 'turn')}</span>
-        <span class="number quiet tokens">{tokens === 0 ? '' : `${amountText(tokens)} tokens`}</span>
+        <span class="number quiet">{turns === null ? '' : pluralize(turns, 'turn')}</span>
+        <span class="number quiet tokens">{tokens === 0 ? '' : `${formatCompact(tokens)} tokens`}</span>
         <span class="number">{cost === null ? '' : `${isPart ? '>' : ''}${dollarText(cost)}`}</span>
       </a>
     </li>

@@ -1,7 +1,7 @@
 /** What the conversations and the sums have in common: the sentence, the time, and what is listed. */
 import type { ComponentChildren } from 'preact';
-import { goWith, place } from '../../address.ts';
-import { useBox } from '../../box/box.tsx';
+import { pushParameters, currentLocation } from '../../router.ts';
+import { useSearchBox } from '../../search-box/search-box.tsx';
 import { PeriodButtons } from '../../parts/period-buttons.tsx';
 import { lastOf, withLast } from '../traces/last.ts';
 import { meantText } from './conversation-rows.ts';
@@ -26,7 +26,7 @@ export function Head({ kind, sentence, children }: HeadProps) {
           <button
             key={one}
             aria-pressed={one === kind}
-            onClick={() => goWith({ by: one === 'conversation' ? null : one, sort: null })}
+            onClick={() => pushParameters({ by: one === 'conversation' ? null : one, sort: null })}
           >
             {word}
           </button>
@@ -39,14 +39,14 @@ export function Head({ kind, sentence, children }: HeadProps) {
 
 /** `label`: what the box is for. */
 export function useAgentsBox(label: string): void {
-  useBox({
+  useSearchBox({
     label,
-    text: place.value.parameters['q'] ?? '',
+    text: currentLocation.value.parameters['q'] ?? '',
     isQuery: true,
     onEnter: (text) => {
       const last = lastOf(text);
       const q = meantText(withLast(text, null));
-      goWith({ q: q || null, ...(last === null ? {} : { last, from: null, to: null }) });
+      pushParameters({ q: q || null, ...(last === null ? {} : { last, from: null, to: null }) });
     },
   });
 }

@@ -1,7 +1,7 @@
 /** What AI agents used, as rows of a table: one for each model, agent, user, conversation or tool (docs/agents.md). */
 import type { Usage, Used, UsedOverTime } from '../../../src/common/http-answers.ts';
 import { factNames } from '../../../src/otlp/agents/names.ts';
-import { attributeCondition, keyText, valueText } from '../../box/condition.ts';
+import { formatAttributeCondition, formatQueryKey, formatQueryValue } from '../../search-box/query-syntax.ts';
 
 /** What calls can be counted by, in the words of the buttons. */
 export const kinds = {
@@ -92,9 +92,9 @@ export function queryFor({ kind, value, q, isFailed = false }: Wanted): string |
 
 /** `value` null: any. */
 function nameCondition(kind: Kind, value: string | null): string {
-  if (kind !== 'user') return `${kind}:${value === null ? '*' : valueText(value)}`;
+  if (kind !== 'user') return `${kind}:${value === null ? '*' : formatQueryValue(value)}`;
   const any = factNames.user.map((key) =>
-    value === null ? `${keyText(key)}=*` : attributeCondition(key, value, true),
+    value === null ? `${formatQueryKey(key)}=*` : formatAttributeCondition(key, value, true),
   );
   return `(${any.join(' or ')})`;
 }

@@ -1,10 +1,10 @@
 /** What was used over time, side by side, with one cursor. Dragging chooses the time that the page is about. */
 import type { Signal } from '@preact/signals';
 import type { UsageAnswer, UsedOverTime } from '../../../src/common/http-answers.ts';
-import { goWith } from '../../address.ts';
-import { drawBars } from '../../charts/bars.ts';
-import { type Pointed, TimeChart } from '../../charts/time-chart.tsx';
-import { amountText, clockText, countText, dollarText, toNs } from '../../format.ts';
+import { pushParameters } from '../../router.ts';
+import { drawBars } from '../../charts/draw-series.ts';
+import { type ChartCursor, TimeChart } from '../../charts/time-chart.tsx';
+import { formatCompact, formatClock, formatCount, dollarText, toNs } from '../../format.ts';
 import { settings } from '../../settings.ts';
 
 interface Chart {
@@ -15,17 +15,17 @@ interface Chart {
 
 /** Phones show the first one that has something. */
 const charts: readonly Chart[] = [
-  { of: 'tokens', title: 'Tokens', text: amountText },
+  { of: 'tokens', title: 'Tokens', text: formatCompact },
   { of: 'cost', title: 'Cost', text: dollarText },
-  { of: 'calls', title: 'Calls', text: countText },
-  { of: 'errors', title: 'Errors', text: countText },
+  { of: 'calls', title: 'Calls', text: formatCount },
+  { of: 'errors', title: 'Errors', text: formatCount },
 ];
 /** If fewer calls fail, they do not fill the chart. */
 const fullShare = 0.1;
 
 export interface UsageChartsProps {
   readonly answer: Pick<UsageAnswer, 'fromMs' | 'stepMs' | 'overTime'>;
-  readonly cursor: Signal<Pointed | null>;
+  readonly cursor: Signal<ChartCursor | null>;
   /** In this order. Absent: all. */
   readonly only?: readonly Chart['of'][];
 }
@@ -49,13 +49,13 @@ export function UsageCharts({ answer: { fromMs, stepMs, overTime }, cursor, only
             title={title}
             label={`${title} over time`}
             {...{ fromMs, stepMs, steps: values.length, cursor }}
-            say={(steps) =>
+            describe={(steps) =>
               steps === null
                 ? sum()
-                : `${clockText(timeOf(steps.from), zone)} to ${clockText(timeOf(steps.to), zone)}: ${sum(steps.from, steps.to)}`
+                : `${formatClock(timeOf(steps.from), zone)} to ${formatClock(timeOf(steps.to), zone)}: ${sum(steps.from, steps.to)}`
             }
-            draw={(area) => drawBars(area, values, most, of === 'errors' ? area.colours.error : area.colours.bar)}
-            onChoose={({ from, to }) => goWith({ last: null, from: toNs(timeOf(from)), to: toNs(timeOf(to)) })}
+            draw={(area) => drawBars(area, values, most, of === 'errors' ? area.colors.error : area.colors.bar)}
+            onSelect={({ from, to }) => pushParameters({ last: null, from: toNs(timeOf(from)), to: toNs(timeOf(to)) })}
           />
         );
       })}

@@ -1,8 +1,8 @@
 /** The table of what AI agents used. Tools have times, and all others have tokens. */
 import type { ComponentChildren, Ref } from 'preact';
-import { amend } from '../../address.ts';
-import { SmallLine } from '../../charts/small-line.tsx';
-import { amountText, counted, countText, dollarText, durationText } from '../../format.ts';
+import { replaceParameters } from '../../router.ts';
+import { Sparkline } from '../../charts/sparkline.tsx';
+import { formatCompact, pluralize, formatCount, dollarText, formatDuration } from '../../format.ts';
 import { tracesLink } from '../../parts/period.ts';
 import { FailedShare } from '../services/failed-share.tsx';
 import { shareText } from '../services/rates.ts';
@@ -19,7 +19,7 @@ interface Column {
 
 type Order = 'calls' | 'errors' | 'read' | 'cached' | 'written' | 'cost' | 'mean' | 'took';
 const columns: Readonly<Record<Order, Column>> = {
-  calls: { word: 'Calls', of: ({ calls }) => calls, cell: ({ calls }) => countText(calls) },
+  calls: { word: 'Calls', of: ({ calls }) => calls, cell: ({ calls }) => formatCount(calls) },
   errors: {
     word: 'Errors',
     of: ({ errors, calls }) => errors / calls,
@@ -49,13 +49,13 @@ const columns: Readonly<Record<Order, Column>> = {
     word: 'On average',
     title: 'How long a call took',
     of: ({ tookNs, calls }) => tookNs / calls,
-    cell: ({ tookNs, calls }) => durationText(tookNs / calls),
+    cell: ({ tookNs, calls }) => formatDuration(tookNs / calls),
   },
   took: {
     word: 'Together',
     title: 'How long all calls took',
     of: ({ tookNs }) => tookNs,
-    cell: ({ tookNs }) => durationText(tookNs),
+    cell: ({ tookNs }) => formatDuration(tookNs),
   },
 };
 
@@ -99,7 +99,7 @@ export function UsageTable({ kind, rows, sort, q, at, body }: UsageTableProps) {
               <button
                 class="bare"
                 title={columns[one].title}
-                onClick={() => amend({ sort: one === usualOrder(kind) ? null : one })}
+                onClick={() => replaceParameters({ sort: one === usualOrder(kind) ? null : one })}
               >
                 {columns[one].word}
               </button>
@@ -126,9 +126,9 @@ export function UsageTable({ kind, rows, sort, q, at, body }: UsageTableProps) {
               </th>
               <td class="line">
                 {row.overTime === null ? null : kind === 'tool' ? (
-                  <SmallLine values={row.overTime.calls} errors={row.overTime.errors} />
+                  <Sparkline values={row.overTime.calls} errors={row.overTime.errors} />
                 ) : (
-                  <SmallLine values={row.overTime.tokens} />
+                  <Sparkline values={row.overTime.tokens} />
                 )}
               </td>
               {shown.map((one) => (
@@ -144,10 +144,10 @@ export function UsageTable({ kind, rows, sort, q, at, body }: UsageTableProps) {
   );
 }
 
-const Amount = ({ of }: { readonly of: number }) => <span title={countText(of)}>{amountText(of)}</span>;
+const Amount = ({ of }: { readonly of: number }) => <span title={formatCount(of)}>{formatCompact(of)}</span>;
 
 function Cost({ row: { cost, unpriced } }: { readonly row: Row }) {
   if (cost === null) return unpriced === 0 ? null : <span class="quiet">no price</span>;
   if (unpriced === 0) return <>{dollarText(cost)}</>;
-  return <span title={`${counted(unpriced, 'call')} without a price`}>&gt;{dollarText(cost)}</span>;
+  return <span title={`${pluralize(unpriced, 'call')} without a price`}>&gt;{dollarText(cost)}</span>;
 }

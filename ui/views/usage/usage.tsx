@@ -2,10 +2,10 @@
 import { useSignal } from '@preact/signals';
 import { useMemo, useRef } from 'preact/hooks';
 import type { UsageAnswer } from '../../../src/common/http-answers.ts';
-import { amend, go, place } from '../../address.ts';
+import { replaceParameters, navigate, currentLocation } from '../../router.ts';
 import { getJson } from '../../api.ts';
-import type { Pointed } from '../../charts/time-chart.tsx';
-import { clockText, toMs } from '../../format.ts';
+import type { ChartCursor } from '../../charts/time-chart.tsx';
+import { formatClock, toMs } from '../../format.ts';
 import { useRowKeys } from '../../keys.ts';
 import { Failure } from '../../parts/failure.tsx';
 import { copyPeriod, periodOf, tracesLink } from '../../parts/period.ts';
@@ -19,8 +19,8 @@ import { Notes, sentenceOf } from './words.tsx';
 import { useRowSelection } from '../../parts/use-row-selection.ts';
 
 export function UsageView({ kind }: { readonly kind: Kind }) {
-  const { q = '', sort } = place.value.parameters;
-  const period = periodOf(place.value);
+  const { q = '', sort } = currentLocation.value.parameters;
+  const period = periodOf(currentLocation.value);
   const { value, error, retry } = useAnswer(JSON.stringify([q, kind, period.key]), async (stop) => ({
     q,
     kind,
@@ -30,7 +30,7 @@ export function UsageView({ kind }: { readonly kind: Kind }) {
     () => (value === null ? [] : inOrder(rowsOf(value.answer.usage), value.kind, sort)),
     [value, sort],
   );
-  const cursor = useSignal<Pointed | null>(null);
+  const cursor = useSignal<ChartCursor | null>(null);
   const body = useRef<HTMLTableSectionElement>(null);
   const [at, select] = useRowSelection(body, rows.length);
   useAgentsBox('Which calls count, for example agent:support service:shop');
@@ -39,13 +39,13 @@ export function UsageView({ kind }: { readonly kind: Kind }) {
       const row = rows[at];
       const query =
         value === null || row === undefined ? null : queryFor({ kind: value.kind, value: row.value, q: value.q });
-      if (query !== null) go(tracesLink(query));
+      if (query !== null) navigate(tracesLink(query));
     },
-    up: () => (q === '' ? go('/ui/') : amend({ q: null })),
+    up: () => (q === '' ? navigate('/ui/') : replaceParameters({ q: null })),
     ...(value === null ? {} : { copyLink: () => copyPeriod(value.answer.fromMs, endOf(value.answer)) }),
   });
   const searchedTo = value?.answer.searchedTo ?? null;
-  const words = searchedTo === null ? period.words : `since ${clockText(toMs(searchedTo), settings.value.zone)}`;
+  const words = searchedTo === null ? period.words : `since ${formatClock(toMs(searchedTo), settings.value.zone)}`;
   return (
     <div class="page">
       <Head

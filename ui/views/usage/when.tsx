@@ -1,10 +1,10 @@
 /** When a turn of a conversation began: `16:43:20` today, and `12-23 16:43` on another day. */
-import { timeText, toMs, type Zone } from '../../format.ts';
+import { formatTime, toMs, type TimeZone } from '../../format.ts';
 import { settings } from '../../settings.ts';
 
-export function whenText(ms: number, zone: Zone, nowMs = Date.now()): string {
-  const [day = '', time = ''] = timeText(ms, zone, { date: true, fraction: false }).split(' ');
-  const [today] = timeText(nowMs, zone, { date: true }).split(' ');
+export function whenText(ms: number, zone: TimeZone, nowMs = Date.now()): string {
+  const [day = '', time = ''] = formatTime(ms, zone, { date: true, fraction: false }).split(' ');
+  const [today] = formatTime(nowMs, zone, { date: true }).split(' ');
   return day === today ? time : `${day.slice(5)} ${time.slice(0, 5)}`;
 }
 

@@ -1,17 +1,17 @@
 /** What the page of usage says above and below its table. */
 import type { UsageAnswer } from '../../../src/common/http-answers.ts';
-import { amountText, counted, countText, dollarText } from '../../format.ts';
+import { formatCompact, pluralize, formatCount, dollarText } from '../../format.ts';
 import { type Kind, type Total, unpricedModels } from './rows.ts';
 
 /** `words`: the time that the numbers are about. */
 export function sentenceOf(kind: Kind, { calls, errors, read, written, cost, unpriced }: Total, words: string): string {
   const what = kind === 'tool' ? 'tools' : 'models';
   if (calls === 0) return `No calls of ${what} ${words}.`;
-  const failed = errors === 0 ? '' : ` ${countText(errors)} failed.`;
+  const failed = errors === 0 ? '' : ` ${formatCount(errors)} failed.`;
   const money = cost === null ? '' : `, for ${unpriced === 0 ? '' : 'over '}${dollarText(cost)}`;
   const tokens =
-    kind === 'tool' ? '' : ` They read ${amountText(read)} tokens and wrote ${amountText(written)}${money}.`;
-  return `${counted(calls, 'call')} of ${what} ${words}.${failed}${tokens}`;
+    kind === 'tool' ? '' : ` They read ${formatCompact(read)} tokens and wrote ${formatCompact(written)}${money}.`;
+  return `${pluralize(calls, 'call')} of ${what} ${words}.${failed}${tokens}`;
 }
 
 /** Models without a price that are named. */
@@ -29,7 +29,7 @@ export function Notes({ kind, answer }: { readonly kind: Kind; readonly answer: 
         <>
           {' '}
           No price is known for <bdi>{models.slice(0, namedMax).join(', ')}</bdi>
-          {models.length > namedMax ? ` and ${counted(models.length - namedMax, 'other model')}` : null}: the file of{' '}
+          {models.length > namedMax ? ` and ${pluralize(models.length - namedMax, 'other model')}` : null}: the file of{' '}
           <code>--prices</code> can have it.
         </>
       )}

@@ -1,6 +1,6 @@
 /** What the cluster view says: majorities, the last ten minutes, and its first sentence. */
 import { describe, expect, test } from 'vitest';
-import type { Cluster, Member } from '../../ui/cluster.ts';
+import type { Cluster, Member } from '../../ui/cluster-status.ts';
 import { gapsIn, happenings, ledBy, type Past, presenceOf } from '../../ui/views/cluster/past.ts';
 import { effectOf, outlook } from '../../ui/views/cluster/what-if.ts';
 import {

@@ -1,16 +1,16 @@
-/** The cluster as the node of this page sees it, asked every 2 s while the page is visible. */
+/** Cluster status as reported by the node that served this page, polled every 2 s while the page is visible. */
 import { effect, signal } from '@preact/signals';
 import { ApiError, getJson } from './api.ts';
 import { tokenTurn } from './token.ts';
 
-/** Acknowledgements of the last seconds. */
-export interface Acks {
+/** Rate and latency of acknowledgements over the last few seconds. */
+export interface AckStats {
   readonly perSecond: number;
   readonly p50Ms: number;
   readonly p99Ms: number;
 }
 
-/** A member, as `GET /api/v1/cluster` gives it (docs/http.md). */
+/** A member in the response of `GET /api/v1/cluster` (docs/http.md). */
 export interface Member {
   readonly id: string;
   readonly connected: boolean;
@@ -36,7 +36,7 @@ export interface Member {
     readonly level: 'ample' | 'low' | 'reserve';
   } | null;
   readonly syncP50Ms: number | null;
-  readonly acks: Acks | null;
+  readonly acks: AckStats | null;
 }
 
 export interface Cluster {
@@ -51,7 +51,7 @@ export interface Cluster {
   readonly lastIndex: number;
   readonly leaderSinceMs: number | null;
   readonly stalledMs: number | null;
-  readonly acks: Acks | null;
+  readonly acks: AckStats | null;
   readonly lastWrite: {
     readonly index: number;
     readonly committedMicros: number;
@@ -64,46 +64,46 @@ export interface Cluster {
   readonly clockAlarm: string | null;
 }
 
-const everyMs = 2_000;
-/** A node that does not answer for this long is shown as gone. */
-const patienceMs = 4_000;
+const pollIntervalMs = 2_000;
+/** A node that does not respond within this time is shown as unreachable. */
+const timeoutMs = 4_000;
 
-/** null: the first answer is still to come. */
+/** Null until the first response arrives. */
 export const cluster = signal<Cluster | null>(null);
-/** Why the last request failed; null: it did not. `cluster` then still has the last answer. */
+/** The error of the last request, or null if it succeeded. After an error, `cluster` keeps its previous value. */
 export const clusterError = signal<ApiError | null>(null);
 
-async function askCluster(): Promise<void> {
+async function fetchCluster(): Promise<void> {
   try {
-    cluster.value = await getJson<Cluster>('/api/v1/cluster', {}, AbortSignal.timeout(patienceMs));
+    cluster.value = await getJson<Cluster>('/api/v1/cluster', {}, AbortSignal.timeout(timeoutMs));
     clusterError.value = null;
   } catch (error) {
     clusterError.value =
       error instanceof ApiError
         ? error
-        : new ApiError('no-answer', `This node has not answered for ${patienceMs / 1_000} s: check that it runs.`);
+        : new ApiError('no-answer', `This node has not answered for ${timeoutMs / 1_000} s: check that it runs.`);
   }
 }
 
-let isAsking = false;
-async function ask(): Promise<void> {
-  if (isAsking || document.hidden) return;
-  isAsking = true;
-  await askCluster();
-  isAsking = false;
+let isPolling = false;
+async function poll(): Promise<void> {
+  if (isPolling || document.hidden) return;
+  isPolling = true;
+  await fetchCluster();
+  isPolling = false;
 }
 
-/** Asks more often, until the function that it returns is called. */
-export function watchClosely(closelyMs: number): () => void {
-  const timer = setInterval(() => void ask(), closelyMs);
+/** Polls at a shorter interval until the returned function is called. */
+export function startFastPolling(intervalMs: number): () => void {
+  const timer = setInterval(() => void poll(), intervalMs);
   return () => clearInterval(timer);
 }
 
-export function watchCluster(): void {
-  // Now, and with each new token.
+export function startClusterPolling(): void {
+  // Poll immediately, and again whenever the token changes.
   effect(() => {
-    if (tokenTurn.value >= 0) void ask();
+    if (tokenTurn.value >= 0) void poll();
   });
-  setInterval(() => void ask(), everyMs);
-  document.addEventListener('visibilitychange', () => void ask());
+  setInterval(() => void poll(), pollIntervalMs);
+  document.addEventListener('visibilitychange', () => void poll());
 }

@@ -2,7 +2,7 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
-import { remembered, serviceColour, shown } from '../../ui/colours.ts';
+import { storedColors, getServiceColor, assignedColors } from '../../ui/colors.ts';
 import { set } from '../../ui/settings.ts';
 import { coloursOf } from '../../ui/trace/scene.ts';
 import type { Trace } from '../../ui/trace/trace.ts';
@@ -46,8 +46,8 @@ function contrast(a: string, b: string): number {
 }
 
 beforeEach(() => {
-  shown.clear();
-  remembered.clear();
+  assignedColors.clear();
+  storedColors.clear();
 });
 afterEach(() => set({ theme: 'system' }));
 
@@ -57,7 +57,7 @@ describe.each(['light', 'dark'] as const)('on a %s page', (theme) => {
 
   test('the 16 services of a bank have 16 colours that nobody takes for one another, for errors or for the ground', () => {
     set({ theme });
-    const colours = bank.split(' ').map((name) => serviceColour(name));
+    const colours = bank.split(' ').map((name) => getServiceColor(name));
     for (const [index, colour] of colours.entries()) {
       for (const other of colours.slice(index + 1)) expect(distance(colour, other)).toBeGreaterThan(0.075);
       expect(distance(colour, variable('error'))).toBeGreaterThan(0.1);
@@ -68,19 +68,19 @@ describe.each(['light', 'dark'] as const)('on a %s page', (theme) => {
 });
 
 test('a service keeps its colour, also when the page is opened again and others come first', () => {
-  const before = bank.split(' ').map((name) => serviceColour(name));
-  for (const [service, look] of shown) remembered.set(service, look);
-  shown.clear();
+  const before = bank.split(' ').map((name) => getServiceColor(name));
+  for (const [service, look] of assignedColors) storedColors.set(service, look);
+  assignedColors.clear();
   expect(
     bank
       .split(' ')
       .toReversed()
-      .map((name) => serviceColour(name)),
+      .map((name) => getServiceColor(name)),
   ).toEqual(before.toReversed());
 });
 
 test('in one trace, services differ also if there are more of them than colours', () => {
-  for (let index = 0; index < 200; index += 1) serviceColour(`service ${index}`);
+  for (let index = 0; index < 200; index += 1) getServiceColor(`service ${index}`);
   const texts = Array.from({ length: 20 }, (_, index) => `service ${9 * index}`);
   const trace: Pick<Trace, 'texts' | 'service'> = { texts, service: Uint32Array.from(texts.keys()) };
   expect(new Set(coloursOf(trace as Trace)).size).toBe(20);

@@ -1,7 +1,7 @@
 /** The state of a page survives its URL, whatever it is. */
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { changed, parsePlace, textOf } from '../../ui/address.ts';
+import { withParameters, parseLocation, formatUrl } from '../../ui/router.ts';
 import { matchPath } from '../../ui/match-path.ts';
 import { proxyPathOf } from '../../ui/proxy-path.ts';
 
@@ -11,19 +11,19 @@ test('every state survives the way into a URL and back', () => {
   fc.assert(
     fc.property(texts, (parameters) => {
       const place = { path: '/ui/', parameters: Object.fromEntries(Object.entries(parameters)) };
-      expect(parsePlace(textOf(place))).toEqual(place);
+      expect(parseLocation(formatUrl(place))).toEqual(place);
     }),
   );
 });
 
 test('a query stays readable in a URL', () => {
   const parameters = { q: 'service:checkout http.route=/cart last:1h' };
-  expect(textOf({ path: '/ui/', parameters })).toBe('/ui/?q=service:checkout+http.route%3D/cart+last:1h');
+  expect(formatUrl({ path: '/ui/', parameters })).toBe('/ui/?q=service:checkout+http.route%3D/cart+last:1h');
 });
 
 test('a change keeps the parameters that it does not name', () => {
-  const place = parsePlace('/ui/trace/1?theirs=1&span=a&find=b');
-  expect(textOf(changed(place, { span: 'c', find: null }))).toBe('/ui/trace/1?theirs=1&span=c');
+  const place = parseLocation('/ui/trace/1?theirs=1&span=a&find=b');
+  expect(formatUrl(withParameters(place, { span: 'c', find: null }))).toBe('/ui/trace/1?theirs=1&span=c');
 });
 
 test.each([

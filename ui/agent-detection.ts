@@ -1,0 +1,37 @@
+/**
+ * Whether spans from the last hour have AI token counts, or this browser has seen such spans before. The navigation bar
+ * links to the agents view only if so. The result is remembered because agents can be idle for long periods.
+ */
+import { effect, signal } from '@preact/signals';
+import { factNames } from '../src/otlp/agents/names.ts';
+import { getJson } from './api.ts';
+import { proxyPath } from './proxy-path.ts';
+import { tokenTurn } from './token.ts';
+
+export const hasAgents = signal(false);
+
+const storageKey = `quorate-agents${proxyPath}`;
+const tokenAttributes: ReadonlySet<string> = new Set([...factNames.read, ...factNames.written]);
+
+/** Checks at startup and after every change of the auth token, until agents are detected. */
+export function detectAgents(): void {
+  try {
+    hasAgents.value = localStorage.getItem(storageKey) !== null;
+  } catch {
+    // Without local storage, the check runs on every page load.
+  }
+  effect(() => {
+    if (tokenTurn.value >= 0 && !hasAgents.peek()) void checkForAgents();
+  });
+}
+
+async function checkForAgents(): Promise<void> {
+  try {
+    const { attributes } = await getJson<{ attributes: readonly { name: string }[] }>('/api/v1/attributes');
+    if (!attributes.some((attribute) => tokenAttributes.has(attribute.name))) return;
+    hasAgents.value = true;
+    localStorage.setItem(storageKey, '');
+  } catch {
+    // The views report request errors and offer stale reads.
+  }
+}

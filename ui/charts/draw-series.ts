@@ -1,0 +1,81 @@
+/** Canvas drawing for time charts: bars, duration heatmaps and percentile lines. */
+import { chartFont } from './canvas.ts';
+import { type HeatmapGrid, getDecadeLabels, toRelativeHeight } from './heatmap-grid.ts';
+import type { PlotArea } from './time-chart.tsx';
+
+/** Space for labels above the tallest bar. */
+const topPaddingPx = 4;
+
+/** Draws one bar per step, scaled so that `maxValue` fills the chart. */
+export function drawBars(
+  { ctx, height, stepWidth }: PlotArea,
+  values: readonly number[],
+  maxValue: number,
+  color: string,
+): void {
+  ctx.fillStyle = color;
+  for (const [step, value] of values.entries()) {
+    if (value === 0) continue;
+    const left = Math.round(step * stepWidth);
+    const right = Math.max(left + 1, Math.round((step + 1) * stepWidth) - (stepWidth > 4 ? 1 : 0));
+    // Keep small nonzero values visible.
+    const barHeight = Math.max(2, (value / maxValue) * (height - topPaddingPx));
+    ctx.fillRect(left, height - barHeight, right - left, barHeight);
+  }
+}
+
+/** Draws a heatmap: the more calls in a cell, the stronger its color. */
+export function drawCells(
+  { ctx, height, stepWidth, colors }: PlotArea,
+  { cells, rows, maxCount: maxValue }: HeatmapGrid,
+): void {
+  const rowHeight = height / rows;
+  ctx.fillStyle = colors.bar;
+  for (const { column, row, count } of cells) {
+    ctx.globalAlpha = 0.18 + 0.82 * (Math.log1p(count) / Math.log1p(maxValue));
+    const left = Math.round(column * stepWidth);
+    const right = Math.max(left + 1, Math.round((column + 1) * stepWidth) - (stepWidth > 4 ? 1 : 0));
+    const top = Math.round(height - (row + 1) * rowHeight);
+    ctx.fillRect(left, top, right - left, Math.round(height - row * rowHeight) - top - 1);
+  }
+  ctx.globalAlpha = 1;
+}
+
+/** Draws the duration labels (`10 ms`, `100 ms`), outlined so that they stay readable over the cells. */
+export function drawDecades({ ctx, height, colors }: PlotArea, grid: HeatmapGrid): void {
+  ctx.font = chartFont;
+  ctx.textBaseline = 'middle';
+  ctx.lineWidth = 3;
+  ctx.strokeStyle = colors.ground;
+  ctx.fillStyle = colors.quiet;
+  for (const { text, height: share } of getDecadeLabels(grid)) {
+    const top = Math.min(height - 6, Math.max(6, height * (1 - share)));
+    ctx.strokeText(text, 0, top);
+    ctx.fillText(text, 0, top);
+  }
+}
+
+/** Draws a line through durations in ns, with a break at each null value. */
+export function drawDurations(
+  { ctx, height, stepWidth }: PlotArea,
+  values: readonly (number | null)[],
+  grid: HeatmapGrid,
+  color: string,
+): void {
+  ctx.strokeStyle = color;
+  ctx.lineWidth = 1.5;
+  ctx.beginPath();
+  let isDrawing = false;
+  for (const [step, ns] of values.entries()) {
+    if (ns === null) {
+      isDrawing = false;
+      continue;
+    }
+    const top = height * (1 - toRelativeHeight(grid, Math.max(1, ns)));
+    if (!isDrawing) ctx.moveTo(step * stepWidth, top);
+    ctx.lineTo((step + 0.15) * stepWidth, top);
+    ctx.lineTo((step + 0.85) * stepWidth, top);
+    isDrawing = true;
+  }
+  ctx.stroke();
+}

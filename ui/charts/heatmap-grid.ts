@@ -1,0 +1,180 @@
+/**
+ * Data model of the duration heatmap. Columns are time steps. Rows are duration buckets on a logarithmic scale: each
+ * row covers twice the durations of the one below, or a higher power of two if there would be too many rows.
+ */
+import { formatDuration, toMs } from '../format.ts';
+
+/** How accurate a count is: exact, bounded, or estimated from a sampled share of the spans. */
+export type CountAccuracy = 'all' | { readonly atLeast: number; readonly atMost: number } | { readonly share: number };
+
+/** Response of `GET /api/v1/traces/histogram` (docs/http.md). */
+export interface Histogram {
+  readonly fromMs: number;
+  readonly stepMs: number;
+  readonly counts: readonly number[];
+  readonly errors: readonly number[];
+  readonly durations: readonly (readonly number[])[];
+  readonly errorDurations: readonly (readonly number[])[];
+  /** Counts are incomplete for spans that started before this time, in ns. Null if all spans were counted. */
+  readonly searchedTo: string | null;
+  readonly counted: CountAccuracy;
+  /** Set on a partial result that will be followed by another. */
+  readonly isPart?: true;
+  /** Present if only a sample was counted. `traces` is the number of traces in the sample. */
+  readonly sample?: { readonly traces?: number };
+}
+
+/**
+ * Removes leading empty steps, keeping at least `minSteps`. Also removes future steps, unless clock skew has put spans
+ * in them.
+ */
+export function trimEmptySteps(histogram: Histogram, minSteps: number, nowMs: number): Histogram {
+  const { fromMs, stepMs, counts, errors, durations, errorDurations } = histogram;
+  const end = Math.max(counts.findLastIndex((count) => count > 0) + 1, Math.ceil((nowMs - fromMs) / stepMs));
+  const firstNonEmpty = counts.findIndex((count) => count > 0);
+  const first = Math.max(
+    0,
+    Math.min(firstNonEmpty === -1 ? 0 : firstNonEmpty, Math.min(end, counts.length) - minSteps),
+  );
+  return {
+    ...histogram,
+    fromMs: fromMs + first * stepMs,
+    counts: counts.slice(first, end),
+    errors: errors.slice(first, end),
+    durations: durations.slice(first, end),
+    errorDurations: errorDurations.slice(first, end),
+  };
+}
+
+/** Returns the number of leading columns whose spans have not all been counted. */
+export function countIncompleteColumns({ fromMs, stepMs, counts, searchedTo }: Histogram): number {
+  const columns = searchedTo === null ? 0 : Math.ceil((toMs(searchedTo) - fromMs) / stepMs);
+  return Math.min(counts.length, Math.max(0, columns));
+}
+
+/** The interval (`over`, `upTo`] in ns. A null bound is unlimited. */
+export interface DurationRange {
+  readonly over: number | null;
+  readonly upTo: number | null;
+}
+
+/** Returns `over 134 ms` or `134 ms to 268 ms`, or an empty string for an unlimited range. */
+export function formatDurationRange({ over, upTo }: DurationRange): string {
+  if (over === null) return upTo === null ? '' : `up to ${formatDuration(upTo)}`;
+  return upTo === null ? `over ${formatDuration(over)}` : `${formatDuration(over)} to ${formatDuration(upTo)}`;
+}
+
+/** Returns the number of spans in the duration range, and how many of them failed. */
+export function sumHistogram(
+  { durations, errorDurations }: Histogram,
+  { over, upTo }: DurationRange,
+): [number, number] {
+  const sum = (steps: Histogram['durations']): number => {
+    let total = 0;
+    for (const step of steps)
+      for (const [bucket, count] of step.entries())
+        if (2 ** (bucket - 1) >= (over ?? 0) && 2 ** bucket <= (upTo ?? Infinity)) total += count;
+    return total;
+  };
+  return [sum(durations), sum(errorDurations)];
+}
+
+export interface Cell {
+  readonly column: number;
+  /** Row 0 holds the shortest durations. */
+  readonly row: number;
+  readonly count: number;
+  readonly errors: number;
+}
+
+export interface HeatmapGrid {
+  readonly columns: number;
+  readonly rows: number;
+  /** Non-empty cells, ordered by descending duration and then by time. */
+  readonly cells: readonly Cell[];
+  readonly maxCount: number;
+  /** Row r covers (2^(minExponent + r * bucketsPerRow), 2^(minExponent + (r + 1) * bucketsPerRow)] ns. */
+  readonly minExponent: number;
+  readonly bucketsPerRow: number;
+}
+
+/** Fewer rows would make the cells too tall. */
+const minRows = 6;
+const maxRows = 16;
+
+/** The grid is extended to cover `extraDurationsNs` as well. */
+export function buildHeatmapGrid(
+  { durations, errorDurations }: Pick<Histogram, 'durations' | 'errorDurations'>,
+  extraDurationsNs: readonly number[] = [],
+): HeatmapGrid {
+  const usedBuckets = durations.flatMap((step) => step.flatMap((count, bucket) => (count > 0 ? [bucket] : [])));
+  usedBuckets.push(...extraDurationsNs.map((ns) => Math.ceil(Math.log2(Math.max(1, ns)))));
+  const highest = usedBuckets.reduce((max, bucket) => Math.max(max, bucket), 0);
+  // Zero durations go into the lowest row and do not extend the grid.
+  const lowest = usedBuckets.reduce((min, bucket) => (bucket === 0 ? min : Math.min(min, bucket)), highest);
+  const bucketsPerRow = Math.ceil((highest - lowest + 1) / maxRows);
+  const minExponent = Math.max(0, lowest - 1);
+  const rows = Math.max(minRows, Math.ceil((highest - minExponent) / bucketsPerRow));
+  const cellsByKey = new Map<string, { column: number; row: number; count: number; errors: number }>();
+  for (const [column, step] of durations.entries())
+    for (const [bucket, count] of step.entries()) {
+      if (count === 0) continue;
+      const row = Math.max(0, Math.floor((bucket - 1 - minExponent) / bucketsPerRow));
+      const cell = cellsByKey.get(`${row} ${column}`) ?? { column, row, count: 0, errors: 0 };
+      cellsByKey.set(`${row} ${column}`, cell);
+      cell.count += count;
+      cell.errors += errorDurations[column]?.[bucket] ?? 0;
+    }
+  const cells = [...cellsByKey.values()].sort((a, b) => b.row - a.row || a.column - b.column);
+  return {
+    columns: durations.length,
+    rows,
+    cells,
+    maxCount: Math.max(1, ...cells.map(({ count }) => count)),
+    minExponent,
+    bucketsPerRow,
+  };
+}
+
+/** Returns the exclusive lower bound of a row. */
+export const getRowStartNs = ({ minExponent, bucketsPerRow }: HeatmapGrid, row: number): number =>
+  2 ** (minExponent + row * bucketsPerRow);
+
+/** Maps a duration to its vertical position: 0 at the bottom, 1 at the top. */
+export const toRelativeHeight = ({ minExponent, bucketsPerRow, rows }: HeatmapGrid, ns: number): number =>
+  (Math.log2(ns) - minExponent) / (bucketsPerRow * rows);
+
+/** Label positions in ns: powers of ten up to 10 s, then round numbers of minutes and hours. */
+const [minute, hour] = [60e9, 3_600e9];
+const decades = [
+  ...[1, 10, 100].flatMap((count) => [count, count * 1e3, count * 1e6]),
+  ...[1e9, 1e10, minute, 10 * minute, hour, 10 * hour, 100 * hour],
+];
+
+/** Returns the labels that fall within the grid, such as `10 ms`, with their relative heights. */
+export const getDecadeLabels = (grid: HeatmapGrid): { readonly text: string; readonly height: number }[] =>
+  decades
+    .map((ns) => ({ text: formatDuration(ns).replace(/\.0+(?= )/, ''), height: toRelativeHeight(grid, ns) }))
+    .filter(({ height }) => height >= 0 && height <= 1);
+
+/**
+ * Returns the cell that an arrow key moves to, or undefined at the edge. One of `right` and `up` is ±1, the other 0.
+ */
+export function findNeighbor(
+  cells: readonly Cell[],
+  from: Pick<Cell, 'column' | 'row'>,
+  { right, up }: { readonly right: number; readonly up: number },
+): Cell | undefined {
+  let nearest: Cell | undefined;
+  let minDistance = Infinity;
+  for (const cell of cells) {
+    const [columnDelta, rowDelta] = [cell.column - from.column, cell.row - from.row];
+    const ahead = columnDelta * right + rowDelta * up;
+    if (ahead <= 0) continue;
+    const distance = ahead + 4 * Math.abs(columnDelta * up + rowDelta * right);
+    if (distance >= minDistance) continue;
+    nearest = cell;
+    minDistance = distance;
+  }
+  return nearest;
+}

@@ -1,0 +1,265 @@
+/**
+ * Heatmap of spans by time and duration. Clicking a cell opens its newest trace, and dragging selects an area. On the
+ * keyboard, arrows move between cells, Shift with arrows selects an area, and Enter confirms.
+ */
+import './heatmap.css';
+import type { ComponentChildren } from 'preact';
+import { useMemo, useRef, useState } from 'preact/hooks';
+import { pluralize, formatDuration, formatTime } from '../format.ts';
+import { useKeys } from '../keys.ts';
+import { settings } from '../settings.ts';
+import {
+  type Cell,
+  buildHeatmapGrid,
+  getDecadeLabels,
+  type DurationRange,
+  formatDurationRange,
+  toRelativeHeight,
+  type Histogram,
+  findNeighbor,
+  getRowStartNs,
+  countIncompleteColumns,
+} from './heatmap-grid.ts';
+import { computeTimeTicks } from './time-ticks.ts';
+
+/** A rectangle of the heatmap: a time range and a duration range. */
+export interface HeatmapArea extends DurationRange {
+  readonly fromMs: number;
+  readonly toMs: number;
+}
+
+/** A trace that is plotted individually, because a sampled histogram may have missed it. */
+export interface HeatmapDot {
+  readonly traceId: string;
+  readonly atMs: number;
+  readonly durationNs: number;
+}
+
+export interface HeatmapProps {
+  readonly histogram: Histogram;
+  readonly dots: readonly HeatmapDot[];
+  /** Singular noun for the counted items, such as `trace`. */
+  readonly unit: string;
+  readonly label: string;
+  /** The active duration filter. Cells outside it are dimmed. */
+  readonly selectedRange: DurationRange;
+  readonly onOpen: (cell: HeatmapArea) => void;
+  readonly onSelect: (area: HeatmapArea) => void;
+  /** Overlays drawn on top of the cells. */
+  readonly children?: ComponentChildren;
+}
+
+/** Shown while no cell is hovered. */
+const legend = 'Drag to choose. Strong colour: many. Red: failed.';
+
+type CellPosition = Pick<Cell, 'column' | 'row'>;
+interface Drag {
+  readonly from: CellPosition;
+  readonly to: CellPosition;
+}
+
+const arrows: Readonly<Record<string, { readonly right: number; readonly up: number }>> = {
+  ArrowLeft: { right: -1, up: 0 },
+  ArrowRight: { right: 1, up: 0 },
+  ArrowUp: { right: 0, up: 1 },
+  ArrowDown: { right: 0, up: -1 },
+};
+const isSameCell = (a: CellPosition, b: CellPosition): boolean => a.column === b.column && a.row === b.row;
+
+export function Heatmap({ histogram, dots, unit, label, selectedRange, onOpen, onSelect, children }: HeatmapProps) {
+  const { fromMs, stepMs } = histogram;
+  const grid = useMemo(
+    () =>
+      buildHeatmapGrid(
+        histogram,
+        dots.map(({ durationNs }) => durationNs),
+      ),
+    [histogram, dots],
+  );
+  const { cells, columns, rows, maxCount } = grid;
+  const uncounted = countIncompleteColumns(histogram);
+  const { zone } = settings.value;
+  const gridRef = useRef<HTMLDivElement>(null);
+  /** The cell that last had keyboard focus. */
+  const [focused, setFocused] = useState<CellPosition | null>(null);
+  const [drag, setDrag] = useState<Drag | null>(null);
+  const [hovered, setHovered] = useState<CellPosition | null>(null);
+  // Defaults to the slowest cell in the newest column.
+  const current =
+    cells.find((cell) => focused !== null && isSameCell(cell, focused)) ??
+    cells.reduce<Cell | undefined>((best, cell) => (cell.column > (best?.column ?? -1) ? cell : best), undefined);
+
+  const toArea = ({ from, to }: Drag): HeatmapArea => {
+    const [top, bottom] = [Math.max(from.row, to.row), Math.min(from.row, to.row)];
+    const [left, right] = [Math.min(from.column, to.column), Math.max(from.column, to.column)];
+    const durations = {
+      over: bottom === 0 ? null : getRowStartNs(grid, bottom),
+      upTo: top === rows - 1 ? null : getRowStartNs(grid, top + 1),
+    };
+    return {
+      ...durations,
+      fromMs: fromMs + left * stepMs,
+      toMs: fromMs + (right + 1) * stepMs,
+    };
+  };
+  const formatMinute = (ms: number): string => formatTime(ms, zone, { fraction: false }).slice(0, 5);
+  const describeArea = (selection: HeatmapArea): string =>
+    [`${formatMinute(selection.fromMs)} to ${formatMinute(selection.toMs)}`, formatDurationRange(selection)]
+      .filter(Boolean)
+      .join(', ');
+  const describeCell = ({ column, row, count, errors }: Cell): string => {
+    const durations = { over: row === 0 ? null : getRowStartNs(grid, row), upTo: getRowStartNs(grid, row + 1) };
+    const failed = errors === 0 ? '' : `, ${errors} failed`;
+    return `${formatMinute(fromMs + column * stepMs)}, ${formatDurationRange(durations)}: ${pluralize(count, unit)}${failed}`;
+  };
+  const locatePointer = (event: PointerEvent): CellPosition => {
+    const box = gridRef.current?.getBoundingClientRect() ?? new DOMRect(0, 0, 1, 1);
+    const toIndex = (share: number, length: number): number =>
+      Math.min(length - 1, Math.max(0, Math.floor(share * length)));
+    return {
+      column: toIndex((event.clientX - box.left) / box.width, columns),
+      row: toIndex((box.bottom - event.clientY) / box.height, rows),
+    };
+  };
+  const finishDrag = (gesture: Drag): void => {
+    setDrag(null);
+    if (!isSameCell(gesture.from, gesture.to)) onSelect(toArea(gesture));
+    else if (cells.some((cell) => isSameCell(cell, gesture.to))) onOpen(toArea(gesture));
+  };
+  const focus = ({ row, column }: CellPosition): void =>
+    gridRef.current?.querySelector<HTMLElement>(`[data-cell="${row} ${column}"]`)?.focus();
+  useKeys(current === undefined ? {} : { chart: () => focus(current) });
+  const handleKeyDown = (event: KeyboardEvent): void => {
+    const arrow = arrows[event.key];
+    if (current === undefined || event.ctrlKey || event.metaKey || event.altKey) return;
+    if (arrow !== undefined && event.shiftKey) {
+      const { from, to } = drag ?? { from: current, to: current };
+      const column = Math.min(columns - 1, Math.max(0, to.column + arrow.right));
+      const row = Math.min(rows - 1, Math.max(0, to.row + arrow.up));
+      setDrag({ from, to: { column, row } });
+    } else if (arrow !== undefined) {
+      setDrag(null);
+      focus(findNeighbor(cells, current, arrow) ?? current);
+    } else if (event.key === 'Enter') finishDrag(drag ?? { from: current, to: current });
+    else if (event.key === 'Escape' && drag !== null) setDrag(null);
+    else if (event.key === 'Escape' && event.target instanceof HTMLElement) event.target.blur();
+    else return;
+    event.preventDefault();
+  };
+
+  const isOutsideSelection = ({ row }: Cell): boolean =>
+    (selectedRange.over !== null && getRowStartNs(grid, row) < selectedRange.over) ||
+    (selectedRange.upTo !== null && getRowStartNs(grid, row + 1) > selectedRange.upTo);
+  const hoveredCell = cells.find((cell) => hovered !== null && isSameCell(cell, hovered));
+  const rowsWithCells = [...new Set(cells.map(({ row }) => row))];
+  const area = drag === null || isSameCell(drag.from, drag.to) ? null : drag;
+  return (
+    <figure class="cells" style={{ '--rows': rows, '--columns': columns }}>
+      {getDecadeLabels(grid).map(({ text, height }) => (
+        <span key={text} class="decade" aria-hidden="true" style={{ '--up': height }}>
+          {text}
+        </span>
+      ))}
+      <div
+        ref={gridRef}
+        class="field"
+        role="grid"
+        tabIndex={-1}
+        aria-label={label}
+        onKeyDown={handleKeyDown}
+        onPointerDown={(event) => {
+          if (event.button !== 0) return;
+          event.currentTarget.setPointerCapture(event.pointerId);
+          const from = locatePointer(event);
+          setDrag({ from, to: from });
+        }}
+        onPointerMove={(event) => {
+          const to = locatePointer(event);
+          if (hovered === null || !isSameCell(to, hovered)) setHovered(to);
+          if (drag !== null && event.currentTarget.hasPointerCapture(event.pointerId) && !isSameCell(to, drag.to))
+            setDrag({ ...drag, to });
+        }}
+        onPointerUp={() => drag !== null && finishDrag(drag)}
+        onPointerCancel={() => setDrag(null)}
+        onPointerLeave={() => setHovered(null)}
+      >
+        {uncounted === 0 ? null : (
+          <div
+            class="uncounted"
+            title="Not counted yet"
+            style={{ 'grid-row': '1 / -1', 'grid-column': `1 / ${uncounted + 1}` }}
+          />
+        )}
+        {rowsWithCells.map((row) => (
+          <div key={row} role="row">
+            {cells
+              .filter((cell) => cell.row === row)
+              .map((cell) => (
+                <div
+                  key={cell.column}
+                  role="gridcell"
+                  class={`${cell.errors > 0 ? 'failed' : ''} ${isOutsideSelection(cell) ? 'off' : ''}`}
+                  aria-label={describeCell(cell)}
+                  tabIndex={cell === current ? 0 : -1}
+                  data-cell={`${cell.row} ${cell.column}`}
+                  onFocus={() => {
+                    setFocused(cell);
+                    setHovered(cell);
+                  }}
+                  onBlur={() => setHovered(null)}
+                  style={{
+                    'grid-row': rows - cell.row,
+                    'grid-column': cell.column + 1,
+                    // The scale is logarithmic, so that a single span stays visible next to thousands.
+                    '--more': `${Math.round(22 + 78 * (Math.log(cell.count) / Math.log(Math.max(2, maxCount))))}%`,
+                    '--failed': `${(100 * cell.errors) / cell.count}%`,
+                  }}
+                />
+              ))}
+          </div>
+        ))}
+        {dots.map(({ traceId, atMs, durationNs }) => (
+          // Hidden from assistive technology, because the list below has the same link.
+          <a
+            key={traceId}
+            class="dot"
+            href={`/ui/trace/${traceId}`}
+            tabIndex={-1}
+            aria-hidden="true"
+            title={`${formatTime(atMs, zone, { fraction: false })}, ${formatDuration(durationNs)}`}
+            onPointerDown={(event) => event.stopPropagation()}
+            style={{
+              left: `${(100 * (atMs - fromMs)) / (columns * stepMs)}%`,
+              bottom: `${100 * Math.max(0, toRelativeHeight(grid, durationNs))}%`,
+            }}
+          />
+        ))}
+        {area === null ? null : (
+          <div
+            class="area"
+            style={{
+              'grid-row': `${rows - Math.max(area.from.row, area.to.row)} / ${rows - Math.min(area.from.row, area.to.row) + 1}`,
+              'grid-column': `${Math.min(area.from.column, area.to.column) + 1} / ${Math.max(area.from.column, area.to.column) + 2}`,
+            }}
+          />
+        )}
+      </div>
+      {children}
+      <div class="times" aria-hidden="true">
+        {computeTimeTicks({ from: fromMs, to: fromMs + columns * stepMs }, 8, zone).map((tick) => {
+          const share = (tick.atMs - fromMs) / (columns * stepMs);
+          // Keep the first and last labels inside the chart.
+          const shift = share < 0.03 ? 0 : share > 0.97 ? 100 : 50;
+          return (
+            <span key={tick.atMs} style={{ left: `${100 * share}%`, translate: `-${shift}%` }}>
+              {tick.text}
+            </span>
+          );
+        })}
+      </div>
+      <p class="legend" aria-hidden="true">
+        {area !== null ? describeArea(toArea(area)) : hoveredCell === undefined ? legend : describeCell(hoveredCell)}
+      </p>
+    </figure>
+  );
+}

@@ -1,0 +1,102 @@
+/**
+ * Client-side router. All state that a link restores is in the URL, and only this file reads or writes it. Unknown
+ * parameters are preserved, and default values are omitted.
+ */
+import { signal } from '@preact/signals';
+import { options } from 'preact';
+import { proxyPath } from './proxy-path.ts';
+
+export interface UiLocation {
+  readonly path: string;
+  readonly parameters: Readonly<Record<string, string>>;
+}
+
+/** `path` holds the path parameters of the view, such as `id` in `/ui/trace/:id`. */
+export interface ViewProps {
+  readonly path: Readonly<Record<string, string>>;
+}
+
+/** Changes to the query parameters. A null value removes the parameter. */
+export type ParameterChanges = Readonly<Record<string, string | null>>;
+
+export const currentLocation = signal<UiLocation>({ path: '/ui/', parameters: {} });
+
+export function parseLocation(url: string): UiLocation {
+  const { pathname, searchParams } = new URL(url, 'http://node');
+  return { path: pathname, parameters: Object.fromEntries(searchParams) };
+}
+
+/** Formats a human-readable URL: only characters that would change its meaning are escaped. */
+export function formatUrl({ path, parameters }: UiLocation): string {
+  const query = Object.entries(parameters)
+    .map(([name, value]) => `${encodeReadable(name)}=${encodeReadable(value)}`)
+    .join('&');
+  return query === '' ? path : `${path}?${query}`;
+}
+
+const encodeReadable = (text: string): string =>
+  encodeURIComponent(text.toWellFormed())
+    .replaceAll('%20', '+')
+    .replaceAll(/%(?:3A|2F|2C|40|24)/g, decodeURIComponent);
+
+export function withParameters({ path, parameters }: UiLocation, changes: ParameterChanges): UiLocation {
+  const entries = Object.entries({ ...parameters, ...changes }).filter(
+    (entry): entry is [string, string] => entry[1] !== null,
+  );
+  return { path, parameters: Object.fromEntries(entries) };
+}
+
+/** Navigates to `url` and adds a history entry. The `consistency` parameter is carried over. */
+export function navigate(url: string): void {
+  const { consistency } = currentLocation.peek().parameters;
+  const next = parseLocation(url);
+  const target = consistency === undefined ? next : withParameters(next, { consistency });
+  history.pushState(null, '', proxyPath + formatUrl(target));
+  currentLocation.value = target;
+}
+
+/** Updates the query parameters and adds a history entry. */
+export const pushParameters = (changes: ParameterChanges): void =>
+  navigate(formatUrl(withParameters(currentLocation.peek(), changes)));
+
+/** Updates the query parameters without adding a history entry. */
+export const replaceParameters = (changes: ParameterChanges): void =>
+  replaceLocation(withParameters(currentLocation.peek(), changes));
+
+/** Navigates to `next`, replacing the current history entry. */
+export function replaceLocation(next: UiLocation): void {
+  const url = formatUrl(next);
+  if (url === formatUrl(currentLocation.peek())) return;
+  history.replaceState(null, '', proxyPath + url);
+  currentLocation.value = next;
+}
+
+/** Starts handling the browser's back button and clicks on links within the UI. */
+export function startRouter(): void {
+  const syncLocation = (): void => {
+    currentLocation.value = parseLocation(location.pathname.slice(proxyPath.length) + location.search);
+  };
+  syncLocation();
+  installProxyLinkHook();
+  addEventListener('popstate', syncLocation);
+  document.addEventListener('click', (event) => {
+    const link = event.target instanceof Element ? event.target.closest('a') : null;
+    const isPlainClick = event.button === 0 && !event.ctrlKey && !event.metaKey && !event.shiftKey && !event.altKey;
+    if (link === null || !isPlainClick || event.defaultPrevented || link.target !== '' || link.hasAttribute('download'))
+      return;
+    if (link.origin !== location.origin || !link.pathname.startsWith(`${proxyPath}/ui/`)) return;
+    event.preventDefault();
+    navigate(link.pathname.slice(proxyPath.length) + link.search);
+  });
+}
+
+/** Prefixes rendered links with the proxy path, so that they also work when copied or opened in a new tab. */
+function installProxyLinkHook(): void {
+  const previousHook = options.vnode?.bind(options);
+  options.vnode = (vnode) => {
+    const props = vnode.props as { href?: unknown };
+    if (vnode.type === 'a' && typeof props.href === 'string' && props.href.startsWith('/'))
+      props.href = proxyPath + props.href;
+    previousHook?.(vnode);
+  };
+}

@@ -1,0 +1,183 @@
+/** Autocompletion for the query language. */
+import { factNames } from '../../src/otlp/agents/names.ts';
+import { getCachedJson } from './request-cache.ts';
+import { formatQueryKey, formatQueryValue } from './query-syntax.ts';
+import { fetchMatchingConditions } from './query-correction.ts';
+import { type SavedSearch, savedSearches } from './saved-searches.ts';
+
+export interface Suggestion {
+  /** Replaces the word before the caret. */
+  readonly text: string;
+  readonly description: string;
+}
+
+/** The word before the caret, and its offset in the query. */
+export interface Word {
+  readonly from: number;
+  readonly text: string;
+}
+
+/** A quoted string can contain spaces. Parentheses and braces start a new word. */
+export function getWordBeforeCaret(query: string, caret: number): Word {
+  const before = query.slice(0, caret);
+  const text = /(?:"(?:\\.|[^"\\])*"?|[^\s"(){}])*$/.exec(before)?.[0] ?? '';
+  const negationLength = /^[-!]/.test(text) ? 1 : 0;
+  return { from: caret - text.length + negationLength, text: text.slice(negationLength) };
+}
+
+const maxSuggestions = 9;
+/**
+ * The suggestion for each kind of condition. Null if the kind is never typed, or is suggested together with a value.
+ */
+export const suggestionsByKind: Readonly<Record<string, Suggestion | null>> = {
+  service: { text: 'service:', description: 'spans of a service' },
+  operation: { text: 'operation:', description: 'spans with this name' },
+  status: { text: 'error', description: 'spans that failed' },
+  root: { text: 'root', description: 'spans without a parent' },
+  duration: { text: '>200ms', description: 'spans that took longer' },
+  trace: { text: 'trace>2s', description: 'traces that took longer' },
+  last: { text: 'last:1h', description: 'only the last hour' },
+  'span-kind': { text: 'kind:', description: 'server, client, producer, consumer or internal' },
+  to: { text: 'to:', description: 'calls to an address' },
+  version: { text: 'version:', description: 'spans of a release' },
+  text: { text: 'text:', description: 'a text anywhere in a span, also in JSON' },
+  said: { text: 'said:', description: 'AI agents: what was said. By whom: said.user:' },
+  tool: { text: 'tool:', description: 'AI agents: calls of a tool' },
+  model: { text: 'model:', description: 'AI agents: calls of a model' },
+  agent: { text: 'agent:', description: 'spans of an AI agent' },
+  conversation: { text: 'conversation:', description: 'AI agents: all of a conversation' },
+  'trace-id': null,
+  attribute: null,
+};
+const fieldSuggestions: readonly Suggestion[] = Object.values(suggestionsByKind).filter(
+  (suggestion) => suggestion !== null,
+);
+const spanKinds = ['server', 'client', 'producer', 'consumer', 'internal'];
+
+const fetchServices = async (): Promise<string[]> =>
+  (await getCachedJson<{ series: readonly { name: string }[] }>('/api/v1/services')).series.map(({ name }) => name);
+
+/** Returns the addresses called by `service`, or by any service if it is null, busiest first. */
+const fetchAddresses = async (service: string | null): Promise<string[]> => {
+  type CallSeries = { readonly name: string; readonly to: string };
+  const { series } = await getCachedJson<{ series: readonly CallSeries[] }>('/api/v1/services?by=address');
+  return series.filter(({ name, to }) => to !== '' && (service ?? name) === name).map(({ to }) => to);
+};
+
+const fetchValues = async (path: string): Promise<string[]> =>
+  (await getCachedJson<{ values: readonly { value: string | number | boolean }[] }>(path)).values.map(({ value }) =>
+    String(value),
+  );
+
+const fetchVersions = (service: string | null): Promise<string[]> => {
+  const serviceFilter = service === null ? '' : `&service=${encodeURIComponent(service)}`;
+  return fetchValues(`/api/v1/attributes/service.version/values?limit=50${serviceFilter}`);
+};
+
+/** Each agent SDK uses different attribute keys for the same field. */
+const agentAttributeKeys: Readonly<Record<string, readonly string[]>> = {
+  tool: factNames.tool,
+  model: factNames.model,
+  agent: factNames.agent,
+  conversation: factNames.conversation,
+};
+const fetchAgentValues = async (keys: readonly string[]): Promise<string[]> =>
+  (await Promise.all(keys.map((key) => fetchValues(`/api/v1/attributes/${key}/values?limit=50`)))).flat();
+
+/** Returns the names that start with `typed`, followed by those that contain it. */
+export function rankMatches(names: readonly string[], typed: string): string[] {
+  const term = typed.replaceAll('"', '').toLowerCase();
+  const rank = (name: string): number => {
+    const offset = name.toLowerCase().indexOf(term);
+    return offset === -1 ? 2 : offset === 0 ? 0 : 1;
+  };
+  return [...new Set(names)].filter((name) => rank(name) < 2).sort((a, b) => rank(a) - rank(b));
+}
+
+/** Suggests stored operation names and attribute values that match `typed`. */
+const suggestStoredValues = async (typed: string): Promise<Suggestion[]> =>
+  (await fetchMatchingConditions(typed.replaceAll('"', '')))
+    .filter(({ condition }) => !condition.startsWith('service:'))
+    .map(({ condition }) => ({
+      text: `${condition} `,
+      about: condition.startsWith('operation:') ? 'an operation' : 'a value',
+    }));
+
+/** Suggests the saved searches whose names match `typed`, or all of them if it is empty. */
+export const suggestSavedSearches = (saved: readonly SavedSearch[], typed: string): Suggestion[] =>
+  saved
+    .filter(({ name }) => typed === '' || name?.toLowerCase().includes(typed.toLowerCase()) === true)
+    .map(({ q, name }) => ({ text: q, about: name ?? 'searched before' }));
+
+/** Returns completions for `word`. The whole `query` is needed because operation names depend on its service. */
+export async function getSuggestions(query: string, word: Word): Promise<Suggestion[]> {
+  const saved = query.trim() === word.text ? suggestSavedSearches(savedSearches.peek(), word.text) : [];
+  const conditions = (await suggestConditions(query, word)).filter(({ text }) =>
+    saved.every((suggestion) => suggestion.text !== text),
+  );
+  return [...saved, ...conditions];
+}
+
+async function suggestConditions(query: string, word: Word): Promise<Suggestion[]> {
+  const [, field = '', operator = '', typed = ''] = /^("(?:\\.|[^"\\])*"|[^\s:=<>"]+)(:|=)(.*)$/s.exec(word.text) ?? [];
+  const suggestValues = (names: readonly string[], description: string): Suggestion[] =>
+    rankMatches(names, typed).map((name) => ({
+      text: `${field}${operator}${formatQueryValue(name)} `,
+      about: description,
+    }));
+  const service = /(?:^|[\s({])service[:=]("?)([^\s"]+)\1/.exec(query)?.[2] ?? null;
+  let suggestions: Suggestion[];
+  if (field === '') {
+    const { attributes } = await getCachedJson<{ attributes: readonly { name: string }[] }>('/api/v1/attributes');
+    const serviceConditions = (await fetchServices()).map((name) => `service:${formatQueryValue(name)}`);
+    const typedWord = word.text.toLowerCase();
+    suggestions = [
+      ...fieldSuggestions.filter(({ text }) => text.startsWith(typedWord)),
+      ...(typedWord === ''
+        ? []
+        : rankMatches(serviceConditions, typedWord).filter((text) => text.slice(8).includes(typedWord))
+      ).map((text) => ({ text: `${text} `, about: 'a service' })),
+      ...(typedWord === ''
+        ? []
+        : rankMatches(
+            attributes.map(({ name }) => name),
+            typedWord,
+          )
+      ).map((name) => ({
+        text: `${formatQueryKey(name)}=`,
+        about: 'an attribute',
+      })),
+      ...(typedWord === '' ? [] : await suggestStoredValues(typedWord)),
+      ...(/\w/.test(typedWord)
+        ? [{ text: `*=${formatQueryValue(word.text.replaceAll('"', ''))} `, about: 'in any attribute' }]
+        : []),
+    ];
+  } else if (field === 'service') suggestions = suggestValues(await fetchServices(), 'a service');
+  else if (field === 'kind') suggestions = suggestValues(spanKinds, '');
+  else if (field === 'to' && operator === ':')
+    suggestions = suggestValues(await fetchAddresses(service), 'an address that was called');
+  else if (field === 'version' && operator === ':')
+    suggestions = suggestValues(await fetchVersions(service), 'a release');
+  else if (Object.hasOwn(agentAttributeKeys, field) && operator === ':')
+    suggestions = suggestValues(await fetchAgentValues(agentAttributeKeys[field] ?? []), '');
+  else if (field === 'operation' || field === 'name') {
+    if (service === null)
+      return (await suggestStoredValues(typed))
+        .filter(({ text }) => text.startsWith('operation:'))
+        .map(({ text, description }) => ({ text: text.replace('operation:', field + operator), about: description }))
+        .slice(0, maxSuggestions);
+    const path = `/api/v1/services/${encodeURIComponent(service)}/operations`;
+    const { operations } = await getCachedJson<{ operations: readonly { name: string }[] }>(path);
+    suggestions = suggestValues(
+      operations.map(({ name }) => name),
+      `of ${service}`,
+    );
+  } else if (operator === '=' && field !== '*') {
+    const key = field.startsWith('"') ? (JSON.parse(field) as string) : field;
+    const path = `/api/v1/attributes/${encodeURIComponent(key)}/values?limit=50`;
+    const prefix = encodeURIComponent(typed.replaceAll('"', ''));
+    const prefixMatches = prefix === '' ? [] : await fetchValues(`${path}&prefix=${prefix}`);
+    suggestions = suggestValues(prefixMatches.length > 0 ? prefixMatches : await fetchValues(path), '');
+  } else return [];
+  return suggestions.filter(({ text }) => text.trim() !== word.text).slice(0, maxSuggestions);
+}

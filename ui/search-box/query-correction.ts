@@ -1,0 +1,69 @@
+/** Turns bare words in a query into conditions, based on the stored data: `acme` becomes `tenant.id=acme`. */
+import { getCachedJson } from './request-cache.ts';
+
+interface ConditionMatch {
+  readonly condition: string;
+  readonly isExact: boolean;
+}
+export type ConditionLookup = (text: string) => Promise<readonly ConditionMatch[]>;
+
+/** Returns the conditions that the text could stand for, best match first. */
+export const fetchMatchingConditions: ConditionLookup = async (text) =>
+  (
+    await getCachedJson<{ conditions: readonly ConditionMatch[] }>(
+      `/api/v1/conditions?limit=200&text=${encodeURIComponent(text)}`,
+    )
+  ).conditions;
+
+const maxQueries = 3;
+/** Operation names can contain spaces, so consecutive words are also looked up as a phrase. */
+const maxPhraseWords = 4;
+const wordPattern = /(?:"(?:\\.|[^"\\])*"?|[^\s"])+/g;
+const validConditionPattern =
+  /^[-!]?(?:(?:error|root|or)$|(?:service|operation|name|kind|status|last|trace|version|to|text|tool|model|agent|conversation):|[^:]*[=<>])/;
+
+/**
+ * Returns corrected queries, most likely first. Empty if a word matches nothing, or the query has parentheses or
+ * braces.
+ */
+export async function suggestQueries(
+  query: string,
+  lookup: ConditionLookup = fetchMatchingConditions,
+): Promise<string[]> {
+  const tokens = query.match(wordPattern) ?? [];
+  if (/[(){}]/.test(query)) return [];
+  let queries = [''];
+  for (let index = 0; index < tokens.length;) {
+    const { options, length } = await correctWord(tokens, index, lookup);
+    queries = queries.flatMap((prefix) => options.map((option) => `${prefix} ${option}`.trim())).slice(0, maxQueries);
+    index += length;
+  }
+  return queries;
+}
+
+interface Correction {
+  readonly options: readonly string[];
+  /** Number of words that the condition replaces. */
+  readonly length: number;
+}
+
+async function correctWord(tokens: readonly string[], index: number, lookup: ConditionLookup): Promise<Correction> {
+  const word = tokens[index] ?? '';
+  if (validConditionPattern.test(word)) return { options: [word], length: 1 };
+  const [, negation = '', field = '', value = ''] = /^([-!]?)(?:([^:"]+):)?(.*)$/s.exec(word) ?? [];
+  const next = tokens.slice(index + 1).findIndex((token) => validConditionPattern.test(token) || token.includes(':'));
+  const bareWords = [value, ...tokens.slice(index + 1, next === -1 ? undefined : index + 1 + next)].slice(
+    0,
+    maxPhraseWords,
+  );
+  for (let length = bareWords.length; length > 0; length -= 1) {
+    const matches = await lookup(bareWords.slice(0, length).join(' ').replaceAll('"', ''));
+    const exact = matches.filter(({ isExact }) => isExact);
+    const candidates = length === 1 && exact.length === 0 && field === '' ? matches : exact;
+    // For `tenant:acme`, prefer `tenant.id` over other attributes with the same value.
+    const fieldMatches = candidates.filter(({ condition }) => condition.startsWith(field));
+    const options = (fieldMatches.length > 0 ? fieldMatches : candidates).map(({ condition }) => negation + condition);
+    if (options.length > 0) return { options, length };
+  }
+  return { options: [], length: 1 };
+}

@@ -1,0 +1,35 @@
+/** Formats conditions in the query language (docs/search.md). */
+
+/** Keywords that must be quoted when used as attribute keys. */
+export const reservedWords: ReadonlySet<string> = new Set([
+  'service',
+  'operation',
+  'name',
+  'kind',
+  'status',
+  'error',
+  'root',
+  'trace',
+  'last',
+  'or',
+]);
+
+export const quote = (text: string): string =>
+  `"${text
+    .replaceAll(/["\\]/g, String.raw`\$&`)
+    .replaceAll('\n', String.raw`\n`)
+    .replaceAll('\r', String.raw`\r`)
+    .replaceAll('\t', String.raw`\t`)}"`;
+
+/** Quotes the value if it would otherwise be parsed differently. */
+export const formatQueryValue = (value: string): string =>
+  /^[\w.-]+(?:[/][\w.-]+)*$/.test(value) ? value : quote(value);
+
+export const formatQueryKey = (key: string): string =>
+  /^[A-Za-z_][\w.-]*$/.test(key) && !reservedWords.has(key.toLowerCase()) ? key : quote(key);
+
+/** If `isString` is set, a value that resembles a number or a boolean is quoted. */
+export function formatAttributeCondition(key: string, value: string, isString: boolean): string {
+  const isNumberOrBoolean = /^[-+.\d]/.test(value) || /^(?:true|false)$/.test(value);
+  return `${formatQueryKey(key)}=${isString && isNumberOrBoolean ? quote(value) : formatQueryValue(value)}`;
+}
