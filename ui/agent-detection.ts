@@ -6,7 +6,7 @@ import { effect, signal } from '@preact/signals';
 import { factNames } from '../src/otlp/agents/names.ts';
 import { getJson } from './api.ts';
 import { proxyPath } from './proxy-path.ts';
-import { tokenTurn } from './token.ts';
+import { tokenVersion } from './token.ts';
 
 export const hasAgents = signal(false);
 
@@ -21,7 +21,7 @@ export function detectAgents(): void {
     // Without local storage, the check runs on every page load.
   }
   effect(() => {
-    if (tokenTurn.value >= 0 && !hasAgents.peek()) void checkForAgents();
+    if (tokenVersion.value >= 0 && !hasAgents.peek()) void checkForAgents();
   });
 }
 

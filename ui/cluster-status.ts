@@ -1,7 +1,7 @@
 /** Cluster status as reported by the node that served this page, polled every 2 s while the page is visible. */
 import { effect, signal } from '@preact/signals';
 import { ApiError, getJson } from './api.ts';
-import { tokenTurn } from './token.ts';
+import { tokenVersion } from './token.ts';
 
 /** Rate and latency of acknowledgements over the last few seconds. */
 export interface AckStats {
@@ -102,7 +102,7 @@ export function startFastPolling(intervalMs: number): () => void {
 export function startClusterPolling(): void {
   // Poll immediately, and again whenever the token changes.
   effect(() => {
-    if (tokenTurn.value >= 0) void poll();
+    if (tokenVersion.value >= 0) void poll();
   });
   setInterval(() => void poll(), pollIntervalMs);
   document.addEventListener('visibilitychange', () => void poll());

@@ -1,4 +1,4 @@
-/** Starts the web UI. ui/README.md says how its parts fit. */
+/** Entry point of the web UI. See ui/README.md for an overview. */
 import './base.css';
 import { render } from 'preact';
 import { startRouter, currentLocation } from './router.ts';
@@ -6,22 +6,22 @@ import { detectAgents } from './agent-detection.ts';
 import { setDefaultParameters } from './api.ts';
 import { startClusterPolling } from './cluster-status.ts';
 import { watchTheme } from './colors.ts';
-import { commonKeys, listenToKeys, traceKeys, viewKeys } from './keys.ts';
-import { rememberColours } from './known-colours.ts';
-import { askWhoReads } from './session.ts';
-import { rememberSettings } from './settings.ts';
+import { commonShortcuts, installShortcuts, traceShortcuts, viewShortcuts } from './shortcuts.ts';
+import { persistColors } from './color-storage.ts';
+import { loadSession } from './session.ts';
+import { persistSettings } from './settings.ts';
 import { Shell } from './shell/shell.tsx';
-import { rememberToken } from './token.ts';
+import { restoreToken } from './token.ts';
 
-rememberSettings();
-rememberToken();
-rememberColours();
+persistSettings();
+restoreToken();
+persistColors();
 watchTheme();
 startRouter();
-listenToKeys(commonKeys, viewKeys, traceKeys);
+installShortcuts(commonShortcuts, viewShortcuts, traceShortcuts);
 startClusterPolling();
-void askWhoReads();
-// Without a majority, people can go on with what this node has: see StaleLine in shell/shell.tsx.
+void loadSession();
+// Without a quorum, the user can opt in to stale reads: see `StaleReadBanner` in shell/shell.tsx.
 setDefaultParameters(() => ({ consistency: currentLocation.peek().parameters['consistency'] }));
 detectAgents();
 render(<Shell />, document.body);

@@ -1,21 +1,23 @@
-/** Finds the parts of a path that a pattern such as `/ui/trace/:id` names; null: the path is another one. */
+/**
+ * Matches a path against a pattern such as `/ui/trace/:id`. Returns the path parameters, or null if it does not match.
+ */
 export function matchPath(pattern: string, path: string): Record<string, string> | null {
-  const wanted = pattern.split('/').filter((part) => part !== '');
-  const given = path.split('/').filter((part) => part !== '');
-  if (wanted.length !== given.length) return null;
-  const parts: Record<string, string> = {};
-  for (const [index, name] of wanted.entries()) {
-    const part = decoded(given[index] ?? '');
-    if (name.startsWith(':')) parts[name.slice(1)] = part;
-    else if (name !== part) return null;
+  const patternSegments = pattern.split('/').filter((segment) => segment !== '');
+  const pathSegments = path.split('/').filter((segment) => segment !== '');
+  if (patternSegments.length !== pathSegments.length) return null;
+  const parameters: Record<string, string> = {};
+  for (const [index, name] of patternSegments.entries()) {
+    const segment = decodeSegment(pathSegments[index] ?? '');
+    if (name.startsWith(':')) parameters[name.slice(1)] = segment;
+    else if (name !== segment) return null;
   }
-  return parts;
+  return parameters;
 }
 
-function decoded(part: string): string {
+function decodeSegment(segment: string): string {
   try {
-    return decodeURIComponent(part);
+    return decodeURIComponent(segment);
   } catch {
-    return part;
+    return segment;
   }
 }

@@ -1,13 +1,13 @@
 /**
- * What a proxy has put before the paths of the node, such as `/quorate`. Within the UI, all addresses are those of the node. They
- * get this path where they reach the browser: in requests, in links, and in its bar.
+ * The path prefix added by a reverse proxy, such as `/quorate`. The UI uses the node's own paths internally, and adds
+ * the prefix only for requests, links and the address bar.
  */
 
-/** From the address of a built script. '' if there is no proxy, or if the script is in a saved page. */
-export const proxyPathOf = (script: string): string =>
-  /^https?:\/\/[^/]*(.*)\/ui\/(?:.*\/)?assets\/[^/]*$/.exec(script)?.[1] ?? '';
+/** Derives the prefix from the URL of a bundled script. Returns '' without a proxy, and in a saved page. */
+export const parseProxyPath = (scriptUrl: string): string =>
+  /^https?:\/\/[^/]*(.*)\/ui\/(?:.*\/)?assets\/[^/]*$/.exec(scriptUrl)?.[1] ?? '';
 
-export const proxyPath = proxyPathOf(import.meta.url);
+export const proxyPath = parseProxyPath(import.meta.url);
 
-/** Where the reader reaches the node. */
-export const nodeUrl = (): string => location.origin + proxyPath;
+/** Returns the base URL at which the browser reaches the node. */
+export const getNodeUrl = (): string => location.origin + proxyPath;

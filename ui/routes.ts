@@ -1,28 +1,27 @@
-/** The table of views: which path shows which view. The bar at the top shows those with a `word`, and their keys are 1, 2, 3 ... */
+/** The route table. Routes with a `navLabel` appear in the top bar, and get the shortcuts 1, 2, 3 and so on. */
 import type { ReadonlySignal } from '@preact/signals';
 import type { ComponentType } from 'preact';
 import type { ViewProps } from './router.ts';
 import { hasAgents } from './agent-detection.ts';
-import { lazy } from './parts/lazy.tsx';
+import { lazy } from './shared/lazy.tsx';
 import { TracesView } from './views/traces/traces.tsx';
 
 export interface Route {
   readonly path: string;
-  /** The title of the page. */
+  /** The document title. */
   readonly title: string;
-  /** In the bar at the top. */
-  readonly word?: string;
-  /** Whether the bar has it; absent: always. */
-  readonly isThere?: ReadonlySignal<boolean>;
+  readonly navLabel?: string;
+  /** Whether the top bar shows the route. Defaults to always. */
+  readonly isVisible?: ReadonlySignal<boolean>;
   readonly view: ComponentType<ViewProps>;
 }
 
 export const routes: readonly Route[] = [
-  { path: '/ui/', title: 'Traces', word: 'Traces', view: TracesView },
+  { path: '/ui/', title: 'Traces', navLabel: 'Traces', view: TracesView },
   {
     path: '/ui/services',
     title: 'Services',
-    word: 'Services',
+    navLabel: 'Services',
     view: lazy(async () => (await import('./views/services/services.tsx')).ServicesView),
   },
   {
@@ -40,24 +39,29 @@ export const routes: readonly Route[] = [
     title: 'Exceptions',
     view: lazy(async () => (await import('./views/exceptions/exceptions.tsx')).ExceptionsView),
   },
-  { path: '/ui/map', title: 'Map', word: 'Map', view: lazy(async () => (await import('./views/map/map.tsx')).MapView) },
+  {
+    path: '/ui/map',
+    title: 'Map',
+    navLabel: 'Map',
+    view: lazy(async () => (await import('./views/map/map.tsx')).MapView),
+  },
   {
     path: '/ui/tail',
     title: 'Tail',
-    word: 'Tail',
+    navLabel: 'Tail',
     view: lazy(async () => (await import('./views/tail/tail.tsx')).TailView),
   },
   {
     path: '/ui/cluster',
     title: 'Cluster',
-    word: 'Cluster',
+    navLabel: 'Cluster',
     view: lazy(async () => (await import('./views/cluster/cluster.tsx')).ClusterView),
   },
   {
     path: '/ui/agents',
     title: 'AI agents',
-    word: 'AI agents',
-    isThere: hasAgents,
+    navLabel: 'AI agents',
+    isVisible: hasAgents,
     view: lazy(async () => (await import('./views/usage/agents.tsx')).AgentsView),
   },
   {

@@ -1,49 +1,49 @@
 /**
- * Who the reader is, if this cluster knows people by an identity provider. Their session is in a cookie that no script can read, so
- * the node says who they are, and until when.
+ * The signed-in user, on clusters with an identity provider. The session cookie is not readable by scripts, so the
+ * user's identity is fetched from the node.
  */
 import { signal } from '@preact/signals';
 import { currentLocation, formatUrl } from './router.ts';
 import { getJson, request } from './api.ts';
-import { dropToken } from './token.ts';
+import { clearStoredToken } from './token.ts';
 
-export interface Reader {
+export interface User {
   readonly name: string;
   readonly roles: readonly string[];
 }
 
-/** null: nobody has signed in, or the session has ended. */
-export const reader = signal<Reader | null>(null);
-/** Where people sign in; null: they cannot. */
+/** Null if no user is signed in or the session has expired. */
+export const currentUser = signal<User | null>(null);
+/** The sign-in URL, or null if sign-in is unavailable. */
 const signInAt = signal<string | null>(null);
-/** Where they also end their login at the identity provider; null: it has no such page. */
+/** The identity provider's logout URL, or null if it has none. */
 const signOutAt = signal<string | null>(null);
-/** Whether somebody was signed in on this page. */
+/** Whether a user has been signed in since the page loaded. */
 export const wasSignedIn = signal(false);
 
-/** Nodes without --oidc are not asked (src/api/ui/ui-routes.ts). */
-export async function askWhoReads(): Promise<void> {
+/** Does nothing on nodes without --oidc, which omit the meta tag (src/api/ui/ui-routes.ts). */
+export async function loadSession(): Promise<void> {
   if (document.querySelector('meta[name="quorate-sign-in"]') === null) return;
-  const answer = await getJson<{ signInAt: string | null; signOutAt: string | null; person: Reader | null }>(
+  const session = await getJson<{ signInAt: string | null; signOutAt: string | null; person: User | null }>(
     '/sign-in/session',
   ).catch(() => null);
-  if (answer === null) return;
-  signInAt.value = answer.signInAt;
-  signOutAt.value = answer.signOutAt;
-  reader.value = answer.person;
-  if (answer.person !== null) wasSignedIn.value = true;
+  if (session === null) return;
+  signInAt.value = session.signInAt;
+  signOutAt.value = session.signOutAt;
+  currentUser.value = session.person;
+  if (session.person !== null) wasSignedIn.value = true;
 }
 
-/** The way to the identity provider, and back to what the reader sees now; null: there is none. */
-export function signInLink(): string | null {
+/** Returns a sign-in URL that redirects back to the current view, or null if sign-in is unavailable. */
+export function getSignInLink(): string | null {
   const to = formatUrl(currentLocation.value).replace(/^\/ui\/?/, '');
   return signInAt.value === null ? null : `${signInAt.value}?to=${encodeURIComponent(to)}`;
 }
 
 export async function signOut(): Promise<void> {
   await request('/sign-out', { method: 'POST' });
-  dropToken();
-  // Nothing of what the reader saw stays on the page.
+  clearStoredToken();
+  // Leave or reload the page, so that none of the user's data stays on screen.
   if (signOutAt.value === null) location.reload();
   else location.assign(signOutAt.value);
 }

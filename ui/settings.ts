@@ -1,23 +1,23 @@
-/** What this browser remembers for its reader. Everything else is in the URL. */
+/** User preferences, kept in local storage. All other state is in the URL. */
 import { effect, signal } from '@preact/signals';
 
 export interface Settings {
   readonly theme: 'system' | 'light' | 'dark';
   readonly zone: 'local' | 'utc';
-  /** Whether single letters do something (WCAG 2.1.4). */
+  /** Whether single-character shortcuts are enabled (WCAG 2.1.4). */
   readonly singleKeys: boolean;
-  /** Width of the names beside a waterfall, in px. */
+  /** Width of the waterfall's name column, in px. */
   readonly namesWidth: number;
-  /** Width of the details of a span, in px; null: as wide as fits the window. */
+  /** Width of the span details panel in px, or null to scale it with the window. */
   readonly detailsWidth: number | null;
-  /** Where logs are, for example `https://logs/?trace={traceId}`; see trace/log-link.ts. */
+  /** URL template for logs, such as `https://logs/?trace={traceId}`. See trace/log-link.ts. */
   readonly logs: string;
-  /** Attributes that the list of traces shows, with commas between them. */
+  /** Comma-separated attributes to show as columns in the trace list. */
   readonly columns: string;
 }
 
-const name = 'quorate';
-export const defaults: Settings = {
+const storageKey = 'quorate';
+export const defaultSettings: Settings = {
   theme: 'system',
   zone: 'local',
   singleKeys: true,
@@ -27,26 +27,28 @@ export const defaults: Settings = {
   columns: '',
 };
 
-export const settings = signal<Settings>(defaults);
+export const settings = signal<Settings>(defaultSettings);
 
-export function set(changes: Partial<Settings>): void {
+export function updateSettings(changes: Partial<Settings>): void {
   settings.value = { ...settings.peek(), ...changes };
 }
 
-/** Reads the settings, and writes them at every change. A browser that forbids that just forgets them. */
-export function rememberSettings(): void {
+/**
+ * Loads the settings and saves them on every change. If storage is unavailable, they last until the page is reloaded.
+ */
+export function persistSettings(): void {
   try {
-    const kept: unknown = JSON.parse(localStorage.getItem(name) ?? '{}');
-    if (typeof kept === 'object') settings.value = { ...defaults, ...kept };
+    const stored: unknown = JSON.parse(localStorage.getItem(storageKey) ?? '{}');
+    if (typeof stored === 'object') settings.value = { ...defaultSettings, ...stored };
   } catch {
-    // The defaults stay.
+    // Keep the defaults.
   }
   effect(() => {
     document.documentElement.dataset['theme'] = settings.value.theme;
     try {
-      localStorage.setItem(name, JSON.stringify(settings.value));
+      localStorage.setItem(storageKey, JSON.stringify(settings.value));
     } catch {
-      // See above.
+      // Storage is unavailable.
     }
   });
 }

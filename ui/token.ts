@@ -1,47 +1,47 @@
 /**
- * The token of this tab. A node with `--auth` asks for one, and every request then sends it as a header. The browser forgets
- * it with the tab.
+ * The bearer token for nodes that run with `--auth`. It is sent with every request and kept in session storage, so it
+ * lasts until the tab is closed.
  */
 import { signal } from '@preact/signals';
 import { type ApiError, setErrorListener, setAuthToken } from './api.ts';
 import { proxyPath } from './proxy-path.ts';
 
-/** Clusters behind one proxy share the storage of the browser, and not their tokens. */
-const name = `quorate-token${proxyPath}`;
+/** Includes the proxy path, because clusters behind one proxy share the browser's storage. */
+const storageKey = `quorate-token${proxyPath}`;
 
-/** Why a node wants a token, or another one; null: it does not. */
-export const refusal = signal<ApiError | null>(null);
-/** Grows with each new token, and views then ask again. */
-export const tokenTurn = signal(0);
+/** The error with which the node rejected the current credentials, or null. */
+export const authError = signal<ApiError | null>(null);
+/** Incremented whenever the token changes, which makes views reload their data. */
+export const tokenVersion = signal(0);
 
-export function enterToken(token: string): void {
+export function saveToken(token: string): void {
   try {
-    sessionStorage.setItem(name, token);
+    sessionStorage.setItem(storageKey, token);
   } catch {
-    // This page still has it, until it is loaded again.
+    // Storage is unavailable, so the token lasts only until the page is reloaded.
   }
   setAuthToken(token);
-  refusal.value = null;
-  tokenTurn.value += 1;
+  authError.value = null;
+  tokenVersion.value += 1;
 }
 
-/** When the page is loaded again, the tab sends no token. */
-export function dropToken(): void {
+/** Takes effect on the next page load. */
+export function clearStoredToken(): void {
   try {
-    sessionStorage.removeItem(name);
+    sessionStorage.removeItem(storageKey);
   } catch {
-    // It was never there.
+    // Storage is unavailable, so no token was stored.
   }
 }
 
-/** Sends the token that this tab had before it was loaded again, and notices when a node refuses it. */
-export function rememberToken(): void {
+/** Restores the token from session storage, and starts listening for authentication errors. */
+export function restoreToken(): void {
   try {
-    setAuthToken(sessionStorage.getItem(name));
+    setAuthToken(sessionStorage.getItem(storageKey));
   } catch {
-    // The page asks for it.
+    // Storage is unavailable, so the page will prompt for a token.
   }
   setErrorListener((error) => {
-    if (error.code === 'unauthenticated' || error.code === 'forbidden') refusal.value = error;
+    if (error.code === 'unauthenticated' || error.code === 'forbidden') authError.value = error;
   });
 }

@@ -1,17 +1,17 @@
-/** The security policy of the pages lets only scripts of the node itself start. This file vouches for them. */
+/** Trusted Types policy for worker URLs. It accepts only scripts from the node's own origin. */
 interface Policy {
-  createScriptURL(address: string): string;
+  createScriptURL(url: string): string;
 }
 declare global {
-  // Absent in some browsers.
+  // Not supported by all browsers.
   var trustedTypes: { createPolicy(name: string, policy: Policy): Policy } | undefined;
 }
 
 const policy = globalThis.trustedTypes?.createPolicy('quorate', {
-  createScriptURL: (address) => {
-    if (new URL(address, location.href).origin !== location.origin) throw new Error(`${address} is not of this node`);
-    return address;
+  createScriptURL: (url) => {
+    if (new URL(url, location.href).origin !== location.origin) throw new Error(`${url} is not of this node`);
+    return url;
   },
 });
 
-export const trustedScript = (address: string): string => policy?.createScriptURL(address) ?? address;
+export const toTrustedScriptUrl = (url: string): string => policy?.createScriptURL(url) ?? url;

@@ -1,26 +1,26 @@
-/** Builds the web UI into ui/dist, from where every node serves it under /ui/. */
+/** Builds the web UI into ui/dist, which every node serves under /ui/. */
 import { defineConfig, type UserConfig } from 'vite';
-import { savedPage } from './saved/build.ts';
+import { createSavedPagePlugin } from './saved/build.ts';
 
-const compiled = {
+const compileOptions = {
   oxc: { jsx: { runtime: 'automatic', importSource: 'preact' } },
-  // The first browsers with light-dark() and with worker modules; older ones get no UI.
+  // The first browser versions that support light-dark() and module workers. Older ones are unsupported.
   build: { target: ['chrome123', 'firefox120', 'safari17.5'] },
 } satisfies UserConfig;
 
 export default defineConfig(({ command }) => ({
-  ...compiled,
-  // Relative, because a proxy may serve the UI below a path of its own.
+  ...compileOptions,
+  // Relative, because a proxy may serve the UI under a path prefix.
   base: command === 'build' ? './' : '/ui/',
-  plugins: [savedPage(compiled)],
+  plugins: [createSavedPagePlugin(compileOptions)],
   build: {
-    ...compiled.build,
-    // The security policy of src/api/ui/security-policy.ts allows no data: fonts or styles.
+    ...compileOptions.build,
+    // The content security policy (src/api/ui/security-policy.ts) forbids `data:` fonts and styles.
     assetsInlineLimit: 0,
     modulePreload: { polyfill: false },
     reportCompressedSize: true,
   },
   worker: { format: 'es' },
-  // `npx vite ui` serves the files of this folder, and a running node answers everything else.
+  // `npx vite ui` serves this directory and proxies API requests to a running node.
   server: { proxy: { '/api': process.env['QUORATE_URL'] ?? 'http://127.0.0.1:4318' } },
 }));

@@ -3,7 +3,7 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { storedColors, getServiceColor, assignedColors } from '../../ui/colors.ts';
-import { set } from '../../ui/settings.ts';
+import { updateSettings } from '../../ui/settings.ts';
 import { coloursOf } from '../../ui/trace/scene.ts';
 import type { Trace } from '../../ui/trace/trace.ts';
 
@@ -49,14 +49,14 @@ beforeEach(() => {
   assignedColors.clear();
   storedColors.clear();
 });
-afterEach(() => set({ theme: 'system' }));
+afterEach(() => updateSettings({ theme: 'system' }));
 
 describe.each(['light', 'dark'] as const)('on a %s page', (theme) => {
   const variable = (name: string): string =>
     new RegExp(`--${name}: light-dark\\((#\\w+), (#\\w+)\\)`).exec(base)?.[theme === 'light' ? 1 : 2] ?? '';
 
   test('the 16 services of a bank have 16 colours that nobody takes for one another, for errors or for the ground', () => {
-    set({ theme });
+    updateSettings({ theme });
     const colours = bank.split(' ').map((name) => getServiceColor(name));
     for (const [index, colour] of colours.entries()) {
       for (const other of colours.slice(index + 1)) expect(distance(colour, other)).toBeGreaterThan(0.075);

@@ -1,6 +1,6 @@
 /** What stands out in lists and charts: one long trace does not hide the others, and a few failures are not red. */
 import { expect, test } from 'vitest';
-import { areMany } from '../../ui/parts/failures.ts';
+import { isHighErrorRate } from '../../ui/shared/error-rate.ts';
 import { barWidths } from '../../ui/views/traces/bar-widths.ts';
 
 test('a job of half an hour leaves bars for requests of 20 ms, and slow ones stand out', () => {
@@ -18,5 +18,7 @@ test('among short traces, twice as long is about twice as wide', () => {
 });
 
 test('one of a thousand is not red, and one of ten is', () => {
-  expect([areMany(0, 0), areMany(1, 1_000), areMany(1, 100), areMany(11, 100)]).toEqual([false, false, true, true]);
+  expect([isHighErrorRate(0, 0), isHighErrorRate(1, 1_000), isHighErrorRate(1, 100), isHighErrorRate(11, 100)]).toEqual(
+    [false, false, true, true],
+  );
 });

@@ -1,47 +1,52 @@
 /** The time that numbers are about, as the address says it. */
 import { expect, test } from 'vitest';
-import { fieldTexts } from '../../ui/parts/other-time.tsx';
-import { countedTime, periodOf, sinceWholeMinute } from '../../ui/parts/period.ts';
+import { formatInputValues } from '../../ui/shared/time-range-picker.tsx';
+import { getEffectivePeriod, getPeriod, toAlignedRelativeTime } from '../../ui/shared/period.ts';
 
 const minuteMs = 60_000;
 const nowMs = Date.parse('2026-12-21T14:30:00Z');
-const of = (parameters: Record<string, string>) => periodOf({ path: '/ui/services', parameters });
+const of = (parameters: Record<string, string>) => getPeriod({ path: '/ui/services', parameters });
 
 test('rates of a new cluster are about the time since its first span', () => {
   const hour = of({});
-  expect(countedTime(hour, nowMs - 59 * minuteMs, nowMs)).toEqual({ ms: 60 * minuteMs, words: 'in the last hour' });
-  expect(countedTime(hour, nowMs - 10 * minuteMs, nowMs)).toMatchObject({
-    ms: 10 * minuteMs,
-    words: expect.stringMatching(/^since \d\d:20$/),
+  expect(getEffectivePeriod(hour, nowMs - 59 * minuteMs, nowMs)).toEqual({
+    ms: 60 * minuteMs,
+    label: 'in the last hour',
   });
-  expect(countedTime(hour, nowMs + minuteMs, nowMs).ms).toBeGreaterThan(0);
-  expect(countedTime(of({ last: '7d' }), nowMs - 3 * 1_440 * minuteMs, nowMs).words).toMatch(/^since 2026-12-18 /);
-  expect(countedTime(hour, null, nowMs).words).toBe('in the last hour');
+  expect(getEffectivePeriod(hour, nowMs - 10 * minuteMs, nowMs)).toMatchObject({
+    ms: 10 * minuteMs,
+    label: expect.stringMatching(/^since \d\d:20$/),
+  });
+  expect(getEffectivePeriod(hour, nowMs + minuteMs, nowMs).ms).toBeGreaterThan(0);
+  expect(getEffectivePeriod(of({ last: '7d' }), nowMs - 3 * 1_440 * minuteMs, nowMs).label).toMatch(
+    /^since 2026-12-18 /,
+  );
+  expect(getEffectivePeriod(hour, null, nowMs).label).toBe('in the last hour');
 });
 
 test('a period with an end stays where it is', () => {
   const parameters = { from: `${nowMs - 60 * minuteMs}000000`, to: `${nowMs - 30 * minuteMs}000000` };
   const period = of(parameters);
-  expect(period.asked()).toEqual(parameters);
-  expect(countedTime(period, nowMs - 40 * minuteMs, nowMs)).toEqual({ ms: 10 * minuteMs, words: period.words });
+  expect(period.getParameters()).toEqual(parameters);
+  expect(getEffectivePeriod(period, nowMs - 40 * minuteMs, nowMs)).toEqual({ ms: 10 * minuteMs, label: period.label });
 });
 
 test.each([{ last: 'constructor' }, { last: '' }, { from: 'x', to: 'y' }])('%j is the last hour', (parameters) =>
-  expect(of(parameters).words).toBe('in the last hour'),
+  expect(of(parameters).label).toBe('in the last hour'),
 );
 
 test('several days begin with an hour, and shorter times with a minute', () => {
-  expect(['15m', '1h', '29h', '48h', '1d', '7d', '2w'].map(sinceWholeMinute)).toEqual(
+  expect(['15m', '1h', '29h', '48h', '1d', '7d', '2w'].map(toAlignedRelativeTime)).toEqual(
     ['15m/m', '1h/m', '29h/m', '48h/h', '1d/m', '7d/h', '2w/h'].map((since) => `now-${since}`),
   );
 });
 
 test('another time is chosen from the one that is shown, to the second', () => {
   const lengthMs = 360 * minuteMs;
-  expect(fieldTexts({ from: null, to: null, lengthMs }, 'utc', nowMs)).toEqual([
+  expect(formatInputValues({ from: null, to: null, lengthMs }, 'utc', nowMs)).toEqual([
     '2026-12-21T08:30:00',
     '2026-12-21T14:30:00',
   ]);
   const [from, to] = [`${nowMs + 7_900}000000`, `${nowMs + 9_100}000000`];
-  expect(fieldTexts({ from, to, lengthMs }, 'utc', 0)).toEqual(['2026-12-21T14:30:07', '2026-12-21T14:30:10']);
+  expect(formatInputValues({ from, to, lengthMs }, 'utc', 0)).toEqual(['2026-12-21T14:30:07', '2026-12-21T14:30:10']);
 });

@@ -3,7 +3,7 @@ import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { withParameters, parseLocation, formatUrl } from '../../ui/router.ts';
 import { matchPath } from '../../ui/match-path.ts';
-import { proxyPathOf } from '../../ui/proxy-path.ts';
+import { parseProxyPath } from '../../ui/proxy-path.ts';
 
 const texts = fc.dictionary(fc.string({ unit: 'grapheme', minLength: 1 }), fc.string({ unit: 'grapheme' }));
 
@@ -45,5 +45,5 @@ test.each([
   ['http://localhost:5173/ui/proxy-path.ts', ''],
   ['', ''],
 ])('the path of the proxy before %s is %j', (script, path) => {
-  expect(proxyPathOf(script)).toBe(path);
+  expect(parseProxyPath(script)).toBe(path);
 });

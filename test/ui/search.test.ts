@@ -1,8 +1,8 @@
 /** What the page Traces does while a node is gone, and while nothing is there yet. */
 import { afterEach, beforeEach, expect, test, vi } from 'vitest';
 import type { Cluster } from '../../ui/cluster-status.ts';
-import { pagesElsewhere } from '../../ui/parts/elsewhere.tsx';
-import { isOver } from '../../ui/parts/failure.tsx';
+import { getPeerLinks } from '../../ui/shared/peer-links.tsx';
+import { hasRecovered } from '../../ui/shared/error-message.tsx';
 import { retrySearch, search, searchFurther, startSearch, type Wanted } from '../../ui/views/traces/search.ts';
 import { lookAgainMs } from '../../ui/views/traces/use-search.ts';
 import { hangTimeoutMs } from '../support/timeouts.ts';
@@ -66,14 +66,18 @@ test('an error ends with its reason', () => {
     { ready: true, leader: 'n2' },
     { ready: false, leader: null },
   ];
-  expect(['no-answer', 'unavailable', 'bad-request'].map((code) => isOver(code, led))).toEqual([true, true, false]);
-  expect(['no-answer', 'unavailable'].map((code) => isOver(code, unled))).toEqual([true, false]);
+  expect(['no-answer', 'unavailable', 'bad-request'].map((code) => hasRecovered(code, led))).toEqual([
+    true,
+    true,
+    false,
+  ]);
+  expect(['no-answer', 'unavailable'].map((code) => hasRecovered(code, unled))).toEqual([true, false]);
 });
 
 test('other nodes have the same page', () => {
   const member = (id: string, connected = true) => ({ id, http: `http://${id}:4318`, connected });
   const known = { id: 'n1', members: [member('n1'), member('n2'), member('n3', false)] } as unknown as Cluster;
-  expect(pagesElsewhere(known, { path: '/ui/', parameters: { q: 'error' } })).toEqual([
+  expect(getPeerLinks(known, { path: '/ui/', parameters: { q: 'error' } })).toEqual([
     { node: 'n2', url: 'http://n2:4318/ui/?q=error' },
   ]);
 });

@@ -3,7 +3,7 @@ import { expect, test } from 'vitest';
 import { joinedDurations, singleDuration } from '../../src/common/duration-quantile.ts';
 import { slowerText } from '../../src/common/format.ts';
 import type { FoundTrace, UsualCalls } from '../../src/common/http-answers.ts';
-import { callsLike } from '../../ui/parts/usual.ts';
+import { findBaseline } from '../../ui/shared/latency-baseline.ts';
 import { slowTraces } from '../../ui/views/traces/slowness.ts';
 
 const callsOf = (name: string, more: Partial<UsualCalls> = {}): UsualCalls => ({
@@ -44,10 +44,10 @@ test('only slow ones do, measured by their root', async () => {
 
 test('a call is compared with those of its kind that went to the same address', () => {
   const calls = [callsOf('GET'), callsOf('GET', { kind: 'client', to: 'bank' }), callsOf('GET', { kind: 'client' })];
-  expect(callsLike(calls, 'client', [{ value: 'bank' }])).toBe(calls[1]);
-  expect(callsLike(calls, 'client', [{ value: 'post' }])).toBe(calls[2]);
-  expect(callsLike(calls, 'server', [{ value: 'bank' }])).toBe(calls[0]);
-  expect(callsLike(calls, '', [])).toBeNull();
+  expect(findBaseline(calls, 'client', [{ value: 'bank' }])).toBe(calls[1]);
+  expect(findBaseline(calls, 'client', [{ value: 'post' }])).toBe(calls[2]);
+  expect(findBaseline(calls, 'server', [{ value: 'bank' }])).toBe(calls[0]);
+  expect(findBaseline(calls, '', [])).toBeNull();
 });
 
 test.each([

@@ -6,7 +6,7 @@ import './heatmap.css';
 import type { ComponentChildren } from 'preact';
 import { useMemo, useRef, useState } from 'preact/hooks';
 import { pluralize, formatDuration, formatTime } from '../format.ts';
-import { useKeys } from '../keys.ts';
+import { useShortcuts } from '../shortcuts.ts';
 import { settings } from '../settings.ts';
 import {
   type Cell,
@@ -128,7 +128,7 @@ export function Heatmap({ histogram, dots, unit, label, selectedRange, onOpen, o
   };
   const focus = ({ row, column }: CellPosition): void =>
     gridRef.current?.querySelector<HTMLElement>(`[data-cell="${row} ${column}"]`)?.focus();
-  useKeys(current === undefined ? {} : { chart: () => focus(current) });
+  useShortcuts(current === undefined ? {} : { chart: () => focus(current) });
   const handleKeyDown = (event: KeyboardEvent): void => {
     const arrow = arrows[event.key];
     if (current === undefined || event.ctrlKey || event.metaKey || event.altKey) return;

@@ -1,6 +1,6 @@
 /** A sparkline for table rows, which shows volume and failures over time. */
 import './charts.css';
-import { areMany } from '../parts/failures.ts';
+import { isHighErrorRate } from '../shared/error-rate.ts';
 
 export interface SparklineProps {
   /** Null for a step without data. */
@@ -12,7 +12,7 @@ export interface SparklineProps {
 export function Sparkline({ values, errors = [] }: SparklineProps) {
   const maxValue = Math.max(...values.map((value) => value ?? 0));
   if (!(maxValue > 0)) return null;
-  const failed = errors.map((count, step) => (areMany(count, values[step] ?? 0) ? count : 0));
+  const failed = errors.map((count, step) => (isHighErrorRate(count, values[step] ?? 0) ? count : 0));
   return (
     <svg class="small-line" viewBox={`0 0 ${values.length} 1`} preserveAspectRatio="none" aria-hidden="true">
       <path d={buildBarsPath(values, maxValue)} />

@@ -1,20 +1,21 @@
 /**
- * Builds the page of a saved trace. `import page from './saved.tsx?page'` is its HTML as a text: script and style are in it, and
- * its security policy names the hash of each. So nothing else can run there, whatever the spans say.
+ * Vite plugin that builds the viewer for saved traces. `import page from './saved.tsx?page'` yields its HTML as a
+ * string, with the script and styles inlined. The content security policy allows only their hashes, so span data can
+ * never run as code.
  */
 import { createHash } from 'node:crypto';
 import { build, type InlineConfig, type Plugin } from 'vite';
-import { slot } from './saved-trace.ts';
+import { tracePlaceholder } from './saved-trace.ts';
 
 const suffix = '?page';
 
-export function savedPage(options: Pick<InlineConfig, 'oxc' | 'build'>): Plugin {
+export function createSavedPagePlugin(options: Pick<InlineConfig, 'oxc' | 'build'>): Plugin {
   return {
     name: 'saved-page',
     enforce: 'pre',
     async load(id) {
       if (!id.endsWith(suffix)) return null;
-      return `export default ${JSON.stringify(await pageOf(id.slice(0, -suffix.length), options))}`;
+      return `export default ${JSON.stringify(await buildPage(id.slice(0, -suffix.length), options))}`;
     },
   };
 }
@@ -25,11 +26,11 @@ interface Output {
   readonly source?: string;
 }
 
-async function pageOf(input: string, options: Pick<InlineConfig, 'oxc' | 'build'>): Promise<string> {
+async function buildPage(input: string, options: Pick<InlineConfig, 'oxc' | 'build'>): Promise<string> {
   const built = await build({
     ...options,
     configFile: false,
-    // The file has no address from which it could learn the path of a proxy.
+    // A saved file has no URL from which to derive a proxy path.
     define: { 'import.meta.url': '""' },
     logLevel: 'warn',
     build: {
@@ -49,7 +50,7 @@ async function pageOf(input: string, options: Pick<InlineConfig, 'oxc' | 'build'
     "default-src 'none'",
     `script-src ${hash(script)}`,
     `style-src ${hash(style)}`,
-    // Images that a message has in itself.
+    // Allows images embedded in messages.
     'img-src data:',
     "base-uri 'none'",
     "form-action 'none'",
@@ -68,7 +69,7 @@ async function pageOf(input: string, options: Pick<InlineConfig, 'oxc' | 'build'
 </head>
 <body>
 <noscript>This file shows a trace. It needs JavaScript, and no network.</noscript>
-<script type="application/json" id="saved">${slot}</script>
+<script type="application/json" id="saved">${tracePlaceholder}</script>
 <script>${script}</script>
 </body>
 </html>

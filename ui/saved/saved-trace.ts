@@ -1,26 +1,30 @@
-/** What a saved file has of a trace, and where in the file it is. */
+/** The trace data embedded in a saved HTML file. */
 import type { AgentRun } from '../trace/agents/agent-run.ts';
 import type { Source } from '../trace/messages.ts';
 
 export interface SavedTrace {
   readonly id: string;
   readonly source: Source;
-  /** The node that it came from. */
+  /** URL of the node that the trace was saved from. */
   readonly from: string;
   readonly savedMs: number;
-  /** What the reader saw: those of the URL. */
+  /** The URL parameters at the time of saving, which restore the view. */
   readonly parameters: Readonly<Record<string, string>>;
-  /** What agents said and did; null: none took part. */
+  /** The agent conversation, or null if the trace has none. */
   readonly run: AgentRun | null;
-  /** Protobuf, as gzip, as base64. */
+  /** Protobuf, gzipped and base64-encoded. */
   readonly spans: string;
 }
 
-/** Where the trace goes in the page that the build makes (ui/saved/build.ts). */
-export const slot = '"the trace"';
+/** Marks where the trace is inserted into the built page (ui/saved/build.ts). */
+export const tracePlaceholder = '"the trace"';
 
-/** The file in parts. Text of spans and of addresses cannot end the element that it is in, because it has no `<`. */
-export function fileOf(page: string, saved: SavedTrace): string[] {
-  const at = page.indexOf(slot);
-  return [page.slice(0, at), JSON.stringify(saved).replaceAll('<', String.raw`\u003c`), page.slice(at + slot.length)];
+/** Returns the parts of the file. Every `<` is escaped, so that span data and URLs cannot close the script element. */
+export function embedTrace(page: string, saved: SavedTrace): string[] {
+  const offset = page.indexOf(tracePlaceholder);
+  return [
+    page.slice(0, offset),
+    JSON.stringify(saved).replaceAll('<', String.raw`\u003c`),
+    page.slice(offset + tracePlaceholder.length),
+  ];
 }

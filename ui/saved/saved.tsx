@@ -1,6 +1,6 @@
 /**
- * The page in a saved file: the viewer of ui/trace, and the one trace that the file has. All of it runs in the page, because
- * browsers start no workers from files.
+ * Entry point of a saved trace file: the viewer from ui/trace, with one embedded trace. Everything runs on the main
+ * thread, because browsers do not start workers from local files.
  */
 import '../base.css';
 import '../shell/common.css';
@@ -10,10 +10,10 @@ import { useRef } from 'preact/hooks';
 import { replaceParameters, parseLocation, currentLocation } from '../router.ts';
 import { watchTheme } from '../colors.ts';
 import { formatTime } from '../format.ts';
-import { act, commonKeys, listenToKeys, traceKeys, useKeys } from '../keys.ts';
-import { rememberSettings, set, settings } from '../settings.ts';
-import { notice } from '../shell/copy.ts';
-import { Help, helpIsOpen } from '../shell/help.tsx';
+import { triggerAction, commonShortcuts, installShortcuts, traceShortcuts, useShortcuts } from '../shortcuts.ts';
+import { persistSettings, updateSettings, settings } from '../settings.ts';
+import { toastMessage } from '../shell/clipboard.ts';
+import { HelpDialog, isHelpOpen } from '../shell/help.tsx';
 import { Conversation } from '../trace/agents/conversation.tsx';
 import { detailsOf } from '../trace/details.ts';
 import { findSpans } from '../trace/find.ts';
@@ -24,18 +24,18 @@ import { mainRoot, nameOf, none } from '../trace/trace.ts';
 import { TracePage } from '../trace/trace-page.tsx';
 import type { SavedTrace } from './saved-trace.ts';
 
-function Saved({ saved, state }: { readonly saved: SavedTrace; readonly state: TraceState }) {
-  const field = useRef<HTMLInputElement>(null);
-  useKeys(
+function SavedTracePage({ saved, state }: { readonly saved: SavedTrace; readonly state: TraceState }) {
+  const inputRef = useRef<HTMLInputElement>(null);
+  useShortcuts(
     {
-      box: () => field.current?.select(),
-      zone: () => set({ zone: settings.peek().zone === 'utc' ? 'local' : 'utc' }),
-      help: () => (helpIsOpen.value = true),
+      box: () => inputRef.current?.select(),
+      zone: () => updateSettings({ zone: settings.peek().zone === 'utc' ? 'local' : 'utc' }),
+      help: () => (isHelpOpen.value = true),
     },
     { askedLast: true },
   );
-  const opened = state.opened.value;
-  if (opened === null) return null;
+  const loaded = state.opened.value;
+  if (loaded === null) return null;
   const { zone } = settings.value;
   return (
     <>
@@ -49,12 +49,12 @@ function Saved({ saved, state }: { readonly saved: SavedTrace; readonly state: T
           role="search"
           onSubmit={(event) => {
             event.preventDefault();
-            field.current?.blur();
-            act('nextMatch');
+            inputRef.current?.blur();
+            triggerAction('nextMatch');
           }}
         >
           <input
-            ref={field}
+            ref={inputRef}
             type="text"
             value={state.find.value}
             aria-label="Find in this trace"
@@ -67,28 +67,30 @@ function Saved({ saved, state }: { readonly saved: SavedTrace; readonly state: T
         </form>
       </header>
       <main>
-        <TracePage state={state} opened={opened} conversation={Conversation} leave={() => undefined} />
+        <TracePage state={state} opened={loaded} conversation={Conversation} leave={() => undefined} />
       </main>
-      <Help />
-      <div role="status">{notice.value === '' ? null : <div class="toast">{notice.value}</div>}</div>
+      <HelpDialog />
+      <div role="status">{toastMessage.value === '' ? null : <div class="toast">{toastMessage.value}</div>}</div>
     </>
   );
 }
 
-/** Some browsers do not let a file change its address. Then everything works but the link to what is seen. */
-function keepAddress(): void {
+/**
+ * Some browsers do not let a local file change its URL. Everything still works, except for linking to the current view.
+ */
+function ignoreHistoryErrors(): void {
   const replace = history.replaceState.bind(history);
-  history.replaceState = (...change) => {
+  history.replaceState = (...args) => {
     try {
-      replace(...change);
+      replace(...args);
     } catch {
-      // See above.
+      // The URL stays unchanged.
     }
   };
 }
 
-/** Searches and other traces are on the node that this one came from. */
-function linkToNode(from: string): void {
+/** Opens links to searches and other traces on the node that this trace was saved from. */
+function redirectLinksToNode(from: string): void {
   document.addEventListener('click', (event) => {
     const path = event.target instanceof Element ? event.target.closest('a')?.getAttribute('href') : null;
     if (path?.startsWith('/ui/') !== true) return;
@@ -99,30 +101,33 @@ function linkToNode(from: string): void {
 
 async function start(): Promise<void> {
   const saved = JSON.parse(document.querySelector('#saved')?.textContent ?? '') as SavedTrace;
-  rememberSettings();
+  persistSettings();
   watchTheme();
-  listenToKeys(commonKeys, traceKeys);
-  keepAddress();
-  linkToNode(saved.from);
-  const now = parseLocation(location.href);
-  currentLocation.value = Object.keys(now.parameters).length > 0 ? now : { ...now, parameters: saved.parameters };
+  installShortcuts(commonShortcuts, traceShortcuts);
+  ignoreHistoryErrors();
+  redirectLinksToNode(saved.from);
+  const initialLocation = parseLocation(location.href);
+  currentLocation.value =
+    Object.keys(initialLocation.parameters).length > 0
+      ? initialLocation
+      : { ...initialLocation, parameters: saved.parameters };
 
   const compressed = Uint8Array.from(atob(saved.spans), (character) => character.charCodeAt(0));
   const stream = new Blob([compressed]).stream().pipeThrough(new DecompressionStream('gzip'));
   const columns = new SpanColumns();
   columns.add(new Uint8Array(await new Response(stream).arrayBuffer()));
-  const opened = openedOf(columns, saved.source, true);
-  const { trace } = opened;
+  const loaded = openedOf(columns, saved.source, true);
+  const { trace } = loaded;
   const state = new TraceState(saved.id, {
     details: async (span) => detailsOf(columns, span),
     find: async (text) => findSpans(columns, text),
     agents: async () => saved.run,
     close: () => undefined,
   });
-  state.open(opened);
+  state.open(loaded);
   const root = mainRoot(trace);
   document.title = `${root === none ? saved.id : nameOf(trace, root)} · Quorate`;
-  render(<Saved saved={saved} state={state} />, document.body);
+  render(<SavedTracePage saved={saved} state={state} />, document.body);
 }
 
 void start();

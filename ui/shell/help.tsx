@@ -1,13 +1,13 @@
-/** The keys, written from the table in keys.ts, and the settings of this browser. */
+/** The help dialog: the active shortcuts from shortcuts.ts, and the user's settings. */
 import { signal } from '@preact/signals';
 import type { ComponentChildren } from 'preact';
 import { useEffect, useRef } from 'preact/hooks';
-import { isClaimed, type KeyGroup, keyGroups } from '../keys.ts';
-import { set, settings, type Settings } from '../settings.ts';
+import { hasHandler, type ShortcutGroup, shortcutGroups } from '../shortcuts.ts';
+import { updateSettings, settings, type Settings } from '../settings.ts';
 
-export const helpIsOpen = signal(false);
+export const isHelpOpen = signal(false);
 
-const groupNames: Readonly<Record<KeyGroup, string>> = {
+const groupNames: Readonly<Record<ShortcutGroup, string>> = {
   everywhere: 'Everywhere',
   lists: 'In lists',
   charts: 'In charts',
@@ -28,33 +28,33 @@ const keyNames: Readonly<Record<string, string>> = {
   ' ': 'Space',
 };
 
-/** `children`: settings that a saved trace does without. */
-export function Help({ children }: { readonly children?: ComponentChildren }) {
+/** `children` are additional settings, which saved traces omit. */
+export function HelpDialog({ children }: { readonly children?: ComponentChildren }) {
   const dialog = useRef<HTMLDialogElement>(null);
   useEffect(() => {
-    if (helpIsOpen.value) dialog.current?.showModal();
+    if (isHelpOpen.value) dialog.current?.showModal();
     else dialog.current?.close();
-    // The browser goes to the first field, which is below the keys.
+    // Undo the browser's scroll to the first input, which is below the shortcuts.
     dialog.current?.scrollTo(0, 0);
-  }, [helpIsOpen.value]);
-  if (!helpIsOpen.value) return null;
+  }, [isHelpOpen.value]);
+  if (!isHelpOpen.value) return null;
   const { theme, zone, singleKeys } = settings.value;
   return (
-    <dialog ref={dialog} class="help" aria-label="Keys and settings" onClose={() => (helpIsOpen.value = false)}>
-      {Array.from(keyGroups, ([group, keys]) => {
-        const usable = Object.entries(keys).filter(([action]) => isClaimed(action));
-        return usable.length === 0 ? null : (
+    <dialog ref={dialog} class="help" aria-label="Keys and settings" onClose={() => (isHelpOpen.value = false)}>
+      {Array.from(shortcutGroups, ([group, shortcuts]) => {
+        const active = Object.entries(shortcuts).filter(([action]) => hasHandler(action));
+        return active.length === 0 ? null : (
           <div key={group}>
-            <h2>{groupNames[group as KeyGroup]}</h2>
+            <h2>{groupNames[group as ShortcutGroup]}</h2>
             <section>
-              {usable.map(([action, { press, does }]) => (
+              {active.map(([action, { keys, description }]) => (
                 <div key={action}>
                   <span>
-                    {press.map((key) => (
+                    {keys.map((key) => (
                       <kbd key={key}>{keyNames[key] ?? key}</kbd>
                     ))}
                   </span>
-                  <span>{does}</span>
+                  <span>{description}</span>
                 </div>
               ))}
             </section>
@@ -66,7 +66,7 @@ export function Help({ children }: { readonly children?: ComponentChildren }) {
           Colours{' '}
           <select
             value={theme}
-            onChange={({ currentTarget }) => set({ theme: currentTarget.value as Settings['theme'] })}
+            onChange={({ currentTarget }) => updateSettings({ theme: currentTarget.value as Settings['theme'] })}
           >
             <option value="system">as the system</option>
             <option value="light">light</option>
@@ -75,7 +75,10 @@ export function Help({ children }: { readonly children?: ComponentChildren }) {
         </label>
         <label>
           Times in{' '}
-          <select value={zone} onChange={({ currentTarget }) => set({ zone: currentTarget.value as Settings['zone'] })}>
+          <select
+            value={zone}
+            onChange={({ currentTarget }) => updateSettings({ zone: currentTarget.value as Settings['zone'] })}
+          >
             <option value="local">my zone</option>
             <option value="utc">UTC</option>
           </select>
@@ -84,7 +87,7 @@ export function Help({ children }: { readonly children?: ComponentChildren }) {
           <input
             type="checkbox"
             checked={singleKeys}
-            onChange={({ currentTarget }) => set({ singleKeys: currentTarget.checked })}
+            onChange={({ currentTarget }) => updateSettings({ singleKeys: currentTarget.checked })}
           />{' '}
           single letters are keys
         </label>

@@ -1,47 +1,48 @@
-/** What every page has: the bar with the box, the views and the cluster, and below it one view. */
+/** The application shell: the top bar with navigation, search box and cluster status, and the current view below it. */
 import './common.css';
 import './shell.css';
 import { useEffect } from 'preact/hooks';
 import { replaceParameters, navigate, currentLocation } from '../router.ts';
 import { SearchBox, focusSearchBox } from '../search-box/search-box.tsx';
-import { act, useKeys } from '../keys.ts';
+import { triggerAction, useShortcuts } from '../shortcuts.ts';
 import { matchPath } from '../match-path.ts';
 import { type Route, routes } from '../routes.ts';
-import { set, settings } from '../settings.ts';
-import { dropToken, refusal, tokenTurn } from '../token.ts';
-import { copy, notice } from './copy.ts';
-import { Help, helpIsOpen } from './help.tsx';
+import { updateSettings, settings } from '../settings.ts';
+import { clearStoredToken, authError, tokenVersion } from '../token.ts';
+import { copyToClipboard, toastMessage } from './clipboard.ts';
+import { HelpDialog, isHelpOpen } from './help.tsx';
 import { logLink, logWords } from '../trace/log-link.ts';
 import { cluster, clusterError } from '../cluster-status.ts';
 import { pluralize } from '../format.ts';
-import { reader, signInLink, signOut } from '../session.ts';
-import { TokenLine } from './token-line.tsx';
-import { Menu } from '../parts/menu.tsx';
+import { currentUser, getSignInLink, signOut } from '../session.ts';
+import { AuthBanner } from './auth-banner.tsx';
+import { Menu } from '../shared/menu.tsx';
 
-const viewsInBar = (): Route[] => routes.filter(({ word, isThere }) => word !== undefined && isThere?.value !== false);
+const getNavRoutes = (): Route[] =>
+  routes.filter(({ navLabel: placeholder, isVisible }) => placeholder !== undefined && isVisible?.value !== false);
 
 export function Shell() {
   const { path } = currentLocation.value;
-  const found = findView(path);
-  const inBar = viewsInBar();
-  const title = found?.route.title ?? 'No such page';
+  const match = matchRoute(path);
+  const navRoutes = getNavRoutes();
+  const title = match?.route.title ?? 'No such page';
   useEffect(() => {
     document.title = `${title} · Quorate`;
   }, [title]);
-  useKeys(
+  useShortcuts(
     {
       box: focusSearchBox,
-      view: (press) => {
-        const route = inBar[Number(press) - 1];
+      view: (key) => {
+        const route = navRoutes[Number(key) - 1];
         if (route !== undefined) navigate(route.path);
       },
-      copyLink: () => void copy(location.href, 'the link to this page'),
-      zone: () => set({ zone: settings.peek().zone === 'utc' ? 'local' : 'utc' }),
-      help: () => (helpIsOpen.value = true),
+      copyLink: () => void copyToClipboard(location.href, 'the link to this page'),
+      zone: () => updateSettings({ zone: settings.peek().zone === 'utc' ? 'local' : 'utc' }),
+      help: () => (isHelpOpen.value = true),
     },
     { askedLast: true },
   );
-  const View = found?.route.view;
+  const View = match?.route.view;
   return (
     <>
       <a class="skip" href="#view">
@@ -52,65 +53,65 @@ export function Shell() {
           quorate
         </a>
         <nav aria-label="Views">
-          {inBar.map((route, index) => (
+          {navRoutes.map((route, index) => (
             <a
               key={route.path}
               href={route.path}
               title={`Key ${index + 1}`}
-              {...(found?.route === route || path.startsWith(`${route.path}/`) ? { 'aria-current': 'page' } : {})}
+              {...(match?.route === route || path.startsWith(`${route.path}/`) ? { 'aria-current': 'page' } : {})}
             >
-              {route.word}
+              {route.navLabel}
             </a>
           ))}
         </nav>
         <SearchBox />
-        <Pill />
-        <Who />
-        <button class="bare" title="Copy a link to what you see (key y)" onClick={() => act('copyLink')}>
+        <ClusterStatusPill />
+        <UserMenu />
+        <button class="bare" title="Copy a link to what you see (key y)" onClick={() => triggerAction('copyLink')}>
           copy link
         </button>
         <button
           class="help-button"
           aria-label="Keys and settings"
           title="Keys and settings"
-          onClick={() => act('help')}
+          onClick={() => triggerAction('help')}
         >
           ?
         </button>
       </header>
-      <StaleLine />
-      <TokenLine />
+      <StaleReadBanner />
+      <AuthBanner />
       <main id="view" tabIndex={-1}>
         {View === undefined ? (
           <p class="page">
             There is no page at {path}. <a href="/ui/">Go to the traces</a>
           </p>
         ) : (
-          <View key={`${path} ${isStale()} ${tokenTurn.value}`} path={found?.parts ?? {}} />
+          <View key={`${path} ${isStale()} ${tokenVersion.value}`} path={match?.parameters ?? {}} />
         )}
       </main>
-      <Help>
+      <HelpDialog>
         <LogsSetting />
-      </Help>
-      <div role="status">{notice.value === '' ? null : <div class="toast">{notice.value}</div>}</div>
+      </HelpDialog>
+      <div role="status">{toastMessage.value === '' ? null : <div class="toast">{toastMessage.value}</div>}</div>
     </>
   );
 }
 
-function findView(path: string): { readonly route: Route; readonly parts: Record<string, string> } | null {
+function matchRoute(path: string): { readonly route: Route; readonly parameters: Record<string, string> } | null {
   for (const route of routes) {
-    const parts = matchPath(route.path, path);
-    if (parts !== null) return { route, parts };
+    const parameters = matchPath(route.path, path);
+    if (parameters !== null) return { route, parameters };
   }
   return null;
 }
 
-const sample = { traceId: '', spanId: '', service: '', startMs: 0, endMs: 0 };
+const sampleLogFields = { traceId: '', spanId: '', service: '', startMs: 0, endMs: 0 };
 
-/** Where the logs of a span are. */
+/** Input for the URL template of a span's logs. */
 function LogsSetting() {
   const { logs } = settings.value;
-  const isWrong = logs !== '' && logLink(logs, sample) === null;
+  const isInvalid = logs !== '' && logLink(logs, sampleLogFields) === null;
   return (
     <label class="logs">
       Logs of a span are at{' '}
@@ -118,43 +119,44 @@ function LogsSetting() {
         value={logs}
         placeholder="https://logs.example/?trace={traceId}&from={start}"
         spellcheck={false}
-        onInput={({ currentTarget }) => set({ logs: currentTarget.value.trim() })}
+        onInput={({ currentTarget }) => updateSettings({ logs: currentTarget.value.trim() })}
       />
-      <small class={isWrong ? 'warn' : 'quiet'}>
-        {isWrong
+      <small class={isInvalid ? 'warn' : 'quiet'}>
+        {isInvalid
           ? 'Write an address that begins with https:// or http:// and the name of a host.'
-          : `It can have ${logWords.map((word) => `{${word}}`).join(' ')}. If it answers with JSON, as Loki does, a span shows its lines.`}
+          : `It can have ${logWords.map((placeholder) => `{${placeholder}}`).join(' ')}. If it answers with JSON, as Loki does, a span shows its lines.`}
       </small>
     </label>
   );
 }
 
-interface Words {
-  readonly mood: 'good' | 'warn' | 'error' | '';
+interface StatusSummary {
+  readonly severity: 'good' | 'warn' | 'error' | '';
   readonly text: string;
 }
 
-function words(): Words {
-  const known = cluster.value;
+function summarizeCluster(): StatusSummary {
+  const status = cluster.value;
   if (clusterError.value?.code === 'unauthenticated')
-    return { mood: 'warn', text: signInLink() === null ? 'needs a token' : 'not signed in' };
+    return { severity: 'warn', text: getSignInLink() === null ? 'needs a token' : 'not signed in' };
   if (clusterError.value !== null)
-    return { mood: 'error', text: known === null ? 'no answer' : `${known.id} does not answer` };
-  if (known === null) return { mood: '', text: 'asking the node' };
-  const { leader, members, mode, voterSets } = known;
-  const count = new Set(voterSets.flat()).size;
-  const present = members.filter(({ connected, voter }) => connected && voter).length;
-  const here = `${present} of ${pluralize(count, 'node')}`;
-  if (leader === null) return { mood: 'warn', text: `no leader · ${here}${mode === 'ap' ? '' : ' · writes wait'}` };
-  return { mood: present === count ? 'good' : 'warn', text: `${leader} leads · ${here}` };
+    return { severity: 'error', text: status === null ? 'no answer' : `${status.id} does not answer` };
+  if (status === null) return { severity: '', text: 'asking the node' };
+  const { leader, members, mode, voterSets } = status;
+  const voterCount = new Set(voterSets.flat()).size;
+  const connectedVoters = members.filter(({ connected, voter }) => connected && voter).length;
+  const availability = `${connectedVoters} of ${pluralize(voterCount, 'node')}`;
+  if (leader === null)
+    return { severity: 'warn', text: `no leader · ${availability}${mode === 'ap' ? '' : ' · writes wait'}` };
+  return { severity: connectedVoters === voterCount ? 'good' : 'warn', text: `${leader} leads · ${availability}` };
 }
 
-/** The state of the cluster in the corner of every page. */
-function Pill() {
-  const { mood, text } = words();
+/** The cluster status in the corner of every page. */
+function ClusterStatusPill() {
+  const { severity, text } = summarizeCluster();
   return (
     <a
-      class={`pill ${mood}`}
+      class={`pill ${severity}`}
       href="/ui/cluster"
       title={clusterError.value?.message ?? 'The cluster, as this node sees it'}
     >
@@ -164,40 +166,40 @@ function Pill() {
   );
 }
 
-// Without a majority, a node cannot say whether it has everything. People can then read what it has: `consistency=stale` in
-// the URL goes with every request of the page, and this line says so.
+// Without a quorum, a node cannot confirm that its data is complete. The user can then opt in to stale reads:
+// `consistency=stale` in the URL is sent with every request, and a banner says so.
 
 const isStale = (): boolean => currentLocation.value.parameters['consistency'] === 'stale';
 
-function StaleLine() {
+function StaleReadBanner() {
   if (!isStale()) return null;
-  const known = cluster.value;
-  const isBack = known !== null && known.leader !== null;
+  const status = cluster.value;
+  const hasLeader = status !== null && status.leader !== null;
   return (
     <p class="stale" role="status">
-      You see what {known?.id ?? 'this node'} has.{' '}
-      {isBack ? 'A majority is there again.' : 'The newest spans may be missing.'}{' '}
+      You see what {status?.id ?? 'this node'} has.{' '}
+      {hasLeader ? 'A majority is there again.' : 'The newest spans may be missing.'}{' '}
       <button onClick={() => replaceParameters({ consistency: null })}>show everything</button>
     </p>
   );
 }
 
-/** Who has signed in, what they may do, and the way in and out. */
-function Who() {
-  if (reader.value === null) {
-    const link = signInLink();
-    // After a refusal, the line below the bar has the link.
-    if (link === null || refusal.value !== null) return null;
+/** Shows the signed-in user and their roles, or a sign-in link. */
+function UserMenu() {
+  if (currentUser.value === null) {
+    const link = getSignInLink();
+    // After an authentication error, the banner below the bar has the link.
+    if (link === null || authError.value !== null) return null;
     return (
-      <a class="who" href={link} onClick={dropToken}>
+      <a class="who" href={link} onClick={clearStoredToken}>
         Sign in
       </a>
     );
   }
-  const { name, roles } = reader.value;
+  const { name, roles } = currentUser.value;
   return (
     <div class="who" title={name}>
-      <Menu word={name}>
+      <Menu label={name}>
         <p>{name}</p>
         <p class="quiet">{roles.length === 0 ? 'no role' : `may ${roles.join(', ')}`}</p>
         <button onClick={() => void signOut()}>Sign out</button>

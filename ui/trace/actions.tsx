@@ -1,8 +1,8 @@
 /** What people can do with a trace: go to others like it, compare it with them, and save it. */
 import { navigate } from '../router.ts';
-import { useKeys } from '../keys.ts';
-import { lazy } from '../parts/lazy.tsx';
-import { tell } from '../shell/copy.ts';
+import { useShortcuts } from '../shortcuts.ts';
+import { lazy } from '../shared/lazy.tsx';
+import { showToast } from '../shell/clipboard.ts';
 import type { OpenedTrace } from './messages.ts';
 import type { TraceReader } from './reader.ts';
 import { rootOf, traceAfter, traceBefore } from './same-operation.ts';
@@ -22,33 +22,33 @@ export function Actions({ id, opened, reader }: ActionsProps) {
   const root = mainRoot(trace);
   const others = async (which: 'before' | 'after' | 'typical'): Promise<void> => {
     if (root === none || trace.isOrphan[root] === 1)
-      return tell('The root span is missing, so no trace is like this one.');
+      return showToast('The root span is missing, so no trace is like this one.');
     const start = rootOf(trace, root);
     if (which === 'typical') {
       const durationNs = trace.isError[root] === 1 ? null : (trace.durationNs[root] as number);
       const { typicalTrace } = await import('./typical.ts');
       const typical = await typicalTrace(start, { traceId: id, durationNs });
-      if (typical === null) return tell('No other trace of this operation succeeded around that time.');
+      if (typical === null) return showToast('No other trace of this operation succeeded around that time.');
       return navigate(`/ui/compare/${id}/${typical.traceId}?like=${typical.count}`);
     }
     const nowNs = BigInt(Date.now()) * nsPerMs;
     const found = await (which === 'before' ? traceBefore(start) : traceAfter(start, nowNs));
-    if (found === null) return tell(`No trace of this operation came ${which} this one.`);
+    if (found === null) return showToast(`No trace of this operation came ${which} this one.`);
     return navigate(`/ui/trace/${found}`);
   };
   const save = async (): Promise<void> => {
-    if (!opened.isWhole) return tell('The rest of the trace is on its way. Save it when all of it is here.');
+    if (!opened.isWhole) return showToast('The rest of the trace is on its way. Save it when all of it is here.');
     const { saveTrace } = await import('./save.ts');
     return saveTrace(id, opened, reader);
   };
   const run = (action: () => Promise<void>) => (): void =>
-    void action().catch((reason: unknown) => tell(reason instanceof Error ? reason.message : String(reason)));
+    void action().catch((reason: unknown) => showToast(reason instanceof Error ? reason.message : String(reason)));
   const [before, after, compare] = [
     run(() => others('before')),
     run(() => others('after')),
     run(() => others('typical')),
   ];
-  useKeys({ sameBefore: before, sameAfter: after, compare });
+  useShortcuts({ sameBefore: before, sameAfter: after, compare });
   return (
     <>
       <span role="group" aria-label="Others like this trace">

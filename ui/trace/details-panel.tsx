@@ -3,9 +3,9 @@ import { useEffect, useMemo, useState } from 'preact/hooks';
 import { formatUrl } from '../router.ts';
 import { getServiceColor } from '../colors.ts';
 import { pluralize, formatDuration, formatTime } from '../format.ts';
-import { act, isClaimed } from '../keys.ts';
-import { set, settings } from '../settings.ts';
-import { copy } from '../shell/copy.ts';
+import { triggerAction, hasHandler } from '../shortcuts.ts';
+import { updateSettings, settings } from '../settings.ts';
+import { copyToClipboard } from '../shell/clipboard.ts';
 import { alikeLink } from './alike-link.ts';
 import type { SpanDetails, SpanEvent } from './details.ts';
 import type { LiveParts } from './live-parts.ts';
@@ -45,7 +45,7 @@ export function DetailsPanel({ state, opened, live }: PanelProps) {
         least={260}
         most={2_400}
         widthAt={(clientX, { nextElementSibling: panel }) => (panel?.getBoundingClientRect().right ?? 0) - clientX}
-        set={(detailsWidth) => set({ detailsWidth })}
+        set={(detailsWidth) => updateSettings({ detailsWidth })}
       />
       <aside class="details" aria-label="The selected span" style={{ '--details': `${width}px` }}>
         <header>
@@ -195,12 +195,12 @@ function Span({ span, state, opened, live }: PanelProps & { readonly span: numbe
           <button
             class="bare"
             title="Copy the id"
-            onClick={() => void copy(spanIdOf(trace, span), 'the id of the span')}
+            onClick={() => void copyToClipboard(spanIdOf(trace, span), 'the id of the span')}
           >
             <code>{spanIdOf(trace, span)}</code>
           </button>{' '}
-          {isClaimed('copyLink') ? (
-            <button class="bare" title="Copy a link to this span" onClick={() => act('copyLink')}>
+          {hasHandler('copyLink') ? (
+            <button class="bare" title="Copy a link to this span" onClick={() => triggerAction('copyLink')}>
               copy link <kbd aria-hidden="true">y</kbd>
             </button>
           ) : null}

@@ -1,6 +1,6 @@
 /** The page's side of the worker that reads a trace. */
 import { ApiError, reportApiError, getAuthToken } from '../api.ts';
-import { trustedScript } from '../trusted-script.ts';
+import { toTrustedScriptUrl } from '../trusted-script.ts';
 import type { AgentRun } from './agents/agent-run.ts';
 import type { SpanDetails } from './details.ts';
 import type { OpenedTrace, Question, Reply } from './messages.ts';
@@ -14,7 +14,7 @@ export interface TraceListener {
 }
 
 export class TraceReader implements Answers {
-  readonly #worker = new Worker(trustedScript(address), { type: 'module' });
+  readonly #worker = new Worker(toTrustedScriptUrl(address), { type: 'module' });
   readonly #waiting = new Map<number, (reply: Reply) => void>();
   #turn = 0;
 

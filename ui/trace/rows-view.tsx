@@ -1,6 +1,6 @@
 /** The rows of a trace, with a bar for each: names at the left, time to the right. */
 import { useEffect, useRef } from 'preact/hooks';
-import { defaults, set, settings } from '../settings.ts';
+import { defaultSettings, updateSettings, settings } from '../settings.ts';
 import { usePointer } from './pointer.ts';
 import { idOfRow } from './row-elements.ts';
 import type { TraceState } from './state.ts';
@@ -61,7 +61,7 @@ export function RowsView({ state, leave }: DrawingProps) {
         least={120}
         most={900}
         widthAt={(clientX, { parentElement }) => clientX - (parentElement?.getBoundingClientRect().left ?? 0)}
-        set={(width) => set({ namesWidth: width ?? defaults.namesWidth })}
+        set={(width) => updateSettings({ namesWidth: width ?? defaultSettings.namesWidth })}
       />
       <TimeStrip trace={scene?.trace} minimap={minimap} ruler={ruler} />
       <div

@@ -1,9 +1,9 @@
 /** Saves a trace as one HTML file: the viewer of ui/saved with the trace in it. It needs no node and no network. */
 import page from '../saved/saved.tsx?page';
 import { currentLocation } from '../router.ts';
-import { saveFile } from '../parts/save-file.ts';
-import { nodeUrl } from '../proxy-path.ts';
-import { fileOf, type SavedTrace } from '../saved/saved-trace.ts';
+import { saveFile } from '../shared/save-file.ts';
+import { getNodeUrl } from '../proxy-path.ts';
+import { embedTrace, type SavedTrace } from '../saved/saved-trace.ts';
 import type { OpenedTrace } from './messages.ts';
 import type { TraceReader } from './reader.ts';
 import { runBytesAtFirst } from './state.ts';
@@ -15,7 +15,7 @@ export async function saveTrace(id: string, { trace, source }: OpenedTrace, read
   const saved: SavedTrace = {
     id,
     source,
-    from: nodeUrl(),
+    from: getNodeUrl(),
     savedMs: Date.now(),
     parameters: currentLocation.peek().parameters,
     run,
@@ -23,7 +23,7 @@ export async function saveTrace(id: string, { trace, source }: OpenedTrace, read
   };
   const root = mainRoot(trace);
   const name = root === none ? '' : nameOf(trace, root);
-  saveFile(`${name} ${id.slice(0, 8)}.html`, 'text/html', fileOf(page, saved));
+  saveFile(`${name} ${id.slice(0, 8)}.html`, 'text/html', embedTrace(page, saved));
 }
 
 function base64Of(blob: Blob): Promise<string> {

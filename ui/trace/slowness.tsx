@@ -1,6 +1,6 @@
 /** How slow the selected span is for its kind. */
-import { slownessOf } from '../parts/usual.ts';
-import { useAnswer } from '../parts/use-answer.ts';
+import { describeSlowness } from '../shared/latency-baseline.ts';
+import { useRequest } from '../shared/use-request.ts';
 import type { SpanDetails } from './details.ts';
 import { kinds } from './span-columns.ts';
 import type { TraceState } from './state.ts';
@@ -17,7 +17,7 @@ export interface SlownessProps {
 }
 
 export function Slowness({ state, trace, span, details }: SlownessProps) {
-  const { value } = useAnswer(`${state.traceId} ${span}`, async (stop) => {
+  const { value } = useRequest(`${state.traceId} ${span}`, async (stop) => {
     await new Promise((resolve) => setTimeout(resolve, waitMs));
     stop.throwIfAborted();
     const call = {
@@ -28,7 +28,7 @@ export function Slowness({ state, trace, span, details }: SlownessProps) {
       durationNs: trace.durationNs[span] ?? 0,
       attributes: details.attributes,
     };
-    return slownessOf(call, stop);
+    return describeSlowness(call, stop);
   });
   return value === null ? null : <span class="quiet">, {value}</span>;
 }

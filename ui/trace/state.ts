@@ -6,7 +6,7 @@ import { computed, effect, signal } from '@preact/signals';
 import { replaceParameters, currentLocation } from '../router.ts';
 import type { ApiError } from '../api.ts';
 import { rangeLength, panRange, type Range, clampRange, zoomRange } from '../charts/range.ts';
-import { tell } from '../shell/copy.ts';
+import { showToast } from '../shell/clipboard.ts';
 import type { AgentRun } from './agents/agent-run.ts';
 import { asSent, clocksOf } from './align.ts';
 import type { SpanDetails } from './details.ts';
@@ -210,11 +210,11 @@ export class TraceState {
     for (let away = 1; away <= count; away += 1) {
       const span = order[(((start + step * away) % count) + count) % count] as number;
       if (!isWanted(span)) continue;
-      if (span === selected) tell(`This is the only ${what}.`);
+      if (span === selected) showToast(`This is the only ${what}.`);
       this.select(span);
       return;
     }
-    tell(`There is no ${what} in this trace.`);
+    showToast(`There is no ${what} in this trace.`);
   }
 
   /** Selects what made the trace fail, and then one error after the other. */
@@ -228,7 +228,7 @@ export class TraceState {
   async nextMatch(step: 1 | -1): Promise<void> {
     const text = this.find.peek();
     if (text === '') {
-      tell(nothingToFind);
+      showToast(nothingToFind);
       return;
     }
     if (text !== this.#lookedFor) await this.#look(text);
@@ -237,7 +237,7 @@ export class TraceState {
 
   /** Shows only these spans, or all if it did that already. */
   toggleFilter(filter: Filter): void {
-    if (filter === 'matches' && this.find.peek() === '' && this.filter.peek() !== filter) tell(nothingToFind);
+    if (filter === 'matches' && this.find.peek() === '' && this.filter.peek() !== filter) showToast(nothingToFind);
     else replaceParameters({ show: this.filter.peek() === filter ? null : filter });
   }
 
@@ -254,7 +254,7 @@ export class TraceState {
   }
 
   toggleTimes(): void {
-    if (this.clocks.peek()?.calls === 0) tell('The times fit together as they were sent.');
+    if (this.clocks.peek()?.calls === 0) showToast('The times fit together as they were sent.');
     // The same part of the other time axis would show something else.
     else replaceParameters({ times: this.isAligned.peek() ? 'sent' : null, from: null, to: null });
   }
@@ -295,7 +295,7 @@ export class TraceState {
     const cursor = this.cursor.peek();
     if (trace === undefined || rows === null) return;
     if (cursor === none) {
-      tell('Select a span first.');
+      showToast('Select a span first.');
       return;
     }
     const from = rows.from[cursor] as number;

@@ -1,6 +1,6 @@
 /** What keys do in a trace, in each of its drawings. */
 import { replaceParameters } from '../router.ts';
-import { useKeys } from '../keys.ts';
+import { useShortcuts } from '../shortcuts.ts';
 import type { TraceState } from './state.ts';
 import { none } from './trace.ts';
 
@@ -12,7 +12,7 @@ interface Around {
 }
 
 export function useTraceKeys(state: TraceState, { page, leave }: Around): void {
-  useKeys({
+  useShortcuts({
     down: () => state.move(1),
     rise: () => state.move(-1),
     pageDown: () => state.move(page()),

@@ -5,7 +5,7 @@ import { useMemo } from 'preact/hooks';
 import { replaceParameters, currentLocation, formatUrl } from '../router.ts';
 import { formatQueryValue } from '../search-box/query-syntax.ts';
 import { pluralize, formatDuration, formatTime } from '../format.ts';
-import { useKeys } from '../keys.ts';
+import { useShortcuts } from '../shortcuts.ts';
 import { settings } from '../settings.ts';
 import { DetailsPanel } from './details-panel.tsx';
 import type { LiveParts } from './live-parts.ts';
@@ -45,7 +45,7 @@ function toggleLook(wanted: Look): void {
 export function TracePage({ state, opened, actions, conversation, live, leave }: TracePageProps) {
   usePrinter(state);
   const look = lookNow();
-  useKeys({
+  useShortcuts({
     ...(live === undefined ? {} : { flame: () => toggleLook('flame') }),
     ...(state.run.value != null || look === 'conversation' ? { conversation: () => toggleLook('conversation') } : {}),
   });

@@ -3,9 +3,9 @@ import { useEffect, useMemo } from 'preact/hooks';
 import { replaceParameters, navigate, type ViewProps } from '../router.ts';
 import { buildRequestPath } from '../api.ts';
 import { useSearchBox } from '../search-box/search-box.tsx';
-import { act } from '../keys.ts';
-import { Failure } from '../parts/failure.tsx';
-import { lazy } from '../parts/lazy.tsx';
+import { triggerAction } from '../shortcuts.ts';
+import { ErrorMessage } from '../shared/error-message.tsx';
+import { lazy } from '../shared/lazy.tsx';
 import { Actions } from './actions.tsx';
 import type { LiveParts } from './live-parts.ts';
 import { logLink } from './log-link.ts';
@@ -39,11 +39,11 @@ export function TraceView({ path }: ViewProps) {
     label: 'Find in this trace, or paste a trace id',
     text: state.find.value,
     onType: (text) => replaceParameters({ find: text === '' ? null : text }),
-    onEnter: () => act('nextMatch'),
+    onEnter: () => triggerAction('nextMatch'),
   });
   const opened = state.opened.value;
   const error = state.error.value;
-  const failure = error === null ? null : <Failure error={error} retry={() => location.reload()} />;
+  const failure = error === null ? null : <ErrorMessage error={error} retry={() => location.reload()} />;
   if (opened === null) return <div class="page">{failure ?? <p class="quiet appears">Reading the trace</p>}</div>;
   return (
     <>

@@ -2,7 +2,7 @@
 import { afterEach, beforeEach, expect, test, vi } from 'vitest';
 import { navigate, currentLocation } from '../../../ui/router.ts';
 import type { Source } from '../../../ui/trace/messages.ts';
-import { notice } from '../../../ui/shell/copy.ts';
+import { toastMessage } from '../../../ui/shell/clipboard.ts';
 import { openedOf } from '../../../ui/trace/opened.ts';
 import { TraceState } from '../../../ui/trace/state.ts';
 import { callOf } from '../../../ui/trace/trace.ts';
@@ -116,7 +116,7 @@ test('what cannot do anything yet says what is missing', () => {
   open(order, bank, debit, mail);
   state.toggleFilter('matches');
   expect(shown()).toHaveLength(4);
-  expect(notice.value).toContain('Type something to find');
+  expect(toastMessage.value).toContain('Type something to find');
   state.fit();
-  expect(notice.value).toBe('Select a span first.');
+  expect(toastMessage.value).toBe('Select a span first.');
 });

@@ -3,8 +3,8 @@ import './conversation.css';
 import type { ComponentChildren } from 'preact';
 import { useEffect, useMemo, useRef, useState } from 'preact/hooks';
 import { pluralize, formatDuration } from '../../format.ts';
-import { useKeys } from '../../keys.ts';
-import { tell } from '../../shell/copy.ts';
+import { useShortcuts } from '../../shortcuts.ts';
+import { showToast } from '../../shell/clipboard.ts';
 import type { DrawingProps } from '../rows-view.tsx';
 import { none, spanWithId, type Trace } from '../trace.ts';
 import { patternOf } from '../values/filter.ts';
@@ -73,12 +73,12 @@ function Steps({ state, leave, more, run, trace }: StepsProps) {
   const nextMatch = (by: 1 | -1): void => {
     const places = [...steps.keys()].filter((place) => pattern?.test(JSON.stringify(steps[place])));
     if (places.length === 0)
-      tell(find === '' ? 'Type something to find into the box first: /' : `Nobody said “${find}”.`);
+      showToast(find === '' ? 'Type something to find into the box first: /' : `Nobody said “${find}”.`);
     // It goes on from the other end.
     else if (by === 1) select(places.find((place) => place > current) ?? places[0]);
     else select(places.findLast((place) => place < current) ?? places.at(-1));
   };
-  useKeys({
+  useShortcuts({
     down: () => move(1),
     rise: () => move(-1),
     first: () => move(-Infinity),

@@ -2,7 +2,7 @@
 import type { Usage, UsageAnswer } from '../../../src/common/http-answers.ts';
 import { getJson } from '../../api.ts';
 import { dollarText } from '../../format.ts';
-import { useAnswer } from '../../parts/use-answer.ts';
+import { useRequest } from '../../shared/use-request.ts';
 
 type Priced = Pick<Usage, 'model' | 'cost'> & {
   readonly unpriced: Pick<Usage['unpriced'], 'calls'> & Partial<Usage['unpriced']>;
@@ -40,7 +40,7 @@ export async function askUsage({ traceIds, from, to }: SomeTraces, stop: AbortSi
 }
 
 export function Cost(props: SomeTraces) {
-  const { value } = useAnswer(props.traceIds.join(' '), (stop) => askUsage(props, stop));
+  const { value } = useRequest(props.traceIds.join(' '), (stop) => askUsage(props, stop));
   return <>{value === null ? null : costSentence(value.usage, value.isPart)}</>;
 }
 

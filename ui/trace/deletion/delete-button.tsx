@@ -5,9 +5,9 @@ import type { DeletionResult } from '../../../src/common/http-answers.ts';
 import { navigate } from '../../router.ts';
 import { getJson, request } from '../../api.ts';
 import { pluralize } from '../../format.ts';
-import { Failure } from '../../parts/failure.tsx';
-import { tell } from '../../shell/copy.ts';
-import { tokenTurn } from '../../token.ts';
+import { ErrorMessage } from '../../shared/error-message.tsx';
+import { showToast } from '../../shell/clipboard.ts';
+import { tokenVersion } from '../../token.ts';
 
 interface DeleteProps {
   readonly id: string;
@@ -54,7 +54,7 @@ function DeleteDialog({ id, spans, close }: DeleteProps & { readonly close: () =
     }
     close();
     navigate('/ui/');
-    tell('The trace was deleted.');
+    showToast('The trace was deleted.');
   };
   return (
     <dialog ref={dialog} class="deletion" aria-label="Delete this trace" onClose={close}>
@@ -84,7 +84,7 @@ function DeleteDialog({ id, spans, close }: DeleteProps & { readonly close: () =
             onInput={({ currentTarget }) => setTyped(currentTarget.value)}
           />
         </label>
-        {error === null ? null : <Failure error={error} />}
+        {error === null ? null : <ErrorMessage error={error} />}
         <div>
           <button type="submit" disabled={isSent || typed.trim() !== String(spans)}>
             {isSent ? 'Deleting' : 'Delete'}
@@ -102,7 +102,7 @@ let asked: { readonly turn: number; readonly answer: Promise<boolean> } | null =
 
 /** Whether the reader may delete traces. It is asked once for each token. */
 function mayDelete(): Promise<boolean> {
-  const turn = tokenTurn.peek();
+  const turn = tokenVersion.peek();
   if (asked?.turn !== turn)
     asked = {
       turn,

@@ -2,8 +2,8 @@
 import { useState } from 'preact/hooks';
 import { formatUrl } from '../../router.ts';
 import { formatTime } from '../../format.ts';
-import { Failure } from '../../parts/failure.tsx';
-import { useAnswer } from '../../parts/use-answer.ts';
+import { ErrorMessage } from '../../shared/error-message.tsx';
+import { useRequest } from '../../shared/use-request.ts';
 import { settings } from '../../settings.ts';
 import type { SpanDetails } from '../details.ts';
 import { type LinkedSpan, nameOfLinked, spansLinkingTo } from './linked-spans.ts';
@@ -35,11 +35,11 @@ export function Links({ traceId, spanId, startMs, kind, details }: LinksProps) {
   // Others can be linked to as well, but a search for each of them would be slow.
   const [isWanted, setIsWanted] = useState(hasSent(kind, details));
   const [searchedMs, setSearchedMs] = useState(soonMs);
-  const sent = useAnswer(`${traceId} ${spanId}`, async (stop) => {
+  const sent = useRequest(`${traceId} ${spanId}`, async (stop) => {
     await pause(stop);
     return Promise.all(links.slice(0, linksMost).map((link) => nameOfLinked(link, stop)));
   });
-  const took = useAnswer(`${traceId} ${spanId} ${searchedMs} ${isWanted}`, async (stop) => {
+  const took = useRequest(`${traceId} ${spanId} ${searchedMs} ${isWanted}`, async (stop) => {
     if (!isWanted) return null;
     await pause(stop);
     // Clocks differ.
@@ -62,8 +62,8 @@ export function Links({ traceId, spanId, startMs, kind, details }: LinksProps) {
             Find such spans
           </button>
         ) : took.error !== null ? (
-          <Failure error={took.error} retry={took.retry} />
-        ) : took.value === null || took.isAsking ? (
+          <ErrorMessage error={took.error} retry={took.retry} />
+        ) : took.value === null || took.isLoading ? (
           <span class="quiet">looking for spans that link to it</span>
         ) : took.value.length > 0 ? (
           <Linked spans={took.value} />

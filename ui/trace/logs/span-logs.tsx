@@ -1,9 +1,9 @@
 /** The logs of the selected span, from where the settings say. */
 import { useState } from 'preact/hooks';
 import { pluralize, formatTime } from '../../format.ts';
-import { useAnswer } from '../../parts/use-answer.ts';
+import { useRequest } from '../../shared/use-request.ts';
 import { settings } from '../../settings.ts';
-import { trustedScript } from '../../trusted-script.ts';
+import { toTrustedScriptUrl } from '../../trusted-script.ts';
 import { Text } from '../values/long-text.tsx';
 import { More } from '../values/more.tsx';
 import { partsMost } from '../values/unfolded.ts';
@@ -20,7 +20,7 @@ export interface SpanLogsProps {
 }
 
 export function SpanLogs({ address }: SpanLogsProps) {
-  const { value, error } = useAnswer(address, async (stop) => {
+  const { value, error } = useRequest(address, async (stop) => {
     await new Promise((resolve) => setTimeout(resolve, waitMs));
     stop.throwIfAborted();
     return askWorker(address, stop);
@@ -52,7 +52,7 @@ export function SpanLogs({ address }: SpanLogsProps) {
 
 function askWorker(address: string, stop: AbortSignal): Promise<LogAnswer> {
   const server = encodeURIComponent(new URL(address).origin);
-  const worker = new Worker(trustedScript(`${script}${script.includes('?') ? '&' : '?'}connect=${server}`), {
+  const worker = new Worker(toTrustedScriptUrl(`${script}${script.includes('?') ? '&' : '?'}connect=${server}`), {
     type: 'module',
   });
   const answer = new Promise<LogAnswer>((resolve, reject) => {

@@ -2,7 +2,7 @@
 import './values.css';
 import { useMemo, useState } from 'preact/hooks';
 import { replaceParameters, formatUrl } from '../../router.ts';
-import { copy } from '../../shell/copy.ts';
+import { copyToClipboard } from '../../shell/clipboard.ts';
 import type { Attribute } from '../details.ts';
 import { JsonText, whole } from './json-text.ts';
 import { Text } from './long-text.tsx';
@@ -105,7 +105,7 @@ function Row({ attribute, pattern, groupHref }: RowProps) {
         <a href={groupHref} title={`Which values of ${key} are slow or fail, among spans that do the same`}>
           group by
         </a>
-        <button onClick={() => void copy(value, key)}>copy</button>
+        <button onClick={() => void copyToClipboard(value, key)}>copy</button>
       </span>
     </li>
   );

@@ -1,7 +1,7 @@
 /** A map, a list or a JSON text as a tree. Each part of it can be folded, copied, and searched everywhere. */
 import { useMemo, useState } from 'preact/hooks';
 import { formatUrl } from '../../router.ts';
-import { copy } from '../../shell/copy.ts';
+import { copyToClipboard } from '../../shell/clipboard.ts';
 import { foundIn } from './filter.ts';
 import { JsonText, knownWord, whole } from './json-text.ts';
 import { Text } from './long-text.tsx';
@@ -88,7 +88,7 @@ function Part({ tree, value, name }: PartProps & { readonly name: string }) {
           </>
         )}
         <span class="uses">
-          <button onClick={() => void copy(json.textOf(value), name)}>copy</button>
+          <button onClick={() => void copyToClipboard(json.textOf(value), name)}>copy</button>
           <a href={formatUrl({ path: '/ui/', parameters: { q: queryOf(json, value, depth) } })}>search everywhere</a>
         </span>
       </div>

@@ -5,12 +5,12 @@ import { replaceParameters, currentLocation } from '../../router.ts';
 import { getJson } from '../../api.ts';
 import { type Cluster, cluster, clusterError, startFastPolling } from '../../cluster-status.ts';
 import { formatTime } from '../../format.ts';
-import { useKeys } from '../../keys.ts';
-import { Failure } from '../../parts/failure.tsx';
-import { Words } from '../../parts/words.tsx';
-import { useAnswer } from '../../parts/use-answer.ts';
+import { useShortcuts } from '../../shortcuts.ts';
+import { ErrorMessage } from '../../shared/error-message.tsx';
+import { InlineCodeText } from '../../shared/inline-code-text.tsx';
+import { useRequest } from '../../shared/use-request.ts';
 import { settings } from '../../settings.ts';
-import { tell } from '../../shell/copy.ts';
+import { showToast } from '../../shell/clipboard.ts';
 import { Elsewhere } from './elsewhere.tsx';
 import { Members } from './members.tsx';
 import { happenings, type Past } from './past.ts';
@@ -34,7 +34,9 @@ export function ClusterView() {
   useEffect(() => startFastPolling(closelyMs), []);
   const known = cluster.value === null ? null : withoutLeft(cluster.value);
   const leaderKey = known === null ? '' : `${known.leader} ${known.term} ${known.stalledMs === null}`;
-  const past = useAnswer(leaderKey, (stop) => getJson<Past>('/api/v1/cluster/history', {}, stop), { everyMs: 1_000 });
+  const past = useRequest(leaderKey, (stop) => getJson<Past>('/api/v1/cluster/history', {}, stop), {
+    pollIntervalMs: 1_000,
+  });
   const [held, setHeld] = useState<Picture | null>(null);
   const live: Picture | null = known === null ? null : { now: known, past: past.value, atMs: Date.now() };
   const picture = held ?? live;
@@ -50,7 +52,7 @@ export function ClusterView() {
     setIsAsking(false);
     choose(Math.min(Math.max(row, 0), members.length - 1));
   };
-  useKeys({
+  useShortcuts({
     down: () => select(chosen + 1),
     rise: () => select(chosen - 1),
     first: () => select(0),
@@ -66,14 +68,18 @@ export function ClusterView() {
       if (picture === null || member === undefined) return;
       const why = whyNotLead(picture.now, member);
       if (why === null) setIsAsking(true);
-      else tell(why);
+      else showToast(why);
     },
     ...(isAsking ? { up: () => setIsAsking(false) } : {}),
   });
   if (picture === null)
     return (
       <div class="page">
-        {clusterError.value === null ? <h1 class="sentence">The cluster</h1> : <Failure error={clusterError.value} />}
+        {clusterError.value === null ? (
+          <h1 class="sentence">The cluster</h1>
+        ) : (
+          <ErrorMessage error={clusterError.value} />
+        )}
       </div>
     );
   const { now } = picture;
@@ -108,14 +114,14 @@ export function ClusterView() {
         <ul class="notes">
           {notes.map((note) => (
             <li key={note}>
-              <Words text={note} />
+              <InlineCodeText text={note} />
             </li>
           ))}
         </ul>
       )}
       {picture.past === null ? null : <PastChart past={picture.past} now={now} />}
       {past.error === null || clusterError.value !== null || now.voterSets.length === 0 ? null : (
-        <Failure error={past.error} />
+        <ErrorMessage error={past.error} />
       )}
       <div class="below">
         <WhatIf now={now} gone={gone} onToggle={toggle} />
@@ -214,15 +220,15 @@ function WhatIf({ now, gone, onToggle }: WhatIfProps) {
         <dl aria-live="polite">
           <dt>Writes</dt>
           <dd class={effect.isFine ? '' : 'warn'}>
-            <Words text={effect.writes} />
+            <InlineCodeText text={effect.writes} />
           </dd>
           <dt>Reads</dt>
           <dd>
-            <Words text={effect.reads} />
+            <InlineCodeText text={effect.reads} />
           </dd>
           <dt>What helps</dt>
           <dd>
-            <Words text={effect.help} />
+            <InlineCodeText text={effect.help} />
           </dd>
         </dl>
       )}

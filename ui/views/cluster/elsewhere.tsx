@@ -1,13 +1,13 @@
 /** The node of this page is gone: the same page, from another node. */
 import { currentLocation } from '../../router.ts';
 import type { Cluster } from '../../cluster-status.ts';
-import { useKeys } from '../../keys.ts';
-import { pagesElsewhere, PagesElsewhere } from '../../parts/elsewhere.tsx';
+import { useShortcuts } from '../../shortcuts.ts';
+import { getPeerLinks, PeerLinks } from '../../shared/peer-links.tsx';
 
 export function Elsewhere({ now }: { readonly now: Cluster }) {
-  const pages = pagesElsewhere(now, currentLocation.value);
+  const pages = getPeerLinks(now, currentLocation.value);
   const [first] = pages;
-  useKeys(first === undefined ? {} : { open: () => location.assign(first.url) });
+  useShortcuts(first === undefined ? {} : { open: () => location.assign(first.url) });
   return (
     <p class="warn" role="alert">
       {now.id} is gone, and this page shows what it said last.{' '}
@@ -15,7 +15,7 @@ export function Elsewhere({ now }: { readonly now: Cluster }) {
         'It knew of no other node: start it again.'
       ) : (
         <>
-          Go on through <PagesElsewhere pages={pages} /> <kbd>Enter</kbd>
+          Go on through <PeerLinks links={pages} /> <kbd>Enter</kbd>
         </>
       )}
     </p>

@@ -3,7 +3,7 @@ import { useLayoutEffect, useRef } from 'preact/hooks';
 import { request } from '../../api.ts';
 import type { Cluster, Member } from '../../cluster-status.ts';
 import { formatBytes, formatCount } from '../../format.ts';
-import { tell } from '../../shell/copy.ts';
+import { showToast } from '../../shell/clipboard.ts';
 import { msText } from './past.ts';
 import { lagText, missingOf, roleText, whyNotLead } from './words.ts';
 
@@ -166,8 +166,8 @@ function Lead({ now, member, isChosen, isAsking, onAsk }: LeadProps) {
     const headers = { 'content-type': 'application/json' };
     const body = JSON.stringify({ to: id });
     await request('/api/v1/cluster/leader', { method: 'POST', headers, body }).then(
-      () => tell(`${id} leads now`),
-      (error: unknown) => tell(error instanceof Error ? error.message : String(error)),
+      () => showToast(`${id} leads now`),
+      (error: unknown) => showToast(error instanceof Error ? error.message : String(error)),
     );
   };
   return (

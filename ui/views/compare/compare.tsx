@@ -5,8 +5,8 @@ import { useEffect, useMemo, useRef, useState } from 'preact/hooks';
 import { replaceParameters, navigate, currentLocation, formatUrl, type ViewProps } from '../../router.ts';
 import { getServiceColor } from '../../colors.ts';
 import { formatCount, formatDuration, formatTime } from '../../format.ts';
-import { useRowKeys } from '../../keys.ts';
-import { Failure } from '../../parts/failure.tsx';
+import { useRowShortcuts } from '../../shortcuts.ts';
+import { ErrorMessage } from '../../shared/error-message.tsx';
 import { settings } from '../../settings.ts';
 import type { OpenedTrace } from '../../trace/messages.ts';
 import { nameOf, serviceOf } from '../../trace/trace.ts';
@@ -25,7 +25,7 @@ export function CompareView({ path }: ViewProps) {
   if (error !== null)
     return (
       <div class="page">
-        <Failure error={error} retry={() => location.reload()} />
+        <ErrorMessage error={error} retry={() => location.reload()} />
       </div>
     );
   if (a.opened === null || b.opened === null || a.reader === null || b.reader === null)
@@ -79,7 +79,7 @@ function Comparison({ ids, a, b, children }: ComparisonProps) {
     if (opened !== null) current?.nextElementSibling?.scrollIntoView({ block: 'nearest' });
     current?.scrollIntoView({ block: 'nearest' });
   }, [cursor, opened]);
-  useRowKeys(cursor, select, {
+  useRowShortcuts(cursor, select, {
     open: () => open(cursor),
     up: () => (opened === null ? navigate(`/ui/trace/${ids[0]}`) : replaceParameters({ line: null })),
   });

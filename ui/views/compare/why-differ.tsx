@@ -2,7 +2,7 @@
 import { formatUrl } from '../../router.ts';
 import { getJson } from '../../api.ts';
 import { pluralize } from '../../format.ts';
-import { useAnswer } from '../../parts/use-answer.ts';
+import { useRequest } from '../../shared/use-request.ts';
 import type { OpenedTrace } from '../../trace/messages.ts';
 import type { Answers } from '../../trace/state.ts';
 import { hourAround, rootOf } from '../../trace/same-operation.ts';
@@ -29,8 +29,8 @@ export function WhyDiffer({ ids, a, b }: WhyProps) {
   const isA = isFailure ? failedA === true : tookNs(a.opened.trace) >= tookNs(b.opened.trace);
   const [its, other] = isA ? [a, b] : [b, a];
   const key = ids.join(' ');
-  const { value: reasons } = useAnswer(`reasons ${key}`, (stop) => reasonsOf(its, other, { isFailure, stop }));
-  const { value: differing } = useAnswer(`attributes ${key}`, async () => {
+  const { value: reasons } = useRequest(`reasons ${key}`, (stop) => reasonsOf(its, other, { isFailure, stop }));
+  const { value: differing } = useRequest(`attributes ${key}`, async () => {
     const [ofA, ofB] = await Promise.all([a, b].map(({ opened, reader }) => reader.details(opened.path.root)));
     return ofA === undefined || ofB === undefined ? [] : differingAttributes(ofA, ofB);
   });

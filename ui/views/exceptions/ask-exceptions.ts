@@ -1,7 +1,7 @@
 /** Exceptions that spans have noted, by service and type. TraceQL counts by several attributes at once, and takes those of one event. */
 import { getJson, type QueryParameters } from '../../api.ts';
 import { formatAttributeCondition, formatQueryValue } from '../../search-box/query-syntax.ts';
-import type { Period } from '../../parts/period.ts';
+import type { Period } from '../../shared/period.ts';
 
 /** Of `GET /tempo/api/metrics/query` and `query_range`. */
 interface MetricSeries {
@@ -50,7 +50,7 @@ const leastStepMs = 15_000;
 
 export async function askExceptions(service: string | null, period: Period, stop: AbortSignal): Promise<Exceptions> {
   const asked = metricsFor(service);
-  const { from, to } = period.asked();
+  const { from, to } = period.getParameters();
   const time: QueryParameters = period.last === null ? { start: from, end: to } : { since: period.last };
   const stepMs = Math.max(leastStepMs, Math.ceil(period.lengthMs / steps / 1_000) * 1_000);
   const [counted, messages] = await Promise.all([

@@ -1,9 +1,9 @@
 import { formatUrl } from '../../router.ts';
-import { periodParameters } from '../../parts/period.ts';
+import { getPeriodParameters } from '../../shared/period.ts';
 
 /** To the exceptions of a service, or of all, for the same time. */
 export const exceptionsLink = (service: string | null): string =>
   formatUrl({
     path: '/ui/exceptions',
-    parameters: { ...periodParameters(), ...(service === null ? {} : { service }) },
+    parameters: { ...getPeriodParameters(), ...(service === null ? {} : { service }) },
   });

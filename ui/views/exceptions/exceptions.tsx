@@ -6,16 +6,16 @@ import { replaceParameters, navigate, currentLocation } from '../../router.ts';
 import { useSearchBox } from '../../search-box/search-box.tsx';
 import { Sparkline } from '../../charts/sparkline.tsx';
 import { formatClock, pluralize, formatCount, formatDuration } from '../../format.ts';
-import { useRowKeys } from '../../keys.ts';
-import { Failure } from '../../parts/failure.tsx';
-import { copyPeriod, type Period, periodOf, tracesLink } from '../../parts/period.ts';
-import { PeriodButtons } from '../../parts/period-buttons.tsx';
-import { useAnswer } from '../../parts/use-answer.ts';
+import { useRowShortcuts } from '../../shortcuts.ts';
+import { ErrorMessage } from '../../shared/error-message.tsx';
+import { copyPeriodLink, type Period, getPeriod, buildTracesLink } from '../../shared/period.ts';
+import { PeriodButtons } from '../../shared/period-buttons.tsx';
+import { useRequest } from '../../shared/use-request.ts';
 import { settings } from '../../settings.ts';
 import { allServices, serviceLink } from '../services/service-link.ts';
 import { askExceptions, type Exception, queryFor } from './ask-exceptions.ts';
 import { exceptionsLink } from './exceptions-link.ts';
-import { useRowSelection } from '../../parts/use-row-selection.ts';
+import { useRowSelection } from '../../shared/use-row-selection.ts';
 
 const orders = {
   count: (a: Exception, b: Exception) => b.total - a.total,
@@ -29,12 +29,12 @@ const linkedMax = 500;
 
 export function ExceptionsView() {
   const { service = null, find = '', sort = '' } = currentLocation.value.parameters;
-  const period = periodOf(currentLocation.value);
+  const period = getPeriod(currentLocation.value);
   const order = Object.hasOwn(orders, sort) ? (sort as Order) : 'count';
-  const { value, error, retry } = useAnswer(
+  const { value, error, retry } = useRequest(
     JSON.stringify([service, period.key]),
     (stop) => askExceptions(service, period, stop),
-    { isLacking: ({ all }) => all.length === 0 && period.last !== null },
+    { isIncomplete: ({ all }) => all.length === 0 && period.last !== null },
   );
   const wanted = find.toLowerCase();
   const rows = (value?.all ?? [])
@@ -48,16 +48,16 @@ export function ExceptionsView() {
     onType: (text) => replaceParameters({ find: text === '' ? null : text }),
     onEnter: () => select(0),
   });
-  useRowKeys(at, select, {
+  useRowShortcuts(at, select, {
     open: () => {
       const row = rows[at];
-      if (row !== undefined) navigate(tracesLink(queryFor(row)));
+      if (row !== undefined) navigate(buildTracesLink(queryFor(row)));
     },
     up: () => {
       if (find !== '') replaceParameters({ find: null });
       else navigate(service === null ? allServices() : serviceLink(service));
     },
-    copyLink: () => copyPeriod((period.endMs ?? Date.now()) - period.lengthMs, period.endMs ?? Date.now()),
+    copyLink: () => copyPeriodLink((period.endMs ?? Date.now()) - period.lengthMs, period.endMs ?? Date.now()),
   });
   const head = (one: Order, word: string) => (
     <th class={one} aria-sort={one === order ? 'descending' : 'none'}>
@@ -80,7 +80,7 @@ export function ExceptionsView() {
         </h1>
         <PeriodButtons />
       </header>
-      {error === null ? null : <Failure error={error} retry={retry} />}
+      {error === null ? null : <ErrorMessage error={error} retry={retry} />}
       {value === null || value.all.length === 0 ? null : rows.length === 0 ? (
         <p>
           No exception has “{find}” in its name or message.{' '}
@@ -122,7 +122,7 @@ function ExceptionRow({ row, isCurrent }: { readonly row: Exception; readonly is
   return (
     <tr {...(isCurrent ? { 'aria-current': 'true' as const } : {})}>
       <th scope="row" class="name">
-        <a href={tracesLink(queryFor(row))}>
+        <a href={buildTracesLink(queryFor(row))}>
           <bdi title={type ?? ''}>{type ?? 'without a type'}</bdi>
         </a>
         <small>
@@ -131,7 +131,7 @@ function ExceptionRow({ row, isCurrent }: { readonly row: Exception; readonly is
           ) : message.length > linkedMax ? (
             <bdi title={message}>{message}</bdi>
           ) : (
-            <a class="own" href={tracesLink(queryFor(row, message))}>
+            <a class="own" href={buildTracesLink(queryFor(row, message))}>
               <bdi title={message}>{message}</bdi>
             </a>
           )}
@@ -176,7 +176,7 @@ function Sentence({
   if (most === undefined)
     return (
       <>
-        No span{whose} has noted an exception {period.words}.
+        No span{whose} has noted an exception {period.label}.
         {service === null ? null : (
           <>
             {' '}
@@ -191,8 +191,8 @@ function Sentence({
   return (
     <>
       {pluralize(all.length, 'exception')}
-      {whose} {period.words}. <bdi>{most.type ?? most.message}</bdi> in <bdi>{most.service}</bdi> comes most:{' '}
-      <a class="plain" href={tracesLink(queryFor(most))}>
+      {whose} {period.label}. <bdi>{most.type ?? most.message}</bdi> in <bdi>{most.service}</bdi> comes most:{' '}
+      <a class="plain" href={buildTracesLink(queryFor(most))}>
         {pluralize(most.total, 'time')}
       </a>
       .

@@ -1,7 +1,7 @@
 /** Links to the table of groups. */
 import { formatUrl } from '../../router.ts';
 import { parseTimestampNs, toMs, toNs } from '../../format.ts';
-import { lengths, msOf, usual } from '../../parts/period.ts';
+import { periodPresets, parseLengthMs, defaultPreset } from '../../shared/period.ts';
 import { lastOf, withLast } from '../traces/last.ts';
 import type { Wanted } from '../traces/search.ts';
 
@@ -12,12 +12,12 @@ export function groupsLink(by: string, { q, from, to, over, upTo }: Wanted, nowM
   return formatUrl({ path: '/ui/groups', parameters: Object.fromEntries(given) });
 }
 
-/** `last`, or `from` and `to`: see `periodOf`. */
+/** `last`, or `from` and `to`: see `getPeriod`. */
 function timeOf(q: string, from: string | null, to: string | null, nowMs: number): Readonly<Record<string, string>> {
   const last = lastOf(q);
-  if (from === null && to === null && (last === null || Object.hasOwn(lengths, last)))
+  if (from === null && to === null && (last === null || Object.hasOwn(periodPresets, last)))
     return last === null ? {} : { last };
-  const lengthMs = msOf(last ?? usual) ?? lengths[usual].ms;
+  const lengthMs = parseLengthMs(last ?? defaultPreset) ?? periodPresets[defaultPreset].ms;
   const end = parseTimestampNs(to ?? '') ?? toNs(nowMs);
   return { from: parseTimestampNs(from ?? '') ?? toNs(toMs(end) - lengthMs), to: end };
 }

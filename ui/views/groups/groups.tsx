@@ -9,15 +9,15 @@ import { getJson } from '../../api.ts';
 import { useSearchBox } from '../../search-box/search-box.tsx';
 import { Sparkline } from '../../charts/sparkline.tsx';
 import { formatClock, pluralize, formatCount, formatDuration } from '../../format.ts';
-import { useRowKeys } from '../../keys.ts';
-import { Failure } from '../../parts/failure.tsx';
-import { copyPeriod, type Period, periodOf, tracesLink } from '../../parts/period.ts';
-import { PeriodButtons } from '../../parts/period-buttons.tsx';
-import { useAnswer } from '../../parts/use-answer.ts';
+import { useRowShortcuts } from '../../shortcuts.ts';
+import { ErrorMessage } from '../../shared/error-message.tsx';
+import { copyPeriodLink, type Period, getPeriod, buildTracesLink } from '../../shared/period.ts';
+import { PeriodButtons } from '../../shared/period-buttons.tsx';
+import { useRequest } from '../../shared/use-request.ts';
 import { settings } from '../../settings.ts';
 import { FailedShare } from '../services/failed-share.tsx';
 import { lastOf, withLast, withSpans } from '../traces/last.ts';
-import { useRowSelection } from '../../parts/use-row-selection.ts';
+import { useRowSelection } from '../../shared/use-row-selection.ts';
 
 const columns: Readonly<Record<GroupOrder, string>> = {
   calls: 'Spans',
@@ -44,19 +44,19 @@ interface Row {
 
 export function GroupsView() {
   const { q = '', by = 'service', sort = '', over = null, upTo = null } = currentLocation.value.parameters;
-  const period = periodOf(currentLocation.value);
+  const period = getPeriod(currentLocation.value);
   const order = Object.hasOwn(groupOrders, sort) ? (sort as GroupOrder) : 'calls';
   const asked = { q: withSpans(q), by, over, upTo };
-  const { value, error, retry } = useAnswer(
+  const { value, error, retry } = useRequest(
     JSON.stringify([asked, period.key]),
     async (stop) => ({
       by,
-      answer: await getJson<GroupsAnswer>('/api/v1/groups', { ...asked, ...period.asked() }, stop),
+      answer: await getJson<GroupsAnswer>('/api/v1/groups', { ...asked, ...period.getParameters() }, stop),
     }),
-    { isLacking: ({ answer }) => rowsOf(answer, 'calls').length === 0 && period.last !== null },
+    { isIncomplete: ({ answer }) => rowsOf(answer, 'calls').length === 0 && period.last !== null },
   );
   const rows = useMemo(() => (value === null ? [] : rowsOf(value.answer, order)), [value, order]);
-  const names = useAnswer('names', (stop) => getJson<AttributesAnswer>('/api/v1/attributes', {}, stop));
+  const names = useRequest('names', (stop) => getJson<AttributesAnswer>('/api/v1/attributes', {}, stop));
   const keys = [...fields, ...(names.value?.attributes.map(({ name }) => name) ?? [])];
   const body = useRef<HTMLTableSectionElement>(null);
   const [at, select] = useRowSelection(body, rows.length);
@@ -69,13 +69,13 @@ export function GroupsView() {
       pushParameters({ q: withLast(text, null) || null, ...(last === null ? {} : { last, from: null, to: null }) });
     },
   });
-  useRowKeys(at, select, {
+  useRowShortcuts(at, select, {
     open: () => {
       const query = rows[at]?.group.query ?? null;
-      if (query !== null) navigate(tracesLink(query));
+      if (query !== null) navigate(buildTracesLink(query));
     },
-    up: () => navigate(q === '' ? '/ui/' : tracesLink(q)),
-    ...(value === null ? {} : { copyLink: () => copyPeriod(value.answer.fromMs, endOf(value.answer)) }),
+    up: () => navigate(q === '' ? '/ui/' : buildTracesLink(q)),
+    ...(value === null ? {} : { copyLink: () => copyPeriodLink(value.answer.fromMs, endOf(value.answer)) }),
   });
   return (
     <div class="page">
@@ -109,7 +109,7 @@ export function GroupsView() {
           ))}
         </datalist>
       </label>
-      {error === null ? null : <Failure error={error} retry={retry} />}
+      {error === null ? null : <ErrorMessage error={error} retry={retry} />}
       {value === null || rows.length === 0 ? null : (
         <table class="rates groups">
           <thead>
@@ -168,14 +168,16 @@ function GroupRow({ row: { value, words, group }, isCurrent }: { readonly row: R
   return (
     <tr {...(isCurrent ? { 'aria-current': 'true' as const } : {})}>
       <th scope="row" class="name">
-        {query === null ? name : <a href={tracesLink(query)}>{name}</a>}
+        {query === null ? name : <a href={buildTracesLink(query)}>{name}</a>}
       </th>
       <td class="number">{formatCount(total)}</td>
       <td class="line">
         <Sparkline values={calls} errors={errors} />
       </td>
       <td class="number" title={`${formatCount(failed)} of ${pluralize(total, 'span')}`}>
-        {query === null ? null : <FailedShare failed={failed} total={total} href={tracesLink(failedQuery(query))} />}
+        {query === null ? null : (
+          <FailedShare failed={failed} total={total} href={buildTracesLink(failedQuery(query))} />
+        )}
       </td>
       <td class="number">{p50Ns === null ? null : formatDuration(p50Ns)}</td>
       <td class="number">{p95Ns === null ? null : formatDuration(p95Ns)}</td>
@@ -185,8 +187,8 @@ function GroupRow({ row: { value, words, group }, isCurrent }: { readonly row: R
 }
 
 /** The time that the numbers are about: `in the last hour`, or less if the node had no time for the older spans. */
-const timeWords = ({ summarisedFrom }: GroupsAnswer, { words }: Period): string =>
-  summarisedFrom === null ? words : `since ${formatClock(summarisedFrom, settings.value.zone)}`;
+const timeWords = ({ summarisedFrom }: GroupsAnswer, { label }: Period): string =>
+  summarisedFrom === null ? label : `since ${formatClock(summarisedFrom, settings.value.zone)}`;
 
 /** Conditions side by side hold for the same span. The first group of several is the one that counts. */
 const failedQuery = (query: string): string =>

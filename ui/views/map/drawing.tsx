@@ -1,7 +1,7 @@
 /** The map itself. Every service has a link, and every line with words: so they can be reached and read aloud without a mouse. */
 import { useEffect, useLayoutEffect, useRef, useState } from 'preact/hooks';
 import { getServiceColor } from '../../colors.ts';
-import { useKeys } from '../../keys.ts';
+import { useShortcuts } from '../../shortcuts.ts';
 import { perSecondText, shareText } from '../services/rates.ts';
 import { alarm, alarmColour } from './alarm.ts';
 import { pathOf, type PlacedEdge, type PlacedMap, type PlacedNode } from './layout.ts';
@@ -53,7 +53,7 @@ export function Drawing({ map, at, chosen, isWanted, found, seconds, tracesOver,
     if (isNew) port.current?.reveal(current);
     else current.scrollIntoView({ block: 'nearest', inline: 'nearest' });
   }, [key, map]);
-  useKeys({
+  useShortcuts({
     closer: () => port.current?.closer(),
     farther: () => port.current?.farther(),
     wholeMap: () => port.current?.whole(),

@@ -5,7 +5,7 @@ import { useRef, useState } from 'preact/hooks';
 import { type CountedDurations, withinNs } from '../../../src/common/duration-quantile.ts';
 import { navigate } from '../../router.ts';
 import { formatDuration } from '../../format.ts';
-import { useRowKeys } from '../../keys.ts';
+import { useRowShortcuts } from '../../shortcuts.ts';
 import { FailedShare } from '../services/failed-share.tsx';
 import { perSecondText } from '../services/rates.ts';
 import { edgeKey } from './service-map.ts';
@@ -25,7 +25,7 @@ export function EdgeTable({ edges, seconds, tracesOver }: EdgeTableProps) {
     setAt(next);
     body.current?.children[next]?.scrollIntoView({ block: 'nearest' });
   };
-  useRowKeys(at, select, {
+  useRowShortcuts(at, select, {
     open: () => {
       const edge = edges[at];
       if (edge !== undefined) navigate(tracesOver(edge, false));

@@ -2,7 +2,7 @@
 import type { MapEdge } from '../../../src/common/http-answers.ts';
 import { formatUrl } from '../../router.ts';
 import { pluralize } from '../../format.ts';
-import { periodParameters } from '../../parts/period.ts';
+import { getPeriodParameters } from '../../shared/period.ts';
 import { worstOf } from './alarm.ts';
 import { failedText } from '../services/rates.ts';
 import type { ServiceMap } from './service-map.ts';
@@ -30,7 +30,7 @@ export function MapSentence(props: {
     return (
       <>
         <NodeName name={shown.at ?? ''} /> sent no spans {words}. Choose a longer time, or{' '}
-        <a class="plain" href={formatUrl({ path: '/ui/map', parameters: { ...periodParameters(), as: 'table' } })}>
+        <a class="plain" href={formatUrl({ path: '/ui/map', parameters: { ...getPeriodParameters(), as: 'table' } })}>
           see all calls
         </a>
         .

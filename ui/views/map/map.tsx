@@ -16,11 +16,11 @@ import {
 } from '../../router.ts';
 import { useSearchBox } from '../../search-box/search-box.tsx';
 import { pluralize } from '../../format.ts';
-import { act, useKeys } from '../../keys.ts';
-import { Failure } from '../../parts/failure.tsx';
-import { copyPeriod, countedTime, periodOf, tracesLink } from '../../parts/period.ts';
-import { PeriodButtons } from '../../parts/period-buttons.tsx';
-import { useAnswer } from '../../parts/use-answer.ts';
+import { triggerAction, useShortcuts } from '../../shortcuts.ts';
+import { ErrorMessage } from '../../shared/error-message.tsx';
+import { copyPeriodLink, getEffectivePeriod, getPeriod, buildTracesLink } from '../../shared/period.ts';
+import { PeriodButtons } from '../../shared/period-buttons.tsx';
+import { useRequest } from '../../shared/use-request.ts';
 import { serviceLink } from '../services/service-link.ts';
 import { alarm } from './alarm.ts';
 import { Drawing } from './drawing.tsx';
@@ -50,24 +50,24 @@ function useIsNarrow(): boolean {
 
 export function MapView() {
   const { parameters } = currentLocation.value;
-  const period = periodOf(currentLocation.value);
+  const period = getPeriod(currentLocation.value);
   const { at: wantedAt, find = '' } = parameters;
   const hops = hopsIn(parameters['hops']);
   const isTable = parameters['as'] === 'table';
   const isNarrow = useIsNarrow();
-  const whole = useAnswer<TimedMap>(
+  const whole = useRequest<TimedMap>(
     period.key,
-    (stop, takePart) => inTurns(() => askMap(period.asked(), {}, stop), takePart),
+    (stop, takePart) => inTurns(() => askMap(period.getParameters(), {}, stop), takePart),
     {
-      isLacking: ({ nodes }) => nodes.length === 0 && period.last !== null,
+      isIncomplete: ({ nodes }) => nodes.length === 0 && period.last !== null,
     },
   );
   // Only a map that is too large for one answer has to be asked for again when the reader walks on.
   const isCut = whole.value?.more === true && wantedAt !== undefined;
-  const near = useAnswer<TimedMap | null>(
+  const near = useRequest<TimedMap | null>(
     `${period.key} ${isCut ? `${hops} ${wantedAt}` : ''}`,
     async (stop, takePart) =>
-      isCut ? inTurns(() => askMap(period.asked(), { at: wantedAt, hops }, stop), takePart) : null,
+      isCut ? inTurns(() => askMap(period.getParameters(), { at: wantedAt, hops }, stop), takePart) : null,
   );
   const { value, error, retry } = isCut ? near : whole;
   const shown = useMemo(
@@ -83,7 +83,7 @@ export function MapView() {
 
   /** Who sees that calls fail wants to see those that did. */
   const tracesOver = (edge: MapEdge, isFailed = alarm(edge) > 0): string =>
-    tracesLink(queryOver(edge, kindOf, isFailed));
+    buildTracesLink(queryOver(edge, kindOf, isFailed));
   const linkTo = (name: string | null): string =>
     formatUrl(withParameters(currentLocation.value, { at: name, find: null }));
   const middle = (name: string): void => {
@@ -119,14 +119,14 @@ export function MapView() {
       else if (text !== '' && whole.value?.more === true) navigate(linkTo(text));
     },
   });
-  useKeys({
-    copyLink: () => copyPeriod((period.endMs ?? Date.now()) - period.lengthMs, period.endMs ?? Date.now()),
+  useShortcuts({
+    copyLink: () => copyPeriodLink((period.endMs ?? Date.now()) - period.lengthMs, period.endMs ?? Date.now()),
     table: () => replaceParameters({ as: isTable ? null : 'table' }),
     ...(shown === null || isTable
       ? {}
       : {
-          further: () => (shown.at === null ? act('closer') : setHops(hops + 1)),
-          nearer: () => (shown.at === null ? act('farther') : setHops(hops - 1)),
+          further: () => (shown.at === null ? triggerAction('closer') : setHops(hops + 1)),
+          nearer: () => (shown.at === null ? triggerAction('farther') : setHops(hops - 1)),
         }),
     ...(find !== ''
       ? { up: () => replaceParameters({ find: null }) }
@@ -146,7 +146,7 @@ export function MapView() {
           },
         }),
   });
-  const time = countedTime(period, value?.firstMs ?? null);
+  const time = getEffectivePeriod(period, value?.firstMs ?? null);
   const seconds = time.ms / 1_000;
   const names = new Set(matching.map(({ name }) => name));
   const inTable = shown?.edges.filter(({ from, to }) => find === '' || names.has(from) || names.has(to)) ?? [];
@@ -161,12 +161,12 @@ export function MapView() {
               'The calls could not be counted.'
             )
           ) : (
-            <MapSentence map={value} shown={shown} words={time.words} tracesOver={(worst) => tracesOver(worst, true)} />
+            <MapSentence map={value} shown={shown} words={time.label} tracesOver={(worst) => tracesOver(worst, true)} />
           )}
         </h1>
         <PeriodButtons />
       </header>
-      {error === null ? null : <Failure error={error} retry={retry} />}
+      {error === null ? null : <ErrorMessage error={error} retry={retry} />}
       {shown === null || value === null || shown.nodes.length === 0 ? null : (
         <>
           <div class="head">
@@ -253,13 +253,13 @@ function MapChoices({ at, hops, isTable }: MapChoicesProps) {
       )}
       {isTable ? null : (
         <>
-          <button onClick={() => act('farther')}>
+          <button onClick={() => triggerAction('farther')}>
             smaller <kbd aria-hidden="true">s</kbd>
           </button>
-          <button onClick={() => act('closer')}>
+          <button onClick={() => triggerAction('closer')}>
             larger <kbd aria-hidden="true">w</kbd>
           </button>
-          <button onClick={() => act('wholeMap')}>
+          <button onClick={() => triggerAction('wholeMap')}>
             fit <kbd aria-hidden="true">0</kbd>
           </button>
         </>

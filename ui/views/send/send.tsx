@@ -3,9 +3,9 @@ import './send.css';
 import { useState } from 'preact/hooks';
 import { navigate } from '../../router.ts';
 import { request, getAuthToken } from '../../api.ts';
-import { Failure } from '../../parts/failure.tsx';
-import { nodeUrl } from '../../proxy-path.ts';
-import { copy } from '../../shell/copy.ts';
+import { ErrorMessage } from '../../shared/error-message.tsx';
+import { getNodeUrl } from '../../proxy-path.ts';
+import { copyToClipboard } from '../../shell/clipboard.ts';
 
 export const SendView = () => <HowToSend isFirst={false} />;
 export const FirstRun = () => <HowToSend isFirst />;
@@ -13,7 +13,7 @@ export const FirstRun = () => <HowToSend isFirst />;
 function HowToSend({ isFirst }: { readonly isFirst: boolean }) {
   const [error, setError] = useState<unknown>(null);
   const hasToken = getAuthToken() !== null;
-  const of = { url: nodeUrl(), hasToken };
+  const of = { url: getNodeUrl(), hasToken };
   const send = (): void => void sendTrace().then((id) => navigate(`/ui/trace/${id}`), setError);
   return (
     <div class="page send">
@@ -31,7 +31,7 @@ function HowToSend({ isFirst }: { readonly isFirst: boolean }) {
       <p>
         <button onClick={send}>send a trace from this page, and open it</button>
       </p>
-      {error === null ? null : <Failure error={error} retry={send} />}
+      {error === null ? null : <ErrorMessage error={error} retry={send} />}
     </div>
   );
 }
@@ -39,7 +39,7 @@ function HowToSend({ isFirst }: { readonly isFirst: boolean }) {
 const Lines = ({ text, what }: { readonly text: string; readonly what: string }) => (
   <div class="lines">
     <pre>{text}</pre>
-    <button aria-label={`Copy ${what}`} onClick={() => void copy(text, what)}>
+    <button aria-label={`Copy ${what}`} onClick={() => void copyToClipboard(text, what)}>
       copy
     </button>
   </div>

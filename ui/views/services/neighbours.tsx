@@ -3,7 +3,7 @@ import type { MapEdge } from '../../../src/common/http-answers.ts';
 import { formatUrl } from '../../router.ts';
 import { pluralize } from '../../format.ts';
 import type { ServiceMap } from '../map/service-map.ts';
-import { periodParameters, tracesLink } from '../../parts/period.ts';
+import { getPeriodParameters, buildTracesLink } from '../../shared/period.ts';
 import { exceptionsLink } from '../exceptions/exceptions-link.ts';
 import { queryOver } from '../map/traces-over.ts';
 import { FailedShare } from './failed-share.tsx';
@@ -12,7 +12,7 @@ import { serviceLink } from './service-link.ts';
 const most = 8;
 
 const mapLink = (name: string): string =>
-  formatUrl({ path: '/ui/map', parameters: { ...periodParameters(), at: name } });
+  formatUrl({ path: '/ui/map', parameters: { ...getPeriodParameters(), at: name } });
 
 /** Of services that must be there, and are not on the map. If it lacks some calls, that proves nothing. */
 export const absentText = (services: string, isCut: boolean): string =>
@@ -43,7 +43,7 @@ export function Neighbours({ name, map, isCalled, isCalling }: NeighboursProps) 
             <FailedShare
               failed={edge.errors}
               total={edge.calls}
-              href={tracesLink(queryOver(edge, (one) => kindOf.get(one) ?? 'service', true))}
+              href={buildTracesLink(queryOver(edge, (one) => kindOf.get(one) ?? 'service', true))}
             />
           </span>
         );

@@ -1,6 +1,6 @@
 /** The operations of a service, and all calls that it got. */
 import { getJson } from '../../api.ts';
-import type { Period } from '../../parts/period.ts';
+import type { Period } from '../../shared/period.ts';
 import { askRates } from './ask-rates.ts';
 import {
   type CallRates,
@@ -24,7 +24,7 @@ export interface ServiceRates {
 
 export async function askService(name: string, period: Period, stop: AbortSignal): Promise<ServiceRates> {
   const path = `/api/v1/services/${encodeURIComponent(name)}/red`;
-  const operations = await askRates(path, { ...period.asked(), by: 'call' }, stop);
+  const operations = await askRates(path, { ...period.getParameters(), by: 'call' }, stop);
   const { fromMs, stepMs, series } = operations;
   const steps = series[0]?.calls.length ?? 1;
   // The same steps, also if a minute ends between the two requests.

@@ -8,11 +8,11 @@ import { useSearchBox } from '../../search-box/search-box.tsx';
 import { formatQueryValue } from '../../search-box/query-syntax.ts';
 import { type ChartCursor, toStepRange } from '../../charts/time-chart.tsx';
 import { formatClock, pluralize, formatDuration } from '../../format.ts';
-import { useRowKeys } from '../../keys.ts';
-import { Failure } from '../../parts/failure.tsx';
-import { copyPeriod, countedTime, periodOf, tracesLink } from '../../parts/period.ts';
-import { PeriodButtons } from '../../parts/period-buttons.tsx';
-import { useAnswer } from '../../parts/use-answer.ts';
+import { useRowShortcuts } from '../../shortcuts.ts';
+import { ErrorMessage } from '../../shared/error-message.tsx';
+import { copyPeriodLink, getEffectivePeriod, getPeriod, buildTracesLink } from '../../shared/period.ts';
+import { PeriodButtons } from '../../shared/period-buttons.tsx';
+import { useRequest } from '../../shared/use-request.ts';
 import { settings } from '../../settings.ts';
 import { Honesty } from './honesty.tsx';
 import { failingVersion } from './failing-version.ts';
@@ -47,27 +47,28 @@ export function ServiceView({ path }: ViewProps) {
   const name = path['name'] ?? '';
   const { parameters } = currentLocation.value;
   const { zone } = settings.value;
-  const period = periodOf(currentLocation.value);
+  const period = getPeriod(currentLocation.value);
   const order = Object.hasOwn(orders, parameters['sort'] ?? '') ? (parameters['sort'] as Order) : 'calls';
-  const often = { everyMs: period.last === null ? 0 : everyMs };
-  const { value, error, retry } = useAnswer(period.key, (stop) => askService(name, period, stop), {
+  const often = { pollIntervalMs: period.last === null ? 0 : everyMs };
+  const { value, error, retry } = useRequest(period.key, (stop) => askService(name, period, stop), {
     ...often,
-    isLacking: ({ rates: its }) => its.series.length === 0 && period.last !== null,
+    isIncomplete: ({ rates: its }) => its.series.length === 0 && period.last !== null,
   });
   // These are worth waiting for, but not needed: their errors are not shown, and the next answer can be there.
   const [hasMap, setHasMap] = useState(false);
-  const map = useAnswer<ServiceMap>(
+  const map = useRequest<ServiceMap>(
     period.key,
-    (stop, takePart) => inTurns(() => getJson('/api/v1/map', { ...period.asked(), at: name, hops: 1 }, stop), takePart),
-    hasMap ? often : { everyMs: soonMs },
+    (stop, takePart) =>
+      inTurns(() => getJson('/api/v1/map', { ...period.getParameters(), at: name, hops: 1 }, stop), takePart),
+    hasMap ? often : { pollIntervalMs: soonMs },
   );
   useEffect(() => setHasMap(map.value !== null), [map.value]);
-  const versions = useAnswer(
+  const versions = useRequest(
     period.key,
     (stop) =>
       getJson<CallRates>(
         `/api/v1/services/${encodeURIComponent(name)}/red`,
-        { ...period.asked(), by: 'version' },
+        { ...period.getParameters(), by: 'version' },
         stop,
       ),
     often,
@@ -78,7 +79,7 @@ export function ServiceView({ path }: ViewProps) {
   const { rates = null, whole = together(name, []), isCalled = false } = value ?? {};
   const { find = '' } = parameters;
   const { time, rows, all } = useMemo(() => {
-    const its = countedTime(period, rates?.firstMs ?? null);
+    const its = getEffectivePeriod(period, rates?.firstMs ?? null);
     return {
       time: its,
       rows: rates === null ? [] : operationRows(rates, its.ms, { find, order }),
@@ -106,7 +107,8 @@ export function ServiceView({ path }: ViewProps) {
   };
   const { fromMs = 0, stepMs = 1, lengthMs = 1 } = rates ?? {};
   const pointed = cursor.value === null ? null : toStepRange(cursor.value);
-  const traces = pointed === null ? tracesLink(queryFor(behind)) : tracesBetween(behind, { fromMs, stepMs }, pointed);
+  const traces =
+    pointed === null ? buildTracesLink(queryFor(behind)) : tracesBetween(behind, { fromMs, stepMs }, pointed);
   useSearchBox({
     label: 'Find an operation, or paste a trace id',
     text: find,
@@ -114,7 +116,7 @@ export function ServiceView({ path }: ViewProps) {
     onEnter: () => select(0),
   });
   // The first row is that of the whole service.
-  useRowKeys(at + 1, (row) => select(row - 1), {
+  useRowShortcuts(at + 1, (row) => select(row - 1), {
     earlier: () => point(-1),
     later: () => point(1),
     widen: (press) => point(press === 'Shift+ArrowLeft' ? -1 : 1, true),
@@ -125,14 +127,14 @@ export function ServiceView({ path }: ViewProps) {
       else if (parameters['op'] === undefined) navigate(allServices());
       else select(-1);
     },
-    ...(rates === null ? {} : { copyLink: () => copyPeriod(fromMs, fromMs + lengthMs) }),
+    ...(rates === null ? {} : { copyLink: () => copyPeriodLink(fromMs, fromMs + lengthMs) }),
   });
   if (rates !== null && rates.series.length === 0)
     return (
       <div class="page">
         <header class="head">
           <h1 class="sentence">
-            <bdi>{name}</bdi> sent no spans {period.words}. Choose a longer time, or{' '}
+            <bdi>{name}</bdi> sent no spans {period.label}. Choose a longer time, or{' '}
             <a href={allServices()}>go to all services</a>.
           </h1>
           <PeriodButtons />
@@ -152,7 +154,7 @@ export function ServiceView({ path }: ViewProps) {
           <b>
             <bdi>{name || 'Without a name'}</bdi>
           </b>
-          {rates === null ? null : ` ${wordsOf(all, time.words, isCalled)}`}
+          {rates === null ? null : ` ${wordsOf(all, time.label, isCalled)}`}
           {newest === undefined ? null : (
             <>
               {' '}
@@ -163,7 +165,7 @@ export function ServiceView({ path }: ViewProps) {
             <>
               {' '}
               Version <bdi>{failing.version}</bdi> fails most:{' '}
-              <a class="plain" href={tracesLink(versionQuery(name, failing.version))}>
+              <a class="plain" href={buildTracesLink(versionQuery(name, failing.version))}>
                 {shareText(failing.failed, failing.total)} of its spans
               </a>
               , and {shareText(failing.othersFailed, failing.othersTotal)} of the others.
@@ -173,7 +175,7 @@ export function ServiceView({ path }: ViewProps) {
         <PeriodButtons />
       </header>
       <Neighbours name={name} map={rates === null ? null : map.value} isCalled={isCalled} isCalling={isCalling} />
-      {error === null ? null : <Failure error={error} retry={retry} />}
+      {error === null ? null : <ErrorMessage error={error} retry={retry} />}
       {rates === null ? (
         <div class="charts" />
       ) : (
@@ -183,7 +185,7 @@ export function ServiceView({ path }: ViewProps) {
             <a class="button" href={traces}>
               Show the traces of <bdi>{at === -1 ? name : callText(shown)}</bdi>
               {pointed === null
-                ? ` ${period.words}`
+                ? ` ${period.label}`
                 : ` from ${clock(fromMs + pointed.from * stepMs)} to ${clock(fromMs + pointed.to * stepMs)}`}
             </a>{' '}
             <kbd>Enter</kbd>
@@ -199,7 +201,7 @@ export function ServiceView({ path }: ViewProps) {
                 rate={all}
                 rates={rates}
                 href={serviceLink(name)}
-                failedHref={tracesLink(queryFor({ ...behind, operation: null, isFailed: true }))}
+                failedHref={buildTracesLink(queryFor({ ...behind, operation: null, isFailed: true }))}
                 isCurrent={at === -1}
                 onChoose={(event) => {
                   event.preventDefault();
@@ -216,8 +218,8 @@ export function ServiceView({ path }: ViewProps) {
                   key={`${rate.kind} ${callText(rate)}`}
                   rate={rate}
                   rates={rates}
-                  href={tracesLink(queryFor({ ...behind, operation: operationOf(rate) }))}
-                  failedHref={tracesLink(queryFor({ ...behind, operation: operationOf(rate), isFailed: true }))}
+                  href={buildTracesLink(queryFor({ ...behind, operation: operationOf(rate) }))}
+                  failedHref={buildTracesLink(queryFor({ ...behind, operation: operationOf(rate), isFailed: true }))}
                   isCurrent={row === at}
                   onChoose={(event) => {
                     if (event.ctrlKey || event.metaKey || event.shiftKey) return;

@@ -4,11 +4,11 @@ import { useMemo, useRef } from 'preact/hooks';
 import { replaceParameters, navigate, currentLocation } from '../../router.ts';
 import { useSearchBox } from '../../search-box/search-box.tsx';
 import { pluralize, formatDuration } from '../../format.ts';
-import { useRowKeys } from '../../keys.ts';
-import { Failure } from '../../parts/failure.tsx';
-import { copyPeriod, countedTime, periodOf, tracesLink } from '../../parts/period.ts';
-import { PeriodButtons } from '../../parts/period-buttons.tsx';
-import { useAnswer } from '../../parts/use-answer.ts';
+import { useRowShortcuts } from '../../shortcuts.ts';
+import { ErrorMessage } from '../../shared/error-message.tsx';
+import { copyPeriodLink, getEffectivePeriod, getPeriod, buildTracesLink } from '../../shared/period.ts';
+import { PeriodButtons } from '../../shared/period-buttons.tsx';
+import { useRequest } from '../../shared/use-request.ts';
 import { exceptionsLink } from '../exceptions/exceptions-link.ts';
 import { ChangedLines } from '../traces/changed-lines.tsx';
 import { RateHead, RateRow } from './rate-row.tsx';
@@ -35,17 +35,17 @@ const chosen = signal<string | null>(null);
 
 export function ServicesView() {
   const { parameters } = currentLocation.value;
-  const period = periodOf(currentLocation.value);
+  const period = getPeriod(currentLocation.value);
   const find = parameters['find'] ?? '';
   const order = Object.hasOwn(orders, parameters['sort'] ?? '') ? (parameters['sort'] as Order) : 'calls';
-  const { value, error, retry } = useAnswer(
+  const { value, error, retry } = useRequest(
     period.key,
-    async (stop) => untilNow(await askRates('/api/v1/services', period.asked(), stop), Date.now()),
-    period.last === null ? {} : { everyMs, isLacking: ({ series }) => series.length === 0 },
+    async (stop) => untilNow(await askRates('/api/v1/services', period.getParameters(), stop), Date.now()),
+    period.last === null ? {} : { pollIntervalMs: everyMs, isIncomplete: ({ series }) => series.length === 0 },
   );
   const { all, words } = useMemo(() => {
-    const time = countedTime(period, value?.firstMs ?? null);
-    return { all: value?.series.map((series) => rateOf(series, time.ms)) ?? [], words: time.words };
+    const time = getEffectivePeriod(period, value?.firstMs ?? null);
+    return { all: value?.series.map((series) => rateOf(series, time.ms)) ?? [], words: time.label };
   }, [value]);
   const wanted = find.toLowerCase();
   const rows = all.filter(({ name }) => name.toLowerCase().includes(wanted)).toSorted(orders[order]);
@@ -69,10 +69,10 @@ export function ServicesView() {
     onType: (text) => replaceParameters({ find: text === '' ? null : text }),
     onEnter: open,
   });
-  useRowKeys(at, select, {
+  useRowShortcuts(at, select, {
     open,
     ...(find === '' ? {} : { up: () => replaceParameters({ find: null }) }),
-    ...(value === null ? {} : { copyLink: () => copyPeriod(value.fromMs, value.fromMs + value.lengthMs) }),
+    ...(value === null ? {} : { copyLink: () => copyPeriodLink(value.fromMs, value.fromMs + value.lengthMs) }),
   });
   return (
     <div class="page">
@@ -81,7 +81,7 @@ export function ServicesView() {
         <h1 class="sentence">{value === null ? 'Services' : <Sentence all={all} rates={value} words={words} />}</h1>
         <PeriodButtons />
       </header>
-      {error === null ? null : <Failure error={error} retry={retry} />}
+      {error === null ? null : <ErrorMessage error={error} retry={retry} />}
       {value === null || all.length === 0 ? null : rows.length === 0 ? (
         <p>
           No service has “{find}” in its name.{' '}
@@ -162,7 +162,7 @@ function Sentence({
 }
 
 const failedTraces = (service: string): string =>
-  tracesLink(queryFor({ service, isCalled: true, operation: null, isFailed: true }));
+  buildTracesLink(queryFor({ service, isCalled: true, operation: null, isFailed: true }));
 
 const ServiceName = ({ name }: { readonly name: string }) => (
   <a class="plain" href={serviceLink(name)}>

@@ -6,14 +6,14 @@ import { navigate, currentLocation, formatUrl } from '../../router.ts';
 import { getJson } from '../../api.ts';
 import { useSearchBox } from '../../search-box/search-box.tsx';
 import { pluralize } from '../../format.ts';
-import { useRowKeys } from '../../keys.ts';
-import { Failure } from '../../parts/failure.tsx';
-import { useAnswer } from '../../parts/use-answer.ts';
+import { useRowShortcuts } from '../../shortcuts.ts';
+import { ErrorMessage } from '../../shared/error-message.tsx';
+import { useRequest } from '../../shared/use-request.ts';
 import { askUsage, costSentence } from '../../trace/agents/cost.tsx';
 import { rewrittenText, tokensText } from '../../trace/agents/run-words.ts';
 import { storySentence, timeOf, tokensOf, toldOf, type ToldTrace } from './told.ts';
 import { traceLink, TurnRow } from './turn-row.tsx';
-import { useRowSelection } from '../../parts/use-row-selection.ts';
+import { useRowSelection } from '../../shared/use-row-selection.ts';
 
 export function StoryView() {
   const { q = '', from, to } = currentLocation.value.parameters;
@@ -46,7 +46,7 @@ function Story({ asked }: StoryProps) {
     after: null,
     before: [],
   });
-  const { value, error, isAsking, retry } = useAnswer(page.after ?? '', async (stop): Promise<TurnsAnswer> => {
+  const { value, error, isLoading, retry } = useRequest(page.after ?? '', async (stop): Promise<TurnsAnswer> => {
     const answer = await getJson<TurnsAnswer>('/api/v1/turns', { ...asked, after: page.after }, stop);
     return { ...answer, turns: [...page.before, ...answer.turns] };
   });
@@ -54,7 +54,7 @@ function Story({ asked }: StoryProps) {
   const rows = useRef<HTMLOListElement>(null);
   const [at, select] = useRowSelection(rows, traces.length);
   const list = formatUrl({ path: '/ui/', parameters: { q: asked.q } });
-  useRowKeys(at, select, {
+  useRowShortcuts(at, select, {
     open: () => {
       const trace = traces[at];
       if (trace !== undefined) navigate(traceLink(trace));
@@ -63,7 +63,7 @@ function Story({ asked }: StoryProps) {
   });
   const next = value?.next ?? null;
   const ids = traces.map(({ traceId }) => traceId);
-  const used = useAnswer(ids.join(' '), async (stop) =>
+  const used = useRequest(ids.join(' '), async (stop) =>
     ids.length === 0 ? null : askUsage({ traceIds: ids, ...timeOf(traces) }, stop),
   ).value;
   const tokens = tokensOf(traces);
@@ -82,7 +82,7 @@ function Story({ asked }: StoryProps) {
             ? 'No trace was found.'
             : storySentence(traces)}
       </h1>
-      {error === null ? null : <Failure error={error} retry={retry} />}
+      {error === null ? null : <ErrorMessage error={error} retry={retry} />}
       {tokens.read + tokens.written === 0 ? null : (
         <p>
           It {tokensText(tokens)}. {used === null ? null : costSentence(used.usage, used.isPart)}
@@ -114,8 +114,8 @@ function Story({ asked }: StoryProps) {
         ))}
       </ol>
       {next === null ? null : (
-        <button disabled={isAsking} onClick={() => setPage({ after: next, before: traces })}>
-          {isAsking ? 'Reading' : 'show'} what came later
+        <button disabled={isLoading} onClick={() => setPage({ after: next, before: traces })}>
+          {isLoading ? 'Reading' : 'show'} what came later
         </button>
       )}
       {value?.truncated === true ? (

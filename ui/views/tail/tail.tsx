@@ -7,8 +7,8 @@ import { ApiError } from '../../api.ts';
 import { useSearchBox } from '../../search-box/search-box.tsx';
 import { cluster, clusterError } from '../../cluster-status.ts';
 import { pluralize, formatTime } from '../../format.ts';
-import { useKeys } from '../../keys.ts';
-import { Failure } from '../../parts/failure.tsx';
+import { useShortcuts } from '../../shortcuts.ts';
+import { ErrorMessage } from '../../shared/error-message.tsx';
 import { settings } from '../../settings.ts';
 import { Elsewhere } from '../cluster/elsewhere.tsx';
 import { barWidths } from '../traces/bar-widths.ts';
@@ -67,7 +67,7 @@ export function TailView() {
   const isGone = clusterError.value?.code === 'no-answer';
   // Another node goes on from there: nothing is left out.
   useEffect(() => replaceParameters({ after: isGone ? reached.peek() : null }), [isGone]);
-  useKeys({ hold: () => (held === null ? hold() : goOn()), resume: goOn });
+  useShortcuts({ hold: () => (held === null ? hold() : goOn()), resume: goOn });
 
   if (error instanceof ApiError && error.position !== null)
     return (
@@ -106,7 +106,7 @@ export function TailView() {
         </p>
       </header>
       {isGone && cluster.value !== null ? <Elsewhere now={cluster.value} /> : null}
-      {error === null ? null : <Failure error={error} retry={() => setTurn(turn + 1)} />}
+      {error === null ? null : <ErrorMessage error={error} retry={() => setTurn(turn + 1)} />}
       <ol
         class="found"
         aria-label="Traces, newest first"

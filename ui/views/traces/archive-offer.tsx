@@ -3,12 +3,12 @@ import type { ArchiveReach } from '../../../src/common/http-answers.ts';
 import { replaceParameters } from '../../router.ts';
 import { getJson } from '../../api.ts';
 import { formatBytes, pluralize } from '../../format.ts';
-import { useAnswer } from '../../parts/use-answer.ts';
+import { useRequest } from '../../shared/use-request.ts';
 import { parametersOf, type Wanted } from './search.ts';
 
 export function ArchiveOffer({ wanted }: { readonly wanted: Wanted }) {
   const { q, from, to } = parametersOf(wanted);
-  const { value: reach } = useAnswer(JSON.stringify([q, from, to]), (signal) =>
+  const { value: reach } = useRequest(JSON.stringify([q, from, to]), (signal) =>
     getJson<ArchiveReach>('/api/v1/traces/archived', { q, from, to }, signal),
   );
   if (reach === null || reach.files === 0) return null;

@@ -9,7 +9,7 @@ import type { Change, ChangesAnswer } from '../../../src/common/http-answers.ts'
 import { formatUrl } from '../../router.ts';
 import { getJson } from '../../api.ts';
 import { formatClock, toMs, type TimeZone } from '../../format.ts';
-import { useAnswer } from '../../parts/use-answer.ts';
+import { useRequest } from '../../shared/use-request.ts';
 import { settings } from '../../settings.ts';
 
 /** While the node still reads the last hours. */
@@ -22,9 +22,9 @@ const exactMs = 3 * 60_000;
 export const told = signal<readonly Change[]>([]);
 
 export function ChangedLines({ service = null }: { readonly service?: string | null }) {
-  const [everyMs, setEveryMs] = useState(readingMs);
+  const [pollIntervalMs, setEveryMs] = useState(readingMs);
   const ask = (stop: AbortSignal): Promise<ChangesAnswer> => getJson<ChangesAnswer>('/api/v1/changes', {}, stop);
-  const { value } = useAnswer('changes', ask, { everyMs });
+  const { value } = useRequest('changes', ask, { pollIntervalMs });
   useEffect(() => {
     setEveryMs(value?.isReading === false ? usuallyMs : readingMs);
     if (value !== null) told.value = value.changes;

@@ -1,7 +1,7 @@
 /** What the traces view says first: how many traces there are, and how many of them failed. */
 import { type DurationRange, formatDurationRange, type Histogram, sumHistogram } from '../../charts/heatmap-grid.ts';
 import { pluralize, formatCount, type TimeZone, formatClock, toMs, toNs } from '../../format.ts';
-import { lengths as periods } from '../../parts/period.ts';
+import { periodPresets as periods } from '../../shared/period.ts';
 import { isAboutTraces, lastOf } from './last.ts';
 import { isOnlyPage, type Search, type Wanted } from './search.ts';
 

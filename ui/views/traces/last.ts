@@ -1,5 +1,5 @@
 /** The time of a search: the condition `last:1h` of its query (docs/search.md), which the buttons write, or `from` and `to`. */
-import { sinceWholeMinute, usual } from '../../parts/period.ts';
+import { toAlignedRelativeTime, defaultPreset } from '../../shared/period.ts';
 
 /** What is in quotes, in a pattern, or is a word. */
 const words = /"(?:\\.|[^"\\])*"|'(?:\\.|[^'\\])*'|[^\s"']+|\s+/g;
@@ -50,16 +50,16 @@ const plainLength = /^[1-9]\d{0,5}[smhdw]$/;
 const justBefore = (to: string | null): string | null =>
   to !== null && /^[1-9]\d*$/.test(to) ? String(BigInt(to) - 1n) : to;
 
-/** Of the list. `last:6h` begins with a whole minute: see `sinceWholeMinute`. */
+/** Of the list. `last:6h` begins with a whole minute: see `toAlignedRelativeTime`. */
 export function listTime({ q, from, to }: Asked): Asked {
   const last = lastOf(q);
   if (last === null || !plainLength.test(last) || from !== null || to !== null) return { q, from, to: justBefore(to) };
-  return { q: withLast(q, null), from: sinceWholeMinute(last), to };
+  return { q: withLast(q, null), from: toAlignedRelativeTime(last), to };
 }
 
 /** Of the chart above it. Without a time, it shows the last hour. */
 export function chartTime(asked: Asked): Asked {
   const { q, from, to } = asked;
   const isAnyTime = from === null && to === null && lastOf(q) === null;
-  return isAnyTime ? { ...asked, from: sinceWholeMinute(usual) } : listTime(asked);
+  return isAnyTime ? { ...asked, from: toAlignedRelativeTime(defaultPreset) } : listTime(asked);
 }

@@ -2,7 +2,7 @@
 import type { RankedTrace } from '../../../src/common/http-answers.ts';
 import { streamJsonLines } from '../../api.ts';
 import { toMs } from '../../format.ts';
-import { saveFile } from '../../parts/save-file.ts';
+import { saveFile } from '../../shared/save-file.ts';
 import { columnsIn, inOrder, isTrace, parametersOf, type Wanted } from './search.ts';
 import { type ListedSpan, spansIn } from './single-spans.ts';
 import { tookNs } from './took.ts';

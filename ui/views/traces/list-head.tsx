@@ -1,9 +1,9 @@
 /** What stands right above the list: its order, and how new it is. */
 import { replaceParameters, currentLocation } from '../../router.ts';
 import { formatTime } from '../../format.ts';
-import { act } from '../../keys.ts';
+import { triggerAction } from '../../shortcuts.ts';
 import { settings } from '../../settings.ts';
-import { lazy } from '../../parts/lazy.tsx';
+import { lazy } from '../../shared/lazy.tsx';
 import type { Order, Search, Wanted } from './search.ts';
 
 export const orders: Readonly<Record<Order, string>> = {
@@ -40,10 +40,10 @@ export function ListHead({ wanted, now, order, refresh }: ListHeadProps) {
             {words}
           </button>
         ))}
-        <button aria-pressed={wanted.isSpans} onClick={() => act('singleSpans')}>
+        <button aria-pressed={wanted.isSpans} onClick={() => triggerAction('singleSpans')}>
           single spans <kbd aria-hidden="true">s</kbd>
         </button>
-        <button onClick={() => act('groupBy')}>
+        <button onClick={() => triggerAction('groupBy')}>
           group by <kbd aria-hidden="true">g</kbd>
         </button>
         <ListTools wanted={wanted} />

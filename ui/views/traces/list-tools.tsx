@@ -4,10 +4,10 @@ import { replaceParameters, navigate, formatUrl } from '../../router.ts';
 import { getJson } from '../../api.ts';
 import { removeSearch, nameSearch, savedSearches } from '../../search-box/saved-searches.ts';
 import { formatCount } from '../../format.ts';
-import { closeMenu, Menu } from '../../parts/menu.tsx';
-import { useAnswer } from '../../parts/use-answer.ts';
-import { set } from '../../settings.ts';
-import { tell } from '../../shell/copy.ts';
+import { closeMenu, Menu } from '../../shared/menu.tsx';
+import { useRequest } from '../../shared/use-request.ts';
+import { updateSettings } from '../../settings.ts';
+import { showToast } from '../../shell/clipboard.ts';
 import { rowsMax, saveList } from './list-file.ts';
 import { columnsIn, type Wanted } from './search.ts';
 
@@ -28,13 +28,13 @@ export function ListTools({ wanted }: { readonly wanted: Wanted }) {
           as a story
         </button>
       )}
-      <Menu word="download">
+      <Menu label="download">
         {(['csv', 'json'] as const).map((kind) => (
           <button
             key={kind}
             onClick={({ currentTarget }) => {
               closeMenu(currentTarget);
-              saveList(wanted, kind).catch((error: unknown) => tell(String(error)));
+              saveList(wanted, kind).catch((error: unknown) => showToast(String(error)));
             }}
           >
             as {kind.toUpperCase()}
@@ -66,16 +66,16 @@ function textIn(event: Event): string {
 
 function Columns({ columns }: { readonly columns: readonly string[] }) {
   const [isChoosing, setIsChoosing] = useState(false);
-  const { value } = useAnswer(String(isChoosing), async (stop) =>
+  const { value } = useRequest(String(isChoosing), async (stop) =>
     isChoosing ? getJson<{ attributes: readonly { name: string }[] }>('/api/v1/attributes', {}, stop) : null,
   );
   const show = (names: readonly string[]): void => {
-    set({ columns: [...new Set(names)].slice(-columnsMax).join(',') });
+    updateSettings({ columns: [...new Set(names)].slice(-columnsMax).join(',') });
     // Those of a link are here only until the reader chooses.
     replaceParameters({ columns: null });
   };
   return (
-    <Menu word="columns">
+    <Menu label="columns">
       <form onSubmit={(event) => show([...columns, ...textIn(event).split(/[\s,]+/)].filter((name) => name !== ''))}>
         <label>
           attribute{' '}
@@ -106,7 +106,7 @@ function Columns({ columns }: { readonly columns: readonly string[] }) {
 
 function Searches({ q }: { readonly q: string }) {
   return (
-    <Menu word="searches">
+    <Menu label="searches">
       {q === '' ? (
         <span class="quiet">Search for something, and give it a name here.</span>
       ) : (

@@ -2,7 +2,7 @@
 import { replaceParameters } from '../../router.ts';
 import { getJson } from '../../api.ts';
 import { formatQueryValue } from '../../search-box/query-syntax.ts';
-import { useAnswer } from '../../parts/use-answer.ts';
+import { useRequest } from '../../shared/use-request.ts';
 import { fieldMeant, keyMeant, keysIn } from './key-meant.ts';
 import { nearestName } from '../../../src/common/nearest-name.ts';
 
@@ -11,7 +11,7 @@ const named = /(^|[\s({-])service([:=])(?:"([^"\\]+)"|([^\s"(){}*/]+))(?=$|[\s)}
 export function Misspelt({ query }: { readonly query: string }) {
   const [, before = '', sign = '', quoted, bare = ''] = named.exec(query) ?? [];
   const name = quoted ?? bare;
-  const { value: services } = useAnswer(name, async (stop) =>
+  const { value: services } = useRequest(name, async (stop) =>
     name === ''
       ? []
       : (await getJson<{ series: readonly { name: string }[] }>('/api/v1/services', {}, stop)).series.map(
@@ -19,7 +19,7 @@ export function Misspelt({ query }: { readonly query: string }) {
         ),
   );
   const keys = keysIn(query);
-  const { value: stored } = useAnswer(keys.join(' '), async (stop) =>
+  const { value: stored } = useRequest(keys.join(' '), async (stop) =>
     keys.length === 0
       ? []
       : (await getJson<{ attributes: readonly { name: string }[] }>('/api/v1/attributes', {}, stop)).attributes.map(

@@ -4,11 +4,11 @@ import { replaceParameters, navigate, pushParameters } from '../../router.ts';
 import { formatDurationRange, type Histogram, sumHistogram, trimEmptySteps } from '../../charts/heatmap-grid.ts';
 import { type HeatmapArea, Heatmap, type HeatmapDot } from '../../charts/heatmap.tsx';
 import { toMs, toNs } from '../../format.ts';
-import { lazy } from '../../parts/lazy.tsx';
-import { OtherTime } from '../../parts/other-time.tsx';
-import { lengths as periods, msOf, usual } from '../../parts/period.ts';
+import { lazy } from '../../shared/lazy.tsx';
+import { TimeRangePicker } from '../../shared/time-range-picker.tsx';
+import { periodPresets as periods, parseLengthMs, defaultPreset } from '../../shared/period.ts';
 import { settings } from '../../settings.ts';
-import { tell } from '../../shell/copy.ts';
+import { showToast } from '../../shell/clipboard.ts';
 import { durationsIn, headline, lengths } from './headline.ts';
 import { isAboutTraces, lastOf, listTime, withLast } from './last.ts';
 import type { RankedTrace } from '../../../src/common/http-answers.ts';
@@ -86,8 +86,8 @@ export function Overview({ histogram, isOld, wanted, search, hasFailed }: Overvi
     });
   const open = (cell: HeatmapArea): void =>
     void newestIn(wanted, cell).then(
-      (address) => (address === null ? tell('This trace is not there any more.') : navigate(address)),
-      (error: unknown) => tell(String(error)),
+      (address) => (address === null ? showToast('This trace is not there any more.') : navigate(address)),
+      (error: unknown) => showToast(String(error)),
     );
   return (
     <>
@@ -115,15 +115,15 @@ export function Overview({ histogram, isOld, wanted, search, hasFailed }: Overvi
           {Object.entries(lengths).map(([length, words]) => (
             <button
               key={length}
-              aria-pressed={(isAnyTime ? usual : last) === length}
-              onClick={() => setLast(length === usual ? null : length)}
+              aria-pressed={(isAnyTime ? defaultPreset : last) === length}
+              onClick={() => setLast(length === defaultPreset ? null : length)}
             >
               {words}
             </button>
           ))}
-          <OtherTime
-            shown={{ from, to, lengthMs: msOf(last ?? usual) ?? periods[usual].ms }}
-            onChoose={(range) => pushParameters({ q: withLast(q, null) || null, ...anyTime, ...range })}
+          <TimeRangePicker
+            displayed={{ from, to, lengthMs: parseLengthMs(last ?? defaultPreset) ?? periods[defaultPreset].ms }}
+            onSelect={(range) => pushParameters({ q: withLast(q, null) || null, ...anyTime, ...range })}
           />
         </div>
       </header>

@@ -3,15 +3,15 @@ import { useEffect, useRef } from 'preact/hooks';
 import { replaceParameters } from '../../router.ts';
 import type { ApiError } from '../../api.ts';
 import { suggestQueries } from '../../search-box/query-correction.ts';
-import { useKeys } from '../../keys.ts';
-import { useAnswer } from '../../parts/use-answer.ts';
-import { Words } from '../../parts/words.tsx';
+import { useShortcuts } from '../../shortcuts.ts';
+import { useRequest } from '../../shared/use-request.ts';
+import { InlineCodeText } from '../../shared/inline-code-text.tsx';
 
 export function QueryMistake({ query, error }: { readonly query: string; readonly error: ApiError }) {
   const { position, length, suggestion, message } = error;
   const at = position ?? 0;
   const wrong = query.slice(at, at + Math.max(1, length));
-  const { value: stored, isAsking } = useAnswer(query, () => suggestQueries(query));
+  const { value: stored, isLoading } = useRequest(query, () => suggestQueries(query));
   // The node knows the language, but has not looked what is stored: whether there is a service or an attribute of this name.
   const isWord = !/[:=]$/.test(query.slice(0, at));
   const isInvented = isWord && [`service:${wrong}`, `*=${wrong}`].some((guess) => suggestion?.includes(guess));
@@ -21,17 +21,17 @@ export function QueryMistake({ query, error }: { readonly query: string; readonl
   // It can also be a word in a longer text.
   const guesses =
     corrected === null ? [] : [corrected, ...(isInvented ? [corrected.replace(`*=${wrong}`, `text:${wrong}`)] : [])];
-  const meant = known.length > 0 ? known : isGuess && isAsking ? [] : guesses;
+  const meant = known.length > 0 ? known : isGuess && isLoading ? [] : guesses;
   const isHasty = useRef(false);
   const take = (): void => {
     const [first] = meant;
     if (first !== undefined) replaceParameters({ q: first });
-    else isHasty.current = isAsking;
+    else isHasty.current = isLoading;
   };
   useEffect(() => {
     if (isHasty.current) take();
-  }, [isAsking]);
-  useKeys({ open: take });
+  }, [isLoading]);
+  useShortcuts({ open: take });
   return (
     <div class="mistake" role="alert">
       <p class="query">
@@ -40,9 +40,9 @@ export function QueryMistake({ query, error }: { readonly query: string; readonl
         {query.slice(at + Math.max(1, length))}
       </p>
       <p class="sentence">
-        <Words text={message} />
+        <InlineCodeText text={message} />
       </p>
-      {isInvented && !isAsking && known.length === 0 ? (
+      {isInvented && !isLoading && known.length === 0 ? (
         <p>In the last hour, no service or operation had this name. Its value in an attribute takes longer to find:</p>
       ) : null}
       {meant.map((one, index) => (

@@ -2,7 +2,7 @@
 import './releases.css';
 import { getJson } from '../../api.ts';
 import { formatClock, toNs } from '../../format.ts';
-import { useAnswer } from '../../parts/use-answer.ts';
+import { useRequest } from '../../shared/use-request.ts';
 import { settings } from '../../settings.ts';
 import type { CallRates } from '../services/rates.ts';
 import { deployments, versionsIn } from '../services/versions.ts';
@@ -20,7 +20,7 @@ const lateShare = 0.85;
 const labelLines = 3;
 
 export function Releases({ service, fromMs, toMs }: ReleasesProps) {
-  const { value } = useAnswer(`${service} ${fromMs} ${toMs}`, (stop) => {
+  const { value } = useRequest(`${service} ${fromMs} ${toMs}`, (stop) => {
     const asked = { by: 'version', from: toNs(fromMs), to: toNs(toMs) };
     return getJson<CallRates>(`/api/v1/services/${encodeURIComponent(service)}/red`, asked, stop);
   });

@@ -2,8 +2,8 @@
 import { shorterThan } from '../../../src/common/duration-quantile.ts';
 import type { FoundTrace } from '../../../src/common/http-answers.ts';
 import { toMs, toNs } from '../../format.ts';
-import { slownessText, usualCalls } from '../../parts/usual.ts';
-import { useAnswer } from '../../parts/use-answer.ts';
+import { formatSlowness, fetchBaselines } from '../../shared/latency-baseline.ts';
+import { useRequest } from '../../shared/use-request.ts';
 import type { Search } from './search.ts';
 
 const slowShare = 0.95;
@@ -17,7 +17,7 @@ const operationsMax = 20;
 export function useSlowness(search: Search | null): ReadonlyMap<string, string> {
   // The list comes first, and each of its pages is one question.
   const { traces = [], end = null, askedMs = 0 } = search ?? {};
-  const { value } = useAnswer(end === null ? '' : `${askedMs} ${end.next}`, (stop) =>
+  const { value } = useRequest(end === null ? '' : `${askedMs} ${end.next}`, (stop) =>
     slowTraces(end === null ? [] : traces, stop),
   );
   return value ?? new Map<string, string>();
@@ -26,7 +26,7 @@ export function useSlowness(search: Search | null): ReadonlyMap<string, string> 
 export async function slowTraces(
   traces: readonly FoundTrace[],
   stop: AbortSignal,
-  ask = usualCalls,
+  ask = fetchBaselines,
 ): Promise<ReadonlyMap<string, string>> {
   const found = new Map<string, string>();
   const byHour = Map.groupBy(traces, ({ startNs }) => Math.round(toMs(startNs) / halfHourMs));
@@ -41,7 +41,7 @@ export async function slowTraces(
       if (usual === undefined || others.length > 0 || root?.durationNs === undefined) continue;
       const durationNs = Number(root.durationNs);
       if (shorterThan(usual.fineDurations, durationNs) >= slowShare * usual.calls)
-        found.set(traceId, slownessText(usual, durationNs));
+        found.set(traceId, formatSlowness(usual, durationNs));
     }
   }
   return found;

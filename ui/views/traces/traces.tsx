@@ -7,12 +7,12 @@ import { replaceParameters, navigate, pushParameters, currentLocation, formatUrl
 import { ApiError, streamJsonLines } from '../../api.ts';
 import { focusSearchBox, useSearchBox } from '../../search-box/search-box.tsx';
 import { pluralize, formatDuration, toNs } from '../../format.ts';
-import { useRowKeys } from '../../keys.ts';
-import { Failure } from '../../parts/failure.tsx';
-import { lazy } from '../../parts/lazy.tsx';
-import { nodeUrl } from '../../proxy-path.ts';
+import { useRowShortcuts } from '../../shortcuts.ts';
+import { ErrorMessage } from '../../shared/error-message.tsx';
+import { lazy } from '../../shared/lazy.tsx';
+import { getNodeUrl } from '../../proxy-path.ts';
 import { settings } from '../../settings.ts';
-import { copy, tell } from '../../shell/copy.ts';
+import { copyToClipboard, showToast } from '../../shell/clipboard.ts';
 import { groupsLink } from '../groups/group-link.ts';
 import { barWidths } from './bar-widths.ts';
 import { ChangedLines } from './changed-lines.tsx';
@@ -41,7 +41,7 @@ import { useSlowness } from './slowness.ts';
 import { type ListedSpan, listedSpans, spanLink } from './single-spans.ts';
 import { BeginTime, ColumnNames, columnStyle, ColumnTexts, type RowProps, TraceRow } from './trace-row.tsx';
 import type { Histogram } from '../../charts/heatmap-grid.ts';
-import { type Answer, useAnswer } from '../../parts/use-answer.ts';
+import { type RequestState, useRequest } from '../../shared/use-request.ts';
 import { useSearch } from './use-search.ts';
 
 /** Most people never see them. */
@@ -125,10 +125,10 @@ export function TracesView() {
   };
   const compare = (): void => {
     const [a, b] = marked.peek();
-    if (a === undefined || b === undefined) tell('Mark two traces first: x');
+    if (a === undefined || b === undefined) showToast('Mark two traces first: x');
     else navigate(`/ui/compare/${a}/${b}`);
   };
-  useRowKeys(at, select, {
+  useRowShortcuts(at, select, {
     open: () => {
       if (current !== undefined) navigate(linkOf(current));
     },
@@ -150,7 +150,7 @@ export function TracesView() {
           : { ...(last === null ? {} : { q: withLast(q, null), from: toNs(histogram.fromMs) }), to: toNs(now.askedMs) };
       const shown = wanted.columns === '' ? {} : { columns: wanted.columns };
       const link = formatUrl({ path: '/ui/', parameters: { ...parameters, ...times, ...shown } });
-      void copy(nodeUrl() + link, `the link to these ${isSpans ? 'spans' : 'traces'}`);
+      void copyToClipboard(getNodeUrl() + link, `the link to these ${isSpans ? 'spans' : 'traces'}`);
     },
   });
   const error = now?.error ?? null;
@@ -175,7 +175,7 @@ export function TracesView() {
         search={now}
         hasFailed={chart.error !== null || error !== null}
       />
-      {chart.error === null || error !== null ? null : <Failure error={chart.error} retry={chart.retry} />}
+      {chart.error === null || error !== null ? null : <ErrorMessage error={chart.error} retry={chart.retry} />}
       {marked.value.length === 0 ? null : (
         <p>
           {marked.value.length === 1 ? (
@@ -218,7 +218,7 @@ export function TracesView() {
         <Foot now={now} rows={rows.length} />
       ) : (
         <div class="in-sight">
-          <Failure error={error} retry={retrySearch} />
+          <ErrorMessage error={error} retry={retrySearch} />
         </div>
       )}
     </div>
@@ -324,7 +324,7 @@ interface Counted {
   readonly histogram: Histogram;
 }
 
-interface Chart extends Omit<Answer<Counted>, 'value'> {
+interface Chart extends Omit<RequestState<Counted>, 'value'> {
   /** null: there is none yet. */
   readonly histogram: Histogram | null;
   /** The histogram is of the query before. */
@@ -336,7 +336,7 @@ function useChart(wanted: Wanted, askedMs: number | undefined): Chart {
   const { from, to } = wanted;
   const q = countedQuery(wanted);
   const queryKey = JSON.stringify([q, from, to]);
-  const { value, ...answer } = useAnswer<Counted>(`${queryKey} ${askedMs}`, async (stop, takePart) => {
+  const { value, ...answer } = useRequest<Counted>(`${queryKey} ${askedMs}`, async (stop, takePart) => {
     let found: Histogram | null = null;
     const asked = { ...chartTime({ q, from, to }) };
     for await (const line of streamJsonLines('/api/v1/traces/histogram', asked, stop)) {

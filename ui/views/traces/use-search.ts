@@ -1,6 +1,6 @@
 /** The search that the page Traces shows. */
 import { useEffect } from 'preact/hooks';
-import { restAfter } from '../../parts/use-answer.ts';
+import { getRetryDelayMs } from '../../shared/use-request.ts';
 import { ensureSearch, search, type Search, startSearch, type Wanted } from './search.ts';
 
 /** null: it has not begun. */
@@ -22,6 +22,6 @@ export function useSearch(wanted: Wanted): Search | null {
 export function lookAgainMs({ wanted, traces, end, isAsking, error, tookMs }: Search): number | null {
   const isEmpty = traces.length === 0 && end !== null && end.next === null;
   return isEmpty && !isAsking && error === null && wanted.to === null && wanted.isArchive !== true
-    ? restAfter(tookMs)
+    ? getRetryDelayMs(tookMs)
     : null;
 }

@@ -2,7 +2,7 @@
 import { replaceParameters, navigate } from '../../router.ts';
 import { getJson } from '../../api.ts';
 import { pluralize } from '../../format.ts';
-import { useAnswer } from '../../parts/use-answer.ts';
+import { useRequest } from '../../shared/use-request.ts';
 import { groupsLink, keyIn } from '../groups/group-link.ts';
 import { areFew, type Difference, type Differences, isCompared } from './differences.ts';
 import { type CloserLook, lookCloser } from './each-operation.ts';
@@ -16,7 +16,7 @@ const rowsMax = 8;
 export function WhyTable({ found, asked, group, groups, wanted }: Explanation & { readonly wanted: Wanted }) {
   const { from, to } = wanted;
   const { over = null, upTo = null } = group.parameters;
-  const { value, isAsking } = useAnswer<CloserLook>('closer', (stop, takePart) =>
+  const { value, isLoading } = useRequest<CloserLook>('closer', (stop, takePart) =>
     lookCloser(
       found,
       group.id,
@@ -40,7 +40,7 @@ export function WhyTable({ found, asked, group, groups, wanted }: Explanation & 
           ))}
         </div>
       )}
-      {isCompared(found) || isAsking || within.length > 0 ? null : (
+      {isCompared(found) || isLoading || within.length > 0 ? null : (
         <p>{areFew(found) ? 'Too few traces were found in time to compare them. The page asks again.' : noOthers}</p>
       )}
       <table hidden={found.differences.length + within.length === 0}>
@@ -69,7 +69,7 @@ export function WhyTable({ found, asked, group, groups, wanted }: Explanation & 
         ))}
       </table>
       <p class="quiet" role="status">
-        {isAsking
+        {isLoading
           ? 'Comparing the traces of each operation'
           : compared > 0 && within.length === 0
             ? `${pluralize(compared, 'operation was', 'operations were')} also compared alone, and nothing more was found.`

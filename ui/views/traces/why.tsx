@@ -6,8 +6,8 @@ import { replaceParameters, currentLocation } from '../../router.ts';
 import { getJson, type QueryParameters } from '../../api.ts';
 import type { DurationRange } from '../../charts/heatmap-grid.ts';
 import { pluralize, formatCount } from '../../format.ts';
-import { useKeys } from '../../keys.ts';
-import { useAnswer } from '../../parts/use-answer.ts';
+import { useShortcuts } from '../../shortcuts.ts';
+import { useRequest } from '../../shared/use-request.ts';
 import {
   areFew,
   comparedMin,
@@ -49,10 +49,10 @@ const openId = (): string | undefined => currentLocation.value.parameters['why']
 /** Explains the group that the reader wants, or else the first; null: there is none, or no answer yet. */
 export function useExplanation({ q, from, to }: Wanted, groups: readonly Group[]): Explanation | null {
   const group = groups.find(({ id }) => id === openId()) ?? groups[0];
-  useKeys(group === undefined ? {} : { why: () => toggle(group) });
+  useShortcuts(group === undefined ? {} : { why: () => toggle(group) });
   const asked = { q: withSpans(q), from, to, ...group?.parameters };
   const key = group === undefined ? '' : JSON.stringify(asked);
-  const { value } = useAnswer(
+  const { value } = useRequest(
     key,
     async (stop) => {
       if (group === undefined) return null;
@@ -64,7 +64,7 @@ export function useExplanation({ q, from, to }: Wanted, groups: readonly Group[]
       return { key, found };
     },
     // A busy node has more time later.
-    { isLacking: (last) => last !== null && areFew(last.found) },
+    { isIncomplete: (last) => last !== null && areFew(last.found) },
   );
   return group === undefined || value?.key !== key ? null : { found: value.found, asked, group, groups };
 }

@@ -7,10 +7,10 @@ import { replaceParameters, navigate, currentLocation } from '../../router.ts';
 import { getJson, streamJsonLines, type QueryParameters } from '../../api.ts';
 import type { ChartCursor } from '../../charts/time-chart.tsx';
 import { formatCompact, formatClock, pluralize, dollarText, toMs } from '../../format.ts';
-import { useRowKeys } from '../../keys.ts';
-import { Failure } from '../../parts/failure.tsx';
-import { periodOf } from '../../parts/period.ts';
-import { useAnswer } from '../../parts/use-answer.ts';
+import { useRowShortcuts } from '../../shortcuts.ts';
+import { ErrorMessage } from '../../shared/error-message.tsx';
+import { getPeriod } from '../../shared/period.ts';
+import { useRequest } from '../../shared/use-request.ts';
 import { settings } from '../../settings.ts';
 import { isTrace } from '../traces/search.ts';
 import {
@@ -25,14 +25,14 @@ import { Head, useAgentsBox } from './head.tsx';
 import { rowsOf } from './rows.ts';
 import { UsageCharts } from './usage-charts.tsx';
 import { Notes } from './words.tsx';
-import { useRowSelection } from '../../parts/use-row-selection.ts';
+import { useRowSelection } from '../../shared/use-row-selection.ts';
 
 export function ConversationsView() {
   const { q = '', failed, sort } = currentLocation.value.parameters;
   useAgentsBox('Find what was said, or agent:support');
   const wanted = { q, isFailed: failed !== undefined, isDearest: sort === 'cost' };
   // Each list begins anew.
-  return <Conversations key={JSON.stringify([wanted, periodOf(currentLocation.value).key])} {...wanted} />;
+  return <Conversations key={JSON.stringify([wanted, getPeriod(currentLocation.value).key])} {...wanted} />;
 }
 
 interface ConversationsProps {
@@ -43,19 +43,19 @@ interface ConversationsProps {
 }
 
 function Conversations({ q, isFailed, isDearest }: ConversationsProps) {
-  const period = periodOf(currentLocation.value);
-  const used = useAnswer('', (stop) =>
-    getJson<UsageAnswer>('/api/v1/usage', { by: 'conversation', ...period.asked() }, stop),
+  const period = getPeriod(currentLocation.value);
+  const used = useRequest('', (stop) =>
+    getJson<UsageAnswer>('/api/v1/usage', { by: 'conversation', ...period.getParameters() }, stop),
   );
   const sums = rowsOf(used.value?.usage ?? []);
   const [before, setBefore] = useState<FoundTraces | null>(null);
   const only = isDearest ? dearestIn(sums) : '';
-  const { value, error, isAsking, retry } = useAnswer<FoundTraces>(
+  const { value, error, isLoading, retry } = useRequest<FoundTraces>(
     `${only} ${before?.next}`,
     async (stop, takePart) => {
       // Which ones they are is not known yet.
       if (isDearest && only === '') return { traces: [], next: null, searchedTo: null };
-      const asked = { q: `${only} ${agentsQuery(q, isFailed)}`.trim(), ...period.asked() };
+      const asked = { q: `${only} ${agentsQuery(q, isFailed)}`.trim(), ...period.getParameters() };
       return askConversations(asked, before, { stop, takePart });
     },
   );
@@ -64,7 +64,7 @@ function Conversations({ q, isFailed, isDearest }: ConversationsProps) {
   const cursor = useSignal<ChartCursor | null>(null);
   const list = useRef<HTMLOListElement>(null);
   const [at, select] = useRowSelection(list, rows.length);
-  useRowKeys(at, select, {
+  useRowShortcuts(at, select, {
     open: () => {
       const row = rows[at];
       if (row !== undefined) navigate(row.href);
@@ -74,7 +74,7 @@ function Conversations({ q, isFailed, isDearest }: ConversationsProps) {
   const next = value?.next ?? null;
   // Without prices, tokens decide.
   const most = sums.some(({ cost }) => cost !== null) ? 'most expensive' : 'longest';
-  const isReading = isAsking || (isDearest && used.isAsking);
+  const isReading = isLoading || (isDearest && used.isLoading);
   return (
     <div class="page">
       <Head
@@ -86,7 +86,7 @@ function Conversations({ q, isFailed, isDearest }: ConversationsProps) {
               ? 'Reading the conversations'
               : conversationsSentence(rows, {
                   which: isDearest ? most : next === null ? '' : 'newest',
-                  words: period.words,
+                  words: period.label,
                 })
         }
       >
@@ -101,7 +101,7 @@ function Conversations({ q, isFailed, isDearest }: ConversationsProps) {
           {most} first
         </button>
       </Head>
-      {error === null ? null : <Failure error={error} retry={retry} />}
+      {error === null ? null : <ErrorMessage error={error} retry={retry} />}
       {used.value === null || q !== '' || rows.length === 0 ? null : (
         <UsageCharts answer={used.value} cursor={cursor} only={['cost', 'tokens']} />
       )}
@@ -111,8 +111,8 @@ function Conversations({ q, isFailed, isDearest }: ConversationsProps) {
         ))}
       </ol>
       {next === null ? null : (
-        <button disabled={isAsking} onClick={() => setBefore(value)}>
-          {isAsking ? 'Reading' : 'show'} older ones
+        <button disabled={isLoading} onClick={() => setBefore(value)}>
+          {isLoading ? 'Reading' : 'show'} older ones
           {value?.searchedTo == null ? '' : `, before ${formatClock(toMs(value.searchedTo), settings.value.zone)}`}
         </button>
       )}

@@ -2,7 +2,7 @@
 import type { ComponentChildren } from 'preact';
 import { pushParameters, currentLocation } from '../../router.ts';
 import { useSearchBox } from '../../search-box/search-box.tsx';
-import { PeriodButtons } from '../../parts/period-buttons.tsx';
+import { PeriodButtons } from '../../shared/period-buttons.tsx';
 import { lastOf, withLast } from '../traces/last.ts';
 import { meantText } from './conversation-rows.ts';
 import { type Kind, kinds } from './rows.ts';

@@ -3,7 +3,7 @@ import type { ComponentChildren, Ref } from 'preact';
 import { replaceParameters } from '../../router.ts';
 import { Sparkline } from '../../charts/sparkline.tsx';
 import { formatCompact, pluralize, formatCount, dollarText, formatDuration } from '../../format.ts';
-import { tracesLink } from '../../parts/period.ts';
+import { buildTracesLink } from '../../shared/period.ts';
 import { FailedShare } from '../services/failed-share.tsx';
 import { shareText } from '../services/rates.ts';
 import { type Kind, queryFor, type Row } from './rows.ts';
@@ -24,7 +24,7 @@ const columns: Readonly<Record<Order, Column>> = {
     word: 'Errors',
     of: ({ errors, calls }) => errors / calls,
     cell: ({ errors, calls }, failed) =>
-      failed === null ? null : <FailedShare failed={errors} total={calls} href={tracesLink(failed)} />,
+      failed === null ? null : <FailedShare failed={errors} total={calls} href={buildTracesLink(failed)} />,
   },
   read: {
     word: 'Read',
@@ -122,7 +122,7 @@ export function UsageTable({ kind, rows, sort, q, at, body }: UsageTableProps) {
           return (
             <tr key={row.value} {...(index === at ? { 'aria-current': 'true' as const } : {})}>
               <th scope="row" class="name">
-                {query === null ? name : <a href={tracesLink(query)}>{name}</a>}
+                {query === null ? name : <a href={buildTracesLink(query)}>{name}</a>}
               </th>
               <td class="line">
                 {row.overTime === null ? null : kind === 'tool' ? (

@@ -6,25 +6,25 @@ import { replaceParameters, navigate, currentLocation } from '../../router.ts';
 import { getJson } from '../../api.ts';
 import type { ChartCursor } from '../../charts/time-chart.tsx';
 import { formatClock, toMs } from '../../format.ts';
-import { useRowKeys } from '../../keys.ts';
-import { Failure } from '../../parts/failure.tsx';
-import { copyPeriod, periodOf, tracesLink } from '../../parts/period.ts';
-import { useAnswer } from '../../parts/use-answer.ts';
+import { useRowShortcuts } from '../../shortcuts.ts';
+import { ErrorMessage } from '../../shared/error-message.tsx';
+import { copyPeriodLink, getPeriod, buildTracesLink } from '../../shared/period.ts';
+import { useRequest } from '../../shared/use-request.ts';
 import { settings } from '../../settings.ts';
 import { Head, useAgentsBox } from './head.tsx';
 import { type Kind, queryFor, rowsOf, totalOf } from './rows.ts';
 import { UsageCharts } from './usage-charts.tsx';
 import { inOrder, UsageTable } from './usage-table.tsx';
 import { Notes, sentenceOf } from './words.tsx';
-import { useRowSelection } from '../../parts/use-row-selection.ts';
+import { useRowSelection } from '../../shared/use-row-selection.ts';
 
 export function UsageView({ kind }: { readonly kind: Kind }) {
   const { q = '', sort } = currentLocation.value.parameters;
-  const period = periodOf(currentLocation.value);
-  const { value, error, retry } = useAnswer(JSON.stringify([q, kind, period.key]), async (stop) => ({
+  const period = getPeriod(currentLocation.value);
+  const { value, error, retry } = useRequest(JSON.stringify([q, kind, period.key]), async (stop) => ({
     q,
     kind,
-    answer: await getJson<UsageAnswer>('/api/v1/usage', { q, by: kind, ...period.asked() }, stop),
+    answer: await getJson<UsageAnswer>('/api/v1/usage', { q, by: kind, ...period.getParameters() }, stop),
   }));
   const rows = useMemo(
     () => (value === null ? [] : inOrder(rowsOf(value.answer.usage), value.kind, sort)),
@@ -34,18 +34,18 @@ export function UsageView({ kind }: { readonly kind: Kind }) {
   const body = useRef<HTMLTableSectionElement>(null);
   const [at, select] = useRowSelection(body, rows.length);
   useAgentsBox('Which calls count, for example agent:support service:shop');
-  useRowKeys(at, select, {
+  useRowShortcuts(at, select, {
     open: () => {
       const row = rows[at];
       const query =
         value === null || row === undefined ? null : queryFor({ kind: value.kind, value: row.value, q: value.q });
-      if (query !== null) navigate(tracesLink(query));
+      if (query !== null) navigate(buildTracesLink(query));
     },
     up: () => (q === '' ? navigate('/ui/') : replaceParameters({ q: null })),
-    ...(value === null ? {} : { copyLink: () => copyPeriod(value.answer.fromMs, endOf(value.answer)) }),
+    ...(value === null ? {} : { copyLink: () => copyPeriodLink(value.answer.fromMs, endOf(value.answer)) }),
   });
   const searchedTo = value?.answer.searchedTo ?? null;
-  const words = searchedTo === null ? period.words : `since ${formatClock(toMs(searchedTo), settings.value.zone)}`;
+  const words = searchedTo === null ? period.label : `since ${formatClock(toMs(searchedTo), settings.value.zone)}`;
   return (
     <div class="page">
       <Head
@@ -58,7 +58,7 @@ export function UsageView({ kind }: { readonly kind: Kind }) {
               : 'The tokens could not be counted.'
         }
       />
-      {error === null ? null : <Failure error={error} retry={retry} />}
+      {error === null ? null : <ErrorMessage error={error} retry={retry} />}
       {value === null || rows.length === 0 ? null : (
         <>
           <UsageCharts answer={value.answer} cursor={cursor} />

@@ -9,12 +9,12 @@ import { useState } from 'preact/hooks';
 export function useRowSelection(
   container: RefObject<HTMLElement | null>,
   rowCount: number,
-): [at: number, select: (row: number) => void] {
-  const [at, setAt] = useState(0);
+): [selectedRow: number, select: (row: number) => void] {
+  const [selectedRow, setSelectedRow] = useState(0);
   const select = (row: number): void => {
     const next = Math.max(0, Math.min(row, rowCount - 1));
-    setAt(next);
+    setSelectedRow(next);
     container.current?.children[next]?.scrollIntoView({ block: 'nearest' });
   };
-  return [at, select];
+  return [selectedRow, select];
 }

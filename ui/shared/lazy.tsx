@@ -1,8 +1,8 @@
-/** A view whose code is loaded when it is first shown. */
+/** Wraps a component whose code is loaded on first render. */
 import type { ComponentType } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
 import { request } from '../api.ts';
-import { Failure } from './failure.tsx';
+import { ErrorMessage } from './error-message.tsx';
 
 export function lazy<Props extends object>(load: () => Promise<ComponentType<Props>>): ComponentType<Props> {
   let loaded: ComponentType<Props> | null = null;
@@ -16,22 +16,22 @@ export function lazy<Props extends object>(load: () => Promise<ComponentType<Pro
           loaded = view;
           setIsLoaded(true);
         },
-        () => void whyNotLoaded().then(setError),
+        () => void diagnoseLoadFailure().then(setError),
       );
     }, []);
     const View = loaded;
     if (View !== null) return <View {...props} />;
     return error === null ? null : (
       <div class="page">
-        {/* Browsers remember which scripts they could not load. */}
-        <Failure error={error} retry={() => location.reload()} />
+        {/* Browsers cache failed module loads, so only a reload helps. */}
+        <ErrorMessage error={error} retry={() => location.reload()} />
       </div>
     );
   };
 }
 
-/** A browser does not say whether the node was gone, or has other files now. */
-const whyNotLoaded = (): Promise<unknown> =>
+/** The browser does not report whether the node was unreachable or now serves different files, so probe the node. */
+const diagnoseLoadFailure = (): Promise<unknown> =>
   request('/ui/').then(
     () => new Error('This part of the UI could not be loaded. Reload the page: the node may have a new version.'),
     (error: unknown) => error,

@@ -1,18 +1,18 @@
-/** A button that opens a few choices below it. They close with Escape, and when people go on elsewhere. */
+/** A dropdown menu. It closes on Escape or on a click outside it. */
 import './menu.css';
 import type { ComponentChildren } from 'preact';
 import { useEffect, useRef } from 'preact/hooks';
 
-export function Menu({ word, children }: { readonly word: string; readonly children: ComponentChildren }) {
+export function Menu({ label, children }: { readonly label: string; readonly children: ComponentChildren }) {
   const menu = useRef<HTMLDetailsElement>(null);
   useEffect(() => {
-    const leave = new AbortController();
+    const controller = new AbortController();
     document.addEventListener(
       'pointerdown',
       ({ target }) => {
         if (target instanceof Node && menu.current?.contains(target) === false) closeMenu(menu.current);
       },
-      leave,
+      controller,
     );
     document.addEventListener(
       'keydown',
@@ -22,17 +22,17 @@ export function Menu({ word, children }: { readonly word: string; readonly child
         closeMenu(menu.current);
         menu.current.querySelector('summary')?.focus();
       },
-      leave,
+      controller,
     );
-    return () => leave.abort();
+    return () => controller.abort();
   }, []);
   return (
     <details ref={menu} class="menu">
-      <summary>{word}</summary>
+      <summary>{label}</summary>
       <div>{children}</div>
     </details>
   );
 }
 
-/** After a choice. */
+/** Closes the menu that contains `element`. */
 export const closeMenu = (element: Element): void => element.closest('details')?.removeAttribute('open');

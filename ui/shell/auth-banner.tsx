@@ -1,35 +1,35 @@
-/** Asks who the reader is when a node has refused a request of this page: by a token, or by signing in where that is possible. */
+/** Prompts for a token, or offers sign-in where available, after the node has rejected a request. */
 import { useRef, useState } from 'preact/hooks';
-import { reader, signInLink, wasSignedIn } from '../session.ts';
-import { dropToken, enterToken, refusal } from '../token.ts';
+import { currentUser, getSignInLink, wasSignedIn } from '../session.ts';
+import { clearStoredToken, saveToken, authError } from '../token.ts';
 
-export function TokenLine() {
+export function AuthBanner() {
   const input = useRef<HTMLInputElement>(null);
-  const [wantsToken, wantToken] = useState(false);
-  const error = refusal.value;
+  const [showsTokenInput, setShowsTokenInput] = useState(false);
+  const error = authError.value;
   if (error === null) return null;
   const submit = (event: Event): void => {
     event.preventDefault();
     const token = input.current?.value.trim() ?? '';
-    if (token !== '') enterToken(token);
+    if (token !== '') saveToken(token);
   };
-  const link = signInLink();
+  const link = getSignInLink();
   const isForbidden = error.code === 'forbidden';
-  const isReader = isForbidden && reader.value !== null;
+  const isForbiddenUser = isForbidden && currentUser.value !== null;
   return (
     <form class="token" aria-label="Who you are" onSubmit={submit}>
       <span role="alert">
         {isForbidden
-          ? `${isReader ? 'You may not do this' : 'Your token does not allow this'}: ${error.message}.`
-          : wanted(error.message, link !== null)}
+          ? `${isForbiddenUser ? 'You may not do this' : 'Your token does not allow this'}: ${error.message}.`
+          : formatAuthPrompt(error.message, link !== null)}
       </span>
       {link === null || isForbidden ? null : (
-        // A token that this tab has would count in place of the session.
-        <a href={link} onClick={dropToken}>
+        // Clear the tab's token, which would take precedence over the session.
+        <a href={link} onClick={clearStoredToken}>
           Sign in
         </a>
       )}
-      {link === null || wantsToken ? (
+      {link === null || showsTokenInput ? (
         <>
           <input
             ref={input}
@@ -42,21 +42,23 @@ export function TokenLine() {
           <button type="submit">use this token</button>
         </>
       ) : (
-        <button type="button" class="bare" onClick={() => wantToken(true)}>
+        <button type="button" class="bare" onClick={() => setShowsTokenInput(true)}>
           use a token
         </button>
       )}
       {isForbidden ? (
-        <button type="button" class="bare" onClick={() => (refusal.value = null)}>
-          {isReader ? 'close' : 'keep the old one'}
+        <button type="button" class="bare" onClick={() => (authError.value = null)}>
+          {isForbiddenUser ? 'close' : 'keep the old one'}
         </button>
       ) : null}
     </form>
   );
 }
 
-/** A node without a token in the request says how programs send it, which does not help here. */
-function wanted(message: string, canSignIn: boolean): string {
+/**
+ * Replaces the node's error message where it explains how API clients send a token, which does not help in a browser.
+ */
+function formatAuthPrompt(message: string, canSignIn: boolean): string {
   if (!message.startsWith('this needs a token') && !message.startsWith('the session has ended'))
     return `${message.charAt(0).toUpperCase()}${message.slice(1)}.`;
   if (canSignIn) return wasSignedIn.value ? 'Your session has ended.' : 'Sign in to see this cluster.';

@@ -1,0 +1,54 @@
+/** Shows an error and the ways to recover from it. Retries automatically when the node recovers. */
+import { useEffect, useRef } from 'preact/hooks';
+import { replaceParameters, currentLocation } from '../router.ts';
+import { ApiError } from '../api.ts';
+import { type Cluster, cluster } from '../cluster-status.ts';
+import { getSignInLink } from '../session.ts';
+import { getPeerLinks, PeerLinks } from './peer-links.tsx';
+import { InlineCodeText } from './inline-code-text.tsx';
+
+/** Errors that a retry cannot fix. */
+const permanentErrorCodes = ['bad-request', 'not-found', 'conflict', 'forbidden'];
+/** Errors that mean there is no quorum, or this node is not part of it. */
+const noQuorumCodes = ['unavailable', 'not-ready'];
+
+export function ErrorMessage({ error, retry }: { readonly error: unknown; readonly retry?: () => void }) {
+  const message = error instanceof Error ? error.message : String(error);
+  const code = error instanceof ApiError ? error.code : '';
+  useRetryOnRecovery(code, retry);
+  // The shell prompts for credentials (shell/auth-banner.tsx).
+  if (code === 'unauthenticated')
+    return <p class="quiet">{getSignInLink() === null ? 'Enter a token' : 'Sign in'} above to see this.</p>;
+  const isStale = currentLocation.value.parameters['consistency'] === 'stale';
+  // Loss of quorum is a cluster state rather than a failure, so it is shown as a warning.
+  const severity = noQuorumCodes.includes(code) ? 'warn' : 'error';
+  const links =
+    code === 'no-answer' && cluster.value !== null ? getPeerLinks(cluster.value, currentLocation.value) : [];
+  return (
+    <p class={severity} role="alert">
+      <InlineCodeText text={message.charAt(0).toUpperCase() + message.slice(1)} />{' '}
+      {links.length === 0 ? null : (
+        <>
+          Or go on through <PeerLinks links={links} />.{' '}
+        </>
+      )}
+      {retry === undefined || permanentErrorCodes.includes(code) ? null : <button onClick={retry}>try again</button>}{' '}
+      {noQuorumCodes.includes(code) && !isStale ? (
+        <button onClick={() => replaceParameters({ consistency: 'stale' })}>show what this node has</button>
+      ) : null}
+    </p>
+  );
+}
+
+/** Calls `retry` when a new cluster status shows that the failed request can succeed. */
+function useRetryOnRecovery(code: string, retry: (() => void) | undefined): void {
+  const statusAtMount = useRef(cluster.peek());
+  const status = cluster.value;
+  useEffect(() => {
+    if (status !== null && status !== statusAtMount.current && hasRecovered(code, status)) retry?.();
+  }, [status]);
+}
+
+/** Whether a cluster status received after the error shows that its cause is gone. */
+export const hasRecovered = (code: string, { ready, leader }: Pick<Cluster, 'ready' | 'leader'>): boolean =>
+  code === 'no-answer' || (noQuorumCodes.includes(code) && ready && leader !== null);

@@ -1,0 +1,55 @@
+/** Compares the duration of a call with its baseline: the calls to the same operation in the surrounding hour. */
+import { shorterThan } from '../../src/common/duration-quantile.ts';
+import { slowerText, usualCallsMin } from '../../src/common/format.ts';
+import type { UsualCalls } from '../../src/common/http-answers.ts';
+import { getJson } from '../api.ts';
+import { formatQueryValue } from '../search-box/query-syntax.ts';
+
+export interface Operation {
+  readonly service: string;
+  readonly name: string;
+}
+
+/** `atNs` is in ns since the epoch. */
+export async function fetchBaselines(
+  operations: readonly Operation[],
+  atNs: bigint,
+  signal: AbortSignal,
+): Promise<readonly UsualCalls[]> {
+  const q = operations
+    .map(({ service, name }) => `service:${formatQueryValue(service)} operation:${formatQueryValue(name)}`)
+    .join(' or ');
+  const response = await getJson<{ operations: readonly UsualCalls[] }>('/api/v1/usual', { q, at: `${atNs}` }, signal);
+  return response.operations;
+}
+
+/**
+ * Returns the baseline with the same span kind and a target address that appears among the span's attribute values.
+ * Falls back to the baseline without an address.
+ */
+export function findBaseline(
+  calls: readonly UsualCalls[],
+  kind: string,
+  attributes: readonly { readonly value: string }[],
+): UsualCalls | null {
+  const sameKind = calls.filter((baseline) => baseline.kind === (kind || 'unspecified'));
+  const values = new Set(attributes.map(({ value }) => value));
+  return sameKind.find(({ to }) => to !== '' && values.has(to)) ?? sameKind.find(({ to }) => to === '') ?? null;
+}
+
+export interface ObservedCall extends Operation {
+  /** The span kind as written in queries, or empty if unspecified. */
+  readonly kind: string;
+  readonly atNs: bigint;
+  readonly durationNs: number;
+  readonly attributes: readonly { readonly value: string }[];
+}
+
+/** Returns `slower than 98 % of 4,987 such calls in that hour`, or null if there are too few calls to compare with. */
+export async function describeSlowness(call: ObservedCall, signal: AbortSignal): Promise<string | null> {
+  const baseline = findBaseline(await fetchBaselines([call], call.atNs, signal), call.kind, call.attributes);
+  return baseline === null || baseline.calls < usualCallsMin ? null : formatSlowness(baseline, call.durationNs);
+}
+
+export const formatSlowness = ({ calls, fineDurations }: UsualCalls, durationNs: number): string =>
+  slowerText(shorterThan(fineDurations, durationNs), calls);

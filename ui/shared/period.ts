@@ -1,0 +1,122 @@
+/**
+ * The time period of the statistics views: `last=6h` in the URL, or `from` and `to` in ns. Defaults to the last hour.
+ */
+import { withParameters, currentLocation, type UiLocation, formatUrl } from '../router.ts';
+import type { QueryParameters } from '../api.ts';
+import { formatClock, parseTimestampNs, toMs, toNs } from '../format.ts';
+import { getNodeUrl } from '../proxy-path.ts';
+import { settings } from '../settings.ts';
+import { copyToClipboard } from '../shell/clipboard.ts';
+import { minuteMs } from '../../src/common/units.ts';
+
+export const periodPresets = {
+  '15m': { ms: 15 * minuteMs, words: '15 min' },
+  '1h': { ms: 60 * minuteMs, words: 'hour' },
+  '6h': { ms: 360 * minuteMs, words: '6 h' },
+  '1d': { ms: 1_440 * minuteMs, words: 'day' },
+  '7d': { ms: 7 * 1_440 * minuteMs, words: '7 days' },
+} as const;
+export type PeriodPreset = keyof typeof periodPresets;
+export const defaultPreset: PeriodPreset = '1h';
+
+const unitMs = { s: 1_000, m: minuteMs, h: 60 * minuteMs, d: 1_440 * minuteMs, w: 10_080 * minuteMs } as const;
+
+/** Parses a length such as `6h`. Returns null if it is invalid. */
+export function parseLengthMs(length: string): number | null {
+  const [, count = '', unit = ''] = /^(\d{1,6})([smhdw])$/.exec(length) ?? [];
+  return count === '' ? null : Number(count) * unitMs[unit as keyof typeof unitMs];
+}
+
+/**
+ * Returns a relative start time, rounded to a whole minute so that counts and trace lists cover the same spans. The
+ * node resolves it against its own clock. Periods with hourly steps are rounded to a whole hour
+ * (src/query/scan/time-steps.ts).
+ */
+export function toAlignedRelativeTime(length: string): string {
+  return `now-${length}/${(parseLengthMs(length) ?? 0) >= 30 * unitMs.h ? 'h' : 'm'}`;
+}
+
+export interface Period {
+  /** Null if the period has an absolute start and end. */
+  readonly last: PeriodPreset | null;
+  /** Uniquely identifies the period. */
+  readonly key: string;
+  /** For example, `in the last hour`. */
+  readonly label: string;
+  readonly lengthMs: number;
+  /** Null if the period ends now. */
+  readonly endMs: number | null;
+  /** Returns the `from` and `to` request parameters. */
+  readonly getParameters: () => QueryParameters;
+}
+
+export function getPeriod({ parameters }: UiLocation): Period {
+  const { last = defaultPreset } = parameters;
+  const [from, to] = [parameters['from'], parameters['to']].map((time) => parseTimestampNs(time ?? ''));
+  if (typeof from === 'string' && typeof to === 'string') {
+    const { zone } = settings.value;
+    const formatNs = (ns: string): string => formatClock(toMs(ns), zone);
+    return {
+      last: null,
+      key: `${from} ${to}`,
+      label: `from ${formatNs(from)} to ${formatNs(to)}`,
+      lengthMs: Math.max(1, toMs(to) - toMs(from)),
+      endMs: toMs(to),
+      getParameters: () => ({ from, to }),
+    };
+  }
+  const length = Object.hasOwn(periodPresets, last) ? (last as PeriodPreset) : defaultPreset;
+  return {
+    last: length,
+    key: length,
+    label: `in the last ${periodPresets[length].words}`,
+    lengthMs: periodPresets[length].ms,
+    endMs: null,
+    getParameters: () => ({ from: toAlignedRelativeTime(length) }),
+  };
+}
+
+/** The part of a period that has data. A new cluster has less history than the period covers. */
+export interface EffectivePeriod {
+  readonly ms: number;
+  /** `since 14:20`, or the label of the period. */
+  readonly label: string;
+}
+
+/** An empty start shorter than this fraction of the period is ignored. */
+const negligibleShare = 1 / 20;
+const minPeriodMs = 10_000;
+
+/** `firstMs` is the time of the first span. */
+export function getEffectivePeriod(
+  { lengthMs, label, endMs }: Period,
+  firstMs: number | null,
+  nowMs: number = Date.now(),
+): EffectivePeriod {
+  const end = endMs ?? nowMs;
+  if (firstMs === null || firstMs - (end - lengthMs) < negligibleShare * lengthMs) return { ms: lengthMs, label };
+  const startLabel = formatClock(firstMs, settings.value.zone, nowMs);
+  return { ms: Math.max(minPeriodMs, end - firstMs), label: endMs === null ? `since ${startLabel}` : label };
+}
+
+/** Returns the URL parameters that carry the period over to another view. */
+export function getPeriodParameters(): Readonly<Record<string, string>> {
+  const { last, from, to } = currentLocation.value.parameters;
+  return Object.fromEntries(
+    Object.entries({ last, from, to }).filter((entry): entry is [string, string] => entry[1] !== undefined),
+  );
+}
+
+/** Returns a link to the traces that match `query` in the current period. */
+export function buildTracesLink(query: string): string {
+  const { last } = getPeriod(currentLocation.value);
+  const { from = '', to = '' } = currentLocation.value.parameters;
+  const parameters = last === null ? { q: query, from, to } : { q: `${query} last:${last}` };
+  return formatUrl({ path: '/ui/', parameters });
+}
+
+/** Copies a link with an absolute time range, so that it shows the same data later. */
+export function copyPeriodLink(fromMs: number, endMs: number): void {
+  const pinned = withParameters(currentLocation.peek(), { last: null, from: toNs(fromMs), to: toNs(endMs) });
+  void copyToClipboard(getNodeUrl() + formatUrl(pinned), 'the link to what you see');
+}

@@ -1,0 +1,87 @@
+/** A hook that loads data for a component, with optional polling. */
+import { useEffect, useRef, useState } from 'preact/hooks';
+
+export interface RequestState<Value> {
+  /** The latest result, which is kept while the next request is in flight. Null until the first result arrives. */
+  readonly value: Value | null;
+  readonly error: unknown;
+  readonly isLoading: boolean;
+  readonly retry: () => void;
+}
+
+interface PollOptions<Value> {
+  /** 0 disables polling. */
+  readonly pollIntervalMs?: number;
+  /** Whether the result lacks data that may arrive soon. If so, the request is repeated after a short delay. */
+  readonly isIncomplete?: (value: Value) => boolean;
+}
+
+const minRetryDelayMs = 2_000;
+/** The retry delay is at least this multiple of the request's duration. */
+const retryDelayFactor = 20;
+
+/** Returns the delay before an empty or incomplete result is requested again. */
+export const getRetryDelayMs = (elapsedMs: number): number => Math.max(minRetryDelayMs, retryDelayFactor * elapsedMs);
+
+/** Returns the time until the next request, or null if none is needed. */
+export function getPollIntervalMs<Value>(
+  value: Value | null,
+  elapsedMs: number,
+  { pollIntervalMs = 0, isIncomplete = () => false }: PollOptions<Value>,
+): number | null {
+  if (value !== null && isIncomplete(value)) return Math.min(pollIntervalMs || Infinity, getRetryDelayMs(elapsedMs));
+  return pollIntervalMs === 0 ? null : pollIntervalMs;
+}
+
+/** Exponential backoff: doubles the interval for each consecutive error. */
+export const applyBackoff = (pollIntervalMs: number, errorCount: number): number =>
+  Math.min(Math.max(pollIntervalMs, maxBackoffMs), pollIntervalMs * 2 ** errorCount);
+const maxBackoffMs = 30_000;
+
+/**
+ * Calls `load` on mount and whenever `key` changes, and polls according to `options` while the page is visible. `load`
+ * receives a signal that aborts obsolete requests, and a callback for partial results.
+ */
+export function useRequest<Value>(
+  key: string,
+  load: (signal: AbortSignal, onPartial: (part: Value) => void) => Promise<Value>,
+  options: PollOptions<Value> = {},
+): RequestState<Value> {
+  const [state, setState] = useState<Omit<RequestState<Value>, 'retry'>>({ value: null, error: null, isLoading: true });
+  const [attempt, setAttempt] = useState(0);
+  const elapsedMs = useRef(0);
+  const errorCount = useRef(0);
+  useEffect(() => {
+    const controller = new AbortController();
+    const startedMs = Date.now();
+    setState(({ value }) => ({ value, error: null, isLoading: true }));
+    const onPartial = (value: Value): void =>
+      void (controller.signal.aborted || setState({ value, error: null, isLoading: true }));
+    load(controller.signal, onPartial).then(
+      (value) => {
+        if (controller.signal.aborted) return;
+        elapsedMs.current = Date.now() - startedMs;
+        errorCount.current = 0;
+        setState({ value, error: null, isLoading: false });
+      },
+      (error: unknown) => {
+        if (controller.signal.aborted) return;
+        errorCount.current += 1;
+        setState(({ value }) => ({ value, error, isLoading: false }));
+      },
+    );
+    return () => controller.abort();
+  }, [key, attempt]);
+  const retry = (): void => setAttempt((previous) => previous + 1);
+  const isLoading = useRef(true);
+  isLoading.current = state.isLoading;
+  const baseIntervalMs = getPollIntervalMs(state.value, elapsedMs.current, options);
+  const intervalMs = baseIntervalMs && applyBackoff(baseIntervalMs, errorCount.current);
+  useEffect(() => {
+    if (intervalMs === null) return undefined;
+    // Skip a poll while a request is in flight, so that a slow request can finish.
+    const timer = setInterval(() => document.hidden || isLoading.current || retry(), intervalMs);
+    return () => clearInterval(timer);
+  }, [intervalMs]);
+  return { ...state, retry };
+}
