@@ -1,15 +1,16 @@
 /**
- * `make failover`: measures how long writes stop when the leader is killed. Three real nodes are under a small load. In
- * each round the leader is killed with -9, the time until each survivor acknowledges a new export is measured, and the
- * node is started again. At the end every acknowledged span is looked up on every node. A missing span fails the run.
+ * `make failover`: measures how long writes are unavailable after the leader is killed. Three real nodes run under
+ * light load. Each round kills the leader with SIGKILL, measures the time until each survivor acknowledges a new
+ * export, and restarts the node. Finally, every acknowledged span is looked up on every node, and a missing span fails
+ * the run.
  */
 import { tmpdir } from 'node:os';
 import { parseArgs } from 'node:util';
-import { natural } from './harness/command-line.ts';
-import { machine, type Machine } from './harness/measure.ts';
-import { Stage } from './harness/stage.ts';
-import { latency } from './harness/statistics.ts';
-import { table } from './harness/table.ts';
+import { parsePositiveInteger } from './harness/command-line.ts';
+import { getMachineInfo, type MachineInfo } from './harness/measure.ts';
+import { Testbed } from './harness/testbed.ts';
+import { summarizeLatency } from './harness/statistics.ts';
+import { formatTable } from './harness/table.ts';
 import { type Failover, killLeaders, type Kills } from './sections/kill-leaders.ts';
 
 const { values } = parseArgs({
@@ -29,53 +30,53 @@ if (values.help) {
   --verbose     a line for each kill`);
   process.exit(0);
 }
-const kills = natural(values, 'kills');
-const nodes = natural(values, 'nodes');
+const kills = parsePositiveInteger(values, 'kills');
+const nodes = parsePositiveInteger(values, 'nodes');
 
-await Stage.run({ parent: values.dir, nodes }, async (stage) => {
-  const before = machine(stage.directory);
-  let kill = 0;
-  const result = await killLeaders(await stage.startCluster(), kills, (id, round) => {
-    kill += 1;
-    if (values.verbose) console.log(`kill ${kill} of ${id}: ${line(round)}`);
+await Testbed.run({ parent: values.dir, nodes }, async (testbed) => {
+  const machineInfo = getMachineInfo(testbed.directory);
+  let killCount = 0;
+  const result = await killLeaders(await testbed.startCluster(), kills, (id, round) => {
+    killCount += 1;
+    if (values.verbose) console.log(`kill ${killCount} of ${id}: ${formatRound(round)}`);
   });
-  console.log(report(result, before));
+  console.log(formatReport(result, machineInfo));
   process.exitCode = result.missing.length === 0 ? 0 : 1;
 });
 
-function line({ firstAckMs, noticedMs, electedMs, terms }: Failover): string {
+function formatRound({ firstAckMs, noticedMs, electedMs, terms }: Failover): string {
   const acks = [...firstAckMs].map(([id, ms]) => `${id} acks after ${ms.toFixed(0)} ms`);
-  const inTerms = terms === 1 ? '' : ` in ${terms} terms`;
-  return `noticed after ${noticedMs.toFixed(0)} ms, elected after ${electedMs.toFixed(0)} ms${inTerms}, ${acks.join(', ')}`;
+  const termsSuffix = terms === 1 ? '' : ` in ${terms} terms`;
+  return `noticed after ${noticedMs.toFixed(0)} ms, elected after ${electedMs.toFixed(0)} ms${termsSuffix}, ${acks.join(', ')}`;
 }
 
-function report({ rounds, ...acked }: Kills, before: Machine): string {
-  const last = ({ firstAckMs }: Failover): number => Math.max(...firstAckMs.values());
+function formatReport({ rounds, ...acked }: Kills, machineInfo: MachineInfo): string {
+  const lastAckMs = ({ firstAckMs }: Failover): number => Math.max(...firstAckMs.values());
   const rows: readonly [string, readonly number[]][] = [
     ['killed to first ack, through each survivor', rounds.flatMap(({ firstAckMs }) => [...firstAckMs.values()])],
-    ['... through the later of them', rounds.map(last)],
+    ['... through the later of them', rounds.map(lastAckMs)],
     ['ack of the export sent at the kill', rounds.flatMap(({ firstExportMs }) => [...firstExportMs.values()])],
     ['killed to noticed', rounds.map(({ noticedMs }) => noticedMs)],
     ['noticed to elected', rounds.map(({ noticedMs, electedMs }) => electedMs - noticedMs)],
-    ['elected to acks through all', rounds.map((round) => last(round) - round.electedMs)],
+    ['elected to acks through all', rounds.map((round) => lastAckMs(round) - round.electedMs)],
   ];
-  const split = rounds.filter(({ terms }) => terms > 1).length;
+  const splitVotes = rounds.filter(({ terms }) => terms > 1).length;
   return [
-    `${rounds.length} leaders of ${nodes} nodes killed (-9) under load; ${before.cpus} CPUs (${before.cpuModel}), shared by ` +
-      `nodes and clients; ${before.fileSystem}; load average before the run ${before.loadAverage.toFixed(1)}`,
+    `${rounds.length} leaders of ${nodes} nodes killed (-9) under load; ${machineInfo.cpus} CPUs (${machineInfo.cpuModel}), shared by ` +
+      `nodes and clients; ${machineInfo.fileSystem}; load average before the run ${machineInfo.loadAverage.toFixed(1)}`,
     '',
-    ...table(
+    ...formatTable(
       ['ms', 'p50', 'p99', 'max'],
       rows.map(([name, samples]) => [name, ...formatLatency(samples)]),
     ),
     '',
-    `elections that took more than one term   ${split}`,
+    `elections that took more than one term   ${splitVotes}`,
     `acked spans missing on some node         ${acked.missing.length} of ${acked.spans.toLocaleString('en')}`,
     ...acked.missing.slice(0, 10).map((span) => `  ${span}`),
   ].join('\n');
 }
 
 function formatLatency(samples: readonly number[]): string[] {
-  const { p50, p99, max } = latency(samples);
+  const { p50, p99, max } = summarizeLatency(samples);
   return [p50, p99, max].map((ms) => ms.toFixed(0));
 }

@@ -1,7 +1,6 @@
 /**
- * `make bench`: measures every performance target of the design on this machine, in one run beside a three-node etcd.
- * Elections, errors and retries during the run are printed with the figures, because without them the figures would
- * mean nothing.
+ * `make bench`: measures every performance target on this machine, with a three-node etcd cluster as the baseline.
+ * Elections, errors and retries are reported with the results, because they can invalidate a measurement.
  */
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -9,13 +8,13 @@ import { dirname, join } from 'node:path';
 import { parseArgs } from 'node:util';
 import type { LocalCluster } from '../cluster/local-cluster.ts';
 import { limits } from '../src/common/limits.ts';
-import { natural, refuse, say } from './harness/command-line.ts';
-import { etcdVersion } from './harness/etcd-cluster.ts';
-import { commit, machine } from './harness/measure.ts';
-import { Stage } from './harness/stage.ts';
+import { parsePositiveInteger, exitWithUsageError, logProgress } from './harness/command-line.ts';
+import { getEtcdVersion } from './harness/etcd-cluster.ts';
+import { getCommit, getMachineInfo } from './harness/measure.ts';
+import { Testbed } from './harness/testbed.ts';
 import { spansPerBatch } from './load/load-messages.ts';
-import { render } from './report.ts';
-import { type BenchResult, type FailoverResult, type Part, parts } from './result.ts';
+import { renderReport } from './report.ts';
+import { type BenchResult, type FailoverResult, type Section, sections } from './result.ts';
 import { spansPerBlock } from './search/search-store.ts';
 import { measureSearches } from './search/searches.ts';
 import { measureArchive } from './sections/archive.ts';
@@ -38,7 +37,7 @@ import { browserIsMissing, measureUi } from './sections/ui.ts';
 const usage = `make bench ROUNDS=5 SECONDS=10 ONLY=load,matrix, or node bench/main.ts with:
   --rounds 5        alternating rounds, Quorate, etcd, Quorate, etcd, of every row
   --seconds 10      length of each phase; of those of the load matrix half of that
-  --only PARTS      of ${parts.join(',')}; the default is all
+  --only PARTS      of ${sections.join(',')}; the default is all
   --spans 2000000   at least so many are stored before anything is looked up or restarted; 10000000 for searches and the archive.
                     Half of them are deleted
   --kills 10        leaders to kill
@@ -51,7 +50,7 @@ const { values } = parseArgs({
   options: {
     rounds: { type: 'string', default: '5' },
     seconds: { type: 'string', default: '10' },
-    only: { type: 'string', default: parts.join() },
+    only: { type: 'string', default: sections.join() },
     spans: { type: 'string' },
     kills: { type: 'string', default: '10' },
     nodes: { type: 'string', default: '3' },
@@ -65,21 +64,23 @@ if (values.help) {
   process.exit(0);
 }
 
-const rounds = natural(values, 'rounds');
-const seconds = natural(values, 'seconds');
-const spans = values.spans === undefined ? null : natural(values, 'spans');
-const kills = natural(values, 'kills');
-const nodes = natural(values, 'nodes');
-const asked = values.only.split(',').map((name) => parts.find((part) => part === name) ?? noPart(name));
-const has = (part: Part): boolean => asked.includes(part);
+const rounds = parsePositiveInteger(values, 'rounds');
+const seconds = parsePositiveInteger(values, 'seconds');
+const spans = values.spans === undefined ? null : parsePositiveInteger(values, 'spans');
+const kills = parsePositiveInteger(values, 'kills');
+const nodes = parsePositiveInteger(values, 'nodes');
+const selected = values.only
+  .split(',')
+  .map((name) => sections.find((section) => section === name) ?? rejectUnknownSection(name));
+const isSelected = (section: Section): boolean => selected.includes(section);
 const startedAt = new Date().toISOString();
-const version = has('load') ? etcdVersion() : undefined;
-if (has('ui') && browserIsMissing())
-  refuse("Chromium is missing: install Debian's package chromium, or name the other parts with --only.");
+const version = isSelected('load') ? getEtcdVersion() : undefined;
+if (isSelected('ui') && browserIsMissing())
+  exitWithUsageError("Chromium is missing: install Debian's package chromium, or name the other parts with --only.");
 
-await Stage.run({ parent: values.dir ?? tmpdir(), nodes }, async (stage) => {
-  const result = await measure(stage);
-  const text = render(result);
+await Testbed.run({ parent: values.dir ?? tmpdir(), nodes }, async (testbed) => {
+  const result = await measure(testbed);
+  const text = renderReport(result);
   console.log(`\n${text}`);
   const path = values.json ?? join(import.meta.dirname, 'results', 'local', `${startedAt.replaceAll(':', '')}.json`);
   mkdirSync(dirname(path), { recursive: true });
@@ -88,31 +89,31 @@ await Stage.run({ parent: values.dir ?? tmpdir(), nodes }, async (stage) => {
   console.log(`\nwritten to ${path}, and the text beside it`);
 });
 
-async function measure(stage: Stage): Promise<BenchResult> {
-  const { directory } = stage;
-  const conditions = { commit: commit(), startedAt, machine: machine(directory), rounds, seconds };
+async function measure(testbed: Testbed): Promise<BenchResult> {
+  const { directory } = testbed;
+  const conditions = { commit: getCommit(), startedAt, machine: getMachineInfo(directory), rounds, seconds };
   const options = { rounds, seconds, spans: spans ?? 2_000_000 };
   const largeStoreSpans = spans ?? 10_000_000;
   const searchStore =
     values.dir === undefined ? join(directory, 'searches') : join(values.dir, `quorate-searches-${largeStoreSpans}`);
-  // First, because no other node may run beside it.
-  const searches = has('search') ? await measureSearches(searchStore, largeStoreSpans) : undefined;
-  if (searches !== undefined && asked.every((part) => part === 'search')) {
+  // Runs first, because no other node may be running at the same time.
+  const searches = isSelected('search') ? await measureSearches(searchStore, largeStoreSpans) : undefined;
+  if (searches !== undefined && selected.every((section) => section === 'search')) {
     const bytesPerSpan = searches.otlpBytes / searches.spans;
     return { ...conditions, nodes: 1, bytesPerSpan, spansPerBatch: spansPerBlock, searches };
   }
-  const cells = has('cells') ? await measureCells(directory, options) : undefined;
-  if (cells !== undefined && asked.length === 1)
+  const cells = isSelected('cells') ? await measureCells(directory, options) : undefined;
+  if (cells !== undefined && selected.length === 1)
     return { ...conditions, nodes: 3, bytesPerSpan: cells.bytesPerSpan, spansPerBatch, cells };
-  const archive = has('archive') ? await measureArchive(directory, largeStoreSpans) : undefined;
-  if (archive !== undefined && asked.length === 1)
+  const archive = isSelected('archive') ? await measureArchive(directory, largeStoreSpans) : undefined;
+  if (archive !== undefined && selected.length === 1)
     return { ...conditions, nodes: 0, bytesPerSpan: archive.otlpBytesPerSpan, spansPerBatch: spansPerBlock, archive };
-  const besideArchive = has('beside-archive') ? await measureBesideArchive(stage, options) : undefined;
+  const besideArchive = isSelected('beside-archive') ? await measureBesideArchive(testbed, options) : undefined;
   const traces = Math.min(limits.deletionTracesMax, Math.ceil(options.spans / 2));
-  const deletion = has('deletion') ? await measureDeletion(stage, traces) : undefined;
-  say(`starting ${nodes} nodes in ${directory}`);
-  const quorate = await stage.startQuorate();
-  await quorate.sendBatchesOf(spansPerBatch);
+  const deletion = isSelected('deletion') ? await measureDeletion(testbed, traces) : undefined;
+  logProgress(`starting ${nodes} nodes in ${directory}`);
+  const quorate = await testbed.startQuorate();
+  await quorate.setBatchSize(spansPerBatch);
   const { bytesPerSpan } = quorate.generator;
   // The remaining sections share one cluster, and run in this order.
   return {
@@ -126,31 +127,33 @@ async function measure(stage: Stage): Promise<BenchResult> {
     archive,
     besideArchive,
     deletion,
-    load: has('load') ? await compare(stage, quorate, options) : undefined,
-    storage: has('storage') ? await measureStorage(quorate, options) : undefined,
-    matrix: has('matrix') ? await measureMatrix(quorate, Math.ceil(seconds / 2)) : undefined,
-    small: has('small') ? await measureSmallExports(quorate, { rounds, seconds: Math.ceil(seconds / 4) }) : undefined,
-    modes: has('modes') ? await measureModes(quorate, options) : undefined,
-    badSearch: has('bad-search') ? await measureBadSearch(quorate, options) : undefined,
-    lock: has('lock') ? await measureLock(stage, quorate, options) : undefined,
-    door: has('door') ? await measureDoor(rounds) : undefined,
-    events: has('events') ? await measureEvents(quorate, options) : undefined,
-    gateway: has('gateway') ? await measureGateway(quorate, options) : undefined,
-    failover: has('failover') ? await measureFailover(quorate.cluster) : undefined,
-    ui: has('ui') ? await measureUi(quorate.cluster.nodes[0]?.http ?? '', rounds) : undefined,
+    load: isSelected('load') ? await compare(testbed, quorate, options) : undefined,
+    storage: isSelected('storage') ? await measureStorage(quorate, options) : undefined,
+    matrix: isSelected('matrix') ? await measureMatrix(quorate, Math.ceil(seconds / 2)) : undefined,
+    small: isSelected('small')
+      ? await measureSmallExports(quorate, { rounds, seconds: Math.ceil(seconds / 4) })
+      : undefined,
+    modes: isSelected('modes') ? await measureModes(quorate, options) : undefined,
+    badSearch: isSelected('bad-search') ? await measureBadSearch(quorate, options) : undefined,
+    lock: isSelected('lock') ? await measureLock(testbed, quorate, options) : undefined,
+    door: isSelected('door') ? await measureDoor(rounds) : undefined,
+    events: isSelected('events') ? await measureEvents(quorate, options) : undefined,
+    gateway: isSelected('gateway') ? await measureGateway(quorate, options) : undefined,
+    failover: isSelected('failover') ? await measureFailover(quorate.cluster) : undefined,
+    ui: isSelected('ui') ? await measureUi(quorate.cluster.nodes[0]?.http ?? '', rounds) : undefined,
   };
 }
 
 async function measureFailover(cluster: LocalCluster): Promise<FailoverResult> {
-  const killed = await killLeaders(cluster, kills, (id) => say(`${id} killed while it led`));
+  const outcome = await killLeaders(cluster, kills, (id) => logProgress(`${id} killed while it led`));
   return {
-    rounds: killed.rounds.map(({ noticedMs, electedMs, terms }) => ({ noticedMs, electedMs, terms })),
-    firstAckMs: killed.rounds.flatMap(({ firstAckMs }) => [...firstAckMs.values()]),
-    missing: killed.missing.length,
-    spans: killed.spans,
+    rounds: outcome.rounds.map(({ noticedMs, electedMs, terms }) => ({ noticedMs, electedMs, terms })),
+    firstAckMs: outcome.rounds.flatMap(({ firstAckMs }) => [...firstAckMs.values()]),
+    missing: outcome.missing.length,
+    spans: outcome.spans,
   };
 }
 
-function noPart(name: string): never {
-  return refuse(`--only takes ${parts.join(', ')}, with commas between, not ${name}.`);
+function rejectUnknownSection(name: string): never {
+  return exitWithUsageError(`--only takes ${sections.join(', ')}, with commas between, not ${name}.`);
 }

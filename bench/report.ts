@@ -1,8 +1,8 @@
-/** Writes the result of a run as text: the conditions, the budget table, the load matrix, and all problems. */
-import { type BudgetRow, budgetRows, writtenRows } from './budget.ts';
+/** Renders a benchmark result as text: the conditions, the budget table, each section, and any anomalies. */
+import { type BudgetRow, buildBudgetRows, buildAmplificationRows } from './budget.ts';
 import type { Phase } from './harness/phases.ts';
-import { latency, spread, type Spread } from './harness/statistics.ts';
-import { figure, formatVerdict, table } from './harness/table.ts';
+import { summarizeLatency, summarizeRounds, type RoundStats } from './harness/statistics.ts';
+import { formatFigure, formatVerdict, formatTable } from './harness/table.ts';
 import { etcdValueBytes } from './load/sender.ts';
 import type { BenchResult } from './result.ts';
 import { renderSearches } from './search/searches.ts';
@@ -20,9 +20,9 @@ import { peaks } from './sections/rounds.ts';
 import { renderSmallExports } from './sections/small-exports.ts';
 import { renderUi } from './sections/ui.ts';
 
-export function render(result: BenchResult): string {
-  const lines = [...conditions(result), '', ...budget(result)];
-  if (result.matrix !== undefined) lines.push('', ...matrix(result.matrix));
+export function renderReport(result: BenchResult): string {
+  const lines = [...renderConditions(result), '', ...renderBudget(result)];
+  if (result.matrix !== undefined) lines.push('', ...renderMatrix(result.matrix));
   if (result.small !== undefined) lines.push('', ...renderSmallExports(result.small));
   if (result.modes !== undefined) lines.push('', ...renderModes(result.modes));
   if (result.lock !== undefined) lines.push('', ...renderLock(result.lock));
@@ -36,76 +36,81 @@ export function render(result: BenchResult): string {
   if (result.archive !== undefined) lines.push('', ...renderArchive(result.archive));
   if (result.besideArchive !== undefined) lines.push('', ...renderBesideArchive(result.besideArchive));
   if (result.deletion !== undefined) lines.push('', ...renderDeletion(result.deletion));
-  lines.push('', ...troubles(result));
+  lines.push('', ...renderAnomalies(result));
   return lines.join('\n');
 }
 
-function conditions({ machine, load, ...result }: BenchResult): string[] {
-  const busy = machine.loadAverage > 0.25 * machine.cpus ? ' (busy with other work: worse than it is)' : '';
+function renderConditions({ machine, load, ...result }: BenchResult): string[] {
+  const busyWarning = machine.loadAverage > 0.25 * machine.cpus ? ' (busy with other work: worse than it is)' : '';
   const lines = [
     `${result.nodes === 1 ? '1 node' : `${result.nodes} nodes`}, CP, OTLP/protobuf over HTTP to all of them in turn, ${result.spansPerBatch} spans an export, ` +
       `${result.bytesPerSpan.toFixed(0)} bytes a span; ${result.seconds} s a phase, ${result.rounds} rounds`,
     `commit ${result.commit}, ${result.startedAt}; ${machine.cpus} CPUs (${machine.cpuModel}), shared by servers and generator; ` +
       `${(machine.memoryMiB / 1024).toFixed(0)} GiB; ${machine.fileSystem}; Node ${machine.node}; Linux ${machine.kernel}; ` +
-      `load average before the run ${machine.loadAverage.toFixed(1)}${busy}`,
+      `load average before the run ${machine.loadAverage.toFixed(1)}${busyWarning}`,
   ];
   if (load === undefined) return lines;
   const sizes = load.disk[0]?.map(({ bytes }) => bytes) ?? [];
-  const limits = sizes.map((bytes) => {
-    const rounds = load.disk.flat().filter((limit) => limit.bytes === bytes);
-    const median = (pick: (limit: (typeof rounds)[number]) => number): number => spread(rounds.map(pick)).median;
+  const probeSummaries = sizes.map((bytes) => {
+    const rounds = load.disk.flat().filter((probe) => probe.bytes === bytes);
+    const median = (pick: (probe: (typeof rounds)[number]) => number): number =>
+      summarizeRounds(rounds.map(pick)).median;
     return (
-      `${bytes / 1024} KiB ${figure(median(({ p50Ms }) => p50Ms))} / ${figure(median(({ p99Ms }) => p99Ms))} ms ` +
-      `(${figure(median(({ bytesPerSecond }) => bytesPerSecond) / 1e6)} MB/s)`
+      `${bytes / 1024} KiB ${formatFigure(median(({ p50Ms }) => p50Ms))} / ${formatFigure(median(({ p99Ms }) => p99Ms))} ms ` +
+      `(${formatFigure(median(({ bytesPerSecond }) => bytesPerSecond) / 1e6)} MB/s)`
     );
   });
-  const idle = (of: string): string =>
-    figure(spread(load.phases.filter((phase) => phase.of !== of).map(({ idleOtherCores }) => idleOtherCores)).median);
-  const generator = (of: string): string =>
-    figure(
-      spread(load.phases.filter((phase) => phase.of === of && phase.name.startsWith('peak')).map(coresOfGenerator))
+  const formatIdleCores = (system: string): string =>
+    formatFigure(
+      summarizeRounds(load.phases.filter((phase) => phase.of !== system).map(({ idleOtherCores }) => idleOtherCores))
         .median,
+    );
+  const formatGeneratorCores = (system: string): string =>
+    formatFigure(
+      summarizeRounds(
+        load.phases.filter((phase) => phase.of === system && phase.name.startsWith('peak')).map(getGeneratorCores),
+      ).median,
     );
   return [
     ...lines,
     `${result.etcd ?? 'etcd'}, 3 members, the same bytes as values of 64 KiB over gRPC to its leader, as many bytes in flight ` +
-      `(${peaks.map((inFlight) => `${putsFor(inFlight, result)} puts for ${inFlight} exports`).join(', ')}); ` +
-      `half of its peak is ${figure(load.halfOfEtcdBytesPerSecond / 1e6)} MB/s`,
-    `append and fdatasync on this disk, alone, p50 / p99: ${limits.join(', ')}`,
-    `CPU of the load generator at peak, not counted: ${generator('Quorate')} cores for Quorate, ${generator('etcd')} for etcd; ` +
-      `of the one that waits for its turn: ${idle('Quorate')} Quorate, ${idle('etcd')} etcd`,
+      `(${peaks.map((inFlight) => `${toEquivalentPuts(inFlight, result)} puts for ${inFlight} exports`).join(', ')}); ` +
+      `half of its peak is ${formatFigure(load.halfOfEtcdBytesPerSecond / 1e6)} MB/s`,
+    `append and fdatasync on this disk, alone, p50 / p99: ${probeSummaries.join(', ')}`,
+    `CPU of the load generator at peak, not counted: ${formatGeneratorCores('Quorate')} cores for Quorate, ${formatGeneratorCores('etcd')} for etcd; ` +
+      `of the one that waits for its turn: ${formatIdleCores('Quorate')} Quorate, ${formatIdleCores('etcd')} etcd`,
   ];
 }
 
-const coresOfGenerator = ({ load }: Phase): number => load.generatorCores;
+const getGeneratorCores = ({ load }: Phase): number => load.generatorCores;
 
-function putsFor(
+function toEquivalentPuts(
   inFlight: number,
   { bytesPerSpan, spansPerBatch }: Pick<BenchResult, 'bytesPerSpan' | 'spansPerBatch'>,
 ): number {
   return Math.ceil((inFlight * bytesPerSpan * spansPerBatch) / etcdValueBytes);
 }
 
-function budget(result: BenchResult): string[] {
-  const verdict = (row: BudgetRow): string => (row.holds === undefined ? '' : formatVerdict(row.holds));
-  const rows = [...budgetRows(result), ...writtenRows(result)].map((row) => [
-    row.what,
+function renderBudget(result: BenchResult): string[] {
+  const verdict = (row: BudgetRow): string => (row.meetsTarget === undefined ? '' : formatVerdict(row.meetsTarget));
+  const rows = [...buildBudgetRows(result), ...buildAmplificationRows(result)].map((row) => [
+    row.label,
     row.unit,
-    row.bar,
-    middle(row.ours),
-    range(row.ours),
-    middle(row.theirs),
-    range(row.theirs),
-    middle(row.ratio),
-    range(row.ratio),
+    row.target,
+    formatMedian(row.ours),
+    formatRange(row.ours),
+    formatMedian(row.theirs),
+    formatRange(row.theirs),
+    formatMedian(row.ratio),
+    formatRange(row.ratio),
     verdict(row),
     row.note ?? '',
   ]);
-  return table(['', '', 'bar', 'Quorate', 'min..max', 'etcd', 'min..max', 'ratio', 'min..max', '', ''], rows, 10);
+  return formatTable(['', '', 'bar', 'Quorate', 'min..max', 'etcd', 'min..max', 'ratio', 'min..max', '', ''], rows, 10);
 }
 
-function matrix(phases: readonly Phase[]): string[] {
-  const head = [
+function renderMatrix(phases: readonly Phase[]): string[] {
+  const header = [
     'load',
     'spans/s',
     'MB/s',
@@ -118,70 +123,72 @@ function matrix(phases: readonly Phase[]): string[] {
   ];
   const rows = phases.map((phase) => {
     const { load } = phase;
-    const none = load.spansAcked === 0;
+    const hasNoExports = load.spansAcked === 0;
     return [
       phase.name,
-      none ? '' : Math.round(load.spansPerSecond).toLocaleString('en'),
-      none ? '' : figure(load.bytesPerSecond / 1e6),
-      none ? '' : figure(phase.cpuUsPerSpan),
-      pair(load.ack),
-      pair(load.lookup),
-      figure(phase.leaderLoopDelayP99Ms),
-      `${figure(phase.cpuCores)} + ${figure(load.generatorCores)}`,
+      hasNoExports ? '' : Math.round(load.spansPerSecond).toLocaleString('en'),
+      hasNoExports ? '' : formatFigure(load.bytesPerSecond / 1e6),
+      hasNoExports ? '' : formatFigure(phase.cpuUsPerSpan),
+      formatP50P99(load.ack),
+      formatP50P99(load.lookup),
+      formatFigure(phase.leaderLoopDelayP99Ms),
+      `${formatFigure(phase.cpuCores)} + ${formatFigure(load.generatorCores)}`,
       `${(100 * Math.max(...Object.values(phase.cpuSharePerServer))).toFixed(0)} %`,
     ];
   });
-  return table(head, rows);
+  return formatTable(header, rows);
 }
 
-/** Problems during the run. Any of them would make the figures worthless. */
-function troubles({ load, matrix: cells = [], storage, badSearch }: BenchResult): string[] {
-  const searched = [...(badSearch?.without ?? []), ...(badSearch?.beside ?? [])];
-  const phases = [...(load?.phases ?? []), ...cells, ...searched];
-  const sum = (pick: (phase: Phase) => number, of = phases): number =>
-    of.reduce((total, phase) => total + pick(phase), 0);
+/** Lists elections, retries, errors and similar events that would invalidate the results. */
+function renderAnomalies({ load, matrix: matrixPhases = [], storage, badSearch }: BenchResult): string[] {
+  const searchPhases = [...(badSearch?.without ?? []), ...(badSearch?.beside ?? [])];
+  const phases = [...(load?.phases ?? []), ...matrixPhases, ...searchPhases];
+  const sum = (pick: (phase: Phase) => number, subset = phases): number =>
+    subset.reduce((total, phase) => total + pick(phase), 0);
   const elections = (name: string): number =>
     sum(
-      ({ elections: came }) => came,
+      ({ elections: count }) => count,
       phases.filter((phase) => phase.of === name),
     );
-  const counted = (pick: (phase: Phase) => Readonly<Record<string, number>>): string => {
-    const all: Record<string, number> = {};
+  const formatCounts = (pick: (phase: Phase) => Readonly<Record<string, number>>): string => {
+    const totals: Record<string, number> = {};
     for (const { of, ...phase } of phases) {
       for (const [key, count] of Object.entries(pick({ of, ...phase })))
-        all[`${of}: ${key}`] = (all[`${of}: ${key}`] ?? 0) + count;
+        totals[`${of}: ${key}`] = (totals[`${of}: ${key}`] ?? 0) + count;
     }
     return (
-      Object.entries(all)
+      Object.entries(totals)
         .map(([key, count]) => `${count} x ${key}`)
         .join(', ') || 'none'
     );
   };
   const lookups =
-    sum((phase) => phase.load.lookup.count) + (storage?.warm ?? []).reduce((all, { count }) => all + count, 0);
-  const wrong = sum((phase) => phase.load.lookupsWrong) + (storage?.lookupsWrong ?? 0);
-  const large = latency(load?.largeTraceReads ?? []);
+    sum((phase) => phase.load.lookup.count) + (storage?.warm ?? []).reduce((total, { count }) => total + count, 0);
+  const wrongLookups = sum((phase) => phase.load.lookupsWrong) + (storage?.lookupsWrong ?? 0);
+  const largeReads = summarizeLatency(load?.largeTraceReads ?? []);
   return [
     `elections under load        Quorate ${elections('Quorate') + (storage?.elections ?? 0)}, etcd ${elections('etcd')}`,
-    `sent again after            ${counted((phase) => phase.load.retries)}`,
-    `refused for good            ${counted((phase) => phase.load.refused)}`,
-    `errors                      ${counted((phase) => phase.load.errors)}`,
-    `acked but not shown         ${wrong} of ${lookups.toLocaleString('en')} lookups`,
+    `sent again after            ${formatCounts((phase) => phase.load.retries)}`,
+    `refused for good            ${formatCounts((phase) => phase.load.refused)}`,
+    `errors                      ${formatCounts((phase) => phase.load.errors)}`,
+    `acked but not shown         ${wrongLookups} of ${lookups.toLocaleString('en')} lookups`,
     `open loop fell behind       ${sum((phase) => phase.load.skipped)} requests not begun`,
     ...(load === undefined
       ? []
-      : [`100,000-span trace as JSON  read ${large.count} times, median ${figure(large.p50 / 1_000)} s`]),
+      : [
+          `100,000-span trace as JSON  read ${largeReads.count} times, median ${formatFigure(largeReads.p50 / 1_000)} s`,
+        ]),
   ];
 }
 
-function middle(of: Spread | undefined): string {
-  return of === undefined || of.rounds === 0 ? '' : figure(of.median);
+function formatMedian(stats: RoundStats | undefined): string {
+  return stats === undefined || stats.rounds === 0 ? '' : formatFigure(stats.median);
 }
 
-function range(of: Spread | undefined): string {
-  return of === undefined || of.rounds < 2 ? '' : `${figure(of.min)}..${figure(of.max)}`;
+function formatRange(stats: RoundStats | undefined): string {
+  return stats === undefined || stats.rounds < 2 ? '' : `${formatFigure(stats.min)}..${formatFigure(stats.max)}`;
 }
 
-function pair({ count, p50, p99 }: { count: number; p50: number; p99: number }): string {
-  return count === 0 ? '' : `${figure(p50)} / ${figure(p99)}`;
+function formatP50P99({ count, p50, p99 }: { count: number; p50: number; p99: number }): string {
+  return count === 0 ? '' : `${formatFigure(p50)} / ${formatFigure(p99)}`;
 }

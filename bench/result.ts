@@ -1,5 +1,5 @@
-/** The result of one run of the bench, as written to JSON. Parts that were not asked for are absent. */
-import type { Machine } from './harness/measure.ts';
+/** The result of a benchmark run, as written to the JSON file. Sections that were not selected are absent. */
+import type { MachineInfo } from './harness/measure.ts';
 import type { Phase } from './harness/phases.ts';
 import type { SearchesResult } from './search/searches.ts';
 import type { ArchiveResult } from './sections/archive.ts';
@@ -18,7 +18,7 @@ import type { SmallExportsCell } from './sections/small-exports.ts';
 import type { StorageResult } from './sections/storage.ts';
 import type { UiResult } from './sections/ui.ts';
 
-export const parts = [
+export const sections = [
   'load',
   'storage',
   'matrix',
@@ -37,11 +37,11 @@ export const parts = [
   'beside-archive',
   'deletion',
 ] as const;
-export type Part = (typeof parts)[number];
+export type Section = (typeof sections)[number];
 
 export interface FailoverResult {
   readonly rounds: readonly Omit<Failover, 'firstAckMs' | 'firstExportMs'>[];
-  /** Time until the first ack through each survivor, ms. */
+  /** Time until each survivor's first ack. */
   readonly firstAckMs: readonly number[];
   readonly missing: number;
   readonly spans: number;
@@ -50,7 +50,7 @@ export interface FailoverResult {
 export interface BenchResult {
   readonly commit: string;
   readonly startedAt: string;
-  readonly machine: Machine;
+  readonly machine: MachineInfo;
   readonly etcd?: string | undefined;
   readonly nodes: number;
   readonly rounds: number;
@@ -62,7 +62,9 @@ export interface BenchResult {
   readonly matrix?: readonly Phase[] | undefined;
   readonly small?: readonly SmallExportsCell[] | undefined;
   readonly modes?: readonly ModesResult[] | undefined;
+  /** Overhead of TLS, authentication and rate limiting. */
   readonly lock?: LockResult | undefined;
+  /** Cost of authorizing one request. */
   readonly door?: DoorResult | undefined;
   readonly events?: EventsResult | undefined;
   readonly gateway?: GatewayResult | undefined;

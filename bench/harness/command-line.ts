@@ -1,18 +1,21 @@
-/** Shared by the programs of the bench: numbers from the command line, errors of one sentence, progress. */
+/** Command-line helpers shared by the benchmarks: flag parsing, usage errors and progress output. */
 
-/** The value of `--name`, a natural number. Any other value ends the program with an error. */
-export function natural<Name extends string>(values: Readonly<Partial<Record<Name, unknown>>>, name: Name): number {
+/** Parses the flag `--name`. Exits with a usage error unless its value is a positive integer. */
+export function parsePositiveInteger<Name extends string>(
+  values: Readonly<Partial<Record<Name, unknown>>>,
+  name: Name,
+): number {
   const value = Number(values[name]);
   if (Number.isSafeInteger(value) && value >= 1) return value;
-  return refuse(`--${name} must be a natural number, not ${String(values[name])}.`);
+  return exitWithUsageError(`--${name} must be a natural number, not ${String(values[name])}.`);
 }
 
-export function refuse(sentence: string): never {
-  console.error(sentence);
+export function exitWithUsageError(message: string): never {
+  console.error(message);
   process.exit(2);
 }
 
-/** Prints progress to stderr, because the figures go to stdout. */
-export function say(what: string): void {
-  console.error(`- ${what}`);
+/** Logs to stderr, because stdout is reserved for results. */
+export function logProgress(message: string): void {
+  console.error(`- ${message}`);
 }

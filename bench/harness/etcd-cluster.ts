@@ -1,9 +1,10 @@
 /**
- * Three members of etcd, as packaged by Debian, on free ports, with their data on the disk under test. They use the
- * defaults of etcd: a put is acked after a majority has synced it to the WAL. Only the quota is raised, so that a long
- * run does not reach it.
+ * A three-member etcd cluster (Debian's package) on free ports, with its data on the disk under test. It uses etcd's
+ * defaults, so a put is acknowledged once a majority has synced it to the WAL. Only the backend quota is raised, so
+ * that long runs do not exceed it.
  *
- * Each round starts a new cluster, because etcd keeps the values of its last 100,000 puts in memory: several GB in a long run.
+ * Each round starts a new cluster, because etcd keeps the values of its last 100,000 puts in memory, which would reach
+ * several GB in a long run.
  */
 import { type ChildProcess, execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';
@@ -11,16 +12,16 @@ import { closeSync, mkdirSync, openSync, readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { freePorts } from '../../cluster/local-ports.ts';
-import { Generator } from '../load/generator.ts';
-import { type LoadOrder, type LoadResult, spansPerBatch } from '../load/load-messages.ts';
-import { refuse } from './command-line.ts';
-import type { Contender } from './contender.ts';
-import { storedBytes, writtenBytes } from './measure.ts';
+import { LoadGenerator } from '../load/generator.ts';
+import { type LoadSpec, type LoadResult, spansPerBatch } from '../load/load-messages.ts';
+import { exitWithUsageError } from './command-line.ts';
+import type { SystemUnderTest } from './system-under-test.ts';
+import { measureStoredBytes, readWrittenBytes } from './measure.ts';
 
 const quotaBytes = 8 * 1024 ** 3;
-const startPatienceMs = 30_000;
-const stopPatienceMs = 5_000;
-const pollMs = 50;
+const startTimeoutMs = 30_000;
+const stopTimeoutMs = 5_000;
+const pollIntervalMs = 50;
 
 interface Member {
   readonly id: string;
@@ -30,26 +31,26 @@ interface Member {
   readonly data: string;
 }
 
-/** The version line of etcd, `etcd Version: 3.4.23`. Exits with an error if etcd is not installed. */
-export function etcdVersion(): string {
+/** Returns etcd's version line, such as `etcd Version: 3.4.23`. Exits with an error if etcd is not installed. */
+export function getEtcdVersion(): string {
   try {
     return execFileSync('etcd', ['--version'], { encoding: 'utf8' }).split('\n')[0] ?? '';
   } catch {
-    return refuse(
+    return exitWithUsageError(
       'etcd is missing: install it (apt-get install etcd-server), or run only parts without it (ONLY=storage,matrix,failover).',
     );
   }
 }
 
-/** Averages over the members, divided by the OTLP bytes put. */
-export interface EtcdDisk {
+/** Space and write amplification: bytes stored and written per OTLP byte, averaged over the members. */
+export interface EtcdAmplification {
   readonly storedShare: number;
   readonly writtenShare: number;
 }
 
-export class EtcdCluster implements Contender {
+export class EtcdCluster implements SystemUnderTest {
   readonly name = 'etcd';
-  #generator: Generator | undefined;
+  #generator: LoadGenerator | undefined;
   readonly directory: string;
   readonly #members: readonly Member[];
   readonly #processes = new Map<string, ChildProcess>();
@@ -63,7 +64,7 @@ export class EtcdCluster implements Contender {
     process.on('exit', this.#onExit);
   }
 
-  /** Starts the members on an empty `directory`. Resolves when they have a leader. Stops them when it rejects. */
+  /** Starts the members in an empty `directory` and waits for a leader. Stops them if startup fails. */
   static async start(directory: string, size = 3): Promise<EtcdCluster> {
     const ports = await freePorts(size);
     mkdirSync(directory, { recursive: true });
@@ -74,9 +75,9 @@ export class EtcdCluster implements Contender {
     const cluster = new EtcdCluster(directory, members);
     try {
       for (const member of members) cluster.#spawn(member);
-      await cluster.#elected();
-      cluster.#generator = new Generator();
-      const { leader } = await cluster.whoLeads();
+      await cluster.#waitForLeader();
+      cluster.#generator = new LoadGenerator();
+      const { leader } = await cluster.getLeader();
       const target = { kind: 'etcd', leader: members.find(({ id }) => id === leader)?.client ?? '' } as const;
       await cluster.#generator.setUp({ target, batches: 96, spansPerBatch, seed: 1 });
       return cluster;
@@ -90,41 +91,41 @@ export class EtcdCluster implements Contender {
     return [...this.#processes].map(([id, { pid = 0 }]) => ({ id, pid }));
   }
 
-  async load(order: LoadOrder): Promise<LoadResult> {
+  async load(spec: LoadSpec): Promise<LoadResult> {
     if (this.#generator === undefined) throw new Error('etcd has not started');
-    return this.#generator.run(order);
+    return this.#generator.run(spec);
   }
 
   async takeLoopDelayP99Ms(): Promise<number> {
     return Number.NaN;
   }
 
-  measureDisk(otlpBytes: number): EtcdDisk {
-    const average = (bytes: readonly number[]): number => bytes.reduce((sum, each) => sum + each, 0) / bytes.length;
+  measureDisk(otlpBytes: number): EtcdAmplification {
+    const average = (bytes: readonly number[]): number => bytes.reduce((sum, value) => sum + value, 0) / bytes.length;
     return {
-      storedShare: average(this.#members.map(({ data }) => storedBytes(data).all)) / otlpBytes,
-      writtenShare: average(this.servers.map(({ pid }) => writtenBytes(pid))) / otlpBytes,
+      storedShare: average(this.#members.map(({ data }) => measureStoredBytes(data).all)) / otlpBytes,
+      writtenShare: average(this.servers.map(({ pid }) => readWrittenBytes(pid))) / otlpBytes,
     };
   }
 
-  async whoLeads(): Promise<{ term: number; leader: string }> {
-    const views = await Promise.all(this.#members.map(async (member) => ({ member, ...(await statusOf(member)) })));
+  async getLeader(): Promise<{ term: number; leader: string }> {
+    const views = await Promise.all(this.#members.map(async (member) => ({ member, ...(await fetchStatus(member)) })));
     const newest = views.toSorted((a, b) => b.term - a.term)[0];
-    const leader = views.find(({ own }) => own === newest?.leader);
+    const leader = views.find(({ memberId }) => memberId === newest?.leader);
     return { term: newest?.term ?? 0, leader: leader?.member.id ?? '' };
   }
 
-  /** Ends all members and removes their data. */
+  /** Stops all members and removes their data. */
   async stop(): Promise<void> {
     this.#generator?.stop();
     await Promise.all(
       [...this.#processes.values()].map(async (child) => {
         if (child.exitCode !== null || child.signalCode !== null) return;
-        const ended = once(child, 'exit');
+        const exited = once(child, 'exit');
         child.kill('SIGTERM');
-        const patience = setTimeout(() => child.kill('SIGKILL'), stopPatienceMs);
-        await ended;
-        clearTimeout(patience);
+        const killTimer = setTimeout(() => child.kill('SIGKILL'), stopTimeoutMs);
+        await exited;
+        clearTimeout(killTimer);
       }),
     );
     this.#processes.clear();
@@ -151,35 +152,35 @@ export class EtcdCluster implements Contender {
     const child = spawn(
       'etcd',
       Object.entries(flags).map(([name, value]) => `--${name}=${value}`),
-      // Each member gets its own process group, so that Ctrl-C in a terminal reaches it only through the bench.
-      { stdio: ['ignore', log, log], detached: true, env: withoutSettings() },
+      // Each member gets its own process group, so that Ctrl-C signals only the benchmark, which then stops them.
+      { stdio: ['ignore', log, log], detached: true, env: getCleanEnvironment() },
     );
     child.on('error', () => undefined);
     closeSync(log);
     this.#processes.set(id, child);
   }
 
-  async #elected(): Promise<void> {
-    const deadline = performance.now() + startPatienceMs;
+  async #waitForLeader(): Promise<void> {
+    const deadline = performance.now() + startTimeoutMs;
     for (;;) {
-      const { leader } = await this.whoLeads().catch(() => ({ leader: '' }));
+      const { leader } = await this.getLeader().catch(() => ({ leader: '' }));
       if (leader !== '') return;
       if (performance.now() > deadline) {
-        const said = this.#members.map(({ data }) => readFileSync(`${data}.log`, 'utf8').slice(-500)).join('\n');
-        throw new Error(`etcd had no leader after ${startPatienceMs / 1_000} s; its last lines:\n${said}`);
+        const logTails = this.#members.map(({ data }) => readFileSync(`${data}.log`, 'utf8').slice(-500)).join('\n');
+        throw new Error(`etcd had no leader after ${startTimeoutMs / 1_000} s; its last lines:\n${logTails}`);
       }
-      await delay(pollMs);
+      await delay(pollIntervalMs);
     }
   }
 }
 
-async function statusOf({ client }: Member): Promise<{ own: string; leader: string; term: number }> {
+async function fetchStatus({ client }: Member): Promise<{ memberId: string; leader: string; term: number }> {
   const response = await fetch(`http://${client}/v3/maintenance/status`, { method: 'POST', body: '{}' });
   const status = (await response.json()) as { header: { member_id: string }; leader?: string; raftTerm?: string };
-  return { own: status.header.member_id, leader: status.leader ?? '', term: Number(status.raftTerm ?? 0) };
+  return { memberId: status.header.member_id, leader: status.leader ?? '', term: Number(status.raftTerm ?? 0) };
 }
 
-/** The environment without ETCD_* variables, which etcd would read as flags. */
-function withoutSettings(): NodeJS.ProcessEnv {
+/** Returns the environment without ETCD_* variables, which etcd would treat as flags. */
+function getCleanEnvironment(): NodeJS.ProcessEnv {
   return Object.fromEntries(Object.entries(process.env).filter(([name]) => !name.startsWith('ETCD_')));
 }

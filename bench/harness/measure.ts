@@ -1,4 +1,4 @@
-/** Reads from the kernel what the servers use: CPU time, memory, bytes stored and written. Linux only. */
+/** Reads resource usage from the kernel: CPU time, memory, and bytes stored and written. Linux only. */
 import { execFile, execFileSync } from 'node:child_process';
 import { readdirSync, readFileSync, statfsSync, statSync, writeFileSync } from 'node:fs';
 import { cpus, loadavg, release, totalmem } from 'node:os';
@@ -6,43 +6,41 @@ import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { MiB } from '../../src/common/units.ts';
 
-const run = promisify(execFile);
+const execFileAsync = promisify(execFile);
 const ticksPerSecond = Number(execFileSync('getconf', ['CLK_TCK'], { encoding: 'utf8' }));
 
-/** User and system time of all threads of a process, in us. */
-export function cpuUs(pid: number): number {
+/** Returns the user plus system time of all threads of a process. */
+export function readCpuUs(pid: number): number {
   return parseCpuUs(readFileSync(`/proc/${pid}/stat`, 'utf8'));
 }
 
-/** Returns user plus system time, in us, from the /proc `stat` line of a process or thread. */
+/** Returns user plus system time from the /proc `stat` line of a process or thread. */
 export function parseCpuUs(stat: string): number {
-  // The name of the command may contain spaces, the fields after it do not. utime and stime are fields 14 and 15.
+  // The command name may contain spaces, so split only what follows it. utime and stime are fields 14 and 15.
   const fields = stat.slice(stat.lastIndexOf(')') + 2).split(' ');
   return ((Number(fields[11]) + Number(fields[12])) * 1e6) / ticksPerSecond;
 }
 
-/**
- * Anonymous and shared memory in MiB. This is the memory of the process itself, without the files that LevelDB maps.
- */
-export function memoryMiB(pid: number): number {
+/** Returns the resident anonymous and shared memory, which excludes the files that LevelDB maps. */
+export function readMemoryMiB(pid: number): number {
   const status = readFileSync(`/proc/${pid}/status`, 'utf8');
   const kib = (name: string): number =>
     Number(new RegExp(`^${name}:\\s+(\\d+) kB`, 'm').exec(status)?.[1] ?? Number.NaN);
   return (kib('RssAnon') + kib('RssShmem')) / 1024;
 }
 
-/** Bytes that a directory takes on disk, and how many of them are ballast files, which only reserve space. */
-export function storedBytes(directory: string): { readonly all: number; readonly ballast: number } {
+/** Returns a directory's disk usage in bytes, and the part used by ballast files, which only reserve space. */
+export function measureStoredBytes(directory: string): { readonly all: number; readonly ballast: number } {
   let all = 0;
   let ballast = 0;
   for (const entry of readdirSync(directory, { withFileTypes: true })) {
     const path = join(directory, entry.name);
     if (entry.isDirectory()) {
-      const inner = storedBytes(path);
+      const inner = measureStoredBytes(path);
       all += inner.all;
       ballast += inner.ballast;
     } else {
-      // The file may be gone, because LevelDB deletes files while it runs.
+      // LevelDB may have deleted the file since the directory was listed.
       const bytes = (statSync(path, { throwIfNoEntry: false })?.blocks ?? 0) * 512;
       all += bytes;
       if (entry.name.includes('ballast')) ballast += bytes;
@@ -52,16 +50,16 @@ export function storedBytes(directory: string): { readonly all: number; readonly
 }
 
 /** Bytes that a process has written to disk since it started, including those of deleted files. */
-export function writtenBytes(pid: number): number {
+export function readWrittenBytes(pid: number): number {
   return Number(/^write_bytes: (\d+)$/m.exec(readFileSync(`/proc/${pid}/io`, 'utf8'))?.[1] ?? Number.NaN);
 }
 
-/** Writes all dirty pages to disk, so that the writes of one system do not slow down the syncs of the next. */
+/** Flushes all dirty pages, so that one system's writes do not slow down the next system's syncs. */
 export async function syncDisk(): Promise<void> {
-  await run('sync');
+  await execFileAsync('sync');
 }
 
-/** Empties the page cache. False when this user is not allowed to; then no lookup can be called cold. */
+/** Drops the page cache. Returns false if this user lacks permission, in which case cold lookups cannot be measured. */
 export async function dropPageCache(): Promise<boolean> {
   await syncDisk();
   try {
@@ -72,14 +70,14 @@ export async function dropPageCache(): Promise<boolean> {
   }
 }
 
-export interface Machine {
+export interface MachineInfo {
   readonly cpus: number;
   readonly cpuModel: string;
   readonly memoryMiB: number;
   readonly kernel: string;
   readonly node: string;
   readonly fileSystem: string;
-  /** Average number of processes that wanted a CPU, over the last minute. */
+  /** The one-minute load average. */
   readonly loadAverage: number;
 }
 
@@ -91,7 +89,7 @@ const fileSystems: Readonly<Record<number, string>> = {
   0x794c7630: 'overlayfs',
 };
 
-export function machine(directory: string): Machine {
+export function getMachineInfo(directory: string): MachineInfo {
   const type = statfsSync(directory).type;
   return {
     cpus: cpus().length,
@@ -104,8 +102,8 @@ export function machine(directory: string): Machine {
   };
 }
 
-/** The commit of this source tree, with a mark when the tree has changes. */
-export function commit(): string {
+/** Returns the short hash of HEAD, with a suffix if the working tree is dirty. */
+export function getCommit(): string {
   const git = (...args: string[]): string => execFileSync('git', args, { encoding: 'utf8' }).trim();
   try {
     return git('rev-parse', '--short', 'HEAD') + (git('status', '--porcelain') === '' ? '' : ' with changes');

@@ -1,12 +1,12 @@
-/** Runs one phase of the bench: a load, and a measurement of what the servers use meanwhile. */
-import type { LoadOrder, LoadResult } from '../load/load-messages.ts';
-import { say } from './command-line.ts';
-import type { Contender, ContenderName } from './contender.ts';
-import { cpuUs, memoryMiB, syncDisk, writtenBytes } from './measure.ts';
-import { ratios, spread } from './statistics.ts';
-import { formatSpread } from './table.ts';
+/** Runs one benchmark phase: applies a load and measures the servers' resource usage during it. */
+import type { LoadSpec, LoadResult } from '../load/load-messages.ts';
+import { logProgress } from './command-line.ts';
+import type { SystemUnderTest, SystemName } from './system-under-test.ts';
+import { readCpuUs, readMemoryMiB, syncDisk, readWrittenBytes } from './measure.ts';
+import { summarizeRatios, summarizeRounds } from './statistics.ts';
+import { formatRoundStats } from './table.ts';
 
-const memorySampleMs = 250;
+const memorySampleIntervalMs = 250;
 
 export interface RunOptions {
   readonly rounds: number;
@@ -15,87 +15,87 @@ export interface RunOptions {
 }
 
 export interface Phase {
-  /** Phases with the same name repeat the same load, one in each round. */
+  /** Phases with the same name repeat the same load, once per round. */
   readonly name: string;
-  readonly of: ContenderName;
+  /** The system that was measured. */
+  readonly of: SystemName;
   readonly round: number;
   readonly load: LoadResult;
-  /** CPU time of all servers for each acked span; NaN when no span was acked. */
+  /** Total CPU time of all servers per acknowledged span. NaN if no span was acknowledged. */
   readonly cpuUsPerSpan: number;
-  /** CPU cores that all servers used. */
+  /** Average number of cores used by all servers together. */
   readonly cpuCores: number;
   readonly cpuSharePerServer: Readonly<Record<string, number>>;
-  /** Event-loop delay of the leader, ms; NaN when it has no event loop. */
+  /** NaN if the leader has no event loop. */
   readonly leaderLoopDelayP99Ms: number;
-  /** Highest anonymous and shared memory of each server. */
+  /** Peak anonymous and shared memory of each server. */
   readonly memoryMiB: Readonly<Record<string, number>>;
   /** Bytes written by all servers. */
   readonly writtenBytes: number;
-  /** CPU cores that the other contender used while it ran idle beside this one; NaN when there was none. */
+  /** Cores used by the other system, which was idle during this phase. NaN if there was no other system. */
   readonly idleOtherCores: number;
-  /** Changes of the leader during the phase. Must be 0. */
+  /** Number of terms that elapsed during the phase. Must be 0. */
   readonly elections: number;
 }
 
-/** Runs one phase over the contender's servers. */
 export async function runPhase(
-  { name, round = 1, other }: { readonly name: string; readonly round?: number; readonly other?: Contender },
-  contender: Contender,
-  order: LoadOrder,
+  { name, round = 1, other }: { readonly name: string; readonly round?: number; readonly other?: SystemUnderTest },
+  system: SystemUnderTest,
+  spec: LoadSpec,
 ): Promise<Phase> {
-  say(`round ${round}: ${contender.name}, ${name}`);
+  logProgress(`round ${round}: ${system.name}, ${name}`);
   await syncDisk();
-  const { servers } = contender;
-  const first = await contender.whoLeads();
-  // This call starts the measurement: servers report the delay since the last call.
-  await contender.takeLoopDelayP99Ms(first.leader);
-  const memory: Record<string, number> = {};
-  const sample = (): void => {
-    for (const { id, pid } of servers) memory[id] = Math.max(memory[id] ?? 0, memoryMiB(pid));
+  const { servers } = system;
+  const initial = await system.getLeader();
+  // Reset the measurement: servers report the delay since the previous call.
+  await system.takeLoopDelayP99Ms(initial.leader);
+  const peakMemory: Record<string, number> = {};
+  const sampleMemory = (): void => {
+    for (const { id, pid } of servers) peakMemory[id] = Math.max(peakMemory[id] ?? 0, readMemoryMiB(pid));
   };
-  const written = (): number => servers.reduce((sum, { pid }) => sum + writtenBytes(pid), 0);
+  const sumWrittenBytes = (): number => servers.reduce((sum, { pid }) => sum + readWrittenBytes(pid), 0);
   const sampling = setInterval(() => {
     try {
-      sample();
+      sampleMemory();
     } catch {
-      // A server has ended. It was told to, or the code that waits for it reports the reason.
+      // A server has exited. Either it was stopped deliberately, or the code that awaits it reports the reason.
     }
-  }, memorySampleMs);
-  const writtenBefore = written();
-  const otherUs = (): number => (other?.servers ?? []).reduce((sum, { pid }) => sum + cpuUs(pid), 0);
-  const before = servers.map(({ pid }) => cpuUs(pid));
-  const otherBefore = otherUs();
+  }, memorySampleIntervalMs);
+  const writtenBefore = sumWrittenBytes();
+  const sumOtherCpuUs = (): number => (other?.servers ?? []).reduce((sum, { pid }) => sum + readCpuUs(pid), 0);
+  const before = servers.map(({ pid }) => readCpuUs(pid));
+  const otherBefore = sumOtherCpuUs();
   const startedMs = performance.now();
-  const load = await contender.load(order).finally(() => clearInterval(sampling));
-  const tookMs = performance.now() - startedMs;
-  const spent = servers.map(({ pid }, n) => cpuUs(pid) - (before[n] ?? 0));
-  const otherSpent = otherUs() - otherBefore;
-  sample();
-  const leaderLoopDelayP99Ms = await contender.takeLoopDelayP99Ms(first.leader);
-  const last = await contender.whoLeads();
-  const all = spent.reduce((sum, us) => sum + us, 0);
+  const load = await system.load(spec).finally(() => clearInterval(sampling));
+  const elapsedMs = performance.now() - startedMs;
+  const usedUs = servers.map(({ pid }, n) => readCpuUs(pid) - (before[n] ?? 0));
+  const otherUsedUs = sumOtherCpuUs() - otherBefore;
+  sampleMemory();
+  const leaderLoopDelayP99Ms = await system.takeLoopDelayP99Ms(initial.leader);
+  const final = await system.getLeader();
+  const totalUs = usedUs.reduce((sum, us) => sum + us, 0);
   return {
     name,
-    of: contender.name,
+    of: system.name,
     round,
     load,
-    cpuUsPerSpan: load.spansAcked === 0 ? Number.NaN : all / load.spansAcked,
-    cpuCores: all / 1_000 / tookMs,
-    cpuSharePerServer: Object.fromEntries(servers.map(({ id }, n) => [id, (spent[n] ?? 0) / all])),
+    cpuUsPerSpan: load.spansAcked === 0 ? Number.NaN : totalUs / load.spansAcked,
+    cpuCores: totalUs / 1_000 / elapsedMs,
+    cpuSharePerServer: Object.fromEntries(servers.map(({ id }, n) => [id, (usedUs[n] ?? 0) / totalUs])),
     leaderLoopDelayP99Ms,
-    memoryMiB: memory,
-    writtenBytes: written() - writtenBefore,
-    idleOtherCores: other === undefined ? Number.NaN : otherSpent / 1_000 / tookMs,
-    elections: last.term - first.term,
+    memoryMiB: peakMemory,
+    writtenBytes: sumWrittenBytes() - writtenBefore,
+    idleOtherCores: other === undefined ? Number.NaN : otherUsedUs / 1_000 / elapsedMs,
+    elections: final.term - initial.term,
   };
 }
 
-/** Returns the table cells for one metric: its spread in the baseline, in the variant, and of their ratio per round. */
+/** Formats one metric as three table cells: the baseline, the variant, and their per-round ratio. */
 export function formatComparison(
   baseline: readonly Phase[],
   variant: readonly Phase[],
   metric: (phase: Phase) => number,
 ): string[] {
   const [before, after] = [baseline.map(metric), variant.map(metric)];
-  return [spread(before), spread(after), ratios(after, before)].map(formatSpread);
+  return [summarizeRounds(before), summarizeRounds(after), summarizeRatios(after, before)].map(formatRoundStats);
 }

@@ -1,34 +1,34 @@
-/** Percentiles of samples, and median and spread over rounds. Without samples every figure is NaN, never 0. */
+/** Percentiles of samples, and the median and range across rounds. Statistics of empty input are NaN, never 0. */
 
-/** Figures in the unit of the samples. */
-export interface Latency {
+/** Values are in the unit of the samples. */
+export interface LatencyStats {
   readonly count: number;
   readonly p50: number;
   readonly p99: number;
   readonly max: number;
 }
 
-/** A figure measured once in each round: `min <= median <= max`. */
-export interface Spread {
+/** Summary of a value that is measured once per round: `min <= median <= max`. */
+export interface RoundStats {
   readonly median: number;
   readonly min: number;
   readonly max: number;
   readonly rounds: number;
 }
 
-/** The smallest sample for which at least this share of all samples is not larger (nearest rank). */
-export function percentile(samples: readonly number[], share: number): number {
-  return ofSorted(Float64Array.from(samples).toSorted(), share);
+/** Returns the nearest-rank percentile. `quantile` is between 0 and 1. */
+export function percentile(samples: readonly number[], quantile: number): number {
+  return getNearestRank(Float64Array.from(samples).toSorted(), quantile);
 }
 
-export function latency(samples: readonly number[]): Latency {
+export function summarizeLatency(samples: readonly number[]): LatencyStats {
   const sorted = Float64Array.from(samples).toSorted();
-  const at = (share: number): number => ofSorted(sorted, share);
-  return { count: sorted.length, p50: at(0.5), p99: at(0.99), max: at(1) };
+  const getQuantile = (quantile: number): number => getNearestRank(sorted, quantile);
+  return { count: sorted.length, p50: getQuantile(0.5), p99: getQuantile(0.99), max: getQuantile(1) };
 }
 
-/** Rounds without a figure (NaN) are left out and not counted. */
-export function spread(rounds: readonly number[]): Spread {
+/** Rounds without a measurement (NaN) are ignored. */
+export function summarizeRounds(rounds: readonly number[]): RoundStats {
   const sorted = Float64Array.from(rounds.filter(Number.isFinite)).toSorted();
   const middle = sorted.length >> 1;
   const upper = sorted[middle] ?? Number.NaN;
@@ -36,11 +36,11 @@ export function spread(rounds: readonly number[]): Spread {
   return { median, min: sorted[0] ?? Number.NaN, max: sorted.at(-1) ?? Number.NaN, rounds: sorted.length };
 }
 
-/** The spread of ours/theirs, round by round. A disturbance in a round affects both sides of its ratio. */
-export function ratios(ours: readonly number[], theirs: readonly number[]): Spread {
-  return spread(ours.map((value, round) => value / (theirs[round] ?? Number.NaN)));
+/** Summarizes `ours / theirs` per round. Pairing by round makes background noise affect both sides of each ratio. */
+export function summarizeRatios(ours: readonly number[], theirs: readonly number[]): RoundStats {
+  return summarizeRounds(ours.map((value, round) => value / (theirs[round] ?? Number.NaN)));
 }
 
-function ofSorted(sorted: Float64Array, share: number): number {
-  return sorted[Math.max(0, Math.ceil(sorted.length * share) - 1)] ?? Number.NaN;
+function getNearestRank(sorted: Float64Array, quantile: number): number {
+  return sorted[Math.max(0, Math.ceil(sorted.length * quantile) - 1)] ?? Number.NaN;
 }

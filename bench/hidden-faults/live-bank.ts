@@ -1,4 +1,4 @@
-/** A bank that runs live, with a cluster of one node. It has small faults from some minute on. */
+/** A simulated bank that sends traces to its own single-node cluster in real time, and develops small faults. */
 import { setTimeout as delay } from 'node:timers/promises';
 import { LocalCluster } from '../../cluster/local-cluster.ts';
 import { minuteMs } from '../../src/common/units.ts';
@@ -6,20 +6,20 @@ import type { WatchedSpan } from '../../src/service/changes/watched-span.ts';
 import { BankRound, roundStartMs } from '../../test/service/changes/bank-round.ts';
 import { faultsIn, type HiddenFault } from '../../test/service/changes/hidden-faults.ts';
 import { exportOf } from '../../test/service/changes/span-export.ts';
-import { say } from '../harness/command-line.ts';
+import { logProgress } from '../harness/command-line.ts';
 
-const exportEveryMs = 10_000;
-/** About as many as come in that time. */
+const exportIntervalMs = 10_000;
+/** Roughly the number of traces produced per export interval. */
 const tracesPerExport = 50;
-/** Applications send a span when it has ended. */
-const endedMs = 2_000;
+/** Traces are held back this long, because applications export a span only after it ends. */
+const exportDelayMs = 2_000;
 
 export interface LiveBankOptions {
   readonly seed: number;
-  /** For the data of its node. */
+  /** The node's data directory. */
   readonly directory: string;
   readonly hasFaults?: boolean;
-  /** So much of it has already happened, and is sent at once. */
+  /** Minutes of history to backfill at startup. */
   readonly pastMinutes?: number;
 }
 
@@ -28,8 +28,8 @@ export class LiveBank {
   readonly cluster: LocalCluster;
   readonly faults: readonly HiddenFault[];
   readonly #traces: Iterator<readonly WatchedSpan[], void>;
-  /** From the times of its round to those of the clock. */
-  readonly #shiftMs: number;
+  /** Offset from scenario time to wall-clock time. */
+  readonly #clockOffsetMs: number;
   #next: readonly WatchedSpan[] | undefined;
 
   private constructor({ seed, hasFaults = true, pastMinutes = 0 }: LiveBankOptions, cluster: LocalCluster) {
@@ -38,7 +38,7 @@ export class LiveBank {
     this.cluster = cluster;
     this.faults = hasFaults ? faultsIn(round.truth) : [];
     this.#traces = round.traces(Infinity);
-    this.#shiftMs = Date.now() - pastMinutes * minuteMs - roundStartMs;
+    this.#clockOffsetMs = Date.now() - pastMinutes * minuteMs - roundStartMs;
   }
 
   static async start(options: LiveBankOptions): Promise<LiveBank> {
@@ -49,27 +49,27 @@ export class LiveBank {
     return this.cluster.nodes[0]?.http ?? '';
   }
 
-  /** The minute of its round. */
+  /** Minutes since the start of the scenario. */
   get minute(): number {
-    return this.minuteAt(Date.now());
+    return this.toScenarioMinute(Date.now());
   }
 
-  minuteAt(ms: number): number {
-    return (ms - this.#shiftMs - roundStartMs) / minuteMs;
+  toScenarioMinute(ms: number): number {
+    return (ms - this.#clockOffsetMs - roundStartMs) / minuteMs;
   }
 
-  /** Sends what happens, until `isOver`. */
-  async run(isOver: () => boolean): Promise<void> {
-    await repeat(exportEveryMs, isOver, () => this.#send());
+  /** Exports traces as they occur, until `isDone` returns true. */
+  async run(isDone: () => boolean): Promise<void> {
+    await runPeriodically(exportIntervalMs, isDone, () => this.#send());
   }
 
   async #send(): Promise<void> {
-    const untilMs = Date.now() - this.#shiftMs - endedMs;
-    for (let traces = this.#take(untilMs); traces.length > 0; traces = this.#take(untilMs)) {
-      const body = JSON.stringify(exportOf(traces, this.#shiftMs));
+    const cutoffMs = Date.now() - this.#clockOffsetMs - exportDelayMs;
+    for (let traces = this.#takeBatch(cutoffMs); traces.length > 0; traces = this.#takeBatch(cutoffMs)) {
+      const body = JSON.stringify(exportOf(traces, this.#clockOffsetMs));
       for (let isSent = false; !isSent;) {
         isSent = await this.#post(body).catch((error: unknown) => {
-          say(`bank ${this.name} sends again: ${String(error)}`);
+          logProgress(`bank ${this.name} sends again: ${String(error)}`);
           return false;
         });
         if (!isSent) await delay(1_000);
@@ -77,11 +77,11 @@ export class LiveBank {
     }
   }
 
-  #take(untilMs: number): readonly (readonly WatchedSpan[])[] {
+  #takeBatch(cutoffMs: number): readonly (readonly WatchedSpan[])[] {
     const traces: (readonly WatchedSpan[])[] = [];
     while (traces.length < tracesPerExport) {
       this.#next ??= this.#traces.next().value ?? undefined;
-      if (this.#next === undefined || (this.#next[0]?.startMs ?? 0) > untilMs) break;
+      if (this.#next === undefined || (this.#next[0]?.startMs ?? 0) > cutoffMs) break;
       traces.push(this.#next);
       this.#next = undefined;
     }
@@ -90,17 +90,21 @@ export class LiveBank {
 
   async #post(body: string): Promise<boolean> {
     const headers = { 'content-type': 'application/json' };
-    const answer = await fetch(`${this.url}/v1/traces`, { method: 'POST', headers, body });
-    const said = await answer.text();
-    if (!answer.ok) throw new Error(`${answer.status} ${said}`);
+    const response = await fetch(`${this.url}/v1/traces`, { method: 'POST', headers, body });
+    const text = await response.text();
+    if (!response.ok) throw new Error(`${response.status} ${text}`);
     return true;
   }
 }
 
-/** An error ends nothing. */
-export async function repeat(everyMs: number, isOver: () => boolean, what: () => Promise<void>): Promise<void> {
-  for (let atMs = Date.now(); !isOver(); atMs += everyMs) {
-    await delay(Math.max(0, atMs - Date.now()));
-    await what().catch((error: unknown) => say(String(error)));
+/** Runs `task` at a fixed interval until `isDone` returns true. Errors are logged and do not stop the loop. */
+export async function runPeriodically(
+  intervalMs: number,
+  isDone: () => boolean,
+  task: () => Promise<void>,
+): Promise<void> {
+  for (let dueMs = Date.now(); !isDone(); dueMs += intervalMs) {
+    await delay(Math.max(0, dueMs - Date.now()));
+    await task().catch((error: unknown) => logProgress(String(error)));
   }
 }

@@ -1,50 +1,51 @@
-/** Starts the load generator in its own process, sets it up, runs loads and stops it. */
+/** Controls the load generator, which runs in a child process. */
 import { type ChildProcess, fork } from 'node:child_process';
 import { once } from 'node:events';
-import type { FromLoad, LoadOrder, LoadResult, LoadSetup, ToLoad } from './load-messages.ts';
+import type { GeneratorResponse, LoadSpec, LoadResult, LoadSetup, GeneratorRequest } from './load-messages.ts';
 
-export class Generator {
+export class LoadGenerator {
   readonly #process: ChildProcess;
-  /** Averages for the last setup. */
+  /** Averages for the current setup. */
   bytesPerSpan = Number.NaN;
   bytesPerRequest = Number.NaN;
 
   constructor() {
-    this.#process = fork(new URL('load.ts', import.meta.url), {
+    this.#process = fork(new URL('generator-process.ts', import.meta.url), {
       stdio: ['ignore', 'inherit', 'inherit', 'ipc'],
-      // Detached, so that Ctrl-C in a terminal reaches it only through the bench.
+      // Detached, so that Ctrl-C signals only the benchmark, which then stops the child.
       detached: true,
     });
   }
 
   async setUp(setup: LoadSetup): Promise<void> {
-    const answer = await this.#ask({ kind: 'setup', setup });
-    if (answer.kind === 'ready') ({ bytesPerSpan: this.bytesPerSpan, bytesPerRequest: this.bytesPerRequest } = answer);
+    const response = await this.#request({ kind: 'setup', setup });
+    if (response.kind === 'ready')
+      ({ bytesPerSpan: this.bytesPerSpan, bytesPerRequest: this.bytesPerRequest } = response);
   }
 
-  async run(order: LoadOrder): Promise<LoadResult> {
-    const answer = await this.#ask({ kind: 'run', order });
-    if (answer.kind !== 'result') throw new Error(`the load generator answered ${answer.kind}`);
-    return answer.result;
+  async run(spec: LoadSpec): Promise<LoadResult> {
+    const response = await this.#request({ kind: 'run', spec });
+    if (response.kind !== 'result') throw new Error(`the load generator answered ${response.kind}`);
+    return response.result;
   }
 
   stop(): void {
     this.#process.kill();
   }
 
-  async #ask(message: ToLoad): Promise<FromLoad> {
+  async #request(message: GeneratorRequest): Promise<GeneratorResponse> {
     const stopWaiting = new AbortController();
     const exit = once(this.#process, 'exit', { signal: stopWaiting.signal }).then(() => {
       throw new Error('the load generator ended');
     });
-    const answer = once(this.#process, 'message', { signal: stopWaiting.signal });
+    const response = once(this.#process, 'message', { signal: stopWaiting.signal });
     this.#process.send(message);
     try {
-      const [received] = (await Promise.race([answer, exit])) as [FromLoad];
+      const [received] = (await Promise.race([response, exit])) as [GeneratorResponse];
       return received;
     } finally {
       exit.catch(() => undefined);
-      answer.catch(() => undefined);
+      response.catch(() => undefined);
       stopWaiting.abort();
     }
   }

@@ -1,68 +1,70 @@
-/** Messages between the bench and its load generator, which is a process of its own. */
-import type { Latency } from '../harness/statistics.ts';
+/** IPC messages between a benchmark and its load generator process. */
+import type { LatencyStats } from '../harness/statistics.ts';
 
 /**
- * How exports are sent. For the last two, a fixed set of bodies is sent repeatedly, because making them costs too much.
+ * Export formats. `gzip` and `json` cycle through a fixed set of bodies, because encoding each one costs too much CPU.
  */
 export const formats = ['protobuf', 'grpc', 'gzip', 'json'] as const;
 export type Format = (typeof formats)[number];
 
-/** What clients need for a cluster with a lock: a token, and the authority of its certificates, as PEM. */
-export interface Access {
+/** Client credentials for a cluster with TLS and authentication: a token, and the CA certificate in PEM format. */
+export interface Credentials {
   readonly token: string;
-  readonly trusted: string;
+  readonly caCertificate: string;
 }
 
 export interface QuorateTarget {
   readonly kind: 'quorate';
-  /** Base URL of each node's HTTP API, and `HOST:PORT` of its gRPC. */
+  /** The base URL of each node's HTTP API, and its gRPC address as `HOST:PORT`. */
   readonly nodes: readonly { readonly http: string; readonly grpc: string }[];
-  readonly access: Access | null;
+  readonly credentials: Credentials | null;
 }
 
 export interface LoadSetup {
   readonly target:
     | QuorateTarget
-    /** The same bytes, cut into values. `leader` is the `HOST:PORT` of the leader. */
+    /** etcd receives the same bytes, split into values. `leader` is a `HOST:PORT` address. */
     | { readonly kind: 'etcd'; readonly leader: string };
   readonly batches: number;
   readonly spansPerBatch: number;
-  /** Must differ between setups on the same data, because the same seed makes the same spans. */
+  /** Must differ between setups that write to the same store, because the same seed generates the same spans. */
   readonly seed: number;
 }
 
 /**
- * `closed`: a fixed number of requests is in flight at any time. `open`: requests begin at a fixed rate, even if
- * earlier ones have no answer yet.
+ * A closed loop keeps a fixed number of requests in flight. An open loop starts requests at a fixed rate, whether or
+ * not earlier ones have completed.
  */
-export type Pace =
+export type LoadModel =
   | { readonly kind: 'closed'; readonly inFlight: number }
   | {
       readonly kind: 'open';
       readonly bytesPerSecond: number;
-      /** Requests may begin some ms late. Exact waiting takes CPU time, which the servers lack. */
+      /** Allows requests to start a few milliseconds late, because precise timing takes CPU away from the servers. */
       readonly isCoarse?: true;
     };
 
-export interface LoadOrder {
+export interface LoadSpec {
   readonly seconds: number;
-  /** Absent: no ingest. */
-  readonly ingest?: Pace;
-  /** Default: protobuf over HTTP. */
+  /** If absent, no exports are sent. */
+  readonly ingest?: LoadModel;
+  /** Defaults to protobuf over HTTP. */
   readonly format?: Format;
-  /** The nodes that take exports and lookups, by their place in the setup. By default all take part, in turn. */
-  readonly through?: readonly number[];
-  /** A 429 or 503 ends an export, which counts as refused. So retries do not add to the offered load. */
-  readonly refusalsAreFinal?: boolean;
-  /** The result lists every single ack. */
-  readonly keepsAcks?: boolean;
-  /** Concurrent lookups, none by default. Each is followed by a pause of `lookupPauseMs`. */
+  /** The nodes that receive exports and lookups, as indexes into the target's nodes. Defaults to all, round-robin. */
+  readonly nodeIndexes?: readonly number[];
+  /**
+   * Counts an export that gets a 429 or 503 as rejected instead of retrying it, so that the offered load stays fixed.
+   */
+  readonly noRetry?: boolean;
+  /** Includes every individual ack in the result. */
+  readonly recordAcks?: boolean;
+  /** Number of concurrent lookups, 0 by default. Each lookup is followed by a pause of `lookupPauseMs`. */
   readonly lookupsInFlight?: number;
   readonly lookupPauseMs?: number;
 }
 
 /** A load without its duration. */
-export type LoadShape = Omit<LoadOrder, 'seconds'>;
+export type LoadShape = Omit<LoadSpec, 'seconds'>;
 
 /** Spans per export, unless a section varies it. */
 export const spansPerBatch = 512;
@@ -72,42 +74,42 @@ export const openLoop = (bytesPerSecond: number): LoadShape => ({ ingest: { kind
 /** The closed-loop load that saturates a cluster. */
 export const peakLoad = closedLoop(16);
 
-/** When a request was due and when it was acked, in ms since the epoch. */
+/** When a request was scheduled and when it was acknowledged, in milliseconds since the epoch. */
 export interface Ack {
   readonly dueMs: number;
   readonly atMs: number;
 }
 
 export interface LoadResult {
-  /** Throughput of what was acked within the given time. */
+  /** Throughput, counting only requests that were acknowledged before the end of the run. */
   readonly spansPerSecond: number;
   readonly bytesPerSecond: number;
-  /** All that was acked, including what came just after the end. */
+  /** Totals, including requests that were acknowledged just after the end of the run. */
   readonly spansAcked: number;
   readonly bytesAcked: number;
-  /** ms from the first send (open loop: when it was due) to the ack. */
-  readonly ack: Latency;
-  /** Empty unless `keepsAcks` was set. */
+  /** Milliseconds from the first attempt to the ack. An open loop measures from the scheduled start. */
+  readonly ack: LatencyStats;
+  /** Empty unless `recordAcks` was set. */
   readonly acks: readonly Ack[];
-  /** ms. */
-  readonly lookup: Latency;
-  /** Answers that were 200 and lacked the span, or 404: acked data not shown. Must be 0. */
+  /** Lookup latency in milliseconds. */
+  readonly lookup: LatencyStats;
+  /** Lookups of an acknowledged span that returned 404, or 200 without the span. Must be 0. */
   readonly lookupsWrong: number;
-  /** Exports that were refused and not sent again, by HTTP status. */
+  /** Exports that were rejected and not retried, by HTTP status. */
   readonly refused: Readonly<Record<string, number>>;
   /** Retries of exports, by the HTTP status that caused them. */
   readonly retries: Readonly<Record<string, number>>;
-  /** Exports and lookups that ended in an error, by its message. */
+  /** Failed exports and lookups, by error message. */
   readonly errors: Readonly<Record<string, number>>;
-  /** Open loop: exports not begun because too many were waiting. */
+  /** Exports that an open loop skipped because too many were in flight. */
   readonly skipped: number;
-  /** CPU cores that the generator used. On a shared machine the servers lack them. */
+  /** Cores used by the generator. On a shared machine, they are unavailable to the servers. */
   readonly generatorCores: number;
 }
 
-export type ToLoad =
+export type GeneratorRequest =
   | { readonly kind: 'setup'; readonly setup: LoadSetup }
-  | { readonly kind: 'run'; readonly order: LoadOrder };
-export type FromLoad =
+  | { readonly kind: 'run'; readonly spec: LoadSpec };
+export type GeneratorResponse =
   | { readonly kind: 'ready'; readonly bytesPerSpan: number; readonly bytesPerRequest: number }
   | { readonly kind: 'result'; readonly result: LoadResult };

@@ -1,4 +1,4 @@
-/** How the load generator sends to one kind of server: it prepares requests and sends them. */
+/** Senders prepare and send the load generator's requests. There is one for each kind of server. */
 import { setDefaultCACertificates } from 'node:tls';
 import { gzipSync } from 'node:zlib';
 import { tracesToJson } from '../../src/otlp/json/json-encode.ts';
@@ -8,11 +8,11 @@ import type { OtlpWorkload } from '../../test/support/otlp-workload.ts';
 import { bytesField } from '../../test/support/protobuf-writer.ts';
 import type { Format, QuorateTarget } from './load-messages.ts';
 
-/** One request as it is sent. */
+/** An encoded request. */
 export interface Message {
   readonly body: Buffer;
   readonly headers: Readonly<Record<string, string>>;
-  /** OTLP protobuf bytes in the request, and spans: a value of etcd may hold a part of a span. */
+  /** The payload's size in OTLP protobuf bytes and in spans. For etcd, the span count may be fractional. */
   readonly otlpBytes: number;
   readonly spans: number;
 }
@@ -20,46 +20,46 @@ export interface Message {
 export interface Sender {
   readonly bytesPerSpan: number;
   readonly bytesPerRequest: number;
-  /** Request number `index`. Callers ask in rising order. */
+  /** Builds request number `index`. Must be called with increasing indexes. */
   message(index: number, format: Format): Message;
-  /** Sends it once, over one of many connections. Resolves with an HTTP status, also for gRPC; rejects without one. */
+  /** Sends the message once. Resolves with an HTTP status, even for gRPC, and rejects if there is no such status. */
   send(
-    message: Message,
+    buildMessage: Message,
     format: Format,
     connection: number,
   ): Promise<{ readonly status: number; readonly body: Buffer }>;
   close(): void;
 }
 
-/** HTTP statuses for gRPC status OK, and for those after which a client may retry. */
-const statusOfGrpc: Readonly<Record<number, number>> = { 0: 200, 8: 429, 14: 503 };
+/** HTTP equivalents of the gRPC status OK and of the retryable statuses. */
+const httpStatusByGrpcCode: Readonly<Record<number, number>> = { 0: 200, 8: 429, 14: 503 };
 const exportTimeoutMs = 15_000;
 
 /** Sends one protobuf export, without retrying. Returns the HTTP status. */
 export async function postExport(client: HttpClient, body: Buffer, timeoutMs: number): Promise<number> {
-  return (await client.send({ method: 'POST', path: '/v1/traces', headers: protobuf, body, timeoutMs })).status;
+  return (await client.send({ method: 'POST', path: '/v1/traces', headers: protobufHeaders, body, timeoutMs })).status;
 }
 
 const lookupTimeoutMs = 10_000;
-const protobuf = { 'content-type': 'application/x-protobuf' } as const;
-/** Number of prepared bodies in each other format. */
-const fixedBodies = 32;
-/** Each client is one connection. HTTP clients have several, too. */
+const protobufHeaders = { 'content-type': 'application/x-protobuf' } as const;
+/** Number of pre-encoded bodies for each of the gzip and JSON formats. */
+const fixedBodyCount = 32;
+/** Each gRPC client is one connection. Use several per node, as the HTTP clients do. */
 const grpcClientsPerNode = 4;
 
-/** Sends exports to Quorate's nodes, over HTTP and gRPC and in every format, and looks up acked traces. */
+/** Sends exports to Quorate in any supported format, and looks up acknowledged traces. */
 export class QuorateSender implements Sender {
   readonly #workload: OtlpWorkload;
   readonly #authorization: Readonly<Record<string, string>>;
   readonly #clients: readonly HttpClient[];
-  /** For each node. */
+  /** Indexed by node. */
   readonly #grpcClients: readonly (readonly GrpcClient[])[];
-  readonly #fixed = new Map<Format, Message[]>();
+  readonly #fixedMessages = new Map<Format, Message[]>();
 
-  constructor(workload: OtlpWorkload, { nodes, access }: QuorateTarget) {
+  constructor(workload: OtlpWorkload, { nodes, credentials }: QuorateTarget) {
     this.#workload = workload;
-    if (access !== null) setDefaultCACertificates([access.trusted]);
-    this.#authorization = access === null ? {} : { authorization: `Bearer ${access.token}` };
+    if (credentials !== null) setDefaultCACertificates([credentials.caCertificate]);
+    this.#authorization = credentials === null ? {} : { authorization: `Bearer ${credentials.token}` };
     this.#clients = nodes.map(({ http }) => new HttpClient(http));
     this.#grpcClients = nodes.map(({ grpc }) => Array.from({ length: grpcClientsPerNode }, () => new GrpcClient(grpc)));
   }
@@ -72,41 +72,41 @@ export class QuorateSender implements Sender {
     return this.#workload.averageBytes;
   }
 
-  /** Only protobuf messages, over HTTP or gRPC, are new each time. */
+  /** Only the protobuf and gRPC formats produce new spans for every index. */
   message(index: number, format: Format): Message {
     const spans = this.#workload.spansPerBatch;
     if (format === 'protobuf' || format === 'grpc') {
       const body = this.#workload.body(index);
-      return { body, headers: protobuf, otlpBytes: body.length, spans };
+      return { body, headers: protobufHeaders, otlpBytes: body.length, spans };
     }
-    let fixed = this.#fixed.get(format);
-    if (fixed === undefined) {
-      fixed = Array.from({ length: fixedBodies }, (_, n) => encoded(this.#workload.body(n), format, spans));
-      this.#fixed.set(format, fixed);
+    let messages = this.#fixedMessages.get(format);
+    if (messages === undefined) {
+      messages = Array.from({ length: fixedBodyCount }, (_, n) => encodeMessage(this.#workload.body(n), format, spans));
+      this.#fixedMessages.set(format, messages);
     }
-    return fixed[index % fixedBodies] as Message;
+    return messages[index % fixedBodyCount] as Message;
   }
 
-  async send(message: Message, format: Format, connection: number): Promise<{ status: number; body: Buffer }> {
+  async send(buildMessage: Message, format: Format, connection: number): Promise<{ status: number; body: Buffer }> {
     const node = connection % this.#clients.length;
     if (format === 'grpc') {
-      const own = this.#grpcClients[node] ?? [];
-      const grpc = own[Math.floor(connection / this.#clients.length) % own.length] as GrpcClient;
+      const nodeClients = this.#grpcClients[node] ?? [];
+      const grpc = nodeClients[Math.floor(connection / this.#clients.length) % nodeClients.length] as GrpcClient;
       const {
         code,
         body,
-        message: said,
-      } = await grpc.export(message.body, {
+        message: errorMessage,
+      } = await grpc.export(buildMessage.body, {
         timeoutMs: exportTimeoutMs,
         headers: this.#authorization,
       });
-      const status = statusOfGrpc[code];
-      if (status === undefined) throw new Error(`gRPC status ${code}: ${said}`);
+      const status = httpStatusByGrpcCode[code];
+      if (status === undefined) throw new Error(`gRPC status ${code}: ${errorMessage}`);
       return { status, body };
     }
     const http = this.#clients[node] as HttpClient;
-    const { body } = message;
-    const headers = { ...message.headers, ...this.#authorization };
+    const { body } = buildMessage;
+    const headers = { ...buildMessage.headers, ...this.#authorization };
     return http.send({ method: 'POST', path: '/v1/traces', headers, body, timeoutMs: exportTimeoutMs });
   }
 
@@ -123,42 +123,42 @@ export class QuorateSender implements Sender {
   }
 }
 
-/** The protobuf `body` in another format. */
-function encoded(body: Buffer, format: 'gzip' | 'json', spans: number): Message {
-  const counted = { otlpBytes: body.length, spans };
+/** Re-encodes the protobuf `body` in another format. */
+function encodeMessage(body: Buffer, format: 'gzip' | 'json', spans: number): Message {
+  const counts = { otlpBytes: body.length, spans };
   if (format === 'gzip')
-    return { body: gzipSync(body), headers: { ...protobuf, 'content-encoding': 'gzip' }, ...counted };
-  return { body: Buffer.from(tracesToJson(body)), headers: { 'content-type': 'application/json' }, ...counted };
+    return { body: gzipSync(body), headers: { ...protobufHeaders, 'content-encoding': 'gzip' }, ...counts };
+  return { body: Buffer.from(tracesToJson(body)), headers: { 'content-type': 'application/json' }, ...counts };
 }
 
-// Puts the same OTLP bytes into etcd as values of 64 KiB, in the way that costs etcd least. It uses gRPC, because the
-// JSON gateway would have to decode base64. It sends to the leader, so that no member forwards. Keys rise, and there
-// are no leases and no comparisons.
+// Writes the same OTLP bytes to etcd as 64 KiB values, in the way that is cheapest for etcd. It uses gRPC, because the
+// JSON gateway would have to decode base64, and sends to the leader, so that no member has to forward. Keys are
+// increasing, and there are no leases or comparisons.
 
 export const etcdValueBytes = 64 * 1024;
-const connections = 4;
+const etcdConnections = 4;
 
 export class EtcdSender implements Sender {
   readonly bytesPerSpan: number;
   readonly bytesPerRequest = etcdValueBytes;
   readonly #workload: OtlpWorkload;
   readonly #clients: readonly GrpcClient[];
-  #rest = Buffer.alloc(0);
-  #exports = 0;
+  #pendingBytes = Buffer.alloc(0);
+  #exportCount = 0;
 
   constructor(workload: OtlpWorkload, leader: string) {
     this.#workload = workload;
     this.bytesPerSpan = workload.averageBytes / workload.spansPerBatch;
-    this.#clients = Array.from({ length: connections }, () => new GrpcClient(leader));
+    this.#clients = Array.from({ length: etcdConnections }, () => new GrpcClient(leader));
   }
 
   message(index: number): Message {
-    while (this.#rest.length < etcdValueBytes) {
-      this.#rest = Buffer.concat([this.#rest, this.#workload.body(this.#exports)]);
-      this.#exports += 1;
+    while (this.#pendingBytes.length < etcdValueBytes) {
+      this.#pendingBytes = Buffer.concat([this.#pendingBytes, this.#workload.body(this.#exportCount)]);
+      this.#exportCount += 1;
     }
-    const value = this.#rest.subarray(0, etcdValueBytes);
-    this.#rest = this.#rest.subarray(etcdValueBytes);
+    const value = this.#pendingBytes.subarray(0, etcdValueBytes);
+    this.#pendingBytes = this.#pendingBytes.subarray(etcdValueBytes);
     return {
       body: Buffer.concat([bytesField(1, `span/${String(index).padStart(12, '0')}`), bytesField(2, value)]),
       headers: {},
@@ -167,12 +167,12 @@ export class EtcdSender implements Sender {
     };
   }
 
-  async send(message: Message, _format: unknown, connection: number): Promise<{ status: number; body: Buffer }> {
-    const client = this.#clients[connection % connections] as GrpcClient;
-    const answer = await client.call('/etcdserverpb.KV/Put', message.body, { timeoutMs: exportTimeoutMs });
-    const status = statusOfGrpc[answer.code];
-    if (status === undefined) throw new Error(`etcd answered gRPC status ${answer.code}: ${answer.message}`);
-    // An empty answer means that all spans were stored. A PutResponse is never empty, so it is dropped.
+  async send(buildMessage: Message, _format: unknown, connection: number): Promise<{ status: number; body: Buffer }> {
+    const client = this.#clients[connection % etcdConnections] as GrpcClient;
+    const response = await client.call('/etcdserverpb.KV/Put', buildMessage.body, { timeoutMs: exportTimeoutMs });
+    const status = httpStatusByGrpcCode[response.code];
+    if (status === undefined) throw new Error(`etcd answered gRPC status ${response.code}: ${response.message}`);
+    // The caller treats a non-empty body as a partial success. A PutResponse is never empty, so discard it.
     return { status, body: Buffer.alloc(0) };
   }
 

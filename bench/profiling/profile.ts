@@ -1,19 +1,25 @@
 /**
- * `make profile`: shows what the leader spends its CPU time on at peak. It writes a flame graph of the main thread as
- * one HTML file, and prints the most expensive functions for each group of threads. Profiling itself costs time, so the
- * figures are shares, not throughput.
+ * `make profile`: shows where the leader spends its CPU time at peak load. Writes a flame graph of the main thread as a
+ * single HTML file, and prints the most expensive functions of each thread group. Profiling adds overhead, so the
+ * results are fractions of CPU time, not throughput.
  */
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join, resolve } from 'node:path';
 import { parseArgs } from 'node:util';
-import { natural, refuse, say } from '../harness/command-line.ts';
-import { commit } from '../harness/measure.ts';
-import { Stage } from '../harness/stage.ts';
-import { figure, table } from '../harness/table.ts';
+import { parsePositiveInteger, exitWithUsageError, logProgress } from '../harness/command-line.ts';
+import { getCommit } from '../harness/measure.ts';
+import { Testbed } from '../harness/testbed.ts';
+import { formatFigure, formatTable } from '../harness/table.ts';
 import { closedLoop, formats } from '../load/load-messages.ts';
-import { callTree, flamePage, inspectable, profileOf, selfTimes } from './cpu-profile.ts';
-import { cpuUsByGroup, nativeProfile } from './thread-groups.ts';
+import {
+  buildCallTree,
+  renderFlameGraph,
+  inspectorEnvironment,
+  captureCpuProfile,
+  sumSelfTimes,
+} from './cpu-profile.ts';
+import { readCpuUsByGroup, captureNativeProfile } from './thread-groups.ts';
 
 const { values } = parseArgs({
   options: {
@@ -39,69 +45,78 @@ if (values.help) {
   process.exit(0);
 }
 
-const seconds = natural(values, 'seconds');
-const top = natural(values, 'top');
-const format = formats.find((name) => name === values.format) ?? refuse(`--format takes ${formats.join(', ')}.`);
-const order = { seconds, format, ...closedLoop(natural(values, 'in-flight')) };
+const seconds = parsePositiveInteger(values, 'seconds');
+const top = parsePositiveInteger(values, 'top');
+const format =
+  formats.find((name) => name === values.format) ?? exitWithUsageError(`--format takes ${formats.join(', ')}.`);
+const spec = { seconds, format, ...closedLoop(parsePositiveInteger(values, 'in-flight')) };
 const warmUpSeconds = 4;
-/** Characters of a function name: C++ templates are long. */
-const symbolMax = 100;
+/** Symbols are truncated, because C++ template names are long. */
+const maxSymbolLength = 100;
 const root = resolve(import.meta.dirname, '../..');
 
-await Stage.run({ parent: values.dir, nodes: 3 }, profile);
+await Testbed.run({ parent: values.dir, nodes: 3 }, profile);
 
-async function profile(stage: Stage): Promise<void> {
-  const quorate = await stage.startQuorate(inspectable);
-  await quorate.sendBatchesOf(natural(values, 'batch'));
-  await quorate.load({ ...order, seconds: warmUpSeconds });
-  const { leader } = await quorate.whoLeads();
+async function profile(testbed: Testbed): Promise<void> {
+  const quorate = await testbed.startQuorate(inspectorEnvironment);
+  await quorate.setBatchSize(parsePositiveInteger(values, 'batch'));
+  await quorate.load({ ...spec, seconds: warmUpSeconds });
+  const { leader } = await quorate.getLeader();
   const pid = quorate.servers.find(({ id }) => id === leader)?.pid ?? 0;
 
-  say(`${leader} leads; V8's profile of its main thread`);
-  const profiled = await profileOf(quorate.cluster.node(leader), async () => {
-    await quorate.load(order);
+  logProgress(`${leader} leads; V8's profile of its main thread`);
+  const cpuProfile = await captureCpuProfile(quorate.cluster.node(leader), async () => {
+    await quorate.load(spec);
   });
-  say('native functions of all its threads');
-  const before = cpuUsByGroup(pid);
+  logProgress('native functions of all its threads');
+  const before = readCpuUsByGroup(pid);
   const [native, load] = await Promise.all([
-    nativeProfile(pid, Math.max(1, seconds - 1), join(stage.directory, 'perf.data')),
-    quorate.load(order),
+    captureNativeProfile(pid, Math.max(1, seconds - 1), join(testbed.directory, 'perf.data')),
+    quorate.load(spec),
   ]);
-  const after = cpuUsByGroup(pid);
+  const after = readCpuUsByGroup(pid);
 
-  const tree = callTree(profiled, root);
+  const tree = buildCallTree(cpuProfile, root);
   const title = `The leader's main thread, ${values['in-flight']} exports of ${values.batch} spans in flight as ${format}`;
   const path =
     values.out ?? join(root, 'bench/results/local', `flame-${new Date().toISOString().replaceAll(':', '')}.html`);
   mkdirSync(dirname(path), { recursive: true });
-  writeFileSync(path, flamePage(tree, `${title} (commit ${commit()})`));
+  writeFileSync(path, renderFlameGraph(tree, `${title} (commit ${getCommit()})`));
 
   console.log(`${title}; CPU of the leader alone, us for each span acked\n`);
   const groups = [...after].map(([name, us]): [string, number] => [name, us - (before.get(name) ?? 0)]);
-  const sum = groups.reduce((all, [, us]) => all + us, 0);
-  const perSpan = ([name, us]: [string, number]): string[] => [
+  const totalUs = groups.reduce((total, [, us]) => total + us, 0);
+  const formatGroupRow = ([name, us]: [string, number]): string[] => [
     name,
-    figure(us / load.spansAcked),
-    `${((100 * us) / sum).toFixed(1)} %`,
+    formatFigure(us / load.spansAcked),
+    `${((100 * us) / totalUs).toFixed(1)} %`,
   ];
   const busiest = groups.filter(([, us]) => us > 0).toSorted((a, b) => b[1] - a[1]);
-  print(table(['threads', 'us/span', 'share'], [...busiest, ['all', sum] as [string, number]].map(perSpan)));
   print(
-    table(
+    formatTable(
+      ['threads', 'us/span', 'share'],
+      [...busiest, ['all', totalUs] as [string, number]].map(formatGroupRow),
+    ),
+  );
+  print(
+    formatTable(
       ["main thread, V8's profile: function itself", 'share'],
-      selfTimes(tree)
+      sumSelfTimes(tree)
         .slice(0, top)
         .map(([name, us]) => [name, `${((100 * us) / tree.totalUs).toFixed(1)} %`]),
     ),
   );
   for (const [group] of busiest) {
-    const own = native.filter((sample) => sample.group === group);
-    const all = own.reduce((total, { percent }) => total + percent, 0);
-    if (all === 0) continue;
-    const rows = own
+    const samples = native.filter((sample) => sample.group === group);
+    const groupTotal = samples.reduce((total, { percent }) => total + percent, 0);
+    if (groupTotal === 0) continue;
+    const rows = samples
       .slice(0, top)
-      .map(({ symbol, percent }) => [symbol.slice(0, symbolMax), `${((100 * percent) / all).toFixed(1)} %`]);
-    print(table([`${group}, native functions (perf)`, 'share'], rows));
+      .map(({ symbol, percent }) => [
+        symbol.slice(0, maxSymbolLength),
+        `${((100 * percent) / groupTotal).toFixed(1)} %`,
+      ]);
+    print(formatTable([`${group}, native functions (perf)`, 'share'], rows));
   }
   if (native.length === 0)
     console.log('native functions: none, perf is missing or may not look (apt-get install linux-perf)\n');

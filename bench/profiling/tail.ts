@@ -1,7 +1,7 @@
 /**
- * `make tail`: shows why some acks are late. It sends exports at a steady rate. For late acks it prints what every node
- * did meanwhile: late turns of the event loop, garbage collections, synced writes, files of LevelDB. Acks that are late
- * together are one episode.
+ * `make tail`: explains tail latency. Sends exports at a steady rate and, for each episode of slow acks, prints what
+ * every node was doing: event-loop delays, garbage collections, synced writes and LevelDB file operations. An episode
+ * is a group of slow acks that are close together in time.
  */
 import { mkdirSync, readFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -9,11 +9,11 @@ import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { pathToFileURL } from 'node:url';
 import { parseArgs } from 'node:util';
-import { natural, say } from '../harness/command-line.ts';
-import { Stage } from '../harness/stage.ts';
-import { figure, table } from '../harness/table.ts';
+import { parsePositiveInteger, logProgress } from '../harness/command-line.ts';
+import { Testbed } from '../harness/testbed.ts';
+import { formatFigure, formatTable } from '../harness/table.ts';
 import { type Ack, openLoop, spansPerBatch } from '../load/load-messages.ts';
-import { causes, directoryVariable, type TailEvent } from './tail-watch.ts';
+import { stallCauses, directoryVariable, type StallEvent } from './stall-recorder.ts';
 
 const { values } = parseArgs({
   options: {
@@ -35,15 +35,15 @@ if (values.help) {
   process.exit(0);
 }
 
-const seconds = natural(values, 'seconds');
-const lateMs = natural(values, 'late-ms');
-const top = natural(values, 'top');
+const seconds = parsePositiveInteger(values, 'seconds');
+const lateMs = parsePositiveInteger(values, 'late-ms');
+const top = parsePositiveInteger(values, 'top');
 const warmUpSeconds = 5;
-/** Late acks count as one episode when their exports were due this close to one another. */
-const sameEpisodeMs = 60;
-/** Shorter events do not explain a late ack. */
-const longMs = 8;
-const watchWritesMs = 1_500;
+/** Slow acks belong to one episode if their exports were scheduled at most this far apart. */
+const maxEpisodeGapMs = 60;
+/** Shorter events cannot explain a slow ack. */
+const minEventMs = 8;
+const recorderFlushWaitMs = 1_500;
 
 interface Episode {
   readonly startMs: number;
@@ -53,94 +53,101 @@ interface Episode {
   longestMs: number;
 }
 
-await Stage.run({ parent: values.dir, nodes: 3 }, tail);
+await Testbed.run({ parent: values.dir, nodes: 3 }, analyzeTailLatency);
 
-async function tail(stage: Stage): Promise<void> {
-  const directory = join(stage.directory, 'tail');
+async function analyzeTailLatency(testbed: Testbed): Promise<void> {
+  const directory = join(testbed.directory, 'tail');
   mkdirSync(directory);
-  const quorate = await stage.startQuorate({
-    NODE_OPTIONS: `--import ${pathToFileURL(join(import.meta.dirname, 'tail-watch.ts')).href}`,
+  const quorate = await testbed.startQuorate({
+    NODE_OPTIONS: `--import ${pathToFileURL(join(import.meta.dirname, 'stall-recorder.ts')).href}`,
     [directoryVariable]: directory,
   });
-  await quorate.sendBatchesOf(spansPerBatch);
-  const order = { ...openLoop(natural(values, 'rate') * 1e6), keepsAcks: true };
-  say('warm-up');
-  await quorate.load({ ...order, seconds: warmUpSeconds });
-  say(`${values.rate} MB/s for ${seconds} s`);
-  const { ack, acks, errors } = await quorate.load({ ...order, seconds });
-  const { leader } = await quorate.whoLeads();
-  await delay(watchWritesMs);
-  const nodes = quorate.servers.map(({ id }) => ({ id, events: eventsIn(join(directory, `${id}.jsonl`)) }));
+  await quorate.setBatchSize(spansPerBatch);
+  const spec = { ...openLoop(parsePositiveInteger(values, 'rate') * 1e6), recordAcks: true };
+  logProgress('warm-up');
+  await quorate.load({ ...spec, seconds: warmUpSeconds });
+  logProgress(`${values.rate} MB/s for ${seconds} s`);
+  const { ack, acks, errors } = await quorate.load({ ...spec, seconds });
+  const { leader } = await quorate.getLeader();
+  await delay(recorderFlushWaitMs);
+  const nodes = quorate.servers.map(({ id }) => ({ id, events: readEvents(join(directory, `${id}.jsonl`)) }));
 
-  const episodes = episodesOf(acks).toSorted((a, b) => b.longestMs - a.longestMs);
-  const late = episodes.reduce((sum, episode) => sum + episode.acks, 0);
+  const episodes = groupIntoEpisodes(acks).toSorted((a, b) => b.longestMs - a.longestMs);
+  const lateAcks = episodes.reduce((sum, episode) => sum + episode.acks, 0);
   const startMs = Math.min(...acks.map(({ dueMs }) => dueMs));
   console.log(
-    `${ack.count} acks: p50 ${figure(ack.p50)} ms, p99 ${figure(ack.p99)}, highest ${figure(ack.max)}; ` +
-      `${late} took longer than ${lateMs} ms, in ${episodes.length} episodes; ${leader} leads; errors ${JSON.stringify(errors)}\n`,
+    `${ack.count} acks: p50 ${formatFigure(ack.p50)} ms, p99 ${formatFigure(ack.p99)}, highest ${formatFigure(ack.max)}; ` +
+      `${lateAcks} took longer than ${lateMs} ms, in ${episodes.length} episodes; ${leader} leads; errors ${JSON.stringify(errors)}\n`,
   );
-  const head = ['at ms', 'late acks', 'longest, ms', ...nodes.map(({ id }) => `${id}: longest of each, ms`)];
+  const header = ['at ms', 'late acks', 'longest, ms', ...nodes.map(({ id }) => `${id}: longest of each, ms`)];
   const rows = episodes
     .slice(0, top)
     .map((episode) => [
-      figure(episode.startMs - startMs),
+      formatFigure(episode.startMs - startMs),
       String(episode.acks),
-      figure(episode.longestMs),
-      ...nodes.map(({ events }) => longestOfEach(during(episode, events))),
+      formatFigure(episode.longestMs),
+      ...nodes.map(({ events }) => formatLongestEvents(findOverlappingEvents(episode, events))),
     ]);
-  console.log(`${table(head, rows).join('\n')}\n`);
-  const shares = Object.entries(causes).map(([cause, sentence]) => {
-    const nodesIn = episodes.map(
-      (episode) => nodes.filter(({ events }) => during(episode, events).some((event) => event.cause === cause)).length,
+  console.log(`${formatTable(header, rows).join('\n')}\n`);
+  const causeRows = Object.entries(stallCauses).map(([cause, description]) => {
+    const affectedNodes = episodes.map(
+      (episode) =>
+        nodes.filter(({ events }) => findOverlappingEvents(episode, events).some((event) => event.cause === cause))
+          .length,
     );
-    return [sentence, ...[1, 2, 3].map((count) => String(nodesIn.filter((those) => those === count).length))];
+    return [
+      description,
+      ...[1, 2, 3].map((count) => String(affectedNodes.filter((affected) => affected === count).length)),
+    ];
   });
-  console.log(table(['episodes in which a node did so', 'one node', 'two', 'all three'], shares).join('\n'));
+  console.log(formatTable(['episodes in which a node did so', 'one node', 'two', 'all three'], causeRows).join('\n'));
 }
 
-function eventsIn(path: string): TailEvent[] {
+function readEvents(path: string): StallEvent[] {
   return readFileSync(path, 'utf8')
     .split('\n')
     .filter((line) => line !== '')
-    .map((line) => JSON.parse(line) as TailEvent);
+    .map((line) => JSON.parse(line) as StallEvent);
 }
 
-function episodesOf(acks: readonly Ack[]): Episode[] {
+function groupIntoEpisodes(acks: readonly Ack[]): Episode[] {
   const episodes: Episode[] = [];
   for (const { dueMs, atMs } of acks.toSorted((a, b) => a.dueMs - b.dueMs)) {
-    const tookMs = atMs - dueMs;
-    if (tookMs <= lateMs) continue;
+    const latencyMs = atMs - dueMs;
+    if (latencyMs <= lateMs) continue;
     let episode = episodes.at(-1);
-    if (episode === undefined || dueMs - episode.lastDueMs > sameEpisodeMs) {
+    if (episode === undefined || dueMs - episode.lastDueMs > maxEpisodeGapMs) {
       episode = { startMs: dueMs, endMs: atMs, lastDueMs: dueMs, acks: 0, longestMs: 0 };
       episodes.push(episode);
     }
     episode.endMs = Math.max(episode.endMs, atMs);
     episode.lastDueMs = dueMs;
     episode.acks += 1;
-    episode.longestMs = Math.max(episode.longestMs, tookMs);
+    episode.longestMs = Math.max(episode.longestMs, latencyMs);
   }
   return episodes;
 }
 
 /**
- * Events during an episode that lasted long enough to matter. Files are made and deleted in no time, but are kept as a
- * sign of work in the background.
+ * Returns the events that overlap an episode and lasted long enough to matter. File operations and index flushes are
+ * included regardless of duration, because they indicate background work.
  */
-function during({ startMs, endMs }: Episode, events: readonly TailEvent[]): TailEvent[] {
+function findOverlappingEvents({ startMs, endMs }: Episode, events: readonly StallEvent[]): StallEvent[] {
   return events.filter(
     ({ cause, atMs, forMs }) =>
-      atMs + forMs >= startMs - longMs && atMs <= endMs && (cause === 'table' || cause === 'flush' || forMs >= longMs),
+      atMs + forMs >= startMs - minEventMs &&
+      atMs <= endMs &&
+      (cause === 'table' || cause === 'flush' || forMs >= minEventMs),
   );
 }
 
-function longestOfEach(events: readonly TailEvent[]): string {
-  const longest = new Map<string, TailEvent>();
+function formatLongestEvents(events: readonly StallEvent[]): string {
+  const longest = new Map<string, StallEvent>();
   for (const event of events)
     if (event.forMs >= (longest.get(event.cause)?.forMs ?? 0)) longest.set(event.cause, event);
   const parts = [...longest.values()].map(({ cause, forMs, waitedMs }) => {
     if (cause === 'table') return 'table';
-    return `${cause} ${figure(forMs)}${waitedMs === undefined ? '' : ` (${figure(waitedMs)} for a CPU)`}`;
+    return `${cause} ${formatFigure(forMs)}${waitedMs === undefined ? '' : ` (${formatFigure(waitedMs)} for a CPU)`}`;
   });
   return parts.join(', ');
 }

@@ -1,26 +1,26 @@
 /**
- * Measures the threads of one process: CPU time by group from /proc, and native functions by group from `perf`, if it
- * is installed. A group is all threads with the same name: Node's main thread, V8's helpers (compiler and garbage
- * collector), and the thread pool of libuv. LevelDB's own thread inherits the name of the pool.
+ * Measures a process by thread group: CPU time from /proc, and native functions from `perf` if it is installed. A group
+ * consists of all threads with the same name: the main thread, V8's workers (compiler and garbage collector), or
+ * libuv's thread pool. LevelDB's background thread inherits the pool's name.
  */
 import { execFile } from 'node:child_process';
 import { readdirSync, readFileSync, rmSync } from 'node:fs';
 import { promisify } from 'node:util';
 import { parseCpuUs } from '../harness/measure.ts';
 
-const run = promisify(execFile);
+const execFileAsync = promisify(execFile);
 const samplesPerSecond = 997;
-const outputMax = 64 * 1024 * 1024;
+const maxOutputBytes = 64 * 1024 * 1024;
 
-/** CPU time of each group since the process began, us. */
-export function cpuUsByGroup(pid: number): Map<string, number> {
+/** Returns each group's CPU time since the process started. */
+export function readCpuUsByGroup(pid: number): Map<string, number> {
   const groups = new Map<string, number>();
   for (const thread of readdirSync(`/proc/${pid}/task`)) {
     let stat: string;
     try {
       stat = readFileSync(`/proc/${pid}/task/${thread}/stat`, 'utf8');
     } catch {
-      // The thread ended after it was listed.
+      // The thread exited after it was listed.
       continue;
     }
     const name = stat.slice(stat.indexOf('(') + 1, stat.lastIndexOf(')'));
@@ -35,10 +35,10 @@ export interface NativeSample {
   readonly percent: number;
 }
 
-/** Self time of native functions in all threads. Empty without perf. Compiled JavaScript has addresses only. */
-export async function nativeProfile(pid: number, seconds: number, file: string): Promise<NativeSample[]> {
+/** Returns the self time of native functions in all threads, or an empty list if perf is unavailable. */
+export async function captureNativeProfile(pid: number, seconds: number, file: string): Promise<NativeSample[]> {
   try {
-    await run('perf', [
+    await execFileAsync('perf', [
       'record',
       '-F',
       String(samplesPerSecond),
@@ -51,7 +51,9 @@ export async function nativeProfile(pid: number, seconds: number, file: string):
       String(seconds),
     ]);
     const fields = ['-F', 'overhead,comm,symbol', '--field-separator', '\t'];
-    const { stdout } = await run('perf', ['report', '-i', file, '--stdio', ...fields], { maxBuffer: outputMax });
+    const { stdout } = await execFileAsync('perf', ['report', '-i', file, '--stdio', ...fields], {
+      maxBuffer: maxOutputBytes,
+    });
     return parsePerfReport(stdout);
   } catch {
     return [];
@@ -60,7 +62,7 @@ export async function nativeProfile(pid: number, seconds: number, file: string):
   }
 }
 
-/** Reads lines of `perf report`: percent, thread, `[.] symbol`. All addresses without a name count as one symbol. */
+/** Parses `perf report` lines: percent, thread, `[.] symbol`. Unresolved addresses (JIT code) count as one symbol. */
 export function parsePerfReport(text: string): NativeSample[] {
   const sums = new Map<string, number>();
   for (const line of text.split('\n')) {

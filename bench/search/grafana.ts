@@ -6,10 +6,10 @@ import type { LocalNode } from '../../cluster/local-node.ts';
 import { HttpClient } from '../../test/support/http.ts';
 import { randomFilter, type TwoForms } from '../../test/support/random-filter.ts';
 import { SeededRandom } from '../../test/support/seeded-random.ts';
-import { say } from '../harness/command-line.ts';
-import { cpuUs } from '../harness/measure.ts';
+import { logProgress } from '../harness/command-line.ts';
+import { readCpuUs } from '../harness/measure.ts';
 import { percentile } from '../harness/statistics.ts';
-import { figure, formatVerdict, table } from '../harness/table.ts';
+import { formatFigure, formatVerdict, formatTable } from '../harness/table.ts';
 import { answer, limit, timeoutMs } from './search-client.ts';
 
 const pages = 20;
@@ -43,17 +43,17 @@ export interface GrafanaResult {
 export async function measureGrafana({ http, process: server }: LocalNode, storedMs: number): Promise<GrafanaResult> {
   const client = new HttpClient(http);
   const measure = async <Result>(work: () => Promise<Result>): Promise<Measured & { readonly result: Result }> => {
-    const [sinceMs, sinceUs] = [performance.now(), cpuUs(server?.pid ?? 0)];
+    const [sinceMs, sinceUs] = [performance.now(), readCpuUs(server?.pid ?? 0)];
     const result = await work();
-    return { ms: performance.now() - sinceMs, cpuMs: (cpuUs(server?.pid ?? 0) - sinceUs) / 1_000, result };
+    return { ms: performance.now() - sinceMs, cpuMs: (readCpuUs(server?.pid ?? 0) - sinceUs) / 1_000, result };
   };
   try {
     const end = Math.ceil(storedMs / 1_000);
     const shown: Measured[] = [];
     for (let page = 0; page <= pages; page += 1) shown.push(await measure(() => openDrilldown(client, end)));
-    say('opened Traces Drilldown');
+    logProgress('opened Traces Drilldown');
     const found = await measureFilters(client, measure);
-    say('searched with TraceQL');
+    logProgress('searched with TraceQL');
     const [firstPage = { ms: Number.NaN, cpuMs: Number.NaN }, ...others] = shown;
     return { firstPage, pages: others, ...found };
   } finally {
@@ -139,11 +139,11 @@ export function renderGrafana({
       shown.map(({ ms }) => ms),
       0.95,
     );
-    const of = (pick: (one: Measured) => number): string => figure(percentile(shown.map(pick), 0.5));
+    const of = (pick: (one: Measured) => number): string => formatFigure(percentile(shown.map(pick), 0.5));
     return [
       what,
       of(({ ms }) => ms),
-      figure(p95),
+      formatFigure(p95),
       `< ${pageBarMs}`,
       of(({ cpuMs }) => cpuMs),
       formatVerdict(p95 < pageBarMs),
@@ -152,22 +152,22 @@ export function renderGrafana({
   const p95 = (pick: (one: GrafanaResult['filters'][number]) => number): number => percentile(done.map(pick), 0.95);
   const ratio = (what: string, ours: number, native: number): string[] => [
     what,
-    figure(ours),
-    figure(native),
-    figure(ours / native),
+    formatFigure(ours),
+    formatFigure(native),
+    formatFigure(ours / native),
     `<= ${ratioBar}`,
     formatVerdict(ours / native <= ratioBar),
   ];
   return [
     '',
     "Traces Drilldown's first page over one hour, six metrics at once:",
-    ...table(
+    ...formatTable(
       ['', 'p50 ms', 'p95 ms', 'bar', 'CPU ms', ''],
       [page('after the start of the node', [firstPage]), page(`again, ${again.length} times`, again)],
     ),
     '',
     `${done.length} random filters, in TraceQL and in the query language of Quorate:`,
-    ...table(
+    ...formatTable(
       ['95th percentile', 'TraceQL', 'Quorate', 'ratio', 'bar', ''],
       [
         ratio(

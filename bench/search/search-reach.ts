@@ -33,10 +33,10 @@ import { SummaryReader } from '../../src/store/index/summary-reader.ts';
 import type { WindowSummary } from '../../src/store/index/window-summary.ts';
 import { BlockLog } from '../../src/store/log/block-log.ts';
 import { checksumBytes } from '../../src/store/record.ts';
-import { say } from '../harness/command-line.ts';
-import { type Spread, spread } from '../harness/statistics.ts';
-import { formatSpread } from '../harness/table.ts';
 import { Visibility } from '../../src/query/visibility.ts';
+import { logProgress } from '../harness/command-line.ts';
+import { type RoundStats, summarizeRounds } from '../harness/statistics.ts';
+import { formatRoundStats } from '../harness/table.ts';
 
 const spansWanted = 3e9;
 const spansPerSecond = 5_000;
@@ -52,10 +52,10 @@ export interface ReachResult {
   readonly spans: number;
   readonly windows: number;
   /** Hours back from now that a search has looked at after two seconds. */
-  readonly hours: Spread;
+  readonly hours: RoundStats;
   /** CPU time that it got in these two seconds, ms. */
-  readonly cpuMs: Spread;
-  readonly blocksOpened: Spread;
+  readonly cpuMs: RoundStats;
+  readonly blocksOpened: RoundStats;
 }
 
 interface SourceWindow {
@@ -78,7 +78,7 @@ export async function measureReach({ data, spans }: ReachOptions): Promise<Reach
   const source = await windowsIn(index);
   await index.close();
   const copies = Math.ceil(spansWanted / spans);
-  say(`copying ${source.length} windows of the index ${copies} times`);
+  logProgress(`copying ${source.length} windows of the index ${copies} times`);
   await platform.disk.destroyKeyValue(copyName);
   const store = await platform.disk.openKeyValue(copyName);
   const log = await BlockLog.open({ keyValue: await platform.disk.openKeyValue('log') });
@@ -109,9 +109,9 @@ export async function measureReach({ data, spans }: ReachOptions): Promise<Reach
     return {
       spans: copies * spans,
       windows: made.windows.length,
-      hours: spread(hours),
-      cpuMs: spread(cpuMs),
-      blocksOpened: spread(blocksOpened),
+      hours: summarizeRounds(hours),
+      cpuMs: summarizeRounds(cpuMs),
+      blocksOpened: summarizeRounds(blocksOpened),
     };
   } finally {
     await log.close();
@@ -123,7 +123,7 @@ export async function measureReach({ data, spans }: ReachOptions): Promise<Reach
 export function renderReach({ spans, windows, hours, cpuMs, blocksOpened }: ReachResult): string[] {
   return [
     `A rare value in ${(spans / 1e9).toFixed(1)} billion spans, ${spansPerSecond.toLocaleString('en')} a second (${windows.toLocaleString('en')} windows made of copies): ` +
-      `in 2 s a search looks back ${formatSpread(hours)} hours, with ${formatSpread(cpuMs)} ms of CPU time and ${formatSpread(blocksOpened)} blocks opened`,
+      `in 2 s a search looks back ${formatRoundStats(hours)} hours, with ${formatRoundStats(cpuMs)} ms of CPU time and ${formatRoundStats(blocksOpened)} blocks opened`,
   ];
 }
 

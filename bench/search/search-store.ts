@@ -7,7 +7,7 @@ import { join } from 'node:path';
 import { LocalCluster } from '../../cluster/local-cluster.ts';
 import { HttpClient } from '../../test/support/http.ts';
 import { OtlpWorkload } from '../../test/support/otlp-workload.ts';
-import { say } from '../harness/command-line.ts';
+import { logProgress } from '../harness/command-line.ts';
 import { postExport } from '../load/sender.ts';
 
 export const spansPerBlock = 1_536;
@@ -33,7 +33,7 @@ export async function fillSearchStore(directory: string, spans: number): Promise
   // Written last, so a store that has it is whole.
   const facts = join(directory, 'store.json');
   if (existsSync(facts)) {
-    say(`the store in ${directory} is used again`);
+    logProgress(`the store in ${directory} is used again`);
     return JSON.parse(readFileSync(facts, 'utf8')) as SearchStore;
   }
   rmSync(directory, { recursive: true, force: true });
@@ -50,7 +50,7 @@ export async function fillSearchStore(directory: string, spans: number): Promise
 }
 
 async function fill(url: string, wanted: number): Promise<SearchStore> {
-  say(`making ${wanted.toLocaleString('en')} spans`);
+  logProgress(`making ${wanted.toLocaleString('en')} spans`);
   const batches = Math.ceil(wanted / rounds / spansPerBlock);
   const blocks = batches * rounds;
   // The newest span starts now, so that no clock seems to be ahead.
@@ -68,7 +68,7 @@ async function fill(url: string, wanted: number): Promise<SearchStore> {
       const status = await answer;
       if (status !== 200) throw new Error(`an export was answered with ${status}`);
       if (block % batches === 0 && (block / batches) % 5 === 0)
-        say(`${(block * spansPerBlock).toLocaleString('en')} spans stored`);
+        logProgress(`${(block * spansPerBlock).toLocaleString('en')} spans stored`);
     }
   } finally {
     client.close();

@@ -5,10 +5,10 @@
 import { loadavg } from 'node:os';
 import type { LocalNode } from '../../cluster/local-node.ts';
 import { HttpClient } from '../../test/support/http.ts';
-import { say } from '../harness/command-line.ts';
-import { cpuUs } from '../harness/measure.ts';
+import { logProgress } from '../harness/command-line.ts';
+import { readCpuUs } from '../harness/measure.ts';
 import { percentile } from '../harness/statistics.ts';
-import { figure, formatVerdict, table } from '../harness/table.ts';
+import { formatFigure, formatVerdict, formatTable } from '../harness/table.ts';
 import { type GrafanaResult, measureGrafana, renderGrafana } from './grafana.ts';
 import { type Answer, answer, ask, limit } from './search-client.ts';
 import { measureReach, type ReachResult, renderReach } from './search-reach.ts';
@@ -81,7 +81,7 @@ async function searchNode({ http, process: server }: LocalNode): Promise<Pick<Se
     for (const { query } of searches) await answer(client, query(runs));
     const rows: SearchRow[] = [];
     for (const { what, query, ...expected } of searches) {
-      const cpuBefore = cpuUs(server?.pid ?? 0);
+      const cpuBefore = readCpuUs(server?.pid ?? 0);
       const answers: Answer[] = [];
       for (let run = 0; run < runs; run += 1) answers.push(await answer(client, query(run)));
       rows.push({
@@ -91,11 +91,11 @@ async function searchNode({ http, process: server }: LocalNode): Promise<Pick<Se
         tracesMin: 0,
         ...expected,
         ms: answers.map(({ ms }) => ms),
-        cpuMs: (cpuUs(server?.pid ?? 0) - cpuBefore) / 1_000 / runs,
+        cpuMs: (readCpuUs(server?.pid ?? 0) - cpuBefore) / 1_000 / runs,
         traces: Math.min(...answers.map(({ traces }) => traces.length)),
         pages: Math.max(...answers.map(({ pages }) => pages)),
       });
-      say(`searched for ${query(0)}`);
+      logProgress(`searched for ${query(0)}`);
     }
     return { rows, loadAverage: loadavg()[0] ?? Number.NaN };
   } finally {
@@ -155,10 +155,10 @@ export function renderSearches({ spans, rows, loadAverage, reach, grafana }: Sea
     const p95 = percentile(row.ms, 0.95);
     return [
       row.what,
-      figure(percentile(row.ms, 0.5)),
-      figure(p95),
+      formatFigure(percentile(row.ms, 0.5)),
+      formatFigure(p95),
       `< ${row.barMs}`,
-      figure(row.cpuMs),
+      formatFigure(row.cpuMs),
       `${row.traces}`,
       `${row.pages}`,
       row.traces < row.tracesMin ? `WRONG: must be ${row.tracesMin}` : formatVerdict(p95 < row.barMs),
@@ -168,7 +168,7 @@ export function renderSearches({ spans, rows, loadAverage, reach, grafana }: Sea
   const head = ['search', 'p50 ms', 'p95 ms', 'bar', 'CPU ms', 'traces', 'pages', '', ''];
   return [
     `Searches over HTTP in ${(spans / 1e6).toFixed(1)} M spans on one node, ${runs} runs each, load average ${loadAverage.toFixed(1)}:`,
-    ...table(head, lines, head.length - 1),
+    ...formatTable(head, lines, head.length - 1),
     ...renderReach(reach),
     ...renderGrafana(grafana),
   ];

@@ -18,10 +18,10 @@ import { asIndex, asTerm, type Entry, zeroHash } from '../../src/raft/types.ts';
 import { BlockBuilder } from '../../src/store/blocks/block-builder.ts';
 import type { ArchivedFile } from '../../src/store/log/archive-record.ts';
 import { OtlpWorkload } from '../../test/support/otlp-workload.ts';
-import { say } from '../harness/command-line.ts';
-import { cpuUs, memoryMiB } from '../harness/measure.ts';
-import { latency, type Latency } from '../harness/statistics.ts';
-import { figure, table } from '../harness/table.ts';
+import { logProgress } from '../harness/command-line.ts';
+import { readCpuUs, readMemoryMiB } from '../harness/measure.ts';
+import { summarizeLatency, type LatencyStats } from '../harness/statistics.ts';
+import { formatFigure, formatTable } from '../harness/table.ts';
 import { spansPerBlock } from '../search/search-store.ts';
 
 export interface ArchiveResult {
@@ -33,7 +33,7 @@ export interface ArchiveResult {
   readonly cpuUsPerSpan: number;
   readonly memoryMiB: number;
   /** One trace by its id, in the file and row group that have it. */
-  readonly lookupMs: Latency;
+  readonly lookupMs: LatencyStats;
   /** null: DuckDB is not on the PATH. */
   readonly queries: readonly { readonly what: string; readonly ms: number }[] | null;
 }
@@ -65,13 +65,13 @@ export async function measureArchive(directory: string, spans: number): Promise<
           const body = workload.body(block);
           if (from === 0 && traceIds.length < lookups) traceIds.push(body.subarray(...idIn(body)));
           yield [entryOf(block, body)];
-          memory = Math.max(memory, ...childrenOf(process.pid).map(memoryMiB));
+          memory = Math.max(memory, ...childrenOf(process.pid).map(readMemoryMiB));
         }
       };
       files.push(...(await worker.write({ ...task, blocks: entries, around: async function* () {} })));
-      say(`${files.reduce((sum, file) => sum + file.spans, 0).toLocaleString('en')} spans archived`);
+      logProgress(`${files.reduce((sum, file) => sum + file.spans, 0).toLocaleString('en')} spans archived`);
     }
-    cpu = childrenOf(process.pid).reduce((sum, pid) => sum + cpuUs(pid), 0);
+    cpu = childrenOf(process.pid).reduce((sum, pid) => sum + readCpuUs(pid), 0);
   } finally {
     await worker.close();
   }
@@ -85,7 +85,7 @@ export async function measureArchive(directory: string, spans: number): Promise<
     filterBytesPerSpan: sum('filterBytes') / sum('spans'),
     cpuUsPerSpan: cpu / sum('spans'),
     memoryMiB: memory,
-    lookupMs: latency(await lookUp(archive, files[0] as ArchivedFile, traceIds)),
+    lookupMs: summarizeLatency(await lookUp(archive, files[0] as ArchivedFile, traceIds)),
     queries: await query(archive, traceIds[0]?.toString('hex') ?? ''),
   };
 }
@@ -158,16 +158,16 @@ async function query(archive: string, traceId: string): Promise<ArchiveResult['q
 
 export function renderArchive({ lookupMs, queries, ...result }: ArchiveResult): string[] {
   const rows = [
-    ['bytes a span', figure(result.bytesPerSpan)],
-    ['bytes a span, of the filters', figure(result.filterBytesPerSpan)],
-    ['CPU us a span', figure(result.cpuUsPerSpan)],
-    ['memory of the process at most, MiB', figure(result.memoryMiB)],
-    ['a trace from its row group, p50 / max, ms', `${figure(lookupMs.p50)} / ${figure(lookupMs.max)}`],
-    ...(queries ?? []).map(({ what, ms }) => [`DuckDB with one thread: ${what}, ms`, figure(ms)]),
+    ['bytes a span', formatFigure(result.bytesPerSpan)],
+    ['bytes a span, of the filters', formatFigure(result.filterBytesPerSpan)],
+    ['CPU us a span', formatFigure(result.cpuUsPerSpan)],
+    ['memory of the process at most, MiB', formatFigure(result.memoryMiB)],
+    ['a trace from its row group, p50 / max, ms', `${formatFigure(lookupMs.p50)} / ${formatFigure(lookupMs.max)}`],
+    ...(queries ?? []).map(({ what, ms }) => [`DuckDB with one thread: ${what}, ms`, formatFigure(ms)]),
   ];
   return [
     `Archive of ${result.spans.toLocaleString('en')} spans in ${result.files} files on the local disk:`,
-    ...table(['', ''], rows).slice(1),
+    ...formatTable(['', ''], rows).slice(1),
     ...(queries === null ? ['DuckDB is not on the PATH, so its queries were not measured.'] : []),
   ];
 }

@@ -3,11 +3,11 @@
  * without and with it. The search is sent to the leader, which has the most other work.
  */
 import { HttpClient } from '../../test/support/http.ts';
-import { say } from '../harness/command-line.ts';
-import type { QuorateContender } from '../harness/contender.ts';
+import { logProgress } from '../harness/command-line.ts';
+import type { QuorateUnderTest } from '../harness/system-under-test.ts';
 import { formatComparison, type Phase, type RunOptions, runPhase } from '../harness/phases.ts';
-import { ratios } from '../harness/statistics.ts';
-import { formatVerdict, table } from '../harness/table.ts';
+import { summarizeRatios } from '../harness/statistics.ts';
+import { formatVerdict, formatTable } from '../harness/table.ts';
 import { openLoop, peakLoad, spansPerBatch } from '../load/load-messages.ts';
 
 /** Phases, round by round. */
@@ -26,11 +26,11 @@ const timeoutMs = 30_000;
 const fillingPhases = 2;
 
 export async function measureBadSearch(
-  quorate: QuorateContender,
+  quorate: QuorateUnderTest,
   { rounds, seconds }: RunOptions,
 ): Promise<BadSearchResult> {
-  await quorate.sendBatchesOf(spansPerBatch);
-  say('storing spans to search');
+  await quorate.setBatchSize(spansPerBatch);
+  logProgress('storing spans to search');
   const peak = await quorate.load({ seconds: fillingPhases * seconds, ...peakLoad });
   const order = { seconds, ...openLoop(peak.bytesPerSecond / 2), lookupsInFlight: 3, lookupPauseMs: 20 };
   const measure = (name: string, round: number): Promise<Phase> => runPhase({ name, round }, quorate, order);
@@ -39,7 +39,7 @@ export async function measureBadSearch(
   let pages = 0;
   for (let round = 1; round <= rounds; round += 1) {
     without.push(await measure('half of the peak, with lookups', round));
-    const { leader } = await quorate.whoLeads();
+    const { leader } = await quorate.getLeader();
     let isOver = false;
     const [answered, phase] = await Promise.all([
       search(quorate.cluster.node(leader).http, () => isOver),
@@ -76,12 +76,12 @@ export function renderBadSearch({ without, beside, pages }: BadSearchResult): st
     ['lookup p99', ({ load }) => load.lookup.p99],
   ];
   const rows = kinds.map(([what, pick]) => {
-    const meetsTarget = ratios(beside.map(pick), without.map(pick)).median <= barOfRatio;
+    const meetsTarget = summarizeRatios(beside.map(pick), without.map(pick)).median <= barOfRatio;
     return [what, ...formatComparison(without, beside, pick), what.endsWith('p99') ? formatVerdict(meetsTarget) : ''];
   });
   const elections = [...without, ...beside].reduce((sum, phase) => sum + phase.elections, 0);
   return [
     `Beside a search that never ends (${query}, ${pages} pages, ${elections} elections), ms; the p99 may rise to ${barOfRatio} times:`,
-    ...table(['', 'without', 'with', 'ratio', ''], rows),
+    ...formatTable(['', 'without', 'with', 'ratio', ''], rows),
   ];
 }

@@ -8,11 +8,11 @@
 import { join } from 'node:path';
 import type { ArchiveStatus } from '../../src/archive/archive-status.ts';
 import { eventually } from '../../test/support/quorate-client.ts';
-import { say } from '../harness/command-line.ts';
-import type { QuorateContender } from '../harness/contender.ts';
+import { logProgress } from '../harness/command-line.ts';
+import type { QuorateUnderTest } from '../harness/system-under-test.ts';
 import { formatComparison, type Phase, type RunOptions, runPhase } from '../harness/phases.ts';
-import type { Stage } from '../harness/stage.ts';
-import { table } from '../harness/table.ts';
+import type { Testbed } from '../harness/testbed.ts';
+import { formatTable } from '../harness/table.ts';
 import { type LoadShape, openLoop, spansPerBatch } from '../load/load-messages.ts';
 
 /** Phases, round by round. */
@@ -39,18 +39,18 @@ const fileEvery = '5s';
 const warmUpSeconds = 5;
 
 export async function measureBesideArchive(
-  stage: Stage,
+  stage: Testbed,
   { rounds, seconds }: RunOptions,
 ): Promise<BesideArchiveResult> {
-  say('starting a cluster with an archive, and one without');
+  logProgress('starting a cluster with an archive, and one without');
   const flags = { QUORATE_ARCHIVE: join(stage.directory, 'files'), QUORATE_ARCHIVE_EVERY: fileEvery };
   const plain = await stage.startQuorate({}, { name: 'plain' });
   const archiving = await stage.startQuorate(flags, { name: 'archiving' });
   for (const one of [plain, archiving]) {
-    await one.sendBatchesOf(spansPerBatch);
+    await one.setBatchSize(spansPerBatch);
     await one.load({ seconds: warmUpSeconds, ...loadOf(whole) });
   }
-  const measure = (name: string, round: number, contender: QuorateContender, bytes: number): Promise<Phase> =>
+  const measure = (name: string, round: number, contender: QuorateUnderTest, bytes: number): Promise<Phase> =>
     runPhase({ name, round }, contender, { seconds, ...loadOf(bytes) });
   // Otherwise the writer would slow down the other cluster, too.
   const caughtUp = (): Promise<boolean> =>
@@ -78,7 +78,7 @@ export async function measureBesideArchive(
   return { byTurns, together, archived };
 }
 
-async function spansIn({ cluster }: QuorateContender): Promise<number> {
+async function spansIn({ cluster }: QuorateUnderTest): Promise<number> {
   const answer = await fetch(`${cluster.nodes[0]?.http}/api/v1/cluster`);
   return ((await answer.json()) as { readonly archive: ArchiveStatus | null }).archive?.spans ?? 0;
 }
@@ -105,5 +105,5 @@ function tableOf(name: string, { without, beside }: Compared): string[] {
     ["leader's loop delay p99", ({ leaderLoopDelayP99Ms }) => leaderLoopDelayP99Ms],
   ];
   const rows = kinds.map(([what, pick]) => [what, ...formatComparison(without, beside, pick)]);
-  return table([name, 'without', 'with', 'ratio'], rows);
+  return formatTable([name, 'without', 'with', 'ratio'], rows);
 }

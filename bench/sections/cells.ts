@@ -7,13 +7,13 @@ import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { LocalCluster } from '../../cluster/local-cluster.ts';
 import type { LocalGateway } from '../../cluster/local-gateway.ts';
-import { say } from '../harness/command-line.ts';
-import { cpuUs } from '../harness/measure.ts';
+import { logProgress } from '../harness/command-line.ts';
+import { readCpuUs } from '../harness/measure.ts';
 import type { RunOptions } from '../harness/phases.ts';
-import { startGateway } from '../harness/stage.ts';
-import { spread } from '../harness/statistics.ts';
-import { formatSpread, table } from '../harness/table.ts';
-import { Generator } from '../load/generator.ts';
+import { startGateway } from '../harness/testbed.ts';
+import { summarizeRounds } from '../harness/statistics.ts';
+import { formatRoundStats, formatTable } from '../harness/table.ts';
+import { LoadGenerator } from '../load/generator.ts';
 import { openLoop, spansPerBatch } from '../load/load-messages.ts';
 
 /** How the nodes worked with so many cells. */
@@ -42,7 +42,7 @@ export async function measureCells(directory: string, { rounds, seconds }: RunOp
   const file = join(directory, 'cells.json');
   const environment = { QUORATE_LOG_LEVEL: 'warn' };
   const clusters: LocalCluster[] = [];
-  const generator = new Generator();
+  const generator = new LoadGenerator();
   let gateway: LocalGateway | undefined;
   /** The first `count` cells take exports, and the others are left alone. */
   const use = (count: number): void => {
@@ -55,13 +55,13 @@ export async function measureCells(directory: string, { rounds, seconds }: RunOp
   };
   try {
     for (let at = 1; at <= cellsMax; at += 1) {
-      say(`starting cell ${at} of ${cellsMax}`);
+      logProgress(`starting cell ${at} of ${cellsMax}`);
       clusters.push(await LocalCluster.start({ data: join(directory, `cell-${at}`), environment }));
     }
     use(cellsMax);
     gateway = await startGateway(['--cells', file]);
     await generator.setUp({
-      target: { kind: 'quorate', nodes: [{ http: gateway.http, grpc: gateway.grpc }], access: null },
+      target: { kind: 'quorate', nodes: [{ http: gateway.http, grpc: gateway.grpc }], credentials: null },
       batches: 96,
       spansPerBatch,
       seed: 14,
@@ -71,14 +71,14 @@ export async function measureCells(directory: string, { rounds, seconds }: RunOp
     const found: Round[][] = Array.from({ length: cellsMax }, () => []);
     for (let round = 1; round <= rounds; round += 1)
       for (let count = 1; count <= cellsMax; count += 1) {
-        say(`round ${round} of ${rounds}: ${count} cells`);
+        logProgress(`round ${round} of ${rounds}: ${count} cells`);
         use(count);
         await delay(rereadMs);
         await load(count, warmUpSeconds);
         const spent = (): number[] =>
           clusters
             .slice(0, count)
-            .map(({ nodes }) => nodes.reduce((sum, { process: one }) => sum + cpuUs(one?.pid ?? 0), 0));
+            .map(({ nodes }) => nodes.reduce((sum, { process: one }) => sum + readCpuUs(one?.pid ?? 0), 0));
         const before = spent();
         const { spansAcked } = await load(count, seconds);
         const each = spent().map((us, at) => us - (before[at] ?? 0));
@@ -100,7 +100,7 @@ export async function measureCells(directory: string, { rounds, seconds }: RunOp
 export function renderCells({ rounds }: CellsResult): string[] {
   const [single = []] = rounds;
   const rows = rounds.map((own, at) => {
-    const all = (read: (round: Round) => number): string => formatSpread(spread(own.map(read)));
+    const all = (read: (round: Round) => number): string => formatRoundStats(summarizeRounds(own.map(read)));
     // A round is compared with the one beside it.
     const efficiency = own.map(
       ({ cpuUsPerSpan, busiest }, round) =>
@@ -111,12 +111,12 @@ export function renderCells({ rounds }: CellsResult): string[] {
       all(({ spansPerSecond }) => spansPerSecond / 1_000),
       all(({ cpuUsPerSpan }) => cpuUsPerSpan),
       all(({ busiest }) => busiest),
-      `${formatSpread(spread(efficiency))} %`,
+      `${formatRoundStats(summarizeRounds(efficiency))} %`,
     ];
   });
   return [
     'Cells of three nodes behind a gateway, with the same steady load for each cell:',
-    ...table(['cells', '1,000 spans/s', 'CPU us a span', 'busiest cell, x the mean', 'efficiency'], rows),
+    ...formatTable(['cells', '1,000 spans/s', 'CPU us a span', 'busiest cell, x the mean', 'efficiency'], rows),
     'The efficiency is computed from CPU time, and not seen on nine machines.',
   ];
 }

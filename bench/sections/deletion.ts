@@ -14,12 +14,12 @@ import { bytesField, fixed64Field, messageField } from '../../test/support/proto
 import { eventually, QuorateClient } from '../../test/support/quorate-client.ts';
 import { SeededRandom } from '../../test/support/seeded-random.ts';
 import { attribute } from '../../test/support/shop-model.ts';
-import { say } from '../harness/command-line.ts';
-import type { QuorateContender } from '../harness/contender.ts';
-import { memoryMiB } from '../harness/measure.ts';
-import type { Stage } from '../harness/stage.ts';
-import { latency, type Latency } from '../harness/statistics.ts';
-import { figure, table } from '../harness/table.ts';
+import { logProgress } from '../harness/command-line.ts';
+import type { QuorateUnderTest } from '../harness/system-under-test.ts';
+import { readMemoryMiB } from '../harness/measure.ts';
+import type { Testbed } from '../harness/testbed.ts';
+import { summarizeLatency, type LatencyStats } from '../harness/statistics.ts';
+import { formatFigure, formatTable } from '../harness/table.ts';
 
 export interface DeletionResult {
   readonly traces: number;
@@ -32,7 +32,7 @@ export interface DeletionResult {
 
 interface Probe {
   readonly what: string;
-  readonly ms: Latency;
+  readonly ms: LatencyStats;
   readonly failed: number;
 }
 
@@ -40,22 +40,22 @@ const person = 'user.id=4711';
 const tracesPerExport = 1_000;
 const patience = { timeoutMs: 3_600_000 };
 
-export async function measureDeletion(stage: Stage, traces: number): Promise<DeletionResult> {
+export async function measureDeletion(stage: Testbed, traces: number): Promise<DeletionResult> {
   const quorate = await stage.startQuorate({}, { name: 'deleting' });
   const clients = quorate.cluster.nodes.map(({ id, http }) => new QuorateClient({ id, url: http }));
   const [client] = clients as [QuorateClient];
-  say(`storing ${traces.toLocaleString('en')} traces of one person, and as many of others`);
+  logProgress(`storing ${traces.toLocaleString('en')} traces of one person, and as many of others`);
   const { own, others } = await store(client, traces);
-  const { term } = await quorate.whoLeads();
+  const { term } = await quorate.getLeader();
   let isOver = false;
   const watching = watch(quorate, client, () => isOver);
-  say('deleting them');
+  logProgress('deleting them');
   const beganMs = Date.now();
   const args = ['trace', 'delete', '--where', person, '--confirm', `${traces}`, '--url', client.url];
   const env = Object.fromEntries(Object.entries(process.env).filter(([name]) => !name.startsWith('QUORATE_')));
   await promisify(execFile)(thisVersion, args, { env });
   const hiddenMs = Date.now();
-  say('waiting until all disks are clean');
+  logProgress('waiting until all disks are clean');
   const deletion = async (): Promise<Deletion> =>
     (await (await fetch(`${client.url}/api/v1/deletions/1`)).json()) as Deletion;
   await eventually(
@@ -69,7 +69,7 @@ export async function measureDeletion(stage: Stage, traces: number): Promise<Del
   for (const each of clients) await check(each, own, others);
   const since = (ms: number): number => (ms - beganMs) / 1_000;
   const seconds = { found: since((await deletion()).atMs), hidden: since(hiddenMs), clean: since(cleanMs) };
-  const elections = (await quorate.whoLeads()).term - term;
+  const elections = (await quorate.getLeader()).term - term;
   for (const each of clients) each.close();
   await quorate.cluster.stop();
   return { traces, seconds, elections, ...seen };
@@ -99,7 +99,7 @@ async function store(client: QuorateClient, traces: number): Promise<Record<'own
 }
 
 async function watch(
-  { servers }: QuorateContender,
+  { servers }: QuorateUnderTest,
   client: QuorateClient,
   isOver: () => boolean,
 ): Promise<Pick<DeletionResult, 'meanwhile' | 'memoryMiB'>> {
@@ -114,10 +114,10 @@ async function watch(
       const beganMs = performance.now();
       if (!(await isWell().catch(() => false))) failed += 1;
       times.push(performance.now() - beganMs);
-      memory = Math.max(memory, ...servers.map(({ pid }) => memoryMiB(pid)));
+      memory = Math.max(memory, ...servers.map(({ pid }) => readMemoryMiB(pid)));
       await sleep(pauseMs);
     }
-    return { what, ms: latency(times), failed };
+    return { what, ms: summarizeLatency(times), failed };
   };
   const services = async (): Promise<boolean> => {
     const answer = await fetch(`${client.url}/api/v1/services`);
@@ -141,13 +141,13 @@ async function check(client: QuorateClient, own: readonly string[], others: read
 export function renderDeletion({ traces, seconds, meanwhile, elections, ...result }: DeletionResult): string[] {
   const rows = meanwhile.map(({ what, ms, failed }) => [
     what,
-    ...[ms.p50, ms.p99, ms.max].map((one) => figure(one)),
+    ...[ms.p50, ms.p99, ms.max].map((one) => formatFigure(one)),
     `${failed} of ${ms.count}`,
   ]);
   return [
-    `${traces.toLocaleString('en')} traces of one person, among as many of others: found after ${figure(seconds.found)} s, ` +
-      `hidden after ${figure(seconds.hidden)} s, gone from all disks after ${figure(seconds.clean)} s.`,
-    `${elections} elections; a node took at most ${figure(result.memoryMiB)} MiB. Meanwhile, ms:`,
-    ...table(['', 'p50', 'p99', 'max', 'failed'], rows),
+    `${traces.toLocaleString('en')} traces of one person, among as many of others: found after ${formatFigure(seconds.found)} s, ` +
+      `hidden after ${formatFigure(seconds.hidden)} s, gone from all disks after ${formatFigure(seconds.clean)} s.`,
+    `${elections} elections; a node took at most ${formatFigure(result.memoryMiB)} MiB. Meanwhile, ms:`,
+    ...formatTable(['', 'p50', 'p99', 'max', 'failed'], rows),
   ];
 }

@@ -10,8 +10,8 @@ import { realClock as clock } from '../../src/platform/real/clock.ts';
 import { IdentityProvider } from '../../test/support/identity-provider.ts';
 import { testToken } from '../../test/support/secrets.ts';
 import { writeFiles } from '../../test/support/signed-in.ts';
-import { ratios, spread } from '../harness/statistics.ts';
-import { figure, table } from '../harness/table.ts';
+import { summarizeRatios, summarizeRounds } from '../harness/statistics.ts';
+import { formatFigure, formatTable } from '../harness/table.ts';
 
 /** Microseconds a request, round by round. */
 export interface DoorResult {
@@ -66,12 +66,12 @@ export async function measureDoor(rounds: number): Promise<DoorResult> {
 export function renderDoor({ token, signed, first }: DoorResult): string[] {
   const row = (name: string, us: readonly number[]): string[] => [
     name,
-    figure(spread(us).median),
-    figure(ratios(us, token).median),
+    formatFigure(summarizeRounds(us).median),
+    formatFigure(summarizeRatios(us, token).median),
   ];
   return [
     'the door alone, us a request:',
-    ...table(
+    ...formatTable(
       ['', 'us', 'ratio'],
       [row('a token of Quorate', token), row('a signed token', signed), row('a signed token, first seen', first)],
     ),

@@ -1,8 +1,8 @@
 /** What listeners to events cost: CPU time of the nodes for each span, by turns with ten listeners and with none. */
-import type { QuorateContender } from '../harness/contender.ts';
+import type { QuorateUnderTest } from '../harness/system-under-test.ts';
 import { formatComparison, type Phase, type RunOptions, runPhase } from '../harness/phases.ts';
-import { ratios } from '../harness/statistics.ts';
-import { figure, formatVerdict, table } from '../harness/table.ts';
+import { summarizeRatios } from '../harness/statistics.ts';
+import { formatFigure, formatVerdict, formatTable } from '../harness/table.ts';
 import { peakLoad } from '../load/load-messages.ts';
 
 /** Phases, round by round. */
@@ -17,7 +17,7 @@ const listeners = 10;
 const costMax = 1.25;
 const warmUpSeconds = 2;
 
-export async function measureEvents(quorate: QuorateContender, { rounds, seconds }: RunOptions): Promise<EventsResult> {
+export async function measureEvents(quorate: QuorateUnderTest, { rounds, seconds }: RunOptions): Promise<EventsResult> {
   await quorate.load({ seconds: warmUpSeconds, ...peakLoad });
   const [without, beside]: [Phase[], Phase[]] = [[], []];
   let heardBytes = 0;
@@ -51,10 +51,10 @@ async function listenTo(url: string, signal: AbortSignal): Promise<number> {
 
 export function renderEvents({ without, beside, heardBytes }: EventsResult): string[] {
   const cost = ({ cpuUsPerSpan }: Phase): number => cpuUsPerSpan;
-  const { median } = ratios(beside.map(cost), without.map(cost));
+  const { median } = summarizeRatios(beside.map(cost), without.map(cost));
   return [
-    `CPU us a span at peak, beside ${listeners} listeners to events, which got ${figure(heardBytes / 1e6)} MB:`,
-    ...table(
+    `CPU us a span at peak, beside ${listeners} listeners to events, which got ${formatFigure(heardBytes / 1e6)} MB:`,
+    ...formatTable(
       ['nobody listens', `${listeners} listeners`, `ratio (bar ${costMax})`, ''],
       [[...formatComparison(without, beside, cost), formatVerdict(median <= costMax)]],
     ),

@@ -6,14 +6,14 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { HttpClient } from '../../test/support/http.ts';
 import { smallExport } from '../../test/support/otlp-workload.ts';
 import { SeededRandom } from '../../test/support/seeded-random.ts';
-import { say } from '../harness/command-line.ts';
-import type { QuorateContender } from '../harness/contender.ts';
-import { cpuUs } from '../harness/measure.ts';
+import { logProgress } from '../harness/command-line.ts';
+import type { QuorateUnderTest } from '../harness/system-under-test.ts';
+import { readCpuUs } from '../harness/measure.ts';
 import type { RunOptions } from '../harness/phases.ts';
-import { startGateway } from '../harness/stage.ts';
-import { percentile, type Spread, spread } from '../harness/statistics.ts';
-import { figure, formatSpread, formatVerdict, table } from '../harness/table.ts';
-import { Generator } from '../load/generator.ts';
+import { startGateway } from '../harness/testbed.ts';
+import { percentile, type RoundStats, summarizeRounds } from '../harness/statistics.ts';
+import { formatFigure, formatRoundStats, formatVerdict, formatTable } from '../harness/table.ts';
+import { LoadGenerator } from '../load/generator.ts';
 import { openLoop, peakLoad, spansPerBatch } from '../load/load-messages.ts';
 import { postExport } from '../load/sender.ts';
 
@@ -37,17 +37,17 @@ const pairEveryMs = 20;
 const barMs = 3;
 
 export async function measureGateway(
-  quorate: QuorateContender,
+  quorate: QuorateUnderTest,
   { rounds, seconds }: RunOptions,
 ): Promise<GatewayResult> {
   const urls = quorate.cluster.nodes.map((node) => node.http);
-  say('starting a gateway');
+  logProgress('starting a gateway');
   const gateway = await startGateway(['--members', urls.join()]);
-  const generator = new Generator();
+  const generator = new LoadGenerator();
   const clients = { direct: urls.map((url) => new HttpClient(url)), through: new HttpClient(gateway.http) };
   try {
     await generator.setUp({
-      target: { kind: 'quorate', nodes: [{ http: gateway.http, grpc: gateway.grpc }], access: null },
+      target: { kind: 'quorate', nodes: [{ http: gateway.http, grpc: gateway.grpc }], credentials: null },
       batches: 96,
       spansPerBatch,
       seed: 24,
@@ -57,8 +57,8 @@ export async function measureGateway(
     const measured: Round[] = [];
     const pid = gateway.process?.pid ?? 0;
     for (let round = 1; round <= rounds; round += 1) {
-      say(`round ${round} of ${rounds}: ${figure(peakBytesPerSecond / 2e6)} MB/s through the gateway`);
-      const before = cpuUs(pid);
+      logProgress(`round ${round} of ${rounds}: ${formatFigure(peakBytesPerSecond / 2e6)} MB/s through the gateway`);
+      const before = readCpuUs(pid);
       const ending = new AbortController();
       const [{ spansAcked }, pairs] = await Promise.all([
         generator.run({ seconds, ...openLoop(peakBytesPerSecond / 2) }).finally(() => ending.abort()),
@@ -69,7 +69,7 @@ export async function measureGateway(
         direct: median(({ direct }) => direct),
         through: median(({ through }) => through),
         added: median(({ direct, through }) => through - direct),
-        cpuUsPerSpan: (cpuUs(pid) - before) / (spansAcked + pairs.length * pairSpans),
+        cpuUsPerSpan: (readCpuUs(pid) - before) / (spansAcked + pairs.length * pairSpans),
       });
     }
     return { peakBytesPerSecond, rounds: measured };
@@ -111,18 +111,18 @@ async function takePairs(
 }
 
 export function renderGateway({ peakBytesPerSecond, rounds }: GatewayResult): string[] {
-  const all = (read: (round: Round) => number): Spread => spread(rounds.map(read));
+  const all = (read: (round: Round) => number): RoundStats => summarizeRounds(rounds.map(read));
   const added = all((round) => round.added);
   const row = [
-    formatSpread(all(({ direct }) => direct)),
-    formatSpread(all(({ through }) => through)),
-    formatSpread(added),
+    formatRoundStats(all(({ direct }) => direct)),
+    formatRoundStats(all(({ through }) => through)),
+    formatRoundStats(added),
     formatVerdict(added.median < barMs),
-    formatSpread(all(({ cpuUsPerSpan }) => cpuUsPerSpan)),
+    formatRoundStats(all(({ cpuUsPerSpan }) => cpuUsPerSpan)),
   ];
   const head = ['ack ms, to a node', 'through the gateway', `added (bar ${barMs})`, '', 'CPU us a span of the gateway'];
   return [
-    `A gateway at half of its peak, which is ${figure(peakBytesPerSecond / 1e6)} MB/s; medians of pairs of exports:`,
-    ...table(head, [row]),
+    `A gateway at half of its peak, which is ${formatFigure(peakBytesPerSecond / 1e6)} MB/s; medians of pairs of exports:`,
+    ...formatTable(head, [row]),
   ];
 }

@@ -6,13 +6,13 @@ import { mkdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { TestAuthority, trustForTests, writeCertificates } from '../../test/support/certificates.ts';
 import { testToken, tokenEntry, writeAuthFile } from '../../test/support/secrets.ts';
-import { say } from '../harness/command-line.ts';
-import type { QuorateContender } from '../harness/contender.ts';
+import { logProgress } from '../harness/command-line.ts';
+import type { QuorateUnderTest } from '../harness/system-under-test.ts';
 import { formatComparison, type Phase, type RunOptions, runPhase } from '../harness/phases.ts';
-import type { Stage } from '../harness/stage.ts';
-import { ratios, spread } from '../harness/statistics.ts';
-import { figure, formatSpread, formatVerdict, table } from '../harness/table.ts';
-import { Generator } from '../load/generator.ts';
+import type { Testbed } from '../harness/testbed.ts';
+import { summarizeRatios, summarizeRounds } from '../harness/statistics.ts';
+import { formatFigure, formatRoundStats, formatVerdict, formatTable } from '../harness/table.ts';
+import { LoadGenerator } from '../load/generator.ts';
 import { type LoadShape, openLoop, peakLoad, spansPerBatch } from '../load/load-messages.ts';
 
 /** Phases, round by round. */
@@ -44,17 +44,17 @@ const excess = 10;
 const goodputMin = 0.9;
 
 export async function measureLock(
-  stage: Stage,
-  open: QuorateContender,
+  stage: Testbed,
+  open: QuorateUnderTest,
   { rounds, seconds }: RunOptions,
 ): Promise<LockResult> {
-  say('starting a cluster with TLS and tokens');
+  logProgress('starting a cluster with TLS and tokens');
   const locked = await startLocked(stage);
   for (const one of [open, locked]) {
-    await one.sendBatchesOf(spansPerBatch);
+    await one.setBatchSize(spansPerBatch);
     await one.load({ seconds: warmUpSeconds, ...peakLoad });
   }
-  const measure = (name: string, round: number, contender: QuorateContender, order: LoadShape): Promise<Phase> =>
+  const measure = (name: string, round: number, contender: QuorateUnderTest, order: LoadShape): Promise<Phase> =>
     runPhase({ name, round }, contender, { seconds, ...order });
   const price = loads.map(({ name }) => ({ load: name, open: [] as Phase[], locked: [] as Phase[] }));
   for (let round = 1; round <= rounds; round += 1)
@@ -63,12 +63,12 @@ export async function measureLock(
       price[n]?.locked.push(await measure(`${name}, with TLS and a token`, round, locked, order));
     }
 
-  const greedy = new Generator();
+  const greedy = new LoadGenerator();
   const others = othersLoads.map(({ name }) => ({ load: name, within: [] as Phase[], above: [] as Phase[] }));
   let refused = 0;
   let greedyCores = 0;
   try {
-    const target = locked.targetFor(testToken('greedy'));
+    const target = locked.getTarget(testToken('greedy'));
     await greedy.setUp({ target, batches: 96, spansPerBatch, seed: 1 });
     for (let round = 1; round <= rounds; round += 1)
       for (const [n, { name, order }] of othersLoads.entries())
@@ -80,7 +80,7 @@ export async function measureLock(
           const pace = { kind: 'open', bytesPerSecond, isCoarse: true } as const;
           const [phase, sent] = await Promise.all([
             measure(`${name}, beside a client at ${times} x its limit`, round, locked, order),
-            greedy.run({ seconds, ingest: pace, refusalsAreFinal: true }),
+            greedy.run({ seconds, ingest: pace, noRetry: true }),
           ]);
           others[n]?.[key].push(phase);
           refused += sent.refused['503'] ?? 0;
@@ -92,7 +92,7 @@ export async function measureLock(
   return { price, others, refused, greedyCores };
 }
 
-async function startLocked(stage: Stage): Promise<QuorateContender> {
+async function startLocked(stage: Testbed): Promise<QuorateUnderTest> {
   const authority = await TestAuthority.create();
   trustForTests(authority);
   const directory = join(stage.directory, 'lock');
@@ -107,7 +107,7 @@ async function startLocked(stage: Stage): Promise<QuorateContender> {
   const auth = writeAuthFile(join(directory, 'auth.json'), { tokens, anonymous: ['read', 'metrics'] });
   return stage.startQuorate((id) => ({ QUORATE_TLS: pathOf(id), QUORATE_PEER_TLS: pathOf(id), QUORATE_AUTH: auth }), {
     name: 'locked',
-    access: { token: testToken('shop'), trusted: authority.certificate },
+    credentials: { token: testToken('shop'), caCertificate: authority.certificate },
   });
 }
 
@@ -124,15 +124,15 @@ export function renderLock({ price, others, refused, greedyCores }: LockResult):
     kinds.map(([unit, pick]) => [`${load}: ${unit}`, ...formatComparison(open, locked, pick)]),
   );
   const goodput = others.map(({ load, within, above }) => {
-    const ratio = ratios(above.map(megabytes), within.map(megabytes));
-    const median = (phases: readonly Phase[]): string => figure(spread(phases.map(megabytes)).median);
-    return [load, median(within), median(above), formatSpread(ratio), formatVerdict(ratio.median >= goodputMin)];
+    const ratio = summarizeRatios(above.map(megabytes), within.map(megabytes));
+    const median = (phases: readonly Phase[]): string => formatFigure(summarizeRounds(phases.map(megabytes)).median);
+    return [load, median(within), median(above), formatRoundStats(ratio), formatVerdict(ratio.median >= goodputMin)];
   });
   return [
     'TLS for clients and between nodes, and a token, beside neither:',
-    ...table(['', 'neither', 'both', 'ratio'], rows),
+    ...formatTable(['', 'neither', 'both', 'ratio'], rows),
     '',
-    `MB/s of the others, beside a client that keeps to its limit, and at ${excess} x its limit (${refused} exports refused; it took up to ${figure(greedyCores)} cores itself):`,
-    ...table(['', 'within', 'above', `ratio (bar ${goodputMin})`, ''], goodput),
+    `MB/s of the others, beside a client that keeps to its limit, and at ${excess} x its limit (${refused} exports refused; it took up to ${formatFigure(greedyCores)} cores itself):`,
+    ...formatTable(['', 'within', 'above', `ratio (bar ${goodputMin})`, ''], goodput),
   ];
 }

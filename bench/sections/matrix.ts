@@ -1,5 +1,5 @@
 /** Measures other kinds of load in a short phase each: formats, batch sizes, concurrency, receiving nodes. */
-import type { QuorateContender } from '../harness/contender.ts';
+import type { QuorateUnderTest } from '../harness/system-under-test.ts';
 import { type Phase, runPhase } from '../harness/phases.ts';
 import { closedLoop, type LoadShape, peakLoad, spansPerBatch } from '../load/load-messages.ts';
 
@@ -30,7 +30,7 @@ function cells(places: readonly number[]): Cell[] {
   const lookups = { ...readers, lookupPauseMs: 0 };
   return [
     ...[1, 2, 4, 16, 32, 64].map((inFlight) => ({ name: `${inFlight} in flight`, order: closedLoop(inFlight) })),
-    ...parts(places).map(({ name, through }) => ({ name, order: { ...peakLoad, through } })),
+    ...parts(places).map(({ name, through: nodeIndexes }) => ({ name, order: { ...peakLoad, nodeIndexes } })),
     ...(['grpc', 'gzip', 'json'] as const).map((format) => ({ name: `as ${format}`, order: { ...peakLoad, format } })),
     { name: 'with lookups', order: { ...peakLoad, ...readers } },
     { name: 'lookups alone', order: lookups },
@@ -42,15 +42,15 @@ function cells(places: readonly number[]): Cell[] {
 
 const spans = (batch: number): string => `${batch.toLocaleString('en')} ${batch === 1 ? 'span' : 'spans'} an export`;
 
-export async function measureMatrix(quorate: QuorateContender, seconds: number): Promise<Phase[]> {
-  const { leader } = await quorate.whoLeads();
+export async function measureMatrix(quorate: QuorateUnderTest, seconds: number): Promise<Phase[]> {
+  const { leader } = await quorate.getLeader();
   const { nodes } = quorate.cluster;
   const at = nodes.findIndex(({ id }) => id === leader);
   const places = nodes.map((_, n) => (at + n) % nodes.length);
   const phases: Phase[] = [];
   let batchNow: number | undefined;
   for (const { name, batch = spansPerBatch, order } of cells(places)) {
-    if (batch !== batchNow) await quorate.sendBatchesOf(batch);
+    if (batch !== batchNow) await quorate.setBatchSize(batch);
     batchNow = batch;
     phases.push(await runPhase({ name }, quorate, { seconds, ...order }));
   }

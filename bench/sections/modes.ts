@@ -4,10 +4,10 @@
  */
 import { setTimeout as delay } from 'node:timers/promises';
 import { HttpClient } from '../../test/support/http.ts';
-import type { QuorateContender } from '../harness/contender.ts';
+import type { QuorateUnderTest } from '../harness/system-under-test.ts';
 import { type Phase, type RunOptions, runPhase } from '../harness/phases.ts';
-import { latency, type Latency, ratios, spread } from '../harness/statistics.ts';
-import { figure, formatSpread, formatVerdict, table } from '../harness/table.ts';
+import { summarizeLatency, type LatencyStats, summarizeRatios, summarizeRounds } from '../harness/statistics.ts';
+import { formatFigure, formatRoundStats, formatVerdict, formatTable } from '../harness/table.ts';
 import { openLoop, spansPerBatch } from '../load/load-messages.ts';
 
 /** The phases of one load, round by round. */
@@ -16,7 +16,7 @@ export interface ModesResult {
   readonly cp: readonly Phase[];
   readonly ap: readonly Phase[];
   /** ms, over all rounds and nodes. */
-  readonly lag: Latency;
+  readonly lag: LatencyStats;
 }
 
 const offered = [5e6, 15e6];
@@ -25,8 +25,8 @@ const lagEveryMs = 250;
 const settleSeconds = 1;
 const bars = { ack: 0.7, cpu: 1.3, lagP99Ms: 1_000 } as const;
 
-export async function measureModes(quorate: QuorateContender, { rounds, seconds }: RunOptions): Promise<ModesResult[]> {
-  await quorate.sendBatchesOf(spansPerBatch);
+export async function measureModes(quorate: QuorateUnderTest, { rounds, seconds }: RunOptions): Promise<ModesResult[]> {
+  await quorate.setBatchSize(spansPerBatch);
   const clients = quorate.cluster.nodes.map(({ http }) => new HttpClient(http));
   const ask = async <Answer>(client: HttpClient, path: string, body?: object): Promise<Answer> => {
     const headers = { 'content-type': 'application/json' };
@@ -55,7 +55,7 @@ export async function measureModes(quorate: QuorateContender, { rounds, seconds 
           phases[mode].push(phase);
         }
       }
-      results.push({ bytesPerSecond, ...phases, lag: latency(lags) });
+      results.push({ bytesPerSecond, ...phases, lag: summarizeLatency(lags) });
     }
     await ask(clients[0] as HttpClient, '/api/v1/cluster/mode', { mode: 'cp' });
   } finally {
@@ -90,16 +90,16 @@ export function renderModes(results: readonly ModesResult[]): string[] {
       phases.map(({ load }) => load.ack[share]);
     const cpu = (phases: readonly Phase[]): number[] => phases.map(({ cpuUsPerSpan }) => cpuUsPerSpan);
     const pair = (phases: readonly Phase[]): string =>
-      `${figure(spread(acks(phases, 'p50')).median)} / ${figure(spread(acks(phases, 'p99')).median)}`;
-    const ack = ratios(acks(ap, 'p50'), acks(cp, 'p50'));
-    const work = ratios(cpu(ap), cpu(cp));
+      `${formatFigure(summarizeRounds(acks(phases, 'p50')).median)} / ${formatFigure(summarizeRounds(acks(phases, 'p99')).median)}`;
+    const ack = summarizeRatios(acks(ap, 'p50'), acks(cp, 'p50'));
+    const work = summarizeRatios(cpu(ap), cpu(cp));
     return [
       `${bytesPerSecond / 1e6} MB/s`,
       pair(cp),
       pair(ap),
-      `${formatSpread(ack)} ${formatVerdict(ack.median <= bars.ack)}`,
-      `${formatSpread(work)} ${formatVerdict(work.median <= bars.cpu)}`,
-      `${figure(lag.p50)} / ${figure(lag.p99)} ${formatVerdict(lag.p99 <= bars.lagP99Ms)}`,
+      `${formatRoundStats(ack)} ${formatVerdict(ack.median <= bars.ack)}`,
+      `${formatRoundStats(work)} ${formatVerdict(work.median <= bars.cpu)}`,
+      `${formatFigure(lag.p50)} / ${formatFigure(lag.p99)} ${formatVerdict(lag.p99 <= bars.lagP99Ms)}`,
     ];
   });
   const head = [
@@ -110,5 +110,5 @@ export function renderModes(results: readonly ModesResult[]): string[] {
     `ap : cp, CPU (bar ${bars.cpu})`,
     'ap lag p50 / p99 ms (bar 1,000)',
   ];
-  return ['Mode AP beside mode CP, in turns:', ...table(head, rows)];
+  return ['Mode AP beside mode CP, in turns:', ...formatTable(head, rows)];
 }

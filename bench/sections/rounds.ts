@@ -11,12 +11,12 @@ import { KiB } from '../../src/common/units.ts';
 import { walkExport } from '../../src/otlp/walk.ts';
 import { type HttpAnswer, HttpClient } from '../../test/support/http.ts';
 import { OtlpWorkload } from '../../test/support/otlp-workload.ts';
-import { say } from '../harness/command-line.ts';
-import type { Contender, QuorateContender } from '../harness/contender.ts';
-import type { EtcdDisk } from '../harness/etcd-cluster.ts';
+import { logProgress } from '../harness/command-line.ts';
+import type { SystemUnderTest, QuorateUnderTest } from '../harness/system-under-test.ts';
+import type { EtcdAmplification } from '../harness/etcd-cluster.ts';
 import { type Phase, type RunOptions, runPhase } from '../harness/phases.ts';
-import type { Stage } from '../harness/stage.ts';
-import { latency, spread } from '../harness/statistics.ts';
+import type { Testbed } from '../harness/testbed.ts';
+import { summarizeLatency, summarizeRounds } from '../harness/statistics.ts';
 import { closedLoop, type LoadShape, openLoop, spansPerBatch } from '../load/load-messages.ts';
 import { etcdValueBytes, postExport } from '../load/sender.ts';
 
@@ -40,24 +40,24 @@ export interface RoundsResult {
   readonly disk: readonly (readonly DiskLimit[])[];
   readonly halfOfEtcdBytesPerSecond: number;
   /** What each etcd has stored and written after its round at peak. */
-  readonly etcdDisk: readonly EtcdDisk[];
+  readonly etcdDisk: readonly EtcdAmplification[];
   /** Duration of each read of the 100,000-span trace, all pages, as JSON; ms. */
   readonly largeTraceReads: readonly number[];
 }
 
 export async function compare(
-  stage: Stage,
-  quorate: QuorateContender,
+  stage: Testbed,
+  quorate: QuorateUnderTest,
   { rounds, seconds }: RunOptions,
 ): Promise<RoundsResult> {
   const phases: Phase[] = [];
   const disk: DiskLimit[][] = [];
-  const etcdDisk: EtcdDisk[] = [];
+  const etcdDisk: EtcdAmplification[] = [];
   const largeTraceReads: number[] = [];
   const measure = async (
     name: string,
     round: number,
-    [contender, other]: readonly [Contender, Contender],
+    [contender, other]: readonly [SystemUnderTest, SystemUnderTest],
     order: LoadShape,
   ): Promise<Phase> => {
     const phase = await runPhase({ name, round, other }, contender, { seconds, ...order });
@@ -65,15 +65,15 @@ export async function compare(
     return phase;
   };
 
-  await quorate.sendBatchesOf(spansPerBatch);
-  say('warm-up, and a trace of 100,000 spans');
+  await quorate.setBatchSize(spansPerBatch);
+  logProgress('warm-up, and a trace of 100,000 spans');
   await quorate.load({ seconds: warmUpSeconds, ...closedLoop(peaks[0]) });
-  const largeTraceAt = quorate.cluster.node((await quorate.whoLeads()).leader).http;
-  quorate.count(await storeLargeTrace(largeTraceAt));
+  const largeTraceAt = quorate.cluster.node((await quorate.getLeader()).leader).http;
+  quorate.recordAcked(await storeLargeTrace(largeTraceAt));
 
   for (let round = 1; round <= rounds; round += 1) {
     disk.push(diskLimit(stage.directory, probeAppends));
-    await stage.besideEtcd(async (etcd) => {
+    await stage.withEtcd(async (etcd) => {
       const ourTurn = [quorate, etcd] as const;
       const theirTurn = [etcd, quorate] as const;
       let put = await etcd.load({ seconds: etcdWarmUpSeconds, ...closedLoop(sameBytes(peaks[0])) });
@@ -91,7 +91,7 @@ export async function compare(
       etcdDisk.push(etcd.measureDisk(putBytes));
       await measure(loads.half, round, ourTurn, openLoop(own / 2));
       let isOver = false;
-      const { leader } = await quorate.whoLeads();
+      const { leader } = await quorate.getLeader();
       const [took] = await Promise.all([
         readLargeTrace(quorate.cluster.node(leader).http, () => isOver),
         measure(loads.largeRead, round, ourTurn, openLoop(own / 2)).finally(() => (isOver = true)),
@@ -102,7 +102,7 @@ export async function compare(
 
   const etcdPeaks = peaks.map(
     (inFlight) =>
-      spread(
+      summarizeRounds(
         phases
           .filter(({ of, name }) => of === 'etcd' && name === loads.peak(inFlight))
           .map(({ load }) => load.bytesPerSecond),
@@ -110,7 +110,7 @@ export async function compare(
   );
   const halfOfEtcdBytesPerSecond = Math.max(...etcdPeaks) / 2;
   for (let round = 1; round <= rounds; round += 1) {
-    await stage.besideEtcd(async (etcd) => {
+    await stage.withEtcd(async (etcd) => {
       const ourTurn = [quorate, etcd] as const;
       const theirTurn = [etcd, quorate] as const;
       await etcd.load({ seconds: etcdWarmUpSeconds, ...closedLoop(sameBytes(peaks[0])) });
@@ -215,7 +215,7 @@ function diskLimit(directory: string, appends: number): DiskLimit[] {
       closeSync(file);
       unlinkSync(path);
     }
-    const { p50, p99 } = latency(samples);
+    const { p50, p99 } = summarizeLatency(samples);
     const total = samples.reduce((sum, ms) => sum + ms, 0);
     return { bytes, p50Ms: p50, p99Ms: p99, bytesPerSecond: (bytes * appends * 1_000) / total };
   });

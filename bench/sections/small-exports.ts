@@ -8,14 +8,14 @@ import { connect } from 'node:net';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { freePort } from '../../cluster/local-ports.ts';
-import { say } from '../harness/command-line.ts';
-import type { QuorateContender } from '../harness/contender.ts';
-import { cpuUs } from '../harness/measure.ts';
+import { logProgress } from '../harness/command-line.ts';
+import type { QuorateUnderTest } from '../harness/system-under-test.ts';
+import { readCpuUs } from '../harness/measure.ts';
 import type { RunOptions } from '../harness/phases.ts';
-import { startGateway } from '../harness/stage.ts';
-import { ratios, spread } from '../harness/statistics.ts';
-import { figure, formatVerdict, table } from '../harness/table.ts';
-import { Generator } from '../load/generator.ts';
+import { startGateway } from '../harness/testbed.ts';
+import { summarizeRatios, summarizeRounds } from '../harness/statistics.ts';
+import { formatFigure, formatVerdict, formatTable } from '../harness/table.ts';
+import { LoadGenerator } from '../load/generator.ts';
 import { closedLoop } from '../load/load-messages.ts';
 
 type Name = 'Quorate' | 'gateway' | 'Collector';
@@ -31,7 +31,7 @@ interface Server {
   readonly name: Name;
   readonly pids: readonly number[];
   readonly urls: readonly string[];
-  readonly generator: Generator;
+  readonly generator: LoadGenerator;
 }
 
 /** At most so many times the CPU time of the Collector. */
@@ -46,7 +46,7 @@ const warmUp = { firstSeconds: 40, seconds: 5, inFlight: 16 } as const;
 const runUpSeconds = 0.7;
 
 export async function measureSmallExports(
-  quorate: QuorateContender,
+  quorate: QuorateUnderTest,
   { rounds, seconds }: RunOptions,
 ): Promise<SmallExportsCell[]> {
   const own = quorate.cluster.nodes.map(({ http }) => http);
@@ -62,14 +62,14 @@ export async function measureSmallExports(
       collector = await startCollector(port);
       servers.push(serverOf('Collector', [`http://${host}:${port}`], () => [collector?.pid ?? 0]));
     } else
-      say(
+      logProgress(
         'the Collector is missing, so its column stays empty: build it as bench/sections/collector/build.yaml says, and put otelcol into the PATH',
       );
     const cells: SmallExportsCell[] = [];
     for (const spans of sizes) {
       for (const [place, server] of servers.entries()) await prepare(server, spans, place);
       for (const inFlight of inFlights) {
-        say(`${spans} spans an export, ${inFlight} in flight`);
+        logProgress(`${spans} spans an export, ${inFlight} in flight`);
         const cost: Partial<Record<Name, number[]>> = {};
         for (let round = 0; round < rounds; round += 1) {
           for (const server of round % 2 === 0 ? servers : servers.toReversed())
@@ -92,14 +92,14 @@ const serverOf = (name: Name, urls: readonly string[], pids: () => readonly numb
   get pids() {
     return pids();
   },
-  generator: new Generator(),
+  generator: new LoadGenerator(),
 });
 
 async function prepare({ name, generator, urls }: Server, spansPerBatch: number, place: number): Promise<void> {
   const nodes = urls.map((http) => ({ http, grpc: new URL(http).host }));
   const seed = 100_000 + 10 * spansPerBatch + place;
   await generator.setUp({
-    target: { kind: 'quorate', nodes, access: null },
+    target: { kind: 'quorate', nodes, credentials: null },
     batches: Math.max(32, Math.round(8_192 / spansPerBatch)),
     spansPerBatch,
     seed,
@@ -113,7 +113,7 @@ async function costOf(
   { generator, pids }: Server,
   { spans, inFlight, seconds }: { readonly spans: number; readonly inFlight: number; readonly seconds: number },
 ): Promise<number> {
-  const cpu = (): number => pids.reduce((sum, pid) => sum + cpuUs(pid), 0);
+  const cpu = (): number => pids.reduce((sum, pid) => sum + readCpuUs(pid), 0);
   const order = { seconds, ...closedLoop(inFlight) };
   await generator.run({ ...order, seconds: runUpSeconds });
   const before = cpu();
@@ -150,16 +150,18 @@ const listens = (port: number): Promise<boolean> =>
 export function renderSmallExports(cells: readonly SmallExportsCell[]): string[] {
   const rows = cells.map(({ spans, inFlight, cpuUs: { Quorate = [], gateway = [], Collector = [] } }) => {
     const bar = bars[`${spans}x${inFlight}`];
-    const ratio = ratios(Quorate, Collector).median;
+    const ratio = summarizeRatios(Quorate, Collector).median;
     const verdict = bar === undefined || Number.isNaN(ratio) ? '' : formatVerdict(ratio <= bar);
     return [
       `${spans} ${spans === 1 ? 'span' : 'spans'}, ${inFlight} in flight`,
-      ...[Collector, gateway, Quorate].map((rounds) => (rounds.length === 0 ? '' : figure(spread(rounds).median))),
-      Number.isNaN(ratio) ? '' : figure(ratio),
+      ...[Collector, gateway, Quorate].map((rounds) =>
+        rounds.length === 0 ? '' : formatFigure(summarizeRounds(rounds).median),
+      ),
+      Number.isNaN(ratio) ? '' : formatFigure(ratio),
       bar === undefined ? '' : String(bar),
       verdict,
     ];
   });
   const head = ['CPU us an export', 'Collector', 'through a gateway', 'Quorate', 'Quorate : Collector', 'bar', ''];
-  return table(head, rows);
+  return formatTable(head, rows);
 }

@@ -9,11 +9,11 @@ import { walkExport } from '../../src/otlp/walk.ts';
 import { HttpClient } from '../../test/support/http.ts';
 import { OtlpWorkload } from '../../test/support/otlp-workload.ts';
 import { SeededRandom } from '../../test/support/seeded-random.ts';
-import { say } from '../harness/command-line.ts';
-import type { QuorateContender } from '../harness/contender.ts';
-import { dropPageCache, memoryMiB, storedBytes, writtenBytes } from '../harness/measure.ts';
+import { logProgress } from '../harness/command-line.ts';
+import type { QuorateUnderTest } from '../harness/system-under-test.ts';
+import { dropPageCache, readMemoryMiB, measureStoredBytes, readWrittenBytes } from '../harness/measure.ts';
 import type { RunOptions } from '../harness/phases.ts';
-import { latency, type Latency } from '../harness/statistics.ts';
+import { summarizeLatency, type LatencyStats } from '../harness/statistics.ts';
 import { peakLoad, spansPerBatch } from '../load/load-messages.ts';
 import { postExport } from '../load/sender.ts';
 
@@ -32,9 +32,9 @@ export interface StorageResult {
   /** Memory of each node, after all nodes had settled. */
   readonly memoryMiB: readonly number[];
   /** Once a round. */
-  readonly warm: readonly Latency[];
+  readonly warm: readonly LatencyStats[];
   /** Once a round; empty when the page cache cannot be dropped. */
-  readonly cold: readonly Latency[];
+  readonly cold: readonly LatencyStats[];
   readonly lookupsWrong: number;
   /** Changes of the leader while the store was filled. Must be 0. */
   readonly elections: number;
@@ -53,49 +53,49 @@ const tailSeconds = 2;
 
 const order = { seconds: fillSeconds, ...peakLoad };
 
-export async function measureStorage(quorate: QuorateContender, options: StorageOptions): Promise<StorageResult> {
+export async function measureStorage(quorate: QuorateUnderTest, options: StorageOptions): Promise<StorageResult> {
   const { rounds, seconds } = options;
   const { cluster } = quorate;
-  await quorate.sendBatchesOf(spansPerBatch);
+  await quorate.setBatchSize(spansPerBatch);
   const traces = new SpreadTraces(spreadSeed);
-  const first = await quorate.whoLeads();
+  const first = await quorate.getLeader();
   await fill(quorate, traces, options);
-  const elections = (await quorate.whoLeads()).term - first.term;
+  const elections = (await quorate.getLeader()).term - first.term;
 
-  say('waiting until the stored bytes settle');
+  logProgress('waiting until the stored bytes settle');
   const stored = await settled(cluster.nodes.map(({ data }) => data));
   const { spans, otlpBytes } = quorate.acked;
-  const written = quorate.servers.map(({ pid }) => writtenBytes(pid));
-  const memory = quorate.servers.map(({ pid }) => memoryMiB(pid));
+  const written = quorate.servers.map(({ pid }) => readWrittenBytes(pid));
+  const memory = quorate.servers.map(({ pid }) => readMemoryMiB(pid));
 
-  say(`lookups of traces over ${passes} blocks, ${spans.toLocaleString('en')} spans stored`);
-  const warm: Latency[] = [];
+  logProgress(`lookups of traces over ${passes} blocks, ${spans.toLocaleString('en')} spans stored`);
+  const warm: LatencyStats[] = [];
   let lookupsWrong = 0;
-  const look = async (chosen: Iterable<SpreadTrace>): Promise<Latency> => {
+  const look = async (chosen: Iterable<SpreadTrace>): Promise<LatencyStats> => {
     const clients = cluster.nodes.map(({ http }) => new HttpClient(http));
     const { latenciesMs, wrong } = await lookUp(chosen, clients).finally(() => {
       for (const client of clients) client.close();
     });
     lookupsWrong += wrong;
-    return latency(latenciesMs);
+    return summarizeLatency(latenciesMs);
   };
   // First each node looks up each of these traces once, to warm its caches.
   for (let n = 0; n < cluster.nodes.length; n += 1) await look(rotated(traces.oneOfEachGroup(0), n));
   for (let round = 0; round < rounds; round += 1) warm.push(await look(forSeconds(seconds, traces.oneOfEachGroup(0))));
 
   const restartMs = { clean: [] as number[], killed: [] as number[] };
-  const cold: Latency[] = [];
+  const cold: LatencyStats[] = [];
   let mayDrop = true;
   for (let round = 0; round < rounds; round += 1) {
     const node = cluster.nodes[round % cluster.nodes.length] as LocalNode;
-    say(`round ${round + 1} of ${rounds}: ${node.id} stopped and started, killed and started`);
+    logProgress(`round ${round + 1} of ${rounds}: ${node.id} stopped and started, killed and started`);
     await node.stop();
     restartMs.clean.push(await timeToReady(node));
     await quorate.load({ ...order, seconds: tailSeconds });
     await node.kill('SIGKILL');
     restartMs.killed.push(await timeToReady(node));
     if (!mayDrop) continue;
-    say(`round ${round + 1} of ${rounds}: cold lookups`);
+    logProgress(`round ${round + 1} of ${rounds}: cold lookups`);
     await Promise.all(cluster.nodes.map(async (each) => each.stop()));
     mayDrop = await dropPageCache();
     await cluster.startAll();
@@ -117,14 +117,14 @@ export async function measureStorage(quorate: QuorateContender, options: Storage
 }
 
 /** Sends spans until enough are stored. The traces for the lookups arrive at ten moments during that time. */
-async function fill(quorate: QuorateContender, traces: SpreadTraces, { spans }: StorageOptions): Promise<void> {
+async function fill(quorate: QuorateUnderTest, traces: SpreadTraces, { spans }: StorageOptions): Promise<void> {
   const already = quorate.acked.spans;
   const [first] = quorate.cluster.nodes;
   for (let pass = 1; pass <= passes; pass += 1) {
     const [, stored] = await Promise.all([quorate.load(order), traces.storePass(first?.http ?? '')]);
-    quorate.count(stored);
+    quorate.recordAcked(stored);
     while (quorate.acked.spans < already + ((spans - already) * pass) / passes) await quorate.load(order);
-    say(`${quorate.acked.spans.toLocaleString('en')} spans stored`);
+    logProgress(`${quorate.acked.spans.toLocaleString('en')} spans stored`);
   }
 }
 
@@ -161,7 +161,7 @@ async function timeToReady(node: LocalNode): Promise<number> {
 async function settled(directories: readonly string[]): Promise<number[]> {
   const measure = (): number[] =>
     directories.map((directory) => {
-      const { all, ballast } = storedBytes(directory);
+      const { all, ballast } = measureStoredBytes(directory);
       return all - ballast;
     });
   const earliestMs = performance.now() + limits.indexFlushMs + 1_000;

@@ -5,10 +5,10 @@ import { type Browser, type CDPSession, chromium, type Page } from 'playwright-c
 import { sendLargeTrace } from '../../cluster/sample/sample-load.ts';
 import { sampleTraces } from '../../cluster/sample/sample-traces.ts';
 import { SeededRandom } from '../../test/support/seeded-random.ts';
-import { say } from '../harness/command-line.ts';
-import { memoryMiB } from '../harness/measure.ts';
-import { spread } from '../harness/statistics.ts';
-import { figure, formatVerdict, table } from '../harness/table.ts';
+import { logProgress } from '../harness/command-line.ts';
+import { readMemoryMiB } from '../harness/measure.ts';
+import { summarizeRounds } from '../harness/statistics.ts';
+import { formatFigure, formatVerdict, formatTable } from '../harness/table.ts';
 
 const spans = 100_000;
 const frames = 120;
@@ -31,7 +31,7 @@ export const browserIsMissing = (): boolean => !existsSync(executablePath);
 
 export async function measureUi(url: string, rounds: number): Promise<UiResult> {
   const traceId = await sendLargeTrace(url, sampleTraces(new SeededRandom(7)), spans);
-  say(`stored a trace of ${spans.toLocaleString('en')} spans`);
+  logProgress(`stored a trace of ${spans.toLocaleString('en')} spans`);
   const opened: Opened[] = [];
   for (let round = 1; round <= rounds; round += 1) {
     // A new one each time, so that nothing is in its caches.
@@ -41,7 +41,7 @@ export async function measureUi(url: string, rounds: number): Promise<UiResult> 
     } finally {
       await browser.close();
     }
-    say(`opened it ${round} of ${rounds} times`);
+    logProgress(`opened it ${round} of ${rounds} times`);
   }
   const all = (pick: (one: Opened) => number): number[] => opened.map(pick);
   return {
@@ -122,18 +122,25 @@ async function frameMs(page: Page, session: CDPSession, change: string): Promise
 async function rendererMemory(browser: Browser): Promise<number> {
   const session = await browser.newBrowserCDPSession();
   const { processInfo } = await session.send('SystemInfo.getProcessInfo');
-  return Math.max(...processInfo.filter(({ type }) => type === 'renderer').map(({ id }) => memoryMiB(id)));
+  return Math.max(...processInfo.filter(({ type }) => type === 'renderer').map(({ id }) => readMemoryMiB(id)));
 }
 
 export function renderUi({ loadAverage, ...result }: UiResult): string[] {
   const row = (what: string, unit: string, rounds: readonly number[], most: number): string[] => {
-    const { median, min, max } = spread(rounds);
+    const { median, min, max } = summarizeRounds(rounds);
     const verdict = formatVerdict(median <= most);
-    return [what, unit, `<= ${most.toLocaleString('en')}`, figure(median), `${figure(min)}..${figure(max)}`, verdict];
+    return [
+      what,
+      unit,
+      `<= ${most.toLocaleString('en')}`,
+      formatFigure(median),
+      `${formatFigure(min)}..${formatFigure(max)}`,
+      verdict,
+    ];
   };
   return [
     `The web UI with a trace of ${spans.toLocaleString('en')} spans, opened ${result.wholeMs.length} times, load average ${loadAverage.toFixed(1)}:`,
-    ...table(
+    ...formatTable(
       ['', '', 'bar', 'median', 'min..max', ''],
       [
         row('first rows, after the first page of data', 'ms', result.firstRowsMs, 300),

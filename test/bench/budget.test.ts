@@ -1,11 +1,11 @@
 /** The budget table out of a made-up run: verdicts at and beyond each bar, and missing figures. */
 import { describe, expect, test } from 'vitest';
-import { budgetRows } from '../../bench/budget.ts';
+import { buildBudgetRows } from '../../bench/budget.ts';
 import type { BudgetRow } from '../../bench/budget.ts';
-import type { ContenderName } from '../../bench/harness/contender.ts';
+import type { SystemName } from '../../bench/harness/system-under-test.ts';
 import type { LoadResult } from '../../bench/load/load-messages.ts';
 import type { Phase } from '../../bench/harness/phases.ts';
-import { render } from '../../bench/report.ts';
+import { renderReport } from '../../bench/report.ts';
 import type { BenchResult } from '../../bench/result.ts';
 import { loads, peaks } from '../../bench/sections/rounds.ts';
 
@@ -14,7 +14,7 @@ const noLatency = { count: 0, p50: Number.NaN, p99: Number.NaN, max: Number.NaN 
 
 function phase(
   name: string,
-  of: ContenderName,
+  of: SystemName,
   round: number,
   figures: Omit<Partial<Phase>, 'load'> & { load?: Partial<LoadResult> } = {},
 ): Phase {
@@ -85,14 +85,14 @@ function run(name = '', ours: Parameters<typeof phase>[3] = {}, theirs: Paramete
 }
 
 function row(result: BenchResult, what: string): BudgetRow {
-  const found = budgetRows(result).find((each) => each.what.startsWith(what));
+  const found = buildBudgetRows(result).find((each) => each.label.startsWith(what));
   if (found === undefined) throw new Error(`there is no row ${what}`);
   return found;
 }
 
 test('throughput has no bar, and is shown beside that of etcd in the same round', () => {
   const found = row(run(loads.peak(peaks[0]), { load: { bytesPerSecond: 40 * MB } }), 'CP ingest, 16');
-  expect(found).toMatchObject({ ratio: { median: 4 }, bar: '' });
+  expect(found).toMatchObject({ ratio: { median: 4 }, target: '' });
   expect(found).not.toHaveProperty('holds');
 });
 
@@ -101,9 +101,9 @@ describe('budget: a bar', () => {
 
   test('of CPU time is absolute, whatever etcd takes', () => {
     expect(row(run(peak, { cpuUsPerSpan: 6 }, { cpuUsPerSpan: 1 }), 'CPU a span, all nodes')).toMatchObject({
-      holds: true,
+      meetsTarget: true,
     });
-    expect(row(run(peak, { cpuUsPerSpan: 6.01 }), 'CPU a span, all nodes')).toMatchObject({ holds: false });
+    expect(row(run(peak, { cpuUsPerSpan: 6.01 }), 'CPU a span, all nodes')).toMatchObject({ meetsTarget: false });
   });
 
   test('of ack latency follows the disk for the median and etcd for the tail', () => {
@@ -113,10 +113,10 @@ describe('budget: a bar', () => {
         { load: { ack: { count: 9, p50, p99, max: p99 } } },
         { load: { ack: { count: 9, p50: 5, p99: 20, max: 20 } } },
       );
-    expect(row(at(6, 10), 'ack p50')).toMatchObject({ bar: '<= 6.00 (3 fdatasync + 3)', holds: true });
-    expect(row(at(6.1, 10), 'ack p50')).toMatchObject({ holds: false });
-    expect(row(at(6, 10), 'ack p99')).toMatchObject({ ratio: { median: 0.5 }, holds: true });
-    expect(row(at(6, 10.1), 'ack p99')).toMatchObject({ holds: false });
+    expect(row(at(6, 10), 'ack p50')).toMatchObject({ target: '<= 6.00 (3 fdatasync + 3)', meetsTarget: true });
+    expect(row(at(6.1, 10), 'ack p50')).toMatchObject({ meetsTarget: false });
+    expect(row(at(6, 10), 'ack p99')).toMatchObject({ ratio: { median: 0.5 }, meetsTarget: true });
+    expect(row(at(6, 10.1), 'ack p99')).toMatchObject({ meetsTarget: false });
   });
 
   test('of memory is for the largest node in the worst phase, in MB', () => {
@@ -126,9 +126,9 @@ describe('budget: a bar', () => {
 
   test('that a run has no figure for never holds, and says why', () => {
     const { load: _, ...none } = run();
-    for (const each of budgetRows(none)) {
+    for (const each of buildBudgetRows(none)) {
       expect(each).not.toHaveProperty('holds');
-      expect(each.note, each.what).toBeTruthy();
+      expect(each.note, each.label).toBeTruthy();
     }
   });
 
@@ -147,13 +147,13 @@ describe('budget: a bar', () => {
     };
     const result = { ...run(), storage };
     expect(row(result, 'lookup p50, warm, 2.0 M')).toMatchObject({
-      holds: true,
+      meetsTarget: true,
       note: 'the bar is meant for 10 M spans',
     });
     expect(row(result, 'lookup p99, cold')).not.toHaveProperty('holds');
-    expect(row(result, 'restart to ready, killed')).toMatchObject({ holds: false });
-    expect(row(result, 'stored bytes')).toMatchObject({ ours: { median: 25 }, holds: true });
-    expect(row(result, 'bytes written')).toMatchObject({ ours: { median: 2 }, holds: true });
+    expect(row(result, 'restart to ready, killed')).toMatchObject({ meetsTarget: false });
+    expect(row(result, 'stored bytes')).toMatchObject({ ours: { median: 25 }, meetsTarget: true });
+    expect(row(result, 'bytes written')).toMatchObject({ ours: { median: 2 }, meetsTarget: true });
   });
 
   test('of failover fails with one acked span missing, however fast it was', () => {
@@ -163,8 +163,10 @@ describe('budget: a bar', () => {
       missing: 1,
       spans: 10,
     };
-    expect(row({ ...run(), failover }, 'leader killed')).toMatchObject({ holds: false, ours: { median: 500 } });
-    expect(row({ ...run(), failover: { ...failover, missing: 0 } }, 'leader killed')).toMatchObject({ holds: true });
+    expect(row({ ...run(), failover }, 'leader killed')).toMatchObject({ meetsTarget: false, ours: { median: 500 } });
+    expect(row({ ...run(), failover: { ...failover, missing: 0 } }, 'leader killed')).toMatchObject({
+      meetsTarget: true,
+    });
   });
 });
 
@@ -172,7 +174,7 @@ test('the lock: the others must keep nine tenths of what they get', () => {
   const at = (megabytes: number): Phase[] => [phase('', 'Quorate', 1, { load: { bytesPerSecond: megabytes * MB } })];
   const verdict = (above: number): string => {
     const others = [{ load: 'some load', within: at(10), above: at(above) }];
-    return render({ ...run(), lock: { price: [], others, refused: 7, greedyCores: 0.1 } });
+    return renderReport({ ...run(), lock: { price: [], others, refused: 7, greedyCores: 0.1 } });
   };
   expect(verdict(9)).toMatch(/some load +10\.0 +9\.00 +0\.90 \(0\.90\.\.0\.90\) +holds/);
   expect(verdict(8.9)).toMatch(/some load .* MISSED/);

@@ -1,6 +1,6 @@
 /** A profile of five nodes whose tree and self times can be counted by hand, and the page made of it. */
 import { expect, test } from 'vitest';
-import { callTree, type CpuProfile, flamePage, selfTimes } from '../../bench/profiling/cpu-profile.ts';
+import { buildCallTree, type CpuProfile, renderFlameGraph, sumSelfTimes } from '../../bench/profiling/cpu-profile.ts';
 
 const node = (id: number, functionName: string, children: number[] = [], url = ''): CpuProfile['nodes'][number] => ({
   id,
@@ -23,7 +23,7 @@ const profile: CpuProfile = {
 };
 
 test('call tree: totals are self times and those of callees, equal callees are one, idle time is nothing', () => {
-  const tree = callTree(profile, '/home/quorate');
+  const tree = buildCallTree(profile, '/home/quorate');
   expect([tree.totalUs, tree.selfUs]).toEqual([75, 0]);
   const seal = tree.children.get('seal src/store/blocks/block.ts:10');
   expect([seal?.totalUs, seal?.selfUs]).toEqual([75, 15]);
@@ -33,15 +33,15 @@ test('call tree: totals are self times and those of callees, equal callees are o
 });
 
 test('self times: the most first, and their sum is all time that was not idle', () => {
-  expect(selfTimes(callTree(profile, '/home/quorate'))).toEqual([
+  expect(sumSelfTimes(buildCallTree(profile, '/home/quorate'))).toEqual([
     ['(anonymous) src/store/blocks/block.ts:10', 60],
     ['seal src/store/blocks/block.ts:10', 15],
   ]);
 });
 
 test('page: its data is JSON that cannot end the script it stands in, and nothing is loaded from elsewhere', () => {
-  const named = callTree({ ...profile, nodes: [node(1, '(root)', [3]), node(3, '</script><b>')] }, '/');
-  const page = flamePage(named, 'a title with </script>');
+  const named = buildCallTree({ ...profile, nodes: [node(1, '(root)', [3]), node(3, '</script><b>')] }, '/');
+  const page = renderFlameGraph(named, 'a title with </script>');
   expect(page.match(/<\/script>/g)).toHaveLength(1);
   expect(page).not.toMatch(/\b(?:src|href)=/);
   const [, json = ''] = /const tree = (.*);/.exec(page) ?? [];

@@ -1,7 +1,7 @@
 /** Percentiles and spreads against what a reader would count by hand, and over any samples. */
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { latency, percentile, ratios, spread } from '../../bench/harness/statistics.ts';
+import { summarizeLatency, percentile, summarizeRatios, summarizeRounds } from '../../bench/harness/statistics.ts';
 
 test('percentile: nearest rank, so that every figure was really measured', () => {
   const hundred = Array.from({ length: 100 }, (_, n) => 100 - n);
@@ -12,23 +12,23 @@ test('percentile: nearest rank, so that every figure was really measured', () =>
 
 test('percentile: numbers are sorted as numbers', () => {
   expect(percentile([9, 10, 100], 1)).toBe(100);
-  expect(latency([9, 10, 100])).toEqual({ count: 3, p50: 10, p99: 100, max: 100 });
+  expect(summarizeLatency([9, 10, 100])).toEqual({ count: 3, p50: 10, p99: 100, max: 100 });
 });
 
 test('nothing measured is no figure, never 0', () => {
-  expect(latency([])).toEqual({ count: 0, p50: Number.NaN, p99: Number.NaN, max: Number.NaN });
-  expect(spread([])).toEqual({ median: Number.NaN, min: Number.NaN, max: Number.NaN, rounds: 0 });
-  expect(spread([Number.NaN, 3]).rounds).toBe(1);
+  expect(summarizeLatency([])).toEqual({ count: 0, p50: Number.NaN, p99: Number.NaN, max: Number.NaN });
+  expect(summarizeRounds([])).toEqual({ median: Number.NaN, min: Number.NaN, max: Number.NaN, rounds: 0 });
+  expect(summarizeRounds([Number.NaN, 3]).rounds).toBe(1);
 });
 
 test('spread: the middle round, or the mean of the two in the middle', () => {
-  expect(spread([5, 1, 9])).toEqual({ median: 5, min: 1, max: 9, rounds: 3 });
-  expect(spread([4, 1, 9, 6])).toEqual({ median: 5, min: 1, max: 9, rounds: 4 });
+  expect(summarizeRounds([5, 1, 9])).toEqual({ median: 5, min: 1, max: 9, rounds: 3 });
+  expect(summarizeRounds([4, 1, 9, 6])).toEqual({ median: 5, min: 1, max: 9, rounds: 4 });
 });
 
 test('ratios: each round against its own, a round that one side lacks is left out', () => {
-  expect(ratios([2, 8, 9], [1, 2, 3])).toEqual({ median: 3, min: 2, max: 4, rounds: 3 });
-  expect(ratios([2, 8], [1]).rounds).toBe(1);
+  expect(summarizeRatios([2, 8, 9], [1, 2, 3])).toEqual({ median: 3, min: 2, max: 4, rounds: 3 });
+  expect(summarizeRatios([2, 8], [1]).rounds).toBe(1);
 });
 
 test('any samples: the share that a percentile promises does not exceed it, and the median is within the spread', () => {
@@ -40,7 +40,7 @@ test('any samples: the share that a percentile promises does not exceed it, and 
         const at = percentile(samples, share);
         expect(samples).toContain(at);
         expect(samples.filter((sample) => sample <= at).length / samples.length).toBeGreaterThanOrEqual(share);
-        const { median, min, max } = spread(samples);
+        const { median, min, max } = summarizeRounds(samples);
         expect(min <= median && median <= max).toBe(true);
       },
     ),

@@ -1,6 +1,6 @@
 /** What perf prints, line by line; and this process's own threads. */
 import { expect, test } from 'vitest';
-import { cpuUsByGroup, parsePerfReport } from '../../bench/profiling/thread-groups.ts';
+import { readCpuUsByGroup, parsePerfReport } from '../../bench/profiling/thread-groups.ts';
 
 test('perf report: comments are skipped, addresses without a name are one symbol, the most comes first', () => {
   const text = [
@@ -19,7 +19,7 @@ test('perf report: comments are skipped, addresses without a name are one symbol
 });
 
 test('threads of this process: groups have names, and together some CPU time', () => {
-  const groups = cpuUsByGroup(process.pid);
+  const groups = readCpuUsByGroup(process.pid);
   expect([...groups.keys()].every((name) => name.length > 0 && !name.includes('('))).toBe(true);
   expect([...groups.values()].reduce((sum, us) => sum + us, 0)).toBeGreaterThan(0);
 });

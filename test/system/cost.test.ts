@@ -6,7 +6,7 @@ import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { beforeAll, expect, test } from 'vitest';
-import { storedBytes, writtenBytes } from '../../bench/harness/measure.ts';
+import { measureStoredBytes, readWrittenBytes } from '../../bench/harness/measure.ts';
 import { LocalCluster } from '../../cluster/local-cluster.ts';
 import type { LocalNode } from '../../cluster/local-node.ts';
 import { kernelSyncs, tracedInto } from '../support/kernel-trace.ts';
@@ -83,11 +83,11 @@ beforeAll(async () => {
 });
 
 function onDisk(node: LocalNode): { stored: number; written: number } {
-  const { all, ballast } = storedBytes(node.data);
+  const { all, ballast } = measureStoredBytes(node.data);
   // The process is strace's; the node is its child.
   const pid = node.process?.pid ?? 0;
   const [child = ''] = readFileSync(`/proc/${pid}/task/${pid}/children`, 'utf8').split(' ');
-  return { stored: all - ballast, written: writtenBytes(Number(child)) };
+  return { stored: all - ballast, written: readWrittenBytes(Number(child)) };
 }
 
 test('cost: an export that comes alone is one sync of the log and one of the hard state, on every node', () => {

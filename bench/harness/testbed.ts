@@ -1,41 +1,41 @@
-/** Everything that a run of the bench starts, and a directory for its data. Both are removed in any case. */
+/** Owns the processes and the data directory of a benchmark run, and cleans them up however the run ends. */
 import { mkdtempSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { firstIds, LocalCluster, type LocalClusterOptions } from '../../cluster/local-cluster.ts';
 import { LocalGateway } from '../../cluster/local-gateway.ts';
 import { freePort } from '../../cluster/local-ports.ts';
-import type { Access } from '../load/load-messages.ts';
-import { refuse } from './command-line.ts';
-import { QuorateContender } from './contender.ts';
+import type { Credentials } from '../load/load-messages.ts';
+import { exitWithUsageError } from './command-line.ts';
+import { QuorateUnderTest } from './system-under-test.ts';
 import { EtcdCluster } from './etcd-cluster.ts';
 
 type Environment = NonNullable<LocalClusterOptions['environment']>;
 
-export interface StageOptions {
+export interface TestbedOptions {
   /** A directory on the disk to be measured. */
   readonly parent: string;
   readonly nodes: number;
 }
 
-export class Stage {
+export class Testbed {
   readonly directory: string;
-  readonly #options: StageOptions;
+  readonly #options: TestbedOptions;
   readonly #clusters: LocalCluster[] = [];
-  readonly #contenders: QuorateContender[] = [];
+  readonly #systems: QuorateUnderTest[] = [];
   #etcd: Promise<EtcdCluster> | undefined;
-  #etcds = 0;
+  #etcdCount = 0;
   #closing: Promise<void> | undefined;
-  /** True after a signal to stop. Errors after that have no meaning. */
+  /** True after SIGINT or SIGTERM. Later errors are caused by the shutdown, and are ignored. */
   #isInterrupted = false;
 
-  private constructor(options: StageOptions) {
+  private constructor(options: TestbedOptions) {
     this.#options = options;
     try {
       this.directory = mkdtempSync(join(options.parent, 'quorate-bench-'));
     } catch {
-      refuse(`--dir must be a directory that can be written to, not ${options.parent}.`);
+      exitWithUsageError(`--dir must be a directory that can be written to, not ${options.parent}.`);
     }
-    // The last step at exit, because a part of the bench may restart nodes while they are being stopped.
+    // A last resort at exit, because a benchmark may restart nodes while they are being stopped.
     process.once('exit', () => {
       for (const { nodes } of this.#clusters) for (const node of nodes) node.abandon();
       rmSync(this.directory, { recursive: true, force: true });
@@ -48,24 +48,24 @@ export class Stage {
     }
   }
 
-  /** Runs `body` on a new stage, and tears the stage down afterwards. */
-  static async run(options: StageOptions, body: (stage: Stage) => Promise<void>): Promise<void> {
-    const stage = new Stage(options);
+  /** Runs `body` on a new testbed, and then tears the testbed down. */
+  static async run(options: TestbedOptions, body: (testbed: Testbed) => Promise<void>): Promise<void> {
+    const testbed = new Testbed(options);
     try {
-      await body(stage);
+      await body(testbed);
     } catch (error) {
-      if (!stage.#isInterrupted) throw error;
+      if (!testbed.#isInterrupted) throw error;
     } finally {
-      await stage.#close();
+      await testbed.#close();
     }
   }
 
-  /** The nodes of each cluster. */
+  /** The node IDs, which are the same in every cluster. */
   get ids(): readonly string[] {
     return firstIds(this.#options.nodes);
   }
 
-  /** Starts a new cluster. Resolves when its nodes serve. `name` is that of its directory. */
+  /** Starts a new cluster in the subdirectory `name`, and waits until its nodes are ready. */
   async startCluster(environment: Environment = {}, name = 'quorate'): Promise<LocalCluster> {
     const cluster = await LocalCluster.prepare({ nodes: this.ids, data: join(this.directory, name), environment });
     this.#clusters.push(cluster);
@@ -76,18 +76,18 @@ export class Stage {
   /** Starts a new cluster with a load generator. */
   async startQuorate(
     environment: Environment = {},
-    { name, access }: { readonly name?: string; readonly access?: Access } = {},
-  ): Promise<QuorateContender> {
-    const contender = new QuorateContender(await this.startCluster(environment, name), access);
-    this.#contenders.push(contender);
-    return contender;
+    { name, credentials }: { readonly name?: string; readonly credentials?: Credentials } = {},
+  ): Promise<QuorateUnderTest> {
+    const system = new QuorateUnderTest(await this.startCluster(environment, name), credentials);
+    this.#systems.push(system);
+    return system;
   }
 
-  /** Runs `body` beside a new, empty etcd, and removes that etcd afterwards. */
-  async besideEtcd<T>(body: (etcd: EtcdCluster) => Promise<T>): Promise<T> {
+  /** Runs `body` with a new, empty etcd cluster, and then removes that cluster. */
+  async withEtcd<T>(body: (etcd: EtcdCluster) => Promise<T>): Promise<T> {
     if (this.#closing !== undefined) throw new Error('the bench was told to stop');
-    this.#etcds += 1;
-    this.#etcd = EtcdCluster.start(join(this.directory, `etcd-${this.#etcds}`));
+    this.#etcdCount += 1;
+    this.#etcd = EtcdCluster.start(join(this.directory, `etcd-${this.#etcdCount}`));
     try {
       return await body(await this.#etcd);
     } finally {
@@ -97,7 +97,7 @@ export class Stage {
 
   async #close(): Promise<void> {
     this.#closing ??= (async () => {
-      for (const { generator } of this.#contenders) generator.stop();
+      for (const { generator } of this.#systems) generator.stop();
       await Promise.all([...this.#clusters.map((cluster) => cluster.stop()), this.#stopEtcd()]);
       rmSync(this.directory, { recursive: true, force: true });
     })();
@@ -112,10 +112,10 @@ export class Stage {
 }
 
 /** Starts a gateway with these upstream flags. The caller stops it; otherwise it is killed when this process exits. */
-export async function startGateway(behind: readonly string[]): Promise<LocalGateway> {
+export async function startGateway(upstreamFlags: readonly string[]): Promise<LocalGateway> {
   const gateway = new LocalGateway({
     id: 'gateway',
-    behind,
+    behind: upstreamFlags,
     http: `127.0.0.1:${await freePort()}`,
     grpc: `127.0.0.1:${await freePort()}`,
     environment: { QUORATE_LOG_LEVEL: 'warn' },

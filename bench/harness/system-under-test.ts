@@ -1,0 +1,107 @@
+/** The interface of a system under test, and its implementation for Quorate. The baseline is in etcd-cluster.ts. */
+import type { LocalCluster } from '../../cluster/local-cluster.ts';
+import { HttpClient } from '../../test/support/http.ts';
+import { metric } from '../../test/support/metrics.ts';
+import { LoadGenerator } from '../load/generator.ts';
+import type { Credentials, LoadSpec, LoadResult, QuorateTarget } from '../load/load-messages.ts';
+
+export type SystemName = 'Quorate' | 'etcd';
+
+export interface SystemUnderTest {
+  readonly name: SystemName;
+  /** The server processes that are currently running. */
+  readonly servers: readonly { readonly id: string; readonly pid: number }[];
+  /** Runs a load without measuring the servers. */
+  load(spec: LoadSpec): Promise<LoadResult>;
+  /** Returns the highest term that any server has seen, and the leader of that term. */
+  getLeader(): Promise<{ readonly term: number; readonly leader: string }>;
+  /** Returns the server's p99 event-loop delay since the previous call, or NaN if the server has no event loop. */
+  takeLoopDelayP99Ms(id: string): Promise<number>;
+}
+
+/** Number of spans to generate in advance (about 14 MB), regardless of the batch size. */
+const pregeneratedSpans = 49_152;
+const maxPregeneratedBatches = 4_096;
+const minPregeneratedBatches = 16;
+const baseSeed = 1_000;
+
+/** A Quorate cluster and its load generator. Tracks the total number of acknowledged spans and bytes. */
+export class QuorateUnderTest implements SystemUnderTest {
+  readonly name = 'Quorate';
+  readonly generator = new LoadGenerator();
+  readonly cluster: LocalCluster;
+  readonly #credentials: Credentials | null;
+  #spans = 0;
+  #otlpBytes = 0;
+  #setupCount = 0;
+
+  constructor(cluster: LocalCluster, access: Credentials | null = null) {
+    this.cluster = cluster;
+    this.#credentials = access;
+  }
+
+  /** Returns the addresses and credentials that a load generator needs. `token` overrides the default token. */
+  getTarget(token?: string): QuorateTarget {
+    const nodes = this.cluster.nodes.map(({ http, grpc }) => ({ http, grpc }));
+    const credentials = this.#credentials && { ...this.#credentials, ...(token !== undefined && { token }) };
+    return { kind: 'quorate', nodes, credentials };
+  }
+
+  /** Reconfigures the generator to send batches of this size, with fresh spans. */
+  async setBatchSize(spansPerBatch: number): Promise<void> {
+    this.#setupCount += 1;
+    const batches = Math.min(
+      maxPregeneratedBatches,
+      Math.max(minPregeneratedBatches, Math.round(pregeneratedSpans / spansPerBatch)),
+    );
+    await this.generator.setUp({
+      target: this.getTarget(),
+      batches,
+      spansPerBatch,
+      seed: baseSeed + this.#setupCount,
+    });
+  }
+
+  /** Totals acknowledged since the cluster was bootstrapped, across all senders. */
+  get acked(): { spans: number; otlpBytes: number } {
+    return { spans: this.#spans, otlpBytes: this.#otlpBytes };
+  }
+
+  recordAcked({ spans, otlpBytes }: { readonly spans: number; readonly otlpBytes: number }): void {
+    this.#spans += spans;
+    this.#otlpBytes += otlpBytes;
+  }
+
+  async load(spec: LoadSpec): Promise<LoadResult> {
+    const result = await this.generator.run(spec);
+    this.recordAcked({ spans: result.spansAcked, otlpBytes: result.bytesAcked });
+    return result;
+  }
+
+  get servers(): { id: string; pid: number }[] {
+    return this.cluster.nodes.map(({ id, process: server }) => {
+      if (server?.pid === undefined) throw new Error(`${id} does not run`);
+      return { id, pid: server.pid };
+    });
+  }
+
+  async getLeader(): Promise<{ term: number; leader: string }> {
+    const views = await Promise.all(
+      this.cluster.nodes.map(async ({ http }) => {
+        const client = new HttpClient(http);
+        try {
+          const { body } = await client.send({ path: '/api/v1/cluster', timeoutMs: 5_000 });
+          const { term, leader } = JSON.parse(body.toString('utf8')) as { term: number; leader: string | null };
+          return { term, leader: leader ?? '' };
+        } finally {
+          client.close();
+        }
+      }),
+    );
+    return views.toSorted((a, b) => b.term - a.term)[0] ?? { term: 0, leader: '' };
+  }
+
+  async takeLoopDelayP99Ms(id: string): Promise<number> {
+    return 1_000 * (await metric(this.cluster.node(id).http, 'quorate_event_loop_delay_p99_seconds'));
+  }
+}

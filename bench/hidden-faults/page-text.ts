@@ -1,0 +1,92 @@
+/** Parses the text of the web UI as a user would read it, to extract the affected service and related details. */
+
+export interface Clue {
+  readonly kind: 'fails' | 'slow' | 'repeats';
+  readonly service: string;
+  /** Other details in the text: a version, tenant, query, address or caller. */
+  readonly names: readonly string[];
+  /** True if the text identifies the cause, such as a tenant or a version, so no further investigation is needed. */
+  readonly isCause: boolean;
+}
+
+const changePatterns: readonly { readonly kind: Clue['kind']; readonly pattern: RegExp }[] = [
+  { kind: 'fails', pattern: /^(?<caller>\S+)(?: \d\S*)? calls (?<called>.+), which fails/ },
+  { kind: 'fails', pattern: /^(?<service>\S+)(?: (?<version>\d\S*))?(?: .+)? fails(?::| more often)/ },
+  { kind: 'slow', pattern: /^(?<service>\S+)(?: (?<version>\d\S*))? waits .+? for (?<called>.+) instead of / },
+  { kind: 'slow', pattern: /^(?<service>\S+)(?: (?<version>\d\S*))? .*takes .+ instead of / },
+  { kind: 'repeats', pattern: /^(?<service>\S+)(?: \d\S*)? calls (?<called>.+?) (?:[\d.]+ times|more often)/ },
+];
+
+/** Parses a line of the "what changed" list. Returns null for any other line. */
+export function parseClue(line: string): Clue | null {
+  for (const { kind, pattern } of changePatterns) {
+    const { caller, called = '', version, service = toServiceName(called) } = pattern.exec(line)?.groups ?? {};
+    if (service === '') continue;
+    const tenant = parseTenant(line);
+    const names = [caller, version, tenant, ...called.split(' at ').map(toServiceName)];
+    return {
+      kind,
+      service,
+      names: names.filter((name) => name !== undefined && name !== '' && name !== service) as string[],
+      isCause: [caller, version, tenant].some((name) => name !== undefined) || kind === 'repeats',
+    };
+  }
+  return null;
+}
+
+/** Extracts the tenant from a condition such as `tenant.id=ridge`. */
+export const parseTenant = (text: string): string | undefined => /\btenant\.id="?([\w-]+)/.exec(text)?.[1];
+
+/** Maps `ledger.bank.svc` to `ledger`. A query has no dots, and is returned unchanged. */
+const toServiceName = (address: string): string => address.replace(/^(\S+?)\..*$/, '$1');
+
+/**
+ * Extracts the service and the call from a trace's latency summary, such as
+ * `74 % of the time went into 2 calls of loans GET → bureau.example, 135 ms each.`
+ */
+export function parseBottleneck(line: string): readonly string[] | null {
+  const summaryPattern =
+    /% of the \S+ (?:part )?(?:went into|was spent in) (?:[\d,]+ calls? of )?(\S+) (.+?)(?:: | itself|, )/;
+  const [, service, call] = summaryPattern.exec(line) ?? [];
+  return service === undefined || call === undefined ? null : [service, call];
+}
+
+export interface Neighbor {
+  readonly name: string;
+  readonly errorPercent: number;
+}
+
+/** Parses an error rate such as `✕ 4.6 %`. Returns 0 if there is none. */
+export const parseErrorPercent = (text: string): number => Number(/✕ [<>]?([\d.]+) %/.exec(text)?.[1] ?? 0);
+
+/** Extracts the callers or the callees from a line such as `CallSeries by accounts ✕ 15 %, payments. Calls limits.` */
+export function parseNeighbors(lines: readonly string[], side: 'Called by' | 'Calls'): readonly Neighbor[] {
+  const listPattern = new RegExp(`(?:^|\\. )${side} (.+?)(?: and \\d+ more)?\\.(?: |$)`, 'm');
+  const [, list = ''] = listPattern.exec(lines.join('\n')) ?? [];
+  return list
+    .split(', ')
+    .filter((item) => item !== '')
+    .map((item) => ({ name: item.split(' ')[0] ?? '', failed: parseErrorPercent(item) }));
+}
+
+/** Extracts the incoming operations from the table on a service's page. */
+export function parseOperations(rows: readonly (readonly string[])[]): readonly string[] {
+  const names = rows.map(([name = '']) => name);
+  const [start, end] = [names.indexOf('Calls that came in'), names.indexOf('Calls to others')];
+  return start === -1 ? [] : names.slice(start + 1, end === -1 ? names.length : end);
+}
+
+/** Extracts the version that fails most from a service's summary. Returns null if none is named. */
+export const parseFailingVersion = (lines: readonly string[]): string | null =>
+  /Version (\S+) fails most/.exec(lines.join('\n'))?.[1] ?? null;
+
+/** Lower error rates are treated as noise. */
+const minErrorPercent = 1;
+const minOutlierRatio = 3;
+
+/** Returns the one service that fails much more often than the others. Null if none does, or if there are no others. */
+export function findErrorOutlier(neighbors: readonly Neighbor[]): string | null {
+  const [first, second] = neighbors.toSorted((a, b) => b.errorPercent - a.errorPercent);
+  if (first === undefined || second === undefined || first.errorPercent < minErrorPercent) return null;
+  return first.errorPercent >= minOutlierRatio * second.errorPercent ? first.name : null;
+}
