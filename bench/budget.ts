@@ -14,7 +14,7 @@ import {
 } from './harness/statistics.ts';
 import { formatFigure } from './harness/table.ts';
 import type { BenchResult } from './result.ts';
-import { barProbe, loads, peaks } from './sections/rounds.ts';
+import { ackTargetProbeBytes, phaseNames, peakConcurrencies } from './sections/etcd-comparison.ts';
 import type { StorageResult } from './sections/storage.ts';
 
 export interface BudgetRow {
@@ -72,36 +72,36 @@ function buildLoadRows({ load }: BenchResult): BudgetRow[] {
       toMegabytes(Math.max(...phases.flatMap(({ memoryMiB }) => Object.values(memoryMiB)))),
     );
   };
-  const [inFlight] = peaks;
+  const [inFlight] = peakConcurrencies;
   const fdatasync = summarizeRounds(
     (load?.disk ?? [])
       .flat()
-      .filter(({ bytes }) => bytes === barProbe)
+      .filter(({ bytes }) => bytes === ackTargetProbeBytes)
       .map(({ p50Ms }) => p50Ms),
   );
   const ackTargetMs = 3 * fdatasync.median + 3;
   const peakMemory = { ours: collectPeakMemory('Quorate'), theirs: collectPeakMemory('etcd') };
   const rows: BudgetRow[] = [
-    ...peaks.map((n): BudgetRow => ({
+    ...peakConcurrencies.map((n): BudgetRow => ({
       label: `CP ingest, ${n} exports in flight`,
       unit: 'MB/s',
       target: '',
-      ...compareSystems(loads.peak(n), megabytes),
+      ...compareSystems(phaseNames.peak(n), megabytes),
     })),
-    buildUpperBoundRow('CPU a span, all nodes, at peak', 'us', 6, compareSystems(loads.peak(inFlight), cpu)),
-    buildUpperBoundRow('CPU a span, at half of its own peak', 'us', 9, ours(loads.half, cpu)),
-    buildUpperBoundRow('CPU a span, one serial writer', 'us', 12, compareSystems(loads.serial, cpu)),
+    buildUpperBoundRow('CPU a span, all nodes, at peak', 'us', 6, compareSystems(phaseNames.peak(inFlight), cpu)),
+    buildUpperBoundRow('CPU a span, at half of its own peak', 'us', 9, ours(phaseNames.half, cpu)),
+    buildUpperBoundRow('CPU a span, one serial writer', 'us', 12, compareSystems(phaseNames.serial, cpu)),
     {
       ...buildUpperBoundRow(
         "ack p50 at half of etcd's peak",
         'ms',
         ackTargetMs,
-        compareSystems(loads.halfEtcd, ({ load: { ack } }) => ack.p50),
+        compareSystems(phaseNames.halfEtcd, ({ load: { ack } }) => ack.p50),
       ),
       target: `<= ${formatFigure(ackTargetMs)} (3 fdatasync + 3)`,
     },
     ((): BudgetRow => {
-      const measurements = compareSystems(loads.halfEtcd, ({ load: { ack } }) => ack.p99);
+      const measurements = compareSystems(phaseNames.halfEtcd, ({ load: { ack } }) => ack.p99);
       const meetsTarget = checkUpperBound(measurements.ratio, 0.5);
       return {
         label: "ack p99 at half of etcd's peak",
@@ -111,13 +111,13 @@ function buildLoadRows({ load }: BenchResult): BudgetRow[] {
         ...meetsTarget,
       };
     })(),
-    buildUpperBoundRow("leader's loop delay p99, at peak", 'ms', 25, ours(loads.peak(inFlight), loopDelay)),
-    buildUpperBoundRow("leader's loop delay p99, at half load", 'ms', 8, ours(loads.half, loopDelay)),
+    buildUpperBoundRow("leader's loop delay p99, at peak", 'ms', 25, ours(phaseNames.peak(inFlight), loopDelay)),
+    buildUpperBoundRow("leader's loop delay p99, at half load", 'ms', 8, ours(phaseNames.half, loopDelay)),
     buildUpperBoundRow(
       "leader's loop delay p99, half load and a large read",
       'ms',
       8,
-      ours(loads.largeRead, loopDelay),
+      ours(phaseNames.largeRead, loopDelay),
     ),
     buildUpperBoundRow('memory of a node, highest', 'MB', 200, {
       ours: summarizeRounds(peakMemory.ours),

@@ -11,7 +11,7 @@ import { getMachineInfo, type MachineInfo } from './harness/measure.ts';
 import { Testbed } from './harness/testbed.ts';
 import { summarizeLatency } from './harness/statistics.ts';
 import { formatTable } from './harness/table.ts';
-import { type Failover, killLeaders, type Kills } from './sections/kill-leaders.ts';
+import { type Failover, killLeaders, type LeaderKillResult } from './sections/kill-leaders.ts';
 
 const { values } = parseArgs({
   options: {
@@ -50,7 +50,7 @@ function formatRound({ firstAckMs, noticedMs, electedMs, terms }: Failover): str
   return `noticed after ${noticedMs.toFixed(0)} ms, elected after ${electedMs.toFixed(0)} ms${termsSuffix}, ${acks.join(', ')}`;
 }
 
-function formatReport({ rounds, ...acked }: Kills, machineInfo: MachineInfo): string {
+function formatReport({ rounds, ...acked }: LeaderKillResult, machineInfo: MachineInfo): string {
   const lastAckMs = ({ firstAckMs }: Failover): number => Math.max(...firstAckMs.values());
   const rows: readonly [string, readonly number[]][] = [
     ['killed to first ack, through each survivor', rounds.flatMap(({ firstAckMs }) => [...firstAckMs.values()])],

@@ -22,17 +22,17 @@ import { measureBadSearch } from './sections/bad-search.ts';
 import { measureBesideArchive } from './sections/beside-archive.ts';
 import { measureCells } from './sections/cells.ts';
 import { measureDeletion } from './sections/deletion.ts';
-import { measureDoor } from './sections/door.ts';
+import { measureAuthorization } from './sections/authorization.ts';
 import { measureEvents } from './sections/events.ts';
 import { measureGateway } from './sections/gateway.ts';
 import { killLeaders } from './sections/kill-leaders.ts';
-import { measureLock } from './sections/lock.ts';
+import { measureSecurity } from './sections/security.ts';
 import { measureMatrix } from './sections/matrix.ts';
 import { measureModes } from './sections/modes.ts';
-import { compare } from './sections/rounds.ts';
+import { compareWithEtcd } from './sections/etcd-comparison.ts';
 import { measureSmallExports } from './sections/small-exports.ts';
 import { measureStorage } from './sections/storage.ts';
-import { browserIsMissing, measureUi } from './sections/ui.ts';
+import { isBrowserMissing, measureUi } from './sections/ui.ts';
 
 const usage = `make bench ROUNDS=5 SECONDS=10 ONLY=load,matrix, or node bench/main.ts with:
   --rounds 5        alternating rounds, Quorate, etcd, Quorate, etcd, of every row
@@ -75,7 +75,7 @@ const selected = values.only
 const isSelected = (section: Section): boolean => selected.includes(section);
 const startedAt = new Date().toISOString();
 const version = isSelected('load') ? getEtcdVersion() : undefined;
-if (isSelected('ui') && browserIsMissing())
+if (isSelected('ui') && isBrowserMissing())
   exitWithUsageError("Chromium is missing: install Debian's package chromium, or name the other parts with --only.");
 
 await Testbed.run({ parent: values.dir ?? tmpdir(), nodes }, async (testbed) => {
@@ -127,7 +127,7 @@ async function measure(testbed: Testbed): Promise<BenchResult> {
     archive,
     besideArchive,
     deletion,
-    load: isSelected('load') ? await compare(testbed, quorate, options) : undefined,
+    load: isSelected('load') ? await compareWithEtcd(testbed, quorate, options) : undefined,
     storage: isSelected('storage') ? await measureStorage(quorate, options) : undefined,
     matrix: isSelected('matrix') ? await measureMatrix(quorate, Math.ceil(seconds / 2)) : undefined,
     small: isSelected('small')
@@ -135,8 +135,8 @@ async function measure(testbed: Testbed): Promise<BenchResult> {
       : undefined,
     modes: isSelected('modes') ? await measureModes(quorate, options) : undefined,
     badSearch: isSelected('bad-search') ? await measureBadSearch(quorate, options) : undefined,
-    lock: isSelected('lock') ? await measureLock(testbed, quorate, options) : undefined,
-    door: isSelected('door') ? await measureDoor(rounds) : undefined,
+    lock: isSelected('lock') ? await measureSecurity(testbed, quorate, options) : undefined,
+    door: isSelected('door') ? await measureAuthorization(rounds) : undefined,
     events: isSelected('events') ? await measureEvents(quorate, options) : undefined,
     gateway: isSelected('gateway') ? await measureGateway(quorate, options) : undefined,
     failover: isSelected('failover') ? await measureFailover(quorate.cluster) : undefined,

@@ -11,12 +11,12 @@ import { renderBadSearch } from './sections/bad-search.ts';
 import { renderBesideArchive } from './sections/beside-archive.ts';
 import { renderCells } from './sections/cells.ts';
 import { renderDeletion } from './sections/deletion.ts';
-import { renderDoor } from './sections/door.ts';
+import { renderAuthorization } from './sections/authorization.ts';
 import { renderEvents } from './sections/events.ts';
 import { renderGateway } from './sections/gateway.ts';
-import { renderLock } from './sections/lock.ts';
+import { renderSecurity } from './sections/security.ts';
 import { renderModes } from './sections/modes.ts';
-import { peaks } from './sections/rounds.ts';
+import { peakConcurrencies } from './sections/etcd-comparison.ts';
 import { renderSmallExports } from './sections/small-exports.ts';
 import { renderUi } from './sections/ui.ts';
 
@@ -25,8 +25,8 @@ export function renderReport(result: BenchResult): string {
   if (result.matrix !== undefined) lines.push('', ...renderMatrix(result.matrix));
   if (result.small !== undefined) lines.push('', ...renderSmallExports(result.small));
   if (result.modes !== undefined) lines.push('', ...renderModes(result.modes));
-  if (result.lock !== undefined) lines.push('', ...renderLock(result.lock));
-  if (result.door !== undefined) lines.push('', ...renderDoor(result.door));
+  if (result.lock !== undefined) lines.push('', ...renderSecurity(result.lock));
+  if (result.door !== undefined) lines.push('', ...renderAuthorization(result.door));
   if (result.events !== undefined) lines.push('', ...renderEvents(result.events));
   if (result.gateway !== undefined) lines.push('', ...renderGateway(result.gateway));
   if (result.cells !== undefined) lines.push('', ...renderCells(result.cells));
@@ -74,7 +74,7 @@ function renderConditions({ machine, load, ...result }: BenchResult): string[] {
   return [
     ...lines,
     `${result.etcd ?? 'etcd'}, 3 members, the same bytes as values of 64 KiB over gRPC to its leader, as many bytes in flight ` +
-      `(${peaks.map((inFlight) => `${toEquivalentPuts(inFlight, result)} puts for ${inFlight} exports`).join(', ')}); ` +
+      `(${peakConcurrencies.map((inFlight) => `${toEquivalentPuts(inFlight, result)} puts for ${inFlight} exports`).join(', ')}); ` +
       `half of its peak is ${formatFigure(load.halfOfEtcdBytesPerSecond / 1e6)} MB/s`,
     `append and fdatasync on this disk, alone, p50 / p99: ${probeSummaries.join(', ')}`,
     `CPU of the load generator at peak, not counted: ${formatGeneratorCores('Quorate')} cores for Quorate, ${formatGeneratorCores('etcd')} for etcd; ` +

@@ -7,14 +7,14 @@ import type { BadSearchResult } from './sections/bad-search.ts';
 import type { BesideArchiveResult } from './sections/beside-archive.ts';
 import type { CellsResult } from './sections/cells.ts';
 import type { DeletionResult } from './sections/deletion.ts';
-import type { DoorResult } from './sections/door.ts';
+import type { AuthorizationResult } from './sections/authorization.ts';
 import type { EventsResult } from './sections/events.ts';
 import type { GatewayResult } from './sections/gateway.ts';
 import type { Failover } from './sections/kill-leaders.ts';
-import type { LockResult } from './sections/lock.ts';
+import type { SecurityResult } from './sections/security.ts';
 import type { ModesResult } from './sections/modes.ts';
-import type { RoundsResult } from './sections/rounds.ts';
-import type { SmallExportsCell } from './sections/small-exports.ts';
+import type { EtcdComparisonResult } from './sections/etcd-comparison.ts';
+import type { SmallExportsResult } from './sections/small-exports.ts';
 import type { StorageResult } from './sections/storage.ts';
 import type { UiResult } from './sections/ui.ts';
 
@@ -57,15 +57,15 @@ export interface BenchResult {
   readonly seconds: number;
   readonly bytesPerSpan: number;
   readonly spansPerBatch: number;
-  readonly load?: RoundsResult | undefined;
+  readonly load?: EtcdComparisonResult | undefined;
   readonly storage?: StorageResult | undefined;
   readonly matrix?: readonly Phase[] | undefined;
-  readonly small?: readonly SmallExportsCell[] | undefined;
+  readonly small?: readonly SmallExportsResult[] | undefined;
   readonly modes?: readonly ModesResult[] | undefined;
   /** Overhead of TLS, authentication and rate limiting. */
-  readonly lock?: LockResult | undefined;
+  readonly lock?: SecurityResult | undefined;
   /** Cost of authorizing one request. */
-  readonly door?: DoorResult | undefined;
+  readonly door?: AuthorizationResult | undefined;
   readonly events?: EventsResult | undefined;
   readonly gateway?: GatewayResult | undefined;
   readonly cells?: CellsResult | undefined;

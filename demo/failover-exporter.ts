@@ -1,24 +1,24 @@
 /**
- * An exporter for applications that may not lose a span. It exports through the OpenTelemetry exporter, which retries a
- * 503 by itself. When those retries have failed, it sends the same spans through another node. This is safe, because
- * Quorate shows exact duplicates once. Only spans that a node acknowledged count as acked.
+ * A span exporter for applications that must not lose spans. It wraps the OpenTelemetry exporter, which retries a 503,
+ * and fails over to the next node when those retries are exhausted. Resending is safe, because Quorate deduplicates
+ * identical spans on read. A span counts as acknowledged only once a node has confirmed it.
  */
 import { OTLPTraceExporter } from '@opentelemetry/exporter-trace-otlp-proto';
 import type { ReadableSpan, SpanExporter } from '@opentelemetry/sdk-trace-base';
 
 type ExportResult = Parameters<Parameters<SpanExporter['export']>[1]>[0];
-/** ExportResultCode.SUCCESS. Its package is not a direct dependency of applications. */
-const succeeded = 0;
+/** `ExportResultCode.SUCCESS`, inlined because its package is not a direct dependency. */
+const successCode = 0;
 
-/** The retries of the SDK end after this time. Then another node is tried. */
+/** How long the SDK retries one node before this exporter tries the next. */
 const exporterTimeoutMs = 2_500;
-const attemptsMax = 20;
+const maxAttempts = 20;
 
 export interface Ack {
   readonly spans: readonly ReadableSpan[];
-  /** Index of the node that acknowledged. */
+  /** Index of the node that acknowledged the spans. */
   readonly node: number;
-  /** `performance.now()` when the spans were given to the exporter of that node, and when the ack came. */
+  /** `performance.now()` when the spans were passed to that node's exporter, and when the ack arrived. */
   readonly sentMs: number;
   readonly ackedMs: number;
 }
@@ -27,24 +27,24 @@ export class FailoverExporter implements SpanExporter {
   readonly #exporters: readonly OTLPTraceExporter[];
   readonly #onAck: (ack: Ack) => void;
   readonly #pending = new Set<Promise<void>>();
-  #node: number;
+  #currentNode: number;
   #resent = 0;
 
   constructor({ urls, firstNode, onAck }: { urls: readonly string[]; firstNode: number; onAck: (ack: Ack) => void }) {
     this.#exporters = urls.map(
       (url) => new OTLPTraceExporter({ url: `${url}/v1/traces`, timeoutMillis: exporterTimeoutMs }),
     );
-    this.#node = firstNode % urls.length;
+    this.#currentNode = firstNode % urls.length;
     this.#onAck = onAck;
   }
 
-  /** Exports that were sent again through another node, because one had failed. */
+  /** Number of times that a failed export was resent to another node. */
   get resent(): number {
     return this.#resent;
   }
 
   export(spans: ReadableSpan[], resultCallback: (result: ExportResult) => void): void {
-    const exporting: Promise<void> = this.#exportSomewhere(spans)
+    const exporting: Promise<void> = this.#exportWithFailover(spans)
       .then(resultCallback)
       .finally(() => this.#pending.delete(exporting));
     this.#pending.add(exporting);
@@ -60,20 +60,20 @@ export class FailoverExporter implements SpanExporter {
     await Promise.all(this.#exporters.map(async (exporter) => exporter.shutdown()));
   }
 
-  async #exportSomewhere(spans: ReadableSpan[]): Promise<ExportResult> {
+  async #exportWithFailover(spans: ReadableSpan[]): Promise<ExportResult> {
     for (let attempt = 1; ; attempt += 1) {
-      const node = this.#node;
+      const node = this.#currentNode;
       const exporter = this.#exporters[node];
       if (exporter === undefined) throw new Error('there is no node to export to');
       const sentMs = performance.now();
       const result = await new Promise<ExportResult>((resolve) => exporter.export(spans, resolve));
-      if (Object.is(result.code, succeeded)) {
+      if (Object.is(result.code, successCode)) {
         this.#onAck({ spans, node, sentMs, ackedMs: performance.now() });
         return result;
       }
-      if (attempt === attemptsMax) return result;
+      if (attempt === maxAttempts) return result;
       this.#resent += 1;
-      if (this.#node === node) this.#node = (node + 1) % this.#exporters.length;
+      if (this.#currentNode === node) this.#currentNode = (node + 1) % this.#exporters.length;
     }
   }
 }

@@ -1,20 +1,22 @@
-/** Records which spans were sent and which were acknowledged, and checks whether a node shows them all. */
+/**
+ * Records which spans were sent and acknowledged, and verifies that a node returns each acknowledged span exactly once.
+ */
 import type { ReadConsistency } from '../test/support/history.ts';
 import type { QuorateClient } from '../test/support/quorate-client.ts';
 import type { Ack } from './failover-exporter.ts';
 import type { Order } from './shop.ts';
 
-const lookupsAtOnce = 8;
+const lookupConcurrency = 8;
 
-/** What one node shows of the acknowledged traces. */
-export interface Verdict {
+/** The result of looking up all acknowledged traces on one node. */
+export interface Verification {
   readonly traces: number;
-  /** Acknowledged spans that the node shows. */
+  /** Number of acknowledged spans that the node returned. */
   readonly found: number;
   readonly missing: readonly string[];
-  /** Spans that are shown more than once, and spans that were never sent. */
-  readonly repeated: readonly string[];
-  readonly strangers: readonly string[];
+  /** IDs of spans that were returned more than once, and of spans that were returned but never sent. */
+  readonly duplicates: readonly string[];
+  readonly unexpected: readonly string[];
 }
 
 interface SentTrace {
@@ -30,7 +32,7 @@ export class Ledger {
     this.#traces.set(order.traceId, { order, acked: new Set(), lastAckMs: 0 });
   }
 
-  acked({ spans, ackedMs }: Ack): void {
+  recordAck({ spans, ackedMs }: Ack): void {
     for (const span of spans) {
       const { traceId, spanId } = span.spanContext();
       const trace = this.#traces.get(traceId);
@@ -48,45 +50,46 @@ export class Ledger {
     return this.#sum((trace) => trace.acked.size);
   }
 
-  /** Traces whose spans are all acknowledged. */
+  /** Number of traces whose spans are all acknowledged. */
   get tracesAcked(): number {
-    return this.#sum((trace) => (isWhole(trace) ? 1 : 0));
+    return this.#sum((trace) => (isFullyAcked(trace) ? 1 : 0));
   }
 
-  /** The first complete trace whose last ack came after `afterMs`. */
+  /** Returns the first successful, fully acknowledged order whose last ack arrived after `afterMs`. */
   firstAckedAfter(afterMs: number): Order | undefined {
-    return this.#traces.values().find((trace) => isWhole(trace) && !trace.order.failed && trace.lastAckMs > afterMs)
-      ?.order;
+    return this.#traces
+      .values()
+      .find((trace) => isFullyAcked(trace) && !trace.order.failed && trace.lastAckMs > afterMs)?.order;
   }
 
-  /** Looks up through one node every trace that has an acknowledged span. */
-  async verify(client: QuorateClient, consistency: ReadConsistency = 'linearizable'): Promise<Verdict> {
+  /** Looks up, on one node, every trace that has an acknowledged span. */
+  async verify(client: QuorateClient, consistency: ReadConsistency = 'linearizable'): Promise<Verification> {
     const missing: string[] = [];
-    const repeated: string[] = [];
-    const strangers: string[] = [];
+    const duplicates: string[] = [];
+    const unexpected: string[] = [];
     let found = 0;
-    const left = [...this.#traces.values()].filter((trace) => trace.acked.size > 0);
-    const traces = left.length;
+    const remaining = [...this.#traces.values()].filter((trace) => trace.acked.size > 0);
+    const traces = remaining.length;
     const lookUp = async (): Promise<void> => {
-      for (let trace = left.pop(); trace !== undefined; trace = left.pop()) {
-        const shown = await client.spanIds(trace.order.traceId, consistency);
-        const once = new Set(shown);
-        const sent = new Set(trace.order.spanIds);
-        missing.push(...trace.acked.difference(once));
-        strangers.push(...once.difference(sent));
-        repeated.push(...shown.filter((id, at) => shown.indexOf(id) !== at));
-        found += trace.acked.intersection(once).size;
+      for (let trace = remaining.pop(); trace !== undefined; trace = remaining.pop()) {
+        const returned = await client.spanIds(trace.order.traceId, consistency);
+        const distinct = new Set(returned);
+        const recordSent = new Set(trace.order.spanIds);
+        missing.push(...trace.acked.difference(distinct));
+        unexpected.push(...distinct.difference(recordSent));
+        duplicates.push(...returned.filter((id, index) => returned.indexOf(id) !== index));
+        found += trace.acked.intersection(distinct).size;
       }
     };
-    await Promise.all(Array.from({ length: lookupsAtOnce }, lookUp));
-    return { traces, found, missing, repeated, strangers };
+    await Promise.all(Array.from({ length: lookupConcurrency }, lookUp));
+    return { traces, found, missing, duplicates, unexpected };
   }
 
-  #sum(of: (trace: SentTrace) => number): number {
-    return this.#traces.values().reduce((sum, trace) => sum + of(trace), 0);
+  #sum(select: (trace: SentTrace) => number): number {
+    return this.#traces.values().reduce((sum, trace) => sum + select(trace), 0);
   }
 }
 
-function isWhole({ order, acked }: SentTrace): boolean {
+function isFullyAcked({ order, acked }: SentTrace): boolean {
   return acked.size === order.spanIds.length;
 }

@@ -1,7 +1,7 @@
 /**
- * A small shop of five services, instrumented with the OpenTelemetry SDK like any application: each service has its own
- * tracer provider and Resource, and spans have events, errors and links. Only the times are made up, so an order takes
- * no real time.
+ * A small shop with five services, instrumented with the OpenTelemetry SDK like a real application: each service has
+ * its own tracer provider and resource, and spans have events, errors and links. Only the timestamps are synthetic, so
+ * placing an order takes no real time.
  */
 import { ROOT_CONTEXT, SpanKind, SpanStatusCode, trace } from '@opentelemetry/api';
 import type { Attributes, Context, Span, SpanContext } from '@opentelemetry/api';
@@ -19,12 +19,12 @@ export interface Order {
   readonly failed: boolean;
 }
 
-interface Step {
+interface SpanSpec {
   readonly service: Service;
   readonly name: string;
   readonly kind: SpanKind;
   readonly attributes: Attributes;
-  /** ms after the start of the order. */
+  /** Milliseconds since the start of the order. */
   readonly from: number;
   readonly to: number;
 }
@@ -36,9 +36,8 @@ export class Shop {
   #orders = 0;
   #lastPayment: SpanContext | undefined;
 
-  /** @param exporterOf the exporter of each service */
-  constructor(exporterOf: (service: Service) => SpanExporter) {
-    const provider = (service: Service): BasicTracerProvider =>
+  constructor(getExporter: (service: Service) => SpanExporter) {
+    const createProvider = (service: Service): BasicTracerProvider =>
       new BasicTracerProvider({
         resource: resourceFromAttributes({
           'service.name': service,
@@ -47,44 +46,44 @@ export class Shop {
           'deployment.environment.name': 'demo',
         }),
         spanProcessors: [
-          new BatchSpanProcessor(exporterOf(service), { scheduledDelayMillis: 40, maxExportBatchSize: 128 }),
+          new BatchSpanProcessor(getExporter(service), { scheduledDelayMillis: 40, maxExportBatchSize: 128 }),
         ],
       });
     this.#providers = {
-      frontend: provider('frontend'),
-      cart: provider('cart'),
-      checkout: provider('checkout'),
-      payment: provider('payment'),
-      shipping: provider('shipping'),
+      frontend: createProvider('frontend'),
+      cart: createProvider('cart'),
+      checkout: createProvider('checkout'),
+      payment: createProvider('payment'),
+      shipping: createProvider('shipping'),
     };
   }
 
-  /** One customer buys something: nine to eleven spans in five services. One order in eight fails at the payment. */
+  /** Places one order, producing nine to eleven spans. Every eighth order fails at the payment step. */
   order(): Order {
     this.#orders += 1;
     const number = this.#orders;
     const failed = number % 8 === 0;
     const product = products[number % products.length] ?? 'cups';
-    const slow = 1 + (number % 7) / 5;
+    const timeScale = 1 + (number % 7) / 5;
     const startMs = Date.now() - 400;
     const spans: Span[] = [];
-    const within = (
+    const withSpan = (
       parent: Context,
-      step: Step,
-      inside: (own: Context, span: Span) => void = () => undefined,
+      spec: SpanSpec,
+      body: (context: Context, span: Span) => void = () => undefined,
     ): void => {
-      const tracer = this.#providers[step.service].getTracer('shop', '1.4.2');
-      const { name, kind, attributes } = step;
-      const span = tracer.startSpan(name, { kind, attributes, startTime: startMs + step.from * slow }, parent);
+      const tracer = this.#providers[spec.service].getTracer('shop', '1.4.2');
+      const { name, kind, attributes } = spec;
+      const span = tracer.startSpan(name, { kind, attributes, startTime: startMs + spec.from * timeScale }, parent);
       spans.push(span);
-      inside(trace.setSpan(parent, span), span);
-      span.end(startMs + step.to * slow);
+      body(trace.setSpan(parent, span), span);
+      span.end(startMs + spec.to * timeScale);
     };
     const fail = (span: Span, message: string): void => {
       span.setStatus({ code: SpanStatusCode.ERROR, message });
     };
 
-    const page: Step = {
+    const page: SpanSpec = {
       service: 'frontend',
       name: 'POST /checkout',
       kind: SpanKind.SERVER,
@@ -97,18 +96,18 @@ export class Shop {
         'user.id': `customer-${number % 41}`,
       },
     };
-    within(ROOT_CONTEXT, page, (inPage, pageSpan) => {
+    withSpan(ROOT_CONTEXT, page, (inPage, pageSpan) => {
       if (failed) fail(pageSpan, 'the order was not placed');
-      within(inPage, call('cart', 'GetCart', 4, 15), (inCart, cartSpan) => {
-        cartSpan.addEvent('cart loaded', { items: 1 + (number % 4) }, startMs + 13 * slow);
-        within(inCart, query('cart', 'GET cart', 'redis', 6, 12));
+      withSpan(inPage, createRpcSpec('cart', 'GetCart', 4, 15), (inCart, cartSpan) => {
+        cartSpan.addEvent('cart loaded', { items: 1 + (number % 4) }, startMs + 13 * timeScale);
+        withSpan(inCart, createQuerySpec('cart', 'GET cart', 'redis', 6, 12));
       });
-      within(inPage, call('checkout', 'PlaceOrder', 18, 90), (inOrder, orderSpan) => {
+      withSpan(inPage, createRpcSpec('checkout', 'PlaceOrder', 18, 90), (inOrder, orderSpan) => {
         orderSpan.setAttributes({ 'order.number': number, 'order.product': product });
-        within(inOrder, query('checkout', 'INSERT orders', 'postgresql', 20, 27));
-        within(inOrder, call('payment', 'Charge', 30, 62), (inCharge, chargeSpan) => {
+        withSpan(inOrder, createQuerySpec('checkout', 'INSERT orders', 'postgresql', 20, 27));
+        withSpan(inOrder, createRpcSpec('payment', 'Charge', 30, 62), (inCharge, chargeSpan) => {
           this.#lastPayment = chargeSpan.spanContext();
-          within(
+          withSpan(
             inCharge,
             {
               service: 'payment',
@@ -126,7 +125,7 @@ export class Shop {
               if (!failed) return;
               bankSpan.recordException(
                 { name: 'CardDeclined', message: 'the bank refused the card' },
-                startMs + 58 * slow,
+                startMs + 58 * timeScale,
               );
               fail(bankSpan, 'card declined');
             },
@@ -137,14 +136,18 @@ export class Shop {
           fail(orderSpan, 'payment failed');
           return;
         }
-        within(inOrder, call('shipping', 'ShipOrder', 65, 84), (inShipping, shippingSpan) => {
-          // The parcel has a link to the payment that released it, which is in another branch of the trace.
+        withSpan(inOrder, createRpcSpec('shipping', 'ShipOrder', 65, 84), (inShipping, shippingSpan) => {
+          // Link the shipment to the payment that released it, which is in another branch of the trace.
           if (this.#lastPayment !== undefined)
             shippingSpan.addLink({ context: this.#lastPayment, attributes: { reason: 'paid by' } });
-          shippingSpan.addEvent('label printed', { carrier: number % 2 === 0 ? 'bike' : 'van' }, startMs + 80 * slow);
-          within(inShipping, query('shipping', 'INSERT parcels', 'postgresql', 68, 76));
+          shippingSpan.addEvent(
+            'label printed',
+            { carrier: number % 2 === 0 ? 'bike' : 'van' },
+            startMs + 80 * timeScale,
+          );
+          withSpan(inShipping, createQuerySpec('shipping', 'INSERT parcels', 'postgresql', 68, 76));
         });
-        within(inOrder, {
+        withSpan(inOrder, {
           service: 'checkout',
           name: 'publish order.placed',
           kind: SpanKind.PRODUCER,
@@ -161,7 +164,7 @@ export class Shop {
     };
   }
 
-  /** Gives all spans to the exporters, which know what becomes of them. */
+  /** Passes all buffered spans to the exporters. Errors are ignored here, because the exporters track the outcome. */
   async flush(): Promise<void> {
     await Promise.allSettled(services.map(async (service) => this.#providers[service].forceFlush()));
   }
@@ -171,12 +174,12 @@ export class Shop {
   }
 }
 
-function call(service: Service, method: string, from: number, to: number): Step {
+function createRpcSpec(service: Service, method: string, from: number, to: number): SpanSpec {
   const attributes = { 'rpc.system': 'grpc', 'rpc.service': `shop.${service}`, 'rpc.method': method };
   return { service, name: `${service}/${method}`, kind: SpanKind.SERVER, attributes, from, to };
 }
 
-function query(service: Service, name: string, system: string, from: number, to: number): Step {
+function createQuerySpec(service: Service, name: string, system: string, from: number, to: number): SpanSpec {
   const attributes = { 'db.system.name': system, 'db.query.summary': name };
   return { service, name, kind: SpanKind.CLIENT, attributes, from, to };
 }

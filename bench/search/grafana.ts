@@ -1,6 +1,6 @@
 /**
- * Measures what Grafana asks of a store with many spans: the first page of Traces Drilldown, and searches with TraceQL beside
- * the same ones in the query language of Quorate.
+ * Measures Grafana's queries on a large store: the first page of Traces Drilldown, and TraceQL searches compared with
+ * their equivalents in Quorate's query language.
  */
 import type { LocalNode } from '../../cluster/local-node.ts';
 import { HttpClient } from '../../test/support/http.ts';
@@ -10,58 +10,58 @@ import { logProgress } from '../harness/command-line.ts';
 import { readCpuUs } from '../harness/measure.ts';
 import { percentile } from '../harness/statistics.ts';
 import { formatFigure, formatVerdict, formatTable } from '../harness/table.ts';
-import { answer, limit, timeoutMs } from './search-client.ts';
+import { runSearch, limit, timeoutMs } from './search-client.ts';
 
-const pages = 20;
-const pageBarMs = 1_000;
-const filters = 200;
-const ratioBar = 1.5;
+const pageReloads = 20;
+const pageTargetMs = 1_000;
+const filterCount = 200;
+const maxRatio = 1.5;
 const seed = 4_711;
-/** Tempo's clients know no pages, so a search in TraceQL ends after this time. */
-const searchMs = 4_000;
+/** Tempo clients do not paginate, so a TraceQL search stops after this long. */
+const searchTimeoutMs = 4_000;
 
-interface Measured {
+interface Timing {
   readonly ms: number;
   /** CPU time of the node. */
   readonly cpuMs: number;
 }
 
 export interface GrafanaResult {
-  /** The first page of Drilldown, the first time after the start of the node, and then again and again. */
-  readonly firstPage: Measured;
-  readonly pages: readonly Measured[];
-  /** Filters whose search was done in time in the query language of Quorate. */
-  readonly filters: readonly (TwoForms & { readonly inTraceql: Measured; readonly inNative: Measured })[];
-  /** Filters with the wrong traces. */
+  /** Drilldown's first page: `firstPage` is the first load after the node started, and `pages` are the repeats. */
+  readonly firstPage: Timing;
+  readonly pages: readonly Timing[];
+  /** The filters whose native search finished in time. */
+  readonly filters: readonly (TwoForms & { readonly inTraceql: Timing; readonly inNative: Timing })[];
+  /** The filters for which the two languages returned different traces. */
   readonly wrong: readonly string[];
-  /** Filters that took too long in TraceQL only, and in both languages. */
+  /** Number of filters that timed out in TraceQL only (`late`), and in both languages (`lateInBoth`). */
   readonly late: number;
   readonly lateInBoth: number;
 }
 
-/** The node has just been started. */
+/** Expects a node that has just started, so that the first page load is cold. */
 export async function measureGrafana({ http, process: server }: LocalNode, storedMs: number): Promise<GrafanaResult> {
   const client = new HttpClient(http);
-  const measure = async <Result>(work: () => Promise<Result>): Promise<Measured & { readonly result: Result }> => {
-    const [sinceMs, sinceUs] = [performance.now(), readCpuUs(server?.pid ?? 0)];
+  const measure = async <Result>(work: () => Promise<Result>): Promise<Timing & { readonly result: Result }> => {
+    const [startedMs, startCpuUs] = [performance.now(), readCpuUs(server?.pid ?? 0)];
     const result = await work();
-    return { ms: performance.now() - sinceMs, cpuMs: (readCpuUs(server?.pid ?? 0) - sinceUs) / 1_000, result };
+    return { ms: performance.now() - startedMs, cpuMs: (readCpuUs(server?.pid ?? 0) - startCpuUs) / 1_000, result };
   };
   try {
     const end = Math.ceil(storedMs / 1_000);
-    const shown: Measured[] = [];
-    for (let page = 0; page <= pages; page += 1) shown.push(await measure(() => openDrilldown(client, end)));
+    const pageLoads: Timing[] = [];
+    for (let page = 0; page <= pageReloads; page += 1) pageLoads.push(await measure(() => openDrilldown(client, end)));
     logProgress('opened Traces Drilldown');
-    const found = await measureFilters(client, measure);
+    const filterResults = await measureFilters(client, measure);
     logProgress('searched with TraceQL');
-    const [firstPage = { ms: Number.NaN, cpuMs: Number.NaN }, ...others] = shown;
-    return { firstPage, pages: others, ...found };
+    const [firstPage = { ms: Number.NaN, cpuMs: Number.NaN }, ...others] = pageLoads;
+    return { firstPage, pages: others, ...filterResults };
   } finally {
     client.close();
   }
 }
 
-/** The metrics of the first page, all at once, over the hour that ends then. */
+/** Requests all metrics of the first page concurrently, for the hour before `end` (Unix seconds). */
 async function openDrilldown(client: HttpClient, end: number): Promise<void> {
   const roots = 'nestedSetParent<0 && true';
   const metrics = [
@@ -74,8 +74,8 @@ async function openDrilldown(client: HttpClient, end: number): Promise<void> {
   ];
   await Promise.all(
     metrics.map(async ({ q, start = end - 3_600, step = '' }) => {
-      const asked = new URLSearchParams({ q, step, start: `${start}`, end: `${end}` });
-      const path = `/tempo/api/metrics/query_range?${asked.toString()}`;
+      const params = new URLSearchParams({ q, step, start: `${start}`, end: `${end}` });
+      const path = `/tempo/api/metrics/query_range?${params.toString()}`;
       const { status, headers, body } = await client.send({ path, timeoutMs });
       if (status !== 200 || headers['quorate-partial'] !== undefined)
         throw new Error(
@@ -85,41 +85,41 @@ async function openDrilldown(client: HttpClient, end: number): Promise<void> {
   );
 }
 
-type Measure = <Result>(work: () => Promise<Result>) => Promise<Measured & { readonly result: Result }>;
+type Measure = <Result>(work: () => Promise<Result>) => Promise<Timing & { readonly result: Result }>;
 
 async function measureFilters(
   client: HttpClient,
   measure: Measure,
 ): Promise<Omit<GrafanaResult, 'firstPage' | 'pages'>> {
   const random = new SeededRandom(seed);
-  const done: GrafanaResult['filters'][number][] = [];
+  const completed: GrafanaResult['filters'][number][] = [];
   const wrong: string[] = [];
   let [late, lateInBoth] = [0, 0];
-  for (let number = 0; number < filters; number += 1) {
-    const forms = randomFilter(random);
-    const askNative = () => measure(() => answer(client, forms.native, searchMs));
-    const askTraceql = () => measure(() => searchTraceql(client, forms.traceql));
-    // Who comes second finds blocks in memory.
-    const before = number % 2 === 0 ? await askNative() : null;
-    const inTraceql = await askTraceql();
-    const inNative = before ?? (await askNative());
-    if (!inNative.result.isWhole) {
+  for (let index = 0; index < filterCount; index += 1) {
+    const filter = randomFilter(random);
+    const runNative = () => measure(() => runSearch(client, filter.native, searchTimeoutMs));
+    const runTraceql = () => measure(() => searchTraceql(client, filter.traceql));
+    // Alternate the order, because the second search finds the blocks in cache.
+    const nativeFirst = index % 2 === 0 ? await runNative() : null;
+    const inTraceql = await runTraceql();
+    const inNative = nativeFirst ?? (await runNative());
+    if (!inNative.result.isComplete) {
       lateInBoth += 1;
       continue;
     }
     const isDone = inTraceql.result !== null;
     if (!isDone) late += 1;
-    else if (String(inTraceql.result) !== String(inNative.result.traces.toSorted())) wrong.push(forms.traceql);
-    const figures = ({ ms, cpuMs }: Measured): Measured => ({ ms, cpuMs });
-    done.push({ ...forms, inTraceql: figures(inTraceql), inNative: figures(inNative) });
+    else if (String(inTraceql.result) !== String(inNative.result.traces.toSorted())) wrong.push(filter.traceql);
+    const toTiming = ({ ms, cpuMs }: Timing): Timing => ({ ms, cpuMs });
+    completed.push({ ...filter, inTraceql: toTiming(inTraceql), inNative: toTiming(inNative) });
   }
-  return { filters: done, wrong, late, lateInBoth };
+  return { filters: completed, wrong, late, lateInBoth };
 }
 
-/** The ids of the newest traces, in order; null: the time was up before all were searched. */
+/** Returns the sorted IDs of the newest matching traces, or null if the search timed out. */
 async function searchTraceql(client: HttpClient, query: string): Promise<readonly string[] | null> {
-  const asked = new URLSearchParams({ q: query, limit: `${limit}` });
-  const { status, headers, body } = await client.send({ path: `/tempo/api/search?${asked.toString()}`, timeoutMs });
+  const params = new URLSearchParams({ q: query, limit: `${limit}` });
+  const { status, headers, body } = await client.send({ path: `/tempo/api/search?${params.toString()}`, timeoutMs });
   if (headers['quorate-partial'] !== undefined || status === 503) return null;
   if (status !== 200) throw new Error(`${query} was answered with ${status}: ${body.toString('utf8')}`);
   const { traces } = JSON.parse(body.toString('utf8')) as { traces: readonly { readonly traceID: string }[] };
@@ -128,63 +128,68 @@ async function searchTraceql(client: HttpClient, query: string): Promise<readonl
 
 export function renderGrafana({
   firstPage,
-  pages: again,
-  filters: done,
+  pages: reloads,
+  filters: completed,
   wrong,
   late,
   lateInBoth,
 }: GrafanaResult): string[] {
-  const page = (what: string, shown: readonly Measured[]): string[] => {
+  const formatPageRow = (label: string, pageLoads: readonly Timing[]): string[] => {
     const p95 = percentile(
-      shown.map(({ ms }) => ms),
+      pageLoads.map(({ ms }) => ms),
       0.95,
     );
-    const of = (pick: (one: Measured) => number): string => formatFigure(percentile(shown.map(pick), 0.5));
+    const formatMedian = (pick: (sample: Timing) => number): string =>
+      formatFigure(percentile(pageLoads.map(pick), 0.5));
     return [
-      what,
-      of(({ ms }) => ms),
+      label,
+      formatMedian(({ ms }) => ms),
       formatFigure(p95),
-      `< ${pageBarMs}`,
-      of(({ cpuMs }) => cpuMs),
-      formatVerdict(p95 < pageBarMs),
+      `< ${pageTargetMs}`,
+      formatMedian(({ cpuMs }) => cpuMs),
+      formatVerdict(p95 < pageTargetMs),
     ];
   };
-  const p95 = (pick: (one: GrafanaResult['filters'][number]) => number): number => percentile(done.map(pick), 0.95);
-  const ratio = (what: string, ours: number, native: number): string[] => [
-    what,
-    formatFigure(ours),
+  const p95 = (pick: (sample: GrafanaResult['filters'][number]) => number): number =>
+    percentile(completed.map(pick), 0.95);
+  const formatRatioRow = (label: string, traceql: number, native: number): string[] => [
+    label,
+    formatFigure(traceql),
     formatFigure(native),
-    formatFigure(ours / native),
-    `<= ${ratioBar}`,
-    formatVerdict(ours / native <= ratioBar),
+    formatFigure(traceql / native),
+    `<= ${maxRatio}`,
+    formatVerdict(traceql / native <= maxRatio),
   ];
   return [
     '',
     "Traces Drilldown's first page over one hour, six metrics at once:",
     ...formatTable(
       ['', 'p50 ms', 'p95 ms', 'bar', 'CPU ms', ''],
-      [page('after the start of the node', [firstPage]), page(`again, ${again.length} times`, again)],
+      [
+        formatPageRow('after the start of the node', [firstPage]),
+        formatPageRow(`again, ${reloads.length} times`, reloads),
+      ],
     ),
     '',
-    `${done.length} random filters, in TraceQL and in the query language of Quorate:`,
+    `${completed.length} random filters, in TraceQL and in the query language of Quorate:`,
     ...formatTable(
       ['95th percentile', 'TraceQL', 'Quorate', 'ratio', 'bar', ''],
       [
-        ratio(
+        formatRatioRow(
           'CPU ms',
-          p95((one) => one.inTraceql.cpuMs),
-          p95((one) => one.inNative.cpuMs),
+          p95((sample) => sample.inTraceql.cpuMs),
+          p95((sample) => sample.inNative.cpuMs),
         ),
-        ratio(
+        formatRatioRow(
           'ms',
-          p95((one) => one.inTraceql.ms),
-          p95((one) => one.inNative.ms),
+          p95((sample) => sample.inTraceql.ms),
+          p95((sample) => sample.inNative.ms),
         ),
       ],
     ),
     wrong.length === 0
       ? 'Both found the same traces.'
       : `WRONG: ${wrong.length} found other traces, for example ${wrong[0]}`,
-    `${late} took more than ${searchMs / 1_000} s in TraceQL only. ${lateInBoth} others took so long in both, and do not count.`,
+    `${late} took more than ${searchTimeoutMs / 1_000} s in TraceQL only. ${lateInBoth} others took so long in both, and do not count.`,
   ];
 }

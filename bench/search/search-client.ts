@@ -1,17 +1,17 @@
-/** Asks a node for the newest traces that match a query, as the benchmarks of searches do. */
+/** The HTTP client that the search benchmarks use to fetch the newest traces matching a query. */
 import type { HttpClient } from '../../test/support/http.ts';
 
-/** Traces that are asked for. */
+/** Number of traces requested per search. */
 export const limit = 20;
 export const timeoutMs = 60_000;
 
-export interface Answer {
+export interface SearchOutcome {
   readonly ms: number;
-  /** Their ids. */
+  /** Trace IDs. */
   readonly traces: readonly string[];
   readonly pages: number;
-  /** No trace is missing. */
-  readonly isWhole: boolean;
+  /** False if the search was abandoned before it finished. */
+  readonly isComplete: boolean;
 }
 
 interface Page {
@@ -20,24 +20,24 @@ interface Page {
   readonly truncated: boolean;
 }
 
-/** Continues pages that the node has cut, because only a whole answer counts. Gives up after `msMax`. */
-export async function answer(client: HttpClient, query: string, msMax = Infinity): Promise<Answer> {
-  const sinceMs = performance.now();
+/** Follows truncated pages until the result is complete, or until `maxMs` has elapsed. */
+export async function runSearch(client: HttpClient, query: string, maxMs = Infinity): Promise<SearchOutcome> {
+  const startedMs = performance.now();
   const traces: string[] = [];
   let pages = 0;
   for (let after = ''; ;) {
-    const asked = new URLSearchParams({ q: query, limit: `${limit - traces.length}` });
-    const page = await ask<Page>(client, `?${asked.toString()}${after}`);
+    const params = new URLSearchParams({ q: query, limit: `${limit - traces.length}` });
+    const page = await fetchTracesApi<Page>(client, `?${params.toString()}${after}`);
     traces.push(...page.traces.map(({ traceId }) => traceId));
     pages += 1;
-    const ms = performance.now() - sinceMs;
-    const isWhole = !page.truncated || page.next === null;
-    if (isWhole || ms >= msMax) return { ms, traces, pages, isWhole };
+    const ms = performance.now() - startedMs;
+    const isComplete = !page.truncated || page.next === null;
+    if (isComplete || ms >= maxMs) return { ms, traces, pages, isComplete };
     after = `&after=${page.next}`;
   }
 }
 
-export async function ask<Body>(client: HttpClient, path: string): Promise<Body> {
+export async function fetchTracesApi<Body>(client: HttpClient, path: string): Promise<Body> {
   const { status, body } = await client.send({ path: `/api/v1/traces${path}`, timeoutMs });
   const text = body.toString('utf8');
   if (status !== 200) throw new Error(`${path} was answered with ${status}: ${text}`);

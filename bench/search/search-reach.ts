@@ -1,7 +1,7 @@
 /**
- * Measures how far back a search for a rare value looks in two seconds, in a log of three billion spans: a week at 5,000 a
- * second. Nobody can wait until a bench has stored so many. So the windows of the search store's index are copied, with
- * later times, until they stand for all of them. The blocks are those of the search store, again and again.
+ * Measures how far back a search for a rare value gets in two seconds, in a log of three billion spans (one week at
+ * 5,000 spans per second). Ingesting that many would take too long, so the search store's index windows are copied with
+ * shifted timestamps until they cover that count. Every copy refers to the original blocks.
  */
 import { nsPerMs } from '../../src/common/units.ts';
 import type { KeyValue } from '../../src/platform/key-value.ts';
@@ -38,22 +38,22 @@ import { logProgress } from '../harness/command-line.ts';
 import { type RoundStats, summarizeRounds } from '../harness/statistics.ts';
 import { formatRoundStats } from '../harness/table.ts';
 
-const spansWanted = 3e9;
+const targetSpans = 3e9;
 const spansPerSecond = 5_000;
-const searchMs = 2_000;
+const searchTimeoutMs = 2_000;
 const runs = 5;
-/** The part of the filters that is copied. */
+/** The only filter shard that is copied. */
 const shard = 0;
-const copyName = 'bench-windows';
+const copyStoreName = 'bench-windows';
 const recordsPerBatch = 64;
 
 export interface ReachResult {
-  /** What the windows stand for. */
+  /** Number of spans that the copied windows represent. */
   readonly spans: number;
   readonly windows: number;
-  /** Hours back from now that a search has looked at after two seconds. */
+  /** Hours of history that a search covered in two seconds. */
   readonly hours: RoundStats;
-  /** CPU time that it got in these two seconds, ms. */
+  /** CPU time used in those two seconds. */
   readonly cpuMs: RoundStats;
   readonly blocksOpened: RoundStats;
 }
@@ -66,49 +66,49 @@ interface SourceWindow {
 }
 
 export interface ReachOptions {
-  /** Of the stopped node whose windows are copied. */
+  /** Data directory of the stopped node whose windows are copied. */
   readonly data: string;
   readonly spans: number;
 }
 
-/** Adds a store to the node's directory, and removes it afterwards. */
+/** Creates a temporary key-value store in the node's data directory, and removes it afterward. */
 export async function measureReach({ data, spans }: ReachOptions): Promise<ReachResult> {
   const platform = await openRealPlatform({ dataDir: data });
   const index = await platform.disk.openKeyValue('index');
-  const source = await windowsIn(index);
+  const source = await readWindows(index);
   await index.close();
-  const copies = Math.ceil(spansWanted / spans);
+  const copies = Math.ceil(targetSpans / spans);
   logProgress(`copying ${source.length} windows of the index ${copies} times`);
-  await platform.disk.destroyKeyValue(copyName);
-  const store = await platform.disk.openKeyValue(copyName);
+  await platform.disk.destroyKeyValue(copyStoreName);
+  const store = await platform.disk.openKeyValue(copyStoreName);
   const log = await BlockLog.open({ keyValue: await platform.disk.openKeyValue('log') });
   try {
-    const made = await copiedWindows(store, { source, copies, platform, spans });
+    const copied = await copyWindows(store, { source, copies, platform, spans });
     const hours: number[] = [];
     const cpuMs: number[] = [];
     const blocksOpened: number[] = [];
-    for (const value of soughtValues()) {
+    for (const condition of createUnmatchedConditions()) {
       let opened = 0;
-      const searched: PinnedLog = {
+      const searchedLog: PinnedLog = {
         name: '',
-        windows: made.windows,
+        windows: copied.windows,
         above: asIndex(0),
-        upTo: made.last,
-        read: (at) => {
+        upTo: copied.last,
+        read: (logIndex) => {
           opened += 1;
-          return log.read(made.sourceOf(at));
+          return log.read(copied.toSourceIndex(logIndex));
         },
         lookup: async () => [],
       };
       const before = process.cpuUsage();
-      hours.push(await reachOf(value, searched, platform));
+      hours.push(await measureHoursSearched(condition, searchedLog, platform));
       const { user, system } = process.cpuUsage(before);
       cpuMs.push((user + system) / 1_000);
       blocksOpened.push(opened);
     }
     return {
       spans: copies * spans,
-      windows: made.windows.length,
+      windows: copied.windows.length,
       hours: summarizeRounds(hours),
       cpuMs: summarizeRounds(cpuMs),
       blocksOpened: summarizeRounds(blocksOpened),
@@ -116,7 +116,7 @@ export async function measureReach({ data, spans }: ReachOptions): Promise<Reach
   } finally {
     await log.close();
     await store.close();
-    await platform.disk.destroyKeyValue(copyName);
+    await platform.disk.destroyKeyValue(copyStoreName);
   }
 }
 
@@ -127,8 +127,10 @@ export function renderReach({ spans, windows, hours, cpuMs, blocksOpened }: Reac
   ];
 }
 
-/** Values that no span has. All are in the same part of the filters, so only that part has to be copied. */
-function soughtValues(): SpanCondition[] {
+/**
+ * Returns conditions that match no span and hash to the same filter shard, so that only that shard has to be copied.
+ */
+function createUnmatchedConditions(): SpanCondition[] {
   const conditions: SpanCondition[] = [];
   for (let value = 0; conditions.length < runs; value += 1) {
     const test = { kind: 'equals', text: `none${value}`, isText: true } as const;
@@ -138,25 +140,25 @@ function soughtValues(): SpanCondition[] {
   return conditions;
 }
 
-/** Hours back from now that the search has looked at when its time is up. */
-async function reachOf(spans: SpanCondition, log: PinnedLog, platform: Platform): Promise<number> {
+/** Returns the hours of history that the search covered before its deadline. */
+async function measureHoursSearched(spans: SpanCondition, log: PinnedLog, platform: Platform): Promise<number> {
   const nowNs = BigInt(platform.clock.nowMs()) * nsPerMs;
-  const found = search(
+  const results = search(
     { traces: { kind: 'some', spans }, time: { fromNs: 0n, toNs: nowNs }, limit: 20, after: null },
     createReadView({
       ...platform,
       visibility: Visibility.all,
       logs: [log],
-      untilMs: platform.clock.monotonicMs() + searchMs,
+      untilMs: platform.clock.monotonicMs() + searchTimeoutMs,
     }),
   );
-  const step = await found.next();
+  const step = await results.next();
   if (step.done !== true) throw new Error('a search found a value that no span has');
-  const backTo = step.value.searchedToNs ?? BigInt(log.windows[0]?.times.near.min ?? 0) * nsPerMs;
-  return Number((nowNs - backTo) / nsPerMs) / 3_600_000;
+  const oldestSearchedNs = step.value.searchedToNs ?? BigInt(log.windows[0]?.times.near.min ?? 0) * nsPerMs;
+  return Number((nowNs - oldestSearchedNs) / nsPerMs) / 3_600_000;
 }
 
-async function windowsIn(index: KeyValue): Promise<SourceWindow[]> {
+async function readWindows(index: KeyValue): Promise<SourceWindow[]> {
   const [[key, flush] = []] = await index.range({ gte: firstKey, lt: keysEnd, reverse: true, limit: 1 });
   const last = key === undefined ? null : windowOfFlushKey(key);
   if (key === undefined || flush === undefined || last === null) throw new Error('the index of the store is not whole');
@@ -164,10 +166,10 @@ async function windowsIn(index: KeyValue): Promise<SourceWindow[]> {
   for (let number = decodeFlushRecord(key, flush).firstWindow; number <= last; number += 1) {
     const keys = [windowKey(number), timesKey(number), summaryKey(number), filterKey(number, shard)];
     const [window, ...rest] = await index.getMany(keys);
-    // The last window can have no block, but only the entry that a new leader begins with.
+    // The last window may contain no blocks, only the entry that a new leader appends.
     if (rest.some((record) => record === undefined || record.length <= checksumBytes)) continue;
-    const [times, summary, filterShard] = rest.map((each, at) =>
-      openRecord(keys[at + 1] as Uint8Array, each as Uint8Array, `window ${number}`),
+    const [times, summary, filterShard] = rest.map((bytes, position) =>
+      openRecord(keys[position + 1] as Uint8Array, bytes as Uint8Array, `window ${number}`),
     );
     windows.push({
       stored: StoredWindow.decode(number, window as Uint8Array),
@@ -183,20 +185,17 @@ interface CopyOptions {
   readonly source: readonly SourceWindow[];
   readonly copies: number;
   readonly platform: Platform;
-  /** In the source. */
+  /** Number of spans in the source windows. */
   readonly spans: number;
 }
 
 interface CopiedWindows {
   readonly windows: readonly SearchableWindow[];
   readonly last: LogIndex;
-  readonly sourceOf: (index: LogIndex) => LogIndex;
+  readonly toSourceIndex: (index: LogIndex) => LogIndex;
 }
 
-async function copiedWindows(
-  store: KeyValue,
-  { source, copies, platform, spans }: CopyOptions,
-): Promise<CopiedWindows> {
+async function copyWindows(store: KeyValue, { source, copies, platform, spans }: CopyOptions): Promise<CopiedWindows> {
   const first = source[0]?.stored.first ?? 1;
   const entries = (source.at(-1)?.stored.last ?? 0) - first + 1;
   const count = copies * source.length;
@@ -205,39 +204,39 @@ async function copiedWindows(
   const reader = new SummaryReader({ codec: platform.codec, get: (keys) => store.getMany(keys) });
   const windows: SearchableWindow[] = [];
   for (let number = 0; number < count; number += 1) {
-    const from = source[number % source.length] as SourceWindow;
-    const laterBy = Math.floor(number / source.length) * entries;
-    const laterByMs = Math.round(nowMs - (count - 1 - number) * windowMs) - from.times.near.max;
-    const shift = (range: TimeRange): TimeRange => ({ min: range.min + laterByMs, max: range.max + laterByMs });
+    const original = source[number % source.length] as SourceWindow;
+    const indexOffset = Math.floor(number / source.length) * entries;
+    const timeOffsetMs = Math.round(nowMs - (count - 1 - number) * windowMs) - original.times.near.max;
+    const shift = (range: TimeRange): TimeRange => ({ min: range.min + timeOffsetMs, max: range.max + timeOffsetMs });
     const shifted = new WeakSet<WindowSummary>();
     windows.push({
-      first: asIndex(from.stored.first + laterBy),
-      last: asIndex(from.stored.last + laterBy),
-      weight: from.stored.weight,
-      times: { near: shift(from.times.near), far: shift(from.times.far) },
+      first: asIndex(original.stored.first + indexOffset),
+      last: asIndex(original.stored.last + indexOffset),
+      weight: original.stored.weight,
+      times: { near: shift(original.times.near), far: shift(original.times.far) },
       summary: async (inTurn) => {
         const summary = await reader.summary({ number }, inTurn);
         if (!shifted.has(summary))
-          for (const [at, block] of summary.blocks.entries())
-            summary.blocks[at] = {
+          for (const [position, block] of summary.blocks.entries())
+            summary.blocks[position] = {
               ...block,
-              index: asIndex(block.index + laterBy),
+              index: asIndex(block.index + indexOffset),
               near: shift(block.near),
               far: shift(block.far),
             };
         shifted.add(summary);
         return summary;
       },
-      filterShard: (of, inTurn) => reader.filterShard({ number }, of, inTurn),
-      // Searches do not need them.
+      filterShard: (shardNumber, inTurn) => reader.filterShard({ number }, shardNumber, inTurn),
+      // Searches do not use rollups.
       rows: async () => null,
       repeated: [],
       hour: null,
       hasAllRows: false,
     });
     const records = [
-      [summaryKey(number), from.summary],
-      [filterKey(number, shard), from.filterShard],
+      [summaryKey(number), original.summary],
+      [filterKey(number, shard), original.filterShard],
     ] as const;
     const puts = records.map(([key, bytes]) => ({ type: 'put', key, value: sealRecord(key, bytes) }) as const);
     await store.batch(puts, { sync: number % recordsPerBatch === 0 });
@@ -245,6 +244,6 @@ async function copiedWindows(
   return {
     windows,
     last: asIndex(first - 1 + copies * entries),
-    sourceOf: (index) => asIndex(first + ((index - first) % entries)),
+    toSourceIndex: (index) => asIndex(first + ((index - first) % entries)),
   };
 }

@@ -1,6 +1,6 @@
 /**
- * Measures searches over HTTP in a store with many spans: those that people type most, and those that are hard to answer.
- * A page that the node has cut is continued, because only a whole answer counts.
+ * Measures searches over HTTP on a large store: both the most common queries and the most expensive ones. Truncated
+ * pages are followed, because only a complete result counts.
  */
 import { loadavg } from 'node:os';
 import type { LocalNode } from '../../cluster/local-node.ts';
@@ -10,61 +10,62 @@ import { readCpuUs } from '../harness/measure.ts';
 import { percentile } from '../harness/statistics.ts';
 import { formatFigure, formatVerdict, formatTable } from '../harness/table.ts';
 import { type GrafanaResult, measureGrafana, renderGrafana } from './grafana.ts';
-import { type Answer, answer, ask, limit } from './search-client.ts';
+import { type SearchOutcome, runSearch, fetchTracesApi, limit } from './search-client.ts';
 import { measureReach, type ReachResult, renderReach } from './search-reach.ts';
-import { fillSearchStore, searchCluster, type SearchStore } from './search-store.ts';
+import { fillSearchStore, prepareSearchCluster, type SearchStore } from './search-store.ts';
 
 export interface SearchRow {
+  /** The row's label. */
   readonly what: string;
-  /** One of the queries. */
+  /** The query of the first run. */
   readonly query: string;
-  /** For the 95th percentile. */
+  /** Target for the p95 latency. */
   readonly barMs: number;
-  /** Once a search. */
+  /** Latency of each run. */
   readonly ms: readonly number[];
-  /** CPU time of the node a search, on average. */
+  /** The node's mean CPU time per search. */
   readonly cpuMs: number;
-  /** Traces found, in the search that found the fewest. */
+  /** Fewest traces found by any run. */
   readonly traces: number;
-  /** What it has to find at least. */
+  /** Minimum number of traces that a correct result contains. */
   readonly tracesMin: number;
-  /** Pages of the search that needed the most. */
+  /** Most pages needed by any run. */
   readonly pages: number;
 }
 
 export interface SearchesResult extends SearchStore {
   readonly rows: readonly SearchRow[];
-  /** While the searches ran. */
+  /** System load average during the searches. */
   readonly loadAverage: number;
   readonly reach: ReachResult;
   readonly grafana: GrafanaResult;
 }
 
-interface Search {
+interface SearchCase {
   readonly what: string;
-  /** Without it: 140. */
+  /** Defaults to 140. */
   readonly barMs?: number;
-  /** Without it: 0. */
+  /** Defaults to 0. */
   readonly tracesMin?: number;
   readonly query: (run: number) => string;
 }
 
 const runs = 20;
-const barMs = 140;
-const slowBarMs = 500;
+const defaultTargetMs = 140;
+const slowTargetMs = 500;
 
 export async function measureSearches(directory: string, spans: number): Promise<SearchesResult> {
   const store = await fillSearchStore(directory, spans);
-  const cluster = await searchCluster(directory);
+  const cluster = await prepareSearchCluster(directory);
   const node = cluster.nodes[0] as LocalNode;
   try {
     await cluster.startAll();
     const grafana = await measureGrafana(node, store.storedMs);
-    const searched = await searchNode(node);
+    const searchResults = await runSearches(node);
     await cluster.stop();
     return {
       ...store,
-      ...searched,
+      ...searchResults,
       grafana,
       reach: await measureReach({ data: node.data, spans: store.spans }),
     };
@@ -73,27 +74,33 @@ export async function measureSearches(directory: string, spans: number): Promise
   }
 }
 
-async function searchNode({ http, process: server }: LocalNode): Promise<Pick<SearchesResult, 'rows' | 'loadAverage'>> {
+async function runSearches({
+  http,
+  process: server,
+}: LocalNode): Promise<Pick<SearchesResult, 'rows' | 'loadAverage'>> {
   const client = new HttpClient(http);
   try {
-    const searches = searchesFor(await rareValues(client, 'order.id'), await rareValues(client, 'request.id'));
-    // The first search of a kind also pays for the compiling of the code.
-    for (const { query } of searches) await answer(client, query(runs));
+    const searches = createSearchCases(
+      await fetchRareValues(client, 'order.id'),
+      await fetchRareValues(client, 'request.id'),
+    );
+    // Warm up, because the first search of each kind includes JIT compilation.
+    for (const { query } of searches) await runSearch(client, query(runs));
     const rows: SearchRow[] = [];
     for (const { what, query, ...expected } of searches) {
       const cpuBefore = readCpuUs(server?.pid ?? 0);
-      const answers: Answer[] = [];
-      for (let run = 0; run < runs; run += 1) answers.push(await answer(client, query(run)));
+      const outcomes: SearchOutcome[] = [];
+      for (let run = 0; run < runs; run += 1) outcomes.push(await runSearch(client, query(run)));
       rows.push({
         what,
         query: query(0),
-        barMs,
+        barMs: defaultTargetMs,
         tracesMin: 0,
         ...expected,
-        ms: answers.map(({ ms }) => ms),
+        ms: outcomes.map(({ ms }) => ms),
         cpuMs: (readCpuUs(server?.pid ?? 0) - cpuBefore) / 1_000 / runs,
-        traces: Math.min(...answers.map(({ traces }) => traces.length)),
-        pages: Math.max(...answers.map(({ pages }) => pages)),
+        traces: Math.min(...outcomes.map(({ traces }) => traces.length)),
+        pages: Math.max(...outcomes.map(({ pages }) => pages)),
       });
       logProgress(`searched for ${query(0)}`);
     }
@@ -103,10 +110,10 @@ async function searchNode({ http, process: server }: LocalNode): Promise<Pick<Se
   }
 }
 
-/** What a user can ask of the workload (test/support/shop-model.ts). */
-function searchesFor(orderIds: readonly string[], requestIds: readonly string[]): Search[] {
+/** Returns typical queries for the workload in test/support/shop-model.ts. */
+function createSearchCases(orderIds: readonly string[], requestIds: readonly string[]): SearchCase[] {
   const operation = 'service:frontend operation:"GET /home/{id}"';
-  const one = (values: readonly string[], run: number): string => values[run % values.length] ?? '';
+  const pick = (values: readonly string[], run: number): string => values[run % values.length] ?? '';
   return [
     { what: 'service, newest 20', tracesMin: limit, query: () => 'service:payment' },
     { what: 'service + operation + at least 100 ms', query: () => `${operation} >=100ms` },
@@ -118,32 +125,32 @@ function searchesFor(orderIds: readonly string[], requestIds: readonly string[])
     { what: 'user.id (1 in 10,000 HTTP requests and rarer)', query: (run) => `user.id=u${1_000 * (run + 1)}` },
     {
       what: 'order.id (20 traces, all wanted)',
-      barMs: slowBarMs,
+      barMs: slowTargetMs,
       tracesMin: limit,
-      query: (run) => `order.id="${one(orderIds, run)}"`,
+      query: (run) => `order.id="${pick(orderIds, run)}"`,
     },
-    { what: 'request.id (the same)', tracesMin: limit, query: (run) => `request.id="${one(requestIds, run)}"` },
+    { what: 'request.id (the same)', tracesMin: limit, query: (run) => `request.id="${pick(requestIds, run)}"` },
     {
       what: 'a request.id without its name',
       barMs: 4_000,
       tracesMin: limit,
-      query: (run) => `*="${one(requestIds, run)}"`,
+      query: (run) => `*="${pick(requestIds, run)}"`,
     },
     { what: 'order.id that does not exist', query: (run) => `order.id=none${run}` },
     { what: 'unknown service', query: (run) => `service:none${run}` },
     {
       what: 'service and tag never on one span',
-      barMs: slowBarMs,
+      barMs: slowTargetMs,
       query: () => 'service:payment http.route=/home/{id}',
     },
   ];
 }
 
-/** Values of an attribute that no two spans of a round share. */
-async function rareValues(client: HttpClient, key: string): Promise<string[]> {
+/** Returns sample values of an attribute that is unique within one repetition of the workload. */
+async function fetchRareValues(client: HttpClient, key: string): Promise<string[]> {
   const values = new Set<string>();
-  for (const traceId of (await answer(client, `${key}=*`)).traces) {
-    const trace = JSON.stringify(await ask<object>(client, `/${traceId}`));
+  for (const traceId of (await runSearch(client, `${key}=*`)).traces) {
+    const trace = JSON.stringify(await fetchTracesApi<object>(client, `/${traceId}`));
     for (const [, value = ''] of trace.matchAll(new RegExp(`"key":"${key}","value":\\{"stringValue":"([^"]+)"`, 'g')))
       values.add(value);
   }
@@ -165,10 +172,10 @@ export function renderSearches({ spans, rows, loadAverage, reach, grafana }: Sea
       row.query,
     ];
   });
-  const head = ['search', 'p50 ms', 'p95 ms', 'bar', 'CPU ms', 'traces', 'pages', '', ''];
+  const header = ['search', 'p50 ms', 'p95 ms', 'bar', 'CPU ms', 'traces', 'pages', '', ''];
   return [
     `Searches over HTTP in ${(spans / 1e6).toFixed(1)} M spans on one node, ${runs} runs each, load average ${loadAverage.toFixed(1)}:`,
-    ...formatTable(head, lines, head.length - 1),
+    ...formatTable(header, lines, header.length - 1),
     ...renderReach(reach),
     ...renderGrafana(grafana),
   ];

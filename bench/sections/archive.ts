@@ -1,6 +1,6 @@
 /**
- * What the archive costs: CPU, memory and bytes of the process that writes it, a lookup in its files, and queries of DuckDB. No node runs, because the
- * writer gets the same blocks from one.
+ * Measures the archive: the writer process's CPU, memory and output size, trace lookups in its files, and DuckDB
+ * queries. No node runs: the writer is given the same blocks that a node would send.
  */
 import { execFile } from 'node:child_process';
 import { readdirSync, readFileSync } from 'node:fs';
@@ -32,46 +32,46 @@ export interface ArchiveResult {
   readonly filterBytesPerSpan: number;
   readonly cpuUsPerSpan: number;
   readonly memoryMiB: number;
-  /** One trace by its id, in the file and row group that have it. */
+  /** Latency of reading one trace by ID, given its file and row group. */
   readonly lookupMs: LatencyStats;
-  /** null: DuckDB is not on the PATH. */
+  /** Null if DuckDB is not on the PATH. */
   readonly queries: readonly { readonly what: string; readonly ms: number }[] | null;
 }
 
-const run = promisify(execFile);
-/** An hour at some 550 spans a second. */
+const execFileAsync = promisify(execFile);
+/** One hour at about 550 spans per second. */
 const spansPerFile = 2_000_000;
-/** The workload repeats its attributes after so many blocks, with new ids and later times. */
+/** The workload repeats its attributes after this many blocks, with new IDs and later timestamps. */
 const batches = 130;
 const startMs = Date.UTC(2026, 11, 17);
-const lookups = 20;
+const lookupCount = 20;
 
 export async function measureArchive(directory: string, spans: number): Promise<ArchiveResult> {
   const archive = join(directory, 'archive');
   const worker = archiveProcess({ place: archive, directory: join(directory, 'scratch') });
   const workload = new OtlpWorkload({ seed: 4_711, batches, spansPerBatch: spansPerBlock, startMs });
   const blocks = Math.ceil(spans / spansPerBlock);
-  const perFile = Math.ceil(spansPerFile / spansPerBlock);
+  const blocksPerFile = Math.ceil(spansPerFile / spansPerBlock);
   const files: ArchivedFile[] = [];
   const traceIds: Buffer[] = [];
   let [cpu, memory] = [0, 0];
   try {
-    for (let from = 0; from < blocks; from += perFile) {
-      const end = Math.min(blocks, from + perFile);
+    for (let from = 0; from < blocks; from += blocksPerFile) {
+      const end = Math.min(blocks, from + blocksPerFile);
       const range = { first: asIndex(from + 1), last: asIndex(end) };
       const task = { cluster: 'bench', isNew: from === 0, epoch: '00000000', keep: [], cleanTo: asIndex(0), ...range };
       const entries = async function* (): AsyncGenerator<readonly Entry[], void, undefined> {
         for (let block = from; block < end; block += 1) {
           const body = workload.body(block);
-          if (from === 0 && traceIds.length < lookups) traceIds.push(body.subarray(...idIn(body)));
-          yield [entryOf(block, body)];
-          memory = Math.max(memory, ...childrenOf(process.pid).map(readMemoryMiB));
+          if (from === 0 && traceIds.length < lookupCount) traceIds.push(body.subarray(...findFirstTraceId(body)));
+          yield [createBlockEntry(block, body)];
+          memory = Math.max(memory, ...listChildPids(process.pid).map(readMemoryMiB));
         }
       };
       files.push(...(await worker.write({ ...task, blocks: entries, around: async function* () {} })));
       logProgress(`${files.reduce((sum, file) => sum + file.spans, 0).toLocaleString('en')} spans archived`);
     }
-    cpu = childrenOf(process.pid).reduce((sum, pid) => sum + readCpuUs(pid), 0);
+    cpu = listChildPids(process.pid).reduce((sum, pid) => sum + readCpuUs(pid), 0);
   } finally {
     await worker.close();
   }
@@ -85,17 +85,17 @@ export async function measureArchive(directory: string, spans: number): Promise<
     filterBytesPerSpan: sum('filterBytes') / sum('spans'),
     cpuUsPerSpan: cpu / sum('spans'),
     memoryMiB: memory,
-    lookupMs: summarizeLatency(await lookUp(archive, files[0] as ArchivedFile, traceIds)),
-    queries: await query(archive, traceIds[0]?.toString('hex') ?? ''),
+    lookupMs: summarizeLatency(await measureLookups(archive, files[0] as ArchivedFile, traceIds)),
+    queries: await measureQueries(archive, traceIds[0]?.toString('hex') ?? ''),
   };
 }
 
-function idIn(body: Uint8Array): [start: number, end: number] {
-  const at = walkExport(body, limits).spans.traceIdAt[0] as number;
-  return [at, at + 16];
+function findFirstTraceId(body: Uint8Array): [start: number, end: number] {
+  const offset = walkExport(body, limits).spans.traceIdAt[0] as number;
+  return [offset, offset + 16];
 }
 
-function entryOf(block: number, body: Uint8Array): Entry {
+function createBlockEntry(block: number, body: Uint8Array): Entry {
   const builder = new BlockBuilder({ codec: realCodec, bootId: '0'.repeat(32) });
   builder.add(body, walkExport(body, limits));
   const timeMs = startMs + block;
@@ -110,29 +110,33 @@ function entryOf(block: number, body: Uint8Array): Entry {
   };
 }
 
-const childrenOf = (pid: number): number[] =>
+const listChildPids = (pid: number): number[] =>
   readdirSync(`/proc/${pid}/task`).flatMap((thread) =>
     readFileSync(`/proc/${pid}/task/${thread}/children`, 'utf8').trim().split(' ').filter(Boolean).map(Number),
   );
 
-async function lookUp(archive: string, { name, bytes }: ArchivedFile, traceIds: readonly Buffer[]): Promise<number[]> {
-  const place = placeAt(archive);
+async function measureLookups(
+  archive: string,
+  { name, bytes }: ArchivedFile,
+  traceIds: readonly Buffer[],
+): Promise<number[]> {
+  const objectStore = placeAt(archive);
   const file = {
     byteLength: bytes,
     slice: async (start: number, end = bytes): Promise<ArrayBuffer> =>
-      new Uint8Array((await place.read(spansKey(name), start, end)) ?? []).buffer,
+      new Uint8Array((await objectStore.read(spansKey(name), start, end)) ?? []).buffer,
   };
-  const times: number[] = [];
+  const latenciesMs: number[] = [];
   for (const traceId of traceIds) {
-    const beganMs = performance.now();
-    // All of them are in the first blocks.
+    const startedMs = performance.now();
+    // All sampled traces are in the first row group.
     if ((await readTrace(file, traceId, [0])) === null) throw new Error('the archive lacks a trace');
-    times.push(performance.now() - beganMs);
+    latenciesMs.push(performance.now() - startedMs);
   }
-  return times;
+  return latenciesMs;
 }
 
-async function query(archive: string, traceId: string): Promise<ArchiveResult['queries']> {
+async function measureQueries(archive: string, traceId: string): Promise<ArchiveResult['queries']> {
   const from = `FROM read_parquet('${archive}/spans/**/*.parquet')`;
   const minute = `Timestamp BETWEEN '2026-12-17 00:00:10+00' AND '2026-12-17 00:01:10+00'`;
   const newest = 'GROUP BY 1 ORDER BY max(Timestamp) DESC LIMIT 20';
@@ -143,15 +147,15 @@ async function query(archive: string, traceId: string): Promise<ArchiveResult['q
     'the newest 20 traces with an attribute value': `SELECT TraceId ${from} WHERE SpanAttributes['user.id'] = 'u0' ${newest}`,
   };
   const measured = [];
-  for (const [what, sql] of Object.entries(queries)) {
-    const beganMs = performance.now();
+  for (const [label, sql] of Object.entries(queries)) {
+    const startedMs = performance.now();
     try {
-      await run('duckdb', ['-csv', '-c', `SET threads = 1; ${sql}`], { maxBuffer: 2 ** 28 });
+      await execFileAsync('duckdb', ['-csv', '-c', `SET threads = 1; ${sql}`], { maxBuffer: 2 ** 28 });
     } catch (error) {
       if ((error as NodeJS.ErrnoException).code === 'ENOENT') return null;
       throw error;
     }
-    measured.push({ what, ms: performance.now() - beganMs });
+    measured.push({ what: label, ms: performance.now() - startedMs });
   }
   return measured;
 }
@@ -163,7 +167,7 @@ export function renderArchive({ lookupMs, queries, ...result }: ArchiveResult): 
     ['CPU us a span', formatFigure(result.cpuUsPerSpan)],
     ['memory of the process at most, MiB', formatFigure(result.memoryMiB)],
     ['a trace from its row group, p50 / max, ms', `${formatFigure(lookupMs.p50)} / ${formatFigure(lookupMs.max)}`],
-    ...(queries ?? []).map(({ what, ms }) => [`DuckDB with one thread: ${what}, ms`, formatFigure(ms)]),
+    ...(queries ?? []).map(({ what: label, ms }) => [`DuckDB with one thread: ${label}, ms`, formatFigure(ms)]),
   ];
   return [
     `Archive of ${result.spans.toLocaleString('en')} spans in ${result.files} files on the local disk:`,

@@ -1,6 +1,6 @@
 /**
- * What one search that finds nothing and never ends takes from exports and lookups (rule F4). Each round measures the same load
- * without and with it. The search is sent to the leader, which has the most other work.
+ * Measures how much a continuous full-scan search slows down exports and lookups (rule F4). Each round runs the same
+ * load with and without the search. The search goes to the leader, which is the busiest node.
  */
 import { HttpClient } from '../../test/support/http.ts';
 import { logProgress } from '../harness/command-line.ts';
@@ -10,20 +10,20 @@ import { summarizeRatios } from '../harness/statistics.ts';
 import { formatVerdict, formatTable } from '../harness/table.ts';
 import { openLoop, peakLoad, spansPerBatch } from '../load/load-messages.ts';
 
-/** Phases, round by round. */
+/** One phase per round, without the search (`without`) and with it (`beside`). */
 export interface BadSearchResult {
   readonly without: readonly Phase[];
   readonly beside: readonly Phase[];
-  /** Pages of the search that were answered. */
+  /** Number of search pages returned. */
   readonly pages: number;
 }
 
-/** A comparison helps no filter, so every span is read. User ids are texts, so none is larger than a number. */
+/** Filters cannot prune a comparison, so every span is read. User IDs are strings, so no span matches. */
 const query = 'user.id>5';
-const barOfRatio = 1.5;
+const maxSlowdown = 1.5;
 const timeoutMs = 30_000;
-/** Spans to search are stored for so many times the length of a phase. */
-const fillingPhases = 2;
+/** The store is filled for this many phase durations before the measurement. */
+const fillPhases = 2;
 
 export async function measureBadSearch(
   quorate: QuorateUnderTest,
@@ -31,32 +31,32 @@ export async function measureBadSearch(
 ): Promise<BadSearchResult> {
   await quorate.setBatchSize(spansPerBatch);
   logProgress('storing spans to search');
-  const peak = await quorate.load({ seconds: fillingPhases * seconds, ...peakLoad });
-  const order = { seconds, ...openLoop(peak.bytesPerSecond / 2), lookupsInFlight: 3, lookupPauseMs: 20 };
-  const measure = (name: string, round: number): Promise<Phase> => runPhase({ name, round }, quorate, order);
-  const without: Phase[] = [];
-  const beside: Phase[] = [];
+  const peak = await quorate.load({ seconds: fillPhases * seconds, ...peakLoad });
+  const spec = { seconds, ...openLoop(peak.bytesPerSecond / 2), lookupsInFlight: 3, lookupPauseMs: 20 };
+  const measure = (name: string, round: number): Promise<Phase> => runPhase({ name, round }, quorate, spec);
+  const baseline: Phase[] = [];
+  const withSearch: Phase[] = [];
   let pages = 0;
   for (let round = 1; round <= rounds; round += 1) {
-    without.push(await measure('half of the peak, with lookups', round));
+    baseline.push(await measure('half of the peak, with lookups', round));
     const { leader } = await quorate.getLeader();
-    let isOver = false;
-    const [answered, phase] = await Promise.all([
-      search(quorate.cluster.node(leader).http, () => isOver),
-      measure(`the same, and a search for ${query}`, round).finally(() => (isOver = true)),
+    let isDone = false;
+    const [pageCount, phase] = await Promise.all([
+      searchContinuously(quorate.cluster.node(leader).http, () => isDone),
+      measure(`the same, and a search for ${query}`, round).finally(() => (isDone = true)),
     ]);
-    pages += answered;
-    beside.push(phase);
+    pages += pageCount;
+    withSearch.push(phase);
   }
-  return { without, beside, pages };
+  return { without: baseline, beside: withSearch, pages };
 }
 
-/** Searches back to the oldest span, and then again, until `isOver`. Resolves with the number of pages. */
-async function search(url: string, isOver: () => boolean): Promise<number> {
+/** Repeatedly searches back to the oldest span until `isDone` returns true. Returns the number of pages. */
+async function searchContinuously(url: string, isDone: () => boolean): Promise<number> {
   const client = new HttpClient(url);
   let pages = 0;
   try {
-    for (let after = ''; !isOver(); pages += 1) {
+    for (let after = ''; !isDone(); pages += 1) {
       const path = `/api/v1/traces?${new URLSearchParams({ q: query, ...(after === '' ? {} : { after }) }).toString()}`;
       const { status, body } = await client.send({ path, timeoutMs });
       if (status !== 200) throw new Error(`a search was answered with ${status}: ${body.toString('utf8')}`);
@@ -68,20 +68,24 @@ async function search(url: string, isOver: () => boolean): Promise<number> {
   }
 }
 
-export function renderBadSearch({ without, beside, pages }: BadSearchResult): string[] {
-  const kinds: readonly (readonly [string, (phase: Phase) => number])[] = [
+export function renderBadSearch({ without: baseline, beside: withSearch, pages }: BadSearchResult): string[] {
+  const metrics: readonly (readonly [string, (phase: Phase) => number])[] = [
     ['export p50', ({ load }) => load.ack.p50],
     ['export p99', ({ load }) => load.ack.p99],
     ['lookup p50', ({ load }) => load.lookup.p50],
     ['lookup p99', ({ load }) => load.lookup.p99],
   ];
-  const rows = kinds.map(([what, pick]) => {
-    const meetsTarget = summarizeRatios(beside.map(pick), without.map(pick)).median <= barOfRatio;
-    return [what, ...formatComparison(without, beside, pick), what.endsWith('p99') ? formatVerdict(meetsTarget) : ''];
+  const rows = metrics.map(([label, pick]) => {
+    const meetsTarget = summarizeRatios(withSearch.map(pick), baseline.map(pick)).median <= maxSlowdown;
+    return [
+      label,
+      ...formatComparison(baseline, withSearch, pick),
+      label.endsWith('p99') ? formatVerdict(meetsTarget) : '',
+    ];
   });
-  const elections = [...without, ...beside].reduce((sum, phase) => sum + phase.elections, 0);
+  const elections = [...baseline, ...withSearch].reduce((sum, phase) => sum + phase.elections, 0);
   return [
-    `Beside a search that never ends (${query}, ${pages} pages, ${elections} elections), ms; the p99 may rise to ${barOfRatio} times:`,
+    `Beside a search that never ends (${query}, ${pages} pages, ${elections} elections), ms; the p99 may rise to ${maxSlowdown} times:`,
     ...formatTable(['', 'without', 'with', 'ratio', ''], rows),
   ];
 }

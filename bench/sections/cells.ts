@@ -1,6 +1,6 @@
 /**
- * What a span costs with one, two and three cells behind a gateway, at the same steady load for each cell. Nine nodes on one
- * machine say nothing of throughput. But the work that a span causes is the same on machines of their own.
+ * Measures CPU time per span with one, two and three cells behind a gateway, at the same steady load per cell.
+ * Throughput is meaningless with nine nodes on one machine, but the work per span is the same as on separate machines.
  */
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -16,27 +16,27 @@ import { formatRoundStats, formatTable } from '../harness/table.ts';
 import { LoadGenerator } from '../load/generator.ts';
 import { openLoop, spansPerBatch } from '../load/load-messages.ts';
 
-/** How the nodes worked with so many cells. */
+/** One measurement with a given number of cells. */
 interface Round {
   readonly spansPerSecond: number;
-  /** CPU time of all nodes of these cells. */
+  /** Summed over all nodes of the active cells. */
   readonly cpuUsPerSpan: number;
   /** CPU time of the busiest cell, as a multiple of the mean. */
   readonly busiest: number;
 }
 
 export interface CellsResult {
-  /** For 1, 2, ... cells: the rounds. */
+  /** `rounds[n - 1]` holds the measurements with n cells. */
   readonly rounds: readonly (readonly Round[])[];
   readonly bytesPerSpan: number;
 }
 
-const cellsMax = 3;
-/** About 20 exports a second for each cell, far from what it can take. */
+const maxCells = 3;
+/** About 20 exports per second per cell, well below capacity. */
 const bytesPerSecond = 3_000_000;
 const warmUpSeconds = 2;
-/** The gateway looks at its file every second. */
-const rereadMs = 1_500;
+/** The gateway reloads the cells file every second. */
+const reloadWaitMs = 1_500;
 
 export async function measureCells(directory: string, { rounds, seconds }: RunOptions): Promise<CellsResult> {
   const file = join(directory, 'cells.json');
@@ -44,21 +44,21 @@ export async function measureCells(directory: string, { rounds, seconds }: RunOp
   const clusters: LocalCluster[] = [];
   const generator = new LoadGenerator();
   let gateway: LocalGateway | undefined;
-  /** The first `count` cells take exports, and the others are left alone. */
-  const use = (count: number): void => {
-    const cells = clusters.map(({ nodes }, at) => ({
-      name: `c${at + 1}`,
-      state: at < count ? 'write' : 'gone',
+  /** Routes exports to the first `count` cells and leaves the others idle. */
+  const activateCells = (count: number): void => {
+    const cells = clusters.map(({ nodes }, index) => ({
+      name: `c${index + 1}`,
+      state: index < count ? 'write' : 'gone',
       urls: nodes.map((node) => node.http),
     }));
     writeFileSync(file, JSON.stringify({ cells }));
   };
   try {
-    for (let at = 1; at <= cellsMax; at += 1) {
-      logProgress(`starting cell ${at} of ${cellsMax}`);
-      clusters.push(await LocalCluster.start({ data: join(directory, `cell-${at}`), environment }));
+    for (let index = 1; index <= maxCells; index += 1) {
+      logProgress(`starting cell ${index} of ${maxCells}`);
+      clusters.push(await LocalCluster.start({ data: join(directory, `cell-${index}`), environment }));
     }
-    use(cellsMax);
+    activateCells(maxCells);
     gateway = await startGateway(['--cells', file]);
     await generator.setUp({
       target: { kind: 'quorate', nodes: [{ http: gateway.http, grpc: gateway.grpc }], credentials: null },
@@ -66,30 +66,30 @@ export async function measureCells(directory: string, { rounds, seconds }: RunOp
       spansPerBatch,
       seed: 14,
     });
-    const load = (count: number, forSeconds: number) =>
-      generator.run({ seconds: forSeconds, ...openLoop(count * bytesPerSecond) });
-    const found: Round[][] = Array.from({ length: cellsMax }, () => []);
+    const runLoad = (count: number, durationSeconds: number) =>
+      generator.run({ seconds: durationSeconds, ...openLoop(count * bytesPerSecond) });
+    const results: Round[][] = Array.from({ length: maxCells }, () => []);
     for (let round = 1; round <= rounds; round += 1)
-      for (let count = 1; count <= cellsMax; count += 1) {
+      for (let count = 1; count <= maxCells; count += 1) {
         logProgress(`round ${round} of ${rounds}: ${count} cells`);
-        use(count);
-        await delay(rereadMs);
-        await load(count, warmUpSeconds);
-        const spent = (): number[] =>
+        activateCells(count);
+        await delay(reloadWaitMs);
+        await runLoad(count, warmUpSeconds);
+        const readCellCpuUs = (): number[] =>
           clusters
             .slice(0, count)
-            .map(({ nodes }) => nodes.reduce((sum, { process: one }) => sum + readCpuUs(one?.pid ?? 0), 0));
-        const before = spent();
-        const { spansAcked } = await load(count, seconds);
-        const each = spent().map((us, at) => us - (before[at] ?? 0));
-        const all = each.reduce((sum, us) => sum + us, 0);
-        found[count - 1]?.push({
+            .map(({ nodes }) => nodes.reduce((sum, { process: child }) => sum + readCpuUs(child?.pid ?? 0), 0));
+        const before = readCellCpuUs();
+        const { spansAcked } = await runLoad(count, seconds);
+        const usedUs = readCellCpuUs().map((us, index) => us - (before[index] ?? 0));
+        const totalUs = usedUs.reduce((sum, us) => sum + us, 0);
+        results[count - 1]?.push({
           spansPerSecond: spansAcked / seconds,
-          cpuUsPerSpan: all / spansAcked,
-          busiest: (Math.max(...each) * count) / all,
+          cpuUsPerSpan: totalUs / spansAcked,
+          busiest: (Math.max(...usedUs) * count) / totalUs,
         });
       }
-    return { rounds: found, bytesPerSpan: generator.bytesPerSpan };
+    return { rounds: results, bytesPerSpan: generator.bytesPerSpan };
   } finally {
     generator.stop();
     await gateway?.stop();
@@ -99,18 +99,19 @@ export async function measureCells(directory: string, { rounds, seconds }: RunOp
 
 export function renderCells({ rounds }: CellsResult): string[] {
   const [single = []] = rounds;
-  const rows = rounds.map((own, at) => {
-    const all = (read: (round: Round) => number): string => formatRoundStats(summarizeRounds(own.map(read)));
-    // A round is compared with the one beside it.
-    const efficiency = own.map(
+  const rows = rounds.map((cellRounds, index) => {
+    const formatMetric = (read: (round: Round) => number): string =>
+      formatRoundStats(summarizeRounds(cellRounds.map(read)));
+    // Compare each round with the same round of the single-cell run.
+    const efficiency = cellRounds.map(
       ({ cpuUsPerSpan, busiest }, round) =>
         (100 * (single[round]?.cpuUsPerSpan ?? Number.NaN)) / cpuUsPerSpan / busiest,
     );
     return [
-      String(at + 1),
-      all(({ spansPerSecond }) => spansPerSecond / 1_000),
-      all(({ cpuUsPerSpan }) => cpuUsPerSpan),
-      all(({ busiest }) => busiest),
+      String(index + 1),
+      formatMetric(({ spansPerSecond }) => spansPerSecond / 1_000),
+      formatMetric(({ cpuUsPerSpan }) => cpuUsPerSpan),
+      formatMetric(({ busiest }) => busiest),
       `${formatRoundStats(summarizeRounds(efficiency))} %`,
     ];
   });

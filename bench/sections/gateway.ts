@@ -1,6 +1,6 @@
 /**
- * What a gateway adds. While exports come in through it at half of its peak, pairs of exports measure the time: one to a node,
- * and one through the gateway. The difference inside a pair hardly depends on other work of the machine.
+ * Measures the latency that a gateway adds at half its peak load. Probe exports are sent in pairs, one directly to a
+ * node and one through the gateway, because the difference within a pair is largely independent of background load.
  */
 import { setTimeout as delay } from 'node:timers/promises';
 import { HttpClient } from '../../test/support/http.ts';
@@ -17,12 +17,12 @@ import { LoadGenerator } from '../load/generator.ts';
 import { openLoop, peakLoad, spansPerBatch } from '../load/load-messages.ts';
 import { postExport } from '../load/sender.ts';
 
-/** Medians of the pairs, in ms. */
+/** Medians over all pairs, in milliseconds. */
 interface Round {
   readonly direct: number;
   readonly through: number;
   readonly added: number;
-  /** CPU time of the gateway, in us. */
+  /** CPU time of the gateway alone. */
   readonly cpuUsPerSpan: number;
 }
 
@@ -31,10 +31,10 @@ export interface GatewayResult {
   readonly rounds: readonly Round[];
 }
 
-/** Of the exports whose time is taken. */
-const pairSpans = 50;
-const pairEveryMs = 20;
-const barMs = 3;
+/** Spans per probe export. */
+const probeSpans = 50;
+const pairIntervalMs = 20;
+const maxAddedMs = 3;
 
 export async function measureGateway(
   quorate: QuorateUnderTest,
@@ -59,17 +59,17 @@ export async function measureGateway(
     for (let round = 1; round <= rounds; round += 1) {
       logProgress(`round ${round} of ${rounds}: ${formatFigure(peakBytesPerSecond / 2e6)} MB/s through the gateway`);
       const before = readCpuUs(pid);
-      const ending = new AbortController();
+      const controller = new AbortController();
       const [{ spansAcked }, pairs] = await Promise.all([
-        generator.run({ seconds, ...openLoop(peakBytesPerSecond / 2) }).finally(() => ending.abort()),
-        takePairs(clients, new SeededRandom(round), ending.signal),
+        generator.run({ seconds, ...openLoop(peakBytesPerSecond / 2) }).finally(() => controller.abort()),
+        measurePairs(clients, new SeededRandom(round), controller.signal),
       ]);
       const median = (read: (pair: Pair) => number): number => percentile(pairs.map(read), 0.5);
       measured.push({
         direct: median(({ direct }) => direct),
         through: median(({ through }) => through),
         added: median(({ direct, through }) => through - direct),
-        cpuUsPerSpan: (readCpuUs(pid) - before) / (spansAcked + pairs.length * pairSpans),
+        cpuUsPerSpan: (readCpuUs(pid) - before) / (spansAcked + pairs.length * probeSpans),
       });
     }
     return { peakBytesPerSecond, rounds: measured };
@@ -80,49 +80,55 @@ export async function measureGateway(
   }
 }
 
-/** ms. */
+/** Latencies in milliseconds. */
 interface Pair {
   readonly direct: number;
   readonly through: number;
 }
 
-async function takePairs(
+async function measurePairs(
   { direct, through }: { readonly direct: readonly HttpClient[]; readonly through: HttpClient },
   random: SeededRandom,
   signal: AbortSignal,
 ): Promise<Pair[]> {
   const pairs: Pair[] = [];
-  const timeOf = async (client: HttpClient): Promise<number> => {
-    const { body } = smallExport(random, { spans: pairSpans });
-    const sinceMs = performance.now();
+  const timeExport = async (client: HttpClient): Promise<number> => {
+    const { body } = smallExport(random, { spans: probeSpans });
+    const startedMs = performance.now();
     const status = await postExport(client, body, 15_000);
-    return status === 200 ? performance.now() - sinceMs : Number.NaN;
+    return status === 200 ? performance.now() - startedMs : Number.NaN;
   };
   while (!signal.aborted) {
     const node = random.pick(direct);
-    // The first of a pair is now the one and now the other.
+    // Alternate which export of the pair goes first.
     const isDirectFirst = pairs.length % 2 === 0;
-    const first = await timeOf(isDirectFirst ? node : through);
-    const second = await timeOf(isDirectFirst ? through : node);
+    const first = await timeExport(isDirectFirst ? node : through);
+    const second = await timeExport(isDirectFirst ? through : node);
     pairs.push(isDirectFirst ? { direct: first, through: second } : { direct: second, through: first });
-    await delay(random.between(0, 2 * pairEveryMs));
+    await delay(random.between(0, 2 * pairIntervalMs));
   }
   return pairs.filter((pair) => Number.isFinite(pair.direct + pair.through));
 }
 
 export function renderGateway({ peakBytesPerSecond, rounds }: GatewayResult): string[] {
-  const all = (read: (round: Round) => number): RoundStats => summarizeRounds(rounds.map(read));
-  const added = all((round) => round.added);
+  const summarize = (read: (round: Round) => number): RoundStats => summarizeRounds(rounds.map(read));
+  const added = summarize((round) => round.added);
   const row = [
-    formatRoundStats(all(({ direct }) => direct)),
-    formatRoundStats(all(({ through }) => through)),
+    formatRoundStats(summarize(({ direct }) => direct)),
+    formatRoundStats(summarize(({ through }) => through)),
     formatRoundStats(added),
-    formatVerdict(added.median < barMs),
-    formatRoundStats(all(({ cpuUsPerSpan }) => cpuUsPerSpan)),
+    formatVerdict(added.median < maxAddedMs),
+    formatRoundStats(summarize(({ cpuUsPerSpan }) => cpuUsPerSpan)),
   ];
-  const head = ['ack ms, to a node', 'through the gateway', `added (bar ${barMs})`, '', 'CPU us a span of the gateway'];
+  const header = [
+    'ack ms, to a node',
+    'through the gateway',
+    `added (bar ${maxAddedMs})`,
+    '',
+    'CPU us a span of the gateway',
+  ];
   return [
     `A gateway at half of its peak, which is ${formatFigure(peakBytesPerSecond / 1e6)} MB/s; medians of pairs of exports:`,
-    ...formatTable(head, [row]),
+    ...formatTable(header, [row]),
   ];
 }

@@ -1,4 +1,4 @@
-/** Kills leader after leader under a small load, and at the end looks up every acked span on every node. */
+/** Repeatedly kills the leader under light load, and then looks up every acknowledged span on every node. */
 import { setTimeout as delay } from 'node:timers/promises';
 import type { LocalCluster } from '../../cluster/local-cluster.ts';
 import type { LocalNode } from '../../cluster/local-node.ts';
@@ -6,12 +6,12 @@ import { smallExport, type SmallExport } from '../../test/support/otlp-workload.
 import { agreedLeader, eventually, QuorateClient } from '../../test/support/quorate-client.ts';
 import { SeededRandom } from '../../test/support/seeded-random.ts';
 
-/** Pause between two exports of the steady load through each node. */
-const loadRestMs = 10;
+/** Pause between the background exports to each node. */
+const exportPauseMs = 10;
 
-export interface Kills {
+export interface LeaderKillResult {
   readonly rounds: readonly Failover[];
-  /** `spans` counts acked spans. `missing` lists those that a node does not show, as `trace/span`. */
+  /** `spans` counts the acknowledged spans. `missing` lists those that some node did not return, as `trace/span`. */
   readonly spans: number;
   readonly missing: readonly string[];
 }
@@ -20,17 +20,17 @@ export async function killLeaders(
   cluster: LocalCluster,
   kills: number,
   onRound: (killed: string, round: Failover) => void,
-): Promise<Kills> {
+): Promise<LeaderKillResult> {
   const random = new SeededRandom(Date.now() % 2 ** 31);
   const ledger = new AckLedger();
   const clients = cluster.nodes.map(({ id, http }) => new QuorateClient({ id, url: http }));
-  let isOver = false;
+  let isDone = false;
   const load = Promise.all(
     clients.map(async (client) => {
-      while (!isOver) {
+      while (!isDone) {
         const sent = smallExport(random, { spans: random.between(1, 3) });
-        if ((await client.export(sent.body)).outcome === 'ok') ledger.acked(sent);
-        await delay(loadRestMs);
+        if ((await client.export(sent.body)).outcome === 'ok') ledger.recordAck(sent);
+        await delay(exportPauseMs);
       }
     }),
   );
@@ -38,147 +38,143 @@ export async function killLeaders(
   try {
     while (rounds.length < kills) {
       const { id, term } = await agreedLeader(clients);
-      // A random wait, so that the kill comes at any moment between two heartbeats.
+      // Wait a random time, so that the kill can land anywhere between two heartbeats.
       await delay(300 + random.below(300));
       const node = cluster.node(id);
       const survivors = clients.filter((client) => client.id !== id);
-      const round = await failover(node, term, survivors, { random, ledger });
+      const round = await measureOneFailover(node, term, survivors, { random, ledger });
       rounds.push(round);
       onRound(id, round);
       await node.start();
     }
-    isOver = true;
+    isDone = true;
     await load;
-    const missing = (await Promise.all(clients.map(async (client) => ledger.missingOn(client)))).flat();
+    const missing = (await Promise.all(clients.map(async (client) => ledger.findMissing(client)))).flat();
     return { rounds, spans: ledger.spans, missing };
   } finally {
-    isOver = true;
+    isDone = true;
     await load;
     for (const client of clients) client.close();
   }
 }
 
-// Kills one leader, and measures how long each survivor takes to acknowledge again, and which steps took the time.
+/** A new export is sent to each survivor at this interval, even while earlier ones are pending. */
+const probeIntervalMs = 10;
+const retryDelayMs = 5;
+const pollIntervalMs = 3;
+const timeoutMs = 30_000;
 
-/** A new export begins this often through each survivor, even if earlier ones have no answer yet. */
-const beginEveryMs = 10;
-const retryMs = 5;
-const watchEveryMs = 3;
-const patienceMs = 30_000;
-
-/** All times in ms from the moment the signal was sent. */
+/** The timeline of one failover. All times are measured from the kill signal. */
 export interface Failover {
-  /** First ack of any export begun after the kill, by survivor. */
+  /** Time to the first ack of any export started after the kill, by survivor. */
   readonly firstAckMs: ReadonlyMap<string, number>;
   /**
-   * Ack of the first export after the kill, by survivor: the wait of a client that exports at the moment of the kill.
+   * Time to the ack of the first export after the kill, by survivor: the delay seen by a client exporting at that
+   * moment.
    */
   readonly firstExportMs: ReadonlyMap<string, number>;
-  /** When the first survivor had noticed the loss: it had no leader, or was in a newer term. */
+  /** When a survivor first detected the failure, by reporting no leader or a newer term. */
   readonly noticedMs: number;
-  /** When a survivor first reported that it is the leader. */
+  /** When a survivor first reported itself as the leader. */
   readonly electedMs: number;
-  /** Terms that the election took: 1, or more when votes were split. */
+  /** Number of terms that the election took: 1, or more after a split vote. */
   readonly terms: number;
 }
 
-/**
- * Kills `leader`, which led in `term`, and measures its survivors. Rejects when one of them does not ack within 30 s.
- */
-async function failover(
+/** Kills `leader`, the leader of `term`, and measures the failover. Rejects if a survivor does not ack within 30 s. */
+async function measureOneFailover(
   leader: LocalNode,
   term: number,
   survivors: readonly QuorateClient[],
   { random, ledger }: { random: SeededRandom; ledger: AckLedger },
 ): Promise<Failover> {
   const startedMs = performance.now();
-  const sinceMs = (): number => performance.now() - startedMs;
+  const getElapsedMs = (): number => performance.now() - startedMs;
   const killed = leader.kill('SIGKILL');
   const firstAckMs = new Map<string, number>();
   const firstExportMs = new Map<string, number>();
 
   const exportUntilAcked = async (client: QuorateClient): Promise<void> => {
     const sent = smallExport(random, { spans: random.between(1, 3) });
-    while (sinceMs() < patienceMs) {
+    while (getElapsedMs() < timeoutMs) {
       const { outcome } = await client.export(sent.body);
       if (outcome === 'ok') {
-        ledger.acked(sent);
+        ledger.recordAck(sent);
         return;
       }
-      await delay(retryMs);
+      await delay(retryDelayMs);
     }
-    throw new Error(`an export through ${client.id} was not acknowledged within ${patienceMs} ms of the kill`);
+    throw new Error(`an export through ${client.id} was not acknowledged within ${timeoutMs} ms of the kill`);
   };
   const probe = async (client: QuorateClient): Promise<void> => {
-    const begun: Promise<void>[] = [];
-    while (!firstAckMs.has(client.id) && sinceMs() < patienceMs) {
-      const isFirst = begun.length === 0;
-      begun.push(
+    const pending: Promise<void>[] = [];
+    while (!firstAckMs.has(client.id) && getElapsedMs() < timeoutMs) {
+      const isFirst = pending.length === 0;
+      pending.push(
         exportUntilAcked(client).then(() => {
-          if (!firstAckMs.has(client.id)) firstAckMs.set(client.id, sinceMs());
-          if (isFirst) firstExportMs.set(client.id, sinceMs());
+          if (!firstAckMs.has(client.id)) firstAckMs.set(client.id, getElapsedMs());
+          if (isFirst) firstExportMs.set(client.id, getElapsedMs());
         }),
       );
-      await Promise.race([delay(beginEveryMs), begun.at(-1)]);
+      await Promise.race([delay(probeIntervalMs), pending.at(-1)]);
     }
-    await Promise.all(begun);
+    await Promise.all(pending);
   };
 
   let noticedMs = Number.NaN;
   let electedMs = Number.NaN;
-  let reached = term;
+  let electedTerm = term;
   const watch = async (client: QuorateClient): Promise<void> => {
-    while (Number.isNaN(electedMs) && sinceMs() < patienceMs) {
+    while (Number.isNaN(electedMs) && getElapsedMs() < timeoutMs) {
       const view = await client.cluster();
       if (view !== undefined && Number.isNaN(noticedMs) && (view.term > term || view.leader === undefined))
-        noticedMs = sinceMs();
+        noticedMs = getElapsedMs();
       if (view !== undefined && view.role === 'leader' && view.term > term && Number.isNaN(electedMs)) {
-        electedMs = sinceMs();
-        reached = view.term;
+        electedMs = getElapsedMs();
+        electedTerm = view.term;
       }
-      await delay(watchEveryMs);
+      await delay(pollIntervalMs);
     }
   };
 
   await Promise.all([killed, ...survivors.flatMap((client) => [probe(client), watch(client)])]);
-  return { firstAckMs, firstExportMs, noticedMs, electedMs, terms: reached - term };
+  return { firstAckMs, firstExportMs, noticedMs, electedMs, terms: electedTerm - term };
 }
 
-/** Lookups in progress at a time, on each node. */
-const lookupsMax = 8;
+/** Concurrent lookups per node. */
+const lookupConcurrency = 8;
 
-/** Records which spans were acknowledged, and looks them all up on every node at the end. */
+/** Records the acknowledged spans, so that they can be verified on every node. */
 class AckLedger {
-  /** Acked span ids by trace id. */
+  /** Acknowledged span IDs by trace ID. */
   readonly #acked = new Map<string, string[]>();
   #spans = 0;
 
-  /** Spans acknowledged so far. */
   get spans(): number {
     return this.#spans;
   }
 
-  acked({ traceId, spanIds }: SmallExport): void {
-    const of = this.#acked.get(traceId) ?? [];
-    this.#acked.set(traceId, of);
-    of.push(...spanIds);
+  recordAck({ traceId, spanIds }: SmallExport): void {
+    const ackedIds = this.#acked.get(traceId) ?? [];
+    this.#acked.set(traceId, ackedIds);
+    ackedIds.push(...spanIds);
     this.#spans += spanIds.length;
   }
 
-  /** Acked spans that this node does not show, as `trace/span`. Rejects when the node keeps giving no answer. */
-  async missingOn(client: QuorateClient): Promise<string[]> {
+  /** Returns the acknowledged spans that the node lacks, as `trace/span`. Rejects if the node stays unresponsive. */
+  async findMissing(client: QuorateClient): Promise<string[]> {
     const missing: string[] = [];
-    const left = this.#acked.entries();
-    const look = async (): Promise<void> => {
-      for (const [traceId, spanIds] of left) {
-        const answer = await eventually(`${client.id} to answer`, async () =>
+    const remaining = this.#acked.entries();
+    const lookUpRemaining = async (): Promise<void> => {
+      for (const [traceId, spanIds] of remaining) {
+        const returnedIds = await eventually(`${client.id} to answer`, async () =>
           client.spanIds(traceId).catch(() => undefined),
         );
-        const shown = new Set(answer);
-        missing.push(...spanIds.filter((id) => !shown.has(id)).map((id) => `${traceId}/${id}`));
+        const stored = new Set(returnedIds);
+        missing.push(...spanIds.filter((id) => !stored.has(id)).map((id) => `${traceId}/${id}`));
       }
     };
-    await Promise.all(Array.from({ length: lookupsMax }, look));
+    await Promise.all(Array.from({ length: lookupConcurrency }, lookUpRemaining));
     return missing;
   }
 }

@@ -1,58 +1,67 @@
-/** Measures other kinds of load in a short phase each: formats, batch sizes, concurrency, receiving nodes. */
+/**
+ * Measures a matrix of loads in one short phase each, varying the format, batch size, concurrency and receiving nodes.
+ */
 import type { QuorateUnderTest } from '../harness/system-under-test.ts';
 import { type Phase, runPhase } from '../harness/phases.ts';
 import { closedLoop, type LoadShape, peakLoad, spansPerBatch } from '../load/load-messages.ts';
 
-const connectionsMany = 256;
+const manyConnections = 256;
 const readers = { lookupsInFlight: 3, lookupPauseMs: 50 } as const;
 
-interface Cell {
+interface MatrixCase {
   readonly name: string;
   readonly batch?: number;
-  readonly order: LoadShape;
+  readonly spec: LoadShape;
 }
 
-interface Through {
+interface NodeSelection {
   readonly name: string;
-  readonly through: readonly number[];
+  readonly nodeIndexes: readonly number[];
 }
 
-/** Which nodes take the load. `places` lists the leader first. */
-function parts([leader = 0, ...followers]: readonly number[]): Through[] {
+/** Returns the sets of nodes to send load to. The argument lists node indexes, with the leader first. */
+function createNodeSelections([leader = 0, ...followers]: readonly number[]): NodeSelection[] {
   return [
-    { name: 'through the leader alone', through: [leader] },
-    { name: 'through a follower alone', through: followers.slice(0, 1) },
+    { name: 'through the leader alone', nodeIndexes: [leader] },
+    { name: 'through a follower alone', nodeIndexes: followers.slice(0, 1) },
     ...(followers.length > 2 ? [{ name: 'through three nodes', through: [leader, ...followers.slice(0, 2)] }] : []),
   ];
 }
 
-function cells(places: readonly number[]): Cell[] {
+function createCases(leaderFirst: readonly number[]): MatrixCase[] {
   const lookups = { ...readers, lookupPauseMs: 0 };
   return [
     ...[1, 2, 4, 16, 32, 64].map((inFlight) => ({ name: `${inFlight} in flight`, order: closedLoop(inFlight) })),
-    ...parts(places).map(({ name, through: nodeIndexes }) => ({ name, order: { ...peakLoad, nodeIndexes } })),
+    ...createNodeSelections(leaderFirst).map(({ name, nodeIndexes }) => ({
+      name,
+      order: { ...peakLoad, nodeIndexes },
+    })),
     ...(['grpc', 'gzip', 'json'] as const).map((format) => ({ name: `as ${format}`, order: { ...peakLoad, format } })),
-    { name: 'with lookups', order: { ...peakLoad, ...readers } },
-    { name: 'lookups alone', order: lookups },
-    ...parts(places).map(({ name, through }) => ({ name: `lookups ${name}`, order: { ...lookups, through } })),
-    ...[1, 10, 100, 8_192].map((batch) => ({ name: spans(batch), batch, order: peakLoad })),
-    { name: `${connectionsMany} connections, ${spans(1)}`, batch: 1, order: closedLoop(connectionsMany) },
+    { name: 'with lookups', spec: { ...peakLoad, ...readers } },
+    { name: 'lookups alone', spec: lookups },
+    ...createNodeSelections(leaderFirst).map(({ name, nodeIndexes }) => ({
+      name: `lookups ${name}`,
+      order: { ...lookups, through: nodeIndexes },
+    })),
+    ...[1, 10, 100, 8_192].map((batch) => ({ name: formatBatchSize(batch), batch, order: peakLoad })),
+    { name: `${manyConnections} connections, ${formatBatchSize(1)}`, batch: 1, spec: closedLoop(manyConnections) },
   ];
 }
 
-const spans = (batch: number): string => `${batch.toLocaleString('en')} ${batch === 1 ? 'span' : 'spans'} an export`;
+const formatBatchSize = (batch: number): string =>
+  `${batch.toLocaleString('en')} ${batch === 1 ? 'span' : 'spans'} an export`;
 
 export async function measureMatrix(quorate: QuorateUnderTest, seconds: number): Promise<Phase[]> {
   const { leader } = await quorate.getLeader();
   const { nodes } = quorate.cluster;
-  const at = nodes.findIndex(({ id }) => id === leader);
-  const places = nodes.map((_, n) => (at + n) % nodes.length);
+  const leaderIndex = nodes.findIndex(({ id }) => id === leader);
+  const leaderFirst = nodes.map((_, n) => (leaderIndex + n) % nodes.length);
   const phases: Phase[] = [];
-  let batchNow: number | undefined;
-  for (const { name, batch = spansPerBatch, order } of cells(places)) {
-    if (batch !== batchNow) await quorate.setBatchSize(batch);
-    batchNow = batch;
-    phases.push(await runPhase({ name }, quorate, { seconds, ...order }));
+  let currentBatch: number | undefined;
+  for (const { name, batch = spansPerBatch, spec } of createCases(leaderFirst)) {
+    if (batch !== currentBatch) await quorate.setBatchSize(batch);
+    currentBatch = batch;
+    phases.push(await runPhase({ name }, quorate, { seconds, ...spec }));
   }
   return phases;
 }

@@ -1,6 +1,6 @@
 /**
- * Compares mode AP with mode CP under the same open load, on the same cluster. The modes take turns, so that other work on
- * the machine affects both. In AP it also samples the age of the oldest span that only one node has: the replication lag.
+ * Compares AP and CP mode on the same cluster under the same open-loop load. The modes alternate, so that background
+ * load affects both. In AP mode, it also samples the replication lag: the age of the oldest unreplicated span.
  */
 import { setTimeout as delay } from 'node:timers/promises';
 import { HttpClient } from '../../test/support/http.ts';
@@ -10,46 +10,46 @@ import { summarizeLatency, type LatencyStats, summarizeRatios, summarizeRounds }
 import { formatFigure, formatRoundStats, formatVerdict, formatTable } from '../harness/table.ts';
 import { openLoop, spansPerBatch } from '../load/load-messages.ts';
 
-/** The phases of one load, round by round. */
+/** The phases at one load level, one per round. */
 export interface ModesResult {
   readonly bytesPerSecond: number;
   readonly cp: readonly Phase[];
   readonly ap: readonly Phase[];
-  /** ms, over all rounds and nodes. */
+  /** Replication lag in milliseconds, over all rounds and nodes. */
   readonly lag: LatencyStats;
 }
 
-const offered = [5e6, 15e6];
-/** Each sample costs the nodes a request, which counts as their CPU time. */
-const lagEveryMs = 250;
+const offeredBytesPerSecond = [5e6, 15e6];
+/** Each sample is a request, which adds to the nodes' measured CPU time. */
+const lagSampleIntervalMs = 250;
 const settleSeconds = 1;
-const bars = { ack: 0.7, cpu: 1.3, lagP99Ms: 1_000 } as const;
+const targets = { ack: 0.7, cpu: 1.3, lagP99Ms: 1_000 } as const;
 
 export async function measureModes(quorate: QuorateUnderTest, { rounds, seconds }: RunOptions): Promise<ModesResult[]> {
   await quorate.setBatchSize(spansPerBatch);
   const clients = quorate.cluster.nodes.map(({ http }) => new HttpClient(http));
-  const ask = async <Answer>(client: HttpClient, path: string, body?: object): Promise<Answer> => {
+  const requestJson = async <Body>(client: HttpClient, path: string, body?: object): Promise<Body> => {
     const headers = { 'content-type': 'application/json' };
-    const sent =
+    const postOptions =
       body === undefined ? {} : { method: 'POST' as const, headers, body: Buffer.from(JSON.stringify(body)) };
-    return JSON.parse((await client.send({ path, timeoutMs: 10_000, ...sent })).body.toString('utf8')) as Answer;
+    return JSON.parse((await client.send({ path, timeoutMs: 10_000, ...postOptions })).body.toString('utf8')) as Body;
   };
   const results: ModesResult[] = [];
   try {
-    for (const bytesPerSecond of offered) {
+    for (const bytesPerSecond of offeredBytesPerSecond) {
       const phases = { cp: [] as Phase[], ap: [] as Phase[] };
       const lags: number[] = [];
-      const order = openLoop(bytesPerSecond);
+      const spec = openLoop(bytesPerSecond);
       for (let round = 1; round <= rounds; round += 1) {
-        // The first of a pair is now the one and now the other.
+        // Alternate which mode goes first.
         for (const mode of round % 2 === 0 ? (['ap', 'cp'] as const) : (['cp', 'ap'] as const)) {
-          await ask(clients[0] as HttpClient, '/api/v1/cluster/mode', { mode });
-          await quorate.load({ seconds: settleSeconds, ...order });
+          await requestJson(clients[0] as HttpClient, '/api/v1/cluster/mode', { mode });
+          await quorate.load({ seconds: settleSeconds, ...spec });
           const sampling = new AbortController();
-          const sampled = mode === 'ap' ? sampleLag(clients, ask, sampling.signal) : Promise.resolve([]);
+          const sampled = mode === 'ap' ? sampleLag(clients, requestJson, sampling.signal) : Promise.resolve([]);
           const phase = await runPhase({ name: `${mode}, ${bytesPerSecond / 1e6} MB/s`, round }, quorate, {
             seconds,
-            ...order,
+            ...spec,
           }).finally(() => sampling.abort());
           lags.push(...(await sampled));
           phases[mode].push(phase);
@@ -57,58 +57,58 @@ export async function measureModes(quorate: QuorateUnderTest, { rounds, seconds 
       }
       results.push({ bytesPerSecond, ...phases, lag: summarizeLatency(lags) });
     }
-    await ask(clients[0] as HttpClient, '/api/v1/cluster/mode', { mode: 'cp' });
+    await requestJson(clients[0] as HttpClient, '/api/v1/cluster/mode', { mode: 'cp' });
   } finally {
     for (const client of clients) client.close();
   }
   return results;
 }
 
-interface View {
+interface ClusterView {
   readonly id: string;
   readonly members: readonly { readonly id: string; readonly uncopied: { readonly ageMs: number } | null }[];
 }
 
-/** The age of the oldest span that only one node has, in ms, of every node again and again. */
+/** Polls every node for the age of its oldest unreplicated span, in milliseconds, until `signal` is aborted. */
 async function sampleLag(
   clients: readonly HttpClient[],
-  ask: <Answer>(client: HttpClient, path: string) => Promise<Answer>,
+  requestJson: <Body>(client: HttpClient, path: string) => Promise<Body>,
   signal: AbortSignal,
 ): Promise<number[]> {
   const lags: number[] = [];
   while (!signal.aborted) {
-    const views = await Promise.all(clients.map((client) => ask<View>(client, '/api/v1/cluster')));
+    const views = await Promise.all(clients.map((client) => requestJson<ClusterView>(client, '/api/v1/cluster')));
     for (const { id, members } of views) lags.push(members.find((member) => member.id === id)?.uncopied?.ageMs ?? 0);
-    await delay(lagEveryMs);
+    await delay(lagSampleIntervalMs);
   }
   return lags;
 }
 
 export function renderModes(results: readonly ModesResult[]): string[] {
   const rows = results.map(({ bytesPerSecond, cp, ap, lag }) => {
-    const acks = (phases: readonly Phase[], share: 'p50' | 'p99'): number[] =>
-      phases.map(({ load }) => load.ack[share]);
+    const acks = (phases: readonly Phase[], quantile: 'p50' | 'p99'): number[] =>
+      phases.map(({ load }) => load.ack[quantile]);
     const cpu = (phases: readonly Phase[]): number[] => phases.map(({ cpuUsPerSpan }) => cpuUsPerSpan);
-    const pair = (phases: readonly Phase[]): string =>
+    const formatP50P99 = (phases: readonly Phase[]): string =>
       `${formatFigure(summarizeRounds(acks(phases, 'p50')).median)} / ${formatFigure(summarizeRounds(acks(phases, 'p99')).median)}`;
-    const ack = summarizeRatios(acks(ap, 'p50'), acks(cp, 'p50'));
-    const work = summarizeRatios(cpu(ap), cpu(cp));
+    const ackRatio = summarizeRatios(acks(ap, 'p50'), acks(cp, 'p50'));
+    const cpuRatio = summarizeRatios(cpu(ap), cpu(cp));
     return [
       `${bytesPerSecond / 1e6} MB/s`,
-      pair(cp),
-      pair(ap),
-      `${formatRoundStats(ack)} ${formatVerdict(ack.median <= bars.ack)}`,
-      `${formatRoundStats(work)} ${formatVerdict(work.median <= bars.cpu)}`,
-      `${formatFigure(lag.p50)} / ${formatFigure(lag.p99)} ${formatVerdict(lag.p99 <= bars.lagP99Ms)}`,
+      formatP50P99(cp),
+      formatP50P99(ap),
+      `${formatRoundStats(ackRatio)} ${formatVerdict(ackRatio.median <= targets.ack)}`,
+      `${formatRoundStats(cpuRatio)} ${formatVerdict(cpuRatio.median <= targets.cpu)}`,
+      `${formatFigure(lag.p50)} / ${formatFigure(lag.p99)} ${formatVerdict(lag.p99 <= targets.lagP99Ms)}`,
     ];
   });
-  const head = [
+  const header = [
     'offered',
     'cp ack p50 / p99 ms',
     'ap ack p50 / p99 ms',
-    `ap : cp, ack p50 (bar ${bars.ack})`,
-    `ap : cp, CPU (bar ${bars.cpu})`,
+    `ap : cp, ack p50 (bar ${targets.ack})`,
+    `ap : cp, CPU (bar ${targets.cpu})`,
     'ap lag p50 / p99 ms (bar 1,000)',
   ];
-  return ['Mode AP beside mode CP, in turns:', ...formatTable(head, rows)];
+  return ['Mode AP beside mode CP, in turns:', ...formatTable(header, rows)];
 }

@@ -18,67 +18,73 @@ import { formatFigure, formatVerdict, formatTable } from '../harness/table.ts';
 import { LoadGenerator } from '../load/generator.ts';
 import { closedLoop } from '../load/load-messages.ts';
 
-type Name = 'Quorate' | 'gateway' | 'Collector';
+type ServerName = 'Quorate' | 'gateway' | 'Collector';
 
-/** us of CPU an export, for each round. */
-export interface SmallExportsCell {
+/** CPU microseconds per export, one value per round. */
+export interface SmallExportsResult {
   readonly spans: number;
   readonly inFlight: number;
-  readonly cpuUs: Readonly<Partial<Record<Name, readonly number[]>>>;
+  readonly cpuUs: Readonly<Partial<Record<ServerName, readonly number[]>>>;
 }
 
 interface Server {
-  readonly name: Name;
+  readonly name: ServerName;
   readonly pids: readonly number[];
   readonly urls: readonly string[];
   readonly generator: LoadGenerator;
 }
 
-/** At most so many times the CPU time of the Collector. */
-const bars: Readonly<Record<string, number>> = { '1x16': 4, '1x128': 2, '50x16': 2, '50x128': 1.2, '512x16': 1.5 };
+/** Maximum ratio of Quorate's CPU time to the Collector's, keyed by `<spans>x<inFlight>`. */
+const maxCpuRatios: Readonly<Record<string, number>> = {
+  '1x16': 4,
+  '1x128': 2,
+  '50x16': 2,
+  '50x128': 1.2,
+  '512x16': 1.5,
+};
 const sizes = [1, 50, 512];
-const inFlights = [1, 16, 128];
+const concurrencies = [1, 16, 128];
 const host = '127.0.0.1';
-const startPatienceMs = 20_000;
-/** A Node.js process that has just started takes twice the CPU time, until V8 has optimised its code. */
+const startTimeoutMs = 20_000;
+/** A new Node.js process uses twice as much CPU until V8 has optimized its code. */
 const warmUp = { firstSeconds: 40, seconds: 5, inFlight: 16 } as const;
-/** Before each phase: a server that has waited for its turn has cold caches. */
-const runUpSeconds = 0.7;
+/** A short warm-up before each phase, because a server that has been idle has cold caches. */
+const phaseWarmUpSeconds = 0.7;
 
 export async function measureSmallExports(
   quorate: QuorateUnderTest,
   { rounds, seconds }: RunOptions,
-): Promise<SmallExportsCell[]> {
-  const own = quorate.cluster.nodes.map(({ http }) => http);
+): Promise<SmallExportsResult[]> {
+  const nodeUrls = quorate.cluster.nodes.map(({ http }) => http);
   const servers: Server[] = [];
-  const gateway = await startGateway(['--members', own.join()]);
+  const gateway = await startGateway(['--members', nodeUrls.join()]);
   let collector: ChildProcess | undefined;
   try {
     const pids = (): number[] => quorate.servers.map(({ pid }) => pid);
-    servers.push(serverOf('Quorate', own, pids));
-    servers.push(serverOf('gateway', [gateway.http], () => [...pids(), gateway.process?.pid ?? 0]));
+    servers.push(createServer('Quorate', nodeUrls, pids));
+    servers.push(createServer('gateway', [gateway.http], () => [...pids(), gateway.process?.pid ?? 0]));
     if (spawnSync('otelcol', ['--version']).error === undefined) {
       const port = await freePort();
       collector = await startCollector(port);
-      servers.push(serverOf('Collector', [`http://${host}:${port}`], () => [collector?.pid ?? 0]));
+      servers.push(createServer('Collector', [`http://${host}:${port}`], () => [collector?.pid ?? 0]));
     } else
       logProgress(
         'the Collector is missing, so its column stays empty: build it as bench/sections/collector/build.yaml says, and put otelcol into the PATH',
       );
-    const cells: SmallExportsCell[] = [];
+    const results: SmallExportsResult[] = [];
     for (const spans of sizes) {
-      for (const [place, server] of servers.entries()) await prepare(server, spans, place);
-      for (const inFlight of inFlights) {
+      for (const [index, server] of servers.entries()) await prepare(server, spans, index);
+      for (const inFlight of concurrencies) {
         logProgress(`${spans} spans an export, ${inFlight} in flight`);
-        const cost: Partial<Record<Name, number[]>> = {};
+        const cost: Partial<Record<ServerName, number[]>> = {};
         for (let round = 0; round < rounds; round += 1) {
           for (const server of round % 2 === 0 ? servers : servers.toReversed())
-            (cost[server.name] ??= []).push(await costOf(server, { spans, inFlight, seconds }));
+            (cost[server.name] ??= []).push(await measureCpuUsPerExport(server, { spans, inFlight, seconds }));
         }
-        cells.push({ spans, inFlight, cpuUs: cost });
+        results.push({ spans, inFlight, cpuUs: cost });
       }
     }
-    return cells;
+    return results;
   } finally {
     for (const { generator } of servers) generator.stop();
     collector?.kill('SIGKILL');
@@ -86,7 +92,7 @@ export async function measureSmallExports(
   }
 }
 
-const serverOf = (name: Name, urls: readonly string[], pids: () => readonly number[]): Server => ({
+const createServer = (name: ServerName, urls: readonly string[], pids: () => readonly number[]): Server => ({
   name,
   urls,
   get pids() {
@@ -95,9 +101,9 @@ const serverOf = (name: Name, urls: readonly string[], pids: () => readonly numb
   generator: new LoadGenerator(),
 });
 
-async function prepare({ name, generator, urls }: Server, spansPerBatch: number, place: number): Promise<void> {
+async function prepare({ name, generator, urls }: Server, spansPerBatch: number, index: number): Promise<void> {
   const nodes = urls.map((http) => ({ http, grpc: new URL(http).host }));
-  const seed = 100_000 + 10 * spansPerBatch + place;
+  const seed = 100_000 + 10 * spansPerBatch + index;
   await generator.setUp({
     target: { kind: 'quorate', nodes, credentials: null },
     batches: Math.max(32, Math.round(8_192 / spansPerBatch)),
@@ -109,15 +115,15 @@ async function prepare({ name, generator, urls }: Server, spansPerBatch: number,
   await generator.run({ seconds, ...closedLoop(inFlight) });
 }
 
-async function costOf(
+async function measureCpuUsPerExport(
   { generator, pids }: Server,
   { spans, inFlight, seconds }: { readonly spans: number; readonly inFlight: number; readonly seconds: number },
 ): Promise<number> {
   const cpu = (): number => pids.reduce((sum, pid) => sum + readCpuUs(pid), 0);
-  const order = { seconds, ...closedLoop(inFlight) };
-  await generator.run({ ...order, seconds: runUpSeconds });
+  const spec = { seconds, ...closedLoop(inFlight) };
+  await generator.run({ ...spec, seconds: phaseWarmUpSeconds });
   const before = cpu();
-  const { spansAcked } = await generator.run(order);
+  const { spansAcked } = await generator.run(spec);
   return ((cpu() - before) * spans) / spansAcked;
 }
 
@@ -126,19 +132,19 @@ async function startCollector(port: number): Promise<ChildProcess> {
   const config = join(import.meta.dirname, 'collector', 'receive-and-drop.yaml');
   const child = spawn('otelcol', ['--config', config], { env: { ...process.env, PORT: String(port) } });
   process.once('exit', () => child.kill('SIGKILL'));
-  let said = '';
+  let stderrTail = '';
   child.stdout?.resume();
-  child.stderr?.on('data', (text: Buffer) => (said = `${said}${text.toString()}`.slice(-2_000)));
-  const untilMs = performance.now() + startPatienceMs;
-  while (!(await listens(port))) {
-    if (child.exitCode !== null || performance.now() > untilMs)
-      throw new Error(`${child.spawnfile} does not start: ${said}`);
+  child.stderr?.on('data', (text: Buffer) => (stderrTail = `${stderrTail}${text.toString()}`.slice(-2_000)));
+  const deadlineMs = performance.now() + startTimeoutMs;
+  while (!(await isListening(port))) {
+    if (child.exitCode !== null || performance.now() > deadlineMs)
+      throw new Error(`${child.spawnfile} does not start: ${stderrTail}`);
     await delay(50);
   }
   return child;
 }
 
-const listens = (port: number): Promise<boolean> =>
+const isListening = (port: number): Promise<boolean> =>
   new Promise((resolve) => {
     const socket = connect({ port, host }, () => {
       socket.destroy();
@@ -147,21 +153,21 @@ const listens = (port: number): Promise<boolean> =>
     socket.once('error', () => resolve(false));
   });
 
-export function renderSmallExports(cells: readonly SmallExportsCell[]): string[] {
-  const rows = cells.map(({ spans, inFlight, cpuUs: { Quorate = [], gateway = [], Collector = [] } }) => {
-    const bar = bars[`${spans}x${inFlight}`];
+export function renderSmallExports(results: readonly SmallExportsResult[]): string[] {
+  const rows = results.map(({ spans, inFlight, cpuUs: { Quorate = [], gateway = [], Collector = [] } }) => {
+    const maxRatio = maxCpuRatios[`${spans}x${inFlight}`];
     const ratio = summarizeRatios(Quorate, Collector).median;
-    const verdict = bar === undefined || Number.isNaN(ratio) ? '' : formatVerdict(ratio <= bar);
+    const verdict = maxRatio === undefined || Number.isNaN(ratio) ? '' : formatVerdict(ratio <= maxRatio);
     return [
       `${spans} ${spans === 1 ? 'span' : 'spans'}, ${inFlight} in flight`,
       ...[Collector, gateway, Quorate].map((rounds) =>
         rounds.length === 0 ? '' : formatFigure(summarizeRounds(rounds).median),
       ),
       Number.isNaN(ratio) ? '' : formatFigure(ratio),
-      bar === undefined ? '' : String(bar),
+      maxRatio === undefined ? '' : String(maxRatio),
       verdict,
     ];
   });
-  const head = ['CPU us an export', 'Collector', 'through a gateway', 'Quorate', 'Quorate : Collector', 'bar', ''];
-  return formatTable(head, rows);
+  const header = ['CPU us an export', 'Collector', 'through a gateway', 'Quorate', 'Quorate : Collector', 'bar', ''];
+  return formatTable(header, rows);
 }

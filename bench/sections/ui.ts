@@ -1,4 +1,4 @@
-/** Opens a trace of 100,000 spans in the web UI, in Debian's Chromium: how soon it is there, and what a frame costs. */
+/** Opens a 100,000-span trace in the web UI with Debian's Chromium, and measures load time, frame time and memory. */
 import { existsSync } from 'node:fs';
 import { loadavg } from 'node:os';
 import { type Browser, type CDPSession, chromium, type Page } from 'playwright-core';
@@ -14,47 +14,47 @@ const spans = 100_000;
 const frames = 120;
 const executablePath = '/usr/bin/chromium';
 
-/** One number for each round. Times are ms. */
+/** One value per round. */
 export interface UiResult {
-  /** From the last byte of the first page of data. */
+  /** Measured from the last byte of the first page of data. */
   readonly firstRowsMs: readonly number[];
-  /** From the click on the link. */
+  /** Time from navigation until the complete trace is shown. */
   readonly wholeMs: readonly number[];
-  /** CPU time of the main thread. */
+  /** Main-thread CPU time per frame. */
   readonly scrollFrameMs: readonly number[];
   readonly zoomFrameMs: readonly number[];
   readonly memoryMiB: readonly number[];
   readonly loadAverage: number;
 }
 
-export const browserIsMissing = (): boolean => !existsSync(executablePath);
+export const isBrowserMissing = (): boolean => !existsSync(executablePath);
 
 export async function measureUi(url: string, rounds: number): Promise<UiResult> {
   const traceId = await sendLargeTrace(url, sampleTraces(new SeededRandom(7)), spans);
   logProgress(`stored a trace of ${spans.toLocaleString('en')} spans`);
-  const opened: Opened[] = [];
+  const samples: UiSample[] = [];
   for (let round = 1; round <= rounds; round += 1) {
-    // A new one each time, so that nothing is in its caches.
+    // Launch a new browser for each round, so that its caches are cold.
     const browser = await chromium.launch({ executablePath, args: ['--no-sandbox'] });
     try {
-      opened.push(await open(browser, `${url}/ui/trace/${traceId}`));
+      samples.push(await measureTracePage(browser, `${url}/ui/trace/${traceId}`));
     } finally {
       await browser.close();
     }
     logProgress(`opened it ${round} of ${rounds} times`);
   }
-  const all = (pick: (one: Opened) => number): number[] => opened.map(pick);
+  const collect = (pick: (sample: UiSample) => number): number[] => samples.map(pick);
   return {
-    firstRowsMs: all((one) => one.firstRowsMs),
-    wholeMs: all((one) => one.wholeMs),
-    scrollFrameMs: all((one) => one.scrollFrameMs),
-    zoomFrameMs: all((one) => one.zoomFrameMs),
-    memoryMiB: all((one) => one.memoryMiB),
+    firstRowsMs: collect((sample) => sample.firstRowsMs),
+    wholeMs: collect((sample) => sample.wholeMs),
+    scrollFrameMs: collect((sample) => sample.scrollFrameMs),
+    zoomFrameMs: collect((sample) => sample.zoomFrameMs),
+    memoryMiB: collect((sample) => sample.memoryMiB),
     loadAverage: loadavg()[0] ?? Number.NaN,
   };
 }
 
-interface Opened {
+interface UiSample {
   readonly firstRowsMs: number;
   readonly wholeMs: number;
   readonly scrollFrameMs: number;
@@ -62,50 +62,50 @@ interface Opened {
   readonly memoryMiB: number;
 }
 
-const wholeText = 'Complete: all spans that arrived';
-/** Runs in the page: Playwright itself looks only twice a second. */
-const noteTimes = `
+const completeMessage = 'Complete: all spans that arrived';
+/** Records the times inside the page, because Playwright polls only twice a second. */
+const timingScript = `
   const times = (globalThis.times = {});
   new MutationObserver(() => {
     if (document.querySelector('[role=treeitem]') !== null) times.rowsMs ??= Date.now();
-    if (document.querySelector('.trace-head')?.textContent.includes('${wholeText}')) times.wholeMs ??= Date.now();
+    if (document.querySelector('.trace-head')?.textContent.includes('${completeMessage}')) times.wholeMs ??= Date.now();
   }).observe(document, { childList: true, subtree: true, characterData: true });
 `;
 
-async function open(browser: Browser, url: string): Promise<Opened> {
+async function measureTracePage(browser: Browser, url: string): Promise<UiSample> {
   const page = await browser.newPage({ viewport: { width: 1_440, height: 820 } });
   const session = await page.context().newCDPSession(page);
   await session.send('Performance.enable', { timeDomain: 'threadTicks' });
   const firstPage = page.waitForEvent('requestfinished', (request) => request.url().includes('/api/v1/traces/'));
-  await page.addInitScript(noteTimes);
+  await page.addInitScript(timingScript);
   const startMs = Date.now();
   await page.goto(url);
   const { startTime, responseEnd } = (await firstPage).timing();
-  await page.getByText(wholeText).waitFor();
+  await page.getByText(completeMessage).waitFor();
   const { rowsMs, wholeMs } = await page.evaluate<{ rowsMs: number; wholeMs: number }>('times');
-  // Every span is a row of its own now.
+  // Expand and ungroup, so that every span has its own row.
   for (const key of ['*', 'g']) await page.keyboard.press(key);
   await page.waitForTimeout(500);
   return {
     firstRowsMs: rowsMs - (startTime + responseEnd),
     wholeMs: wholeMs - startMs,
-    scrollFrameMs: await frameMs(page, session, "document.querySelector('.scroller').scrollTop += 900"),
-    zoomFrameMs: await frameMs(
+    scrollFrameMs: await measureFrameMs(page, session, "document.querySelector('.scroller').scrollTop += 900"),
+    zoomFrameMs: await measureFrameMs(
       page,
       session,
       "dispatchEvent(new KeyboardEvent('keydown', { key: frame % 24 < 12 ? 'w' : 's' }))",
     ),
-    memoryMiB: await rendererMemory(browser),
+    memoryMiB: await readRendererMemoryMiB(browser),
   };
 }
 
-/** CPU time of the main thread for one frame, when `change` (JavaScript) is made before each. */
-async function frameMs(page: Page, session: CDPSession, change: string): Promise<number> {
-  const busySeconds = async (): Promise<number> => {
+/** Returns the main thread's CPU time per frame, running the JavaScript in `change` before each frame. */
+async function measureFrameMs(page: Page, session: CDPSession, change: string): Promise<number> {
+  const readBusySeconds = async (): Promise<number> => {
     const { metrics } = await session.send('Performance.getMetrics');
     return metrics.find(({ name }) => name === 'TaskDuration')?.value ?? Number.NaN;
   };
-  const before = await busySeconds();
+  const before = await readBusySeconds();
   await page.evaluate(`new Promise((resolve) => {
     let frame = 0;
     const next = () => {
@@ -116,23 +116,23 @@ async function frameMs(page: Page, session: CDPSession, change: string): Promise
     };
     next();
   })`);
-  return (1_000 * ((await busySeconds()) - before)) / frames;
+  return (1_000 * ((await readBusySeconds()) - before)) / frames;
 }
 
-async function rendererMemory(browser: Browser): Promise<number> {
+async function readRendererMemoryMiB(browser: Browser): Promise<number> {
   const session = await browser.newBrowserCDPSession();
   const { processInfo } = await session.send('SystemInfo.getProcessInfo');
   return Math.max(...processInfo.filter(({ type }) => type === 'renderer').map(({ id }) => readMemoryMiB(id)));
 }
 
 export function renderUi({ loadAverage, ...result }: UiResult): string[] {
-  const row = (what: string, unit: string, rounds: readonly number[], most: number): string[] => {
+  const row = (label: string, unit: string, rounds: readonly number[], target: number): string[] => {
     const { median, min, max } = summarizeRounds(rounds);
-    const verdict = formatVerdict(median <= most);
+    const verdict = formatVerdict(median <= target);
     return [
-      what,
+      label,
       unit,
-      `<= ${most.toLocaleString('en')}`,
+      `<= ${target.toLocaleString('en')}`,
       formatFigure(median),
       `${formatFigure(min)}..${formatFigure(max)}`,
       verdict,

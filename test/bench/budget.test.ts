@@ -1,4 +1,4 @@
-/** The budget table out of a made-up run: verdicts at and beyond each bar, and missing figures. */
+/** Tests the budget table on a synthetic run: verdicts at and just beyond each target, and missing measurements. */
 import { describe, expect, test } from 'vitest';
 import { buildBudgetRows } from '../../bench/budget.ts';
 import type { BudgetRow } from '../../bench/budget.ts';
@@ -7,16 +7,16 @@ import type { LoadResult } from '../../bench/load/load-messages.ts';
 import type { Phase } from '../../bench/harness/phases.ts';
 import { renderReport } from '../../bench/report.ts';
 import type { BenchResult } from '../../bench/result.ts';
-import { loads, peaks } from '../../bench/sections/rounds.ts';
+import { phaseNames, peakConcurrencies } from '../../bench/sections/etcd-comparison.ts';
 
 const MB = 1e6;
 const noLatency = { count: 0, p50: Number.NaN, p99: Number.NaN, max: Number.NaN };
 
-function phase(
+function createPhase(
   name: string,
-  of: SystemName,
+  system: SystemName,
   round: number,
-  figures: Omit<Partial<Phase>, 'load'> & { load?: Partial<LoadResult> } = {},
+  overrides: Omit<Partial<Phase>, 'load'> & { load?: Partial<LoadResult> } = {},
 ): Phase {
   const load: LoadResult = {
     spansPerSecond: 1_000,
@@ -32,11 +32,11 @@ function phase(
     errors: {},
     skipped: 0,
     generatorCores: 0.25,
-    ...figures.load,
+    ...overrides.load,
   };
   return {
     name,
-    of,
+    of: system,
     round,
     cpuUsPerSpan: 5,
     cpuCores: 1,
@@ -46,14 +46,24 @@ function phase(
     writtenBytes: 0,
     idleOtherCores: 0.01,
     elections: 0,
-    ...figures,
+    ...overrides,
     load,
   };
 }
 
-/** A run of one round; `ours` and `theirs` change the phase that `name` names. */
-function run(name = '', ours: Parameters<typeof phase>[3] = {}, theirs: Parameters<typeof phase>[3] = {}): BenchResult {
-  const names = [...peaks.map(loads.peak), loads.half, loads.serial, loads.halfEtcd, loads.largeRead];
+/** Creates a one-round result. `ours` and `theirs` override fields of the phase called `name`. */
+function createResult(
+  name = '',
+  ours: Parameters<typeof createPhase>[3] = {},
+  theirs: Parameters<typeof createPhase>[3] = {},
+): BenchResult {
+  const names = [
+    ...peakConcurrencies.map(phaseNames.peak),
+    phaseNames.half,
+    phaseNames.serial,
+    phaseNames.halfEtcd,
+    phaseNames.largeRead,
+  ];
   return {
     commit: 'abc',
     startedAt: '2026-01-01T00:00:00.000Z',
@@ -72,9 +82,9 @@ function run(name = '', ours: Parameters<typeof phase>[3] = {}, theirs: Paramete
     bytesPerSpan: 283,
     spansPerBatch: 512,
     load: {
-      phases: names.flatMap((each) => [
-        phase(each, 'Quorate', 1, each === name ? ours : {}),
-        phase(each, 'etcd', 1, each === name ? theirs : {}),
+      phases: names.flatMap((phaseName) => [
+        createPhase(phaseName, 'Quorate', 1, phaseName === name ? ours : {}),
+        createPhase(phaseName, 'etcd', 1, phaseName === name ? theirs : {}),
       ]),
       disk: [[{ bytes: 24 * 1024, p50Ms: 1, p99Ms: 2, bytesPerSecond: 20 * MB }]],
       halfOfEtcdBytesPerSecond: 5 * MB,
@@ -84,55 +94,65 @@ function run(name = '', ours: Parameters<typeof phase>[3] = {}, theirs: Paramete
   };
 }
 
-function row(result: BenchResult, what: string): BudgetRow {
-  const found = buildBudgetRows(result).find((each) => each.label.startsWith(what));
-  if (found === undefined) throw new Error(`there is no row ${what}`);
-  return found;
+function findRow(result: BenchResult, label: string): BudgetRow {
+  const match = buildBudgetRows(result).find((row) => row.label.startsWith(label));
+  if (match === undefined) throw new Error(`there is no row ${label}`);
+  return match;
 }
 
-test('throughput has no bar, and is shown beside that of etcd in the same round', () => {
-  const found = row(run(loads.peak(peaks[0]), { load: { bytesPerSecond: 40 * MB } }), 'CP ingest, 16');
-  expect(found).toMatchObject({ ratio: { median: 4 }, target: '' });
-  expect(found).not.toHaveProperty('holds');
+test('reports throughput without a target, relative to etcd in the same round', () => {
+  const match = findRow(
+    createResult(phaseNames.peak(peakConcurrencies[0]), { load: { bytesPerSecond: 40 * MB } }),
+    'CP ingest, 16',
+  );
+  expect(match).toMatchObject({ ratio: { median: 4 }, target: '' });
+  expect(match).not.toHaveProperty('meetsTarget');
 });
 
-describe('budget: a bar', () => {
-  const peak = loads.peak(peaks[0]);
+describe('budget targets', () => {
+  const peak = phaseNames.peak(peakConcurrencies[0]);
 
-  test('of CPU time is absolute, whatever etcd takes', () => {
-    expect(row(run(peak, { cpuUsPerSpan: 6 }, { cpuUsPerSpan: 1 }), 'CPU a span, all nodes')).toMatchObject({
+  test("applies an absolute CPU target, regardless of etcd's CPU time", () => {
+    expect(
+      findRow(createResult(peak, { cpuUsPerSpan: 6 }, { cpuUsPerSpan: 1 }), 'CPU a span, all nodes'),
+    ).toMatchObject({
       meetsTarget: true,
     });
-    expect(row(run(peak, { cpuUsPerSpan: 6.01 }), 'CPU a span, all nodes')).toMatchObject({ meetsTarget: false });
+    expect(findRow(createResult(peak, { cpuUsPerSpan: 6.01 }), 'CPU a span, all nodes')).toMatchObject({
+      meetsTarget: false,
+    });
   });
 
-  test('of ack latency follows the disk for the median and etcd for the tail', () => {
-    const at = (p50: number, p99: number): BenchResult =>
-      run(
-        loads.halfEtcd,
+  test('derives the ack p50 target from disk latency, and the p99 target from etcd', () => {
+    const withAckLatency = (p50: number, p99: number): BenchResult =>
+      createResult(
+        phaseNames.halfEtcd,
         { load: { ack: { count: 9, p50, p99, max: p99 } } },
         { load: { ack: { count: 9, p50: 5, p99: 20, max: 20 } } },
       );
-    expect(row(at(6, 10), 'ack p50')).toMatchObject({ target: '<= 6.00 (3 fdatasync + 3)', meetsTarget: true });
-    expect(row(at(6.1, 10), 'ack p50')).toMatchObject({ meetsTarget: false });
-    expect(row(at(6, 10), 'ack p99')).toMatchObject({ ratio: { median: 0.5 }, meetsTarget: true });
-    expect(row(at(6, 10.1), 'ack p99')).toMatchObject({ meetsTarget: false });
+    expect(findRow(withAckLatency(6, 10), 'ack p50')).toMatchObject({
+      target: '<= 6.00 (3 fdatasync + 3)',
+      meetsTarget: true,
+    });
+    expect(findRow(withAckLatency(6.1, 10), 'ack p50')).toMatchObject({ meetsTarget: false });
+    expect(findRow(withAckLatency(6, 10), 'ack p99')).toMatchObject({ ratio: { median: 0.5 }, meetsTarget: true });
+    expect(findRow(withAckLatency(6, 10.1), 'ack p99')).toMatchObject({ meetsTarget: false });
   });
 
-  test('of memory is for the largest node in the worst phase, in MB', () => {
-    const { ours } = row(run(loads.half, { memoryMiB: { n1: 10, n2: 250 } }), 'memory');
+  test('reports the memory of the largest node in the worst phase, in MB', () => {
+    const { ours } = findRow(createResult(phaseNames.half, { memoryMiB: { n1: 10, n2: 250 } }), 'memory');
     expect(ours?.median).toBeCloseTo(262.1, 1);
   });
 
-  test('that a run has no figure for never holds, and says why', () => {
-    const { load: _, ...none } = run();
-    for (const each of buildBudgetRows(none)) {
-      expect(each).not.toHaveProperty('holds');
-      expect(each.note, each.label).toBeTruthy();
+  test('gives a row without a measurement a note and no verdict', () => {
+    const { load: _, ...withoutLoad } = createResult();
+    for (const row of buildBudgetRows(withoutLoad)) {
+      expect(row).not.toHaveProperty('meetsTarget');
+      expect(row.note, row.label).toBeTruthy();
     }
   });
 
-  test('of a store too small for it says so', () => {
+  test('evaluates storage targets, and notes when the store is too small for them', () => {
     const storage = {
       spans: 2_000_000,
       otlpBytes: 1_000,
@@ -145,37 +165,42 @@ describe('budget: a bar', () => {
       elections: 0,
       restartMs: { clean: [400], killed: [1_400] },
     };
-    const result = { ...run(), storage };
-    expect(row(result, 'lookup p50, warm, 2.0 M')).toMatchObject({
+    const result = { ...createResult(), storage };
+    expect(findRow(result, 'lookup p50, warm, 2.0 M')).toMatchObject({
       meetsTarget: true,
       note: 'the bar is meant for 10 M spans',
     });
-    expect(row(result, 'lookup p99, cold')).not.toHaveProperty('holds');
-    expect(row(result, 'restart to ready, killed')).toMatchObject({ meetsTarget: false });
-    expect(row(result, 'stored bytes')).toMatchObject({ ours: { median: 25 }, meetsTarget: true });
-    expect(row(result, 'bytes written')).toMatchObject({ ours: { median: 2 }, meetsTarget: true });
+    expect(findRow(result, 'lookup p99, cold')).not.toHaveProperty('meetsTarget');
+    expect(findRow(result, 'restart to ready, killed')).toMatchObject({ meetsTarget: false });
+    expect(findRow(result, 'stored bytes')).toMatchObject({ ours: { median: 25 }, meetsTarget: true });
+    expect(findRow(result, 'bytes written')).toMatchObject({ ours: { median: 2 }, meetsTarget: true });
   });
 
-  test('of failover fails with one acked span missing, however fast it was', () => {
+  test('fails the failover target if an acknowledged span is missing, regardless of speed', () => {
     const failover = {
       rounds: [{ noticedMs: 1, electedMs: 2, terms: 1 }],
       firstAckMs: [300, 500],
       missing: 1,
       spans: 10,
     };
-    expect(row({ ...run(), failover }, 'leader killed')).toMatchObject({ meetsTarget: false, ours: { median: 500 } });
-    expect(row({ ...run(), failover: { ...failover, missing: 0 } }, 'leader killed')).toMatchObject({
+    expect(findRow({ ...createResult(), failover }, 'leader killed')).toMatchObject({
+      meetsTarget: false,
+      ours: { median: 500 },
+    });
+    expect(findRow({ ...createResult(), failover: { ...failover, missing: 0 } }, 'leader killed')).toMatchObject({
       meetsTarget: true,
     });
   });
 });
 
-test('the lock: the others must keep nine tenths of what they get', () => {
-  const at = (megabytes: number): Phase[] => [phase('', 'Quorate', 1, { load: { bytesPerSecond: megabytes * MB } })];
-  const verdict = (above: number): string => {
-    const others = [{ load: 'some load', within: at(10), above: at(above) }];
-    return renderReport({ ...run(), lock: { price: [], others, refused: 7, greedyCores: 0.1 } });
+test('requires other clients to keep 90% of their goodput next to a rate-limited client', () => {
+  const createPhases = (megabytes: number): Phase[] => [
+    createPhase('', 'Quorate', 1, { load: { bytesPerSecond: megabytes * MB } }),
+  ];
+  const renderWithGoodput = (above: number): string => {
+    const others = [{ load: 'some load', within: createPhases(10), above: createPhases(above) }];
+    return renderReport({ ...createResult(), lock: { price: [], others, refused: 7, greedyCores: 0.1 } });
   };
-  expect(verdict(9)).toMatch(/some load +10\.0 +9\.00 +0\.90 \(0\.90\.\.0\.90\) +holds/);
-  expect(verdict(8.9)).toMatch(/some load .* MISSED/);
+  expect(renderWithGoodput(9)).toMatch(/some load +10\.0 +9\.00 +0\.90 \(0\.90\.\.0\.90\) +holds/);
+  expect(renderWithGoodput(8.9)).toMatch(/some load .* MISSED/);
 });

@@ -1,8 +1,8 @@
-/** What perf prints, line by line; and this process's own threads. */
+/** Tests the parser for `perf report`, and per-thread CPU accounting on this process. */
 import { expect, test } from 'vitest';
 import { readCpuUsByGroup, parsePerfReport } from '../../bench/profiling/thread-groups.ts';
 
-test('perf report: comments are skipped, addresses without a name are one symbol, the most comes first', () => {
+test('skips comments in a perf report, merges unresolved addresses, and sorts by overhead', () => {
   const text = [
     '# Overhead\tCommand\tSymbol',
     '     5.00%\tMainThread  \t[.] 0x00007f0000000010',
@@ -18,7 +18,7 @@ test('perf report: comments are skipped, addresses without a name are one symbol
   ]);
 });
 
-test('threads of this process: groups have names, and together some CPU time', () => {
+test('reports named thread groups with nonzero total CPU time for this process', () => {
   const groups = readCpuUsByGroup(process.pid);
   expect([...groups.keys()].every((name) => name.length > 0 && !name.includes('('))).toBe(true);
   expect([...groups.values()].reduce((sum, us) => sum + us, 0)).toBeGreaterThan(0);

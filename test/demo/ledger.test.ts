@@ -1,4 +1,4 @@
-/** The demo's verdict must be able to fail: it says what is missing, shown twice and made up. */
+/** The demo's verification must be able to fail: it has to report missing, duplicate and unexpected spans. */
 import type { SpanContext } from '@opentelemetry/api';
 import { InMemorySpanExporter } from '@opentelemetry/sdk-trace-base';
 import { expect, test } from 'vitest';
@@ -8,46 +8,46 @@ import { Shop } from '../../demo/shop.ts';
 import type { Order } from '../../demo/shop.ts';
 import type { QuorateClient } from '../support/quorate-client.ts';
 
-/** An ack of these spans, with only the parts that are looked at. */
-function ackOf(traceId: string, spanIds: readonly string[], ackedMs: number): Ack {
+/** Creates an ack with only the span fields that the ledger reads. */
+function createAck(traceId: string, spanIds: readonly string[], ackedMs: number): Ack {
   const spans = spanIds.map((spanId) => ({ spanContext: (): SpanContext => ({ traceId, spanId, traceFlags: 1 }) }));
   return { spans: spans as unknown as Ack['spans'], node: 0, sentMs: ackedMs - 1, ackedMs };
 }
-/** A node that shows exactly this. */
-function showing(shown: Readonly<Record<string, readonly string[]>>): QuorateClient {
-  return { spanIds: async (traceId: string) => shown[traceId] ?? [] } as unknown as QuorateClient;
+/** Creates a client that returns exactly these span IDs, by trace ID. */
+function createFakeClient(stored: Readonly<Record<string, readonly string[]>>): QuorateClient {
+  return { spanIds: async (traceId: string) => stored[traceId] ?? [] } as unknown as QuorateClient;
 }
-const order = (traceId: string, ...spanIds: string[]): Order => ({ traceId, spanIds, failed: false });
+const createOrder = (traceId: string, ...spanIds: string[]): Order => ({ traceId, spanIds, failed: false });
 
-test('every acked span once is what is asked for; spans that were never acked may be there or not', async () => {
+test('passes when each acknowledged span is returned once, whether or not unacknowledged spans are present', async () => {
   const ledger = new Ledger();
-  ledger.sent(order('t', 'a', 'b', 'c'));
-  ledger.sent(order('u', 'd'));
-  ledger.acked(ackOf('t', ['a', 'b'], 5));
+  ledger.sent(createOrder('t', 'a', 'b', 'c'));
+  ledger.sent(createOrder('u', 'd'));
+  ledger.recordAck(createAck('t', ['a', 'b'], 5));
   expect(ledger).toMatchObject({ spansSent: 4, spansAcked: 2, tracesAcked: 0 });
-  for (const shown of [
+  for (const stored of [
     ['a', 'b'],
     ['b', 'a', 'c'],
   ]) {
-    const verdict = await ledger.verify(showing({ t: shown }));
-    expect(verdict).toEqual({ traces: 1, found: 2, missing: [], repeated: [], strangers: [] });
+    const verification = await ledger.verify(createFakeClient({ t: stored }));
+    expect(verification).toEqual({ traces: 1, found: 2, missing: [], duplicates: [], unexpected: [] });
   }
 });
 
-test('a missing span, a repeated one and a stranger are told apart', async () => {
+test('reports missing, duplicate and unexpected spans separately', async () => {
   const ledger = new Ledger();
-  ledger.sent(order('t', 'a', 'b'));
-  ledger.sent(order('u', 'c'));
-  ledger.acked(ackOf('t', ['a', 'b'], 5));
-  ledger.acked(ackOf('u', ['c'], 9));
-  const verdict = await ledger.verify(showing({ t: ['a', 'a', 'x'] }));
-  expect(verdict).toMatchObject({ traces: 2, found: 1, repeated: ['a'], strangers: ['x'] });
-  expect(new Set(verdict.missing)).toEqual(new Set(['b', 'c']));
+  ledger.sent(createOrder('t', 'a', 'b'));
+  ledger.sent(createOrder('u', 'c'));
+  ledger.recordAck(createAck('t', ['a', 'b'], 5));
+  ledger.recordAck(createAck('u', ['c'], 9));
+  const verification = await ledger.verify(createFakeClient({ t: ['a', 'a', 'x'] }));
+  expect(verification).toMatchObject({ traces: 2, found: 1, duplicates: ['a'], unexpected: ['x'] });
+  expect(new Set(verification.missing)).toEqual(new Set(['b', 'c']));
   expect(ledger.tracesAcked).toBe(2);
   expect(ledger.firstAckedAfter(6)?.traceId).toBe('u');
 });
 
-test('the shop sends what it says, through five services, one order in eight failed', async () => {
+test('exports every span of each order across five services, and fails one order in eight', async () => {
   const exporter = new InMemorySpanExporter();
   const shop = new Shop(() => exporter);
   const orders = Array.from({ length: 16 }, () => shop.order());

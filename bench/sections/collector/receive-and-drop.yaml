@@ -1,4 +1,4 @@
-# A Collector that decodes OTLP and drops it: the measure for the CPU time of an export.
+# A Collector that decodes OTLP and drops it: the baseline for CPU time per export.
 receivers: { otlp: { protocols: { http: { endpoint: '127.0.0.1:${env:PORT}' } } } }
 processors: { batch: {} }
 exporters: { nop: {} }

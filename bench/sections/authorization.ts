@@ -1,6 +1,7 @@
 /**
- * What a request costs at the door by what its client shows: a token of Quorate, a token that an identity provider has signed, and one
- * that the node sees for the first time. The door is alone here, because over a connection the difference is lost in the rest.
+ * The `door` section: measures the cost of authorizing a request with a static token, a cached token signed by an
+ * identity provider, and a signed token seen for the first time. The authorizer is called directly, because network
+ * overhead would hide the differences.
  */
 import { rmSync } from 'node:fs';
 import { openAuth } from '../../src/api/auth/auth-watch.ts';
@@ -13,49 +14,52 @@ import { writeFiles } from '../../test/support/signed-in.ts';
 import { summarizeRatios, summarizeRounds } from '../harness/statistics.ts';
 import { formatFigure, formatTable } from '../harness/table.ts';
 
-/** Microseconds a request, round by round. */
-export interface DoorResult {
+/** Microseconds per request, one value per round. */
+export interface AuthorizationResult {
   readonly token: readonly number[];
   readonly signed: readonly number[];
   readonly first: readonly number[];
 }
 
 const requests = 200_000;
-/** Of tokens that the node has not seen, or not in the last minute. */
-const firstRequests = 2_000;
+/** Number of requests with a signed token that is not cached (not seen in the last minute). */
+const uncachedRequests = 2_000;
 
-export async function measureDoor(rounds: number): Promise<DoorResult> {
+export async function measureAuthorization(rounds: number): Promise<AuthorizationResult> {
   const provider = await IdentityProvider.start();
   const files = writeFiles(provider.url, provider.url);
   const warnings = { warn: () => undefined };
   const { door } = await openAuth(files, { clock, logger, meters: new Meters(), warnings });
   if (door === null) throw new Error('there is no door');
-  const headOf = (token: string) => {
+  const createRequest = (token: string) => {
     const authorization = `Bearer ${token}`;
     return { headers: { authorization }, rawHeaders: ['authorization', authorization], socket: undefined };
   };
-  const [own, signed] = [headOf(testToken('shop')), headOf(await provider.programToken())];
-  const usFor = async (count: number, enter: () => unknown): Promise<number> => {
-    const sinceMs = performance.now();
+  const [staticRequest, signedRequest] = [
+    createRequest(testToken('shop')),
+    createRequest(await provider.programToken()),
+  ];
+  const measureMeanUs = async (count: number, authorize: () => unknown): Promise<number> => {
+    const startedMs = performance.now();
     for (let n = 0; n < count; n += 1) {
-      const entered = enter();
-      if (entered instanceof Promise) await entered;
+      const outcome = authorize();
+      if (outcome instanceof Promise) await outcome;
     }
-    return ((performance.now() - sinceMs) * 1_000) / count;
+    return ((performance.now() - startedMs) * 1_000) / count;
   };
   const result = { token: [] as number[], signed: [] as number[], first: [] as number[] };
-  const again = (): unknown => {
+  const authorizeUncached = (): unknown => {
     door.forgetPeople();
-    return door.enter(signed, 'write');
+    return door.enter(signedRequest, 'write');
   };
-  // One more round, so that the code is compiled.
+  // Round 0 is a warm-up for the JIT compiler.
   for (let round = 0; round <= rounds; round += 1) {
-    const token = await usFor(requests, () => door.enter(own, 'write'));
-    const known = await usFor(requests, () => door.enter(signed, 'write'));
-    const first = await usFor(firstRequests, again);
+    const token = await measureMeanUs(requests, () => door.enter(staticRequest, 'write'));
+    const cached = await measureMeanUs(requests, () => door.enter(signedRequest, 'write'));
+    const first = await measureMeanUs(uncachedRequests, authorizeUncached);
     if (round === 0) continue;
     result.token.push(token);
-    result.signed.push(known);
+    result.signed.push(cached);
     result.first.push(first);
   }
   await provider.stop();
@@ -63,7 +67,7 @@ export async function measureDoor(rounds: number): Promise<DoorResult> {
   return result;
 }
 
-export function renderDoor({ token, signed, first }: DoorResult): string[] {
+export function renderAuthorization({ token, signed, first }: AuthorizationResult): string[] {
   const row = (name: string, us: readonly number[]): string[] => [
     name,
     formatFigure(summarizeRounds(us).median),

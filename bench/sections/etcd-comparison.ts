@@ -1,7 +1,7 @@
 /**
- * Compares Quorate and etcd under the same loads. They take turns round by round, so that other work on the machine
- * affects both. All rounds at peak come first. Half of the median of etcd's peaks is then the load of all further
- * rounds.
+ * The `load` section: compares Quorate and etcd under the same loads. The two alternate within each round, so that
+ * background load affects both. All peak rounds run first, and the remaining rounds run at half of etcd's median peak
+ * throughput.
  */
 import { closeSync, fdatasyncSync, openSync, unlinkSync, writeSync } from 'node:fs';
 import { join } from 'node:path';
@@ -20,13 +20,13 @@ import { summarizeLatency, summarizeRounds } from '../harness/statistics.ts';
 import { closedLoop, type LoadShape, openLoop, spansPerBatch } from '../load/load-messages.ts';
 import { etcdValueBytes, postExport } from '../load/sender.ts';
 
-/** Exports in flight at peak. */
-export const peaks = [16, 32] as const;
+/** Numbers of exports in flight for the peak phases. */
+export const peakConcurrencies = [16, 32] as const;
 const warmUpSeconds = 4;
 const etcdWarmUpSeconds = 1;
 const probeAppends = 100;
 
-export const loads = {
+export const phaseNames = {
   peak: (inFlight: number): string => `peak, ${inFlight} in flight`,
   half: 'half of its own peak',
   serial: 'one serial writer',
@@ -34,171 +34,178 @@ export const loads = {
   largeRead: 'half of its own peak, a 100,000-span trace read',
 } as const;
 
-export interface RoundsResult {
+export interface EtcdComparisonResult {
   readonly phases: readonly Phase[];
-  /** The limits of the disk alone, measured once a round. */
-  readonly disk: readonly (readonly DiskLimit[])[];
+  /** Raw disk performance, measured once per round. */
+  readonly disk: readonly (readonly DiskProbeResult[])[];
   readonly halfOfEtcdBytesPerSecond: number;
-  /** What each etcd has stored and written after its round at peak. */
+  /** etcd's amplification after each peak round. */
   readonly etcdDisk: readonly EtcdAmplification[];
-  /** Duration of each read of the 100,000-span trace, all pages, as JSON; ms. */
+  /** Milliseconds taken by each read of the 100,000-span trace (all pages, as JSON). */
   readonly largeTraceReads: readonly number[];
 }
 
-export async function compare(
-  stage: Testbed,
+export async function compareWithEtcd(
+  testbed: Testbed,
   quorate: QuorateUnderTest,
   { rounds, seconds }: RunOptions,
-): Promise<RoundsResult> {
+): Promise<EtcdComparisonResult> {
   const phases: Phase[] = [];
-  const disk: DiskLimit[][] = [];
+  const disk: DiskProbeResult[][] = [];
   const etcdDisk: EtcdAmplification[] = [];
   const largeTraceReads: number[] = [];
   const measure = async (
     name: string,
     round: number,
-    [contender, other]: readonly [SystemUnderTest, SystemUnderTest],
-    order: LoadShape,
+    [system, other]: readonly [SystemUnderTest, SystemUnderTest],
+    spec: LoadShape,
   ): Promise<Phase> => {
-    const phase = await runPhase({ name, round, other }, contender, { seconds, ...order });
+    const phase = await runPhase({ name, round, other }, system, { seconds, ...spec });
     phases.push(phase);
     return phase;
   };
 
   await quorate.setBatchSize(spansPerBatch);
   logProgress('warm-up, and a trace of 100,000 spans');
-  await quorate.load({ seconds: warmUpSeconds, ...closedLoop(peaks[0]) });
-  const largeTraceAt = quorate.cluster.node((await quorate.getLeader()).leader).http;
-  quorate.recordAcked(await storeLargeTrace(largeTraceAt));
+  await quorate.load({ seconds: warmUpSeconds, ...closedLoop(peakConcurrencies[0]) });
+  const leaderUrl = quorate.cluster.node((await quorate.getLeader()).leader).http;
+  quorate.recordAcked(await storeLargeTrace(leaderUrl));
 
   for (let round = 1; round <= rounds; round += 1) {
-    disk.push(diskLimit(stage.directory, probeAppends));
-    await stage.withEtcd(async (etcd) => {
-      const ourTurn = [quorate, etcd] as const;
-      const theirTurn = [etcd, quorate] as const;
-      let put = await etcd.load({ seconds: etcdWarmUpSeconds, ...closedLoop(sameBytes(peaks[0])) });
+    disk.push(probeDisk(testbed.directory, probeAppends));
+    await testbed.withEtcd(async (etcd) => {
+      const quorateActive = [quorate, etcd] as const;
+      const etcdActive = [etcd, quorate] as const;
+      let put = await etcd.load({ seconds: etcdWarmUpSeconds, ...closedLoop(toEquivalentPuts(peakConcurrencies[0])) });
       let putBytes = put.bytesAcked;
-      let own = 0;
-      for (const inFlight of peaks) {
-        const ours = await measure(loads.peak(inFlight), round, ourTurn, closedLoop(inFlight));
-        own = Math.max(own, ours.load.bytesPerSecond);
-        ({ load: put } = await measure(loads.peak(inFlight), round, theirTurn, closedLoop(sameBytes(inFlight))));
+      let peakBytesPerSecond = 0;
+      for (const inFlight of peakConcurrencies) {
+        const ours = await measure(phaseNames.peak(inFlight), round, quorateActive, closedLoop(inFlight));
+        peakBytesPerSecond = Math.max(peakBytesPerSecond, ours.load.bytesPerSecond);
+        ({ load: put } = await measure(
+          phaseNames.peak(inFlight),
+          round,
+          etcdActive,
+          closedLoop(toEquivalentPuts(inFlight)),
+        ));
         putBytes += put.bytesAcked;
       }
-      await measure(loads.serial, round, ourTurn, closedLoop(1));
-      ({ load: put } = await measure(loads.serial, round, theirTurn, closedLoop(1)));
+      await measure(phaseNames.serial, round, quorateActive, closedLoop(1));
+      ({ load: put } = await measure(phaseNames.serial, round, etcdActive, closedLoop(1)));
       putBytes += put.bytesAcked;
       etcdDisk.push(etcd.measureDisk(putBytes));
-      await measure(loads.half, round, ourTurn, openLoop(own / 2));
-      let isOver = false;
+      await measure(phaseNames.half, round, quorateActive, openLoop(peakBytesPerSecond / 2));
+      let isDone = false;
       const { leader } = await quorate.getLeader();
-      const [took] = await Promise.all([
-        readLargeTrace(quorate.cluster.node(leader).http, () => isOver),
-        measure(loads.largeRead, round, ourTurn, openLoop(own / 2)).finally(() => (isOver = true)),
+      const [durationsMs] = await Promise.all([
+        readLargeTrace(quorate.cluster.node(leader).http, () => isDone),
+        measure(phaseNames.largeRead, round, quorateActive, openLoop(peakBytesPerSecond / 2)).finally(
+          () => (isDone = true),
+        ),
       ]);
-      largeTraceReads.push(...took);
+      largeTraceReads.push(...durationsMs);
     });
   }
 
-  const etcdPeaks = peaks.map(
+  const etcdPeaks = peakConcurrencies.map(
     (inFlight) =>
       summarizeRounds(
         phases
-          .filter(({ of, name }) => of === 'etcd' && name === loads.peak(inFlight))
+          .filter(({ of, name }) => of === 'etcd' && name === phaseNames.peak(inFlight))
           .map(({ load }) => load.bytesPerSecond),
       ).median,
   );
   const halfOfEtcdBytesPerSecond = Math.max(...etcdPeaks) / 2;
   for (let round = 1; round <= rounds; round += 1) {
-    await stage.withEtcd(async (etcd) => {
-      const ourTurn = [quorate, etcd] as const;
-      const theirTurn = [etcd, quorate] as const;
-      await etcd.load({ seconds: etcdWarmUpSeconds, ...closedLoop(sameBytes(peaks[0])) });
-      await measure(loads.halfEtcd, round, ourTurn, openLoop(halfOfEtcdBytesPerSecond));
-      await measure(loads.halfEtcd, round, theirTurn, openLoop(halfOfEtcdBytesPerSecond));
+    await testbed.withEtcd(async (etcd) => {
+      const quorateActive = [quorate, etcd] as const;
+      const etcdActive = [etcd, quorate] as const;
+      await etcd.load({ seconds: etcdWarmUpSeconds, ...closedLoop(toEquivalentPuts(peakConcurrencies[0])) });
+      await measure(phaseNames.halfEtcd, round, quorateActive, openLoop(halfOfEtcdBytesPerSecond));
+      await measure(phaseNames.halfEtcd, round, etcdActive, openLoop(halfOfEtcdBytesPerSecond));
     });
   }
   return { phases, disk, halfOfEtcdBytesPerSecond, etcdDisk, largeTraceReads };
 
-  /** The number of puts with as many bytes as `inFlight` exports. */
-  function sameBytes(inFlight: number): number {
+  /** Returns the number of etcd puts that carry as many bytes as `inFlight` exports. */
+  function toEquivalentPuts(inFlight: number): number {
     return Math.ceil((inFlight * quorate.generator.bytesPerRequest) / etcdValueBytes);
   }
 }
 
-// Stores one trace of 100,000 realistic spans, and then reads it repeatedly while other load goes on (rule D4).
+// One trace of 100,000 realistic spans is stored, and then read repeatedly under load (rule D4).
 
-const spansTotal = 100_000;
+const largeTraceSpans = 100_000;
 const spansPerExport = 500;
-const sendersAtOnce = 4;
+const senderConcurrency = 4;
 const timeoutMs = 30_000;
 const traceId = '7261636520666f722074686520626e68';
 
-/**
- * Sends the trace, a few exports at a time, so that it is spread over many blocks. Resolves with what was acknowledged.
- */
+/** Sends the trace a few exports at a time, so that it is spread over many blocks. Returns the acknowledged totals. */
 async function storeLargeTrace(url: string): Promise<{ spans: number; otlpBytes: number }> {
-  const exports = spansTotal / spansPerExport;
+  const exports = largeTraceSpans / spansPerExport;
   const workload = new OtlpWorkload({ seed: 7, batches: exports, spansPerBatch: spansPerExport, startMs: Date.now() });
   const client = new HttpClient(url);
-  const left = Array.from({ length: exports }, (_, n) => n).values();
+  const remaining = Array.from({ length: exports }, (_, n) => n).values();
   let otlpBytes = 0;
   const send = async (): Promise<void> => {
-    for (const index of left) {
+    for (const index of remaining) {
       const body = workload.body(index);
       const { spanCount, spans } = walkExport(body, limits);
-      for (const at of spans.traceIdAt.subarray(0, spanCount)) body.write(traceId, at, 'hex');
+      for (const offset of spans.traceIdAt.subarray(0, spanCount)) body.write(traceId, offset, 'hex');
       const status = await postExport(client, body, timeoutMs);
       if (status !== 200) throw new Error(`an export of the large trace was answered ${status}`);
       otlpBytes += body.length;
     }
   };
   try {
-    await Promise.all(Array.from({ length: sendersAtOnce }, send));
-    return { spans: spansTotal, otlpBytes };
+    await Promise.all(Array.from({ length: senderConcurrency }, send));
+    return { spans: largeTraceSpans, otlpBytes };
   } finally {
     client.close();
   }
 }
 
-/** Reads all pages of the trace as JSON, repeatedly, until `isStopped`. Resolves with the time of each read, ms. */
+/**
+ * Repeatedly reads all pages of the trace as JSON until `isStopped` returns true. Returns each read's duration in ms.
+ */
 async function readLargeTrace(url: string, isStopped: () => boolean): Promise<number[]> {
   const client = new HttpClient(url);
-  const took: number[] = [];
+  const durationsMs: number[] = [];
   try {
     while (!isStopped()) {
-      const since = performance.now();
+      const startedMs = performance.now();
       let path: string | undefined = `/api/v1/traces/${traceId}`;
       while (path !== undefined) {
         const { status, headers }: HttpAnswer = await client.send({ path, timeoutMs });
         if (status !== 200) throw new Error(`a page of the large trace was answered ${status}`);
         path = /<([^>]+)>/.exec([headers['link']].join())?.[1];
       }
-      took.push(performance.now() - since);
+      durationsMs.push(performance.now() - startedMs);
       await nextTurn();
     }
   } finally {
     client.close();
   }
-  return took;
+  return durationsMs;
 }
 
-// Measures the limit of the disk: how long an append with fdatasync takes, by size, when nothing else writes.
+// The disk probe measures an append followed by fdatasync, by size, while nothing else writes.
 
-/** A block with one export, a value of etcd, an export as received, a group of exports at peak. */
+/** Typical sizes of a single-export block, an etcd value, an uncompressed export, and a batch of exports at peak. */
 const probeSizes = [24 * KiB, 64 * KiB, 144 * KiB, 512 * KiB] as const;
-/** The size whose median is part of the target for ack latency. */
-export const barProbe = probeSizes[0];
+/** The probe size whose median latency is used in the ack latency target. */
+export const ackTargetProbeBytes = probeSizes[0];
 
-export interface DiskLimit {
+export interface DiskProbeResult {
   readonly bytes: number;
   readonly p50Ms: number;
   readonly p99Ms: number;
   readonly bytesPerSecond: number;
 }
 
-/** Appends `appends` times for each size, to a temporary file in `directory`. */
-function diskLimit(directory: string, appends: number): DiskLimit[] {
+/** Appends to a temporary file in `directory`, `appends` times for each size. */
+function probeDisk(directory: string, appends: number): DiskProbeResult[] {
   return probeSizes.map((bytes) => {
     const path = join(directory, 'sync-probe');
     const file = openSync(path, 'a');

@@ -1,0 +1,150 @@
+/**
+ * The `lock` section: measures the overhead of security features. First, a cluster with TLS on all connections, tokens
+ * and roles alternates with a cluster that has none of them. Then a greedy client sends at ten times its rate limit
+ * without backing off, while the goodput of other clients is measured.
+ */
+import { mkdirSync } from 'node:fs';
+import { join } from 'node:path';
+import { TestAuthority, trustForTests, writeCertificates } from '../../test/support/certificates.ts';
+import { testToken, tokenEntry, writeAuthFile } from '../../test/support/secrets.ts';
+import { logProgress } from '../harness/command-line.ts';
+import type { QuorateUnderTest } from '../harness/system-under-test.ts';
+import { formatComparison, type Phase, type RunOptions, runPhase } from '../harness/phases.ts';
+import type { Testbed } from '../harness/testbed.ts';
+import { summarizeRatios, summarizeRounds } from '../harness/statistics.ts';
+import { formatFigure, formatRoundStats, formatVerdict, formatTable } from '../harness/table.ts';
+import { LoadGenerator } from '../load/generator.ts';
+import { type LoadShape, openLoop, peakLoad, spansPerBatch } from '../load/load-messages.ts';
+
+/** Each list of phases has one entry per round. */
+export interface SecurityResult {
+  /** For each load, the phases without security (`open`) and with it (`locked`). */
+  readonly price: readonly {
+    readonly load: string;
+    readonly open: readonly Phase[];
+    readonly locked: readonly Phase[];
+  }[];
+  /** The other clients, while the greedy client sends at its limit (`within`) and at ten times its limit (`above`). */
+  readonly others: readonly {
+    readonly load: string;
+    readonly within: readonly Phase[];
+    readonly above: readonly Phase[];
+  }[];
+  /** Number of the greedy client's exports that were rejected. */
+  readonly refused: number;
+  /** Peak cores used by the greedy client, which shares the machine with the servers. */
+  readonly greedyCores: number;
+}
+
+const peakCase = { name: '16 exports in flight', spec: peakLoad };
+const overheadLoads = [peakCase, { name: '5 MB/s', spec: openLoop(5e6) }];
+const goodputLoads = [{ name: '10 MB/s', spec: openLoop(10e6) }, peakCase];
+const warmUpSeconds = 2;
+/** The greedy client's rate limit on each node. */
+const limitBytesPerSecond = 1e6;
+const overloadFactor = 10;
+const minGoodputRatio = 0.9;
+
+export async function measureSecurity(
+  testbed: Testbed,
+  plain: QuorateUnderTest,
+  { rounds, seconds }: RunOptions,
+): Promise<SecurityResult> {
+  logProgress('starting a cluster with TLS and tokens');
+  const secured = await startSecuredCluster(testbed);
+  for (const system of [plain, secured]) {
+    await system.setBatchSize(spansPerBatch);
+    await system.load({ seconds: warmUpSeconds, ...peakLoad });
+  }
+  const measure = (name: string, round: number, target: QuorateUnderTest, spec: LoadShape): Promise<Phase> =>
+    runPhase({ name, round }, target, { seconds, ...spec });
+  const overhead = overheadLoads.map(({ name }) => ({ load: name, open: [] as Phase[], locked: [] as Phase[] }));
+  for (let round = 1; round <= rounds; round += 1)
+    for (const [n, { name, spec }] of overheadLoads.entries()) {
+      overhead[n]?.open.push(await measure(`${name}, open`, round, plain, spec));
+      overhead[n]?.locked.push(await measure(`${name}, with TLS and a token`, round, secured, spec));
+    }
+
+  const greedy = new LoadGenerator();
+  const others = goodputLoads.map(({ name }) => ({ load: name, within: [] as Phase[], above: [] as Phase[] }));
+  let rejected = 0;
+  let greedyCores = 0;
+  try {
+    const target = secured.getTarget(testToken('greedy'));
+    await greedy.setUp({ target, batches: 96, spansPerBatch, seed: 1 });
+    for (let round = 1; round <= rounds; round += 1)
+      for (const [n, { name, spec }] of goodputLoads.entries())
+        for (const [key, factor] of [
+          ['within', 1],
+          ['above', overloadFactor],
+        ] as const) {
+          const bytesPerSecond = factor * limitBytesPerSecond * secured.cluster.nodes.length;
+          const model = { kind: 'open', bytesPerSecond, isCoarse: true } as const;
+          const [phase, sent] = await Promise.all([
+            measure(`${name}, beside a client at ${factor} x its limit`, round, secured, spec),
+            greedy.run({ seconds, ingest: model, noRetry: true }),
+          ]);
+          others[n]?.[key].push(phase);
+          rejected += sent.refused['503'] ?? 0;
+          greedyCores = Math.max(greedyCores, sent.generatorCores);
+        }
+  } finally {
+    greedy.stop();
+  }
+  return { price: overhead, others, refused: rejected, greedyCores };
+}
+
+async function startSecuredCluster(testbed: Testbed): Promise<QuorateUnderTest> {
+  const authority = await TestAuthority.create();
+  trustForTests(authority);
+  const directory = join(testbed.directory, 'lock');
+  mkdirSync(directory);
+  const getCertificatePath = (id: string): string => join(directory, id);
+  for (const id of testbed.ids)
+    writeCertificates(getCertificatePath(id), await authority.node(id), authority.certificate);
+  const tokens = [
+    tokenEntry('shop', ['write']),
+    tokenEntry('greedy', ['write'], { bytesPerSecond: `${limitBytesPerSecond / 1e6}MB` }),
+  ];
+  // The benchmark reads the cluster status and metrics without a token.
+  const auth = writeAuthFile(join(directory, 'auth.json'), { tokens, anonymous: ['read', 'metrics'] });
+  return testbed.startQuorate(
+    (id) => ({ QUORATE_TLS: getCertificatePath(id), QUORATE_PEER_TLS: getCertificatePath(id), QUORATE_AUTH: auth }),
+    {
+      name: 'locked',
+      credentials: { token: testToken('shop'), caCertificate: authority.certificate },
+    },
+  );
+}
+
+const megabytes = ({ load }: Phase): number => load.bytesPerSecond / 1e6;
+
+export function renderSecurity({ price: overhead, others, refused: rejected, greedyCores }: SecurityResult): string[] {
+  const metrics: readonly (readonly [string, (phase: Phase) => number])[] = [
+    ['MB/s', megabytes],
+    ['CPU us a span', ({ cpuUsPerSpan }) => cpuUsPerSpan],
+    ['ack p50 ms', ({ load }) => load.ack.p50],
+    ['ack p99 ms', ({ load }) => load.ack.p99],
+  ];
+  const rows = overhead.flatMap(({ load, open: plain, locked: secured }) =>
+    metrics.map(([unit, pick]) => [`${load}: ${unit}`, ...formatComparison(plain, secured, pick)]),
+  );
+  const goodput = others.map(({ load, within, above }) => {
+    const ratio = summarizeRatios(above.map(megabytes), within.map(megabytes));
+    const median = (phases: readonly Phase[]): string => formatFigure(summarizeRounds(phases.map(megabytes)).median);
+    return [
+      load,
+      median(within),
+      median(above),
+      formatRoundStats(ratio),
+      formatVerdict(ratio.median >= minGoodputRatio),
+    ];
+  });
+  return [
+    'TLS for clients and between nodes, and a token, beside neither:',
+    ...formatTable(['', 'neither', 'both', 'ratio'], rows),
+    '',
+    `MB/s of the others, beside a client that keeps to its limit, and at ${overloadFactor} x its limit (${rejected} exports refused; it took up to ${formatFigure(greedyCores)} cores itself):`,
+    ...formatTable(['', 'within', 'above', `ratio (bar ${minGoodputRatio})`, ''], goodput),
+  ];
+}
