@@ -125,9 +125,7 @@ function buildLoadRows({ load }: BenchResult): BudgetRow[] {
       ratio: summarizeRatios(peakMemory.ours, peakMemory.theirs),
     }),
   ];
-  return load === undefined
-    ? rows.map(({ label, unit, target }) => ({ what: label, unit, bar: target, note: notRunNote }))
-    : rows;
+  return load === undefined ? rows.map(({ label, unit, target }) => ({ label, unit, target, note: notRunNote })) : rows;
 }
 
 function buildStorageRows(storage: StorageResult | undefined): BudgetRow[] {
@@ -190,7 +188,7 @@ function buildStorageRows(storage: StorageResult | undefined): BudgetRow[] {
     },
   ];
   return storage === undefined
-    ? rows.map(({ label, unit, target }) => ({ what: label, unit, bar: target, note: notRunNote }))
+    ? rows.map(({ label, unit, target }) => ({ label, unit, target, note: notRunNote }))
     : rows;
 }
 

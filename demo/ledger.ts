@@ -28,7 +28,7 @@ interface SentTrace {
 export class Ledger {
   readonly #traces = new Map<string, SentTrace>();
 
-  sent(order: Order): void {
+  recordSent(order: Order): void {
     this.#traces.set(order.traceId, { order, acked: new Set(), lastAckMs: 0 });
   }
 
@@ -74,9 +74,9 @@ export class Ledger {
       for (let trace = remaining.pop(); trace !== undefined; trace = remaining.pop()) {
         const returned = await client.spanIds(trace.order.traceId, consistency);
         const distinct = new Set(returned);
-        const recordSent = new Set(trace.order.spanIds);
+        const sentIds = new Set(trace.order.spanIds);
         missing.push(...trace.acked.difference(distinct));
-        unexpected.push(...distinct.difference(recordSent));
+        unexpected.push(...distinct.difference(sentIds));
         duplicates.push(...returned.filter((id, index) => returned.indexOf(id) !== index));
         found += trace.acked.intersection(distinct).size;
       }

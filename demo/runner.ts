@@ -80,7 +80,7 @@ export async function placeOrders(shop: Shop, ledger: Ledger, seconds: number): 
   for (let n = 0; n < seconds * ordersPerSecond; n += 1) {
     const dueMs = startedMs + (n * 1_000) / ordersPerSecond;
     if (dueMs > performance.now()) await delay(dueMs - performance.now());
-    ledger.sent(shop.order());
+    ledger.recordSent(shop.placeOrder());
   }
 }
 

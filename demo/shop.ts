@@ -59,7 +59,7 @@ export class Shop {
   }
 
   /** Places one order, producing nine to eleven spans. Every eighth order fails at the payment step. */
-  order(): Order {
+  placeOrder(): Order {
     this.#orders += 1;
     const number = this.#orders;
     const failed = number % 8 === 0;

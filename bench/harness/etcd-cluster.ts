@@ -91,7 +91,7 @@ export class EtcdCluster implements SystemUnderTest {
     return [...this.#processes].map(([id, { pid = 0 }]) => ({ id, pid }));
   }
 
-  async load(spec: LoadSpec): Promise<LoadResult> {
+  async runLoad(spec: LoadSpec): Promise<LoadResult> {
     if (this.#generator === undefined) throw new Error('etcd has not started');
     return this.#generator.run(spec);
   }

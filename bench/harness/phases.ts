@@ -66,7 +66,7 @@ export async function runPhase(
   const before = servers.map(({ pid }) => readCpuUs(pid));
   const otherBefore = sumOtherCpuUs();
   const startedMs = performance.now();
-  const load = await system.load(spec).finally(() => clearInterval(sampling));
+  const load = await system.runLoad(spec).finally(() => clearInterval(sampling));
   const elapsedMs = performance.now() - startedMs;
   const usedUs = servers.map(({ pid }, n) => readCpuUs(pid) - (before[n] ?? 0));
   const otherUsedUs = sumOtherCpuUs() - otherBefore;

@@ -12,7 +12,7 @@ export interface SystemUnderTest {
   /** The server processes that are currently running. */
   readonly servers: readonly { readonly id: string; readonly pid: number }[];
   /** Runs a load without measuring the servers. */
-  load(spec: LoadSpec): Promise<LoadResult>;
+  runLoad(spec: LoadSpec): Promise<LoadResult>;
   /** Returns the highest term that any server has seen, and the leader of that term. */
   getLeader(): Promise<{ readonly term: number; readonly leader: string }>;
   /** Returns the server's p99 event-loop delay since the previous call, or NaN if the server has no event loop. */
@@ -35,9 +35,9 @@ export class QuorateUnderTest implements SystemUnderTest {
   #otlpBytes = 0;
   #setupCount = 0;
 
-  constructor(cluster: LocalCluster, access: Credentials | null = null) {
+  constructor(cluster: LocalCluster, credentials: Credentials | null = null) {
     this.cluster = cluster;
-    this.#credentials = access;
+    this.#credentials = credentials;
   }
 
   /** Returns the addresses and credentials that a load generator needs. `token` overrides the default token. */
@@ -72,7 +72,7 @@ export class QuorateUnderTest implements SystemUnderTest {
     this.#otlpBytes += otlpBytes;
   }
 
-  async load(spec: LoadSpec): Promise<LoadResult> {
+  async runLoad(spec: LoadSpec): Promise<LoadResult> {
     const result = await this.generator.run(spec);
     this.recordAcked({ spans: result.spansAcked, otlpBytes: result.bytesAcked });
     return result;

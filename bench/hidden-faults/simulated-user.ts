@@ -61,8 +61,8 @@ export class SimulatedUser {
 
   /** Returns the text of each table cell, by row. */
   async readRows(): Promise<readonly (readonly string[])[]> {
-    const readRows = await this.page.locator('main tbody tr').allInnerTexts();
-    return readRows.map((row) => row.split('\t').map((cell) => cell.trim()));
+    const rows = await this.page.locator('main tbody tr').allInnerTexts();
+    return rows.map((row) => row.split('\t').map((cell) => cell.trim()));
   }
 
   /** Clicks the first match. Returns false if there is none. */

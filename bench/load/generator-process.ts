@@ -51,11 +51,11 @@ class RunStats {
     this.#retries[status] = (this.#retries[status] ?? 0) + 1;
   }
 
-  failed(reason: string): void {
+  recordError(reason: string): void {
     this.#errors[reason] = (this.#errors[reason] ?? 0) + 1;
   }
 
-  result(seconds: number): LoadResult {
+  toResult(seconds: number): LoadResult {
     const { user, system } = process.cpuUsage(this.#cpuBefore);
     return {
       spansPerSecond: this.#spansInTime / seconds,
@@ -96,7 +96,7 @@ class LoadRunner {
 
   async run(spec: LoadSpec): Promise<LoadResult> {
     // Encode the fixed bodies before timing starts.
-    if (spec.format !== undefined) this.sender.message(0, spec.format);
+    if (spec.format !== undefined) this.sender.buildMessage(0, spec.format);
     const stats = new RunStats({ recordAcks: spec.recordAcks });
     const startedMs = performance.now();
     const endMs = startedMs + spec.seconds * 1_000;
@@ -109,7 +109,7 @@ class LoadRunner {
     }
     for (let n = 0; n < (spec.lookupsInFlight ?? 0); n += 1) tasks.push(this.#lookUpUntil(endMs, n, spec, stats));
     await Promise.all(tasks);
-    return stats.result(spec.seconds);
+    return stats.toResult(spec.seconds);
   }
 
   async #sendUntil(endMs: number, worker: number, spec: LoadSpec, stats: RunStats): Promise<void> {
@@ -145,19 +145,19 @@ class LoadRunner {
     const { format = 'protobuf', noRetry = false } = spec;
     const index = this.#nextIndex;
     this.#nextIndex += 1;
-    const message = this.sender.message(index, format);
+    const message = this.sender.buildMessage(index, format);
     for (let attempt = 0; attempt < maxAttempts; attempt += 1) {
       try {
         const response = await this.sender.send(message, format, this.#pickConnection(worker + attempt, spec));
         if (response.status === 200) {
           // An empty response has no partial_success field, which means that every span was stored.
-          if (response.body.length > 2) stats.failed(`partial success: ${response.body.toString('latin1')}`);
+          if (response.body.length > 2) stats.recordError(`partial success: ${response.body.toString('latin1')}`);
           stats.recordAck(sinceMs, endMs, message.spans, message.otlpBytes);
           if (format === 'protobuf') this.#ackedIndexes.push(index);
           return;
         }
         if (response.status !== 503 && response.status !== 429) {
-          stats.failed(`export answered ${response.status}: ${response.body.toString('latin1').slice(0, 200)}`);
+          stats.recordError(`export answered ${response.status}: ${response.body.toString('latin1').slice(0, 200)}`);
           return;
         }
         if (noRetry) {
@@ -167,11 +167,11 @@ class LoadRunner {
         stats.recordRetry(String(response.status));
         await delay(1_000 * Math.random());
       } catch (error) {
-        stats.failed(`export: ${getErrorMessage(error)}`);
+        stats.recordError(`export: ${getErrorMessage(error)}`);
         await delay(50);
       }
     }
-    stats.failed(`an export was given up after ${maxAttempts} attempts`);
+    stats.recordError(`an export was given up after ${maxAttempts} attempts`);
   }
 
   async #lookUpUntil(endMs: number, reader: number, spec: LoadSpec, stats: RunStats): Promise<void> {
@@ -188,9 +188,9 @@ class LoadRunner {
         const response = await this.#lookupSender.lookUp(traceId, this.#pickConnection(n, spec));
         if (response.status === 200 && response.body.includes(spanId)) stats.lookups.push(performance.now() - sinceMs);
         else if (response.status === 200 || response.status === 404) stats.lookupsWrong += 1;
-        else stats.failed(`lookup answered ${response.status}: ${response.body.toString('latin1').slice(0, 200)}`);
+        else stats.recordError(`lookup answered ${response.status}: ${response.body.toString('latin1').slice(0, 200)}`);
       } catch (error) {
-        stats.failed(`lookup: ${getErrorMessage(error)}`);
+        stats.recordError(`lookup: ${getErrorMessage(error)}`);
       }
       if (lookupPauseMs > 0) await delay(lookupPauseMs);
     }

@@ -21,10 +21,10 @@ export interface Sender {
   readonly bytesPerSpan: number;
   readonly bytesPerRequest: number;
   /** Builds request number `index`. Must be called with increasing indexes. */
-  message(index: number, format: Format): Message;
+  buildMessage(index: number, format: Format): Message;
   /** Sends the message once. Resolves with an HTTP status, even for gRPC, and rejects if there is no such status. */
   send(
-    buildMessage: Message,
+    message: Message,
     format: Format,
     connection: number,
   ): Promise<{ readonly status: number; readonly body: Buffer }>;
@@ -73,7 +73,7 @@ export class QuorateSender implements Sender {
   }
 
   /** Only the protobuf and gRPC formats produce new spans for every index. */
-  message(index: number, format: Format): Message {
+  buildMessage(index: number, format: Format): Message {
     const spans = this.#workload.spansPerBatch;
     if (format === 'protobuf' || format === 'grpc') {
       const body = this.#workload.body(index);
@@ -87,7 +87,7 @@ export class QuorateSender implements Sender {
     return messages[index % fixedBodyCount] as Message;
   }
 
-  async send(buildMessage: Message, format: Format, connection: number): Promise<{ status: number; body: Buffer }> {
+  async send(message: Message, format: Format, connection: number): Promise<{ status: number; body: Buffer }> {
     const node = connection % this.#clients.length;
     if (format === 'grpc') {
       const nodeClients = this.#grpcClients[node] ?? [];
@@ -96,7 +96,7 @@ export class QuorateSender implements Sender {
         code,
         body,
         message: errorMessage,
-      } = await grpc.export(buildMessage.body, {
+      } = await grpc.export(message.body, {
         timeoutMs: exportTimeoutMs,
         headers: this.#authorization,
       });
@@ -105,8 +105,8 @@ export class QuorateSender implements Sender {
       return { status, body };
     }
     const http = this.#clients[node] as HttpClient;
-    const { body } = buildMessage;
-    const headers = { ...buildMessage.headers, ...this.#authorization };
+    const { body } = message;
+    const headers = { ...message.headers, ...this.#authorization };
     return http.send({ method: 'POST', path: '/v1/traces', headers, body, timeoutMs: exportTimeoutMs });
   }
 
@@ -152,7 +152,7 @@ export class EtcdSender implements Sender {
     this.#clients = Array.from({ length: etcdConnections }, () => new GrpcClient(leader));
   }
 
-  message(index: number): Message {
+  buildMessage(index: number): Message {
     while (this.#pendingBytes.length < etcdValueBytes) {
       this.#pendingBytes = Buffer.concat([this.#pendingBytes, this.#workload.body(this.#exportCount)]);
       this.#exportCount += 1;
@@ -167,9 +167,9 @@ export class EtcdSender implements Sender {
     };
   }
 
-  async send(buildMessage: Message, _format: unknown, connection: number): Promise<{ status: number; body: Buffer }> {
+  async send(message: Message, _format: unknown, connection: number): Promise<{ status: number; body: Buffer }> {
     const client = this.#clients[connection % etcdConnections] as GrpcClient;
-    const response = await client.call('/etcdserverpb.KV/Put', buildMessage.body, { timeoutMs: exportTimeoutMs });
+    const response = await client.call('/etcdserverpb.KV/Put', message.body, { timeoutMs: exportTimeoutMs });
     const status = httpStatusByGrpcCode[response.code];
     if (status === undefined) throw new Error(`etcd answered gRPC status ${response.code}: ${response.message}`);
     // The caller treats a non-empty body as a partial success. A PutResponse is never empty, so discard it.

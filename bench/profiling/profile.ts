@@ -60,19 +60,19 @@ await Testbed.run({ parent: values.dir, nodes: 3 }, profile);
 async function profile(testbed: Testbed): Promise<void> {
   const quorate = await testbed.startQuorate(inspectorEnvironment);
   await quorate.setBatchSize(parsePositiveInteger(values, 'batch'));
-  await quorate.load({ ...spec, seconds: warmUpSeconds });
+  await quorate.runLoad({ ...spec, seconds: warmUpSeconds });
   const { leader } = await quorate.getLeader();
   const pid = quorate.servers.find(({ id }) => id === leader)?.pid ?? 0;
 
   logProgress(`${leader} leads; V8's profile of its main thread`);
   const cpuProfile = await captureCpuProfile(quorate.cluster.node(leader), async () => {
-    await quorate.load(spec);
+    await quorate.runLoad(spec);
   });
   logProgress('native functions of all its threads');
   const before = readCpuUsByGroup(pid);
   const [native, load] = await Promise.all([
     captureNativeProfile(pid, Math.max(1, seconds - 1), join(testbed.directory, 'perf.data')),
-    quorate.load(spec),
+    quorate.runLoad(spec),
   ]);
   const after = readCpuUsByGroup(pid);
 

@@ -65,9 +65,9 @@ async function analyzeTailLatency(testbed: Testbed): Promise<void> {
   await quorate.setBatchSize(spansPerBatch);
   const spec = { ...openLoop(parsePositiveInteger(values, 'rate') * 1e6), recordAcks: true };
   logProgress('warm-up');
-  await quorate.load({ ...spec, seconds: warmUpSeconds });
+  await quorate.runLoad({ ...spec, seconds: warmUpSeconds });
   logProgress(`${values.rate} MB/s for ${seconds} s`);
-  const { ack, acks, errors } = await quorate.load({ ...spec, seconds });
+  const { ack, acks, errors } = await quorate.runLoad({ ...spec, seconds });
   const { leader } = await quorate.getLeader();
   await delay(recorderFlushWaitMs);
   const nodes = quorate.servers.map(({ id }) => ({ id, events: readEvents(join(directory, `${id}.jsonl`)) }));

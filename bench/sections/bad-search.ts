@@ -31,7 +31,7 @@ export async function measureBadSearch(
 ): Promise<BadSearchResult> {
   await quorate.setBatchSize(spansPerBatch);
   logProgress('storing spans to search');
-  const peak = await quorate.load({ seconds: fillPhases * seconds, ...peakLoad });
+  const peak = await quorate.runLoad({ seconds: fillPhases * seconds, ...peakLoad });
   const spec = { seconds, ...openLoop(peak.bytesPerSecond / 2), lookupsInFlight: 3, lookupPauseMs: 20 };
   const measure = (name: string, round: number): Promise<Phase> => runPhase({ name, round }, quorate, spec);
   const baseline: Phase[] = [];

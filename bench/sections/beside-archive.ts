@@ -50,10 +50,10 @@ export async function measureBesideArchive(
   const archiving = await testbed.startQuorate(flags, { name: 'archiving' });
   for (const system of [plain, archiving]) {
     await system.setBatchSize(spansPerBatch);
-    await system.load({ seconds: warmUpSeconds, ...createLoad(fullBytesPerSecond) });
+    await system.runLoad({ seconds: warmUpSeconds, ...createLoad(fullBytesPerSecond) });
   }
-  const measure = (name: string, round: number, target: QuorateUnderTest, bytes: number): Promise<Phase> =>
-    runPhase({ name, round }, target, { seconds, ...createLoad(bytes) });
+  const measure = (name: string, round: number, system: QuorateUnderTest, bytes: number): Promise<Phase> =>
+    runPhase({ name, round }, system, { seconds, ...createLoad(bytes) });
   // Wait for the writer to catch up, or it would slow down the baseline cluster too.
   const waitForArchive = (): Promise<boolean> =>
     eventually(

@@ -33,6 +33,7 @@ export interface DeletionResult {
 }
 
 interface Probe {
+  /** The probe's label. */
   readonly what: string;
   readonly ms: LatencyStats;
   readonly failed: number;

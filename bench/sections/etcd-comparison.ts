@@ -67,7 +67,7 @@ export async function compareWithEtcd(
 
   await quorate.setBatchSize(spansPerBatch);
   logProgress('warm-up, and a trace of 100,000 spans');
-  await quorate.load({ seconds: warmUpSeconds, ...closedLoop(peakConcurrencies[0]) });
+  await quorate.runLoad({ seconds: warmUpSeconds, ...closedLoop(peakConcurrencies[0]) });
   const leaderUrl = quorate.cluster.node((await quorate.getLeader()).leader).http;
   quorate.recordAcked(await storeLargeTrace(leaderUrl));
 
@@ -76,7 +76,10 @@ export async function compareWithEtcd(
     await testbed.withEtcd(async (etcd) => {
       const quorateActive = [quorate, etcd] as const;
       const etcdActive = [etcd, quorate] as const;
-      let put = await etcd.load({ seconds: etcdWarmUpSeconds, ...closedLoop(toEquivalentPuts(peakConcurrencies[0])) });
+      let put = await etcd.runLoad({
+        seconds: etcdWarmUpSeconds,
+        ...closedLoop(toEquivalentPuts(peakConcurrencies[0])),
+      });
       let putBytes = put.bytesAcked;
       let peakBytesPerSecond = 0;
       for (const inFlight of peakConcurrencies) {
@@ -120,7 +123,7 @@ export async function compareWithEtcd(
     await testbed.withEtcd(async (etcd) => {
       const quorateActive = [quorate, etcd] as const;
       const etcdActive = [etcd, quorate] as const;
-      await etcd.load({ seconds: etcdWarmUpSeconds, ...closedLoop(toEquivalentPuts(peakConcurrencies[0])) });
+      await etcd.runLoad({ seconds: etcdWarmUpSeconds, ...closedLoop(toEquivalentPuts(peakConcurrencies[0])) });
       await measure(phaseNames.halfEtcd, round, quorateActive, openLoop(halfOfEtcdBytesPerSecond));
       await measure(phaseNames.halfEtcd, round, etcdActive, openLoop(halfOfEtcdBytesPerSecond));
     });

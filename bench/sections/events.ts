@@ -18,7 +18,7 @@ const maxCpuRatio = 1.25;
 const warmUpSeconds = 2;
 
 export async function measureEvents(quorate: QuorateUnderTest, { rounds, seconds }: RunOptions): Promise<EventsResult> {
-  await quorate.load({ seconds: warmUpSeconds, ...peakLoad });
+  await quorate.runLoad({ seconds: warmUpSeconds, ...peakLoad });
   const [baseline, withSubscribers]: [Phase[], Phase[]] = [[], []];
   let receivedBytes = 0;
   const measure = (name: string, round: number): Promise<Phase> =>

@@ -24,26 +24,26 @@ function createNodeSelections([leader = 0, ...followers]: readonly number[]): No
   return [
     { name: 'through the leader alone', nodeIndexes: [leader] },
     { name: 'through a follower alone', nodeIndexes: followers.slice(0, 1) },
-    ...(followers.length > 2 ? [{ name: 'through three nodes', through: [leader, ...followers.slice(0, 2)] }] : []),
+    ...(followers.length > 2 ? [{ name: 'through three nodes', nodeIndexes: [leader, ...followers.slice(0, 2)] }] : []),
   ];
 }
 
 function createCases(leaderFirst: readonly number[]): MatrixCase[] {
   const lookups = { ...readers, lookupPauseMs: 0 };
   return [
-    ...[1, 2, 4, 16, 32, 64].map((inFlight) => ({ name: `${inFlight} in flight`, order: closedLoop(inFlight) })),
+    ...[1, 2, 4, 16, 32, 64].map((inFlight) => ({ name: `${inFlight} in flight`, spec: closedLoop(inFlight) })),
     ...createNodeSelections(leaderFirst).map(({ name, nodeIndexes }) => ({
       name,
-      order: { ...peakLoad, nodeIndexes },
+      spec: { ...peakLoad, nodeIndexes },
     })),
-    ...(['grpc', 'gzip', 'json'] as const).map((format) => ({ name: `as ${format}`, order: { ...peakLoad, format } })),
+    ...(['grpc', 'gzip', 'json'] as const).map((format) => ({ name: `as ${format}`, spec: { ...peakLoad, format } })),
     { name: 'with lookups', spec: { ...peakLoad, ...readers } },
     { name: 'lookups alone', spec: lookups },
     ...createNodeSelections(leaderFirst).map(({ name, nodeIndexes }) => ({
       name: `lookups ${name}`,
-      order: { ...lookups, through: nodeIndexes },
+      spec: { ...lookups, nodeIndexes },
     })),
-    ...[1, 10, 100, 8_192].map((batch) => ({ name: formatBatchSize(batch), batch, order: peakLoad })),
+    ...[1, 10, 100, 8_192].map((batch) => ({ name: formatBatchSize(batch), batch, spec: peakLoad })),
     { name: `${manyConnections} connections, ${formatBatchSize(1)}`, batch: 1, spec: closedLoop(manyConnections) },
   ];
 }

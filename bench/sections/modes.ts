@@ -44,7 +44,7 @@ export async function measureModes(quorate: QuorateUnderTest, { rounds, seconds 
         // Alternate which mode goes first.
         for (const mode of round % 2 === 0 ? (['ap', 'cp'] as const) : (['cp', 'ap'] as const)) {
           await requestJson(clients[0] as HttpClient, '/api/v1/cluster/mode', { mode });
-          await quorate.load({ seconds: settleSeconds, ...spec });
+          await quorate.runLoad({ seconds: settleSeconds, ...spec });
           const sampling = new AbortController();
           const sampled = mode === 'ap' ? sampleLag(clients, requestJson, sampling.signal) : Promise.resolve([]);
           const phase = await runPhase({ name: `${mode}, ${bytesPerSecond / 1e6} MB/s`, round }, quorate, {

@@ -54,10 +54,10 @@ export async function measureSecurity(
   const secured = await startSecuredCluster(testbed);
   for (const system of [plain, secured]) {
     await system.setBatchSize(spansPerBatch);
-    await system.load({ seconds: warmUpSeconds, ...peakLoad });
+    await system.runLoad({ seconds: warmUpSeconds, ...peakLoad });
   }
-  const measure = (name: string, round: number, target: QuorateUnderTest, spec: LoadShape): Promise<Phase> =>
-    runPhase({ name, round }, target, { seconds, ...spec });
+  const measure = (name: string, round: number, system: QuorateUnderTest, spec: LoadShape): Promise<Phase> =>
+    runPhase({ name, round }, system, { seconds, ...spec });
   const overhead = overheadLoads.map(({ name }) => ({ load: name, open: [] as Phase[], locked: [] as Phase[] }));
   for (let round = 1; round <= rounds; round += 1)
     for (const [n, { name, spec }] of overheadLoads.entries()) {

@@ -92,7 +92,7 @@ export async function measureStorage(quorate: QuorateUnderTest, options: Storage
     logProgress(`round ${round + 1} of ${rounds}: ${node.id} stopped and started, killed and started`);
     await node.stop();
     restartMs.clean.push(await measureTimeToReady(node));
-    await quorate.load({ ...fillSpec, seconds: tailSeconds });
+    await quorate.runLoad({ ...fillSpec, seconds: tailSeconds });
     await node.kill('SIGKILL');
     restartMs.killed.push(await measureTimeToReady(node));
     if (!canDropCache) continue;
@@ -122,9 +122,10 @@ async function fill(quorate: QuorateUnderTest, traces: ScatteredTraces, { spans 
   const initialSpans = quorate.acked.spans;
   const [first] = quorate.cluster.nodes;
   for (let pass = 1; pass <= passes; pass += 1) {
-    const [, stored] = await Promise.all([quorate.load(fillSpec), traces.storePass(first?.http ?? '')]);
+    const [, stored] = await Promise.all([quorate.runLoad(fillSpec), traces.storePass(first?.http ?? '')]);
     quorate.recordAcked(stored);
-    while (quorate.acked.spans < initialSpans + ((spans - initialSpans) * pass) / passes) await quorate.load(fillSpec);
+    while (quorate.acked.spans < initialSpans + ((spans - initialSpans) * pass) / passes)
+      await quorate.runLoad(fillSpec);
     logProgress(`${quorate.acked.spans.toLocaleString('en')} spans stored`);
   }
 }

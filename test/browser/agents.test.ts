@@ -1,4 +1,4 @@
-/** What an agent said and did, for somebody who has only the web UI. One test is one story. */
+/** End-to-end tests of the views for AI agent conversations, and of span links. */
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { OneNode } from '../api/one-node.ts';
 import { Talk } from '../support/agents/talk.ts';
@@ -9,7 +9,7 @@ import { tearDown } from './fixtures.ts';
 let node: OneNode;
 let browser: TestBrowser;
 
-const post = async (body: unknown): Promise<void> => {
+const exportJson = async (body: unknown): Promise<void> => {
   const response = await fetch(`${node.url}/v1/traces`, {
     method: 'POST',
     headers: { 'content-type': 'application/json' },
@@ -23,9 +23,9 @@ beforeAll(async () => {
 });
 afterAll(() => tearDown(browser, node));
 
-test('a trace of an agent leads to its conversation, and that to all its turns', async () => {
+test("navigates from an agent's trace to its conversation, and on to all its turns", async () => {
   const turns = new Talk('openinference', new SeededRandom(1), { startMs: Date.now() - 300_000 }).all();
-  for (const { body } of turns) await post(body);
+  for (const { body } of turns) await exportJson(body);
   const page = await browser.open(`${node.url}/ui/trace/${turns[2]?.traceId}`);
   await page.getByRole('button', { name: 'Read what was said' }).click();
   const conversation = page.getByRole('region', { name: 'Conversation' });
@@ -33,7 +33,7 @@ test('a trace of an agent leads to its conversation, and that to all its turns',
   expect(new URL(page.url()).searchParams.get('view')).toBe('conversation');
   expect(await barriersOn(page)).toEqual([]);
 
-  // The panel has the span of the step, and the waterfall the same one.
+  // The details panel and the waterfall both select the span of the current step.
   await page.keyboard.press('End');
   const details = page.getByRole('complementary', { name: 'The selected span' });
   await details.getByRole('heading', { name: 'response' }).waitFor();
@@ -41,7 +41,7 @@ test('a trace of an agent leads to its conversation, and that to all its turns',
   await page.getByRole('treeitem', { selected: true, name: /response/ }).waitFor();
   await page.keyboard.press('r');
 
-  // A text is found where it was said, and not where the history repeats it.
+  // Find matches the original message, not its repetitions in the chat history.
   await page.keyboard.press('/');
   await page.keyboard.type('too many');
   await page.keyboard.press('Enter');
@@ -56,17 +56,29 @@ test('a trace of an agent leads to its conversation, and that to all its turns',
   await conversation.getByText('My order 4711 has not arrived').waitFor();
 });
 
-test('from the span that sent a message one gets to the span that took it, and back', async () => {
-  const ns = (ms: number): string => `${Date.now() - 60_000 + ms}000000`;
-  const [sender, taker] = [
+test('follows a span link from the producer to the consumer, and back', async () => {
+  const toUnixNano = (ms: number): string => `${Date.now() - 60_000 + ms}000000`;
+  const [producer, consumer] = [
     { traceId: 'a1'.repeat(16), spanId: 'a1'.repeat(8) },
     { traceId: 'b2'.repeat(16), spanId: 'b2'.repeat(8) },
   ];
-  const sent = { ...sender, name: 'send orders', kind: 4, startTimeUnixNano: ns(0), endTimeUnixNano: ns(5) };
-  const took = { ...taker, name: 'take orders', kind: 5, startTimeUnixNano: ns(90), endTimeUnixNano: ns(95) };
-  const spans = [sent, { ...took, links: [sender] }];
-  await post({ resourceSpans: [{ scopeSpans: [{ spans }] }] });
-  const page = await browser.open(`${node.url}/ui/trace/${sender.traceId}?span=${sender.spanId}`);
+  const producerSpan = {
+    ...producer,
+    name: 'send orders',
+    kind: 4,
+    startTimeUnixNano: toUnixNano(0),
+    endTimeUnixNano: toUnixNano(5),
+  };
+  const consumerSpan = {
+    ...consumer,
+    name: 'take orders',
+    kind: 5,
+    startTimeUnixNano: toUnixNano(90),
+    endTimeUnixNano: toUnixNano(95),
+  };
+  const spans = [producerSpan, { ...consumerSpan, links: [producer] }];
+  await exportJson({ resourceSpans: [{ scopeSpans: [{ spans }] }] });
+  const page = await browser.open(`${node.url}/ui/trace/${producer.traceId}?span=${producer.spanId}`);
   await page.getByRole('link', { name: 'take orders' }).click();
   await page.getByRole('complementary').getByRole('heading', { name: 'take orders' }).waitFor();
   await page.getByRole('link', { name: 'send orders' }).click();

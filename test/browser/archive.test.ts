@@ -1,4 +1,4 @@
-/** The button that goes on in the archive, in a real browser. */
+/** Tests the button that continues a search in the archive. */
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import type { OneNode } from '../api/one-node.ts';
@@ -20,20 +20,23 @@ beforeAll(async () => {
 }, 120_000);
 afterAll(() => tearDown(browser, node));
 
-test.each([1_280, 360])('a list says what the archive has, and goes on there (%i px)', async (width) => {
-  const page = await browser.open(`${node.url}/ui/?q=service:small`, 'light', { width, height: 740 });
-  const button = page.getByRole('button', { name: 'Search the archive' });
-  await button.waitFor();
-  const said = await page.locator('p', { has: button }).innerText();
-  expect(said).toMatch(/Search the archive It reads at most [\d.]+ KB in 1 file\./);
-  expect(await page.evaluate('document.documentElement.scrollWidth <= innerWidth')).toBe(true);
-  expect(await barriersOn(page)).toEqual([]);
-  await button.click();
-  const row = page.getByRole('list', { name: /^Traces/ }).getByText('from the archive');
-  await row.waitFor();
-  expect(await button.count()).toBe(0);
-  await row.click();
-  await page.getByRole('treeitem').nth(1).waitFor();
-  expect(page.url()).toContain(`/ui/trace/${traceIds[0]}`);
-  await page.close();
-});
+test.each([1_280, 360])(
+  'shows the cost of an archive search, and continues the search there (%i px)',
+  async (width) => {
+    const page = await browser.open(`${node.url}/ui/?q=service:small`, 'light', { width, height: 740 });
+    const button = page.getByRole('button', { name: 'Search the archive' });
+    await button.waitFor();
+    const hint = await page.locator('p', { has: button }).innerText();
+    expect(hint).toMatch(/Search the archive It reads at most [\d.]+ KB in 1 file\./);
+    expect(await page.evaluate('document.documentElement.scrollWidth <= innerWidth')).toBe(true);
+    expect(await barriersOn(page)).toEqual([]);
+    await button.click();
+    const row = page.getByRole('list', { name: /^Traces/ }).getByText('from the archive');
+    await row.waitFor();
+    expect(await button.count()).toBe(0);
+    await row.click();
+    await page.getByRole('treeitem').nth(1).waitFor();
+    expect(page.url()).toContain(`/ui/trace/${traceIds[0]}`);
+    await page.close();
+  },
+);

@@ -1,4 +1,4 @@
-/** Two traces against one another, on a real node in a real browser. One test is one story. */
+/** End-to-end test of the trace comparison view. */
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { OneNode } from '../api/one-node.ts';
 import { barriersOn, TestBrowser } from '../support/browser.ts';
@@ -10,7 +10,7 @@ const shop = sampleTraces(new SeededRandom(5));
 let node: OneNode;
 let browser: TestBrowser;
 
-const order = (bankMs: number, queries: number): Call => ({
+const createOrder = (bankMs: number, queries: number): Call => ({
   service: 'till',
   name: 'Pay',
   kind: 2,
@@ -24,15 +24,15 @@ const order = (bankMs: number, queries: number): Call => ({
 
 beforeAll(async () => {
   [node, browser] = await Promise.all([OneNode.start(), TestBrowser.start()]);
-  const spansOf: SampleSpans = new Map();
-  const orders = [order(400, 20), order(20, 1), order(30, 1), order(40, 1)];
-  for (const [at, root] of orders.entries()) shop.encode(root, Date.now() - 1_000 * at, spansOf);
-  await exportSpans(node.url, spansOf);
+  const spans: SampleSpans = new Map();
+  const orders = [createOrder(400, 20), createOrder(20, 1), createOrder(30, 1), createOrder(40, 1)];
+  for (const [index, root] of orders.entries()) shop.encode(root, Date.now() - 1_000 * index, spans);
+  await exportSpans(node.url, spans);
 });
 afterAll(() => tearDown(browser, node));
 
 test.each(['light', 'dark'] as const)(
-  'without a mouse: why did this trace take longer than usual? (%s)',
+  'explains why a trace was slower than the median, using only the keyboard (%s)',
   async (theme) => {
     const page = await browser.open(`${node.url}/ui/?q=service:till`, theme);
     await page.getByRole('listitem').nth(3).waitFor();
@@ -50,18 +50,18 @@ test.each(['light', 'dark'] as const)(
       expect.stringMatching(/^0\s+till Pay/),
     ]);
     for (const key of ['j', 'Enter']) await page.keyboard.press(key);
-    const inA = page.getByRole('tree', { name: 'The place in A' });
-    await inA.getByRole('treeitem', { name: /^postgres SELECT ×20/, selected: true }).waitFor();
+    const treeA = page.getByRole('tree', { name: 'The place in A' });
+    await treeA.getByRole('treeitem', { name: /^postgres SELECT ×20/, selected: true }).waitFor();
     await page
       .getByRole('tree', { name: 'The place in B' })
       .getByRole('treeitem', { name: /^postgres SELECT/, selected: true })
       .waitFor();
     expect(await barriersOn(page)).toEqual([]);
-    // The place is in the address.
+    // The selection is stored in the URL.
     await page.reload();
-    await inA.waitFor();
+    await treeA.waitFor();
     await page.keyboard.press('Escape');
-    await inA.waitFor({ state: 'detached' });
+    await treeA.waitFor({ state: 'detached' });
     await page.keyboard.press('Escape');
     await page.getByRole('heading', { name: 'Pay' }).waitFor();
   },

@@ -1,4 +1,4 @@
-/** The button that deletes a trace, in a real browser. */
+/** Tests the button that deletes a trace. */
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { createGap } from '../../src/api/deletion/gaps.ts';
@@ -13,7 +13,7 @@ const traceId = '4bf92f3577b34da6a3ce929d0e0e4736';
 let node: OneNode;
 let browser: TestBrowser;
 
-const ask = (path: string, body?: object): Promise<Response> =>
+const fetchAsAdmin = (path: string, body?: object): Promise<Response> =>
   fetch(node.url + path, {
     headers: { authorization: `Bearer ${testToken('ada')}`, 'content-type': 'application/json' },
     ...(body === undefined ? {} : { method: 'POST', body: JSON.stringify(body) }),
@@ -25,7 +25,7 @@ beforeAll(async () => {
   node = await OneNode.start({ auth: writeAuthFile(join(directory, 'auth.json'), { tokens }) });
   const times = { startTimeUnixNano: '1700000000000000000', endTimeUnixNano: '1700000000000000001' };
   const spans = ['1', '2'].map((id) => ({ traceId, spanId: id.padStart(16, '0'), name: 'GET /cart', ...times }));
-  expect((await ask('/v1/traces', { resourceSpans: [{ scopeSpans: [{ spans }] }] })).status).toBe(200);
+  expect((await fetchAsAdmin('/v1/traces', { resourceSpans: [{ scopeSpans: [{ spans }] }] })).status).toBe(200);
 }, 120_000);
 afterAll(() => tearDown(browser, node));
 
@@ -37,14 +37,14 @@ async function openAs(client: string, width: number) {
   return page;
 }
 
-test('somebody who may only read has no button', async () => {
+test('hides the delete button from a read-only user', async () => {
   const page = await openAs('bob', 1_280);
   await page.waitForLoadState('networkidle');
   expect(await page.getByRole('button', { name: 'delete' }).count()).toBe(0);
   await page.close();
 });
 
-test('an incomplete deletion keeps the dialog open and shows why', async () => {
+test('keeps the dialog open and shows the reason when a deletion is incomplete', async () => {
   const page = await openAs('ada', 1_280);
   const gaps = [createGap('archive-stopped', [], 'The archive was stopped.')];
   await page.route('**/api/v1/deletions', (route) => route.fulfill({ json: { complete: false, gaps } }));
@@ -56,7 +56,7 @@ test('an incomplete deletion keeps the dialog open and shows why', async () => {
   await page.close();
 });
 
-test('the reader gives a ticket, and types the number of spans', async () => {
+test('deletes a trace with a ticket once the user confirms the span count', async () => {
   const page = await openAs('ada', 360);
   await page.getByRole('button', { name: 'delete' }).click();
   const dialog = page.getByRole('dialog', { name: 'Delete this trace' });
@@ -70,7 +70,7 @@ test('the reader gives a ticket, and types the number of spans', async () => {
   await dialog.getByLabel('Type 2 to go on').fill('2');
   await button.click();
   await page.getByText('The trace was deleted.').waitFor();
-  const answer = await ask('/api/v1/deletions/1');
-  expect(await answer.json()).toMatchObject({ traces: 1, spans: 2, ticket: 'DSR-812', by: 'ada' });
+  const response = await fetchAsAdmin('/api/v1/deletions/1');
+  expect(await response.json()).toMatchObject({ traces: 1, spans: 2, ticket: 'DSR-812', by: 'ada' });
   await page.close();
 });

@@ -11,7 +11,7 @@ export async function exportSpans(url: string, spans: SampleSpans): Promise<void
   expect(response.status).toBe(200);
 }
 
-/** Stops both, and asserts that no page threw or logged an error. */
+/** Stops the browser and the node, and asserts that no page threw or logged an error. */
 export async function tearDown(browser: TestBrowser, node: OneNode): Promise<void> {
   await browser.close();
   await node.stop();

@@ -1,4 +1,4 @@
-/** One tenant waits longer than the others: the table of groups shows it, however the reader gets there. */
+/** Tests the group-by table on data in which one tenant is slower than the others. */
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { OneNode } from '../api/one-node.ts';
 import { barriersOn, TestBrowser } from '../support/browser.ts';
@@ -11,7 +11,7 @@ const tenants = ['elm', 'oak', 'kestrel', 'a "b" \\ c'];
 let node: OneNode;
 let browser: TestBrowser;
 
-const offers = (tenant: string): Call => ({
+const createOffersCall = (tenant: string): Call => ({
   service: 'loans',
   name: 'GET /offers',
   kind: 2,
@@ -22,14 +22,15 @@ const offers = (tenant: string): Call => ({
 
 beforeAll(async () => {
   [node, browser] = await Promise.all([OneNode.start(), TestBrowser.start()]);
-  const spansOf: SampleSpans = new Map();
-  for (const [at, tenant] of tenants.entries())
-    for (let left = 12 * (4 - at); left > 0; left -= 1) shop.encode(offers(tenant), Date.now(), spansOf);
-  await exportSpans(node.url, spansOf);
+  const spans: SampleSpans = new Map();
+  for (const [index, tenant] of tenants.entries())
+    for (let remaining = 12 * (4 - index); remaining > 0; remaining -= 1)
+      shop.encode(createOffersCall(tenant), Date.now(), spans);
+  await exportSpans(node.url, spans);
 });
 afterAll(() => tearDown(browser, node));
 
-test('from an attribute of a span to the tenant that waits longer, and to its traces', async () => {
+test('navigates from a span attribute to the slowest tenant, and from a group to its traces', async () => {
   const page = await browser.open(`${node.url}/ui/?q=root`);
   await page.getByRole('listitem').first().click();
   await page.getByRole('heading', { name: 'GET /offers' }).first().waitFor();
@@ -43,12 +44,12 @@ test('from an attribute of a span to the tenant that waits longer, and to its tr
   await page.getByRole('button', { name: 'Half within' }).click();
   await rows.first().filter({ hasText: 'kestrel' }).waitFor();
   expect(await barriersOn(page)).toEqual([]);
-  // Its name has quotes, and its query finds it all the same.
+  // The generated query must escape the quotes in this tenant's name.
   await rows.filter({ hasText: 'a "b"' }).getByRole('link').first().click();
   await page.getByText(/^12 traces in the last hour/).waitFor();
 });
 
-test.each([360, 768, 1_440])('at %i px nothing is cut off', async (width) => {
+test.each([360, 768, 1_440])('does not overflow horizontally at %i px', async (width) => {
   const viewport = { width, height: 800 };
   const page = await browser.open(`${node.url}/ui/groups?by=tenant.id&sort=median`, 'light', viewport);
   await page.getByRole('row', { name: /^kestrel/ }).waitFor();

@@ -1,4 +1,4 @@
-/** The web UI behind a proxy that serves the node below a path, which the node does not know. */
+/** Tests the web UI behind a reverse proxy that adds a path prefix unknown to the node. */
 import { createServer, request } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
@@ -13,41 +13,41 @@ beforeAll(async () => {
 });
 afterAll(() => tearDown(browser, node));
 
-interface Proxy {
+interface PrefixProxy {
   readonly path: string;
   readonly url: string;
-  readonly astray: readonly string[];
+  readonly strayUrls: readonly string[];
   readonly close: () => void;
 }
 
-/** Passes on what is below `path`, without that path. Everything else is `astray`. */
-async function proxyAt(path: string): Promise<Proxy> {
-  const astray: string[] = [];
-  const proxy = createServer((asked, answer) => {
-    const { url = '', method = '', headers } = asked;
+/** Forwards requests under `path` with the prefix stripped. Records all other requests in `strayUrls`. */
+async function startProxy(path: string): Promise<PrefixProxy> {
+  const strayUrls: string[] = [];
+  const proxy = createServer((incoming, response) => {
+    const { url = '', method = '', headers } = incoming;
     if (!url.startsWith(`${path}/`)) {
-      astray.push(url);
-      answer.writeHead(404).end();
+      strayUrls.push(url);
+      response.writeHead(404).end();
       return;
     }
-    const onward = request(node.url + url.slice(path.length), { method, headers }, (got) => {
-      answer.writeHead(got.statusCode ?? 0, got.headers);
-      got.pipe(answer);
+    const upstream = request(node.url + url.slice(path.length), { method, headers }, (upstreamResponse) => {
+      response.writeHead(upstreamResponse.statusCode ?? 0, upstreamResponse.headers);
+      upstreamResponse.pipe(response);
     });
-    onward.on('error', () => answer.destroy());
-    answer.on('close', () => onward.destroy());
-    asked.pipe(onward);
+    upstream.on('error', () => response.destroy());
+    response.on('close', () => upstream.destroy());
+    incoming.pipe(upstream);
   });
   await new Promise<void>((done) => proxy.listen(0, '127.0.0.1', done));
   const close = (): void => {
     proxy.close();
     proxy.closeAllConnections();
   };
-  return { path, url: `http://127.0.0.1:${(proxy.address() as AddressInfo).port}${path}`, astray, close };
+  return { path, url: `http://127.0.0.1:${(proxy.address() as AddressInfo).port}${path}`, strayUrls, close };
 }
 
-test('everything works through `kubectl proxy`', async () => {
-  const proxy = await proxyAt('/api/v1/namespaces/ui/services/http:quorate:4318/proxy');
+test('serves every view through `kubectl proxy`', async () => {
+  const proxy = await startProxy('/api/v1/namespaces/ui/services/http:quorate:4318/proxy');
   onTestFinished(proxy.close);
   const page = await browser.open(`${proxy.url}/`);
   await page.getByText(`${proxy.url}/v1/traces`).first().waitFor();
@@ -55,7 +55,7 @@ test('everything works through `kubectl proxy`', async () => {
   await page.getByRole('button', { name: 'send a trace from this page' }).click();
   await page.getByRole('heading', { name: 'load the page' }).waitFor();
   expect(page.url()).toContain(`${proxy.url}/ui/trace/`);
-  const trace = page.url().replace(/.*\//, '');
+  const traceId = page.url().replace(/.*\//, '');
 
   for (const view of ['Services', 'Map', 'Tail', 'Cluster', 'Traces']) {
     await page.getByRole('link', { name: view, exact: true }).click();
@@ -65,9 +65,15 @@ test('everything works through `kubectl proxy`', async () => {
     );
     expect(links.filter((link) => !link.startsWith(`${proxy.path}/ui/`))).toEqual([]);
   }
-  // Addresses that people open or reload.
-  for (const place of [`/trace/${trace}`, `/ui/compare/${trace}/${trace}`, '/ui/services/browser', '/ui', '/ui/map/']) {
-    await page.goto(proxy.url + place);
+  // URLs that users open directly or reload.
+  for (const route of [
+    `/trace/${traceId}`,
+    `/ui/compare/${traceId}/${traceId}`,
+    '/ui/services/browser',
+    '/ui',
+    '/ui/map/',
+  ]) {
+    await page.goto(proxy.url + route);
     await page.locator('h1').first().waitFor();
   }
   await page.goto(`${proxy.url}/ui/tail`);
@@ -84,5 +90,5 @@ test('everything works through `kubectl proxy`', async () => {
     body: JSON.stringify({ resourceSpans: [{ scopeSpans: [{ spans: [span] }] }] }),
   });
   await page.getByRole('listitem').filter({ hasText: 'news' }).waitFor();
-  expect(proxy.astray.filter((url) => url !== '/favicon.ico')).toEqual([]);
+  expect(proxy.strayUrls.filter((url) => url !== '/favicon.ico')).toEqual([]);
 });

@@ -1,4 +1,4 @@
-/** Services, one service and the map, as somebody uses them who looks for what is wrong. */
+/** End-to-end tests of the service list, the service page and the service map. */
 import type { Page } from 'playwright-core';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { OneNode } from '../api/one-node.ts';
@@ -9,22 +9,22 @@ import { kinds } from '../support/shop-model.ts';
 import { exportSpans } from './fixtures.ts';
 
 const shop = sampleTraces(new SeededRandom(11));
-const evil = '<img src=x onerror="document.title=1">';
+const xssPayload = '<img src=x onerror="document.title=1">';
 const arabic = 'خدمة الدفع';
 let browser: TestBrowser;
 const nodes: OneNode[] = [];
 
-async function nodeWith(...roots: readonly Call[]): Promise<OneNode> {
+async function startNodeWith(...roots: readonly Call[]): Promise<OneNode> {
   const node = await OneNode.start();
   nodes.push(node);
-  const spansOf: SampleSpans = new Map();
-  for (const root of roots) shop.encode(root, Date.now(), spansOf);
+  const spans: SampleSpans = new Map();
+  for (const root of roots) shop.encode(root, Date.now(), spans);
   if (roots.length === 0) return node;
-  await exportSpans(node.url, spansOf);
+  await exportSpans(node.url, spans);
   return node;
 }
 
-const server = (service: string, name: string, calls: readonly Call[] = [], failure?: string): Call => ({
+const createServerCall = (service: string, name: string, calls: readonly Call[] = [], failure?: string): Call => ({
   service,
   name,
   kind: kinds.server,
@@ -32,17 +32,22 @@ const server = (service: string, name: string, calls: readonly Call[] = [], fail
   calls,
   ...(failure === undefined ? {} : { failure }),
 });
-const order = (failure?: string): Call =>
-  server('web', 'POST /order', [server('cart', 'GetCart'), server('bank', 'Debit', [], failure)]);
+const createOrder = (failure?: string): Call =>
+  createServerCall('web', 'POST /order', [
+    createServerCall('cart', 'GetCart'),
+    createServerCall('bank', 'Debit', [], failure),
+  ]);
 
 const press = async (page: Page, ...keys: readonly string[]): Promise<void> => {
   for (const key of keys) await page.keyboard.press(key);
 };
 
-let busy: OneNode;
+let populatedNode: OneNode;
 beforeAll(async () => {
   browser = await TestBrowser.start();
-  busy = await nodeWith(...Array.from({ length: 20 }, (_, index) => order(index % 4 === 0 ? 'no money' : undefined)));
+  populatedNode = await startNodeWith(
+    ...Array.from({ length: 20 }, (_, index) => createOrder(index % 4 === 0 ? 'no money' : undefined)),
+  );
 });
 afterAll(async () => {
   await browser.close();
@@ -50,8 +55,8 @@ afterAll(async () => {
   expect(browser.complaints).toEqual([]);
 });
 
-test('services: the sentence names who fails, and keys lead to it', async () => {
-  const page = await browser.open(`${busy.url}/ui/`);
+test('names the failing service in the headline, and opens it by keyboard', async () => {
+  const page = await browser.open(`${populatedNode.url}/ui/`);
   await press(page, '2');
   await page.getByRole('heading', { name: /3 services.*bank fails most: 25 % of its calls/ }).waitFor();
   await press(page, 'j', 'j', 'k', '/');
@@ -65,8 +70,8 @@ test('services: the sentence names who fails, and keys lead to it', async () => 
   await page.getByRole('columnheader', { name: 'Errors' }).and(page.locator('[aria-sort=descending]')).waitFor();
 });
 
-test('one service: from an operation and a time to its traces, and to a neighbour', async () => {
-  const page = await browser.open(`${busy.url}/ui/services/bank`);
+test("navigates from a service's operation and time range to its traces, and to a neighbor", async () => {
+  const page = await browser.open(`${populatedNode.url}/ui/services/bank`);
   await page.getByRole('row', { name: /^Debit/ }).waitFor();
   await press(page, 'j', 'ArrowLeft', 'Shift+ArrowLeft');
   await page.getByRole('link', { name: /Show the traces of Debit from/ }).waitFor();
@@ -74,7 +79,7 @@ test('one service: from an operation and a time to its traces, and to a neighbou
   await press(page, 'Enter');
   await page.getByRole('listitem').filter({ hasText: 'web POST /order' }).first().waitFor();
   await page.goBack();
-  // The errors of the whole time, with the mouse.
+  // Drag across the error chart with the mouse.
   const errors = await page.getByRole('figure', { name: 'Errors over time' }).locator('canvas').boundingBox();
   const { x = 0, y = 0, width = 0 } = errors ?? {};
   await page.mouse.move(x + width / 2, y + 20);
@@ -88,16 +93,16 @@ test('one service: from an operation and a time to its traces, and to a neighbou
   await page.getByRole('heading', { name: /^web had/ }).waitFor();
 });
 
-test('one service: its callers come, although the node had no time for them at first', async () => {
+test("shows a service's callers after retrying a request that failed with 503", async () => {
   const page = await browser.open('about:blank');
   await page.route('**/api/v1/map?*', (route) => route.fulfill({ status: 503, json: {} }), { times: 1 });
-  await page.goto(`${busy.url}/ui/services/bank`);
+  await page.goto(`${populatedNode.url}/ui/services/bank`);
   await page.getByText('Counting the calls of its neighbours').waitFor();
   await page.getByText(/^Called by web/).waitFor();
 });
 
-test('map: arrow keys walk along a call, Enter shows its traces', async () => {
-  const page = await browser.open(`${busy.url}/ui/map?at=web`);
+test('follows map edges with the arrow keys, and opens their traces with Enter', async () => {
+  const page = await browser.open(`${populatedNode.url}/ui/map?at=web`);
   await page.getByRole('link', { name: /^web calls bank: .* 25 % failed/ }).waitFor();
   await press(page, 'ArrowRight', 'ArrowUp', 'ArrowDown');
   await page.getByRole('status').getByText('web calls').waitFor();
@@ -109,15 +114,15 @@ test('map: arrow keys walk along a call, Enter shows its traces', async () => {
   await page.getByRole('listitem').filter({ hasText: 'web POST /order' }).first().waitFor();
 });
 
-test('map: keys, buttons and a wheel zoom it, and a mouse moves it', async () => {
-  const page = await browser.open(`${busy.url}/ui/map`, 'dark', { width: 640, height: 500 });
+test('zooms the map with keys, buttons and the wheel, and pans it by dragging', async () => {
+  const page = await browser.open(`${populatedNode.url}/ui/map`, 'dark', { width: 640, height: 500 });
   const node = page.locator('.map .node').first();
-  const widthOf = async (): Promise<number> => (await node.boundingBox())?.width ?? 0;
+  const measureWidth = async (): Promise<number> => (await node.boundingBox())?.width ?? 0;
   await node.waitFor();
-  const before = await widthOf();
+  const before = await measureWidth();
   await press(page, 'w', '+', 'w', 'w', 'w', 'w');
-  const large = await widthOf();
-  expect(large).toBeGreaterThan(1.5 * before);
+  const zoomedWidth = await measureWidth();
+  expect(zoomedWidth).toBeGreaterThan(1.5 * before);
   const map = page.locator('.map');
   await map.hover({ position: { x: 5, y: 5 } });
   await page.mouse.down();
@@ -129,13 +134,13 @@ test('map: keys, buttons and a wheel zoom it, and a mouse moves it', async () =>
   await page.keyboard.down('Control');
   await page.mouse.wheel(0, 100);
   await page.keyboard.up('Control');
-  await expect.poll(widthOf).toBeLessThan(large);
+  await expect.poll(measureWidth).toBeLessThan(zoomedWidth);
   await page.getByRole('button', { name: 'fit' }).click();
-  await expect.poll(widthOf).toBeLessThan(large / 1.5);
+  await expect.poll(measureWidth).toBeLessThan(zoomedWidth / 1.5);
 });
 
-test('exceptions: each has its message and its service, and leads to its traces', async () => {
-  const page = await browser.open(`${busy.url}/ui/services`);
+test('lists each exception with its message and service, and links to its traces', async () => {
+  const page = await browser.open(`${populatedNode.url}/ui/services`);
   await page.getByRole('link', { name: 'All exceptions' }).click();
   await page.getByRole('row', { name: /^UpstreamError no money bank 5/ }).waitFor();
   expect(await barriersOn(page)).toEqual([]);
@@ -144,12 +149,12 @@ test('exceptions: each has its message and its service, and leads to its traces'
   expect(new URL(page.url()).searchParams.get('q')).toBe('service:bank exception.type=UpstreamError last:1h');
 });
 
-test('a share of failures leads to the traces that failed, wherever it stands', async () => {
-  const failed = async (path: string, name: string | RegExp): Promise<string | null> => {
-    const page = await browser.open(busy.url + path);
+test('links every error rate to the failed traces', async () => {
+  const followErrorLink = async (path: string, name: string | RegExp): Promise<string | null> => {
+    const page = await browser.open(populatedNode.url + path);
     await page.getByRole('link', { name }).first().click();
     await page.getByRole('listitem').filter({ hasText: 'web POST /order' }).first().waitFor();
-    // 5 of 20 orders.
+    // 5 of the 20 orders failed.
     expect(
       await page
         .getByRole('list', { name: /^Traces/ })
@@ -158,18 +163,18 @@ test('a share of failures leads to the traces that failed, wherever it stands', 
     ).toBe(5);
     return new URL(page.url()).searchParams.get('q');
   };
-  const between = '{service:web} {service:bank error} last:1h';
-  expect(await failed('/ui/map', /^web calls bank/)).toBe(between);
-  expect(await failed('/ui/map?as=table', '✕ 25 %')).toBe(between);
-  expect(await failed('/ui/services/bank', '✕ 25 %')).toBe(between);
-  expect(await failed('/ui/services', '✕ 25 %')).toBe(
+  const edgeQuery = '{service:web} {service:bank error} last:1h';
+  expect(await followErrorLink('/ui/map', /^web calls bank/)).toBe(edgeQuery);
+  expect(await followErrorLink('/ui/map?as=table', '✕ 25 %')).toBe(edgeQuery);
+  expect(await followErrorLink('/ui/services/bank', '✕ 25 %')).toBe(edgeQuery);
+  expect(await followErrorLink('/ui/services', '✕ 25 %')).toBe(
     'service:bank (kind:server or kind:consumer or root) error last:1h',
   );
 });
 
-describe('nothing breaks', () => {
-  test('without any span', async () => {
-    const node = await nodeWith();
+describe('edge cases', () => {
+  test('handles an empty store', async () => {
+    const node = await startNodeWith();
     const page = await browser.open(`${node.url}/ui/services`);
     await page.getByText('No service sent spans in the last hour').waitFor();
     await press(page, 'j', 'Enter', '3');
@@ -179,21 +184,25 @@ describe('nothing breaks', () => {
     await page.getByText('nobody sent no spans').waitFor();
   });
 
-  test('with 300 services and names that are code or Arabic', async () => {
-    const others = Array.from({ length: 300 }, (_, index) => server(`service-${index}`, 'Work'));
-    const node = await nodeWith(
-      server('hub', 'Fan out', [...others, server(evil, evil, [], evil), server(arabic, arabic)]),
+  test('handles 300 services, and names with markup or right-to-left text', async () => {
+    const others = Array.from({ length: 300 }, (_, index) => createServerCall(`service-${index}`, 'Work'));
+    const node = await startNodeWith(
+      createServerCall('hub', 'Fan out', [
+        ...others,
+        createServerCall(xssPayload, xssPayload, [], xssPayload),
+        createServerCall(arabic, arabic),
+      ]),
     );
     const page = await browser.open(`${node.url}/ui/services`);
     await page.getByRole('heading', { name: /303 services/ }).waitFor();
-    await page.getByRole('link', { name: evil }).first().click();
-    await page.getByRole('row', { name: evil }).waitFor();
+    await page.getByRole('link', { name: xssPayload }).first().click();
+    await page.getByRole('row', { name: xssPayload }).waitFor();
     await press(page, 'j', 'Enter');
     await page.getByRole('listitem').filter({ hasText: 'hub Fan out' }).waitFor();
     await page.goto(`${node.url}/ui/map`);
     await page.getByRole('heading', { name: /^303 services/ }).waitFor();
     expect(await page.locator('.map .node').count()).toBe(303);
-    // A part of a name finds a service, and Enter puts it in the middle.
+    // A substring finds a service, and Enter centers the map on it.
     await press(page, '/');
     await page.keyboard.type('CE-17');
     await page.getByText('11 names have “CE-17”').waitFor();
@@ -208,9 +217,9 @@ describe('nothing breaks', () => {
   });
 });
 
-describe.each(['light', 'dark'] as const)('nobody is kept out of the %s pages', (theme) => {
+describe.each(['light', 'dark'] as const)('has no accessibility violations in the %s theme', (theme) => {
   test.each(['/ui/services', '/ui/services/bank', '/ui/map', '/ui/map?as=table'])('%s', async (path) => {
-    const page = await browser.open(busy.url + path, theme);
+    const page = await browser.open(populatedNode.url + path, theme);
     await page.getByText('bank').first().waitFor();
     await page.getByRole('heading', { name: /since/ }).waitFor();
     expect(await barriersOn(page)).toEqual([]);

@@ -1,4 +1,4 @@
-/** The web UI of a node with --oidc: somebody signs in at a real identity provider, searches, and signs out. */
+/** Tests the web UI of a node started with --oidc, against a real identity provider. */
 import { mkdirSync, rmSync } from 'node:fs';
 import type { Page } from 'playwright-core';
 import { expect, onTestFinished, test } from 'vitest';
@@ -10,7 +10,7 @@ import { testToken } from '../support/secrets.ts';
 import { SeededRandom } from '../support/seeded-random.ts';
 import { freePort, writeFiles } from '../support/signed-in.ts';
 
-test('somebody signs in, searches, returns to the same view after the session has ended, and signs out', async () => {
+test('signs in, searches, restores the view after the session expires, and signs out', async () => {
   const port = await freePort();
   const url = `http://127.0.0.1:${port}`;
   const provider = await IdentityProvider.start({ redirectUris: [`${url}/sign-in/callback`] });
@@ -27,66 +27,66 @@ test('somebody signs in, searches, returns to the same view after the session ha
     expect(browser.complaints).toEqual([]);
   });
   const shop = sampleTraces(new SeededRandom(9));
-  const spansOf: SampleSpans = new Map();
-  shop.encode(shop.checkout(), Date.now(), spansOf);
+  const spans: SampleSpans = new Map();
+  shop.encode(shop.checkout(), Date.now(), spans);
   const headers = { 'content-type': 'application/x-protobuf', authorization: `Bearer ${testToken('shop')}` };
-  expect((await fetch(`${url}/v1/traces`, { method: 'POST', headers, body: exportOf(spansOf) })).status).toBe(200);
+  expect((await fetch(`${url}/v1/traces`, { method: 'POST', headers, body: exportOf(spans) })).status).toBe(200);
 
   const page = await browser.open(`${url}/ui/?q=service:frontend`);
   const logIn = async (): Promise<void> => {
     await page.getByRole('link', { name: 'Sign in' }).click();
-    // The provider still knows who has logged in before.
+    // The provider skips its login form if it still has a session.
     const user = page.getByLabel('User');
     await Promise.race([user.waitFor(), page.getByText('ada@example.com').first().waitFor()]);
     if ((await user.count()) === 0) return;
     await user.fill('ada');
     await page.keyboard.press('Enter');
   };
-  const found = page.getByRole('listitem').filter({ hasText: 'POST /checkout' }).first();
+  const traceRow = page.getByRole('listitem').filter({ hasText: 'POST /checkout' }).first();
   await page.getByText('Sign in to see this cluster.').waitFor();
   expect(await barriersOn(page)).toEqual([]);
-  await picture(page, 'asked');
+  await saveScreenshots(page, 'asked');
   await logIn();
-  await found.waitFor();
+  await traceRow.waitFor();
   expect(new URL(page.url()).search).toBe('?q=service:frontend');
-  // No script of the page can read what says who the reader is.
+  // Scripts on the page cannot read the session cookie.
   expect(await page.evaluate('document.cookie + JSON.stringify({ ...localStorage, ...sessionStorage })')).not.toContain(
     'session',
   );
   await page.getByText('ada@example.com').first().click();
   expect(await barriersOn(page)).toEqual([]);
-  await picture(page, 'who');
+  await saveScreenshots(page, 'who');
 
-  // The session ends while the page is open.
+  // Expire the session while the page is open.
   await page.context().clearCookies({ name: 'quorate-session' });
   await page.getByText('Your session has ended.').waitFor();
   await logIn();
-  await found.waitFor();
+  await traceRow.waitFor();
   expect(new URL(page.url()).search).toBe('?q=service:frontend');
 
   await page.getByText('ada@example.com').first().click();
   await page.getByRole('button', { name: 'Sign out' }).click();
-  // The provider would let in whoever comes next.
+  // Log out of the provider too, or it would admit the next user of this browser.
   await page.getByRole('button', { name: 'Log out' }).click();
   await page.getByText('You are logged out').waitFor();
   await page.goto(`${url}/ui/?q=service:frontend`);
   await page.getByText('Sign in to see this cluster.').waitFor();
-  expect(await found.count()).toBe(0);
+  expect(await traceRow.count()).toBe(0);
   await page.getByRole('link', { name: 'Sign in' }).click();
   await page.getByLabel('User').waitFor();
 });
 
-/** For somebody who wants to look: `PICTURES=directory`. */
-async function picture(page: Page, name: string): Promise<void> {
-  const folder = process.env['PICTURES'];
-  if (folder === undefined) return;
-  mkdirSync(folder, { recursive: true });
-  const wide = page.viewportSize() ?? { width: 1_280, height: 800 };
+/** Saves screenshots for manual review if `PICTURES` names a directory. */
+async function saveScreenshots(page: Page, name: string): Promise<void> {
+  const directory = process.env['PICTURES'];
+  if (directory === undefined) return;
+  mkdirSync(directory, { recursive: true });
+  const originalViewport = page.viewportSize() ?? { width: 1_280, height: 800 };
   for (const colorScheme of ['light', 'dark'] as const)
     for (const width of [360, 1_280]) {
       await page.emulateMedia({ colorScheme });
       await page.setViewportSize({ width, height: 500 });
-      await page.screenshot({ path: `${folder}/${name}-${colorScheme}-${width}.png` });
+      await page.screenshot({ path: `${directory}/${name}-${colorScheme}-${width}.png` });
     }
-  await page.setViewportSize(wide);
+  await page.setViewportSize(originalViewport);
 }

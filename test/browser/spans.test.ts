@@ -1,4 +1,4 @@
-/** Single spans in the list, their logs, and releases on the chart, on a real node in a real browser. One test is one story. */
+/** End-to-end tests of the span list, span logs, and release markers on the chart. */
 import { readFile } from 'node:fs/promises';
 import { createServer, type Server } from 'node:http';
 import type { AddressInfo } from 'node:net';
@@ -6,68 +6,76 @@ import { afterAll, beforeAll, expect, test } from 'vitest';
 import { OneNode } from '../api/one-node.ts';
 import { barriersOn, TestBrowser } from '../support/browser.ts';
 
-const evil = '<img src=x onerror="document.title=1">';
+const xssPayload = '<img src=x onerror="document.title=1">';
 const minuteMs = 60_000;
 const nowMs = Date.now();
 let node: OneNode;
 let browser: TestBrowser;
-let logs: Server;
-/** Whether the server of logs lets pages read its answers. */
-let isOpen = true;
-const asked: string[] = [];
+let logServer: Server;
+/** Whether the mock log server sends CORS headers. */
+let isCorsEnabled = true;
+const requestedUrls: string[] = [];
 
-const text = (key: string, stringValue: string): object => ({ key, value: { stringValue } });
+const stringAttribute = (key: string, stringValue: string): object => ({ key, value: { stringValue } });
 
-/** An order of half an hour ago or later, with a call to the bank. Every fifth call fails. */
-function orderOf(at: number): readonly object[] {
-  const traceId = `${at + 1}`.padStart(32, '0');
-  const startMs = nowMs - (30 - at) * minuteMs;
-  const times = (ms: number): object => ({
+/**
+ * Creates order number `index`, one per minute over the last half hour, with a payment call. Every fifth call fails.
+ */
+function createOrder(index: number): readonly object[] {
+  const traceId = `${index + 1}`.padStart(32, '0');
+  const startMs = nowMs - (30 - index) * minuteMs;
+  const createTimes = (ms: number): object => ({
     startTimeUnixNano: `${startMs}000000`,
     endTimeUnixNano: `${startMs + ms}000000`,
   });
-  const order = { traceId, spanId: 'a'.repeat(16), name: 'Order', kind: 2, ...times(90) };
+  const order = { traceId, spanId: 'a'.repeat(16), name: 'Order', kind: 2, ...createTimes(90) };
   const pay = {
     traceId,
     spanId: 'b'.repeat(16),
     parentSpanId: 'a'.repeat(16),
     name: 'Pay',
     kind: 3,
-    ...times(10 + at),
+    ...createTimes(10 + index),
   };
-  const status = at % 5 === 0 ? { status: { code: 2 } } : {};
+  const status = index % 5 === 0 ? { status: { code: 2 } } : {};
   const resource = {
-    attributes: [text('service.name', 'shop'), text('service.version', at < 15 ? '7.32.0' : '7.33.0')],
+    attributes: [
+      stringAttribute('service.name', 'shop'),
+      stringAttribute('service.version', index < 15 ? '7.32.0' : '7.33.0'),
+    ],
   };
   return [
-    { resource, scopeSpans: [{ spans: [order, { ...pay, ...status, attributes: [text('card', `card${at}`)] }] }] },
+    {
+      resource,
+      scopeSpans: [{ spans: [order, { ...pay, ...status, attributes: [stringAttribute('card', `card${index}`)] }] }],
+    },
   ];
 }
 
 beforeAll(async () => {
-  logs = createServer((request, response) => {
-    asked.push(request.url ?? '');
-    const values = [[`${nowMs}000000`, evil]];
-    response.writeHead(200, isOpen ? { 'access-control-allow-origin': '*' } : {});
+  logServer = createServer((request, response) => {
+    requestedUrls.push(request.url ?? '');
+    const values = [[`${nowMs}000000`, xssPayload]];
+    response.writeHead(200, isCorsEnabled ? { 'access-control-allow-origin': '*' } : {});
     response.end(JSON.stringify({ data: { resultType: 'streams', result: [{ stream: {}, values }] } }));
   }).listen(0, '127.0.0.1');
   [node, browser] = await Promise.all([OneNode.start(), TestBrowser.start()]);
   const sent = await fetch(`${node.url}/v1/traces`, {
     method: 'POST',
     headers: { 'content-type': 'application/json' },
-    body: JSON.stringify({ resourceSpans: Array.from({ length: 30 }, (_, at) => orderOf(at)).flat() }),
+    body: JSON.stringify({ resourceSpans: Array.from({ length: 30 }, (_, index) => createOrder(index)).flat() }),
   });
   expect(sent.status).toBe(200);
 });
 afterAll(async () => {
   await browser.close();
   await node.stop();
-  logs.close();
-  // The browser says so itself when a server does not let a page read its answer.
+  logServer.close();
+  // The browser itself logs an error when CORS blocks a response.
   expect(browser.complaints.filter((complaint) => !complaint.includes('CORS policy'))).toEqual([]);
 });
 
-test('a search lists single spans, with columns, as a file, and for whoever gets the link', async () => {
+test('lists individual spans with custom columns, a CSV download and a shareable URL', async () => {
   const page = await browser.open(`${node.url}/ui/?q=operation:Pay`);
   await page.getByText('30 traces in the last hour').waitFor();
   await page.keyboard.press('s');
@@ -76,7 +84,7 @@ test('a search lists single spans, with columns, as a file, and for whoever gets
   await page.getByText('columns', { exact: true }).click();
   await page.getByLabel('attribute').fill('card');
   await page.keyboard.press('Enter');
-  // The menu closes when people go on elsewhere.
+  // The menu closes on a click elsewhere.
   await page.getByRole('button', { name: 'longest first' }).click();
   expect(await page.getByLabel('attribute').isVisible()).toBe(false);
   const rows = page.getByRole('list', { name: 'Spans, longest first' }).getByRole('listitem');
@@ -100,27 +108,27 @@ test('a search lists single spans, with columns, as a file, and for whoever gets
   await rows.first().getByText('39.0 ms').waitFor();
 });
 
-test('the chart of a service names its releases', async () => {
+test("marks a service's releases on its chart", async () => {
   const page = await browser.open(`${node.url}/ui/?q=service:shop`);
   await page.getByRole('list', { name: 'Releases of shop' }).getByText('7.33.0', { exact: true }).waitFor();
   expect(await barriersOn(page)).toEqual([]);
 });
 
-test('a span shows its logs as text, or says why it has none', async () => {
-  const { port } = logs.address() as AddressInfo;
-  const span = `${node.url}/ui/trace/${'1'.padStart(32, '0')}?span=${'b'.repeat(16)}`;
-  const page = await browser.open(span);
+test("shows a span's logs as plain text, or explains why they are unavailable", async () => {
+  const { port } = logServer.address() as AddressInfo;
+  const spanUrl = `${node.url}/ui/trace/${'1'.padStart(32, '0')}?span=${'b'.repeat(16)}`;
+  const page = await browser.open(spanUrl);
   const template = `http://127.0.0.1:${port}/loki?query={app="{service}"} |= "{traceId}"&start={start}`;
   await page.evaluate((address) => localStorage.setItem('quorate', JSON.stringify({ logs: address })), template);
   await page.reload();
   const panel = page.getByRole('complementary', { name: 'The selected span' });
   await panel.getByText('1 line of logs').waitFor();
-  await panel.getByText(evil).waitFor();
-  expect(new URL(asked[0] ?? '', 'http://logs').searchParams.get('query')).toBe(
+  await panel.getByText(xssPayload).waitFor();
+  expect(new URL(requestedUrls[0] ?? '', 'http://logs').searchParams.get('query')).toBe(
     `{app="shop"} |= "${'1'.padStart(32, '0')}"`,
   );
   expect(await barriersOn(page)).toEqual([]);
-  isOpen = false;
+  isCorsEnabled = false;
   await page.reload();
   await panel.getByText(`does not let pages of ${node.url} read its answers (CORS)`).waitFor();
   await panel.getByRole('link', { name: 'of this time' }).waitFor();

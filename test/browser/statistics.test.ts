@@ -1,4 +1,4 @@
-/** Spans that come late, and the numbers that lead to them: the first page, the chart, the map and one service. */
+/** Tests the statistics on the home page, the chart, the map and the service page, using spans that arrive late. */
 import type { Page } from 'playwright-core';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import type { Change, ChangesAnswer } from '../../src/common/http-answers.ts';
@@ -7,39 +7,41 @@ import { barriersOn, TestBrowser } from '../support/browser.ts';
 import { tearDown } from './fixtures.ts';
 
 const minuteMs = 60_000;
-const orders = 40;
+const orderCount = 40;
 let node: OneNode;
 let browser: TestBrowser;
 
-const idOf = (number: number, digits: number): string => number.toString(16).padStart(digits, '0');
-const attributesOf = (all: Readonly<Record<string, string>>) =>
-  Object.entries(all).map(([key, stringValue]) => ({ key, value: { stringValue } }));
+const toHexId = (number: number, digits: number): string => number.toString(16).padStart(digits, '0');
+const toAttributes = (values: Readonly<Record<string, string>>) =>
+  Object.entries(values).map(([key, stringValue]) => ({ key, value: { stringValue } }));
 
-/** An order of the last 50 minutes. It calls a database and another company, which fails once in four times. */
-function order(at: number, firstMs: number) {
-  const startMs = firstMs + at * minuteMs;
-  const span = (number: number, kind: number, name: string, attributes: Readonly<Record<string, string>>) => ({
+/**
+ * Creates an order from the last 50 minutes. It calls a database, and an external service that fails one call in four.
+ */
+function createOrder(index: number, firstMs: number) {
+  const startMs = firstMs + index * minuteMs;
+  const createSpan = (number: number, kind: number, name: string, attributes: Readonly<Record<string, string>>) => ({
     ...{
-      traceId: idOf(at + 1, 32),
-      spanId: idOf(10 * at + number, 16),
+      traceId: toHexId(index + 1, 32),
+      spanId: toHexId(10 * index + number, 16),
       kind,
       name,
-      attributes: attributesOf(attributes),
+      attributes: toAttributes(attributes),
     },
-    ...(number === 1 ? {} : { parentSpanId: idOf(10 * at + 1, 16) }),
+    ...(number === 1 ? {} : { parentSpanId: toHexId(10 * index + 1, 16) }),
     startTimeUnixNano: `${startMs + number}000000`,
     endTimeUnixNano: `${startMs + 30 - number}000000`,
-    ...(number === 3 && at % 4 === 0 ? { status: { code: 2 } } : {}),
+    ...(number === 3 && index % 4 === 0 ? { status: { code: 2 } } : {}),
   });
-  const version = at < orders / 2 ? '1.0' : '2.0';
+  const version = index < orderCount / 2 ? '1.0' : '2.0';
   return {
-    resource: { attributes: attributesOf({ 'service.name': 'web', 'service.version': version }) },
+    resource: { attributes: toAttributes({ 'service.name': 'web', 'service.version': version }) },
     scopeSpans: [
       {
         spans: [
-          span(1, 2, 'POST /order', {}),
-          span(2, 3, 'SELECT', { 'db.system.name': 'postgresql', 'server.address': 'pg.shop.svc' }),
-          span(3, 3, 'POST', { 'server.address': 'push.example' }),
+          createSpan(1, 2, 'POST /order', {}),
+          createSpan(2, 3, 'SELECT', { 'db.system.name': 'postgresql', 'server.address': 'pg.shop.svc' }),
+          createSpan(3, 3, 'POST', { 'server.address': 'push.example' }),
         ],
       },
     ],
@@ -52,45 +54,55 @@ beforeAll(async () => {
   const sent = await fetch(`${node.url}/v1/traces`, {
     method: 'POST',
     headers: { 'content-type': 'application/json' },
-    body: JSON.stringify({ resourceSpans: Array.from({ length: orders }, (_, at) => order(at, firstMs)) }),
+    body: JSON.stringify({
+      resourceSpans: Array.from({ length: orderCount }, (_, index) => createOrder(index, firstMs)),
+    }),
   });
   expect(sent.status).toBe(200);
 });
 afterAll(() => tearDown(browser, node));
 
-const traces = (page: Page) => page.getByRole('list', { name: /^Traces/ }).getByRole('listitem');
+const getTraceRows = (page: Page) => page.getByRole('list', { name: /^Traces/ }).getByRole('listitem');
 
-test('the map shows databases and outside services, with calls in the time in which they began', async () => {
+test('shows databases and external services on the map, with rates based on span start times', async () => {
   const page = await browser.open(`${node.url}/ui/map`);
-  // 40 calls in 50 minutes, and not in the second in which they came.
+  // The rate is 40 calls over 50 minutes, not over the one second in which they were ingested.
   await page.getByRole('link', { name: 'web calls pg.shop.svc: 0.01/s, none failed' }).waitFor();
   await page.getByRole('link', { name: /^push\.example sends no spans/ }).waitFor();
   expect(await barriersOn(page)).toEqual([]);
   await page.getByRole('link', { name: /^web calls push\.example: .* 25 % failed/ }).click();
   await page.getByText('These are all.').waitFor();
-  expect(await traces(page).count()).toBe(orders / 4);
+  expect(await getTraceRows(page).count()).toBe(orderCount / 4);
 });
 
-test('a service says when another version came', async () => {
+test("shows when a service's version changed", async () => {
   const page = await browser.open(`${node.url}/ui/services/web`);
   await page.getByRole('heading', { name: /^web had .* At \d\d:\d\d version 2\.0 came/ }).waitFor();
 });
 
-test('the first page says that it reads, then what changed, and each line leads to its traces', async () => {
+test('shows a loading message and then the detected changes, each linked to its traces', async () => {
   const page = await browser.open('about:blank');
   const fromMs = Date.now() - 60 * minuteMs;
   const change: Change = {
     ...{ kind: 'failed', service: 'web', operation: 'POST', to: 'push.example', attribute: null },
     ...{ sinceMs: [fromMs, fromMs + 5 * minuteMs], untilMs: null, q: 'service:web to:push.example error' },
     time: { from: `${fromMs}000000`, to: `${Date.now()}000000` },
-    ...{ qOf: 'service:web to:push.example', spans: 10, of: orders, counted: 'all', usual: 0, tookMs: 30, usualMs: 30 },
+    ...{
+      qOf: 'service:web to:push.example',
+      spans: 10,
+      of: orderCount,
+      counted: 'all',
+      usual: 0,
+      tookMs: 30,
+      usualMs: 30,
+    },
   };
-  const answers: ChangesAnswer[] = [
+  const responses: ChangesAnswer[] = [
     { changes: [], looked: null, isReading: true, share: 1 },
     { changes: [change], looked: { fromMs, toMs: Date.now() }, isReading: false, share: 0.5 },
   ];
   await page.route('**/api/v1/changes', (route) =>
-    route.fulfill({ json: answers.length > 1 ? answers.shift() : answers[0] }),
+    route.fulfill({ json: responses.length > 1 ? responses.shift() : responses[0] }),
   );
   await page.goto(`${node.url}/ui/`);
   await page.getByText('This node is reading the last three hours').waitFor();
@@ -100,30 +112,30 @@ test('the first page says that it reads, then what changed, and each line leads 
   expect(await barriersOn(page)).toEqual([]);
   await line.click();
   await page.getByText('These are all.').waitFor();
-  expect(await traces(page).count()).toBe(10);
+  expect(await getTraceRows(page).count()).toBe(10);
 });
 
-test('where the chart has not counted yet, it is hatched, and the traces of the list are dots that open them', async () => {
+test('hatches the uncounted part of the chart, and plots the listed traces as clickable dots', async () => {
   const page = await browser.open('about:blank');
   await page.route('**/traces/histogram?*', async (route) => {
-    const answer = await route.fetch();
-    const lines = (await answer.text()).trim().split('\n');
+    const response = await route.fetch();
+    const lines = (await response.text()).trim().split('\n');
     const histogram = JSON.parse(lines.at(-1) ?? '') as { readonly counts: readonly number[] };
-    const nothing = histogram.counts.map(() => []);
-    const counted = { counts: histogram.counts.map(() => 0), durations: nothing, errorDurations: nothing };
+    const emptyBuckets = histogram.counts.map(() => []);
+    const counted = { counts: histogram.counts.map(() => 0), durations: emptyBuckets, errorDurations: emptyBuckets };
     const searchedTo = `${Date.now() - 10 * minuteMs}000000`;
-    await route.fulfill({ response: answer, json: { ...histogram, ...counted, searchedTo, sample: {} } });
+    await route.fulfill({ response, json: { ...histogram, ...counted, searchedTo, sample: {} } });
   });
   await page.goto(`${node.url}/ui/?q=service:web`);
   await page.getByTitle('Not counted yet').waitFor();
-  await expect.poll(() => page.locator('a.dot').count()).toBe(orders);
+  await expect.poll(() => page.locator('a.dot').count()).toBe(orderCount);
   await page.locator('a.dot').first().click();
   await page.getByRole('heading', { name: 'POST /order' }).first().waitFor();
 });
 
-test('g counts the traces by an attribute, and Escape leads back', async () => {
+test('groups traces by an attribute on g, and returns on Escape', async () => {
   const page = await browser.open(`${node.url}/ui/`);
-  await traces(page).first().waitFor();
+  await getTraceRows(page).first().waitFor();
   await page.keyboard.press('g');
   await page.getByRole('row', { name: /^web 40/ }).waitFor();
   await page.getByLabel('Group by').fill('service.version');
@@ -131,15 +143,15 @@ test('g counts the traces by an attribute, and Escape leads back', async () => {
   await page.getByRole('row', { name: /^2\.0 20/ }).waitFor();
   await page.keyboard.press('Escape');
   await page.keyboard.press('Escape');
-  await traces(page).first().waitFor();
+  await getTraceRows(page).first().waitFor();
 });
 
-test('a table of groups that lacks older spans says from when on it counts', async () => {
+test('shows the start of the counted range when a group table omits older spans', async () => {
   const page = await browser.open('about:blank');
   await page.route('**/api/v1/groups?*', async (route) => {
     const response = await route.fetch();
-    const answer = (await response.json()) as object;
-    await route.fulfill({ response, json: { ...answer, summarisedFrom: Date.UTC(2026, 11, 24, 5, 38) } });
+    const body = (await response.json()) as object;
+    await route.fulfill({ response, json: { ...body, summarisedFrom: Date.UTC(2026, 11, 24, 5, 38) } });
   });
   await page.goto(`${node.url}/ui/groups?by=service`);
   await page.getByRole('heading', { name: /^1 value of service since .*:38\./ }).waitFor();

@@ -1,4 +1,4 @@
-/** The live tail, on real nodes in a real browser. */
+/** Tests the live tail against a real cluster. */
 import { expect, onTestFinished, test } from 'vitest';
 import { barriersOn, TestBrowser } from '../support/browser.ts';
 import { TestCluster } from '../support/cluster.ts';
@@ -8,13 +8,13 @@ import { exportSpans } from './fixtures.ts';
 
 const shop = sampleTraces(new SeededRandom(7));
 
-async function send(url: string, name: string): Promise<void> {
-  const spansOf: SampleSpans = new Map();
-  shop.encode({ service: 'till', name, kind: 2, ownMs: 20 }, Date.now(), spansOf);
-  await exportSpans(url, spansOf);
+async function exportTrace(url: string, name: string): Promise<void> {
+  const spans: SampleSpans = new Map();
+  shop.encode({ service: 'till', name, kind: 2, ownMs: 20 }, Date.now(), spans);
+  await exportSpans(url, spans);
 }
 
-test('new traces appear, wait while somebody reads, and go on at another node', async () => {
+test('streams new traces, buffers them while paused, and resumes on another node after a failure', async () => {
   const [cluster, browser] = await Promise.all([TestCluster.start(), TestBrowser.start()]);
   onTestFinished(async () => {
     await browser.close();
@@ -25,12 +25,12 @@ test('new traces appear, wait while somebody reads, and go on at another node', 
   await page.keyboard.press('4');
   await page.getByText('appear here as soon as they are stored').waitFor();
   const rows = page.getByRole('listitem');
-  await send(other.url, 'first');
+  await exportTrace(other.url, 'first');
   await rows.filter({ hasText: 'first' }).waitFor();
   expect(await barriersOn(page)).toEqual([]);
 
   await page.keyboard.press(' ');
-  await send(other.url, 'second');
+  await exportTrace(other.url, 'second');
   await page.getByText('1 new trace.').waitFor();
   expect(await rows.count()).toBe(1);
   await page.keyboard.press('r');
@@ -38,7 +38,7 @@ test('new traces appear, wait while somebody reads, and go on at another node', 
 
   await cluster.node(id).kill('SIGKILL');
   await page.getByText(`${id} is gone`).waitFor();
-  await send(other.url, 'third');
+  await exportTrace(other.url, 'third');
   await page.keyboard.press('Enter');
   await rows.filter({ hasText: 'third' }).waitFor();
   expect(new URL(page.url()).port).not.toBe(new URL(url).port);

@@ -1,4 +1,4 @@
-/** The list of traces and its chart, on a real node in a real browser. One test is one story. */
+/** End-to-end tests of the trace list and its chart. */
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { OneNode } from '../api/one-node.ts';
 import { barriersOn, TestBrowser } from '../support/browser.ts';
@@ -10,8 +10,8 @@ const shop = sampleTraces(new SeededRandom(11));
 let node: OneNode;
 let browser: TestBrowser;
 
-/** A call that took so long. Those above a second fail, and all slow ones use another card. */
-const call = (ownMs: number): Call => ({
+/** Creates a call of this duration. Calls over one second fail, and all slow calls use a different card. */
+const createCall = (ownMs: number): Call => ({
   service: 'till',
   name: `Pay ${ownMs}`,
   kind: 2,
@@ -22,76 +22,73 @@ const call = (ownMs: number): Call => ({
 
 beforeAll(async () => {
   [node, browser] = await Promise.all([OneNode.start(), TestBrowser.start()]);
-  const spansOf: SampleSpans = new Map();
+  const spans: SampleSpans = new Map();
   const roots = [
-    ...Array.from({ length: 80 }, () => call(20)),
-    ...Array.from({ length: 4 }, () => call(200)),
-    call(1_500),
+    ...Array.from({ length: 80 }, () => createCall(20)),
+    ...Array.from({ length: 4 }, () => createCall(200)),
+    createCall(1_500),
   ];
-  for (const [at, root] of roots.entries()) shop.encode(root, Date.now() - 10 * at, spansOf);
-  await exportSpans(node.url, spansOf);
+  for (const [index, root] of roots.entries()) shop.encode(root, Date.now() - 10 * index, spans);
+  await exportSpans(node.url, spans);
 });
 afterAll(() => tearDown(browser, node));
 
-test('a click on the slowest cell opens its newest trace', async () => {
+test('opens the newest trace of a chart cell on click', async () => {
   const page = await browser.open(`${node.url}/ui/`);
   await page.getByText('85 traces in the last hour, 1 failed').waitFor();
   await page.getByRole('gridcell', { name: '1.07 s to 2.15 s: 1 trace, 1 failed' }).click();
   await page.getByRole('heading', { name: 'Pay 1500' }).waitFor();
 });
 
-test('the number of failed traces leads to these traces', async () => {
+test('links the failure count to the failed traces', async () => {
   const page = await browser.open(`${node.url}/ui/`);
   await page.getByRole('button', { name: 'Show those that failed' }).click();
   await page.getByText('1 trace in the last hour, all failed').waitFor();
   expect(await page.getByRole('listitem').count()).toBe(1);
 });
 
-test.each(['mouse', 'keyboard'])(
-  'an area of the chart that is chosen by %s leaves its traces in the list',
-  async (by) => {
-    const page = await browser.open(`${node.url}/ui/`);
-    const rows = page.getByRole('listitem');
-    const slow = page.getByRole('gridcell', { name: '1 failed' });
-    await rows.nth(49).waitFor();
-    if (by === 'keyboard') {
-      await slow.focus();
-      // The chart stays as it is when a minute begins and the page is drawn again.
-      await page.evaluate('{ const now = Date.now; Date.now = () => now() + 60_000; }');
-      await page.keyboard.press('u');
-      await page.keyboard.press('Shift+ArrowUp');
-      await page.keyboard.press('Shift+ArrowDown');
-      await page.keyboard.press('Shift+ArrowDown');
-      await page.keyboard.press('Enter');
-    } else {
-      // The sentence above the chart comes last, and can move the chart.
-      await page.waitForLoadState('networkidle');
-      const { x = 0, y = 0, width = 0 } = (await slow.boundingBox()) ?? {};
-      await page.mouse.move(x - 5, y + 20);
-      await page.mouse.down();
-      await page.mouse.move(x + width / 2, y + 3, { steps: 3 });
-      await page.mouse.up();
-    }
-    await rows.filter({ hasText: 'Pay 1500' }).waitFor();
-    await rows.filter({ hasText: 'Pay 20' }).first().waitFor({ state: 'detached' });
-    expect(await rows.count()).toBe(1);
-    expect(await barriersOn(page)).toEqual([]);
-    const { searchParams } = new URL(page.url());
-    expect(BigInt(searchParams.get('from') ?? '') % 60_000_000_000n).toBe(0n);
-    // What is chosen is in the address.
-    await page.reload();
-    await rows.filter({ hasText: 'Pay 1500' }).waitFor();
-    await page.getByRole('button', { name: /^over/ }).click();
-    await rows.nth(49).waitFor();
-  },
-);
+test.each(['mouse', 'keyboard'])('filters the list to a chart area selected by %s', async (inputDevice) => {
+  const page = await browser.open(`${node.url}/ui/`);
+  const rows = page.getByRole('listitem');
+  const slowCell = page.getByRole('gridcell', { name: '1 failed' });
+  await rows.nth(49).waitFor();
+  if (inputDevice === 'keyboard') {
+    await slowCell.focus();
+    // The chart must not shift when the page re-renders in a new minute.
+    await page.evaluate('{ const now = Date.now; Date.now = () => now() + 60_000; }');
+    await page.keyboard.press('u');
+    await page.keyboard.press('Shift+ArrowUp');
+    await page.keyboard.press('Shift+ArrowDown');
+    await page.keyboard.press('Shift+ArrowDown');
+    await page.keyboard.press('Enter');
+  } else {
+    // The summary above the chart loads last, and can move the chart.
+    await page.waitForLoadState('networkidle');
+    const { x = 0, y = 0, width = 0 } = (await slowCell.boundingBox()) ?? {};
+    await page.mouse.move(x - 5, y + 20);
+    await page.mouse.down();
+    await page.mouse.move(x + width / 2, y + 3, { steps: 3 });
+    await page.mouse.up();
+  }
+  await rows.filter({ hasText: 'Pay 1500' }).waitFor();
+  await rows.filter({ hasText: 'Pay 20' }).first().waitFor({ state: 'detached' });
+  expect(await rows.count()).toBe(1);
+  expect(await barriersOn(page)).toEqual([]);
+  const { searchParams } = new URL(page.url());
+  expect(BigInt(searchParams.get('from') ?? '') % 60_000_000_000n).toBe(0n);
+  // The selection is stored in the URL.
+  await page.reload();
+  await rows.filter({ hasText: 'Pay 1500' }).waitFor();
+  await page.getByRole('button', { name: /^over/ }).click();
+  await rows.nth(49).waitFor();
+});
 
-test('any time can be chosen, and the back button returns from it', async () => {
+test('accepts a custom time range, and restores the previous one on Back', async () => {
   const page = await browser.open(`${node.url}/ui/`);
   await page.getByText('85 traces in the last hour').waitFor();
   await page.getByText('other time').click();
   await page.getByLabel('from', { exact: true }).fill('2026-01-05T05:00');
-  // What somebody types stays when the page gets an answer.
+  // Typed input survives a refresh of the results.
   await page.getByRole('button', { name: 'refresh' }).click();
   await page.waitForLoadState('networkidle');
   await page.getByText('other time').click();
@@ -105,7 +102,7 @@ test('any time can be chosen, and the back button returns from it', async () => 
   await page.getByText('85 traces in the last hour').waitFor();
 });
 
-test('the keyboard gets to all traces of a list', async () => {
+test('reaches every trace in the list by keyboard', async () => {
   const page = await browser.open(`${node.url}/ui/`);
   const rows = page.getByRole('listitem');
   await rows.nth(49).waitFor();
@@ -113,7 +110,7 @@ test('the keyboard gets to all traces of a list', async () => {
   await page.keyboard.press('End');
   await rows.nth(84).waitFor();
   await page.keyboard.press('End');
-  // The button does not take the key.
+  // The focused button must not consume the key.
   await page.keyboard.press('Enter');
   await page.waitForURL(/\/ui\/trace\//);
   await page.goBack();
@@ -121,7 +118,7 @@ test('the keyboard gets to all traces of a list', async () => {
   expect(await rows.nth(84).getAttribute('aria-current')).toBe('true');
 });
 
-test('the page says what the slow traces have in common, and finds the others like them', async () => {
+test('shows what slow traces have in common, and searches for that condition', async () => {
   const page = await browser.open(`${node.url}/ui/?over=134217728`, 'light');
   await page.getByText('Those over 134 ms more often have card=amex: 5 of 5, and 0 of').waitFor();
   await page.keyboard.press('w');
@@ -129,45 +126,45 @@ test('the page says what the slow traces have in common, and finds the others li
   expect(await barriersOn(page)).toEqual([]);
   await page.getByRole('button', { name: 'only these' }).first().click();
   await page.getByText('5 traces in the last hour, 1 failed').waitFor();
-  // The list has an answer of its own.
+  // The list is loaded by a separate request.
   await page.getByText('These are all.').waitFor();
   expect(await page.getByRole('listitem').count()).toBe(5);
   expect(page.url()).toBe(`${node.url}/ui/?q=%7Broot%7D+%7Bcard%3Damex%7D`);
 });
 
-test('a phone has the columns and the download, too', async () => {
+test('offers the column and download menus on a phone', async () => {
   const page = await browser.open(`${node.url}/ui/`, 'light', { width: 360, height: 800 });
-  for (const word of ['columns', 'searches', 'download']) {
-    const tool = page.getByText(word, { exact: true });
-    await tool.click();
-    expect((await tool.boundingBox())?.height).toBeGreaterThanOrEqual(36);
+  for (const label of ['columns', 'searches', 'download']) {
+    const menu = page.getByText(label, { exact: true });
+    await menu.click();
+    expect((await menu.boundingBox())?.height).toBeGreaterThanOrEqual(36);
     expect(await page.evaluate('document.querySelector(".page").scrollWidth')).toBeLessThanOrEqual(360);
   }
   await page.getByRole('button', { name: 'as CSV' }).waitFor();
 });
 
-test('the first sentence is about the traces below it, and never about those of the search before', async () => {
+test("never shows the previous search's summary above new results", async () => {
   const page = await browser.open(`${node.url}/ui/`);
   await page.getByText('85 traces in the last hour').waitFor();
-  const { promise: isAnswered, resolve: answer } = Promise.withResolvers<void>();
-  // The page asks again when the list has begun. Each question waits.
+  const { promise: released, resolve: release } = Promise.withResolvers<void>();
+  // The page repeats the request once the list starts loading, so hold back every request.
   await page.route('**/traces/histogram?*', async (route) => {
-    await isAnswered;
+    await released;
     await route.continue();
   });
-  const isAsked = page.waitForRequest('**/traces/histogram?*');
+  const histogramRequest = page.waitForRequest('**/traces/histogram?*');
   await page.keyboard.press('/');
   await page.keyboard.type('trace>100ms');
   await page.keyboard.press('Enter');
-  await isAsked;
+  await histogramRequest;
   await page.getByRole('heading', { name: 'Searching for traces' }).waitFor();
-  answer();
+  release();
   await page.getByText('5 traces in the last hour').waitFor();
   expect(await page.getByRole('listitem').count()).toBe(5);
   await page.getByText('more often have card=amex: 5 of 5, and 0 of').waitFor();
 });
 
-test('a plain word is found where it is stored, and operations are suggested without their service', async () => {
+test('finds the attribute that contains a bare word, and suggests operations without requiring a service', async () => {
   const page = await browser.open(`${node.url}/ui/`);
   const search = async (typed: string, ...keys: readonly string[]): Promise<void> => {
     await page.keyboard.press('/');
@@ -184,7 +181,7 @@ test('a plain word is found where it is stored, and operations are suggested wit
   await page.keyboard.press('Enter');
   await page.getByText('No trace matches').waitFor();
   expect(page.url()).toContain('q=*%3Dnobody');
-  // Tab waits for the suggestions.
+  // Tab waits for the suggestions to load.
   await search('operation:1500', 'Tab');
   await expect.poll(() => page.getByRole('combobox').inputValue()).toBe('operation:"Pay 1500" ');
   await page.keyboard.press('Enter');
@@ -196,12 +193,12 @@ test.each([
   ['service:"till', 'service:"till"'],
   ['status:failed', 'status:error'],
   ['operation:Pay 200', 'operation:"Pay 200"'],
-])('for %s, %s is offered', async (typed, offered) => {
+])('corrects %s to %s', async (typed, suggestion) => {
   const page = await browser.open(`${node.url}/ui/?q=${encodeURIComponent(typed)}`);
-  await page.getByRole('button', { name: `search for ${offered}`, exact: true }).waitFor();
+  await page.getByRole('button', { name: `search for ${suggestion}`, exact: true }).waitFor();
 });
 
-test('Space shows what is in a trace before it is opened, and x marks two to compare', async () => {
+test('previews a trace on Space, and marks two traces for comparison with x', async () => {
   const page = await browser.open(`${node.url}/ui/?q=error`);
   await page.getByRole('listitem').filter({ hasText: 'Pay 1500' }).waitFor();
   await page.keyboard.press('Space');
@@ -216,14 +213,14 @@ test('Space shows what is in a trace before it is opened, and x marks two to com
   await page.waitForURL(/\/ui\/compare\/[\da-f]{32}\/[\da-f]{32}$/);
 });
 
-test('brackets go to the trace before and after with the same operation', async () => {
+test('steps to the previous and next trace of the same operation with the bracket keys', async () => {
   const page = await browser.open(`${node.url}/ui/?q=operation:"Pay 200"`);
   const rows = page.getByRole('listitem');
   await rows.nth(3).waitFor();
   const links = await rows.getByRole('link').all();
-  const addresses = await Promise.all(links.map((link) => link.getAttribute('href')));
+  const hrefs = await Promise.all(links.map((link) => link.getAttribute('href')));
   await page.keyboard.press('Enter');
-  for (const [key, at] of [
+  for (const [key, index] of [
     ['[', 1],
     ['[', 2],
     [']', 1],
@@ -231,7 +228,7 @@ test('brackets go to the trace before and after with the same operation', async 
   ] as const) {
     await page.getByRole('heading', { name: 'Pay 200' }).waitFor();
     await page.keyboard.press(key);
-    await page.waitForURL(node.url + addresses[at]);
+    await page.waitForURL(node.url + hrefs[index]);
   }
   await page.getByRole('heading', { name: 'Pay 200' }).waitFor();
   await page.keyboard.press(']');

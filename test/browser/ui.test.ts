@@ -1,4 +1,4 @@
-/** The web UI of a real node in a real browser. One test is one story. */
+/** End-to-end tests of the web UI's main workflows, with a real node and a real browser. */
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { OneNode } from '../api/one-node.ts';
 import { barriersOn, TestBrowser } from '../support/browser.ts';
@@ -10,11 +10,11 @@ const shop = sampleTraces(new SeededRandom(7));
 let node: OneNode;
 let browser: TestBrowser;
 
-/** Exports these traces, and returns their ids. */
-async function send(...roots: readonly Call[]): Promise<string[]> {
-  const spansOf: SampleSpans = new Map();
-  const ids = roots.map((root, index) => shop.encode(root, Date.now() - index * 1_000, spansOf));
-  await exportSpans(node.url, spansOf);
+/** Exports the traces, and returns their IDs. */
+async function exportTraces(...roots: readonly Call[]): Promise<string[]> {
+  const spans: SampleSpans = new Map();
+  const ids = roots.map((root, index) => shop.encode(root, Date.now() - index * 1_000, spans));
+  await exportSpans(node.url, spans);
   return ids;
 }
 
@@ -23,20 +23,20 @@ beforeAll(async () => {
 });
 afterAll(() => tearDown(browser, node));
 
-test('a new cluster says how to send spans, and takes the first trace from the page itself', async () => {
-  const [page, other] = await Promise.all([browser.open(`${node.url}/`), browser.open(`${node.url}/`)]);
-  await other.getByText('No spans yet').waitFor();
-  expect(await barriersOn(other)).toEqual([]);
+test('shows setup instructions on an empty cluster, and sends a first trace from the page', async () => {
+  const [page, otherTab] = await Promise.all([browser.open(`${node.url}/`), browser.open(`${node.url}/`)]);
+  await otherTab.getByText('No spans yet').waitFor();
+  expect(await barriersOn(otherTab)).toEqual([]);
   await page.getByText('No spans yet').waitFor();
   await page.getByRole('button', { name: 'send a trace from this page' }).click();
   await page.getByRole('heading', { name: 'load the page' }).waitFor();
   await page.getByText('Complete: all spans that arrived').waitFor();
-  // Nobody touched this one.
-  await other.getByRole('listitem').filter({ hasText: 'load the page' }).waitFor();
+  // The other tab updates without any interaction.
+  await otherTab.getByRole('listitem').filter({ hasText: 'load the page' }).waitFor();
 });
 
-test('a traceparent that is pasted into the box opens the trace', async () => {
-  const [id = ''] = await send(shop.checkout());
+test('opens a trace when a traceparent is pasted into the search box', async () => {
+  const [id = ''] = await exportTraces(shop.checkout());
   const page = await browser.open(`${node.url}/ui/`);
   await page.keyboard.press('/');
   await page.keyboard.type(`00-${id}-00f067aa0ba902b7-01`);
@@ -45,9 +45,9 @@ test('a traceparent that is pasted into the box opens the trace', async () => {
   expect(page.url()).toBe(`${node.url}/ui/trace/${id}`);
 });
 
-test('without a mouse: search, open, select the failed span, find, and go back', async () => {
+test('searches, opens a trace, selects the failed span, finds text and goes back by keyboard', async () => {
   const failed: Call = { service: 'bank', name: 'Debit', kind: 2, ownMs: 20, failure: 'no money' };
-  await send({ service: 'till', name: 'Pay', kind: 2, ownMs: 5, calls: [failed] });
+  await exportTraces({ service: 'till', name: 'Pay', kind: 2, ownMs: 5, calls: [failed] });
   const page = await browser.open(`${node.url}/ui/`);
   await page.keyboard.press('/');
   await page.keyboard.type('service:bank error');
@@ -59,22 +59,22 @@ test('without a mouse: search, open, select the failed span, find, and go back',
   await page.keyboard.press('e');
   await page.getByRole('complementary').getByText('no money').first().waitFor();
   await page.keyboard.press('Escape');
-  // The same with the mouse.
+  // Select the failed span again, with the mouse.
   await page.getByRole('button', { name: '1 error' }).click();
   await page.getByRole('treeitem', { name: /^bank Debit/, selected: true }).waitFor();
   await page.keyboard.press('/');
   await page.keyboard.type('till');
   await page.keyboard.press('Enter');
   await page.getByRole('treeitem', { name: /^till Pay/, selected: true }).waitFor();
-  // What is selected and found is in the address.
+  // The selection and the find text are stored in the URL.
   await page.reload();
   await page.getByRole('treeitem', { name: /^till Pay/, selected: true }).waitFor();
   await page.goBack();
   await page.getByRole('listitem').filter({ hasText: 'till Pay' }).waitFor();
 });
 
-test('with a mouse: a link to one span, and the keys', async () => {
-  const [id = ''] = await send({ service: 'till', name: 'Pay', kind: 2, ownMs: 5 });
+test('copies a link to a span and opens the keyboard help with the mouse', async () => {
+  const [id = ''] = await exportTraces({ service: 'till', name: 'Pay', kind: 2, ownMs: 5 });
   const page = await browser.open(`${node.url}/ui/trace/${id}`);
   await page.getByRole('treeitem', { name: /^till Pay/ }).click();
   await page.getByRole('complementary').getByRole('button', { name: 'copy link' }).click();
@@ -84,9 +84,9 @@ test('with a mouse: a link to one span, and the keys', async () => {
   await page.getByRole('dialog').getByText('copy a link to what you see').waitFor();
 });
 
-test('a flame graph is another drawing of the same rows', async () => {
+test('shares the selection between the flame graph and the waterfall', async () => {
   const query: Call = { service: 'db', name: 'SELECT', kind: 3, ownMs: 20 };
-  const [id = ''] = await send({ service: 'till', name: 'Pay', kind: 2, ownMs: 5, calls: [query] });
+  const [id = ''] = await exportTraces({ service: 'till', name: 'Pay', kind: 2, ownMs: 5, calls: [query] });
   const page = await browser.open(`${node.url}/ui/trace/${id}`);
   await page.getByRole('treeitem').nth(1).waitFor();
   await page.keyboard.press('v');
@@ -95,15 +95,15 @@ test('a flame graph is another drawing of the same rows', async () => {
   for (const key of ['j', 'j']) await page.keyboard.press(key);
   await flame.getByRole('treeitem', { name: /^db SELECT/, selected: true }).waitFor();
   expect(await barriersOn(page)).toEqual([]);
-  // The box of the root is at the top.
+  // The root span is drawn at the top.
   await flame.locator('canvas').click({ position: { x: 300, y: 10 } });
   await page.getByRole('complementary').getByRole('heading', { name: 'Pay' }).waitFor();
   await page.getByRole('button', { name: 'flame graph' }).click();
   await page.getByRole('treeitem', { name: /^till Pay/, selected: true }).waitFor();
 });
 
-test('a mistake in a query is shown where it is, and Enter corrects it', async () => {
-  await send(shop.product());
+test('shows an error in a query, and applies the suggested correction on Enter', async () => {
+  await exportTraces(shop.product());
   const page = await browser.open(`${node.url}/ui/?q=servce:catalog`);
   await page.getByText('There is no field').waitFor();
   await page.keyboard.press('Enter');
@@ -111,8 +111,8 @@ test('a mistake in a query is shown where it is, and Enter corrects it', async (
   expect(page.url()).toBe(`${node.url}/ui/?q=service:catalog`);
 });
 
-test('the box suggests what could follow, with names that are stored', async () => {
-  await send(shop.checkout());
+test('autocompletes queries with stored service and operation names', async () => {
+  await exportTraces(shop.checkout());
   const page = await browser.open(`${node.url}/ui/`);
   await page.keyboard.press('/');
   await page.keyboard.type('service:che');
@@ -128,8 +128,8 @@ test('the box suggests what could follow, with names that are stored', async () 
   expect(page.url()).toBe(`${node.url}/ui/?q=service:checkout+operation:PlaceOrder`);
 });
 
-test('spans link to their logs, once the settings say where those are', async () => {
-  const [id = ''] = await send({ service: 'till', name: 'Pay', kind: 2, ownMs: 5 });
+test('links spans to their logs once a valid log URL is configured', async () => {
+  const [id = ''] = await exportTraces({ service: 'till', name: 'Pay', kind: 2, ownMs: 5 });
   const page = await browser.open(`${node.url}/ui/trace/${id}`);
   await page.getByRole('treeitem').first().waitFor();
   await page.keyboard.press('j');
@@ -145,43 +145,43 @@ test('spans link to their logs, once the settings say where those are', async ()
   expect(await link.getAttribute('href')).toBe(`https://logs.example/?trace=${id}`);
 });
 
-test('the text of spans is never run', async () => {
-  const evil = '<img src=x onerror="document.title=1"><script>document.title=1</script>';
-  const [id = ''] = await send({
-    service: evil,
-    name: evil,
+test('does not execute markup in span data', async () => {
+  const xssPayload = '<img src=x onerror="document.title=1"><script>document.title=1</script>';
+  const [id = ''] = await exportTraces({
+    service: xssPayload,
+    name: xssPayload,
     kind: 1,
     ownMs: 1,
-    attributes: { [evil]: evil },
-    failure: evil,
+    attributes: { [xssPayload]: xssPayload },
+    failure: xssPayload,
   });
   const page = await browser.open(`${node.url}/ui/trace/${id}`);
   await page.getByRole('treeitem').first().waitFor();
   await page.keyboard.press('e');
-  await page.getByRole('complementary').getByText(evil).first().waitFor();
+  await page.getByRole('complementary').getByText(xssPayload).first().waitFor();
   expect(await page.locator('main img, main script').count()).toBe(0);
   expect(await page.title()).toBe('Trace · Quorate');
 });
 
-test('20,000 spans need few elements, and scrolling makes none', async () => {
-  const [id = ''] = await send(shop.large(20_000));
+test('keeps the DOM small while scrolling through 20,000 spans', async () => {
+  const [id = ''] = await exportTraces(shop.large(20_000));
   const page = await browser.open(`${node.url}/ui/trace/${id}?show=all&groups=off`);
   await page.getByText('20,000 spans').waitFor();
   const elements = page.locator('main *');
   const count = await elements.count();
   expect(count).toBeLessThan(500);
   for (const _ of Array.from({ length: 20 })) await page.keyboard.press('PageDown');
-  // The panel about the selected span is not part of the rows.
+  // Count only the rows, because the details panel adds elements of its own.
   expect(await page.getByRole('treeitem').count()).toBeLessThan(45);
 });
 
-describe.each(['light', 'dark'] as const)('nobody is kept out of the %s pages', (theme) => {
+describe.each(['light', 'dark'] as const)('has no accessibility violations in the %s theme', (theme) => {
   test.each([
     ['traces', () => '/ui/'],
     ['a trace', (id: string) => `/ui/trace/${id}`],
-  ])('%s', async (_name, pathOf) => {
-    const [id = ''] = await send(shop.checkout());
-    const page = await browser.open(node.url + pathOf(id), theme);
+  ])('%s', async (_name, getPath) => {
+    const [id = ''] = await exportTraces(shop.checkout());
+    const page = await browser.open(node.url + getPath(id), theme);
     await page.getByText('POST /checkout').first().waitFor();
     await page.keyboard.press('j');
     expect(await barriersOn(page)).toEqual([]);

@@ -1,4 +1,4 @@
-/** AI agents: the bar leads to their conversations if there are some, and these to their stories, sums and traces. */
+/** End-to-end tests of the AI agents view: conversations, model and tool usage, and their traces. */
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { OneNode } from '../api/one-node.ts';
 import { formNames } from '../support/agents/forms.ts';
@@ -15,11 +15,11 @@ beforeAll(async () => {
 });
 afterAll(() => tearDown(browser, node));
 
-test('from the bar to a conversation, to the tool that fails, and to its traces', async () => {
-  const before = await browser.open(`${node.url}/ui/services`);
-  await before.waitForLoadState('networkidle');
-  const inBar = { name: 'AI agents' };
-  expect(await before.getByRole('link', inBar).count()).toBe(0);
+test('navigates from the navigation bar to a conversation, a failing tool, and its traces', async () => {
+  const emptyPage = await browser.open(`${node.url}/ui/services`);
+  await emptyPage.waitForLoadState('networkidle');
+  const navLink = { name: 'AI agents' };
+  expect(await emptyPage.getByRole('link', navLink).count()).toBe(0);
 
   const random = new SeededRandom(5);
   for (const form of formNames)
@@ -29,7 +29,7 @@ test('from the bar to a conversation, to the tool that fails, and to its traces'
       expect(sent.status).toBe(200);
     }
   const page = await browser.open(`${node.url}/ui/`);
-  await page.getByRole('link', inBar).click();
+  await page.getByRole('link', navLink).click();
   await page.getByText('10 conversations of AI agents in the last hour. All had a failure.').waitFor();
   expect(await barriersOn(page)).toEqual([]);
   await page
@@ -41,20 +41,20 @@ test('from the bar to a conversation, to the tool that fails, and to its traces'
   const conversation = page.getByRole('region', { name: 'Conversation' });
   await conversation.locator('[aria-current]').getByText('card declined').waitFor();
 
-  await page.getByRole('link', inBar).click();
+  await page.getByRole('link', navLink).click();
   await page.getByRole('button', { name: 'models' }).click();
-  const sentence = page.getByRole('heading', { name: /calls of models/ });
-  expect(await sentence.textContent()).toMatch(/^\d+ calls of models in the last hour\. 10 failed\. They read/);
+  const headline = page.getByRole('heading', { name: /calls of models/ });
+  expect(await headline.textContent()).toMatch(/^\d+ calls of models in the last hour\. 10 failed\. They read/);
   await page.getByText('No price is known for opal-4').waitFor();
   await page.getByRole('button', { name: 'tools' }).click();
-  const pay = page.getByRole('row', { name: /^pay_credit 20 ✕ 50 %/ });
-  await pay.waitFor();
+  const payRow = page.getByRole('row', { name: /^pay_credit 20 ✕ 50 %/ });
+  await payRow.waitFor();
   expect(await barriersOn(page)).toEqual([]);
-  await pay.getByRole('link', { name: '✕' }).click();
+  await payRow.getByRole('link', { name: '✕' }).click();
   await page.getByText(/^10 traces in the last hour/).waitFor();
 });
 
-test('a word finds the conversations in which it was said', async () => {
+test('finds the conversations that contain a word', async () => {
   const page = await browser.open(`${node.url}/ui/agents`);
   await page.getByText('10 conversations').waitFor();
   await page.keyboard.press('/');
@@ -70,14 +70,14 @@ test('a word finds the conversations in which it was said', async () => {
   await page.close();
 });
 
-test('old links lead to the sums', async () => {
+test('redirects the old usage URL to the agents view', async () => {
   const page = await browser.open(`${node.url}/ui/usage?last=6h`);
   await page.getByText(/calls of models in the last 6 h/).waitFor();
   expect(new URL(page.url()).pathname).toBe('/ui/agents');
   await page.close();
 });
 
-test.each([360, 845, 1_440])('at %i px nothing is cut off', async (width) => {
+test.each([360, 845, 1_440])('does not overflow horizontally at %i px', async (width) => {
   const page = await browser.open(`${node.url}/ui/agents`, 'light', { width, height: 800 });
   await page
     .getByRole('link', { name: /My order 4711/ })

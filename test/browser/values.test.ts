@@ -1,4 +1,4 @@
-/** What a span says: long prompts, JSON, SQL and stack traces, as people read them. */
+/** Tests how the span details panel displays long prompts, JSON and stack traces. */
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { OneNode } from '../api/one-node.ts';
 import { barriersOn, TestBrowser } from '../support/browser.ts';
@@ -11,29 +11,34 @@ beforeAll(async () => {
 });
 afterAll(() => tearDown(browser, node));
 
-const evil = '<script>document.title=1</script>';
+const xssPayload = '<script>document.title=1</script>';
 const messages = Array.from({ length: 40 }, (_, turn) => ({
   role: turn % 2 === 0 ? 'user' : 'assistant',
-  parts: [{ type: 'text', content: `Turn ${turn}: ${evil}\nThanks. ${'Please be exact. '.repeat(50)}`, id: turn }],
+  parts: [
+    { type: 'text', content: `Turn ${turn}: ${xssPayload}\nThanks. ${'Please be exact. '.repeat(50)}`, id: turn },
+  ],
 }));
 const frames = Array.from({ length: 60 }, (_, line) => `\n\tat example.bank.Till.pay(Till.java:${line})`).join('');
 
-let traces = 0;
-/** A page with the panel of a failed span that has these attributes. */
-async function opened(attributes: Readonly<Record<string, string>>) {
-  traces += 1;
-  const traceId = `${traces}`.padStart(32, 'b');
-  const list = (texts: Readonly<Record<string, string>>) =>
-    Object.entries(texts).map(([key, stringValue]) => ({ key, value: { stringValue } }));
+let traceCount = 0;
+/** Exports a failed span with these attributes, and opens its details panel. */
+async function openSpanPanel(attributes: Readonly<Record<string, string>>) {
+  traceCount += 1;
+  const traceId = `${traceCount}`.padStart(32, 'b');
+  const toAttributes = (values: Readonly<Record<string, string>>) =>
+    Object.entries(values).map(([key, stringValue]) => ({ key, value: { stringValue } }));
   const span = {
     traceId,
     spanId: '00f067aa0ba902b7',
     name: 'chat',
     startTimeUnixNano: `${Date.now() - 1_000}000000`,
     endTimeUnixNano: `${Date.now()}000000`,
-    attributes: list(attributes),
+    attributes: toAttributes(attributes),
     events: [
-      { name: 'exception', attributes: list({ 'exception.message': 'no', 'exception.stacktrace': `no${frames}` }) },
+      {
+        name: 'exception',
+        attributes: toAttributes({ 'exception.message': 'no', 'exception.stacktrace': `no${frames}` }),
+      },
     ],
     status: { code: 2 },
   };
@@ -49,12 +54,12 @@ async function opened(attributes: Readonly<Record<string, string>>) {
   return { page, panel };
 }
 
-test('a prompt of 40 turns takes a screen, and the filter opens the turn that it finds', async () => {
-  const { page, panel } = await opened({ prompt: JSON.stringify(messages), prompt_tokens: '9731' });
-  const topOf = async (name: string) => (await panel.getByText(name, { exact: true }).boundingBox())?.y ?? 0;
-  expect((await topOf('prompt_tokens')) - (await topOf('prompt'))).toBeLessThan(900);
+test('collapses a 40-turn prompt to one screen, and expands the turn that matches the filter', async () => {
+  const { page, panel } = await openSpanPanel({ prompt: JSON.stringify(messages), prompt_tokens: '9731' });
+  const measureTop = async (name: string) => (await panel.getByText(name, { exact: true }).boundingBox())?.y ?? 0;
+  expect((await measureTop('prompt_tokens')) - (await measureTop('prompt'))).toBeLessThan(900);
   await panel.getByRole('button', { name: /^7 assistant/ }).click();
-  await panel.getByText(`Turn 7: ${evil}`).last().waitFor();
+  await panel.getByText(`Turn 7: ${xssPayload}`).last().waitFor();
   await panel.getByRole('searchbox').fill('turn 33');
   await panel.locator('mark').getByText('Turn 33').first().waitFor();
   expect(await panel.getByText('Turn 7:').count()).toBe(0);
@@ -66,31 +71,33 @@ test('a prompt of 40 turns takes a screen, and the filter opens the turn that it
   expect(await page.title()).toBe('Trace · Quorate');
 });
 
-test('the stack trace comes first, and each frame has one line', async () => {
-  const { panel } = await opened(Object.fromEntries(Array.from({ length: 130 }, (_, at) => [`key.${at}`, 'value'])));
-  const trace = panel.getByRole('group', { name: 'Stack trace' });
-  expect((await trace.boundingBox())?.y).toBeLessThan(500);
-  const height = async () => (await trace.boundingBox())?.height ?? 0;
-  const folded = await height();
+test('shows the stack trace first, with one line per frame', async () => {
+  const { panel } = await openSpanPanel(
+    Object.fromEntries(Array.from({ length: 130 }, (_, index) => [`key.${index}`, 'value'])),
+  );
+  const stackTrace = panel.getByRole('group', { name: 'Stack trace' });
+  expect((await stackTrace.boundingBox())?.y).toBeLessThan(500);
+  const height = async () => (await stackTrace.boundingBox())?.height ?? 0;
+  const collapsedHeight = await height();
   await panel.getByRole('button', { name: /^all/ }).click();
   await panel.getByRole('button', { name: 'only 12 lines' }).waitFor();
-  expect((await height()) / folded).toBeCloseTo(61 / 12, 0);
-  // Ten short attributes fit where five did.
+  expect((await height()) / collapsedHeight).toBeCloseTo(61 / 12, 0);
+  // A short attribute takes a single line.
   const attribute = await panel.getByRole('listitem').filter({ hasText: 'key.0' }).boundingBox();
   expect(attribute?.height).toBeLessThan(28);
 });
 
-test('a place in a value is searched everywhere, with the digits that were sent', async () => {
-  const { page, panel } = await opened({ call: '{"tool":"pay","order":9007199254740993}' });
-  const place = panel.getByRole('listitem').filter({ hasText: '9007199254740993' }).last();
-  await place.hover();
-  await place.getByRole('link', { name: 'search everywhere' }).click();
+test('searches for a nested JSON value without rounding large integers', async () => {
+  const { page, panel } = await openSpanPanel({ call: '{"tool":"pay","order":9007199254740993}' });
+  const item = panel.getByRole('listitem').filter({ hasText: '9007199254740993' }).last();
+  await item.hover();
+  await item.getByRole('link', { name: 'search everywhere' }).click();
   await page.getByRole('listitem').filter({ hasText: 'chat' }).first().waitFor();
   expect(new URL(page.url()).searchParams.get('q')).toBe(String.raw`call=/"order":9007199254740993\b/`);
 });
 
-test('the panel can be made wider by mouse and by keys, and stays so', async () => {
-  const { page, panel } = await opened({ a: 'b' });
+test('resizes the panel by mouse and keyboard, and keeps the width after a reload', async () => {
+  const { page, panel } = await openSpanPanel({ a: 'b' });
   const width = async () => Math.round((await panel.boundingBox())?.width ?? 0);
   const before = await width();
   const edge = page.getByRole('separator', { name: 'Width of the details' });

@@ -21,8 +21,8 @@ const createOrder = (traceId: string, ...spanIds: string[]): Order => ({ traceId
 
 test('passes when each acknowledged span is returned once, whether or not unacknowledged spans are present', async () => {
   const ledger = new Ledger();
-  ledger.sent(createOrder('t', 'a', 'b', 'c'));
-  ledger.sent(createOrder('u', 'd'));
+  ledger.recordSent(createOrder('t', 'a', 'b', 'c'));
+  ledger.recordSent(createOrder('u', 'd'));
   ledger.recordAck(createAck('t', ['a', 'b'], 5));
   expect(ledger).toMatchObject({ spansSent: 4, spansAcked: 2, tracesAcked: 0 });
   for (const stored of [
@@ -36,8 +36,8 @@ test('passes when each acknowledged span is returned once, whether or not unackn
 
 test('reports missing, duplicate and unexpected spans separately', async () => {
   const ledger = new Ledger();
-  ledger.sent(createOrder('t', 'a', 'b'));
-  ledger.sent(createOrder('u', 'c'));
+  ledger.recordSent(createOrder('t', 'a', 'b'));
+  ledger.recordSent(createOrder('u', 'c'));
   ledger.recordAck(createAck('t', ['a', 'b'], 5));
   ledger.recordAck(createAck('u', ['c'], 9));
   const verification = await ledger.verify(createFakeClient({ t: ['a', 'a', 'x'] }));
@@ -50,7 +50,7 @@ test('reports missing, duplicate and unexpected spans separately', async () => {
 test('exports every span of each order across five services, and fails one order in eight', async () => {
   const exporter = new InMemorySpanExporter();
   const shop = new Shop(() => exporter);
-  const orders = Array.from({ length: 16 }, () => shop.order());
+  const orders = Array.from({ length: 16 }, () => shop.placeOrder());
   await shop.flush();
   const exported = Map.groupBy(exporter.getFinishedSpans(), (span) => span.spanContext().traceId);
   const names = new Set(exporter.getFinishedSpans().map((span) => span.resource.attributes['service.name']));

@@ -53,7 +53,7 @@ export async function httpApi(isComplete: (lines: ReadonlySet<string>) => boolea
   await send('/api/v1/cluster/members', { id: 'n2' });
   await until('"voterSets":[["n1","n2"]]');
   const shop = new Shop(() => new OTLPTraceExporter({ url: `${first}/v1/traces` }));
-  const orders = Array.from({ length: 24 }, () => shop.order());
+  const orders = Array.from({ length: 24 }, () => shop.placeOrder());
   // One has errors, the other one has links.
   const ids = [true, false].map((failed) => orders.find((order) => order.failed === failed)?.traceId ?? '');
   await shop.flush();
@@ -70,7 +70,7 @@ export async function httpApi(isComplete: (lines: ReadonlySet<string>) => boolea
   await send('/api/v1/deletions', { where: `trace:${deleted}`, confirm: 1, ticket: 'DSR-812' });
   await send('/api/v1/deletions', { traceId: 'x' });
   // A deletion empties the service graph, and a histogram without a series shows no labels.
-  shop.order();
+  shop.placeOrder();
   await shop.flush();
 
   await send('/api/v1/cluster/mode', { mode: 'ap' });

@@ -14,7 +14,7 @@ beforeAll(async () => {
   node = await OneNode.start();
   const exporter = new OTLPTraceExporter({ url: `${node.url}/v1/traces` });
   const shop = new Shop(() => exporter);
-  for (let order = 0; order < 100; order += 1) shop.order();
+  for (let order = 0; order < 100; order += 1) shop.placeOrder();
   await shop.flush();
   client = new Client({ name: 'test', version: '1' });
   await client.connect(new StreamableHTTPClientTransport(new URL(`${node.url}/mcp`)));

@@ -1,4 +1,4 @@
-/** A trace saved as a file, in a real browser. One test is one story. */
+/** Tests saving a trace as a self-contained HTML file. */
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -7,31 +7,31 @@ import { afterAll, beforeAll, expect, test } from 'vitest';
 import { OneNode } from '../api/one-node.ts';
 import { barriersOn, TestBrowser } from '../support/browser.ts';
 
-const folder = mkdtempSync(join(tmpdir(), 'quorate-saved-'));
+const directory = mkdtempSync(join(tmpdir(), 'quorate-saved-'));
 const traceId = '4bf92f3577b34da6a3ce929d0e0e4736';
-const evil = '</script><img src=x onerror="document.title=1"><script>document.title=1</script><!--';
+const xssPayload = '</script><img src=x onerror="document.title=1"><script>document.title=1</script><!--';
 let node: OneNode;
 let browser: TestBrowser;
 
-/** Two spans that have this text wherever a span can have text. */
-async function sendEverywhere(text: string): Promise<void> {
+/** Exports two spans that contain `text` in every string field. */
+async function exportSpansWithText(text: string): Promise<void> {
   const attributes = [{ key: text, value: { stringValue: text } }];
-  const ns = (ms: number): string => `${Date.now() - 1_000 + ms}000000`;
-  const span = (spanId: string, parentSpanId: string, from: number, to: number) => ({
+  const toUnixNano = (ms: number): string => `${Date.now() - 1_000 + ms}000000`;
+  const createSpan = (spanId: string, parentSpanId: string, from: number, to: number) => ({
     traceId,
     spanId,
     parentSpanId,
     traceState: text,
     name: text,
     kind: 2,
-    startTimeUnixNano: ns(from),
-    endTimeUnixNano: ns(to),
+    startTimeUnixNano: toUnixNano(from),
+    endTimeUnixNano: toUnixNano(to),
     attributes,
-    events: [{ timeUnixNano: ns(from), name: text, attributes }],
+    events: [{ timeUnixNano: toUnixNano(from), name: text, attributes }],
     links: [{ traceId, spanId, traceState: text, attributes }],
     status: { code: 2, message: text },
   });
-  const spans = [span('00f067aa0ba902b7', '', 0, 90), span('00f067aa0ba902b8', '00f067aa0ba902b7', 20, 70)];
+  const spans = [createSpan('00f067aa0ba902b7', '', 0, 90), createSpan('00f067aa0ba902b8', '00f067aa0ba902b7', 20, 70)];
   const resource = { attributes: [...attributes, { key: 'service.name', value: { stringValue: text } }] };
   const scopeSpans = [{ scope: { name: text, version: text, attributes }, spans }];
   const response = await fetch(`${node.url}/v1/traces`, {
@@ -48,22 +48,22 @@ beforeAll(async () => {
 afterAll(async () => {
   await browser.close();
   await node.stop();
-  rmSync(folder, { recursive: true });
+  rmSync(directory, { recursive: true });
   expect(browser.complaints).toEqual([]);
 });
 
-test('a saved trace opens from the disk without any network, and runs nothing that its spans say', async () => {
-  await sendEverywhere(evil);
-  const page = await browser.open(`${node.url}/ui/trace/${traceId}?find=${encodeURIComponent(evil)}`);
+test('opens a saved trace offline, and does not execute markup from its spans', async () => {
+  await exportSpansWithText(xssPayload);
+  const page = await browser.open(`${node.url}/ui/trace/${traceId}?find=${encodeURIComponent(xssPayload)}`);
   await page.getByRole('treeitem').nth(1).waitFor();
   const [download] = await Promise.all([
     page.waitForEvent('download'),
     page.getByRole('button', { name: 'save' }).click(),
   ]);
-  const file = join(folder, download.suggestedFilename());
+  const file = join(directory, download.suggestedFilename());
   await download.saveAs(file);
   const html = readFileSync(file, 'utf8');
-  // The file is long, so a failure must not print it.
+  // Compare booleans, so that a failure does not print the whole file.
   expect(html.includes(`content="default-src 'none'; script-src 'sha256-`)).toBe(true);
   expect(html.includes('<img')).toBe(false);
 
@@ -76,22 +76,22 @@ test('a saved trace opens from the disk without any network, and runs nothing th
   await saved.getByText('Complete: all spans that arrived').waitFor();
   for (const key of ['e', 'e']) await saved.keyboard.press(key);
   const details = saved.getByRole('complementary', { name: 'The selected span' });
-  // The reason, the name, two attributes of the span, and so on.
-  await details.getByText(evil).nth(8).waitFor();
+  // The status message, the name, the attributes, and so on.
+  await details.getByText(xssPayload).nth(8).waitFor();
   expect(await saved.locator('img').count()).toBe(0);
-  expect(await saved.title()).toBe(`${evil} · Quorate`);
+  expect(await saved.title()).toBe(`${xssPayload} · Quorate`);
   expect(await barriersOn(saved)).toEqual([]);
   expect(requests.filter((url) => !url.startsWith('file:'))).toEqual([]);
 
-  // The printer gets all rows, and not only those on the screen.
+  // Printing includes all rows, not only the visible ones.
   await saved.evaluate(
     `addEventListener('beforeprint', () => void (document.title = document.querySelector('.printed').textContent))`,
   );
   await saved.pdf();
-  expect((await saved.title()).split(evil)).toHaveLength(5);
+  expect((await saved.title()).split(xssPayload)).toHaveLength(5);
   await saved.locator('.printed').waitFor({ state: 'detached' });
 
-  // What is selected is in the address of the file, too.
+  // The selection is stored in the file's URL, too.
   await saved.reload();
   await details.waitFor();
   await saved.keyboard.press('/');

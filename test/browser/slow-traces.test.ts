@@ -1,4 +1,4 @@
-/** What is slow for its kind, on a real node in a real browser. */
+/** Tests how the UI identifies traces that are slow relative to their operation. */
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { type Call, type SampleSpans, sampleTraces } from '../../cluster/sample/sample-traces.ts';
 import { OneNode } from '../api/one-node.ts';
@@ -10,25 +10,25 @@ const shop = sampleTraces(new SeededRandom(12));
 let node: OneNode;
 let browser: TestBrowser;
 
-const call = (name: string, ownMs: number, card: string): Call => ({
+const createCall = (name: string, ownMs: number, card: string): Call => ({
   ...{ service: 'till', name, kind: 2, ownMs },
   calls: [{ service: 'bank', name: 'Debit', kind: 2, ownMs: 1, attributes: { card } }],
 });
 
 beforeAll(async () => {
   [node, browser] = await Promise.all([OneNode.start(), TestBrowser.start()]);
-  const spansOf: SampleSpans = new Map();
+  const spans: SampleSpans = new Map();
   const roots = [
-    ...Array.from({ length: 40 }, () => call('Report', 2_000, 'visa')),
-    ...[1_500, 300, 300, 300].map((ms) => call('Pay', ms, 'amex')),
-    ...Array.from({ length: 96 }, () => call('Pay', 20, 'visa')),
+    ...Array.from({ length: 40 }, () => createCall('Report', 2_000, 'visa')),
+    ...[1_500, 300, 300, 300].map((ms) => createCall('Pay', ms, 'amex')),
+    ...Array.from({ length: 96 }, () => createCall('Pay', 20, 'visa')),
   ];
-  for (const [at, root] of roots.entries()) shop.encode(root, Date.now() - 10 * at, spansOf);
-  await exportSpans(node.url, spansOf);
+  for (const [index, root] of roots.entries()) shop.encode(root, Date.now() - 10 * index, spans);
+  await exportSpans(node.url, spans);
 });
 afterAll(() => tearDown(browser, node));
 
-test('reports that always take long are not slow, and payments that take longer than others are', async () => {
+test('treats a trace as slow only relative to other traces of the same operation', async () => {
   const page = await browser.open(`${node.url}/ui/`);
   const rows = page.getByRole('listitem');
   await page.getByText('Slow traces more often have card=amex: 4 of 4, and 0 of').waitFor();
@@ -42,12 +42,12 @@ test('reports that always take long are not slow, and payments that take longer 
   await page.getByRole('heading', { name: 'Pay' }).first().waitFor();
   await page.keyboard.press('j');
   await page.getByText('slower than 99 % of 100 such calls in that hour').waitFor();
-  // Compared with a usual one, it says why.
+  // The comparison with a typical trace names the cause.
   await page.keyboard.press('b');
   await page.getByText(/^A has card=amex in bank, B has not\. Of the slowest traces/).waitFor();
 });
 
-test('the longest traces come first, and not the longest of the newest', async () => {
+test('sorts by duration across all matching traces, not only the newest page', async () => {
   const page = await browser.open(`${node.url}/ui/`);
   const rows = page.getByRole('listitem');
   await rows.nth(49).waitFor();
@@ -57,10 +57,10 @@ test('the longest traces come first, and not the longest of the newest', async (
   await rows.nth(40).filter({ hasText: '1.50 s' }).waitFor();
 });
 
-test('slow traces that were compared with none have nothing to say', async () => {
+test('draws no conclusion about slow traces when there is no baseline', async () => {
   const page = await browser.open('about:blank');
-  const nothing = { query: 'root', inside: 18, outside: 0, differences: [], sampled: true };
-  await page.route('**/traces/differences?*', (route) => route.fulfill({ json: nothing }));
+  const noBaseline = { query: 'root', inside: 18, outside: 0, differences: [], sampled: true };
+  await page.route('**/traces/differences?*', (route) => route.fulfill({ json: noBaseline }));
   await page.goto(`${node.url}/ui/?why=slow`);
   await page.getByText('Too few traces were found in time to compare them').waitFor();
   expect(await page.getByText('nothing in common').count()).toBe(0);

@@ -1,4 +1,4 @@
-/** No view scrolls sideways, on any screen from 360 px on. */
+/** No view may scroll horizontally on screens that are at least 360 px wide. */
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { OneNode } from '../api/one-node.ts';
 import { TestBrowser } from '../support/browser.ts';
@@ -7,42 +7,49 @@ import { SeededRandom } from '../support/seeded-random.ts';
 import { exportSpans, tearDown } from './fixtures.ts';
 
 const shop = sampleTraces(new SeededRandom(21));
-const long = 'AbstractSingletonProxyFactoryBean.'.repeat(9);
+const longName = 'AbstractSingletonProxyFactoryBean.'.repeat(9);
 let node: OneNode;
 let browser: TestBrowser;
 let ids: readonly string[] = [];
 
 beforeAll(async () => {
   [node, browser] = await Promise.all([OneNode.start(), TestBrowser.start()]);
-  const spansOf: SampleSpans = new Map();
-  const odd = { service: long, name: long, kind: 2, ownMs: 900, attributes: { [long]: long }, failure: long };
-  ids = [shop.checkout(), odd, shop.product()].map((root) => shop.encode(root, Date.now(), spansOf));
-  await exportSpans(node.url, spansOf);
+  const spans: SampleSpans = new Map();
+  const longNameCall = {
+    service: longName,
+    name: longName,
+    kind: 2,
+    ownMs: 900,
+    attributes: { [longName]: longName },
+    failure: longName,
+  };
+  ids = [shop.checkout(), longNameCall, shop.product()].map((root) => shop.encode(root, Date.now(), spans));
+  await exportSpans(node.url, spans);
 });
 afterAll(() => tearDown(browser, node));
 
 const widths = [360, 412, 500, 600, 700, 768, 800, 845, 905, 1_000, 1_085, 1_280, 2_560];
-/** What sticks out of the page, if that can be moved sideways. */
-const tooWide = `Array.from(document.querySelectorAll('html, body, main, .page'))
-  .filter((one) => one.scrollWidth > one.clientWidth)
-  .flatMap((one) => Array.from(one.querySelectorAll('*')).filter(
-    (inner) => inner.getBoundingClientRect().right > one.getBoundingClientRect().right))
-  .map((one) => one.outerHTML.slice(0, 80))`;
+/** A page script that lists the elements that overflow a horizontally scrollable container. */
+const findOverflowScript = `Array.from(document.querySelectorAll('html, body, main, .page'))
+  .filter((element) => element.scrollWidth > element.clientWidth)
+  .flatMap((element) => Array.from(element.querySelectorAll('*')).filter(
+    (inner) => inner.getBoundingClientRect().right > element.getBoundingClientRect().right))
+  .map((element) => element.outerHTML.slice(0, 80))`;
 
-test('on a phone, what a span says leaves its row in sight, and the keys that it has not are not listed', async () => {
+test('keeps the selected row visible next to the details panel on a phone, and hides keyboard shortcuts', async () => {
   const page = await browser.open(`${node.url}/ui/trace/${ids[0]}?groups=off`, 'light', { width: 360, height: 740 });
   await page.getByRole('treeitem').first().waitFor();
   await page.keyboard.press('End');
   const row = page.getByRole('treeitem', { selected: true });
   await page.getByRole('complementary', { name: 'The selected span' }).waitFor();
-  const last = await row.getAttribute('id');
+  const selectedId = await row.getAttribute('id');
   const tree = await page.getByRole('tree', { name: 'Spans' }).boundingBox();
-  const itsBox = await row.boundingBox();
-  expect(itsBox?.y).toBeGreaterThanOrEqual(tree?.y ?? Infinity);
-  expect(itsBox?.y).toBeLessThan((tree?.y ?? 0) + (tree?.height ?? 0));
-  // What is drawn is where a tap finds it.
-  await page.mouse.click(60, (itsBox?.y ?? 0) + 12);
-  expect(await row.getAttribute('id')).toBe(last);
+  const rowBox = await row.boundingBox();
+  expect(rowBox?.y).toBeGreaterThanOrEqual(tree?.y ?? Infinity);
+  expect(rowBox?.y).toBeLessThan((tree?.y ?? 0) + (tree?.height ?? 0));
+  // A tap hits the row where it is drawn.
+  await page.mouse.click(60, (rowBox?.y ?? 0) + 12);
+  expect(await row.getAttribute('id')).toBe(selectedId);
   await page.getByRole('button', { name: 'Keys and settings' }).click();
   await page.getByLabel('Colours').waitFor();
   expect(await page.getByText('In a trace').isVisible()).toBe(false);
@@ -61,16 +68,16 @@ test.each([
   ['the map', () => '/ui/map'],
   ['tail', () => '/ui/tail'],
   ['the cluster', () => '/ui/cluster'],
-])('%s', async (_, pathOf) => {
-  const page = await browser.open(node.url + pathOf(ids), 'light');
+])('has no horizontal overflow at any width: %s', async (_, getPath) => {
+  const page = await browser.open(node.url + getPath(ids), 'light');
   await page.getByRole('heading').first().waitFor();
-  // The live tail never ends, and the page of the cluster asks again and again.
+  // The network never goes idle in the live tail, which streams, or on the cluster page, which polls.
   if (!/(?:tail|cluster)$/.test(page.url())) await page.waitForLoadState('networkidle');
-  const found: string[] = [];
+  const overflows: string[] = [];
   for (const width of widths) {
     await page.setViewportSize({ width, height: 800 });
-    for (const name of await page.evaluate<string[]>(tooWide)) found.push(`${width} px: ${name}`);
+    for (const name of await page.evaluate<string[]>(findOverflowScript)) overflows.push(`${width} px: ${name}`);
   }
   await page.close();
-  expect(found).toEqual([]);
+  expect(overflows).toEqual([]);
 });

@@ -1,4 +1,4 @@
-/** Traces as no SDK should send them, and as some do: each opens, and its rows can be walked. */
+/** Malformed and extreme traces must open, and their rows must be navigable by keyboard. */
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { OneNode } from '../api/one-node.ts';
 import { TestBrowser } from '../support/browser.ts';
@@ -11,8 +11,8 @@ beforeAll(async () => {
 });
 afterAll(() => tearDown(browser, node));
 
-/** `id` and `parent` are numbers, times are ms after the start of the trace. */
-interface OddSpan {
+/** `from` and `to` are milliseconds since the start of the trace. */
+interface SpanSpec {
   readonly id: number;
   readonly parent?: number;
   readonly name?: string;
@@ -21,11 +21,11 @@ interface OddSpan {
   readonly text?: string;
 }
 
-const manyLevels = 5_000;
-/** Three attributes of it are as much as a span may hold. */
-const largeText = 1_000_000;
+const deepNestingLevels = 5_000;
+/** Three attributes of this length approach the maximum span size. */
+const largeTextLength = 1_000_000;
 
-const odd: readonly (readonly [what: string, spans: readonly OddSpan[], rows: number])[] = [
+const cases: readonly (readonly [label: string, spans: readonly SpanSpec[], rows: number])[] = [
   [
     'no root',
     [
@@ -36,7 +36,7 @@ const odd: readonly (readonly [what: string, spans: readonly OddSpan[], rows: nu
   ],
   ['two roots', [{ id: 1 }, { id: 2 }], 2],
   [
-    'a ring of parents',
+    'a parent cycle',
     [
       { id: 1, parent: 3 },
       { id: 2, parent: 1 },
@@ -44,47 +44,51 @@ const odd: readonly (readonly [what: string, spans: readonly OddSpan[], rows: nu
     ],
     3,
   ],
-  ['its own parent', [{ id: 1, parent: 1 }], 1],
-  ['the same id twice', [{ id: 1 }, { id: 2, parent: 1, name: 'a' }, { id: 2, parent: 1, name: 'b' }], 3],
+  ['a span that is its own parent', [{ id: 1, parent: 1 }], 1],
+  ['a duplicate span ID', [{ id: 1 }, { id: 2, parent: 1, name: 'a' }, { id: 2, parent: 1, name: 'b' }], 3],
   [
-    'a child before its parent',
+    'a child that starts before its parent',
     [
       { id: 1, from: 50, to: 60 },
       { id: 2, parent: 1, from: 0, to: 5 },
     ],
     2,
   ],
-  ['no length', [{ id: 1, from: 5, to: 5 }], 1],
-  ['an end before the start', [{ id: 1, from: 9, to: 2 }], 1],
-  ['no times at all', [{ id: 1, from: -Infinity, to: -Infinity }], 1],
-  ['no name', [{ id: 1, name: '' }], 1],
+  ['a zero-length span', [{ id: 1, from: 5, to: 5 }], 1],
+  ['a span that ends before it starts', [{ id: 1, from: 9, to: 2 }], 1],
+  ['no timestamps', [{ id: 1, from: -Infinity, to: -Infinity }], 1],
+  ['an unnamed span', [{ id: 1, name: '' }], 1],
   [
-    'an Arabic name',
+    'right-to-left and control characters in names',
     [
       { id: 1, name: 'الدفع' },
       { id: 2, parent: 1, name: 'a\u0000b\u202Ec\nd' },
     ],
     2,
   ],
-  ['many levels', Array.from({ length: manyLevels }, (_, id) => ({ id: id + 1, parent: id, to: 10_000 - id })), 1],
-  ['a span of 3 MB', [{ id: 1, text: 'x'.repeat(largeText) }], 1],
+  [
+    'very deep nesting',
+    Array.from({ length: deepNestingLevels }, (_, id) => ({ id: id + 1, parent: id, to: 10_000 - id })),
+    1,
+  ],
+  ['a span of 3 MB', [{ id: 1, text: 'x'.repeat(largeTextLength) }], 1],
 ];
 
-let traces = 0;
-/** Exports the spans as one trace, and returns its id. */
-async function send(spans: readonly OddSpan[]): Promise<string> {
-  traces += 1;
-  const traceId = traces.toString(16).padStart(32, 'a');
+let traceCount = 0;
+/** Exports the spans as one trace, and returns its ID. */
+async function exportTrace(spans: readonly SpanSpec[]): Promise<string> {
+  traceCount += 1;
+  const traceId = traceCount.toString(16).padStart(32, 'a');
   const startMs = Date.now() - 1_000;
-  const spanId = (id: number): string => id.toString(16).padStart(16, '0');
-  const ns = (ms: number): string => (ms === -Infinity ? '0' : `${startMs + ms}000000`);
+  const toSpanId = (id: number): string => id.toString(16).padStart(16, '0');
+  const toUnixNano = (ms: number): string => (ms === -Infinity ? '0' : `${startMs + ms}000000`);
   const encoded = spans.map(({ id, parent = 0, name = `span ${id}`, from = 0, to = 100, text }) => ({
     traceId,
-    spanId: spanId(id),
-    ...(parent === 0 ? {} : { parentSpanId: spanId(parent) }),
+    spanId: toSpanId(id),
+    ...(parent === 0 ? {} : { parentSpanId: toSpanId(parent) }),
     name,
-    startTimeUnixNano: ns(from),
-    endTimeUnixNano: ns(to),
+    startTimeUnixNano: toUnixNano(from),
+    endTimeUnixNano: toUnixNano(to),
     attributes: text === undefined ? [] : ['a', 'b', 'c'].map((key) => ({ key, value: { stringValue: text } })),
   }));
   const response = await fetch(`${node.url}/v1/traces`, {
@@ -96,13 +100,13 @@ async function send(spans: readonly OddSpan[]): Promise<string> {
   return traceId;
 }
 
-test.each(odd)('%s', async (_what, spans, rows) => {
-  const id = await send(spans);
+test.each(cases)('opens a trace with %s', async (_label, spans, rows) => {
+  const id = await exportTrace(spans);
   const page = await browser.open(`${node.url}/ui/trace/${id}?groups=off`);
   const items = page.getByRole('treeitem');
   await items.first().waitFor();
   expect(await items.count()).toBeGreaterThanOrEqual(rows);
-  // Down, the wait path, all spans, the next error, aligned times, and to fit.
+  // Move down, then try the critical path, grouping, next error, aligned times and zoom to fit.
   for (const key of ['j', 'j', 'c', 'g', 'e', 't', 'f', 'k']) await page.keyboard.press(key);
   expect(await page.getByRole('heading', { level: 1 }).innerText()).not.toBe('');
   await page.goto(`${node.url}/ui/`);
