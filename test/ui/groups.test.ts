@@ -1,6 +1,6 @@
 /** Links to the table of groups keep the query and the time. */
 import { expect, test } from 'vitest';
-import { alikeLink } from '../../ui/trace/alike-link.ts';
+import { buildSimilarSpansLink } from '../../ui/trace/similar-spans-link.ts';
 import { groupsLink, keyIn } from '../../ui/views/groups/group-link.ts';
 
 const nowMs = 1_797_908_928_407;
@@ -33,7 +33,7 @@ test('spans that do the same are looked for around the time of the span', () => 
   const does = { service: 'loans', operation: 'GET /offers', kind: 'server' };
   const q = 'service:loans operation:"GET /offers" kind:server';
   const parametersOf = (key: string, startMs: number): object => {
-    const { searchParams } = new URL(alikeLink(key, { ...does, startMs }, nowMs), 'http://node');
+    const { searchParams } = new URL(buildSimilarSpansLink(key, { ...does, startMs }, nowMs), 'http://node');
     return Object.fromEntries(searchParams);
   };
   expect(parametersOf('status', nowMs - 1_000)).toEqual({ q, by: '"status"' });

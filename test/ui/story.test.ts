@@ -3,7 +3,7 @@ import { expect, test } from 'vitest';
 import { Conversation } from '../../src/otlp/agents/conversation.ts';
 import { turnSteps } from '../../src/otlp/agents/turn.ts';
 import { finish } from '../../src/platform/executor.ts';
-import { costSentence } from '../../ui/trace/agents/cost.tsx';
+import { describeCost } from '../../ui/trace/agents/cost.tsx';
 import { storySentence, timeOf, toldOf, tokensOf, type ToldTrace } from '../../ui/views/story/told.ts';
 import { spansOf } from '../support/agents/read-spans.ts';
 import { Talk } from '../support/agents/talk.ts';
@@ -96,10 +96,10 @@ test('the first sentences say what happened, and what was used', () => {
 test('a model without a price is named, and never costs 0', () => {
   const priced = { model: 'a', cost: 0.0042, unpriced: { calls: 0 } };
   const unpriced = { model: 'b', cost: null, unpriced: { calls: 2 } };
-  expect(costSentence([priced])).toBe('The tokens cost about $0.0042.');
-  expect(costSentence([{ ...priced, cost: 3 }, unpriced])).toBe(
+  expect(describeCost([priced])).toBe('The tokens cost about $0.0042.');
+  expect(describeCost([{ ...priced, cost: 3 }, unpriced])).toBe(
     'The tokens cost more than $3.00. No price is known for b: the file of --prices can have it.',
   );
-  expect(costSentence([priced], true)).toBe('The tokens cost more than $0.0042.');
-  expect(costSentence([])).toBe('');
+  expect(describeCost([priced], true)).toBe('The tokens cost more than $0.0042.');
+  expect(describeCost([])).toBe('');
 });

@@ -15,7 +15,7 @@ function classesOf(file: string): string[] {
 test('no view changes how the waterfall of a trace looks', () => {
   const its = new Set(globSync('trace/**/*.css', { cwd: folder }).flatMap(classesOf));
   expect(its.size).toBeGreaterThan(20);
-  const others = globSync('{views,parts,charts}/**/*.css', { cwd: folder });
+  const others = globSync('{views,shared,charts}/**/*.css', { cwd: folder });
   const clashes = others.flatMap((file) =>
     classesOf(file).flatMap((name) => (its.has(name) ? [`${file}: .${name}`] : [])),
   );
@@ -23,7 +23,7 @@ test('no view changes how the waterfall of a trace looks', () => {
 });
 
 test('no screen is too small for a menu: what is in it has no key', () => {
-  const sheets = globSync('{*,{parts,charts,shell,box,trace,views}/**/*}.css', { cwd: folder });
+  const sheets = globSync('{*,{shared,charts,shell,search-box,trace,views}/**/*}.css', { cwd: folder });
   const hidden = sheets.flatMap((file) =>
     Array.from(readFileSync(join(folder, file), 'utf8').matchAll(/([^{}]+)\{[^{}]*display: none/g), ([, text = '']) =>
       text.trim(),

@@ -1,10 +1,10 @@
 /** The trace data embedded in a saved HTML file. */
 import type { AgentRun } from '../trace/agents/agent-run.ts';
-import type { Source } from '../trace/messages.ts';
+import type { TraceSource } from '../trace/worker-protocol.ts';
 
 export interface SavedTrace {
   readonly id: string;
-  readonly source: Source;
+  readonly source: TraceSource;
   /** URL of the node that the trace was saved from. */
   readonly from: string;
   readonly savedMs: number;

@@ -15,8 +15,8 @@ import { persistSettings, updateSettings, settings } from '../settings.ts';
 import { toastMessage } from '../shell/clipboard.ts';
 import { HelpDialog, isHelpOpen } from '../shell/help.tsx';
 import { Conversation } from '../trace/agents/conversation.tsx';
-import { detailsOf } from '../trace/details.ts';
-import { findSpans } from '../trace/find.ts';
+import { decodeSpanDetails } from '../trace/span-details.ts';
+import { findSpans } from '../trace/find-spans.ts';
 import { openedOf } from '../trace/opened.ts';
 import { SpanColumns } from '../trace/span-columns.ts';
 import { TraceState } from '../trace/state.ts';
@@ -32,7 +32,7 @@ function SavedTracePage({ saved, state }: { readonly saved: SavedTrace; readonly
       zone: () => updateSettings({ zone: settings.peek().zone === 'utc' ? 'local' : 'utc' }),
       help: () => (isHelpOpen.value = true),
     },
-    { askedLast: true },
+    { isFallback: true },
   );
   const loaded = state.opened.value;
   if (loaded === null) return null;
@@ -119,7 +119,7 @@ async function start(): Promise<void> {
   const loaded = openedOf(columns, saved.source, true);
   const { trace } = loaded;
   const state = new TraceState(saved.id, {
-    details: async (span) => detailsOf(columns, span),
+    details: async (span) => decodeSpanDetails(columns, span),
     find: async (text) => findSpans(columns, text),
     agents: async () => saved.run,
     close: () => undefined,

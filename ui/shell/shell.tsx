@@ -11,7 +11,7 @@ import { updateSettings, settings } from '../settings.ts';
 import { clearStoredToken, authError, tokenVersion } from '../token.ts';
 import { copyToClipboard, toastMessage } from './clipboard.ts';
 import { HelpDialog, isHelpOpen } from './help.tsx';
-import { logLink, logWords } from '../trace/log-link.ts';
+import { buildLogLink, logPlaceholders } from '../trace/log-link.ts';
 import { cluster, clusterError } from '../cluster-status.ts';
 import { pluralize } from '../format.ts';
 import { currentUser, getSignInLink, signOut } from '../session.ts';
@@ -40,7 +40,7 @@ export function Shell() {
       zone: () => updateSettings({ zone: settings.peek().zone === 'utc' ? 'local' : 'utc' }),
       help: () => (isHelpOpen.value = true),
     },
-    { askedLast: true },
+    { isFallback: true },
   );
   const View = match?.route.view;
   return (
@@ -111,7 +111,7 @@ const sampleLogFields = { traceId: '', spanId: '', service: '', startMs: 0, endM
 /** Input for the URL template of a span's logs. */
 function LogsSetting() {
   const { logs } = settings.value;
-  const isInvalid = logs !== '' && logLink(logs, sampleLogFields) === null;
+  const isInvalid = logs !== '' && buildLogLink(logs, sampleLogFields) === null;
   return (
     <label class="logs">
       Logs of a span are at{' '}
@@ -124,7 +124,7 @@ function LogsSetting() {
       <small class={isInvalid ? 'warn' : 'quiet'}>
         {isInvalid
           ? 'Write an address that begins with https:// or http:// and the name of a host.'
-          : `It can have ${logWords.map((placeholder) => `{${placeholder}}`).join(' ')}. If it answers with JSON, as Loki does, a span shows its lines.`}
+          : `It can have ${logPlaceholders.map((placeholder) => `{${placeholder}}`).join(' ')}. If it answers with JSON, as Loki does, a span shows its lines.`}
       </small>
     </label>
   );

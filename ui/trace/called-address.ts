@@ -1,27 +1,31 @@
-/** What a call went to, or where a message came from: as searches, charts and the map say it. */
+/** Finds the target of a call or the source of a message, by the same rules as search, charts and the service map. */
 import { addressPlace, isAddressLength } from '../../src/otlp/address-keys.ts';
 import { tagOf, WireReader, wireTypes } from '../../src/otlp/wire.ts';
-import { lastOf, within } from './fields.ts';
+import { findLastField, scanFields } from './protobuf-fields.ts';
 
 const attributesTag = tagOf(9, wireTypes.bytes);
-/** `key` of KeyValue, and `string_value` of AnyValue. */
-const first = tagOf(1, wireTypes.bytes);
+/** The tag of both `KeyValue.key` and `AnyValue.string_value`. */
+const firstFieldTag = tagOf(1, wireTypes.bytes);
 const valueTag = tagOf(2, wireTypes.bytes);
 const decoder = new TextDecoder();
 
-/** Where its text is. Empty: the span does not say it. */
-export function calledAddress(span: WireReader, kind: number): readonly [start: number, end: number] {
+/** Returns the byte range of the address, which is empty if the span has none. */
+export function findCalledAddress(span: WireReader, kind: number): readonly [start: number, end: number] {
   const { bytes } = span;
-  const textAt = (range: readonly [number, number]): string => decoder.decode(bytes.subarray(...range));
+  const decodeRange = (range: readonly [number, number]): string => decoder.decode(bytes.subarray(...range));
   let best: readonly [number, number] = [0, 0];
-  let bestPlace = Infinity;
-  for (const [start, end] of within(span, attributesTag)) {
-    if (bytes[start] === first && !isAddressLength(bytes[start + 1] as number)) continue;
-    const value = lastOf(new WireReader(bytes, start, end), valueTag);
-    const text = lastOf(new WireReader(bytes, ...value), first);
-    const place = addressPlace(kind, textAt(lastOf(new WireReader(bytes, start, end), first)), textAt(text));
-    // Of equal ones, the last one counts.
-    if (place !== null && place <= bestPlace) [best, bestPlace] = [text, place];
+  let bestRank = Infinity;
+  for (const [start, end] of scanFields(span, attributesTag)) {
+    if (bytes[start] === firstFieldTag && !isAddressLength(bytes[start + 1] as number)) continue;
+    const value = findLastField(new WireReader(bytes, start, end), valueTag);
+    const text = findLastField(new WireReader(bytes, ...value), firstFieldTag);
+    const rank = addressPlace(
+      kind,
+      decodeRange(findLastField(new WireReader(bytes, start, end), firstFieldTag)),
+      decodeRange(text),
+    );
+    // On a tie, the last attribute wins.
+    if (rank !== null && rank <= bestRank) [best, bestRank] = [text, rank];
   }
   return best;
 }

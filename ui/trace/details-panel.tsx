@@ -1,4 +1,4 @@
-/** Everything that the selected span says, or what the calls of the selected group have in common. */
+/** The details panel: all data of the selected span, or statistics for the selected group. */
 import { useEffect, useMemo, useState } from 'preact/hooks';
 import { formatUrl } from '../router.ts';
 import { getServiceColor } from '../colors.ts';
@@ -6,10 +6,10 @@ import { pluralize, formatDuration, formatTime } from '../format.ts';
 import { triggerAction, hasHandler } from '../shortcuts.ts';
 import { updateSettings, settings } from '../settings.ts';
 import { copyToClipboard } from '../shell/clipboard.ts';
-import { alikeLink } from './alike-link.ts';
-import type { SpanDetails, SpanEvent } from './details.ts';
-import type { LiveParts } from './live-parts.ts';
-import type { OpenedTrace } from './messages.ts';
+import { buildSimilarSpansLink } from './similar-spans-link.ts';
+import type { SpanDetails, SpanEvent } from './span-details.ts';
+import type { LiveFeatures } from './live-features.ts';
+import type { LoadedTrace } from './worker-protocol.ts';
 import { kinds } from './span-columns.ts';
 import type { TraceState } from './state.ts';
 import { callOf, nameOf, none, sentNsOf, serviceOf, spanIdOf, type Trace } from './trace.ts';
@@ -22,19 +22,19 @@ import { nsPerMs } from '../../src/common/units.ts';
 
 interface PanelProps {
   readonly state: TraceState;
-  readonly opened: OpenedTrace;
-  readonly live: LiveParts | undefined;
+  readonly loaded: LoadedTrace;
+  readonly liveFeatures: LiveFeatures | undefined;
 }
 
-export function DetailsPanel({ state, opened, live }: PanelProps) {
+export function DetailsPanel({ state, loaded, liveFeatures }: PanelProps) {
   const span = state.selected.value;
   const row = state.cursor.value;
   const rows = state.rows.value;
   if (span === none || rows === null) return null;
   const size = rows.size[row] ?? 1;
   const from = rows.from[row] ?? 0;
-  const { trace } = opened;
-  // Before the reader has chosen a width, it grows with the window.
+  const { trace } = loaded;
+  // Until the user sets a width, the panel scales with the window.
   const width = settings.value.detailsWidth ?? Math.round(Math.min(760, Math.max(380, 0.3 * innerWidth)));
   return (
     <>
@@ -63,16 +63,16 @@ export function DetailsPanel({ state, opened, live }: PanelProps) {
           </button>
         </header>
         {size > 1 ? (
-          <Group trace={trace} members={rows.members.slice(from, from + size)} state={state} />
+          <GroupDetails trace={trace} members={rows.members.slice(from, from + size)} state={state} />
         ) : (
-          <Span key={span} span={span} state={state} opened={opened} live={live} />
+          <SingleSpanDetails key={span} span={span} state={state} loaded={loaded} liveFeatures={liveFeatures} />
         )}
       </aside>
     </>
   );
 }
 
-function Group({
+function GroupDetails({
   trace,
   members,
   state,
@@ -82,7 +82,7 @@ function Group({
   readonly state: TraceState;
 }) {
   const byDuration = members.toSorted((a, b) => (trace.durationNs[a] ?? 0) - (trace.durationNs[b] ?? 0));
-  const at = (share: number): number =>
+  const getQuantileNs = (share: number): number =>
     trace.durationNs[byDuration[Math.floor(share * (members.length - 1))] ?? 0] ?? 0;
   const sumNs = members.reduce((sum, span) => sum + (trace.durationNs[span] ?? 0), 0);
   const failed = members.filter((span) => trace.isError[span] === 1);
@@ -93,14 +93,14 @@ function Group({
         {pluralize(members.length, 'call')} with the same parent, {formatDuration(sumNs)} in all.
       </p>
       <dl>
-        <Fact name="Median">{formatDuration(at(0.5))}</Fact>
-        <Fact name="99 of 100">{formatDuration(at(0.99))}</Fact>
-        <Fact name="Slowest">
+        <DetailRow name="Median">{formatDuration(getQuantileNs(0.5))}</DetailRow>
+        <DetailRow name="99 of 100">{formatDuration(getQuantileNs(0.99))}</DetailRow>
+        <DetailRow name="Slowest">
           <button class="bare" onClick={() => state.select(slowest)}>
-            {formatDuration(at(1))}
+            {formatDuration(getQuantileNs(1))}
           </button>
-        </Fact>
-        <Fact name="Failed">
+        </DetailRow>
+        <DetailRow name="Failed">
           {failed.length === 0 ? (
             'none'
           ) : (
@@ -108,52 +108,52 @@ function Group({
               ✕ {failed.length}
             </button>
           )}
-        </Fact>
+        </DetailRow>
       </dl>
     </>
   );
 }
 
-function Span({ span, state, opened, live }: PanelProps & { readonly span: number }) {
-  const { trace, path } = opened;
-  const { Links, Logs, Slowness } = live ?? {};
+function SingleSpanDetails({ span, state, loaded, liveFeatures }: PanelProps & { readonly span: number }) {
+  const { trace, path } = loaded;
+  const { Links, Logs, Slowness } = liveFeatures ?? {};
   const [details, setDetails] = useState<SpanDetails | null>(null);
   const [filter, setFilter] = useState('');
   useEffect(() => {
-    let isWanted = true;
-    void state.reader.details(span).then((found) => {
-      if (isWanted) setDetails(found);
+    let isCurrent = true;
+    void state.reader.details(span).then((result) => {
+      if (isCurrent) setDetails(result);
     });
-    return () => void (isWanted = false);
-  }, [span, opened]);
+    return () => void (isCurrent = false);
+  }, [span, loaded]);
   const { zone, logs: template } = settings.value;
   const startNs = trace.startNs[span] ?? 0;
   const durationNs = trace.durationNs[span] ?? 0;
   const parent = trace.parent[span] ?? none;
-  const waitNs = path.waitNs[span] ?? 0;
-  const sentNs = sentNsOf(trace, span);
-  const startMs = Number(sentNs / nsPerMs);
-  const logs =
-    live?.logLink(template, {
+  const criticalNs = path.waitNs[span] ?? 0;
+  const reportedStartNs = sentNsOf(trace, span);
+  const startMs = Number(reportedStartNs / nsPerMs);
+  const logsUrl =
+    liveFeatures?.buildLogLink(template, {
       traceId: state.traceId,
       spanId: spanIdOf(trace, span),
       service: serviceOf(trace, span),
       startMs,
       endMs: startMs + Math.ceil(durationNs / 1e6),
     }) ?? null;
-  const isEarly = parent !== none && startNs < (trace.startNs[parent] ?? 0);
-  const does = {
+  const startsBeforeParent = parent !== none && startNs < (trace.startNs[parent] ?? 0);
+  const identity = {
     service: serviceOf(trace, span),
     operation: nameOf(trace, span),
     kind: kinds[trace.kind[span] ?? 0] ?? '',
   };
-  const groupLink = (key: string): string => alikeLink(key, { ...does, startMs });
+  const groupLink = (key: string): string => buildSimilarSpansLink(key, { ...identity, startMs });
   const pattern = useMemo(() => patternOf(filter), [filter]);
-  const eventsOf = (events: readonly SpanEvent[]) =>
+  const renderEvents = (events: readonly SpanEvent[]) =>
     events.map((event, index) => (
       <Attributes
         key={index}
-        title={`${event.name || 'Event'} after ${formatDuration(Number(event.atNs - sentNs))}`}
+        title={`${event.name || 'Event'} after ${formatDuration(Number(event.timeNs - reportedStartNs))}`}
         attributes={event.attributes}
         pattern={pattern}
         groupLink={groupLink}
@@ -175,23 +175,23 @@ function Span({ span, state, opened, live }: PanelProps & { readonly span: numbe
         </div>
       ) : null}
       <dl>
-        <Fact name="Duration">
+        <DetailRow name="Duration">
           {formatDuration(durationNs)}
           {details === null || Slowness === undefined ? null : <Slowness {...{ state, trace, span, details }} />}
-        </Fact>
-        <Fact name="Adds">
-          {waitNs > 0
-            ? `${formatDuration(waitNs)} to the trace, without the calls in it`
+        </DetailRow>
+        <DetailRow name="Adds">
+          {criticalNs > 0
+            ? `${formatDuration(criticalNs)} to the trace, without the calls in it`
             : `nothing to the trace${durationNs === 0 ? '' : ': other work ran until later'}`}
-        </Fact>
-        <Fact name="Began">
+        </DetailRow>
+        <DetailRow name="Began">
           {formatTime(startMs, zone)}
           {trace.movedNs[span] === 0 ? '' : ' by its own clock'},{' '}
           {startNs === 0 ? 'when' : `${formatDuration(startNs)} after`} the trace began
-          {isEarly ? <span class="warn"> and before its parent: clocks differ</span> : null}
-        </Fact>
-        <Fact name="Kind">{kinds[trace.kind[span] ?? 0] || 'not given'}</Fact>
-        <Fact name="Span">
+          {startsBeforeParent ? <span class="warn"> and before its parent: clocks differ</span> : null}
+        </DetailRow>
+        <DetailRow name="Kind">{kinds[trace.kind[span] ?? 0] || 'not given'}</DetailRow>
+        <DetailRow name="Span">
           <button
             class="bare"
             title="Copy the id"
@@ -204,20 +204,24 @@ function Span({ span, state, opened, live }: PanelProps & { readonly span: numbe
               copy link <kbd aria-hidden="true">y</kbd>
             </button>
           ) : null}
-        </Fact>
-        {logs === null ? null : (
-          <Fact name="Logs">
-            <a class="plain" href={logs} target="_blank" rel="noreferrer noopener">
+        </DetailRow>
+        {logsUrl === null ? null : (
+          <DetailRow name="Logs">
+            <a class="plain" href={logsUrl} target="_blank" rel="noreferrer noopener">
               of this time
             </a>
-          </Fact>
+          </DetailRow>
         )}
-        {trace.isOrphan[span] === 1 ? <Fact name="Parent">It is missing.</Fact> : null}
+        {trace.isOrphan[span] === 1 ? <DetailRow name="Parent">It is missing.</DetailRow> : null}
         {details === null || Links === undefined ? null : (
-          <Links traceId={state.traceId} spanId={spanIdOf(trace, span)} {...{ startMs, kind: does.kind, details }} />
+          <Links
+            traceId={state.traceId}
+            spanId={spanIdOf(trace, span)}
+            {...{ startMs, kind: identity.kind, details }}
+          />
         )}
       </dl>
-      {logs === null || Logs === undefined ? null : <Logs address={logs} />}
+      {logsUrl === null || Logs === undefined ? null : <Logs url={logsUrl} />}
       {details === null ? null : (
         <>
           <input
@@ -227,10 +231,10 @@ function Span({ span, state, opened, live }: PanelProps & { readonly span: numbe
             aria-label="Find an attribute or a value"
             onInput={({ currentTarget }) => setFilter(currentTarget.value)}
           />
-          {/* The last one is the reason. */}
-          {eventsOf(details.events.filter(isException).toReversed())}
+          {/* Newest first, because the last exception is the cause of the failure. */}
+          {renderEvents(details.events.filter(isException).toReversed())}
           <Attributes title="Span" attributes={details.attributes} pattern={pattern} groupLink={groupLink} />
-          {eventsOf(details.events.filter((event) => !isException(event)))}
+          {renderEvents(details.events.filter((event) => !isException(event)))}
           {details.links.map((link) => (
             <section key={link.traceId + link.spanId}>
               <h3>Link</h3>
@@ -256,7 +260,7 @@ function Span({ span, state, opened, live }: PanelProps & { readonly span: numbe
   );
 }
 
-function Fact({ name, children }: { readonly name: string; readonly children: preact.ComponentChildren }) {
+function DetailRow({ name, children }: { readonly name: string; readonly children: preact.ComponentChildren }) {
   return (
     <>
       <dt>{name}</dt>

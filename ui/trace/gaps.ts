@@ -1,39 +1,39 @@
 /**
- * Long times in which the end of the trace waited for a span, and no call of it ran. Where other spans of the same operation
- * have calls, or the span itself has some, one was to be expected: it may lack instrumentation, or its span is lost.
+ * Finds untraced gaps: long intervals on the critical path during which a span had no running child. A gap is reported
+ * only if some span of the same operation has children, which suggests missing instrumentation or a lost span.
  */
 import { childrenOf, endOf, none, type Trace } from './trace.ts';
 import type { WaitPath } from './wait-path.ts';
 
 export interface Gap {
-  /** The span that waited. */
+  /** The span that contains the gap. */
   readonly span: number;
   readonly fromNs: number;
   readonly untilNs: number;
 }
 
-/** Of the time of the root. So there are at most ten gaps. */
-const shareLeast = 0.1;
+/** Minimum length of a gap as a fraction of the root's duration, so there are at most ten gaps. */
+const minGapShare = 0.1;
 
-export function gapsOf(trace: Trace, { root, waitNs, fromNs, untilNs }: WaitPath): Gap[] {
-  const leastNs = root === none ? 0 : (trace.durationNs[root] as number) * shareLeast;
-  if (leastNs === 0) return [];
+export function findGaps(trace: Trace, { root, waitNs, fromNs, untilNs }: WaitPath): Gap[] {
+  const minGapNs = root === none ? 0 : (trace.durationNs[root] as number) * minGapShare;
+  if (minGapNs === 0) return [];
   const { count, parent, operation } = trace;
-  const calls = new Uint8Array(trace.operations);
-  for (const above of parent) if (above !== none) calls[operation[above] as number] = 1;
+  const operationHasChildren = new Uint8Array(trace.operations);
+  for (const parentSpan of parent) if (parentSpan !== none) operationHasChildren[operation[parentSpan] as number] = 1;
   const gaps: Gap[] = [];
   for (let span = 0; span < count; span += 1) {
-    if ((waitNs[span] as number) < leastNs || calls[operation[span] as number] === 0) continue;
-    let at = fromNs[span] as number;
-    const until = untilNs[span] as number;
-    const add = (next: number): void => {
-      if (next - at >= leastNs) gaps.push({ span, fromNs: at, untilNs: next });
+    if ((waitNs[span] as number) < minGapNs || operationHasChildren[operation[span] as number] === 0) continue;
+    let gapStartNs = fromNs[span] as number;
+    const endNs = untilNs[span] as number;
+    const addGap = (gapEndNs: number): void => {
+      if (gapEndNs - gapStartNs >= minGapNs) gaps.push({ span, fromNs: gapStartNs, untilNs: gapEndNs });
     };
     for (const call of childrenOf(trace, span)) {
-      add(Math.min(until, trace.startNs[call] as number));
-      at = Math.max(at, endOf(trace, call));
+      addGap(Math.min(endNs, trace.startNs[call] as number));
+      gapStartNs = Math.max(gapStartNs, endOf(trace, call));
     }
-    add(until);
+    addGap(endNs);
   }
   return gaps;
 }

@@ -1,6 +1,6 @@
-/** A link to the logs of a span, made from the template that the reader has set: `https://logs/?trace={traceId}&from={start}`. */
+/** Builds the link to a span's logs from a user-defined template: `https://logs/?trace={traceId}&from={start}`. */
 
-export interface LogWords {
+export interface LogLinkFields {
   readonly traceId: string;
   readonly spanId: string;
   readonly service: string;
@@ -8,23 +8,23 @@ export interface LogWords {
   readonly endMs: number;
 }
 
-export const logWords = ['traceId', 'spanId', 'service', 'start', 'end', 'startMs', 'endMs'] as const;
+export const logPlaceholders = ['traceId', 'spanId', 'service', 'start', 'end', 'startMs', 'endMs'] as const;
 
-/** null: the template makes no address of a web page. What spans say cannot change where the link goes, only what it asks for. */
-export function logLink(template: string, words: LogWords): string | null {
-  const { startMs, endMs, ...texts } = words;
-  const isoText = (ms: number): string => new Date(ms).toISOString();
-  const values: Readonly<Record<(typeof logWords)[number], string>> = {
-    ...texts,
-    start: isoText(startMs),
-    end: isoText(endMs),
+/** Returns null unless the result is a valid HTTP or HTTPS URL. Span data is escaped, and cannot change the host. */
+export function buildLogLink(template: string, fields: LogLinkFields): string | null {
+  const { startMs, endMs, ...identifiers } = fields;
+  const toIsoString = (ms: number): string => new Date(ms).toISOString();
+  const values: Readonly<Record<(typeof logPlaceholders)[number], string>> = {
+    ...identifiers,
+    start: toIsoString(startMs),
+    end: toIsoString(endMs),
     startMs: String(startMs),
     endMs: String(endMs),
   };
-  // Without a host of its own, it could lead anywhere.
+  // The host must be literal, or span data could redirect the link anywhere.
   if (!/^https?:\/\/[^/?#{}\s]+(?:[/?#]|$)/i.test(template)) return null;
-  const address = template.replaceAll(/\{(\w+)\}/g, (whole, name: string) =>
-    Object.hasOwn(values, name) ? encodeURIComponent(values[name as keyof typeof values].toWellFormed()) : whole,
+  const url = template.replaceAll(/\{(\w+)\}/g, (placeholder, name: string) =>
+    Object.hasOwn(values, name) ? encodeURIComponent(values[name as keyof typeof values].toWellFormed()) : placeholder,
   );
-  return URL.canParse(address) ? address : null;
+  return URL.canParse(url) ? url : null;
 }

@@ -4,12 +4,12 @@ import { currentLocation } from '../router.ts';
 import { saveFile } from '../shared/save-file.ts';
 import { getNodeUrl } from '../proxy-path.ts';
 import { embedTrace, type SavedTrace } from '../saved/saved-trace.ts';
-import type { OpenedTrace } from './messages.ts';
+import type { LoadedTrace } from './worker-protocol.ts';
 import type { TraceReader } from './reader.ts';
 import { runBytesAtFirst } from './state.ts';
 import { mainRoot, nameOf, none } from './trace.ts';
 
-export async function saveTrace(id: string, { trace, source }: OpenedTrace, reader: TraceReader): Promise<void> {
+export async function saveTrace(id: string, { trace, source }: LoadedTrace, reader: TraceReader): Promise<void> {
   const [bytes, run] = await Promise.all([reader.bytes(), reader.agents(runBytesAtFirst)]);
   const compressed = bytes.stream().pipeThrough(new CompressionStream('gzip'));
   const saved: SavedTrace = {

@@ -1,7 +1,7 @@
 /** How slow the selected span is for its kind. */
 import { describeSlowness } from '../shared/latency-baseline.ts';
 import { useRequest } from '../shared/use-request.ts';
-import type { SpanDetails } from './details.ts';
+import type { SpanDetails } from './span-details.ts';
 import { kinds } from './span-columns.ts';
 import type { TraceState } from './state.ts';
 import { nameOf, sentNsOf, serviceOf, type Trace } from './trace.ts';

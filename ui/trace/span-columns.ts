@@ -6,8 +6,8 @@
  */
 import { hasAddress } from '../../src/otlp/address-keys.ts';
 import { tagOf, WireReader, wireTypes } from '../../src/otlp/wire.ts';
-import { calledAddress } from './called-address.ts';
-import { lastOf, within } from './fields.ts';
+import { findCalledAddress } from './called-address.ts';
+import { findLastField, scanFields } from './protobuf-fields.ts';
 import { isSame, Texts } from './texts.ts';
 
 const bytesTag = (field: number): number => tagOf(field, wireTypes.bytes);
@@ -98,7 +98,7 @@ export class SpanColumns {
 
   /** The same, with a pause after every thousand spans. */
   *adding(page: Uint8Array): Generator<void, void, void> {
-    for (const resourceSpans of within(new WireReader(page), first)) yield* this.#addResource(page, resourceSpans);
+    for (const resourceSpans of scanFields(new WireReader(page), first)) yield* this.#addResource(page, resourceSpans);
   }
 
   /** The first span with this id, or -1. */
@@ -111,13 +111,13 @@ export class SpanColumns {
   }
 
   *#addResource(page: Uint8Array, [start, end]: readonly [number, number]): Generator<void, void, void> {
-    const resource = lastOf(new WireReader(page, start, end), first);
+    const resource = findLastField(new WireReader(page, start, end), first);
     const service = this.#serviceIn(page, resource);
     for (const tag of [second, oldScopeSpansTag])
-      for (const [scopeStart, scopeEnd] of within(new WireReader(page, start, end), tag)) {
-        const scope = lastOf(new WireReader(page, scopeStart, scopeEnd), first);
+      for (const [scopeStart, scopeEnd] of scanFields(new WireReader(page, start, end), tag)) {
+        const scope = findLastField(new WireReader(page, scopeStart, scopeEnd), first);
         const envelope = this.envelopes.push({ page, service, resource, scope }) - 1;
-        for (const [from, to] of within(new WireReader(page, scopeStart, scopeEnd), second)) {
+        for (const [from, to] of scanFields(new WireReader(page, scopeStart, scopeEnd), second)) {
           this.#addSpan(envelope, page, from, to);
           if (this.count % 1_000 === 0) yield;
         }
@@ -127,10 +127,13 @@ export class SpanColumns {
   /** The number of the text of `service.name`. Without one it is the empty text. */
   #serviceIn(page: Uint8Array, resource: readonly [number, number]): number {
     let service: readonly [number, number] = [0, 0];
-    for (const [start, end] of within(new WireReader(page, ...resource), first)) {
-      const [keyStart, keyEnd] = lastOf(new WireReader(page, start, end), first);
+    for (const [start, end] of scanFields(new WireReader(page, ...resource), first)) {
+      const [keyStart, keyEnd] = findLastField(new WireReader(page, start, end), first);
       if (isSame(serviceNameKey, page, keyStart, keyEnd))
-        service = lastOf(new WireReader(page, ...lastOf(new WireReader(page, start, end), second)), first);
+        service = findLastField(
+          new WireReader(page, ...findLastField(new WireReader(page, start, end), second)),
+          first,
+        );
     }
     return this.texts.numberOf(page, ...service);
   }
@@ -207,7 +210,7 @@ export class SpanColumns {
     into.end[span] = end;
     into.name[span] = this.texts.numberOf(page, nameStart, nameEnd);
     into.address[span] = hasAddress(kind)
-      ? this.texts.numberOf(page, ...calledAddress(new WireReader(page, start, end), kind))
+      ? this.texts.numberOf(page, ...findCalledAddress(new WireReader(page, start, end), kind))
       : 0;
     into.kind[span] = kind < kinds.length ? kind : 0;
     into.status[span] = status;

@@ -8,10 +8,10 @@ import type { ApiError } from '../api.ts';
 import { rangeLength, panRange, type Range, clampRange, zoomRange } from '../charts/range.ts';
 import { showToast } from '../shell/clipboard.ts';
 import type { AgentRun } from './agents/agent-run.ts';
-import { asSent, clocksOf } from './align.ts';
-import type { SpanDetails } from './details.ts';
-import { gapsOf } from './gaps.ts';
-import type { OpenedTrace } from './messages.ts';
+import { undoSkewAdjustment, summarizeSkew } from './clock-skew.ts';
+import type { SpanDetails } from './span-details.ts';
+import { findGaps } from './gaps.ts';
+import type { LoadedTrace } from './worker-protocol.ts';
 import { firstFolding, type Folding, revealing, rowOf, type Rows, rowsOf, withAncestors } from './rows.ts';
 import { type Extents, extentsOf, isWithin, rowsWithin } from './rows-within.ts';
 import { endOf, none, spanIdOf, spanWithId, type Trace } from './trace.ts';
@@ -35,7 +35,7 @@ const parameter = (name: string): string => currentLocation.value.parameters[nam
 /** What knows the bytes of the spans. */
 export interface Answers {
   details(span: number): Promise<SpanDetails>;
-  /** One element for each span; 1: it matches. See find.ts. */
+  /** One element for each span; 1: it matches. See find-spans.ts. */
   find(text: string): Promise<Uint8Array>;
   /** What agents said and did in it; null: it has none. At most so many bytes of spans are read. */
   agents(bytesMost: number): Promise<AgentRun | null>;
@@ -44,14 +44,14 @@ export interface Answers {
 
 export class TraceState {
   /** Its times are aligned. */
-  readonly #read = signal<OpenedTrace | null>(null);
-  readonly clocks = computed(() => (this.#read.value === null ? null : clocksOf(this.#read.value.trace)));
+  readonly #read = signal<LoadedTrace | null>(null);
+  readonly clocks = computed(() => (this.#read.value === null ? null : summarizeSkew(this.#read.value.trace)));
   readonly isAligned = computed(() => parameter('times') !== 'sent');
   /** As it is shown. */
-  readonly opened = computed((): OpenedTrace | null => {
+  readonly opened = computed((): LoadedTrace | null => {
     const read = this.#read.value;
     if (read === null || this.isAligned.value) return read;
-    const trace = asSent(read.trace);
+    const trace = undoSkewAdjustment(read.trace);
     return { ...read, trace, path: waitPathOf(trace) };
   });
   readonly error = signal<ApiError | null>(null);
@@ -221,7 +221,7 @@ export class TraceState {
   nextError(step: 1 | -1): void {
     const opened = this.opened.peek();
     const isError = (span: number): boolean => opened?.trace.isError[span] === 1;
-    if (step === 1 && opened?.failed != null && !isError(this.selected.peek())) this.select(opened.failed.span);
+    if (step === 1 && opened?.failure != null && !isError(this.selected.peek())) this.select(opened.failure.span);
     else this.next(step, isError, 'error');
   }
 
@@ -307,9 +307,9 @@ export class TraceState {
   }
 
   /** Shows the trace, or more of it. */
-  open(opened: OpenedTrace): void {
+  open(opened: LoadedTrace): void {
     this.#read.value = opened;
-    if (opened.isWhole) void this.readRun(runBytesAtFirst);
+    if (opened.isComplete) void this.readRun(runBytesAtFirst);
   }
 
   async readRun(bytesMost: number): Promise<void> {
@@ -327,7 +327,7 @@ export class TraceState {
     const path = this.opened.peek()?.path;
     if (path === undefined) throw new Error('there is no trace yet');
     // Among a choice of spans, a gap says nothing.
-    const gaps = filter === 'errors' || filter === 'matches' ? [] : gapsOf(trace, path);
+    const gaps = filter === 'errors' || filter === 'matches' ? [] : findGaps(trace, path);
     if (filter === null) return { ...firstFolding(trace, path, isGrouped), gaps };
     const isWanted = {
       path: (span: number) => (path.waitNs[span] as number) > 0,

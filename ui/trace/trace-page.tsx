@@ -8,8 +8,8 @@ import { pluralize, formatDuration, formatTime } from '../format.ts';
 import { useShortcuts } from '../shortcuts.ts';
 import { settings } from '../settings.ts';
 import { DetailsPanel } from './details-panel.tsx';
-import type { LiveParts } from './live-parts.ts';
-import type { OpenedTrace } from './messages.ts';
+import type { LiveFeatures } from './live-features.ts';
+import type { LoadedTrace } from './worker-protocol.ts';
 import { usePrinter } from './printed.tsx';
 import { type DrawingProps, RowsView } from './rows-view.tsx';
 import type { Filter } from './state.ts';
@@ -19,12 +19,12 @@ import { lengthTexts, waitSentence, wholeSentence } from './words.ts';
 import { nsPerMs } from '../../src/common/units.ts';
 
 export interface TracePageProps extends DrawingProps {
-  readonly opened: OpenedTrace;
+  readonly opened: LoadedTrace;
   /** What people can do with the whole trace. */
   readonly actions?: ComponentChildren;
   /** What agents said and did, for the traces that have some. */
   readonly conversation: ComponentType<DrawingProps>;
-  readonly live?: LiveParts;
+  readonly live?: LiveFeatures;
 }
 
 /** The ways in which a trace is shown. `rows` has no parameter in the address. */
@@ -55,7 +55,7 @@ export function TracePage({ state, opened, actions, conversation, live, leave }:
       <Head opened={opened} state={state} actions={actions} hasFlame={live !== undefined} />
       <div class="trace">
         <Drawing state={state} leave={leave} />
-        <DetailsPanel state={state} opened={opened} live={live} />
+        <DetailsPanel state={state} loaded={opened} liveFeatures={live} />
       </div>
     </>
   );
@@ -66,10 +66,10 @@ interface HeadProps extends Pick<TracePageProps, 'opened' | 'state' | 'actions'>
 }
 
 function Head({ opened, state, actions, hasFlame }: HeadProps) {
-  const { trace, source, isWhole, failed } = opened;
+  const { trace, source, isComplete, failure } = opened;
   const { zone } = settings.value;
   const wait = useMemo(() => waitSentence(trace, opened.path), [opened]);
-  const whole = wholeSentence(trace, source, isWhole, zone);
+  const whole = wholeSentence(trace, source, isComplete, zone);
   const errors = useMemo(() => trace.isError.reduce((sum, one) => sum + one, 0), [trace]);
   const matches = useMemo(() => state.matches.value?.reduce((sum, one) => sum + one, 0) ?? 0, [state.matches.value]);
   const services = useMemo(() => new Set(trace.service).size, [trace]);
@@ -116,17 +116,17 @@ function Head({ opened, state, actions, hasFlame }: HeadProps) {
         </span>
         {actions}
       </div>
-      {failed === null ? null : (
+      {failure === null ? null : (
         <p class="sentence">
-          <span class="error">✕</span> {failureSentence(trace, failed)}{' '}
-          <button class="bare" onClick={() => state.select(failed.span)}>
+          <span class="error">✕</span> {failureSentence(trace, failure)}{' '}
+          <button class="bare" onClick={() => state.select(failure.span)}>
             Show it
           </button>
         </p>
       )}
       <p class="sentence">
-        {isWhole ? wait.text : 'Reading the rest of the trace'}{' '}
-        {wait.span === none || !isWhole ? null : (
+        {isComplete ? wait.text : 'Reading the rest of the trace'}{' '}
+        {wait.span === none || !isComplete ? null : (
           <button class="bare" onClick={() => state.select(wait.span)}>
             Show {wait.calls > 1 ? 'the first' : 'it'}
           </button>
@@ -169,7 +169,7 @@ function Head({ opened, state, actions, hasFlame }: HeadProps) {
             {clocks === null || clocks.calls === 0 ? null : (
               <button
                 aria-pressed={state.isAligned.value}
-                title={`${pluralize(clocks.calls, 'call')} did not fit into the time of the parent, by up to ${formatDuration(clocks.mostNs)}`}
+                title={`${pluralize(clocks.calls, 'call')} did not fit into the time of the parent, by up to ${formatDuration(clocks.maxNs)}`}
                 onClick={() => state.toggleTimes()}
               >
                 clocks differ: align the times <kbd aria-hidden="true">t</kbd>

@@ -6,20 +6,20 @@ import { useSearchBox } from '../search-box/search-box.tsx';
 import { triggerAction } from '../shortcuts.ts';
 import { ErrorMessage } from '../shared/error-message.tsx';
 import { lazy } from '../shared/lazy.tsx';
-import { Actions } from './actions.tsx';
-import type { LiveParts } from './live-parts.ts';
-import { logLink } from './log-link.ts';
+import { TraceActions } from './trace-actions.tsx';
+import type { LiveFeatures } from './live-features.ts';
+import { buildLogLink } from './log-link.ts';
 import { TraceReader } from './reader.ts';
 import { Slowness } from './slowness.tsx';
 import { TraceState } from './state.ts';
 import { TracePage } from './trace-page.tsx';
 
 const LiveConversation = lazy(async () => (await import('./agents/live-conversation.tsx')).LiveConversation);
-const live: LiveParts = {
+const live: LiveFeatures = {
   Flame: lazy(async () => (await import('./flame/flame-graph.tsx')).FlameGraph),
-  logLink,
+  buildLogLink,
   Logs: lazy(async () => (await import('./logs/span-logs.tsx')).SpanLogs),
-  Links: lazy(async () => (await import('./links/links.tsx')).Links),
+  Links: lazy(async () => (await import('./links/span-links.tsx')).SpanLinks),
   Slowness,
 };
 
@@ -51,7 +51,7 @@ export function TraceView({ path }: ViewProps) {
       <TracePage
         state={state}
         opened={opened}
-        actions={<Actions id={id} opened={opened} reader={reader} />}
+        actions={<TraceActions id={id} loaded={opened} reader={reader} />}
         conversation={LiveConversation}
         live={live}
         leave={() => navigate('/ui/')}

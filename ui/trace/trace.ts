@@ -30,7 +30,7 @@ export interface Trace {
   readonly startNs: Float64Array;
   /** 0 if the span has no end. */
   readonly durationNs: Float64Array;
-  /** How much later each start is than its sender said, because clocks differ (align.ts). */
+  /** How much later each start is than its sender said, because clocks differ (clock-skew.ts). */
   readonly movedNs: Float64Array;
   readonly idHigh: Uint32Array;
   readonly idLow: Uint32Array;

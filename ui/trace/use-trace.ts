@@ -1,12 +1,12 @@
 /** A whole trace, for a view that shows more than one, or only a part of it. */
 import { useEffect, useState } from 'preact/hooks';
 import { type ApiError, buildRequestPath } from '../api.ts';
-import type { OpenedTrace } from './messages.ts';
+import type { LoadedTrace } from './worker-protocol.ts';
 import { TraceReader } from './reader.ts';
 
 export interface ReadTrace {
   /** null: it is not read yet. */
-  readonly opened: OpenedTrace | null;
+  readonly opened: LoadedTrace | null;
   /** Answers questions about its spans; null: it is not read yet. */
   readonly reader: TraceReader | null;
   readonly error: ApiError | null;
@@ -23,7 +23,7 @@ export function useTrace(traceId: string, { afterMs = 0 } = {}): ReadTrace {
     const timer = setTimeout(() => {
       const its = new TraceReader(buildRequestPath(`/api/v1/traces/${encodeURIComponent(traceId)}`), {
         onTrace: (opened) => {
-          if (opened.isWhole) setRead({ opened, reader: its, error: null });
+          if (opened.isComplete) setRead({ opened, reader: its, error: null });
         },
         onError: (error) => setRead({ ...nothing, error }),
       });

@@ -1,6 +1,6 @@
 /** What made a trace fail: the deepest failed span, and the reason that it gives. */
 import { truncateMiddle } from '../format.ts';
-import { detailsOf, type SpanDetails } from './details.ts';
+import { decodeSpanDetails, type SpanDetails } from './span-details.ts';
 import type { SpanColumns } from './span-columns.ts';
 import { childrenOf, endOf, mainRoot, none, saidOf, type Trace } from './trace.ts';
 
@@ -17,7 +17,7 @@ export function whatFailed(trace: Trace, columns: SpanColumns): WhatFailed | nul
   const root = mainRoot(trace);
   const isWhole = root !== none && trace.isError[root] === 1;
   const span = deepestFailed(trace, isWhole ? root : none);
-  return span === none ? null : { span, reason: reasonOf(detailsOf(columns, span)), isWhole };
+  return span === none ? null : { span, reason: reasonOf(decodeSpanDetails(columns, span)), isWhole };
 }
 
 /**

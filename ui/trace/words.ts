@@ -1,7 +1,7 @@
 /** The sentences at the top of a trace: where its time went, and whether it is whole. */
 import { pluralize, formatDuration, formatTime, type TimeZone } from '../format.ts';
 import type { Gap } from './gaps.ts';
-import type { Source } from './messages.ts';
+import type { TraceSource } from './worker-protocol.ts';
 import { mainRoot, none, saidOf, type Trace } from './trace.ts';
 import type { WaitPath } from './wait-path.ts';
 
@@ -73,7 +73,7 @@ export interface WholeSentence {
 }
 
 /** Whether anything is missing, and whether it can still come. */
-export function wholeSentence(trace: Trace, source: Source, isWhole: boolean, zone: TimeZone): WholeSentence {
+export function wholeSentence(trace: Trace, source: TraceSource, isWhole: boolean, zone: TimeZone): WholeSentence {
   if (!isWhole) return { mood: 'warn', text: `${pluralize(trace.count, 'span')} so far. More are on their way.` };
   const { node, isLinearizable, askedMs, unsettled, lacksArchive = false } = source;
   const hasExpired = source.hasExpired || lacksArchive;

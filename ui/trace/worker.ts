@@ -3,16 +3,16 @@
  * single spans. The page gets the trace after each page of it, so that its first rows are there early.
  */
 import { request, setAuthToken } from '../api.ts';
-import { readRun } from './agents/read-run.ts';
-import { detailsOf } from './details.ts';
-import { findSpans } from './find.ts';
-import type { Question, Reply, Source } from './messages.ts';
+import { buildAgentRun } from './agents/build-run.ts';
+import { decodeSpanDetails } from './span-details.ts';
+import { findSpans } from './find-spans.ts';
+import type { WorkerRequest, WorkerResponse, TraceSource } from './worker-protocol.ts';
 import { openedOf } from './opened.ts';
 import { SpanColumns } from './span-columns.ts';
 
 interface Scope {
-  addEventListener(type: 'message', listener: (event: MessageEvent<Question>) => void): void;
-  postMessage(reply: Reply, transfer: readonly Transferable[]): void;
+  addEventListener(type: 'message', listener: (event: MessageEvent<WorkerRequest>) => void): void;
+  postMessage(reply: WorkerResponse, transfer: readonly Transferable[]): void;
 }
 const scope = globalThis as unknown as Scope;
 const columns = new SpanColumns();
@@ -26,18 +26,21 @@ scope.addEventListener('message', ({ data }) => {
     setAuthToken(data.token);
     void open(data.path);
   } else if (data.kind === 'details')
-    scope.postMessage({ kind: 'details', turn: data.turn, details: detailsOf(columns, data.span) }, []);
+    scope.postMessage(
+      { kind: 'details', requestId: data.requestId, details: decodeSpanDetails(columns, data.span) },
+      [],
+    );
   else if (data.kind === 'find')
-    scope.postMessage({ kind: 'found', turn: data.turn, matches: findSpans(columns, data.text) }, []);
+    scope.postMessage({ kind: 'found', requestId: data.requestId, matches: findSpans(columns, data.text) }, []);
   else if (data.kind === 'agents')
-    scope.postMessage({ kind: 'agents', turn: data.turn, run: readRun(columns, data.bytesMost) }, []);
-  else scope.postMessage({ kind: 'bytes', turn: data.turn, bytes: new Blob(pages) }, []);
+    scope.postMessage({ kind: 'agents', requestId: data.requestId, run: buildAgentRun(columns, data.maxBytes) }, []);
+  else scope.postMessage({ kind: 'bytes', requestId: data.requestId, bytes: new Blob(pages) }, []);
 });
 
 async function open(first: string): Promise<void> {
   const askedMs = Date.now();
   try {
-    let earlier: Source | null = null;
+    let earlier: TraceSource | null = null;
     let hasRows = false;
     for (let next: Promise<Page> | null = pageAt(first); next !== null;) {
       const { headers, bytes, path }: Page = await next;
@@ -45,7 +48,7 @@ async function open(first: string): Promise<void> {
       next = path === null ? null : pageAt(path);
       pages.push(bytes);
       const now = sourceOf(headers, askedMs);
-      const source: Source = { ...(earlier ?? now), hasExpired: now.hasExpired || earlier?.hasExpired === true };
+      const source: TraceSource = { ...(earlier ?? now), hasExpired: now.hasExpired || earlier?.hasExpired === true };
       earlier = source;
       // The first rows come early, and the rest when all of it is there.
       for (const _ of columns.adding(bytes))
@@ -75,7 +78,7 @@ async function pageAt(at: string): Promise<Page> {
   return { headers, bytes, path: /<([^>]+)>; rel="next"/.exec(headers.get('link') ?? '')?.[1] ?? null };
 }
 
-function sourceOf(headers: Headers, askedMs: number): Source {
+function sourceOf(headers: Headers, askedMs: number): TraceSource {
   return {
     node: headers.get('quorate-node') ?? '',
     mode: headers.get('quorate-mode') ?? '',
@@ -87,7 +90,7 @@ function sourceOf(headers: Headers, askedMs: number): Source {
   };
 }
 
-function send(source: Source, isWhole: boolean): void {
+function send(source: TraceSource, isWhole: boolean): void {
   const opened = openedOf(columns, source, isWhole);
   const columnsOfBoth: unknown[] = Object.values({ ...opened.trace, ...opened.path });
   const buffers = columnsOfBoth.flatMap((value) => (ArrayBuffer.isView(value) ? [value.buffer as ArrayBuffer] : []));

@@ -1,6 +1,6 @@
 /** What sets a slow trace apart from another one. */
 import { expect, test } from 'vitest';
-import { detailsOf } from '../../../ui/trace/details.ts';
+import { decodeSpanDetails } from '../../../ui/trace/span-details.ts';
 import { attributeIn, differingAttributes, reasonsFor } from '../../../ui/views/compare/reasons.ts';
 import { columnsOf } from '../trace/pages.ts';
 
@@ -42,7 +42,7 @@ test('attributes that differ, also where one trace has none', () => {
   const [a, b] = [
     { tenant: 'kestrel', size: 3, same: 1 },
     { tenant: 'wren', same: 1 },
-  ].map((attributes) => detailsOf(columnsOf([{ ...span, attributes }]), 0));
+  ].map((attributes) => decodeSpanDetails(columnsOf([{ ...span, attributes }]), 0));
   expect(a !== undefined && b !== undefined && differingAttributes(a, b)).toEqual([
     { key: 'size', a: '3', b: null },
     { key: 'tenant', a: 'kestrel', b: 'wren' },

@@ -1,10 +1,10 @@
 /** What agents said and did, as the page shows it: the same lines, whichever SDK has sent the trace. */
 import { expect, test } from 'vitest';
 import { exportFromJson } from '../../../src/otlp/json/json-decode.ts';
-import type { AgentRun, Said } from '../../../ui/trace/agents/agent-run.ts';
-import { placeOf, toolsAround } from '../../../ui/trace/agents/places.ts';
-import { readRun } from '../../../ui/trace/agents/read-run.ts';
-import { runSentence } from '../../../ui/trace/agents/run-words.ts';
+import type { AgentRun, LineContent } from '../../../ui/trace/agents/agent-run.ts';
+import { findStepForSpan, getEnclosingTools } from '../../../ui/trace/agents/step-lookup.ts';
+import { buildAgentRun } from '../../../ui/trace/agents/build-run.ts';
+import { summarizeRun } from '../../../ui/trace/agents/run-summary.ts';
 import { SpanColumns } from '../../../ui/trace/span-columns.ts';
 import { spanWithId, treeOf } from '../../../ui/trace/trace.ts';
 import { type FormName, formNames } from '../../support/agents/forms.ts';
@@ -23,13 +23,13 @@ const turnsOf = (form: FormName): SpanColumns[] =>
   });
 
 const runOf = (columns: SpanColumns): AgentRun => {
-  const run = readRun(columns, Infinity);
+  const run = buildAgentRun(columns, Infinity);
   if (run === null) throw new Error('no agent took part');
   return run;
 };
 
 /** Without thoughts and images, which only some SDKs send. */
-function textOf(said: Said): string[] {
+function textOf(said: LineContent): string[] {
   if (said.kind === 'fold') return said.title === 'thought' ? [] : [`[${said.title}]`, ...said.said.flatMap(textOf)];
   if (said.kind === 'tool') return [`${said.name}(${said.text})`];
   return said.text.startsWith('https://') ? [] : [said.text];
@@ -106,7 +106,7 @@ test('the sentence counts tokens once', () => {
     'support made 4 calls of opal-4 and used pay_credit. It read 1,589 tokens, 86 % of them from the cache, and wrote 107.',
   );
   const tool = (name: string) => ({ agents: [], model: null, tool: { name, id: null, args: null, result: null } });
-  expect(runSentence(['a', 'b', 'c', 'd', 'a'].map(tool), { read: 0, cached: 0, written: 0 })).toBe(
+  expect(summarizeRun(['a', 'b', 'c', 'd', 'a'].map(tool), { read: 0, cached: 0, written: 0 })).toBe(
     'An agent used a, b, c and 1 more.',
   );
 });
@@ -114,7 +114,7 @@ test('the sentence counts tokens once', () => {
 test('other traces have no conversation', () => {
   const span = { id: 1, from: 0, to: 9 };
   expect(
-    readRun(
+    buildAgentRun(
       columnsOf([
         { ...span, attributes: { 'span.type': 'web' } },
         { ...span, id: 2 },
@@ -122,12 +122,12 @@ test('other traces have no conversation', () => {
       Infinity,
     ),
   ).toBe(null);
-  expect(readRun(columnsOf([{ ...span, attributes: { 'span.type': 'llm_request' } }]), Infinity)).not.toBe(null);
+  expect(buildAgentRun(columnsOf([{ ...span, attributes: { 'span.type': 'llm_request' } }]), Infinity)).not.toBe(null);
 });
 
 test('a large trace is read up to a limit, and says how much is left', () => {
   const [columns] = turnsOf('semconv') as [SpanColumns];
-  expect(readRun(columns, 1)).toMatchObject({ left: columns.count - 1 });
+  expect(buildAgentRun(columns, 1)).toMatchObject({ left: columns.count - 1 });
 });
 
 test('a span that is no step belongs to the step around it', () => {
@@ -135,6 +135,6 @@ test('a span that is no step belongs to the step around it', () => {
   const [run, trace] = [runOf(columns), treeOf(columns)];
   const place = run.steps.findIndex(({ inside }) => inside !== -1);
   const step = spanWithId(trace, run.steps[place]?.spanId ?? '');
-  expect([placeOf(run, trace, step), placeOf(run, trace, -1)]).toEqual([place, -1]);
-  expect(toolsAround(run, place)).toEqual([run.steps[place]?.inside]);
+  expect([findStepForSpan(run, trace, step), findStepForSpan(run, trace, -1)]).toEqual([place, -1]);
+  expect(getEnclosingTools(run, place)).toEqual([run.steps[place]?.inside]);
 });

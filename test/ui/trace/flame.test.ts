@@ -1,8 +1,8 @@
 /** Where calls are in a flame graph. */
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { boxAt, stemOf } from '../../../ui/trace/flame/draw-flame.ts';
-import { boxHeight, flameLayout } from '../../../ui/trace/flame/flame-layout.ts';
+import { hitTest, getStem } from '../../../ui/trace/flame/draw-flame.ts';
+import { boxHeight, computeFlameLayout } from '../../../ui/trace/flame/flame-layout.ts';
 import { type Folding, rowsOf } from '../../../ui/trace/rows.ts';
 import { endOf, nameOf, none, type Trace } from '../../../ui/trace/trace.ts';
 import { traceOf } from './pages.ts';
@@ -21,8 +21,8 @@ test('a call touches its caller, and calls side by side have a gap between them,
     { id: 5, parent: 1, from: 70, to: 90, name: 'mail' },
   );
   const rows = rowsOf(trace, folding(trace));
-  const layout = flameLayout(trace, rows);
-  const drawn = rows.span.map((span, row) => [nameOf(trace, span), layout.top[row], stemOf({ rows, layout }, row)]);
+  const layout = computeFlameLayout(trace, rows);
+  const drawn = rows.span.map((span, row) => [nameOf(trace, span), layout.top[row], getStem({ rows, layout }, row)]);
   expect(drawn).toEqual([
     ['order', 0, null],
     ['stock', 21, null],
@@ -32,15 +32,15 @@ test('a call touches its caller, and calls side by side have a gap between them,
     ['mail', 21, null],
   ]);
   expect(layout.height).toBe(91);
-  const at = (y: number, ms: number) => boxAt({ trace, rows, layout }, { y, ns: ms * 1e6, nearNs: 0 });
+  const at = (y: number, ms: number) => hitTest({ trace, rows, layout }, { y, ns: ms * 1e6, toleranceNs: 0 });
   expect([at(75, 40)?.span, at(75, 65), at(65, 40)]).toEqual([3, null, null]);
 });
 
 test('repeated calls are at one height, and unfolded ones stand in their place', () => {
   const call = (id: number) => ({ id, parent: 1, from: 10 * id, to: 10 * id + 5, name: 'read' });
   const trace = traceOf({ id: 1, from: 0, to: 100, name: 'order' }, call(2), call(3), call(4));
-  expect([...flameLayout(trace, rowsOf(trace, folding(trace))).top]).toEqual([0, 21]);
-  expect([...flameLayout(trace, rowsOf(trace, folding(trace, [1]))).top]).toEqual([0, none, 21, 21, 21]);
+  expect([...computeFlameLayout(trace, rowsOf(trace, folding(trace))).top]).toEqual([0, 21]);
+  expect([...computeFlameLayout(trace, rowsOf(trace, folding(trace, [1]))).top]).toEqual([0, none, 21, 21, 21]);
 });
 
 test('boxes never overlap, whatever the spans are', () => {
@@ -49,7 +49,7 @@ test('boxes never overlap, whatever the spans are', () => {
     fc.property(fc.array(word, { maxLength: 20 }), (words) => {
       const trace = traceOf(...words.map((one, at) => ({ ...one, id: at + 1, name: `${at}` })));
       const rows = rowsOf(trace, folding(trace));
-      const { top } = flameLayout(trace, rows);
+      const { top } = computeFlameLayout(trace, rows);
       for (const [row, span] of rows.span.entries())
         for (const [other, after] of rows.span.entries())
           if (

@@ -1,6 +1,6 @@
 /** Links from spans to their logs. */
 import { expect, test } from 'vitest';
-import { logLink } from '../../../ui/trace/log-link.ts';
+import { buildLogLink } from '../../../ui/trace/log-link.ts';
 
 const words = {
   traceId: '4bf9',
@@ -11,16 +11,16 @@ const words = {
 };
 
 test('a template gets the ids and times of the span', () => {
-  expect(logLink('https://logs/?trace={traceId}&from={start}', words)).toBe(
+  expect(buildLogLink('https://logs/?trace={traceId}&from={start}', words)).toBe(
     'https://logs/?trace=4bf9&from=2026-12-22T03%3A08%3A48.407Z',
   );
-  expect(logLink('http://logs:3000/{spanId}#{startMs}-{endMs}', words)).toBe(
+  expect(buildLogLink('http://logs:3000/{spanId}#{startMs}-{endMs}', words)).toBe(
     'http://logs:3000/00f0#1797908928407-1797908928500',
   );
 });
 
 test('what a span says cannot change the rest of the link', () => {
-  expect(logLink('https://logs/{service}?q={service}&x={other}', words)).toBe(
+  expect(buildLogLink('https://logs/{service}?q={service}&x={other}', words)).toBe(
     'https://logs/a%26b%3D%3Cc%3E%2F..%2F?q=a%26b%3D%3Cc%3E%2F..%2F&x={other}',
   );
 });
@@ -35,5 +35,5 @@ test.each([
   'file:///{traceId}',
   'https://',
 ])('%j makes no link', (template) => {
-  expect(logLink(template, words)).toBeNull();
+  expect(buildLogLink(template, words)).toBeNull();
 });

@@ -1,7 +1,7 @@
 /** The logs of a span: lines from what other servers answer, or a sentence why there are none. */
 import { afterEach, expect, test, vi } from 'vitest';
-import { linesIn } from '../../../ui/trace/logs/log-lines.ts';
-import { readLogs } from '../../../ui/trace/logs/read-logs.ts';
+import { parseLogLines } from '../../../ui/trace/logs/log-lines.ts';
+import { fetchLogs } from '../../../ui/trace/logs/fetch-logs.ts';
 
 const second = 1_797_908_928n;
 const at = (ns: bigint): bigint => second * 1_000_000_000n + ns;
@@ -56,13 +56,13 @@ test.each([
   ['nothing', '', []],
   ['a list', `[{"time":${second},"user":7}]`, [[at(0n), `{"time":${second},"user":7}`]]],
 ])('%s', (_, answer, lines) => {
-  expect(linesIn(answer)?.map(({ atNs, text }) => [atNs, text])).toEqual(lines);
+  expect(parseLogLines(answer)?.map(({ timeNs, text }) => [timeNs, text])).toEqual(lines);
 });
 
 test.each(['<!doctype html><title>Login</title>', '{"status":"error"}', '7', '[1,2]', 'null'])(
   '%j has no logs',
   (answer) => {
-    expect(linesIn(answer)).toBeNull();
+    expect(parseLogLines(answer)).toBeNull();
   },
 );
 
@@ -79,5 +79,5 @@ test.each([
     if (answer === null) throw new TypeError('Failed to fetch');
     return answer();
   });
-  expect(await readLogs('http://loki:3100/loki/api/v1/query_range?query={a="b"}', origin)).toEqual(expected);
+  expect(await fetchLogs('http://loki:3100/loki/api/v1/query_range?query={a="b"}', origin)).toEqual(expected);
 });

@@ -1,14 +1,14 @@
 /** What keys and buttons make of a trace. */
 import { afterEach, beforeEach, expect, test, vi } from 'vitest';
 import { navigate, currentLocation } from '../../../ui/router.ts';
-import type { Source } from '../../../ui/trace/messages.ts';
+import type { TraceSource } from '../../../ui/trace/worker-protocol.ts';
 import { toastMessage } from '../../../ui/shell/clipboard.ts';
 import { openedOf } from '../../../ui/trace/opened.ts';
 import { TraceState } from '../../../ui/trace/state.ts';
 import { callOf } from '../../../ui/trace/trace.ts';
 import { columnsOf, type SpanWords } from './pages.ts';
 
-const source: Source = {
+const source: TraceSource = {
   ...{ node: 'n1', mode: 'cp', isLinearizable: true },
   ...{ askedMs: 0, hasExpired: false, unsettled: '' },
 };

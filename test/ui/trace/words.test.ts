@@ -1,6 +1,6 @@
 /** The two sentences at the top of a trace. */
 import { expect, test } from 'vitest';
-import type { Source } from '../../../ui/trace/messages.ts';
+import type { TraceSource } from '../../../ui/trace/worker-protocol.ts';
 import { waitPathOf } from '../../../ui/trace/wait-path.ts';
 import { lengthTexts, waitSentence, wholeSentence } from '../../../ui/trace/words.ts';
 import { type SpanWords, traceOf } from './pages.ts';
@@ -54,7 +54,7 @@ test('without its root, a trace took as long as all of it, and its sentence is a
 });
 
 test('whether it is whole', () => {
-  const source: Source = {
+  const source: TraceSource = {
     node: 'n3',
     mode: 'cp',
     isLinearizable: true,

@@ -1,45 +1,45 @@
 /**
- * What agents said and did in a trace, as lines that the page shows. The worker writes them, so a saved trace has them as JSON, and
- * its viewer stays small.
+ * The transcript of the AI agents in a trace, ready to display. It is built in the worker and embedded as JSON in saved
+ * traces, which keeps their viewer small.
  */
 export interface AgentRun {
-  /** Who did what, and with how many tokens. */
+  /** A summary of the agent's calls and token usage. */
   readonly sentence: string;
-  /** The id of the conversation; null: no span names one. */
+  /** The conversation ID, or null if no span has one. */
   readonly conversation: string | null;
-  /** What is missing, and why. */
+  /** Warnings about missing data. */
   readonly notes: readonly string[];
-  /** Spans that were not read, because the others are large. */
+  /** Number of spans left unread because of the size limit. */
   readonly left: number;
   readonly steps: readonly RunStep[];
 }
 
-/** A call of a model or a tool. */
+/** A model call or a tool call. */
 export interface RunStep {
   readonly spanId: string;
-  /** The place of the tool in the list that it ran in; -1: none. */
+  /** Index of the tool step that this step ran inside, or -1. */
   readonly inside: number;
-  readonly lines: readonly Line[];
+  readonly lines: readonly TranscriptLine[];
 }
 
-export interface Line {
-  /** Who speaks. Empty: nobody. */
+export interface TranscriptLine {
+  /** The speaker, or empty for an annotation. */
   readonly who: string;
-  readonly said: readonly Said[];
-  /** Time and tokens. */
+  readonly said: readonly LineContent[];
+  /** Formatted duration and token counts. */
   readonly numbers: string;
 }
 
-/** Texts are plain, whatever they look like. */
-export type Said =
+/** One piece of a line's content. Text is always rendered as plain text. */
+export type LineContent =
   | { readonly kind: 'text' | 'quiet' | 'warn' | 'error'; readonly text: string }
-  /** JSON with many parts. */
+  /** A large JSON value, rendered as a tree. */
   | { readonly kind: 'value'; readonly text: string }
-  /** A tool with its arguments, or somebody with his words. */
+  /** A bold name followed by text: a tool and its arguments, or a role and its message. */
   | { readonly kind: 'tool'; readonly name: string; readonly text: string }
-  /** `text`: how it begins. */
-  | { readonly kind: 'fold'; readonly title: string; readonly text: string; readonly said: readonly Said[] }
-  /** Shown on a click. `source`: a `data:` address. */
+  /** A collapsible section. `text` is its preview. */
+  | { readonly kind: 'fold'; readonly title: string; readonly text: string; readonly said: readonly LineContent[] }
+  /** An image that is shown on click. `source` is a `data:` URL. */
   | { readonly kind: 'image'; readonly text: string; readonly source: string }
-  /** Leads to another span. */
+  /** A link to another span. */
   | { readonly kind: 'span'; readonly text: string; readonly spanId: string };

@@ -1,10 +1,10 @@
-/** The spans of a trace for the reader of agents' calls (src/otlp/agents). */
+/** Decodes the spans of a trace into the form that the GenAI parser (src/otlp/agents) expects. */
 import { factNames, kindNames } from '../../../src/otlp/agents/names.ts';
 import type { TurnSpan } from '../../../src/otlp/agents/turn.ts';
 import { anyValue, span as spanSchema } from '../../../src/otlp/schema.ts';
 import { tagOf, WireReader, wireTypes } from '../../../src/otlp/wire.ts';
-import { lastOf, within } from '../fields.ts';
-import { listIn, type Message, readMessage, textIn } from '../message.ts';
+import { findLastField, scanFields } from '../protobuf-fields.ts';
+import { getMessages, type Message, readMessage, getString } from '../protobuf-message.ts';
 import type { Envelope, SpanColumns } from '../span-columns.ts';
 import { isSame } from '../texts.ts';
 
@@ -14,57 +14,62 @@ const attributesTag = tagOf(9, wireTypes.bytes);
 const keyTag = tagOf(1, wireTypes.bytes);
 const valueTag = tagOf(2, wireTypes.bytes);
 
-interface Telling {
+interface CallMarker {
   readonly key: Uint8Array;
-  /** The values that tell a call of a model or a tool; null: each does. */
+  /** The values that identify a model or tool call. Null if any value does. */
   readonly values: ReadonlySet<string> | null;
 }
 
-/** Attributes that tell a call, by the length of their key. */
-const telling = Map.groupBy(
+/** Attributes that identify a model or tool call. */
+const callMarkersByKeyLength = Map.groupBy(
   [
-    ...kindNames.map(([key, kinds]): Telling => {
+    ...kindNames.map(([key, kinds]): CallMarker => {
       const calls = Object.entries(kinds).filter(([, kind]) => kind === 'model' || kind === 'tool');
-      return { key: bytesOf(key), values: new Set(calls.map(([name]) => name)) };
+      return { key: encodeUtf8(key), values: new Set(calls.map(([name]) => name)) };
     }),
-    ...factNames.tool.map((key): Telling => ({ key: bytesOf(key), values: null })),
+    ...factNames.tool.map((key): CallMarker => ({ key: encodeUtf8(key), values: null })),
   ],
   ({ key }) => key.length,
 );
 
-function bytesOf(text: string): Uint8Array {
+function encodeUtf8(text: string): Uint8Array {
   return new TextEncoder().encode(text);
 }
 
-/** Whether an agent called a model or a tool. For other traces that must cost little, so it reads only keys. */
-export function hasAgents({ count, envelopes, of }: SpanColumns): boolean {
+/**
+ * Whether the trace contains a model or tool call. This runs for every trace, so it decodes only values of matching
+ * keys.
+ */
+export function hasAgentCalls({ count, envelopes, of }: SpanColumns): boolean {
   for (let span = 0; span < count; span += 1) {
     const { page } = envelopes[of.envelope[span] as number] as Envelope;
-    const its = new WireReader(page, of.start[span], of.end[span]);
-    for (const [start, end] of within(its, attributesTag)) if (isCall(page, start, end)) return true;
+    const reader = new WireReader(page, of.start[span], of.end[span]);
+    for (const [start, end] of scanFields(reader, attributesTag)) if (isCallAttribute(page, start, end)) return true;
   }
   return false;
 }
 
-function isCall(page: Uint8Array, start: number, end: number): boolean {
-  // The key comes first, and nearly all keys have another length.
-  if (page[start] === keyTag && !telling.has(page[start + 1] as number)) return false;
-  const [from, to] = lastOf(new WireReader(page, start, end), keyTag);
-  const known = telling.get(to - from)?.find(({ key }) => isSame(key, page, from, to));
-  if (known === undefined) return false;
-  const value = readMessage(anyValue, new WireReader(page, ...lastOf(new WireReader(page, start, end), valueTag)));
-  return known.values?.has(textIn(value, 'stringValue')) ?? true;
+function isCallAttribute(page: Uint8Array, start: number, end: number): boolean {
+  // Fast path: the key is the first field, and its length rules out nearly all attributes.
+  if (page[start] === keyTag && !callMarkersByKeyLength.has(page[start + 1] as number)) return false;
+  const [from, to] = findLastField(new WireReader(page, start, end), keyTag);
+  const marker = callMarkersByKeyLength.get(to - from)?.find(({ key }) => isSame(key, page, from, to));
+  if (marker === undefined) return false;
+  const value = readMessage(
+    anyValue,
+    new WireReader(page, ...findLastField(new WireReader(page, start, end), valueTag)),
+  );
+  return marker.values?.has(getString(value, 'stringValue')) ?? true;
 }
 
 export interface AgentSpans {
-  /** Those that began first. */
+  /** The earliest spans, up to the size limit. */
   readonly spans: readonly TurnSpan[];
-  /** How many others there are. */
-  readonly left: number;
+  readonly unreadCount: number;
 }
 
-/** Calls repeat long histories, so only so many bytes are read. */
-export function agentSpans(columns: SpanColumns, bytesMost: number): AgentSpans {
+/** Decodes spans in start order, up to `maxBytes`. The limit is needed because each model call repeats the history. */
+export function decodeAgentSpans(columns: SpanColumns, maxBytes: number): AgentSpans {
   const { count, of } = columns;
   const ordered = Array.from({ length: count }, (_, span) => span).sort(
     (a, b) =>
@@ -76,38 +81,41 @@ export function agentSpans(columns: SpanColumns, bytesMost: number): AgentSpans 
   let bytes = 0;
   for (const span of ordered) {
     bytes += (of.end[span] as number) - (of.start[span] as number);
-    if (bytes > bytesMost && spans.length > 0) break;
-    spans.push(tracedSpan(columns, span));
+    if (bytes > maxBytes && spans.length > 0) break;
+    spans.push(decodeSpan(columns, span));
   }
-  return { spans, left: count - spans.length };
+  return { spans, unreadCount: count - spans.length };
 }
 
-function tracedSpan({ envelopes, of, texts }: SpanColumns, span: number): TurnSpan {
+function decodeSpan({ envelopes, of, texts }: SpanColumns, span: number): TurnSpan {
   const { page, service } = envelopes[of.envelope[span] as number] as Envelope;
-  const its = readMessage(spanSchema, new WireReader(page, of.start[span], of.end[span]));
-  const status = (its['status'] as Message | undefined) ?? {};
+  const decoded = readMessage(spanSchema, new WireReader(page, of.start[span], of.end[span]));
+  const status = (decoded['status'] as Message | undefined) ?? {};
   return {
-    spanId: textIn(its, 'spanId'),
-    parentSpanId: textIn(its, 'parentSpanId'),
-    name: textIn(its, 'name'),
+    spanId: getString(decoded, 'spanId'),
+    parentSpanId: getString(decoded, 'parentSpanId'),
+    name: getString(decoded, 'name'),
     resource: { serviceName: texts.all[service] ?? '' },
-    startTimeUnixNano: (its['startTimeUnixNano'] as bigint | undefined) ?? 0n,
-    endTimeUnixNano: (its['endTimeUnixNano'] as bigint | undefined) ?? 0n,
-    attributes: attributesIn(its, 'attributes'),
-    droppedAttributesCount: Number(its['droppedAttributesCount'] ?? 0),
-    events: listIn(its, 'events').map((event) => ({
-      name: textIn(event, 'name'),
-      attributes: attributesIn(event, 'attributes'),
+    startTimeUnixNano: (decoded['startTimeUnixNano'] as bigint | undefined) ?? 0n,
+    endTimeUnixNano: (decoded['endTimeUnixNano'] as bigint | undefined) ?? 0n,
+    attributes: decodeAttributes(decoded, 'attributes'),
+    droppedAttributesCount: Number(decoded['droppedAttributesCount'] ?? 0),
+    events: getMessages(decoded, 'events').map((event) => ({
+      name: getString(event, 'name'),
+      attributes: decodeAttributes(event, 'attributes'),
     })),
-    status: { code: Number(status['code'] ?? 0), message: textIn(status, 'message') },
+    status: { code: Number(status['code'] ?? 0), message: getString(status, 'message') },
   };
 }
 
-const attributesIn = (message: Message, list: string): [string, AttributeValue][] =>
-  listIn(message, list).map((one) => [textIn(one, 'key'), valueOf(one['value'] as Message | undefined)]);
+const decodeAttributes = (message: Message, fieldName: string): [string, AttributeValue][] =>
+  getMessages(message, fieldName).map((attribute) => [
+    getString(attribute, 'key'),
+    decodeValue(attribute['value'] as Message | undefined),
+  ]);
 
-function valueOf(value: Message | undefined): AttributeValue {
+function decodeValue(value: Message | undefined): AttributeValue {
   const [[kind, inner] = ['', null]] = Object.entries(value ?? {});
-  if (kind === 'arrayValue') return listIn(inner as Message, 'values').map(valueOf);
-  return kind === 'kvlistValue' ? new Map(attributesIn(inner as Message, 'values')) : (inner as AttributeValue);
+  if (kind === 'arrayValue') return getMessages(inner as Message, 'values').map(decodeValue);
+  return kind === 'kvlistValue' ? new Map(decodeAttributes(inner as Message, 'values')) : (inner as AttributeValue);
 }

@@ -1,4 +1,4 @@
-/** What agents said and did in a trace, step by step. */
+/** The conversation view: the messages and tool calls of the agents in a trace, step by step. */
 import './conversation.css';
 import type { ComponentChildren } from 'preact';
 import { useEffect, useMemo, useRef, useState } from 'preact/hooks';
@@ -9,74 +9,80 @@ import type { DrawingProps } from '../rows-view.tsx';
 import { none, spanWithId, type Trace } from '../trace.ts';
 import { patternOf } from '../values/filter.ts';
 import type { AgentRun } from './agent-run.ts';
-import { placeOf, toolsAround } from './places.ts';
-import { SaidView } from './said-view.tsx';
+import { findStepForSpan, getEnclosingTools } from './step-lookup.ts';
+import { ContentView } from './content-view.tsx';
 
 export interface ConversationProps extends DrawingProps {
-  /** What only a node knows. */
-  readonly more?: ComponentChildren;
+  /** Extra content that needs a node, and so is absent from saved traces. */
+  readonly header?: ComponentChildren;
 }
 
 export function Conversation(props: ConversationProps) {
   const { run, opened } = props.state;
   const trace = opened.value?.trace;
-  return run.value == null || trace === undefined ? null : <Steps {...props} run={run.value} trace={trace} />;
+  return run.value == null || trace === undefined ? null : <StepList {...props} run={run.value} trace={trace} />;
 }
 
-interface StepsProps extends ConversationProps {
+interface StepListProps extends ConversationProps {
   readonly run: AgentRun;
   readonly trace: Trace;
 }
 
-function Steps({ state, leave, more, run, trace }: StepsProps) {
+function StepList({ state, leave, header, run, trace }: StepListProps) {
   const { steps } = run;
-  const element = useRef<HTMLDivElement>(null);
-  /** Tools whose own steps are shown. */
-  const [open, setOpen] = useState<ReadonlySet<number>>(new Set());
-  const byTool = useMemo(() => Map.groupBy(steps.keys(), (place) => steps[place]?.inside ?? none), [steps]);
+  const containerRef = useRef<HTMLDivElement>(null);
+  /** The tool steps whose nested steps are visible. */
+  const [expanded, setExpanded] = useState<ReadonlySet<number>>(new Set());
+  const stepsByParent = useMemo(
+    () => Map.groupBy(steps.keys(), (stepIndex) => steps[stepIndex]?.inside ?? none),
+    [steps],
+  );
   const selected = state.selected.value;
-  const current = useMemo(() => placeOf(run, trace, selected), [run, trace, selected]);
+  const current = useMemo(() => findStepForSpan(run, trace, selected), [run, trace, selected]);
   const find = state.find.value;
   const pattern = useMemo(() => patternOf(find), [find]);
-  const selectId = (spanId = ''): void => state.select(spanWithId(trace, spanId));
-  // What is selected is shown, also inside of another agent.
-  useEffect(() => setOpen((now) => new Set([...now, ...toolsAround(run, current)])), [run, current]);
-  const isShown = (place: number): boolean => toolsAround(run, place).every((tool) => open.has(tool));
+  const selectSpanId = (spanId = ''): void => state.select(spanWithId(trace, spanId));
+  // Expand the ancestors of the selected step, even if it belongs to a subagent.
   useEffect(
-    () => element.current?.querySelector('[aria-current]')?.scrollIntoView({ block: 'nearest' }),
+    () => setExpanded((previous) => new Set([...previous, ...getEnclosingTools(run, current)])),
+    [run, current],
+  );
+  const isShown = (stepIndex: number): boolean => getEnclosingTools(run, stepIndex).every((tool) => expanded.has(tool));
+  useEffect(
+    () => containerRef.current?.querySelector('[aria-current]')?.scrollIntoView({ block: 'nearest' }),
     [current, isShown(current)],
   );
   useEffect(() => {
-    const { current: list } = element;
-    const choose = ({ target }: MouseEvent): void => {
-      // Whoever uses something in the step, or selects its text, wants nothing else.
-      const isUsed = !(target instanceof Element) || target.closest('button, a') !== null;
-      if (isUsed || getSelection()?.isCollapsed === false) return;
+    const { current: list } = containerRef;
+    const handleClick = ({ target }: MouseEvent): void => {
+      // Clicking a control or selecting text must not select the step.
+      const isControlClick = !(target instanceof Element) || target.closest('button, a') !== null;
+      if (isControlClick || getSelection()?.isCollapsed === false) return;
       const step = target.closest<HTMLElement>('.step');
-      if (step !== null) selectId(step.dataset['span']);
+      if (step !== null) selectSpanId(step.dataset['span']);
     };
-    list?.addEventListener('click', choose);
-    return () => list?.removeEventListener('click', choose);
+    list?.addEventListener('click', handleClick);
+    return () => list?.removeEventListener('click', handleClick);
   }, [state, trace]);
 
-  const toggle = (place: number): void => {
-    const next = new Set(open);
-    if (!next.delete(place)) next.add(place);
-    setOpen(next);
+  const toggle = (stepIndex: number): void => {
+    const next = new Set(expanded);
+    if (!next.delete(stepIndex)) next.add(stepIndex);
+    setExpanded(next);
   };
-  const select = (place = none): void => selectId(steps[place]?.spanId);
-  const move = (by: number): void => {
+  const select = (stepIndex = none): void => selectSpanId(steps[stepIndex]?.spanId);
+  const move = (delta: number): void => {
     const shown = [...steps.keys()].filter(isShown);
-    const at = shown.findLastIndex((place) => place <= current) + by;
-    select(shown[Math.min(Math.max(at, 0), shown.length - 1)]);
+    const position = shown.findLastIndex((stepIndex) => stepIndex <= current) + delta;
+    select(shown[Math.min(Math.max(position, 0), shown.length - 1)]);
   };
-  const nextMatch = (by: 1 | -1): void => {
-    const places = [...steps.keys()].filter((place) => pattern?.test(JSON.stringify(steps[place])));
-    if (places.length === 0)
+  const nextMatch = (delta: 1 | -1): void => {
+    const matchingSteps = [...steps.keys()].filter((stepIndex) => pattern?.test(JSON.stringify(steps[stepIndex])));
+    if (matchingSteps.length === 0)
       showToast(find === '' ? 'Type something to find into the box first: /' : `Nobody said “${find}”.`);
-    // It goes on from the other end.
-    else if (by === 1) select(places.find((place) => place > current) ?? places[0]);
-    else select(places.findLast((place) => place < current) ?? places.at(-1));
+    // Wrap around at either end.
+    else if (delta === 1) select(matchingSteps.find((stepIndex) => stepIndex > current) ?? matchingSteps[0]);
+    else select(matchingSteps.findLast((stepIndex) => stepIndex < current) ?? matchingSteps.at(-1));
   };
   useShortcuts({
     down: () => move(1),
@@ -91,15 +97,20 @@ function Steps({ state, leave, more, run, trace }: StepsProps) {
     up: () => (selected === none ? leave() : state.select(none)),
   });
 
-  const listOf = (inside: number) => (
+  const renderSteps = (parentStep: number) => (
     <ol>
-      {byTool.get(inside)?.map((place) => {
-        const { spanId = '', lines = [] } = steps[place] ?? {};
+      {stepsByParent.get(parentStep)?.map((stepIndex) => {
+        const { spanId = '', lines = [] } = steps[stepIndex] ?? {};
         const startNs = trace.startNs[spanWithId(trace, spanId)] ?? 0;
-        const inner = byTool.get(place)?.length ?? 0;
+        const childCount = stepsByParent.get(stepIndex)?.length ?? 0;
         return (
-          <li key={place} class="step" data-span={spanId} {...(place === current ? { 'aria-current': 'true' } : {})}>
-            <button class="bare when" title="Show the span" onClick={() => selectId(spanId)}>
+          <li
+            key={stepIndex}
+            class="step"
+            data-span={spanId}
+            {...(stepIndex === current ? { 'aria-current': 'true' } : {})}
+          >
+            <button class="bare when" title="Show the span" onClick={() => selectSpanId(spanId)}>
               {startNs === 0 ? '0 s' : formatDuration(startNs)}
             </button>
             {lines.map(({ who, said, numbers }, index) => (
@@ -108,19 +119,19 @@ function Steps({ state, leave, more, run, trace }: StepsProps) {
                   <bdi>{who}</bdi>
                 </b>
                 <div class={said[0]?.kind === 'tool' ? 'what tool' : 'what'}>
-                  {said.map((one, at) => (
-                    <SaidView key={at} said={one} pattern={pattern} select={selectId} />
+                  {said.map((content, contentIndex) => (
+                    <ContentView key={contentIndex} content={content} pattern={pattern} select={selectSpanId} />
                   ))}
                 </div>
                 <span class="numbers">{numbers}</span>
               </div>
             ))}
-            {inner === 0 ? null : (
+            {childCount === 0 ? null : (
               <>
-                <button class="fold what" aria-expanded={open.has(place)} onClick={() => toggle(place)}>
-                  {pluralize(inner, 'step')} of another agent
+                <button class="fold what" aria-expanded={expanded.has(stepIndex)} onClick={() => toggle(stepIndex)}>
+                  {pluralize(childCount, 'step')} of another agent
                 </button>
-                {open.has(place) ? listOf(place) : null}
+                {expanded.has(stepIndex) ? renderSteps(stepIndex) : null}
               </>
             )}
           </li>
@@ -129,14 +140,14 @@ function Steps({ state, leave, more, run, trace }: StepsProps) {
     </ol>
   );
   return (
-    <div ref={element} class="conversation" role="region" aria-label="Conversation">
-      {more}
+    <div ref={containerRef} class="conversation" role="region" aria-label="Conversation">
+      {header}
       {run.notes.map((note) => (
         <p key={note} class="warn">
           {note}
         </p>
       ))}
-      {listOf(none)}
+      {renderSteps(none)}
     </div>
   );
 }

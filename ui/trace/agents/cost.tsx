@@ -1,66 +1,72 @@
-/** What the calls of models cost in some traces, if anybody knows: the spans themselves, or the node by its `--prices`. */
+/** The cost of the model calls in a set of traces, as reported by the spans or computed by the node from `--prices`. */
 import type { Usage, UsageAnswer } from '../../../src/common/http-answers.ts';
 import { getJson } from '../../api.ts';
 import { dollarText } from '../../format.ts';
 import { useRequest } from '../../shared/use-request.ts';
 
-type Priced = Pick<Usage, 'model' | 'cost'> & {
+type PricedUsage = Pick<Usage, 'model' | 'cost'> & {
   readonly unpriced: Pick<Usage['unpriced'], 'calls'> & Partial<Usage['unpriced']>;
 };
 
 export interface TracesUsage {
-  /** `value`: the id of the trace. */
+  /** The `value` of each entry is a trace ID. */
   readonly usage: readonly Usage[];
-  /** Not all calls were counted in time. */
-  readonly isPart: boolean;
+  /** Whether the query timed out before all calls were counted. */
+  readonly isPartial: boolean;
 }
 
-interface SomeTraces {
+interface TraceSelection {
   readonly traceIds: readonly string[];
-  /** ns since 1970: when the first of them began, and the last one ended. */
+  /** Start of the first trace and end of the last, in ns since the epoch. */
   readonly from: string;
   readonly to: string;
 }
 
-/** A longer query is refused. */
-const tracesMost = 80;
+/** The node rejects longer queries. */
+const maxTracesPerQuery = 80;
 
-/** Many SDKs name the conversation only on one span of a trace, so the traces are named. */
-export async function askUsage({ traceIds, from, to }: SomeTraces, stop: AbortSignal): Promise<TracesUsage> {
-  const parts: Promise<UsageAnswer>[] = [];
-  for (let at = 0; at < traceIds.length; at += tracesMost) {
-    const some = traceIds.slice(at, at + tracesMost).map((id) => `trace:${id}`);
-    parts.push(getJson('/api/v1/usage', { q: some.join(' or '), by: 'trace', from, to }, stop));
+/** Queries by trace ID, because many SDKs set the conversation ID on only one span of a trace. */
+export async function fetchUsage({ traceIds, from, to }: TraceSelection, signal: AbortSignal): Promise<TracesUsage> {
+  const requests: Promise<UsageAnswer>[] = [];
+  for (let offset = 0; offset < traceIds.length; offset += maxTracesPerQuery) {
+    const conditions = traceIds.slice(offset, offset + maxTracesPerQuery).map((id) => `trace:${id}`);
+    requests.push(getJson('/api/v1/usage', { q: conditions.join(' or '), by: 'trace', from, to }, signal));
   }
-  const answers = await Promise.all(parts);
+  const responses = await Promise.all(requests);
   return {
-    usage: answers.flatMap(({ usage }) => usage),
-    isPart: answers.some(({ searchedTo }) => searchedTo !== null),
+    usage: responses.flatMap(({ usage }) => usage),
+    isPartial: responses.some(({ searchedTo }) => searchedTo !== null),
   };
 }
 
-export function Cost(props: SomeTraces) {
-  const { value } = useRequest(props.traceIds.join(' '), (stop) => askUsage(props, stop));
-  return <>{value === null ? null : costSentence(value.usage, value.isPart)}</>;
+export function Cost(props: TraceSelection) {
+  const { value } = useRequest(props.traceIds.join(' '), (signal) => fetchUsage(props, signal));
+  return <>{value === null ? null : describeCost(value.usage, value.isPartial)}</>;
 }
 
-const lacksTokens = ({ read, written }: Priced['unpriced']): boolean => read === 0 && written === 0;
+const lacksTokens = ({ read, written }: PricedUsage['unpriced']): boolean => read === 0 && written === 0;
 
-/** `The tokens cost about $0.0071.` `isPart`: not all calls were counted in time. */
-export function costSentence(usage: readonly Priced[], isPart = false): string {
+/**
+ * Returns a sentence such as `The tokens cost about $0.0071.` With `isPartial`, the cost is stated as a lower bound.
+ */
+export function describeCost(usage: readonly PricedUsage[], isPartial = false): string {
   const costs = usage.flatMap(({ cost }) => cost ?? []);
   const unpriced = [
     ...new Set(
-      usage.flatMap(({ model, unpriced: one }) => (one.calls > 0 && !lacksTokens(one) ? (model ?? 'a model') : [])),
+      usage.flatMap(({ model, unpriced: unpricedUsage }) =>
+        unpricedUsage.calls > 0 && !lacksTokens(unpricedUsage) ? (model ?? 'a model') : [],
+      ),
     ),
   ];
-  const hasUncounted = usage.some(({ unpriced: one }) => one.calls > 0 && lacksTokens(one));
-  const cost = costs.reduce((sum, one) => sum + one, 0);
+  const hasUncounted = usage.some(
+    ({ unpriced: unpricedUsage }) => unpricedUsage.calls > 0 && lacksTokens(unpricedUsage),
+  );
+  const cost = costs.reduce((sum, amount) => sum + amount, 0);
   return [
     ...(costs.length === 0
       ? []
       : [
-          `The tokens cost ${unpriced.length === 0 && !isPart && !hasUncounted ? 'about' : 'more than'} ${dollarText(cost)}.`,
+          `The tokens cost ${unpriced.length === 0 && !isPartial && !hasUncounted ? 'about' : 'more than'} ${dollarText(cost)}.`,
         ]),
     ...(unpriced.length === 0
       ? []

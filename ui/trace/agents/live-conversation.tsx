@@ -1,4 +1,4 @@
-/** The conversation of a trace, with what only a node knows: what it cost, and the rest of a large one. */
+/** The conversation view, with the features that need a node: the cost, and loading the rest of a large trace. */
 import { pluralize } from '../../format.ts';
 import type { DrawingProps } from '../rows-view.tsx';
 import { Conversation } from './conversation.tsx';
@@ -7,7 +7,7 @@ import { Cost } from './cost.tsx';
 export function LiveConversation(props: DrawingProps) {
   const { state } = props;
   const trace = state.opened.value?.trace;
-  const left = state.run.value?.left ?? 0;
+  const unreadCount = state.run.value?.left ?? 0;
   if (trace === undefined || state.run.value == null)
     return (
       <p class="conversation page quiet">
@@ -19,15 +19,15 @@ export function LiveConversation(props: DrawingProps) {
   return (
     <Conversation
       {...props}
-      more={
+      header={
         <>
           <p class="quiet">
             <Cost traceIds={[state.traceId]} {...time} />
           </p>
-          {left === 0 ? null : (
+          {unreadCount === 0 ? null : (
             <p class="warn">
-              This trace is large: {pluralize(left, 'later span')} {left === 1 ? 'is' : 'are'} not read yet.{' '}
-              <button onClick={() => void state.readRun(Infinity)}>read all</button>
+              This trace is large: {pluralize(unreadCount, 'later span')} {unreadCount === 1 ? 'is' : 'are'} not read
+              yet. <button onClick={() => void state.readRun(Infinity)}>read all</button>
             </p>
           )}
         </>

@@ -1,197 +1,204 @@
-/** The lines of a step: what was new in it, what came out, how long it took, and how many tokens. */
+/** Builds the transcript lines of a step: its new input, its output, its duration and its token counts. */
 import type { Evaluation } from '../../../src/otlp/agents/evaluations.ts';
 import type { TurnStep } from '../../../src/otlp/agents/turn.ts';
 import { formatBytes, pluralize, formatDuration } from '../../format.ts';
 import { JsonText, whole } from '../values/json-text.ts';
 import { previewOf } from '../values/preview.ts';
-import type { Line, Said } from './agent-run.ts';
-import { rewrittenText, tokenTexts } from './run-words.ts';
+import type { TranscriptLine, LineContent } from './agent-run.ts';
+import { describeRewrite, formatTokenCounts } from './run-summary.ts';
 
-type SaidMessage = TurnStep['said'][number];
-type SaidPart = SaidMessage['parts'][number];
+type StepMessage = TurnStep['said'][number];
+type MessagePart = StepMessage['parts'][number];
 
-interface Around {
-  /** Messages of earlier turns, which the model was sent again. */
-  readonly before: readonly SaidMessage[];
-  /** The agent that acts from now on, if another one acted before; null: the same does. */
-  readonly next: string | null;
-  /** Ids of the calls that have steps of their own. */
-  readonly ran: ReadonlySet<string>;
+interface StepContext {
+  /** Messages from earlier turns that were sent to the model again. */
+  readonly history: readonly StepMessage[];
+  /** The agent that takes over at this step, or null if the agent is unchanged. */
+  readonly handoffTo: string | null;
+  /** IDs of the tool calls that have their own steps. */
+  readonly executedCallIds: ReadonlySet<string>;
 }
 
-export const linesOf = (step: TurnStep, around: Around): Line[] =>
-  step.tool === null ? modelLines(step, around) : [toolLine(step, step.tool)];
+export const buildStepLines = (step: TurnStep, context: StepContext): TranscriptLine[] =>
+  step.tool === null ? buildModelLines(step, context) : [buildToolLine(step, step.tool)];
 
-function modelLines(step: TurnStep, { before, next, ran }: Around): Line[] {
+function buildModelLines(step: TurnStep, { history, handoffTo, executedCallIds }: StepContext): TranscriptLine[] {
   const { said, rewritten, error, evaluations } = step;
   const model = step.model ?? '';
-  const answerAt = said.findLastIndex(({ role }) => role !== 'assistant') + 1;
-  const answer = said.slice(answerAt).flatMap(({ parts }) => parts);
-  const hasRun = (part: SaidPart): boolean => part.kind === 'call' && part.id !== null && ran.has(part.id);
-  // These tools have steps of their own, right below.
-  const asked = answer.flatMap((part) => (part.kind === 'call' && hasRun(part) ? [part.name] : []));
-  const rest = answer.filter((part) => !hasRun(part));
-  // Not all SDKs send thoughts.
-  const isOnlyAsked = asked.length > 0 && rest.every(({ kind }) => kind === 'thinking');
-  const heard = said
-    .slice(0, answerAt)
-    .map(({ role, parts }): Line =>
+  const responseStart = said.findLastIndex(({ role }) => role !== 'assistant') + 1;
+  const responseParts = said.slice(responseStart).flatMap(({ parts }) => parts);
+  const hasRun = (part: MessagePart): boolean =>
+    part.kind === 'call' && part.id !== null && executedCallIds.has(part.id);
+  // These tools appear as separate steps directly below.
+  const requestedTools = responseParts.flatMap((part) => (part.kind === 'call' && hasRun(part) ? [part.name] : []));
+  const rest = responseParts.filter((part) => !hasRun(part));
+  // Ignore reasoning parts, which only some SDKs send.
+  const isOnlyToolCalls = requestedTools.length > 0 && rest.every(({ kind }) => kind === 'thinking');
+  const inputLines = said
+    .slice(0, responseStart)
+    .map(({ role, parts }): TranscriptLine =>
       role === 'system'
-        ? line('', [foldOf('instructions', parts.flatMap(saidOf))])
-        : line(role === 'assistant' ? model : role, parts.flatMap(saidOf)),
+        ? createLine('', [createFold('instructions', parts.flatMap(toContent))])
+        : createLine(role === 'assistant' ? model : role, parts.flatMap(toContent)),
     );
-  const out: Said[] = [
+  const output: LineContent[] = [
     ...(error === null ? [] : [{ kind: 'error' as const, text: `✕ ${error}` }]),
-    ...rest.flatMap(saidOf),
-    ...(isOnlyAsked ? [quiet(`asked for ${asked.join(', ')}`)] : []),
-    ...evaluations.map((one) => quiet(evaluationText(one))),
+    ...rest.flatMap(toContent),
+    ...(isOnlyToolCalls ? [createNote(`asked for ${requestedTools.join(', ')}`)] : []),
+    ...evaluations.map((evaluation) => createNote(formatEvaluation(evaluation))),
   ];
-  // Some agents report a question that no call of a model has.
-  const isQuestion = model === '' && answer.length === 0 && error === null;
+  // Some agents report user input that is not part of any model call.
+  const isInputOnly = model === '' && responseParts.length === 0 && error === null;
   return [
-    ...(next === null ? [] : [line('', [quiet(`${next} goes on`)])]),
-    ...(before.length === 0 ? [] : [line('', [earlierFold(before)])]),
+    ...(handoffTo === null ? [] : [createLine('', [createNote(`${handoffTo} goes on`)])]),
+    ...(history.length === 0 ? [] : [createLine('', [createHistoryFold(history)])]),
     ...(rewritten === null
       ? []
       : [
-          line('', [
+          createLine('', [
             {
               kind: 'warn' as const,
-              text: `! The history was rewritten: ${rewrittenText(rewritten)}. The provider’s cache ended there.`,
+              text: `! The history was rewritten: ${describeRewrite(rewritten)}. The provider’s cache ended there.`,
             },
           ]),
         ]),
-    ...heard,
-    ...(isQuestion ? [] : [line(model || 'model', out, numbersOf(step))]),
+    ...inputLines,
+    ...(isInputOnly ? [] : [createLine(model || 'model', output, formatStepStats(step))]),
   ];
 }
 
-function toolLine(step: TurnStep, { name, args, result }: NonNullable<TurnStep['tool']>): Line {
-  const { error, failedBelow: below } = step;
-  const call = callOf(name, args);
-  const answer = result === error ? [] : valueOf(result);
-  return line(
+function buildToolLine(step: TurnStep, { name, args, result }: NonNullable<TurnStep['tool']>): TranscriptLine {
+  const { error, failedBelow: failedChild } = step;
+  const call = toCallContent(name, args);
+  const output = result === error ? [] : toValueContent(result);
+  return createLine(
     'tool',
     [
       ...call,
       ...(error === null ? [] : [{ kind: 'error' as const, text: `✕ ${error}` }]),
-      ...(below === null
+      ...(failedChild === null
         ? []
         : [
             {
               kind: 'span' as const,
-              spanId: below.spanId,
-              text: `${below.service} ${below.name} failed in it${below.error === error ? '' : `: ${below.error}`}`,
+              spanId: failedChild.spanId,
+              text: `${failedChild.service} ${failedChild.name} failed in it${failedChild.error === error ? '' : `: ${failedChild.error}`}`,
             },
           ]),
-      // Long arguments could be taken for a part of it.
-      ...(call.length > 1 && answer.length > 0 ? [quiet('answered')] : []),
-      ...answer,
+      // Separate the result from multi-line arguments.
+      ...(call.length > 1 && output.length > 0 ? [createNote('answered')] : []),
+      ...output,
     ],
     formatDuration(Number(step.durationNs)),
   );
 }
 
-/** Short arguments stand beside the name. */
-function callOf(name: string, args: string | null): Said[] {
-  const [given] = valueOf(args);
-  const isShort = given === undefined || (given.kind === 'text' && !given.text.includes('\n'));
-  return [{ kind: 'tool', name, text: isShort ? (given?.text ?? '') : '' }, ...(isShort ? [] : [given])];
+/** Short arguments are shown inline, next to the tool name. */
+function toCallContent(name: string, args: string | null): LineContent[] {
+  const [argsContent] = toValueContent(args);
+  const isShort = argsContent === undefined || (argsContent.kind === 'text' && !argsContent.text.includes('\n'));
+  return [{ kind: 'tool', name, text: isShort ? (argsContent?.text ?? '') : '' }, ...(isShort ? [] : [argsContent])];
 }
 
-const line = (who: string, said: readonly Said[], numbers = ''): Line => ({ who, said, numbers });
-const quiet = (text: string): Said => ({ kind: 'quiet', text });
+const createLine = (who: string, said: readonly LineContent[], numbers = ''): TranscriptLine => ({
+  who,
+  said,
+  numbers,
+});
+const createNote = (text: string): LineContent => ({ kind: 'quiet', text });
 
-function saidOf(part: SaidPart): Said[] {
+function toContent(part: MessagePart): LineContent[] {
   switch (part.kind) {
     case 'text':
       return [{ kind: 'text', text: part.text }];
     case 'thinking':
-      return [foldOf('thought', [{ kind: 'text', text: part.text }])];
+      return [createFold('thought', [{ kind: 'text', text: part.text }])];
     case 'call':
-      return callOf(part.name, part.args);
+      return toCallContent(part.name, part.args);
     case 'file':
-      return [fileOf(part.type, part.source)];
+      return [toFileContent(part.type, part.source)];
     default:
-      return valueOf(part.value);
+      return toValueContent(part.value);
   }
 }
 
-const beginningMost = 200;
+const maxPreviewChars = 200;
 
-/** `beginning`: what stands beside the title until somebody opens it. */
-const foldOf = (title: string, said: readonly Said[], beginning = said): Said => ({
+/** `preview` is shown next to the title while the section is collapsed. */
+const createFold = (title: string, said: readonly LineContent[], preview = said): LineContent => ({
   kind: 'fold',
   title,
   said,
-  text: beginning
-    .flatMap((one) => one.text)
+  text: preview
+    .flatMap((item) => item.text)
     .join(' ')
-    .slice(0, beginningMost),
+    .slice(0, maxPreviewChars),
 });
 
-/** A message is one line, with who said it. Calls of tools speak for themselves. */
-function earlierLines({ role, parts }: SaidMessage): Said[] {
-  const said = parts.flatMap(saidOf);
+/** Renders a message as one line prefixed with its role. Tool calls need no prefix. */
+function toHistoryContent({ role, parts }: StepMessage): LineContent[] {
+  const said = parts.flatMap(toContent);
   if (said.some(({ kind }) => kind === 'tool')) return said;
   const text = said.find(({ kind }) => kind === 'text');
-  if (text === undefined) return [quiet(role), ...said];
-  return said.map((one) => (one === text ? { kind: 'tool', name: role, text: one.text } : one));
+  if (text === undefined) return [createNote(role), ...said];
+  return said.map((item) => (item === text ? { kind: 'tool', name: role, text: item.text } : item));
 }
 
-/** Closed, it says what people asked before. */
-const earlierFold = (before: readonly SaidMessage[]): Said =>
-  foldOf(
-    `${pluralize(before.length, 'message')} of earlier turns`,
-    before.flatMap(earlierLines),
-    before.flatMap(({ role, parts }) =>
-      role === 'user' ? parts.flatMap(saidOf).filter(({ kind }) => kind === 'text') : [],
+/** While collapsed, the section previews the user's earlier messages. */
+const createHistoryFold = (history: readonly StepMessage[]): LineContent =>
+  createFold(
+    `${pluralize(history.length, 'message')} of earlier turns`,
+    history.flatMap(toHistoryContent),
+    history.flatMap(({ role, parts }) =>
+      role === 'user' ? parts.flatMap(toContent).filter(({ kind }) => kind === 'text') : [],
     ),
   );
 
-/** Characters of a map or list that needs no lines of its own. */
-const shortMost = 100;
+/** Maximum length of a JSON object or array that is shown inline. */
+const maxInlineChars = 100;
 
-/** None: there is no value. */
-function valueOf(text: string | null): Said[] {
+/** Returns an empty list for a missing or empty value. */
+function toValueContent(text: string | null): LineContent[] {
   if (text === null || text === '') return [];
   const json = JsonText.of(text);
   if (json === null) return [{ kind: 'text', text }];
-  return [text.length > shortMost ? { kind: 'value', text } : { kind: 'text', text: previewOf(json, whole) || text }];
+  return [
+    text.length > maxInlineChars ? { kind: 'value', text } : { kind: 'text', text: previewOf(json, whole) || text },
+  ];
 }
 
-/** A longer source is no address. */
-const addressMost = 2_000;
+/** A longer source is assumed to be inline data. */
+const maxUrlLength = 2_000;
 
-/** Nothing is loaded from elsewhere. */
-function fileOf(type: string, source: string | null): Said {
-  if (source === null) return quiet(`${type}, not sent`);
-  const image = imageIn(source);
+/** Never loads external resources: a URL is shown as text. */
+function toFileContent(type: string, source: string | null): LineContent {
+  if (source === null) return createNote(`${type}, not sent`);
+  const image = toImageDataUrl(source);
   const size = formatBytes(Math.round((source.length * 3) / 4));
   if (image !== null) return { kind: 'image', text: `show the image (${size})`, source: image };
-  return source.length > addressMost ? quiet(`${type}, ${size}`) : { kind: 'text', text: source };
+  return source.length > maxUrlLength ? createNote(`${type}, ${size}`) : { kind: 'text', text: source };
 }
 
-const evaluationText = ({ name, score, label, explanation }: Evaluation): string =>
-  `${name} ${[score, label, explanation].filter((one) => one !== null).join(', ')}`;
+const formatEvaluation = ({ name, score, label, explanation }: Evaluation): string =>
+  `${name} ${[score, label, explanation].filter((field) => field !== null).join(', ')}`;
 
-/** `1.08 s · read 382 tokens, 85 % cached · wrote 32` */
-const numbersOf = ({ durationNs, tokens }: TurnStep): string =>
-  [formatDuration(Number(durationNs)), ...tokenTexts(tokens)].join(' · ');
+/** Returns `1.08 s · read 382 tokens, 85 % cached · wrote 32`. */
+const formatStepStats = ({ durationNs, tokens }: TurnStep): string =>
+  [formatDuration(Number(durationNs)), ...formatTokenCounts(tokens)].join(' · ');
 
-// Images that senders wrote into a message. Only forms that hold nothing but a picture are shown.
+// Images embedded in messages. Only raster formats are shown, because they cannot contain scripts.
 
-/** How their bytes begin, in base64. */
-const beginnings: Readonly<Record<string, string>> = {
+/** The magic bytes of each format, in base64. */
+const imageSignatures: Readonly<Record<string, string>> = {
   'image/png': 'iVBORw0KGgo',
   'image/jpeg': '/9j/',
   'image/gif': 'R0lGOD',
   'image/webp': 'UklGR',
 };
 
-/** An address for the image in base64, or in a `data:` address; null: it is none of these. */
-function imageIn(source: string): string | null {
+/** Converts base64 or a `data:` URL into a `data:` URL. Returns null unless the content is a supported image. */
+function toImageDataUrl(source: string): string | null {
   const data = source.slice(0, 100).replace(/^data:[^,]*;base64,/, '');
-  const type = Object.keys(beginnings).find((one) => data.startsWith(beginnings[one] as string));
+  const type = Object.keys(imageSignatures).find((mediaType) => data.startsWith(imageSignatures[mediaType] as string));
   return type === undefined ? null : `data:${type};base64,${source.slice(source.indexOf(',') + 1)}`;
 }

@@ -1,4 +1,7 @@
-/** Deletes the trace for ever, for those who may. The reader types the number of its spans first. */
+/**
+ * A button that permanently deletes the trace, shown only to authorized users. The user confirms by typing the span
+ * count.
+ */
 import './deletion.css';
 import { useEffect, useRef, useState } from 'preact/hooks';
 import type { DeletionResult } from '../../../src/common/http-answers.ts';
@@ -17,7 +20,7 @@ interface DeleteProps {
 export function DeleteButton(props: DeleteProps) {
   const [isAllowed, setIsAllowed] = useState(false);
   const [isOpen, setIsOpen] = useState(false);
-  useEffect(() => void mayDelete().then(setIsAllowed), []);
+  useEffect(() => void canDelete().then(setIsAllowed), []);
   if (!isAllowed) return null;
   return (
     <>
@@ -33,12 +36,12 @@ function DeleteDialog({ id, spans, close }: DeleteProps & { readonly close: () =
   const dialog = useRef<HTMLDialogElement>(null);
   const [ticket, setTicket] = useState('');
   const [typed, setTyped] = useState('');
-  const [isSent, setIsSent] = useState(false);
+  const [isSubmitting, setIsSubmitting] = useState(false);
   const [error, setError] = useState<unknown>(null);
   useEffect(() => dialog.current?.showModal(), []);
   const submit = async (event: Event): Promise<void> => {
     event.preventDefault();
-    setIsSent(true);
+    setIsSubmitting(true);
     setError(null);
     try {
       const body = JSON.stringify({ traceId: id, ...(ticket.trim() === '' ? {} : { ticket }) });
@@ -49,7 +52,7 @@ function DeleteDialog({ id, spans, close }: DeleteProps & { readonly close: () =
       if (messages.length > 0) throw new Error(`The deletion was recorded, but is incomplete. ${messages.join(' ')}`);
     } catch (reason) {
       setError(reason);
-      setIsSent(false);
+      setIsSubmitting(false);
       return;
     }
     close();
@@ -86,8 +89,8 @@ function DeleteDialog({ id, spans, close }: DeleteProps & { readonly close: () =
         </label>
         {error === null ? null : <ErrorMessage error={error} />}
         <div>
-          <button type="submit" disabled={isSent || typed.trim() !== String(spans)}>
-            {isSent ? 'Deleting' : 'Delete'}
+          <button type="submit" disabled={isSubmitting || typed.trim() !== String(spans)}>
+            {isSubmitting ? 'Deleting' : 'Delete'}
           </button>{' '}
           <button type="button" onClick={close}>
             Cancel
@@ -98,19 +101,19 @@ function DeleteDialog({ id, spans, close }: DeleteProps & { readonly close: () =
   );
 }
 
-let asked: { readonly turn: number; readonly answer: Promise<boolean> } | null = null;
+let cachedPermission: { readonly version: number; readonly result: Promise<boolean> } | null = null;
 
-/** Whether the reader may delete traces. It is asked once for each token. */
-function mayDelete(): Promise<boolean> {
-  const turn = tokenVersion.peek();
-  if (asked?.turn !== turn)
-    asked = {
-      turn,
-      // Nodes of earlier versions do not know the question.
-      answer: getJson<{ allowed: boolean }>('/api/v1/deletions/allowed').then(
+/** Whether the user may delete traces. The result is cached per token. */
+function canDelete(): Promise<boolean> {
+  const version = tokenVersion.peek();
+  if (cachedPermission?.version !== version)
+    cachedPermission = {
+      version,
+      // Older nodes do not have this route.
+      result: getJson<{ allowed: boolean }>('/api/v1/deletions/allowed').then(
         ({ allowed }) => allowed,
         () => false,
       ),
     };
-  return asked.answer;
+  return cachedPermission.result;
 }

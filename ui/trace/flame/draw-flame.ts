@@ -1,4 +1,4 @@
-/** Draws a flame graph, and finds what is at a place in it. */
+/** Drawing and hit testing for the flame graph. */
 import { chartFont } from '../../charts/canvas.ts';
 import { rangeLength } from '../../charts/range.ts';
 import { formatDuration } from '../../format.ts';
@@ -6,71 +6,74 @@ import type { Scene } from '../scene.ts';
 import { endOf, none, saidOf } from '../trace.ts';
 import { boxHeight, type FlameLayout } from './flame-layout.ts';
 
-/** px */
-const textLeast = 36;
+const minLabelWidthPx = 36;
 
 export interface FlameScene extends Scene {
   readonly layout: FlameLayout;
 }
 
-interface Screen {
+interface VisibleArea {
   readonly width: number;
   readonly height: number;
-  /** px of the drawing that are above the screen. */
+  /** Vertical scroll offset, in px. */
   readonly top: number;
 }
 
-export function drawFlame(pen: CanvasRenderingContext2D, scene: FlameScene, { width, height, top }: Screen): void {
+export function drawFlame(ctx: CanvasRenderingContext2D, scene: FlameScene, { width, height, top }: VisibleArea): void {
   const { trace, rows, range, layout, palette, colours, cursor, matches } = scene;
   const scale = width / rangeLength(range);
-  const xOf = (ns: number): number => (ns - range.from) * scale;
-  pen.font = chartFont;
-  pen.textBaseline = 'middle';
-  pen.fillStyle = palette.faint;
+  const toX = (ns: number): number => (ns - range.from) * scale;
+  ctx.font = chartFont;
+  ctx.textBaseline = 'middle';
+  ctx.fillStyle = palette.faint;
   for (const [row, from] of rows.from.entries()) {
-    const stem = stemOf(scene, row);
-    const left = xOf(trace.startNs[rows.members[from] as number] as number);
+    const stem = getStem(scene, row);
+    const left = toX(trace.startNs[rows.members[from] as number] as number);
     if (stem === null || stem.from - top > height || stem.to < top || left < 0 || left > width) continue;
-    pen.fillRect(left, stem.from - top, 1, stem.to - stem.from);
+    ctx.fillRect(left, stem.from - top, 1, stem.to - stem.from);
   }
   for (const [row, boxTop] of layout.top.entries()) {
     const y = boxTop - top;
     if (boxTop === none || y > height || y + boxHeight < 0) continue;
     const from = rows.from[row] as number;
     for (const span of rows.members.slice(from, from + (rows.size[row] as number))) {
-      const left = Math.max(-2, xOf(trace.startNs[span] as number));
-      const right = Math.min(width + 2, Math.max(left + 1, xOf(endOf(trace, span))));
+      const left = Math.max(-2, toX(trace.startNs[span] as number));
+      const right = Math.min(width + 2, Math.max(left + 1, toX(endOf(trace, span))));
       if (right < 0 || left > width) continue;
-      const colour = colours[trace.service[span] as number] ?? palette.quiet;
+      const color = colours[trace.service[span] as number] ?? palette.quiet;
       const box = [left, y, Math.max(1, right - left - 1), boxHeight - 1] as const;
-      // It hides the stems behind it.
-      pen.fillStyle = palette.ground;
-      pen.fillRect(...box);
-      // Text can be read on a light shade of each colour.
-      pen.globalAlpha = 0.35;
-      pen.fillStyle = colour;
-      pen.fillRect(...box);
-      pen.globalAlpha = 1;
-      pen.fillRect(box[0], box[1], Math.min(2, box[2]), box[3]);
+      // An opaque background hides the stems behind the box.
+      ctx.fillStyle = palette.ground;
+      ctx.fillRect(...box);
+      // A light tint keeps the label readable on every color.
+      ctx.globalAlpha = 0.35;
+      ctx.fillStyle = color;
+      ctx.fillRect(...box);
+      ctx.globalAlpha = 1;
+      ctx.fillRect(box[0], box[1], Math.min(2, box[2]), box[3]);
       if (trace.isError[span] === 1) {
-        pen.fillStyle = palette.error;
-        pen.fillRect(box[0], y + boxHeight - 4, box[2], 3);
+        ctx.fillStyle = palette.error;
+        ctx.fillRect(box[0], y + boxHeight - 4, box[2], 3);
       }
       if (row === cursor || matches?.[span] === 1) {
-        pen.strokeStyle = row === cursor ? palette.accent : palette.text;
-        pen.lineWidth = 2;
-        pen.strokeRect(box[0] + 1, box[1] + 1, Math.max(1, box[2] - 2), box[3] - 2);
+        ctx.strokeStyle = row === cursor ? palette.accent : palette.text;
+        ctx.lineWidth = 2;
+        ctx.strokeRect(box[0] + 1, box[1] + 1, Math.max(1, box[2] - 2), box[3] - 2);
       }
-      if (right - left < textLeast) continue;
+      if (right - left < minLabelWidthPx) continue;
       const text = `${saidOf(trace, span)}  ${formatDuration(trace.durationNs[span] as number)}`;
-      pen.fillStyle = palette.text;
-      pen.fillText(fitted(pen, text, right - Math.max(0, left) - 12), Math.max(0, left) + 6, y + boxHeight / 2);
+      ctx.fillStyle = palette.text;
+      ctx.fillText(
+        truncateToWidth(ctx, text, right - Math.max(0, left) - 12),
+        Math.max(0, left) + 6,
+        y + boxHeight / 2,
+      );
     }
   }
 }
 
-/** The line from a caller down to a call that ran beside others, and so does not touch it. null: it needs none. */
-export function stemOf(
+/** Returns the vertical line that connects a concurrent call to its caller, or null if their boxes already touch. */
+export function getStem(
   { rows, layout }: Pick<FlameScene, 'rows' | 'layout'>,
   row: number,
 ): { readonly from: number; readonly to: number } | null {
@@ -82,24 +85,24 @@ export function stemOf(
   return from === to ? null : { from, to };
 }
 
-/** As much of the text as has room. */
-function fitted(pen: CanvasRenderingContext2D, text: string, width: number): string {
-  const whole = pen.measureText(text).width;
-  if (whole <= width) return text;
-  const count = Math.floor((text.length * width) / whole) - 1;
+function truncateToWidth(ctx: CanvasRenderingContext2D, text: string, width: number): string {
+  const fullWidth = ctx.measureText(text).width;
+  if (fullWidth <= width) return text;
+  const count = Math.floor((text.length * width) / fullWidth) - 1;
   return count < 3 ? '' : `${text.slice(0, count).toWellFormed()}…`;
 }
 
-/** The row and span at a time and height; null: there is none. `nearNs`: boxes are at least so long. */
-export function boxAt(
+/** Returns the row and span at a time and height, or null. Boxes are widened by `toleranceNs` on each side. */
+export function hitTest(
   { trace, rows, layout }: Pick<FlameScene, 'trace' | 'rows' | 'layout'>,
-  { y, ns, nearNs }: { readonly y: number; readonly ns: number; readonly nearNs: number },
+  { y, ns, toleranceNs }: { readonly y: number; readonly ns: number; readonly toleranceNs: number },
 ): { readonly row: number; readonly span: number } | null {
   for (const [row, top] of layout.top.entries()) {
     if (top === none || y < top || y >= top + boxHeight) continue;
     const from = rows.from[row] as number;
     for (const span of rows.members.slice(from, from + (rows.size[row] as number)))
-      if (ns >= (trace.startNs[span] as number) - nearNs && ns <= endOf(trace, span) + nearNs) return { row, span };
+      if (ns >= (trace.startNs[span] as number) - toleranceNs && ns <= endOf(trace, span) + toleranceNs)
+        return { row, span };
   }
   return null;
 }

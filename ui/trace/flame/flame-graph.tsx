@@ -1,4 +1,4 @@
-/** The rows of a trace as a flame graph: nothing but time and calls, at the full width of the page. */
+/** Shows the rows of a trace as a full-width flame graph. */
 import { useEffect, useMemo, useRef } from 'preact/hooks';
 import { prepareCanvas, oncePerFrame } from '../../charts/canvas.ts';
 import { rangeLength } from '../../charts/range.ts';
@@ -13,34 +13,33 @@ import { none, saidOf } from '../trace.ts';
 import { useTraceKeys } from '../trace-keys.ts';
 import { useScene } from '../use-scene.ts';
 import { drawRuler } from '../waterfall.ts';
-import { boxAt, drawFlame, type FlameScene } from './draw-flame.ts';
-import { boxHeight, flameLayout } from './flame-layout.ts';
+import { hitTest, drawFlame, type FlameScene } from './draw-flame.ts';
+import { boxHeight, computeFlameLayout } from './flame-layout.ts';
 
-const nearPx = 2;
-/** Rows that PageDown goes over. */
-const pageRows = 15;
+const hitTolerancePx = 2;
+const rowsPerPage = 15;
 
 export function FlameGraph({ state, leave }: DrawingProps) {
   const scroller = useRef<HTMLDivElement>(null);
   const bars = useRef<HTMLCanvasElement>(null);
   const ruler = useRef<HTMLCanvasElement>(null);
   const minimap = useRef<HTMLCanvasElement>(null);
-  const now = useScene(state);
-  const { trace, rows } = now ?? {};
+  const baseScene = useScene(state);
+  const { trace, rows } = baseScene ?? {};
   const layout = useMemo(
-    () => (trace === undefined || rows === undefined ? null : flameLayout(trace, rows)),
+    () => (trace === undefined || rows === undefined ? null : computeFlameLayout(trace, rows)),
     [trace, rows],
   );
   const scene = useRef<FlameScene | null>(null);
-  scene.current = now === null || layout === null ? null : { ...now, layout };
+  scene.current = baseScene === null || layout === null ? null : { ...baseScene, layout };
 
   const frame = useMemo(() => {
-    let strip: Minimap | null = null;
+    let minimapRenderer: Minimap | null = null;
     return oncePerFrame(() => {
-      const [canvas, axis, map] = [bars.current, ruler.current, minimap.current];
-      if (scene.current === null || canvas === null || axis === null || map === null) return;
-      strip ??= new Minimap(map);
-      strip.draw(scene.current.trace, scene.current.range, scene.current);
+      const [canvas, axis, minimapCanvas] = [bars.current, ruler.current, minimap.current];
+      if (scene.current === null || canvas === null || axis === null || minimapCanvas === null) return;
+      minimapRenderer ??= new Minimap(minimapCanvas);
+      minimapRenderer.draw(scene.current.trace, scene.current.range, scene.current);
       drawRuler(axis, scene.current);
       const { ctx, width, height } = prepareCanvas(canvas);
       drawFlame(ctx, scene.current, { width, height, top: scroller.current?.scrollTop ?? 0 });
@@ -48,42 +47,42 @@ export function FlameGraph({ state, leave }: DrawingProps) {
   }, []);
   useEffect(() => frame.request());
   useEffect(() => {
-    const resized = new ResizeObserver(() => frame.request());
-    if (scroller.current !== null) resized.observe(scroller.current);
+    const observer = new ResizeObserver(() => frame.request());
+    if (scroller.current !== null) observer.observe(scroller.current);
     scroller.current?.focus({ preventScroll: true });
     return () => {
-      resized.disconnect();
+      observer.disconnect();
       frame.cancel();
     };
   }, []);
 
-  const cursor = now?.cursor ?? none;
-  const selected = layout?.top[cursor] ?? none;
+  const cursor = baseScene?.cursor ?? none;
+  const selectedTop = layout?.top[cursor] ?? none;
   useEffect(() => {
     const element = scroller.current;
-    if (element === null || selected === none) return;
+    if (element === null || selectedTop === none) return;
     const [top, height] = [element.scrollTop, element.clientHeight];
-    if (selected < top || selected + boxHeight > top + height) element.scrollTop = selected - height / 3;
-  }, [selected]);
+    if (selectedTop < top || selectedTop + boxHeight > top + height) element.scrollTop = selectedTop - height / 3;
+  }, [selectedTop]);
 
-  const boxUnder = ({ clientX, clientY }: Pick<MouseEvent, 'clientX' | 'clientY'>): ReturnType<typeof boxAt> => {
+  const findBoxUnder = ({ clientX, clientY }: Pick<MouseEvent, 'clientX' | 'clientY'>): ReturnType<typeof hitTest> => {
     const area = bars.current?.getBoundingClientRect();
     if (scene.current === null || area === undefined) return null;
     const { range } = scene.current;
     const nsPerPx = rangeLength(range) / area.width;
-    return boxAt(scene.current, {
+    return hitTest(scene.current, {
       y: clientY - area.top + (scroller.current?.scrollTop ?? 0),
       ns: range.from + (clientX - area.left) * nsPerPx,
-      nearNs: nearPx * nsPerPx,
+      toleranceNs: hitTolerancePx * nsPerPx,
     });
   };
-  usePointer({ scroller, bars, ruler, minimap }, state, (at) => boxUnder(at)?.row ?? none);
-  useTraceKeys(state, { leave, page: () => pageRows });
-  const name = (event: PointerEvent): void => {
-    const found = boxUnder(event);
+  usePointer({ scroller, bars, ruler, minimap }, state, (point) => findBoxUnder(point)?.row ?? none);
+  useTraceKeys(state, { leave, page: () => rowsPerPage });
+  const updateTooltip = (event: PointerEvent): void => {
+    const hit = findBoxUnder(event);
     if (!(event.currentTarget instanceof HTMLElement) || trace === undefined) return;
     event.currentTarget.title =
-      found === null ? '' : `${saidOf(trace, found.span)}\n${formatDuration(trace.durationNs[found.span] ?? 0)}`;
+      hit === null ? '' : `${saidOf(trace, hit.span)}\n${formatDuration(trace.durationNs[hit.span] ?? 0)}`;
   };
   return (
     <div class="waterfall" style={{ '--names': '0px' }}>
@@ -97,10 +96,10 @@ export function FlameGraph({ state, leave }: DrawingProps) {
         {...(cursor === none ? {} : { 'aria-activedescendant': idOfRow(cursor) })}
         onScroll={frame.request}
       >
-        {now === null ? null : <Spoken scene={now} />}
+        {baseScene === null ? null : <ScreenReaderRow scene={baseScene} />}
         <div class="tall" style={{ height: `${(layout?.height ?? 0) + 12}px` }}>
           <div class="screen">
-            <canvas ref={bars} class="bars" aria-hidden="true" onPointerMove={name} />
+            <canvas ref={bars} class="bars" aria-hidden="true" onPointerMove={updateTooltip} />
           </div>
         </div>
       </div>
@@ -109,8 +108,8 @@ export function FlameGraph({ state, leave }: DrawingProps) {
   );
 }
 
-/** The selected row, or the first one, for those who do not see the drawing. */
-function Spoken({ scene }: { readonly scene: Scene }) {
+/** Describes the selected row, or else the first row, for screen readers. */
+function ScreenReaderRow({ scene }: { readonly scene: Scene }) {
   const { trace, rows, cursor } = scene;
   const row = Math.max(cursor, 0);
   const span = rows.span[row];

@@ -1,77 +1,77 @@
 /**
- * Where the rows of a trace are in a flame graph. A call touches the box of its caller. Calls that ran at the same time are
- * below one another, each with all that it called, and with a gap between them.
+ * Vertical layout of the flame graph. A call sits directly below its caller. Concurrent calls are stacked, each with
+ * its whole subtree, separated by a gap.
  *
- * Always holds: two boxes that are at the same height never overlap in time.
+ * Invariant: two boxes at the same height never overlap in time.
  */
 import type { Range } from '../../charts/range.ts';
 import type { Rows } from '../rows.ts';
 import { endOf, none, type Trace } from '../trace.ts';
 
 export interface FlameLayout {
-  /** px, by row. `none`: it is not drawn, because its calls are, or because nothing was traced there. */
+  /** The top of each row in px, or `none` for rows without a box: expanded groups and untraced gaps. */
   readonly top: Int32Array;
-  /** px of the whole drawing. */
+  /** Total height in px. */
   readonly height: number;
 }
 
-/** Boxes and gaps are a whole number of steps high. */
+/** The unit of vertical layout: boxes and gaps are a whole number of steps high. */
 const stepPx = 7;
-const box = 3;
-const gap = 1;
-/** px */
-export const boxHeight = box * stepPx;
+const boxSteps = 3;
+const gapSteps = 1;
+/** In px. */
+export const boxHeight = boxSteps * stepPx;
 
-/** A row with all that is shown below it. */
+/** A row and its visible subtree. */
 interface Block extends Range {
   readonly row: number;
-  /** Steps. */
+  /** In steps. */
   readonly height: number;
 }
 
-export function flameLayout(trace: Trace, rows: Rows): FlameLayout {
-  /** By row, and last those without a parent. */
-  const inside: Block[][] = Array.from({ length: rows.count + 1 }, () => []);
-  /** Steps from the top of the row around it. */
+export function computeFlameLayout(trace: Trace, rows: Rows): FlameLayout {
+  /** Indexed by parent row. The extra last entry holds the roots. */
+  const childBlocks: Block[][] = Array.from({ length: rows.count + 1 }, () => []);
+  /** Each row's distance from the top of its parent row, in steps. */
   const offset = new Int32Array(rows.count);
   const isDrawn = (row: number): boolean => (rows.size[row] === 1 ? true : rows.isOpen[row] === false);
-  // Rows stand after the one around them, so all that is inside is known first.
+  // Children follow their parent, so a reverse scan lays out each subtree before its parent.
   for (let row = rows.count - 1; row >= 0; row -= 1) {
     if (rows.size[row] === 0) continue;
-    const own = isDrawn(row) ? box : 0;
-    const blocks = inside[row] ?? [];
-    const height = own + stacked(blocks, own, offset);
-    const parts = [...timesOf(trace, rows, row), ...blocks];
-    const from = parts.reduce((least, part) => Math.min(least, part.from), Infinity);
-    const to = parts.reduce((most, part) => Math.max(most, part.to), 0);
+    const ownSteps = isDrawn(row) ? boxSteps : 0;
+    const blocks = childBlocks[row] ?? [];
+    const height = ownSteps + stackBlocks(blocks, ownSteps, offset);
+    const extents = [...getRowIntervals(trace, rows, row), ...blocks];
+    const from = extents.reduce((min, extent) => Math.min(min, extent.from), Infinity);
+    const to = extents.reduce((max, extent) => Math.max(max, extent.to), 0);
     const parent = rows.parent[row] ?? none;
-    inside[parent === none ? rows.count : parent]?.push({ row, from, to, height });
+    childBlocks[parent === none ? rows.count : parent]?.push({ row, from, to, height });
   }
-  const height = stacked(inside[rows.count] ?? [], 0, offset) * stepPx;
-  const place = new Int32Array(rows.count);
+  const height = stackBlocks(childBlocks[rows.count] ?? [], 0, offset) * stepPx;
+  const absoluteTop = new Int32Array(rows.count);
   for (let row = 0; row < rows.count; row += 1)
-    place[row] = (offset[row] as number) * stepPx + (place[rows.parent[row] ?? none] ?? 0);
-  return { top: place.map((px, row) => (rows.size[row] !== 0 && isDrawn(row) ? px : none)), height };
+    absoluteTop[row] = (offset[row] as number) * stepPx + (absoluteTop[rows.parent[row] ?? none] ?? 0);
+  return { top: absoluteTop.map((px, row) => (rows.size[row] !== 0 && isDrawn(row) ? px : none)), height };
 }
 
-const timesOf = (trace: Trace, rows: Rows, row: number): Range[] => {
+const getRowIntervals = (trace: Trace, rows: Rows, row: number): Range[] => {
   const from = rows.from[row] as number;
   return rows.members
     .slice(from, from + (rows.size[row] as number))
     .map((span) => ({ from: trace.startNs[span] as number, to: endOf(trace, span) }));
 };
 
-/** Puts each block as high as it has room, from `first` on. Returns how many steps they take. */
-function stacked(blocks: Block[], first: number, offset: Int32Array): number {
-  /** By step: until when it is taken. */
-  const until: number[] = [];
+/** First-fit packing: places each block at the highest free position from `firstStep` on. Returns the steps used. */
+function stackBlocks(blocks: Block[], firstStep: number, offset: Int32Array): number {
+  /** For each step, the time until which it is occupied. */
+  const busyUntil: number[] = [];
   for (const { row, from, to, height } of blocks.toSorted((a, b) => a.from - b.from || a.row - b.row)) {
-    const needed = height + gap;
-    let at = 0;
-    for (let step = 0; step < at + needed && step < until.length; step += 1)
-      if ((until[step] as number) > from) at = step + 1;
-    offset[row] = first + at;
-    for (let step = at; step < at + needed; step += 1) until[step] = to;
+    const needed = height + gapSteps;
+    let position = 0;
+    for (let step = 0; step < position + needed && step < busyUntil.length; step += 1)
+      if ((busyUntil[step] as number) > from) position = step + 1;
+    offset[row] = firstStep + position;
+    for (let step = position; step < position + needed; step += 1) busyUntil[step] = to;
   }
-  return Math.max(0, until.length - gap);
+  return Math.max(0, busyUntil.length - gapSteps);
 }

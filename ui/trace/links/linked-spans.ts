@@ -1,6 +1,6 @@
 /**
- * Links between spans of different traces: who took a message links to who sent it. A link stands only on the span that took it, so
- * the way back is a search.
+ * Resolves span links between traces. Only the consumer of a message stores the link to its producer, so the reverse
+ * direction requires a search.
  */
 import type { FoundTrace } from '../../../src/common/http-answers.ts';
 import { getJson } from '../../api.ts';
@@ -9,14 +9,14 @@ import { toMs, toNs } from '../../format.ts';
 export interface LinkedSpan {
   readonly traceId: string;
   readonly spanId: string;
-  /** Service and operation. Empty: nobody knows. */
+  /** Service and operation, or empty if unknown. */
   readonly name: string;
-  /** null: nobody knows. */
+  /** Null if unknown. */
   readonly startMs: number | null;
 }
 
-/** Of `GET /tempo/api/search`. */
-interface Found {
+/** Response of `GET /tempo/api/search`. */
+interface TempoSearchResponse {
   readonly traces: readonly {
     readonly traceID: string;
     readonly spanSets?: readonly {
@@ -30,22 +30,22 @@ interface Found {
   }[];
 }
 
-const most = 20;
+const maxResults = 20;
 
-interface Wanted {
+interface LinkQuery {
   readonly traceId: string;
   readonly spanId: string;
-  /** The time to search, in ms since 1970. */
+  /** The time range to search, in ms since the epoch. */
   readonly fromMs: number;
   readonly toMs: number;
 }
 
-/** The spans that link to this one, the earliest first. */
-export async function spansLinkingTo(wanted: Wanted, stop: AbortSignal): Promise<LinkedSpan[]> {
-  const { traceId, spanId, fromMs, toMs: untilMs } = wanted;
+/** Returns the spans that link to the given span, earliest first. */
+export async function fetchIncomingLinks(query: LinkQuery, signal: AbortSignal): Promise<LinkedSpan[]> {
+  const { traceId, spanId, fromMs, toMs: untilMs } = query;
   const q = `{ link:traceID = "${traceId}" && link:spanID = "${spanId}" } | select(name, resource.service.name)`;
   const time = { start: toNs(fromMs), end: toNs(untilMs) };
-  const { traces } = await getJson<Found>('/tempo/api/search', { q, ...time, limit: most }, stop);
+  const { traces } = await getJson<TempoSearchResponse>('/tempo/api/search', { q, ...time, limit: maxResults }, signal);
   return traces
     .flatMap(({ traceID, spanSets = [] }) =>
       spanSets.flatMap(({ spans }) =>
@@ -63,19 +63,19 @@ export async function spansLinkingTo(wanted: Wanted, stop: AbortSignal): Promise
     .toSorted((a, b) => a.startMs - b.startMs);
 }
 
-/** What the span of a link belongs to: the root of its trace. */
-export async function nameOfLinked(
+/** Labels a linked span with the root of its trace. */
+export async function resolveLink(
   link: Pick<LinkedSpan, 'traceId' | 'spanId'>,
-  stop: AbortSignal,
+  signal: AbortSignal,
 ): Promise<LinkedSpan> {
-  const asked = { q: `trace:${link.traceId}`, from: 0, limit: 1 };
-  const { traces } = await getJson<{ traces: readonly FoundTrace[] }>('/api/v1/traces', asked, stop);
-  const [found] = traces;
-  const root = found?.root;
+  const parameters = { q: `trace:${link.traceId}`, from: 0, limit: 1 };
+  const { traces } = await getJson<{ traces: readonly FoundTrace[] }>('/api/v1/traces', parameters, signal);
+  const [trace] = traces;
+  const root = trace?.root;
   return {
     traceId: link.traceId,
     spanId: link.spanId,
     name: root == null ? '' : `${root.service} ${root.name}`,
-    startMs: found === undefined ? null : toMs(found.startNs),
+    startMs: trace === undefined ? null : toMs(trace.startNs),
   };
 }

@@ -1,81 +1,82 @@
-/** Finds the lines in what a server of logs answers: Loki, VictoriaLogs, Elasticsearch, or any list of objects in JSON. */
+/** Extracts log lines from a response of Loki, VictoriaLogs or Elasticsearch, or from any JSON list of objects. */
 import { parseTimestampNs } from '../../format.ts';
 
 export interface LogLine {
-  /** ns since 1970; null: it has no time. */
-  readonly atNs: bigint | null;
+  /** Nanoseconds since the epoch, or null if the line has no timestamp. */
+  readonly timeNs: bigint | null;
   readonly text: string;
 }
 
 type Entry = Readonly<Record<string, unknown>>;
 
-const timeNames = ['_time', '@timestamp', 'timestamp', 'time', 'ts', 'date'];
-const textNames = ['_msg', 'message', 'msg', 'line', 'body', 'log', 'text'];
-/** Lists are no further inside than in Elasticsearch's `hits.hits`. */
-const depthMax = 3;
-const terminalColours = new RegExp(String.raw`${String.fromCodePoint(27)}\[[\d;]*m`, 'g');
+const timeFields = ['_time', '@timestamp', 'timestamp', 'time', 'ts', 'date'];
+const messageFields = ['_msg', 'message', 'msg', 'line', 'body', 'log', 'text'];
+/** Deep enough for Elasticsearch's `hits.hits`. */
+const maxDepth = 3;
+const ansiColorPattern = new RegExp(String.raw`${String.fromCodePoint(27)}\[[\d;]*m`, 'g');
 
-/** The oldest first; null: this is no answer with logs. */
-export function linesIn(answer: string): LogLine[] | null {
-  const value = valueIn(answer);
-  const lines = lokiLines(value) ?? (listIn(value, depthMax) ?? singleIn(value))?.map(lineOf);
-  return lines?.sort(byTime) ?? null;
+/** Returns the lines, oldest first, or null if the format is not recognized. */
+export function parseLogLines(body: string): LogLine[] | null {
+  const value = parseJsonOrNdjson(body);
+  const lines = parseLokiLines(value) ?? (findEntryList(value, maxDepth) ?? asSingleEntry(value))?.map(toLogLine);
+  return lines?.sort(compareByTime) ?? null;
 }
 
-/** Some servers write an object on each line. */
-function valueIn(answer: string): unknown {
-  for (const text of [answer, `[${answer.trim().split(/\r?\n/).join(',')}]`])
+/** Some servers return newline-delimited JSON. */
+function parseJsonOrNdjson(body: string): unknown {
+  for (const text of [body, `[${body.trim().split(/\r?\n/).join(',')}]`])
     try {
       return JSON.parse(text) as unknown;
     } catch {
-      // Perhaps in the other form.
+      // Try the next format.
     }
   return null;
 }
 
-function lokiLines(value: unknown): LogLine[] | null {
-  const result = fieldOf(fieldOf(value, 'data'), 'result');
-  if (!Array.isArray(result) || result.some((stream) => !Array.isArray(fieldOf(stream, 'values')))) return null;
+function parseLokiLines(value: unknown): LogLine[] | null {
+  const result = getField(getField(value, 'data'), 'result');
+  if (!Array.isArray(result) || result.some((stream) => !Array.isArray(getField(stream, 'values')))) return null;
   return result
-    .flatMap((stream) => fieldOf(stream, 'values') as readonly unknown[])
-    .flatMap((line) => (Array.isArray(line) ? [{ atNs: timeIn(line[0]), text: textIn(line[1] ?? '') }] : []));
+    .flatMap((stream) => getField(stream, 'values') as readonly unknown[])
+    .flatMap((line) => (Array.isArray(line) ? [{ atNs: parseTime(line[0]), text: toPlainText(line[1] ?? '') }] : []));
 }
 
-/** The first list of objects. An empty one is an answer, too. */
-function listIn(value: unknown, depth: number): readonly Entry[] | null {
+/** Returns the first array of objects, depth first. An empty array is a valid result. */
+function findEntryList(value: unknown, depth: number): readonly Entry[] | null {
   if (Array.isArray(value)) return value.every(isEntry) ? value : null;
   if (!isEntry(value) || depth === 0) return null;
   for (const inner of Object.values(value)) {
-    const found = listIn(inner, depth - 1);
-    if (found !== null) return found;
+    const entries = findEntryList(inner, depth - 1);
+    if (entries !== null) return entries;
   }
   return null;
 }
 
-/** An answer with an object on each line can have one line. */
-const singleIn = (value: unknown): readonly Entry[] | null =>
-  isEntry(value) && [timeNames, textNames].every((names) => names.some((name) => name in value)) ? [value] : null;
+/** Newline-delimited JSON with a single line parses as one object. */
+const asSingleEntry = (value: unknown): readonly Entry[] | null =>
+  isEntry(value) && [timeFields, messageFields].every((names) => names.some((name) => name in value)) ? [value] : null;
 
-function lineOf(entry: Entry): LogLine {
-  const source = fieldOf(entry, '_source');
+function toLogLine(entry: Entry): LogLine {
+  const source = getField(entry, '_source');
   const fields = isEntry(source) ? source : entry;
-  const valueOf = (names: readonly string[]): unknown => names.map((name) => fields[name]).find((one) => one != null);
-  return { atNs: timeIn(valueOf(timeNames)), text: textIn(valueOf(textNames) ?? fields) };
+  const getFirstField = (names: readonly string[]): unknown =>
+    names.map((name) => fields[name]).find((candidate) => candidate != null);
+  return { timeNs: parseTime(getFirstField(timeFields)), text: toPlainText(getFirstField(messageFields) ?? fields) };
 }
 
 const isEntry = (value: unknown): value is Entry =>
   typeof value === 'object' && value !== null && !Array.isArray(value);
-const fieldOf = (value: unknown, name: string): unknown => (isEntry(value) ? value[name] : undefined);
+const getField = (value: unknown, name: string): unknown => (isEntry(value) ? value[name] : undefined);
 
-function timeIn(value: unknown): bigint | null {
+function parseTime(value: unknown): bigint | null {
   const ns = parseTimestampNs(
     typeof value === 'number' ? String(Math.trunc(value)) : typeof value === 'string' ? value : '',
   );
   return ns === null ? null : BigInt(ns);
 }
 
-const textIn = (value: unknown): string =>
-  (typeof value === 'string' ? value : JSON.stringify(value)).replaceAll(terminalColours, '').trimEnd();
+const toPlainText = (value: unknown): string =>
+  (typeof value === 'string' ? value : JSON.stringify(value)).replaceAll(ansiColorPattern, '').trimEnd();
 
-const byTime = ({ atNs: one }: LogLine, { atNs: other }: LogLine): number =>
-  one === other || one === null || other === null ? 0 : one < other ? -1 : 1;
+const compareByTime = ({ timeNs: a }: LogLine, { timeNs: b }: LogLine): number =>
+  a === b || a === null || b === null ? 0 : a < b ? -1 : 1;

@@ -1,16 +1,16 @@
 /**
- * Asks for the logs of a span beside the page. The security policy of the page allows requests to its node alone. That of this
- * worker allows them to the server of logs alone (src/api/ui/security-policy.ts).
+ * Web worker that fetches the logs of a span. The page's content security policy allows requests only to its node,
+ * while this worker's policy allows them only to the log server (src/api/ui/security-policy.ts).
  */
-import { type LogAnswer, readLogs } from './read-logs.ts';
+import { type LogResult, fetchLogs } from './fetch-logs.ts';
 
-interface Scope {
+interface WorkerScope {
   readonly location: Location;
   addEventListener(type: 'message', listener: (event: MessageEvent<string>) => void): void;
-  postMessage(answer: LogAnswer): void;
+  postMessage(result: LogResult): void;
 }
-const scope = globalThis as unknown as Scope;
+const scope = globalThis as unknown as WorkerScope;
 
-scope.addEventListener('message', ({ data: address }) => {
-  void readLogs(address, scope.location.origin).then((answer) => scope.postMessage(answer));
+scope.addEventListener('message', ({ data: url }) => {
+  void fetchLogs(url, scope.location.origin).then((result) => scope.postMessage(result));
 });

@@ -1,4 +1,4 @@
-/** The logs of the selected span, from where the settings say. */
+/** Shows the logs of the selected span, fetched from the server configured in the settings. */
 import { useState } from 'preact/hooks';
 import { pluralize, formatTime } from '../../format.ts';
 import { useRequest } from '../../shared/use-request.ts';
@@ -7,25 +7,25 @@ import { toTrustedScriptUrl } from '../../trusted-script.ts';
 import { Text } from '../values/long-text.tsx';
 import { More } from '../values/more.tsx';
 import { partsMost } from '../values/unfolded.ts';
-import type { LogAnswer } from './read-logs.ts';
+import type { LogResult } from './fetch-logs.ts';
 import script from './log-worker.ts?worker&url';
 import { nsPerMs } from '../../../src/common/units.ts';
 
-/** People who go through the spans quickly do not read each. */
-const waitMs = 300;
+/** Avoids requests while the user steps quickly through spans. */
+const debounceMs = 300;
 
 export interface SpanLogsProps {
-  /** Of a page or an answer with these logs: see log-link.ts. */
-  readonly address: string;
+  /** The URL built by log-link.ts. */
+  readonly url: string;
 }
 
-export function SpanLogs({ address }: SpanLogsProps) {
-  const { value, error } = useRequest(address, async (stop) => {
-    await new Promise((resolve) => setTimeout(resolve, waitMs));
-    stop.throwIfAborted();
-    return askWorker(address, stop);
+export function SpanLogs({ url }: SpanLogsProps) {
+  const { value, error } = useRequest(url, async (signal) => {
+    await new Promise((resolve) => setTimeout(resolve, debounceMs));
+    signal.throwIfAborted();
+    return fetchLogsInWorker(url, signal);
   });
-  const [shown, setShown] = useState(partsMost);
+  const [visibleCount, setVisibleCount] = useState(partsMost);
   if (error !== null) return <p class="quiet">The logs could not be read: reload the page.</p>;
   if (value === null) return <p class="quiet appears">Reading the logs</p>;
   if ('reason' in value) return <p class="quiet">No logs here: {value.reason}</p>;
@@ -34,32 +34,32 @@ export function SpanLogs({ address }: SpanLogsProps) {
     <section>
       <h3>{lines.length === 0 ? 'No logs' : pluralize(lines.length, 'line of logs', 'lines of logs')}</h3>
       <ul class="attributes">
-        {lines.slice(0, shown).map(({ atNs, text }, line) => (
+        {lines.slice(0, visibleCount).map(({ timeNs, text }, line) => (
           <li key={line}>
-            {atNs === null ? null : (
-              <time class="quiet">{formatTime(Number(atNs / nsPerMs), settings.value.zone)}</time>
+            {timeNs === null ? null : (
+              <time class="quiet">{formatTime(Number(timeNs / nsPerMs), settings.value.zone)}</time>
             )}
             <div class="value">
               <Text name="" text={text} pattern={null} />
             </div>
           </li>
         ))}
-        <More shown={shown} all={lines.length} show={setShown} />
+        <More shown={visibleCount} all={lines.length} show={setVisibleCount} />
       </ul>
     </section>
   );
 }
 
-function askWorker(address: string, stop: AbortSignal): Promise<LogAnswer> {
-  const server = encodeURIComponent(new URL(address).origin);
+function fetchLogsInWorker(url: string, signal: AbortSignal): Promise<LogResult> {
+  const server = encodeURIComponent(new URL(url).origin);
   const worker = new Worker(toTrustedScriptUrl(`${script}${script.includes('?') ? '&' : '?'}connect=${server}`), {
     type: 'module',
   });
-  const answer = new Promise<LogAnswer>((resolve, reject) => {
-    worker.addEventListener('message', ({ data }: MessageEvent<LogAnswer>) => resolve(data));
+  const result = new Promise<LogResult>((resolve, reject) => {
+    worker.addEventListener('message', ({ data }: MessageEvent<LogResult>) => resolve(data));
     worker.addEventListener('error', ({ message }) => reject(new Error(message)));
-    stop.addEventListener('abort', () => reject(new Error('nobody waits for it')));
+    signal.addEventListener('abort', () => reject(new Error('nobody waits for it')));
   });
-  worker.postMessage(address);
-  return answer.finally(() => worker.terminate());
+  worker.postMessage(url);
+  return result.finally(() => worker.terminate());
 }

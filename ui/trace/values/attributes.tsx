@@ -3,7 +3,7 @@ import './values.css';
 import { useMemo, useState } from 'preact/hooks';
 import { replaceParameters, formatUrl } from '../../router.ts';
 import { copyToClipboard } from '../../shell/clipboard.ts';
-import type { Attribute } from '../details.ts';
+import type { Attribute } from '../span-details.ts';
 import { JsonText, whole } from './json-text.ts';
 import { Text } from './long-text.tsx';
 import { More } from './more.tsx';
@@ -57,12 +57,12 @@ interface RowProps {
 }
 
 function Row({ attribute, pattern, groupHref }: RowProps) {
-  const { key, value, isText } = attribute;
+  const { key, value, isString } = attribute;
   const json = useMemo(() => JsonText.of(value), [value]);
   const [isFolded, setIsFolded] = useState(json !== null && isShortList(json));
   const [isAsSent, setIsAsSent] = useState(false);
   const isTree = json?.hasParts(whole) === true;
-  const query = isTree && !isText ? partQuery(attribute, json, whole, 0) : textQuery(key, value, isText);
+  const query = isTree && !isString ? partQuery(attribute, json, whole, 0) : textQuery(key, value, isString);
   return (
     <li>
       {isTree ? (

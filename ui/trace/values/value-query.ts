@@ -1,6 +1,6 @@
 /** Queries for all spans that say the same. They are short enough for a query, so a long text is found by its beginning. */
 import { formatAttributeCondition, formatQueryKey, quote } from '../../search-box/query-syntax.ts';
-import type { Attribute } from '../details.ts';
+import type { Attribute } from '../span-details.ts';
 import type { JsonText } from './json-text.ts';
 
 const charactersMost = 400;
@@ -18,8 +18,8 @@ export function textQuery(key: string, text: string, isText: boolean): string {
  * For a value in an attribute. Searches look into maps and lists, and take a JSON text for a text: `depth` says in how many other
  * JSON texts it is.
  */
-export function partQuery({ key, isText }: Attribute, json: JsonText, value: number, depth: number): string {
-  if (!isText && depth === 0)
+export function partQuery({ key, isString }: Attribute, json: JsonText, value: number, depth: number): string {
+  if (!isString && depth === 0)
     return json
       .leavesOf(value, conditionsMost)
       .map((leaf) => textQuery(key, json.textOf(leaf), json.signOf(leaf) === '"'))

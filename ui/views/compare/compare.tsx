@@ -8,7 +8,7 @@ import { formatCount, formatDuration, formatTime } from '../../format.ts';
 import { useRowShortcuts } from '../../shortcuts.ts';
 import { ErrorMessage } from '../../shared/error-message.tsx';
 import { settings } from '../../settings.ts';
-import type { OpenedTrace } from '../../trace/messages.ts';
+import type { LoadedTrace } from '../../trace/worker-protocol.ts';
 import { nameOf, serviceOf } from '../../trace/trace.ts';
 import { useTrace } from '../../trace/use-trace.ts';
 import { isRootMissing, tookNs, wholeSentence } from '../../trace/words.ts';
@@ -43,8 +43,8 @@ export function CompareView({ path }: ViewProps) {
 
 interface ComparisonProps {
   readonly ids: readonly [a: string, b: string];
-  readonly a: OpenedTrace;
-  readonly b: OpenedTrace;
+  readonly a: LoadedTrace;
+  readonly b: LoadedTrace;
   /** What explains the difference. */
   readonly children: ComponentChildren;
 }
@@ -148,12 +148,12 @@ function Comparison({ ids, a, b, children }: ComparisonProps) {
 interface TraceLineProps {
   readonly letter: string;
   readonly id: string;
-  readonly side: OpenedTrace;
+  readonly side: LoadedTrace;
 }
 
-function TraceLine({ letter, id, side: { trace, path, source, isWhole } }: TraceLineProps) {
+function TraceLine({ letter, id, side: { trace, path, source, isComplete } }: TraceLineProps) {
   const { zone } = settings.value;
-  const whole = wholeSentence(trace, source, isWhole, zone);
+  const whole = wholeSentence(trace, source, isComplete, zone);
   return (
     <li>
       <b>{letter}</b>

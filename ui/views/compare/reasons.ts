@@ -2,7 +2,7 @@
  * Why one of two traces took longer, or failed: what it has and the other lacks, and other such traces have more often than the
  * rest. That one trace lacks an attribute says little alone, because each has ids of its own.
  */
-import type { SpanDetails } from '../../trace/details.ts';
+import type { SpanDetails } from '../../trace/span-details.ts';
 import type { Differences } from '../traces/differences.ts';
 
 export interface Reason {

@@ -3,7 +3,7 @@ import { formatUrl } from '../../router.ts';
 import { getJson } from '../../api.ts';
 import { pluralize } from '../../format.ts';
 import { useRequest } from '../../shared/use-request.ts';
-import type { OpenedTrace } from '../../trace/messages.ts';
+import type { LoadedTrace } from '../../trace/worker-protocol.ts';
 import type { Answers } from '../../trace/state.ts';
 import { hourAround, rootOf } from '../../trace/same-operation.ts';
 import { serviceOf } from '../../trace/trace.ts';
@@ -13,7 +13,7 @@ import { type Differing, differingAttributes, type Reason, reasonsFor } from './
 
 /** A trace whose spans can be asked for. */
 interface Readable {
-  readonly opened: OpenedTrace;
+  readonly opened: LoadedTrace;
   readonly reader: Pick<Answers, 'details' | 'find'>;
 }
 
@@ -24,7 +24,7 @@ interface WhyProps {
 }
 
 export function WhyDiffer({ ids, a, b }: WhyProps) {
-  const [failedA, failedB] = [a, b].map(({ opened }) => opened.failed?.isWhole === true);
+  const [failedA, failedB] = [a, b].map(({ opened }) => opened.failure?.isWhole === true);
   const isFailure = failedA !== failedB;
   const isA = isFailure ? failedA === true : tookNs(a.opened.trace) >= tookNs(b.opened.trace);
   const [its, other] = isA ? [a, b] : [b, a];

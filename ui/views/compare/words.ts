@@ -1,6 +1,6 @@
 /** What a comparison says in words. */
 import { formatCount, formatDuration } from '../../format.ts';
-import type { OpenedTrace } from '../../trace/messages.ts';
+import type { LoadedTrace } from '../../trace/worker-protocol.ts';
 import { failureText } from '../../trace/what-failed.ts';
 import { tookNs } from '../../trace/words.ts';
 import type { Side } from './bill.ts';
@@ -18,19 +18,19 @@ export function differenceSentence(a: Side, b: Side, like: number | null): strin
   return `A took ${formatDuration(Math.abs(aNs - bNs))} ${words} than ${other}.`;
 }
 
-type Compared = Pick<OpenedTrace, 'trace' | 'failed'>;
+type Compared = Pick<LoadedTrace, 'trace' | 'failure'>;
 
 /** What failed in which trace. It comes before the difference in time: a trace that failed early took less. */
 export function failuresSentence(a: Compared, b: Compared): string {
-  const said = [a, b].map(({ trace, failed }) => (failed === null ? '' : failureText(trace, failed)));
-  if (said[0] === said[1] && a.failed?.isWhole === b.failed?.isWhole)
+  const said = [a, b].map(({ trace, failure }) => (failure === null ? '' : failureText(trace, failure)));
+  if (said[0] === said[1] && a.failure?.isWhole === b.failure?.isWhole)
     return said[0] === ''
       ? ''
-      : `${a.failed?.isWhole === true ? 'Both failed' : 'A call failed in both'}: ${said[0]}. `;
+      : `${a.failure?.isWhole === true ? 'Both failed' : 'A call failed in both'}: ${said[0]}. `;
   return [a, b]
-    .map(({ failed }, at) => {
+    .map(({ failure }, at) => {
       const name = at === 0 ? 'A' : 'B';
-      return failed === null ? '' : `${failed.isWhole ? name : `A call in ${name}`} failed: ${said[at]}. `;
+      return failure === null ? '' : `${failure.isWhole ? name : `A call in ${name}`} failed: ${said[at]}. `;
     })
     .join('');
 }

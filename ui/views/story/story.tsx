@@ -9,8 +9,8 @@ import { pluralize } from '../../format.ts';
 import { useRowShortcuts } from '../../shortcuts.ts';
 import { ErrorMessage } from '../../shared/error-message.tsx';
 import { useRequest } from '../../shared/use-request.ts';
-import { askUsage, costSentence } from '../../trace/agents/cost.tsx';
-import { rewrittenText, tokensText } from '../../trace/agents/run-words.ts';
+import { fetchUsage, describeCost } from '../../trace/agents/cost.tsx';
+import { describeRewrite, describeTokens } from '../../trace/agents/run-summary.ts';
 import { storySentence, timeOf, tokensOf, toldOf, type ToldTrace } from './told.ts';
 import { traceLink, TurnRow } from './turn-row.tsx';
 import { useRowSelection } from '../../shared/use-row-selection.ts';
@@ -64,7 +64,7 @@ function Story({ asked }: StoryProps) {
   const next = value?.next ?? null;
   const ids = traces.map(({ traceId }) => traceId);
   const used = useRequest(ids.join(' '), async (stop) =>
-    ids.length === 0 ? null : askUsage({ traceIds: ids, ...timeOf(traces) }, stop),
+    ids.length === 0 ? null : fetchUsage({ traceIds: ids, ...timeOf(traces) }, stop),
   ).value;
   const tokens = tokensOf(traces);
   /** By trace. Several models can take part in one. */
@@ -85,15 +85,15 @@ function Story({ asked }: StoryProps) {
       {error === null ? null : <ErrorMessage error={error} retry={retry} />}
       {tokens.read + tokens.written === 0 ? null : (
         <p>
-          It {tokensText(tokens)}. {used === null ? null : costSentence(used.usage, used.isPart)}
+          It {describeTokens(tokens)}. {used === null ? null : describeCost(used.usage, used.isPartial)}
         </p>
       )}
       {traces.map((trace, index) => {
         const { rewritten } = toldOf(trace);
         return rewritten === null ? null : (
           <p key={trace.traceId} class="warn">
-            ! Before turn {index + 1} the history was rewritten: {rewrittenText(rewritten)}. The provider’s cache ended
-            there, and helped with {pluralize(trace.tokens.cached, 'token')} only.
+            ! Before turn {index + 1} the history was rewritten: {describeRewrite(rewritten)}. The provider’s cache
+            ended there, and helped with {pluralize(trace.tokens.cached, 'token')} only.
           </p>
         );
       })}

@@ -4,7 +4,7 @@ import type { Tokens } from '../../../src/otlp/agents/call.ts';
 import type { Evaluation } from '../../../src/otlp/agents/evaluations.ts';
 import type { TurnStep } from '../../../src/otlp/agents/turn.ts';
 import { pluralize, formatDuration, truncateMiddle } from '../../format.ts';
-import { timesText } from '../../trace/agents/run-words.ts';
+import { formatTimes } from '../../trace/agents/run-summary.ts';
 
 export type ToldTrace = TurnsAnswer['turns'][number];
 
@@ -81,9 +81,9 @@ export function storySentence(traces: readonly ToldTrace[]): string {
   const answered =
     answers === 0
       ? 'gave no answer'
-      : `answered ${answers === turns.length ? timesText(answers) : `${answers} of ${timesText(turns.length)}`}`;
+      : `answered ${answers === turns.length ? formatTimes(answers) : `${answers} of ${formatTimes(turns.length)}`}`;
   const who = turns.flatMap(({ steps }) => steps[0]?.agents[0] ?? [])[0];
-  const failures = failed === 0 ? '' : `, and a tool failed ${timesText(failed)}`;
+  const failures = failed === 0 ? '' : `, and a tool failed ${formatTimes(failed)}`;
   return `${who === undefined ? 'An agent' : truncateMiddle(who, 40)} ${answered} in ${formatDuration(lastsNs)}${failures}.`;
 }
 

@@ -2,7 +2,7 @@
 import { useState } from 'preact/hooks';
 import { formatUrl } from '../../router.ts';
 import { pluralize, formatCount, dollarText, formatDuration } from '../../format.ts';
-import { tokenTexts } from '../../trace/agents/run-words.ts';
+import { formatTokenCounts } from '../../trace/agents/run-summary.ts';
 import { Text } from '../../trace/values/long-text.tsx';
 import { tookNs } from '../traces/took.ts';
 import { When } from '../usage/when.tsx';
@@ -30,7 +30,7 @@ export function TurnRow({ trace, turn, cost, isCurrent }: TurnRowProps) {
   const isTurn = steps.length > 0;
   const numbers = [
     formatDuration(tookNs(trace)),
-    ...(tokens.read + tokens.written === 0 ? [pluralize(spans, 'span')] : tokenTexts(tokens)),
+    ...(tokens.read + tokens.written === 0 ? [pluralize(spans, 'span')] : formatTokenCounts(tokens)),
     ...(cost === null ? [] : [dollarText(cost)]),
   ];
   return (

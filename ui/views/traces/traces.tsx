@@ -265,7 +265,7 @@ function Preview({ trace }: { readonly trace: FoundTrace }) {
         {formatDuration(tookNs(trace))}, {pluralize(spans, 'span')},{' '}
         <span class={errors > 0 ? 'error' : ''}>{errors > 0 ? `✕ ${pluralize(errors, 'error')}` : 'no errors'}</span>
       </p>
-      {opened === null || opened.failed === null ? null : <p>{failureSentence(opened.trace, opened.failed)}</p>}
+      {opened === null || opened.failure === null ? null : <p>{failureSentence(opened.trace, opened.failure)}</p>}
       <p class="where">{opened === null ? error?.message : waitSentence(opened.trace, opened.path).text}</p>
       <ul>
         {services.map(([name, from, took]) => (

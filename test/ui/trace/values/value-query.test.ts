@@ -14,8 +14,8 @@ test('a query for a long text has its beginning', () => {
 test('a part of a JSON text is found by a pattern, a part of a map by its value', () => {
   const text = String.raw`{"tool":"pay/credit","args":"{\"order\":4711}","list":[1,"a b"]}`;
   const json = JsonText.of(text) as JsonText;
-  const queries = (isText: boolean): string[] =>
-    [whole, ...json.partsOf(whole)].map((part) => partQuery({ key: 'call', value: text, isText }, json, part, 0));
+  const queries = (isString: boolean): string[] =>
+    [whole, ...json.partsOf(whole)].map((part) => partQuery({ key: 'call', value: text, isString }, json, part, 0));
   expect(queries(false)).toEqual([
     String.raw`call=pay/credit call="{\"order\":4711}" call=1 call="a b"`,
     'call=pay/credit',
@@ -25,7 +25,7 @@ test('a part of a JSON text is found by a pattern, a part of a map by its value'
   const patterns = queries(true);
   expect(patterns[1]).toBe(String.raw`call=/"tool":"pay\/credit"/`);
   const args = JsonText.of(json.textOf(2)) as JsonText;
-  patterns.push(partQuery({ key: 'call', value: text, isText: true }, args, 1, 1));
+  patterns.push(partQuery({ key: 'call', value: text, isString: true }, args, 1, 1));
   for (const query of patterns) {
     expect(() => parseQuery(query)).not.toThrow();
     const pattern = query.slice('call=/'.length, -1).replaceAll(String.raw`\/`, '/');

@@ -1,7 +1,7 @@
 /** Finding spans within a trace, and what a span says. */
 import { expect, test } from 'vitest';
-import { detailsOf, textOfValue } from '../../../ui/trace/details.ts';
-import { findSpans } from '../../../ui/trace/find.ts';
+import { decodeSpanDetails, formatAnyValue } from '../../../ui/trace/span-details.ts';
+import { findSpans } from '../../../ui/trace/find-spans.ts';
 import { columnsOf } from './pages.ts';
 
 const columns = columnsOf([
@@ -41,9 +41,9 @@ test.each([
 });
 
 test('details have the attributes of the span and of its resource', () => {
-  expect(detailsOf(columns, 1)).toMatchObject({
-    attributes: [{ key: 'http.status_code', value: '200', isText: false }],
-    resource: [{ key: 'service.name', value: 'payment', isText: true }, { key: 'host.name' }],
+  expect(decodeSpanDetails(columns, 1)).toMatchObject({
+    attributes: [{ key: 'http.status_code', value: '200', isString: false }],
+    resource: [{ key: 'service.name', value: 'payment', isString: true }, { key: 'host.name' }],
     scope: 'tests',
     statusMessage: 'it failed',
   });
@@ -55,7 +55,7 @@ test('maps and lists are JSON, with all digits of their numbers', () => {
     { key: 'say "hi"', value: { arrayValue: { values: [{ stringValue: 'a' }, { boolValue: true }, {}] } } },
     { key: 'bytes', value: { bytesValue: new Uint8Array([1, 171]) } },
   ];
-  expect(textOfValue({ kvlistValue: { values: order } })).toBe(
+  expect(formatAnyValue({ kvlistValue: { values: order } })).toBe(
     String.raw`{"id":9007199254740993,"say \"hi\"":["a",true,null],"bytes":"01 ab"}`,
   );
 });

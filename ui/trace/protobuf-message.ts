@@ -1,38 +1,38 @@
-/** Reads protobuf messages into objects with the names of OTLP JSON, for the few spans whose details are shown. */
+/** Decodes protobuf messages into objects with OTLP/JSON field names. Used only for the few spans shown in detail. */
 import { type FieldSchema, type MessageSchema, wireTypeOf } from '../../src/otlp/schema.ts';
 import { tagOf, WireReader } from '../../src/otlp/wire.ts';
 
-export type Value = string | number | boolean | bigint | Uint8Array | Message | readonly Value[];
+export type FieldValue = string | number | boolean | bigint | Uint8Array | Message | readonly FieldValue[];
 export interface Message {
-  readonly [name: string]: Value;
+  readonly [name: string]: FieldValue;
 }
 
-/** The messages in a repeated field. */
-export const listIn = (message: Message, name: string): readonly Message[] =>
+/** Returns the messages of a repeated field. */
+export const getMessages = (message: Message, name: string): readonly Message[] =>
   (message[name] as readonly Message[] | undefined) ?? [];
-export const textIn = (message: Message, name: string): string => (message[name] as string | undefined) ?? '';
+export const getString = (message: Message, name: string): string => (message[name] as string | undefined) ?? '';
 
 const decoder = new TextDecoder();
 
-/** Fields that the schema does not name are left out. Throws WireError if the bytes are no such message. */
+/** Skips fields that are not in the schema. Throws `WireError` if the message is malformed. */
 export function readMessage(schema: MessageSchema, reader: WireReader): Message {
-  const message: Record<string, Value> = {};
+  const message: Record<string, FieldValue> = {};
   while (reader.at < reader.end) {
     const tag = reader.readTag();
-    const field = schema.fields.find((one) => tagOf(one.number, wireTypeOf(one)) === tag);
+    const field = schema.fields.find((candidate) => tagOf(candidate.number, wireTypeOf(candidate)) === tag);
     if (field === undefined) {
       reader.skip(tag);
       continue;
     }
     const value = readValue(field, reader);
-    const known = message[field.name];
-    if (field.repeated && Array.isArray(known)) (known as Value[]).push(value);
+    const existing = message[field.name];
+    if (field.repeated && Array.isArray(existing)) (existing as FieldValue[]).push(value);
     else message[field.name] = field.repeated ? [value] : value;
   }
   return message;
 }
 
-function readValue(field: FieldSchema, reader: WireReader): Value {
+function readValue(field: FieldSchema, reader: WireReader): FieldValue {
   switch (field.type) {
     case 'bool':
       return reader.readUint32() !== 0;

@@ -1,6 +1,6 @@
 /** Spans from a machine with a wrong clock. */
 import { expect, test } from 'vitest';
-import { aligned, asSent, clocksOf } from '../../../ui/trace/align.ts';
+import { adjustClockSkew, undoSkewAdjustment, summarizeSkew } from '../../../ui/trace/clock-skew.ts';
 import { childrenOf, sentNsOf, type Trace } from '../../../ui/trace/trace.ts';
 import { originMs, traceOf } from './pages.ts';
 
@@ -12,13 +12,13 @@ test('a call to another service moves into its parent, with what is below it', (
     { id: 2, parent: 1, from: 10, to: 70, service: 'b' },
     { id: 3, parent: 2, from: 20, to: 30, service: 'b' },
   );
-  const moved = aligned(trace);
+  const moved = adjustClockSkew(trace);
   expect([starts(trace), starts(moved)]).toEqual([
     [40, 0, 10],
     [0, 20, 30],
   ]);
-  expect(clocksOf(moved)).toEqual({ calls: 1, mostNs: 60e6 });
-  expect(clocksOf(trace).calls).toBe(0);
+  expect(summarizeSkew(moved)).toEqual({ calls: 1, maxNs: 60e6 });
+  expect(summarizeSkew(trace).calls).toBe(0);
 });
 
 test('a request of 220 ms takes 220 ms, however wrong the clocks are', () => {
@@ -30,17 +30,17 @@ test('a request of 220 ms takes 220 ms, however wrong the clocks are', () => {
     { id: 4, parent: 2, from: -6_980, to: -6_910, service: 'behind', kind: 2 },
     { id: 5, parent: 3, from: 90_120, to: 90_200, service: 'ahead', kind: 2 },
   );
-  const trace = aligned(sent);
+  const trace = adjustClockSkew(sent);
   expect(sent.lengthNs).toBe(97_180e6);
   expect(trace).toMatchObject({ lengthNs: 220e6, originNs: BigInt(originMs) * 1_000_000n });
   expect(starts(trace)).toEqual([0, 10, 110, 20, 120]);
   // Logs are found by the clock of the machine.
   expect(sentNsOf(trace, 4)).toBe(BigInt(originMs + 90_120) * 1_000_000n);
-  expect(asSent(trace)).toEqual(sent);
+  expect(undoSkewAdjustment(trace)).toEqual(sent);
 });
 
 test('siblings stay in the order in which they began', () => {
-  const trace = aligned(
+  const trace = adjustClockSkew(
     traceOf(
       { id: 1, from: 0, to: 100, service: 'a' },
       { id: 2, parent: 1, from: 5, to: 95, service: 'a' },
@@ -51,7 +51,7 @@ test('siblings stay in the order in which they began', () => {
 });
 
 test('a message is taken after it was sent', () => {
-  const trace = aligned(
+  const trace = adjustClockSkew(
     traceOf(
       { id: 1, from: 0, to: 10, service: 'a', kind: 4 },
       { id: 2, parent: 1, from: -500, to: -400, service: 'b', kind: 5 },
@@ -69,5 +69,5 @@ test('what fits stays, and so do calls that nobody waited for', () => {
     // It is no client that waits.
     { id: 5, parent: 1, from: 95, to: 105, service: 'b' },
   );
-  expect(aligned(trace)).toBe(trace);
+  expect(adjustClockSkew(trace)).toBe(trace);
 });

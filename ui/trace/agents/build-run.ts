@@ -1,0 +1,91 @@
+/** Builds the agent transcript of a trace. Runs in the worker, because the messages can total many megabytes. */
+import { readCall } from '../../../src/otlp/agents/call.ts';
+import { Conversation, type Step, type TraceSteps } from '../../../src/otlp/agents/conversation.ts';
+import type { Message } from '../../../src/otlp/agents/messages.ts';
+import { inTexts, type TurnSpan, turnSteps } from '../../../src/otlp/agents/turn.ts';
+import type { SpanColumns } from '../span-columns.ts';
+import { none } from '../trace.ts';
+import type { AgentRun } from './agent-run.ts';
+import { decodeAgentSpans, hasAgentCalls } from './agent-spans.ts';
+import { summarizeRun } from './run-summary.ts';
+import { buildStepLines } from './step-lines.ts';
+
+/** Returns null if the trace has no model or tool calls. */
+export function buildAgentRun(columns: SpanColumns, maxBytes: number): AgentRun | null {
+  if (!hasAgentCalls(columns)) return null;
+  const { spans, unreadCount } = decodeAgentSpans(columns, maxBytes);
+  const parsed = runToCompletion(new Conversation().reading(spans));
+  const { steps, tokens, conversation } = parsed;
+  if (steps.length === 0) return null;
+  const byId = new Map(spans.map((span) => [span.spanId, span]));
+  const tools = new Map(steps.flatMap(({ spanId, tool }, stepIndex) => (tool === null ? [] : [[spanId, stepIndex]])));
+  let activeAgent: string | undefined;
+  /** Returns the step's agent if it differs from the previous one, and otherwise null. */
+  const detectHandoff = ({ agents }: Pick<Step, 'agents'>): string | null => {
+    const [previous, current] = [activeAgent, agents.at(-1)];
+    activeAgent = current ?? previous;
+    return previous === undefined || current === undefined || current === previous ? null : current;
+  };
+  const executedCallIds = new Set(steps.flatMap(({ tool }) => tool?.id ?? []));
+  return {
+    sentence: summarizeRun(steps, tokens),
+    conversation,
+    notes: getWarnings(parsed),
+    left: unreadCount,
+    steps: Array.from(turnSteps(spans, steps), (step, index) => {
+      const enclosing = findEnclosingTool(step.spanId, byId, tools);
+      // A step always follows its enclosing tool, unless the parent links form a cycle.
+      const inside = enclosing < index ? enclosing : none;
+      const history = step.earlier === 0 ? [] : inTexts(getEarlierMessages(byId.get(step.spanId), step.earlier));
+      return {
+        spanId: step.spanId,
+        inside,
+        lines: buildStepLines(step, {
+          history,
+          handoffTo: inside === none && step.tool === null ? detectHandoff(step) : null,
+          executedCallIds,
+        }),
+      };
+    }),
+  };
+}
+
+function runToCompletion<Result>(job: Generator<void, Result, void>): Result {
+  for (;;) {
+    const { done, value } = job.next();
+    if (done === true) return value;
+  }
+}
+
+function getWarnings({ steps, isPartial }: TraceSteps): string[] {
+  const modelCalls = steps.filter(({ model }) => model !== null);
+  const lacksMessages = modelCalls.length > 0 && modelCalls.every(({ said }) => said.length === 0);
+  return [
+    ...(lacksMessages
+      ? [
+          'The calls of models came without messages. Many SDKs send them only if they are told to: those of OpenTelemetry by OTEL_INSTRUMENTATION_GENAI_CAPTURE_MESSAGE_CONTENT=SPAN_ONLY.',
+        ]
+      : []),
+    ...(isPartial ? ['The SDK has left out attributes, so messages may be missing.'] : []),
+  ];
+}
+
+/** Returns the step index of the span's nearest tool ancestor, or `none`. */
+function findEnclosingTool(
+  spanId: string,
+  byId: ReadonlyMap<string, TurnSpan>,
+  tools: ReadonlyMap<string, number>,
+): number {
+  // Malformed spans can be their own ancestors.
+  const seen = new Set([spanId]);
+  for (let id = byId.get(spanId)?.parentSpanId; id !== undefined && !seen.has(id); id = byId.get(id)?.parentSpanId) {
+    const stepIndex = tools.get(id);
+    if (stepIndex !== undefined) return stepIndex;
+    seen.add(id);
+  }
+  return none;
+}
+
+/** Returns the first `count` input messages of a call, excluding system instructions. */
+const getEarlierMessages = (span: TurnSpan | undefined, count: number): readonly Message[] =>
+  (span === undefined ? [] : (readCall(span)?.input ?? [])).filter(({ role }) => role !== 'system').slice(0, count);

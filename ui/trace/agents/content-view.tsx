@@ -1,0 +1,72 @@
+/** Renders one piece of a transcript line. */
+import { useMemo, useState } from 'preact/hooks';
+import { quote } from '../../search-box/query-syntax.ts';
+import { JsonText } from '../values/json-text.ts';
+import { Text } from '../values/long-text.tsx';
+import { Structure } from '../values/structure.tsx';
+import type { LineContent } from './agent-run.ts';
+
+interface ContentViewProps {
+  readonly content: LineContent;
+  /** The search term to highlight. */
+  readonly pattern: RegExp | null;
+  readonly select: (spanId: string) => void;
+}
+
+export function ContentView(props: ContentViewProps) {
+  const { content, pattern, select } = props;
+  const { text } = content;
+  // Null until the user expands or collapses the content.
+  const [userToggle, setUserToggle] = useState<boolean | null>(null);
+  const isOpen = userToggle ?? (content.kind === 'fold' && pattern?.test(JSON.stringify(content)) === true);
+  switch (content.kind) {
+    case 'value':
+      return <JsonValue text={text} pattern={pattern} />;
+    case 'tool':
+      return (
+        <div>
+          <b>
+            <bdi>{content.name}</bdi>
+          </b>{' '}
+          {text === '' ? null : <Text name="" text={text} pattern={pattern} />}
+        </div>
+      );
+    case 'fold':
+      return (
+        <>
+          <button class="fold" aria-expanded={isOpen} onClick={() => setUserToggle(!isOpen)}>
+            <span class="quiet">{content.title}</span> {isOpen ? null : <bdi>{text}</bdi>}
+          </button>
+          {isOpen ? content.said.map((child, index) => <ContentView key={index} {...props} content={child} />) : null}
+        </>
+      );
+    case 'image':
+      return isOpen ? <img src={content.source} alt="" /> : <button onClick={() => setUserToggle(true)}>{text}</button>;
+    case 'span':
+      return (
+        <button class="bare" onClick={() => select(content.spanId)}>
+          {text}
+        </button>
+      );
+    default:
+      return (
+        <div class={content.kind}>
+          <Text name="" text={text} pattern={pattern} />
+        </div>
+      );
+  }
+}
+
+const maxQueryChars = 200;
+
+function JsonValue({ text, pattern }: { readonly text: string; readonly pattern: RegExp | null }) {
+  const json = useMemo(() => JsonText.of(text), [text]);
+  return json === null ? null : (
+    <Structure
+      key={pattern?.source}
+      json={json}
+      pattern={pattern}
+      queryOf={(source, value) => `text:${quote(source.textOf(source.leavesOf(value, 1)[0] ?? value, maxQueryChars))}`}
+    />
+  );
+}

@@ -1,0 +1,74 @@
+/** Human-readable summaries of agent runs and their token usage. */
+import type { Tokens } from '../../../src/otlp/agents/call.ts';
+import type { Step } from '../../../src/otlp/agents/conversation.ts';
+import { pluralize, formatCount, truncateMiddle } from '../../format.ts';
+
+const maxNames = 3;
+const maxNameLength = 40;
+
+/**
+ * Returns
+ * `support made 4 calls of opal-4 and used pay_credit. It read 1,323 tokens, 87 % of them from the cache, and wrote 86.`
+ */
+export function summarizeRun(steps: readonly Pick<Step, 'agents' | 'model' | 'tool'>[], tokens: Tokens): string {
+  const modelCalls = steps.filter(({ tool }) => tool === null);
+  const activities = [
+    ...(modelCalls.length === 0
+      ? []
+      : [
+          `made ${pluralize(modelCalls.length, 'call')} of ${formatNames(modelCalls.map(({ model }) => model ?? 'a model'))}`,
+        ]),
+    ...(modelCalls.length === steps.length
+      ? []
+      : [`used ${formatNames(steps.flatMap(({ tool }) => tool?.name ?? []))}`]),
+  ];
+  const agent = steps[0]?.agents[0];
+  return `${agent === undefined ? 'An agent' : truncateMiddle(agent, maxNameLength)} ${activities.join(' and ')}. ${summarizeTokens(tokens)}`.trim();
+}
+
+/** Returns `once`, `twice` or `4 times`. */
+export const formatTimes = (count: number): string =>
+  count === 1 ? 'once' : count === 2 ? 'twice' : pluralize(count, 'time');
+
+function formatNames(all: readonly string[]): string {
+  const names = [...new Set(all)];
+  const listed = names.slice(0, maxNames).map((name) => truncateMiddle(name, maxNameLength));
+  const omittedCount = names.length - listed.length;
+  const last = omittedCount > 0 ? `${formatCount(omittedCount)} more` : listed.pop();
+  return listed.length === 0 ? `${last}` : `${listed.join(', ')} and ${last}`;
+}
+
+/** Returns `only the first 3 of 17 messages came again`. */
+export function describeRewrite({ kept, of }: NonNullable<Step['rewritten']>): string {
+  const first = kept === 0 ? 'none' : kept === 1 ? 'only the first' : `only the first ${formatCount(kept)}`;
+  return `${first} of ${pluralize(of, 'message')} came again`;
+}
+
+/** Returns an empty string if no tokens were reported. */
+function summarizeTokens(tokens: Tokens): string {
+  return tokens.read + tokens.written === 0 ? '' : `It ${describeTokens(tokens)}.`;
+}
+
+/** Returns `read 1,323 tokens, 87 % of them from the cache, and wrote 86`. */
+export function describeTokens(tokens: Tokens): string {
+  const share = formatCachedShare(tokens);
+  const cache = share === '' ? '' : `, ${share} of them from the cache,`;
+  return `read ${pluralize(tokens.read, 'token')}${cache} and wrote ${formatCount(tokens.written)}`;
+}
+
+/** Returns `read 382 tokens, 85 % cached` and `wrote 32`, or an empty list if no tokens were reported. */
+export function formatTokenCounts(tokens: Tokens): string[] {
+  const { read, written } = tokens;
+  if (read + written === 0) return [];
+  const share = formatCachedShare(tokens);
+  return [
+    `read ${pluralize(read, 'token')}${share === '' ? '' : `, ${share} cached`}`,
+    `wrote ${formatCount(written)}`,
+  ];
+}
+
+/** Returns `87 %`, or an empty string if nothing was cached. Never rounds up to 100%. */
+function formatCachedShare({ read, cached }: Tokens): string {
+  if (cached === 0 || read === 0) return '';
+  return `${cached >= read ? 100 : Math.min(99, Math.round((100 * cached) / read))} %`;
+}

@@ -1,0 +1,83 @@
+/**
+ * Finds spans that contain a string anywhere in their encoded bytes: names, attributes, events or resource. ASCII case
+ * is ignored. `key=value` also matches that attribute, including numbers and arrays.
+ */
+import { anyValue } from '../../src/otlp/schema.ts';
+import { tagOf, WireReader, wireTypes } from '../../src/otlp/wire.ts';
+import { formatAnyValue } from './span-details.ts';
+import { findLastField, scanFields } from './protobuf-fields.ts';
+import { readMessage } from './protobuf-message.ts';
+import type { Envelope, SpanColumns } from './span-columns.ts';
+
+/** Returns one flag per span, set to 1 if the span matches. */
+export function findSpans(columns: SpanColumns, text: string): Uint8Array {
+  const matches = new Uint8Array(columns.count);
+  const term = text.trim();
+  if (term === '') return matches;
+  const termBytes = encodeLowercase(term);
+  const equalsIndex = term.indexOf('=');
+  const attribute =
+    equalsIndex < 1
+      ? null
+      : { key: encodeLowercase(term.slice(0, equalsIndex)), value: normalizeValue(term.slice(equalsIndex + 1)) };
+  // Search for the key first, which rules out most spans.
+  const needle = attribute?.key ?? termBytes;
+  const matchesMessage = (page: Uint8Array, start: number, end: number, tag: number): boolean =>
+    containsIgnoreCase(needle, page, start, end) &&
+    (attribute === null ||
+      containsIgnoreCase(termBytes, page, start, end) ||
+      hasAttribute(new WireReader(page, start, end), tag, attribute));
+  // Scan each resource once for all of its spans.
+  const resourceMatches = columns.envelopes.map(({ page, resource }) =>
+    matchesMessage(page, ...resource, resourceAttributesTag),
+  );
+  for (let span = 0; span < columns.count; span += 1) {
+    const envelope = columns.of.envelope[span] as number;
+    const { page } = columns.envelopes[envelope] as Envelope;
+    const [start, end] = [columns.of.start[span] as number, columns.of.end[span] as number];
+    if (resourceMatches[envelope] === true || matchesMessage(page, start, end, attributesTag)) matches[span] = 1;
+  }
+  return matches;
+}
+
+const resourceAttributesTag = tagOf(1, wireTypes.bytes);
+const attributesTag = tagOf(9, wireTypes.bytes);
+const keyTag = tagOf(1, wireTypes.bytes);
+const valueTag = tagOf(2, wireTypes.bytes);
+
+/** Arrays and maps are compared without quotes or whitespace, so that `[a, b]` matches. */
+const normalizeValue = (value: string): string =>
+  (/^\s*[[{]/.test(value) ? value.replaceAll(/["\\\s]/g, '') : value.trim()).toLowerCase();
+
+/** Whether the message has the attribute. An empty `value` matches any value. */
+function hasAttribute(message: WireReader, tag: number, { key, value }: { key: Uint8Array; value: string }): boolean {
+  const { bytes } = message;
+  for (const [start, end] of scanFields(message, tag)) {
+    // Fast path: the key is the first field, and its length rules out nearly all attributes.
+    if (bytes[start] === keyTag && bytes[start + 1] !== key.length && key.length < 0x80) continue;
+    const [from, to] = findLastField(new WireReader(bytes, start, end), keyTag);
+    if (to - from !== key.length || !containsIgnoreCase(key, bytes, from, to)) continue;
+    if (value === '') return true;
+    const valueRange = findLastField(new WireReader(bytes, start, end), valueTag);
+    if (normalizeValue(formatAnyValue(readMessage(anyValue, new WireReader(bytes, ...valueRange)))) === value)
+      return true;
+  }
+  return false;
+}
+
+const toLowerAscii = (byte: number): number => (byte >= 0x41 && byte <= 0x5a ? byte + 0x20 : byte);
+const encodeLowercase = (text: string): Uint8Array => new TextEncoder().encode(text).map(toLowerAscii);
+
+function containsIgnoreCase(needle: Uint8Array, bytes: Uint8Array, start: number, end: number): boolean {
+  const [first = 0] = needle;
+  const upper = first >= 0x61 && first <= 0x7a ? first - 0x20 : first;
+  const last = end - needle.length;
+  for (let offset = start; offset <= last; offset += 1) {
+    const byte = bytes[offset];
+    if (byte !== first && byte !== upper) continue;
+    let length = 1;
+    while (length < needle.length && toLowerAscii(bytes[offset + length] as number) === needle[length]) length += 1;
+    if (length === needle.length) return true;
+  }
+  return false;
+}

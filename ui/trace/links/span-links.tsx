@@ -1,0 +1,101 @@
+/** Shows the spans in other traces that a span links to, and those that link to it: the two ends of a message. */
+import { useState } from 'preact/hooks';
+import { formatUrl } from '../../router.ts';
+import { formatTime } from '../../format.ts';
+import { ErrorMessage } from '../../shared/error-message.tsx';
+import { useRequest } from '../../shared/use-request.ts';
+import { settings } from '../../settings.ts';
+import type { SpanDetails } from '../span-details.ts';
+import { type LinkedSpan, resolveLink, fetchIncomingLinks } from './linked-spans.ts';
+import { minuteMs } from '../../../src/common/units.ts';
+
+export interface SpanLinksProps {
+  readonly traceId: string;
+  readonly spanId: string;
+  readonly startMs: number;
+  readonly kind: string;
+  readonly details: SpanDetails;
+}
+
+/** Some producers report the kind `client`, because they treat the broker as a server. */
+const isProducer = (kind: string, { attributes }: SpanDetails): boolean =>
+  kind === 'producer' ||
+  attributes.some(({ key, value }) => key.startsWith('messaging.operation') && /^(?:send|create|publish)$/.test(value));
+
+/** Avoids requests while the user steps quickly through spans. */
+const debounceMs = 200;
+/** Most messages are consumed quickly, and a longer range is slower to search. */
+const shortSearchMs = 10 * minuteMs;
+const longSearchMs = 24 * 60 * minuteMs;
+/** A batch can have many links. The panel lists the rest below, unresolved. */
+const maxResolvedLinks = 5;
+
+export function SpanLinks({ traceId, spanId, startMs, kind, details }: SpanLinksProps) {
+  const { links } = details;
+  // Any span can be a link target, but searching is slow, so it is automatic only for producers.
+  const [shouldSearch, setShouldSearch] = useState(isProducer(kind, details));
+  const [searchRangeMs, setSearchRangeMs] = useState(shortSearchMs);
+  const outgoing = useRequest(`${traceId} ${spanId}`, async (signal) => {
+    await debounce(signal);
+    return Promise.all(links.slice(0, maxResolvedLinks).map((link) => resolveLink(link, signal)));
+  });
+  const incoming = useRequest(`${traceId} ${spanId} ${searchRangeMs} ${shouldSearch}`, async (signal) => {
+    if (!shouldSearch) return null;
+    await debounce(signal);
+    // Start a minute early to allow for clock skew.
+    return fetchIncomingLinks({ traceId, spanId, fromMs: startMs - minuteMs, toMs: startMs + searchRangeMs }, signal);
+  });
+  return (
+    <>
+      {outgoing.value === null || outgoing.value.length === 0 ? null : (
+        <>
+          <dt>Links to</dt>
+          <dd>
+            <LinkedSpanList spans={outgoing.value} />
+          </dd>
+        </>
+      )}
+      <dt>Linked by</dt>
+      <dd>
+        {!shouldSearch ? (
+          <button class="bare" onClick={() => setShouldSearch(true)}>
+            Find such spans
+          </button>
+        ) : incoming.error !== null ? (
+          <ErrorMessage error={incoming.error} retry={incoming.retry} />
+        ) : incoming.value === null || incoming.isLoading ? (
+          <span class="quiet">looking for spans that link to it</span>
+        ) : incoming.value.length > 0 ? (
+          <LinkedSpanList spans={incoming.value} />
+        ) : (
+          <>
+            no span {searchRangeMs === shortSearchMs ? 'in the ten minutes' : 'in the day'} after it{' '}
+            {searchRangeMs === shortSearchMs ? (
+              <button class="bare" onClick={() => setSearchRangeMs(longSearchMs)}>
+                Search a day
+              </button>
+            ) : null}
+          </>
+        )}
+      </dd>
+    </>
+  );
+}
+
+async function debounce(signal: AbortSignal): Promise<void> {
+  await new Promise((resolve) => setTimeout(resolve, debounceMs));
+  signal.throwIfAborted();
+}
+
+const LinkedSpanList = ({ spans }: { readonly spans: readonly LinkedSpan[] }) => (
+  <>
+    {spans.map(({ traceId, spanId, name, startMs }) => (
+      <div key={traceId + spanId}>
+        <a class="plain" href={formatUrl({ path: `/ui/trace/${traceId}`, parameters: { span: spanId } })}>
+          <bdi>{name || `trace ${traceId.slice(0, 8)}…`}</bdi>
+        </a>
+        {startMs === null ? null : <span class="quiet"> {formatTime(startMs, settings.value.zone)}</span>}
+      </div>
+    ))}
+  </>
+);

@@ -1,0 +1,111 @@
+/** Decodes all fields of a span into strings for the details panel. */
+import { scopeSpans, span as spanSchema, resourceSpans } from '../../src/otlp/schema.ts';
+import type { MessageSchema } from '../../src/otlp/schema.ts';
+import { WireReader } from '../../src/otlp/wire.ts';
+import { getMessages, type Message, readMessage, getString } from './protobuf-message.ts';
+import type { Envelope, SpanColumns } from './span-columns.ts';
+
+export interface Attribute {
+  readonly key: string;
+  readonly value: string;
+  /** Whether the value is a string, which determines how it is quoted in a query. */
+  readonly isString: boolean;
+}
+
+export interface SpanEvent {
+  readonly name: string;
+  /** Nanoseconds since the epoch. */
+  readonly timeNs: bigint;
+  readonly attributes: readonly Attribute[];
+}
+
+export interface SpanLink {
+  readonly traceId: string;
+  readonly spanId: string;
+  readonly attributes: readonly Attribute[];
+}
+
+export interface SpanDetails {
+  readonly attributes: readonly Attribute[];
+  readonly resource: readonly Attribute[];
+  readonly scope: string;
+  readonly events: readonly SpanEvent[];
+  readonly links: readonly SpanLink[];
+  readonly statusMessage: string;
+  readonly traceState: string;
+  /** Total number of attributes, events and links that the sender dropped. */
+  readonly dropped: number;
+}
+
+const getFieldSchema = (schema: MessageSchema, name: string): MessageSchema => {
+  const fieldSchema = schema.fields.find((field) => field.name === name)?.message;
+  if (fieldSchema == null) throw new Error(`the schema has no message ${name}`);
+  return fieldSchema;
+};
+const resourceSchema = getFieldSchema(resourceSpans, 'resource');
+const scopeSchema = getFieldSchema(scopeSpans, 'scope');
+
+export function decodeSpanDetails(columns: SpanColumns, span: number): SpanDetails {
+  const { page, resource, scope } = columns.envelopes[columns.of.envelope[span] as number] as Envelope;
+  const decoded = readMessage(spanSchema, new WireReader(page, columns.of.start[span], columns.of.end[span]));
+  const scopeMessage = readMessage(scopeSchema, new WireReader(page, ...scope));
+  return {
+    attributes: decodeAttributes(decoded),
+    resource: decodeAttributes(readMessage(resourceSchema, new WireReader(page, ...resource))),
+    scope: `${getString(scopeMessage, 'name')} ${getString(scopeMessage, 'version')}`.trim(),
+    events: getMessages(decoded, 'events').map((event) => ({
+      name: getString(event, 'name'),
+      atNs: (event['timeUnixNano'] as bigint | undefined) ?? 0n,
+      attributes: decodeAttributes(event),
+    })),
+    links: getMessages(decoded, 'links').map((link) => ({
+      traceId: getString(link, 'traceId'),
+      spanId: getString(link, 'spanId'),
+      attributes: decodeAttributes(link),
+    })),
+    statusMessage: getString((decoded['status'] as Message | undefined) ?? {}, 'message'),
+    traceState: getString(decoded, 'traceState'),
+    dropped: ['droppedAttributesCount', 'droppedEventsCount', 'droppedLinksCount'].reduce(
+      (sum, name) => sum + Number(decoded[name] ?? 0),
+      0,
+    ),
+  };
+}
+
+const decodeAttributes = (message: Message): Attribute[] =>
+  getMessages(message, 'attributes').map((attribute) => {
+    const value = attribute['value'] as Message | undefined;
+    return {
+      key: getString(attribute, 'key'),
+      value: formatAnyValue(value),
+      isText: value?.['stringValue'] !== undefined,
+    };
+  });
+
+/** Formats an OTLP AnyValue. Maps and arrays become JSON, without loss of numeric precision. */
+export function formatAnyValue(value: Message | undefined): string {
+  const [[kind, inner] = ['', '']] = Object.entries(value ?? {});
+  switch (kind) {
+    case 'arrayValue':
+      return `[${getMessages(inner as Message, 'values')
+        .map(formatAsJson)
+        .join(',')}]`;
+    case 'kvlistValue':
+      return `{${getMessages(inner as Message, 'values')
+        .map(
+          (entry) =>
+            `${JSON.stringify(getString(entry, 'key'))}:${formatAsJson(entry['value'] as Message | undefined)}`,
+        )
+        .join(',')}}`;
+    case 'bytesValue':
+      return Array.from(inner as Uint8Array, (byte) => byte.toString(16).padStart(2, '0')).join(' ');
+    default:
+      return typeof inner === 'object' ? '' : String(inner);
+  }
+}
+
+function formatAsJson(value: Message | undefined): string {
+  const [kind] = Object.keys(value ?? {});
+  const text = formatAnyValue(value);
+  return kind === 'stringValue' || kind === 'bytesValue' ? JSON.stringify(text) : text || 'null';
+}

@@ -1,0 +1,46 @@
+/** Messages between the page and the trace worker. */
+import type { AgentRun } from './agents/agent-run.ts';
+import type { SpanDetails } from './span-details.ts';
+import type { Trace } from './trace.ts';
+import type { WaitPath } from './wait-path.ts';
+import type { WhatFailed } from './what-failed.ts';
+
+/** Provenance and completeness of a trace, from the response headers (docs/http.md). Embedded in saved traces. */
+export interface TraceSource {
+  readonly node: string;
+  readonly mode: string;
+  readonly isLinearizable: boolean;
+  /** When the first page was requested. */
+  readonly askedMs: number;
+  readonly hasExpired: boolean;
+  /** Whether the archive was unavailable, and may hold more spans. */
+  readonly lacksArchive?: boolean;
+  /** After a mode switch, the members that may still hold unreplicated spans. */
+  readonly unsettled: string;
+}
+
+export type WorkerRequest =
+  | { readonly kind: 'open'; readonly path: string; readonly token: string | null }
+  | { readonly kind: 'details'; readonly requestId: number; readonly span: number }
+  | { readonly kind: 'find'; readonly requestId: number; readonly text: string }
+  | { readonly kind: 'agents'; readonly requestId: number; readonly maxBytes: number }
+  | { readonly kind: 'bytes'; readonly requestId: number };
+
+export interface LoadedTrace {
+  readonly kind: 'trace';
+  readonly trace: Trace;
+  readonly path: WaitPath;
+  /** Null if no span failed. */
+  readonly failure: WhatFailed | null;
+  readonly source: TraceSource;
+  /** False while more pages are loading. */
+  readonly isComplete: boolean;
+}
+
+export type WorkerResponse =
+  | LoadedTrace
+  | { readonly kind: 'failed'; readonly code: string; readonly message: string }
+  | { readonly kind: 'details'; readonly requestId: number; readonly details: SpanDetails }
+  | { readonly kind: 'found'; readonly requestId: number; readonly matches: Uint8Array }
+  | { readonly kind: 'agents'; readonly requestId: number; readonly run: AgentRun | null }
+  | { readonly kind: 'bytes'; readonly requestId: number; readonly bytes: Blob };
