@@ -26,13 +26,13 @@ const { values } = parseArgs({
     banks: { type: 'string', default: '34' },
     /** Age of each bank when it is investigated. */
     minutes: { type: 'string', default: String(roundMinutes) },
-    live: { type: 'string' },
+    liveFeatures: { type: 'string' },
     seed: { type: 'string', default: '1' },
   },
 });
 const banks = parsePositiveInteger(values, 'banks');
 const minutes = parsePositiveInteger(values, 'minutes');
-const liveMinutes = parsePositiveInteger({ live: values.live ?? values.minutes }, 'live');
+const liveMinutes = parsePositiveInteger({ liveFeatures: values.liveFeatures ?? values.minutes }, 'live');
 const firstSeed = parsePositiveInteger(values, 'seed');
 const directory = mkdtempSync(join(tmpdir(), 'quorate-click-hunt-'));
 

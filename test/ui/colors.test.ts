@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { storedColors, getServiceColor, assignedColors } from '../../ui/colors.ts';
 import { updateSettings } from '../../ui/settings.ts';
-import { coloursOf } from '../../ui/trace/scene.ts';
+import { assignServiceColors } from '../../ui/trace/scene.ts';
 import type { Trace } from '../../ui/trace/trace.ts';
 
 const bank =
@@ -81,7 +81,7 @@ test('a service keeps its colour, also when the page is opened again and others 
 
 test('in one trace, services differ also if there are more of them than colours', () => {
   for (let index = 0; index < 200; index += 1) getServiceColor(`service ${index}`);
-  const texts = Array.from({ length: 20 }, (_, index) => `service ${9 * index}`);
-  const trace: Pick<Trace, 'texts' | 'service'> = { texts, service: Uint32Array.from(texts.keys()) };
-  expect(new Set(coloursOf(trace as Trace)).size).toBe(20);
+  const strings = Array.from({ length: 20 }, (_, index) => `service ${9 * index}`);
+  const trace: Pick<Trace, 'strings' | 'service'> = { strings, service: Uint32Array.from(strings.keys()) };
+  expect(new Set(assignServiceColors(trace as Trace)).size).toBe(20);
 });

@@ -17,10 +17,10 @@ import { HelpDialog, isHelpOpen } from '../shell/help.tsx';
 import { Conversation } from '../trace/agents/conversation.tsx';
 import { decodeSpanDetails } from '../trace/span-details.ts';
 import { findSpans } from '../trace/find-spans.ts';
-import { openedOf } from '../trace/opened.ts';
+import { buildLoadedTrace } from '../trace/loaded-trace.ts';
 import { SpanColumns } from '../trace/span-columns.ts';
-import { TraceState } from '../trace/state.ts';
-import { mainRoot, nameOf, none } from '../trace/trace.ts';
+import { TraceState } from '../trace/trace-state.ts';
+import { findMainRoot, getSpanName, none } from '../trace/trace.ts';
 import { TracePage } from '../trace/trace-page.tsx';
 import type { SavedTrace } from './saved-trace.ts';
 
@@ -34,7 +34,7 @@ function SavedTracePage({ saved, state }: { readonly saved: SavedTrace; readonly
     },
     { isFallback: true },
   );
-  const loaded = state.opened.value;
+  const loaded = state.loaded.value;
   if (loaded === null) return null;
   const { zone } = settings.value;
   return (
@@ -67,7 +67,7 @@ function SavedTracePage({ saved, state }: { readonly saved: SavedTrace; readonly
         </form>
       </header>
       <main>
-        <TracePage state={state} opened={loaded} conversation={Conversation} leave={() => undefined} />
+        <TracePage state={state} loaded={loaded} conversation={Conversation} leave={() => undefined} />
       </main>
       <HelpDialog />
       <div role="status">{toastMessage.value === '' ? null : <div class="toast">{toastMessage.value}</div>}</div>
@@ -116,7 +116,7 @@ async function start(): Promise<void> {
   const stream = new Blob([compressed]).stream().pipeThrough(new DecompressionStream('gzip'));
   const columns = new SpanColumns();
   columns.add(new Uint8Array(await new Response(stream).arrayBuffer()));
-  const loaded = openedOf(columns, saved.source, true);
+  const loaded = buildLoadedTrace(columns, saved.source, true);
   const { trace } = loaded;
   const state = new TraceState(saved.id, {
     details: async (span) => decodeSpanDetails(columns, span),
@@ -125,8 +125,8 @@ async function start(): Promise<void> {
     close: () => undefined,
   });
   state.open(loaded);
-  const root = mainRoot(trace);
-  document.title = `${root === none ? saved.id : nameOf(trace, root)} · Quorate`;
+  const root = findMainRoot(trace);
+  document.title = `${root === none ? saved.id : getSpanName(trace, root)} · Quorate`;
   render(<SavedTracePage saved={saved} state={state} />, document.body);
 }
 

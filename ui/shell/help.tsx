@@ -13,7 +13,7 @@ const groupNames: Readonly<Record<ShortcutGroup, string>> = {
   charts: 'In charts',
   map: 'On the map',
   trace: 'In a trace',
-  live: 'In live views',
+  liveFeatures: 'In live views',
 };
 const keyNames: Readonly<Record<string, string>> = {
   ArrowDown: '↓',

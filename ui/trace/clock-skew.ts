@@ -4,7 +4,7 @@
  * it.
  */
 import { isClient, isConsumer } from './span-columns.ts';
-import { moved, none, type Trace } from './trace.ts';
+import { shiftSpans, none, type Trace } from './trace.ts';
 
 export function adjustClockSkew(trace: Trace): Trace {
   const { order, parent, service, kind, startNs, durationNs } = trace;
@@ -23,14 +23,14 @@ export function adjustClockSkew(trace: Trace): Trace {
     // Assume that the request and the response each took half of the slack.
     shiftNs[span] = isSkewed ? inheritedNs - startOffsetNs + (isSynchronous ? slackNs / 2 : 0) : inheritedNs;
   }
-  return shiftNs.every((ns) => ns === 0) ? trace : moved(trace, shiftNs);
+  return shiftNs.every((ns) => ns === 0) ? trace : shiftSpans(trace, shiftNs);
 }
 
 /** Restores the timestamps that the senders reported. */
 export const undoSkewAdjustment = (trace: Trace): Trace =>
-  moved(
+  shiftSpans(
     trace,
-    trace.movedNs.map((ns) => -ns),
+    trace.adjustmentNs.map((ns) => -ns),
   );
 
 interface SkewSummary {
@@ -41,11 +41,11 @@ interface SkewSummary {
 }
 
 /** Summarizes the adjustments made by `adjustClockSkew`. */
-export function summarizeSkew({ parent, movedNs }: Trace): SkewSummary {
+export function summarizeSkew({ parent, adjustmentNs }: Trace): SkewSummary {
   let calls = 0;
   let maxNs = 0;
-  for (const [span, ns] of movedNs.entries()) {
-    const shiftNs = Math.abs(ns - (movedNs[parent[span] as number] ?? 0));
+  for (const [span, ns] of adjustmentNs.entries()) {
+    const shiftNs = Math.abs(ns - (adjustmentNs[parent[span] as number] ?? 0));
     if (shiftNs > 0) calls += 1;
     maxNs = Math.max(maxNs, shiftNs);
   }

@@ -10,14 +10,14 @@ import { buildSimilarSpansLink } from './similar-spans-link.ts';
 import type { SpanDetails, SpanEvent } from './span-details.ts';
 import type { LiveFeatures } from './live-features.ts';
 import type { LoadedTrace } from './worker-protocol.ts';
-import { kinds } from './span-columns.ts';
-import type { TraceState } from './state.ts';
-import { callOf, nameOf, none, sentNsOf, serviceOf, spanIdOf, type Trace } from './trace.ts';
+import { spanKindNames } from './span-columns.ts';
+import type { TraceState } from './trace-state.ts';
+import { formatCall, getSpanName, none, getReportedStartNs, getServiceName, getSpanId, type Trace } from './trace.ts';
 import { Attributes } from './values/attributes.tsx';
-import { patternOf } from './values/filter.ts';
-import { Text } from './values/long-text.tsx';
-import { reasonOf } from './what-failed.ts';
-import { WidthHandle } from './width-handle.tsx';
+import { compileFilter } from './values/filter.ts';
+import { TextValue } from './values/text-value.tsx';
+import { getFailureReason } from './failure-cause.ts';
+import { ResizeHandle } from './resize-handle.tsx';
 import { nsPerMs } from '../../src/common/units.ts';
 
 interface PanelProps {
@@ -38,24 +38,24 @@ export function DetailsPanel({ state, loaded, liveFeatures }: PanelProps) {
   const width = settings.value.detailsWidth ?? Math.round(Math.min(760, Math.max(380, 0.3 * innerWidth)));
   return (
     <>
-      <WidthHandle
+      <ResizeHandle
         class="panel-edge"
         label="Width of the details"
         width={width}
-        least={260}
-        most={2_400}
-        widthAt={(clientX, { nextElementSibling: panel }) => (panel?.getBoundingClientRect().right ?? 0) - clientX}
-        set={(detailsWidth) => updateSettings({ detailsWidth })}
+        minWidth={260}
+        maxWidth={2_400}
+        computeWidth={(clientX, { nextElementSibling: panel }) => (panel?.getBoundingClientRect().right ?? 0) - clientX}
+        onResize={(detailsWidth) => updateSettings({ detailsWidth })}
       />
       <aside class="details" aria-label="The selected span" style={{ '--details': `${width}px` }}>
         <header>
-          <i style={{ background: getServiceColor(trace.texts[trace.service[span] ?? 0] ?? '') }} />
+          <i style={{ background: getServiceColor(trace.strings[trace.service[span] ?? 0] ?? '') }} />
           <div>
             <div class="quiet">
-              <bdi title={serviceOf(trace, span)}>{serviceOf(trace, span)}</bdi>
+              <bdi title={getServiceName(trace, span)}>{getServiceName(trace, span)}</bdi>
             </div>
             <h2>
-              <bdi title={callOf(trace, span)}>{callOf(trace, span)}</bdi>
+              <bdi title={formatCall(trace, span)}>{formatCall(trace, span)}</bdi>
             </h2>
           </div>
           <button aria-label="Close" onClick={() => state.select(none)}>
@@ -130,25 +130,25 @@ function SingleSpanDetails({ span, state, loaded, liveFeatures }: PanelProps & {
   const startNs = trace.startNs[span] ?? 0;
   const durationNs = trace.durationNs[span] ?? 0;
   const parent = trace.parent[span] ?? none;
-  const criticalNs = path.waitNs[span] ?? 0;
-  const reportedStartNs = sentNsOf(trace, span);
+  const criticalNs = path.selfNs[span] ?? 0;
+  const reportedStartNs = getReportedStartNs(trace, span);
   const startMs = Number(reportedStartNs / nsPerMs);
   const logsUrl =
     liveFeatures?.buildLogLink(template, {
       traceId: state.traceId,
-      spanId: spanIdOf(trace, span),
-      service: serviceOf(trace, span),
+      spanId: getSpanId(trace, span),
+      service: getServiceName(trace, span),
       startMs,
       endMs: startMs + Math.ceil(durationNs / 1e6),
     }) ?? null;
   const startsBeforeParent = parent !== none && startNs < (trace.startNs[parent] ?? 0);
   const identity = {
-    service: serviceOf(trace, span),
-    operation: nameOf(trace, span),
-    kind: kinds[trace.kind[span] ?? 0] ?? '',
+    service: getServiceName(trace, span),
+    operation: getSpanName(trace, span),
+    kind: spanKindNames[trace.kind[span] ?? 0] ?? '',
   };
   const groupLink = (key: string): string => buildSimilarSpansLink(key, { ...identity, startMs });
-  const pattern = useMemo(() => patternOf(filter), [filter]);
+  const pattern = useMemo(() => compileFilter(filter), [filter]);
   const renderEvents = (events: readonly SpanEvent[]) =>
     events.map((event, index) => (
       <Attributes
@@ -156,8 +156,8 @@ function SingleSpanDetails({ span, state, loaded, liveFeatures }: PanelProps & {
         title={`${event.name || 'Event'} after ${formatDuration(Number(event.timeNs - reportedStartNs))}`}
         attributes={event.attributes}
         pattern={pattern}
-        groupLink={groupLink}
-        isAlways={pattern === null}
+        buildGroupLink={groupLink}
+        showsWhenEmpty={pattern === null}
       />
     ));
   return (
@@ -169,7 +169,7 @@ function SingleSpanDetails({ span, state, loaded, liveFeatures }: PanelProps & {
             {details === null ? (
               'failed'
             ) : (
-              <Text name="" text={reasonOf(details) || 'It failed, and gives no reason.'} pattern={null} />
+              <TextValue name="" text={getFailureReason(details) || 'It failed, and gives no reason.'} pattern={null} />
             )}
           </div>
         </div>
@@ -186,18 +186,18 @@ function SingleSpanDetails({ span, state, loaded, liveFeatures }: PanelProps & {
         </DetailRow>
         <DetailRow name="Began">
           {formatTime(startMs, zone)}
-          {trace.movedNs[span] === 0 ? '' : ' by its own clock'},{' '}
+          {trace.adjustmentNs[span] === 0 ? '' : ' by its own clock'},{' '}
           {startNs === 0 ? 'when' : `${formatDuration(startNs)} after`} the trace began
           {startsBeforeParent ? <span class="warn"> and before its parent: clocks differ</span> : null}
         </DetailRow>
-        <DetailRow name="Kind">{kinds[trace.kind[span] ?? 0] || 'not given'}</DetailRow>
+        <DetailRow name="Kind">{spanKindNames[trace.kind[span] ?? 0] || 'not given'}</DetailRow>
         <DetailRow name="Span">
           <button
             class="bare"
             title="Copy the id"
-            onClick={() => void copyToClipboard(spanIdOf(trace, span), 'the id of the span')}
+            onClick={() => void copyToClipboard(getSpanId(trace, span), 'the id of the span')}
           >
-            <code>{spanIdOf(trace, span)}</code>
+            <code>{getSpanId(trace, span)}</code>
           </button>{' '}
           {hasHandler('copyLink') ? (
             <button class="bare" title="Copy a link to this span" onClick={() => triggerAction('copyLink')}>
@@ -216,7 +216,7 @@ function SingleSpanDetails({ span, state, loaded, liveFeatures }: PanelProps & {
         {details === null || Links === undefined ? null : (
           <Links
             traceId={state.traceId}
-            spanId={spanIdOf(trace, span)}
+            spanId={getSpanId(trace, span)}
             {...{ startMs, kind: identity.kind, details }}
           />
         )}
@@ -233,7 +233,7 @@ function SingleSpanDetails({ span, state, loaded, liveFeatures }: PanelProps & {
           />
           {/* Newest first, because the last exception is the cause of the failure. */}
           {renderEvents(details.events.filter(isException).toReversed())}
-          <Attributes title="Span" attributes={details.attributes} pattern={pattern} groupLink={groupLink} />
+          <Attributes title="Span" attributes={details.attributes} pattern={pattern} buildGroupLink={groupLink} />
           {renderEvents(details.events.filter((event) => !isException(event)))}
           {details.links.map((link) => (
             <section key={link.traceId + link.spanId}>
@@ -244,10 +244,10 @@ function SingleSpanDetails({ span, state, loaded, liveFeatures }: PanelProps & {
               >
                 Span {link.spanId} of trace {link.traceId.slice(0, 8)}…
               </a>
-              <Attributes title="" attributes={link.attributes} pattern={pattern} groupLink={groupLink} />
+              <Attributes title="" attributes={link.attributes} pattern={pattern} buildGroupLink={groupLink} />
             </section>
           ))}
-          <Attributes title="Resource" attributes={details.resource} pattern={pattern} groupLink={groupLink} />
+          <Attributes title="Resource" attributes={details.resource} pattern={pattern} buildGroupLink={groupLink} />
           <p class="quiet">
             {details.scope === '' ? '' : `Instrumented with ${details.scope}.`}{' '}
             {details.dropped > 0

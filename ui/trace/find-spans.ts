@@ -32,9 +32,9 @@ export function findSpans(columns: SpanColumns, text: string): Uint8Array {
     matchesMessage(page, ...resource, resourceAttributesTag),
   );
   for (let span = 0; span < columns.count; span += 1) {
-    const envelope = columns.of.envelope[span] as number;
+    const envelope = columns.arrays.envelope[span] as number;
     const { page } = columns.envelopes[envelope] as Envelope;
-    const [start, end] = [columns.of.start[span] as number, columns.of.end[span] as number];
+    const [start, end] = [columns.arrays.start[span] as number, columns.arrays.end[span] as number];
     if (resourceMatches[envelope] === true || matchesMessage(page, start, end, attributesTag)) matches[span] = 1;
   }
   return matches;

@@ -2,8 +2,8 @@
  * Finds untraced gaps: long intervals on the critical path during which a span had no running child. A gap is reported
  * only if some span of the same operation has children, which suggests missing instrumentation or a lost span.
  */
-import { childrenOf, endOf, none, type Trace } from './trace.ts';
-import type { WaitPath } from './wait-path.ts';
+import { iterateChildren, getEndNs, none, type Trace } from './trace.ts';
+import type { CriticalPath } from './critical-path.ts';
 
 export interface Gap {
   /** The span that contains the gap. */
@@ -15,23 +15,23 @@ export interface Gap {
 /** Minimum length of a gap as a fraction of the root's duration, so there are at most ten gaps. */
 const minGapShare = 0.1;
 
-export function findGaps(trace: Trace, { root, waitNs, fromNs, untilNs }: WaitPath): Gap[] {
+export function findGaps(trace: Trace, { root, selfNs, fromNs, untilNs }: CriticalPath): Gap[] {
   const minGapNs = root === none ? 0 : (trace.durationNs[root] as number) * minGapShare;
   if (minGapNs === 0) return [];
   const { count, parent, operation } = trace;
-  const operationHasChildren = new Uint8Array(trace.operations);
+  const operationHasChildren = new Uint8Array(trace.operationCount);
   for (const parentSpan of parent) if (parentSpan !== none) operationHasChildren[operation[parentSpan] as number] = 1;
   const gaps: Gap[] = [];
   for (let span = 0; span < count; span += 1) {
-    if ((waitNs[span] as number) < minGapNs || operationHasChildren[operation[span] as number] === 0) continue;
+    if ((selfNs[span] as number) < minGapNs || operationHasChildren[operation[span] as number] === 0) continue;
     let gapStartNs = fromNs[span] as number;
     const endNs = untilNs[span] as number;
     const addGap = (gapEndNs: number): void => {
       if (gapEndNs - gapStartNs >= minGapNs) gaps.push({ span, fromNs: gapStartNs, untilNs: gapEndNs });
     };
-    for (const call of childrenOf(trace, span)) {
+    for (const call of iterateChildren(trace, span)) {
       addGap(Math.min(endNs, trace.startNs[call] as number));
-      gapStartNs = Math.max(gapStartNs, endOf(trace, call));
+      gapStartNs = Math.max(gapStartNs, getEndNs(trace, call));
     }
     addGap(endNs);
   }

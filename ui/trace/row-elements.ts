@@ -1,27 +1,27 @@
-/** The names beside the bars: a few elements, used again for other rows while people scroll. */
+/** The waterfall's name column, as a virtualized list: a small pool of elements is reused while scrolling. */
 import { formatCount } from '../format.ts';
-import { rowHeight, type Scene, spoken } from './scene.ts';
-import { callOf, serviceOf } from './trace.ts';
-import { gapText } from './words.ts';
+import { rowHeight, type Scene, describeRow } from './scene.ts';
+import { formatCall, getServiceName } from './trace.ts';
+import { describeGap } from './trace-summary.ts';
 
-/** Deeper rows stay here, with their level in front, so that their names can be read. */
-const indentLevelsMax = 16;
+/** Deeper rows are prefixed with their depth instead of being indented further, so that their names stay readable. */
+const maxIndentLevels = 16;
 
 interface RowElement {
   readonly row: HTMLElement;
-  readonly twist: HTMLElement;
+  readonly expander: HTMLElement;
   readonly service: HTMLElement;
   readonly name: HTMLElement;
   readonly times: HTMLElement;
   readonly failed: HTMLElement;
-  /** What the bar shows, for those who do not see it. */
+  /** Describes the bar for screen readers. */
   readonly bar: HTMLElement;
-  /** What it shows now. */
-  shows: string;
+  /** Identifies the rendered content, so that unchanged rows are skipped. */
+  renderKey: string;
 }
 
-/** `names`: the id of the element around the rows, if a page has several trees. */
-export const idOfRow = (row: number, names = ''): string => `${names}row-${row}`;
+/** `containerId` keeps IDs unique on a page with several trees. */
+export const getRowElementId = (row: number, containerId = ''): string => `${containerId}row-${row}`;
 
 export class RowElements {
   readonly #parent: HTMLElement;
@@ -32,15 +32,15 @@ export class RowElements {
     this.#parent = parent;
   }
 
-  /** Shows the rows in [first, last). `top` is the height of all rows above the screen. */
+  /** Shows the rows in [first, last). `top` is the scroll offset in px. */
   show(scene: Scene, first: number, last: number, top: number): void {
     if (this.#scene?.rows !== scene.rows || this.#scene.trace !== scene.trace) {
-      for (const element of this.#elements) element.shows = '';
+      for (const element of this.#elements) element.renderKey = '';
       this.#scene = scene;
     }
-    while (this.#elements.length < last - first) this.#elements.push(this.#make());
+    while (this.#elements.length < last - first) this.#elements.push(this.#createElement());
     for (const [index, element] of this.#elements.entries()) {
-      // The same row keeps its element while the others move on.
+      // The pool is a ring buffer, so a row keeps its element while it stays visible.
       const count = this.#elements.length;
       const row = first + ((((index - first) % count) + count) % count);
       if (row >= last) {
@@ -50,26 +50,26 @@ export class RowElements {
       element.row.hidden = false;
       element.row.style.transform = `translateY(${row * rowHeight - top}px)`;
       const isMatch = scene.matches !== null && this.#isMatch(scene, row);
-      const shows = `${row} ${scene.cursor === row} ${isMatch}`;
-      if (element.shows === shows) continue;
-      element.shows = shows;
-      fill(element, scene, row);
+      const renderKey = `${row} ${scene.cursor === row} ${isMatch}`;
+      if (element.renderKey === renderKey) continue;
+      element.renderKey = renderKey;
+      renderRow(element, scene, row);
       element.row.classList.toggle('match', isMatch);
     }
   }
 
   #isMatch({ rows, matches }: Scene, row: number): boolean {
     const from = rows.from[row] as number;
-    for (let at = from; at < from + (rows.size[row] as number); at += 1)
-      if (matches?.[rows.members[at] as number] === 1) return true;
+    for (let memberIndex = from; memberIndex < from + (rows.size[row] as number); memberIndex += 1)
+      if (matches?.[rows.members[memberIndex] as number] === 1) return true;
     return false;
   }
 
-  #make(): RowElement {
-    const part = (name: string): HTMLElement => {
+  #createElement(): RowElement {
+    const createSpan = (name: string): HTMLElement => {
       const element = document.createElement('span');
       element.className = name;
-      // Its text changes with the row, and the node stays.
+      // The text node is reused for every row.
       element.append('');
       return element;
     };
@@ -78,55 +78,59 @@ export class RowElements {
     row.setAttribute('role', 'treeitem');
     const element = {
       row,
-      twist: part('twist'),
-      service: part('service'),
-      name: part('operation'),
-      times: part('times'),
-      failed: part('failed'),
-      bar: part('spoken'),
-      shows: '',
+      expander: createSpan('twist'),
+      service: createSpan('service'),
+      name: createSpan('operation'),
+      times: createSpan('times'),
+      failed: createSpan('failed'),
+      bar: createSpan('spoken'),
+      renderKey: '',
     };
-    row.append(element.twist, element.service, element.name, element.times, element.failed, element.bar);
-    element.twist.setAttribute('aria-hidden', 'true');
+    row.append(element.expander, element.service, element.name, element.times, element.failed, element.bar);
+    element.expander.setAttribute('aria-hidden', 'true');
     this.#parent.append(row);
     return element;
   }
 }
 
-function write({ firstChild }: HTMLElement, text: string): void {
+function setText({ firstChild }: HTMLElement, text: string): void {
   if (firstChild instanceof Text && firstChild.data !== text) firstChild.data = text;
 }
 
-function fill({ row: element, twist, service, name, times, failed, bar }: RowElement, scene: Scene, row: number): void {
+function renderRow(
+  { row: element, expander, service, name, times, failed, bar }: RowElement,
+  scene: Scene,
+  row: number,
+): void {
   const { trace, rows, cursor } = scene;
   const span = rows.span[row] as number;
   const depth = rows.depth[row] as number;
   const size = rows.size[row] as number;
   const isOpen = rows.isOpen[row] ?? null;
-  element.id = idOfRow(row, element.parentElement?.id);
+  element.id = getRowElementId(row, element.parentElement?.id);
   element.setAttribute('aria-level', String(depth + 1));
   element.setAttribute('aria-selected', String(row === cursor));
   if (isOpen === null) element.removeAttribute('aria-expanded');
   else element.setAttribute('aria-expanded', String(isOpen));
-  element.style.setProperty('--level', String(Math.min(depth, indentLevelsMax)));
-  write(twist, isOpen === null ? '' : isOpen ? '▾' : '▸');
+  element.style.setProperty('--level', String(Math.min(depth, maxIndentLevels)));
+  setText(expander, isOpen === null ? '' : isOpen ? '▾' : '▸');
   const gap = rows.gaps.get(row);
   element.classList.toggle('gap', gap !== undefined);
-  const level = depth > indentLevelsMax ? `${depth} ` : '';
-  write(service, level + (gap === undefined ? serviceOf(trace, span) : ''));
-  write(name, gap === undefined ? callOf(trace, span) : gapText(gap));
-  write(times, size > 1 ? `×${formatCount(size)}` : '');
-  let own = 0;
-  let inside = 0;
+  const level = depth > maxIndentLevels ? `${depth} ` : '';
+  setText(service, level + (gap === undefined ? getServiceName(trace, span) : ''));
+  setText(name, gap === undefined ? formatCall(trace, span) : describeGap(gap));
+  setText(times, size > 1 ? `×${formatCount(size)}` : '');
+  let ownErrors = 0;
+  let descendantErrors = 0;
   const from = rows.from[row] as number;
-  for (let at = from; at < from + size; at += 1) {
-    own += trace.isError[rows.members[at] as number] as number;
-    inside += trace.errorsBelow[rows.members[at] as number] as number;
+  for (let memberIndex = from; memberIndex < from + size; memberIndex += 1) {
+    ownErrors += trace.isError[rows.members[memberIndex] as number] as number;
+    descendantErrors += trace.descendantErrors[rows.members[memberIndex] as number] as number;
   }
-  // Errors are never folded away without a sign.
-  const hidden = isOpen === false ? inside : 0;
-  const signs = own + hidden;
-  write(failed, signs === 0 ? '' : signs === 1 && own === 1 ? '✕' : `✕${formatCount(signs)}`);
-  failed.title = hidden > 0 ? `${formatCount(hidden)} failed below` : '';
-  write(bar, spoken(scene, row));
+  // A collapsed row always shows the number of errors that it hides.
+  const hiddenErrors = isOpen === false ? descendantErrors : 0;
+  const errorCount = ownErrors + hiddenErrors;
+  setText(failed, errorCount === 0 ? '' : errorCount === 1 && ownErrors === 1 ? '✕' : `✕${formatCount(errorCount)}`);
+  failed.title = hiddenErrors > 0 ? `${formatCount(hiddenErrors)} failed below` : '';
+  setText(bar, describeRow(scene, row));
 }

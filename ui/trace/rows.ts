@@ -1,140 +1,146 @@
 /**
- * The rows of a trace: which spans are shown, and which of them share a row. Three or more calls of the same operation
- * to the same address, with the same parent, are a group, because a thousand equal rows hide everything else.
+ * Flattens a span tree into visible rows. Three or more sibling calls with the same operation and address form a group
+ * that shares one row, because a thousand identical rows would hide everything else.
  */
 import type { Gap } from './gaps.ts';
-import { childrenOf, none, type Trace } from './trace.ts';
-import type { WaitPath } from './wait-path.ts';
+import { iterateChildren, none, type Trace } from './trace.ts';
+import type { CriticalPath } from './critical-path.ts';
 
-const groupMin = 3;
+const minGroupSize = 3;
 
-export interface Folding {
-  /** 1: the calls of this span are shown. */
+export interface ExpansionState {
+  /** 1 for each span whose children are shown. */
   readonly open: Uint8Array;
-  /** The first spans of the groups whose calls are shown one by one. */
+  /** The expanded groups, each identified by its first span. */
   readonly openGroups: ReadonlySet<number>;
   readonly isGrouped: boolean;
-  /** 1: the span may be shown. A span may only be shown if its parent may. null: all may. */
-  readonly kept: Uint8Array | null;
-  /** Those that are shown among the calls of the span that waited. */
+  /**
+   * 1 for each span that passes the filter, or null without a filter. The ancestors of a visible span must be visible.
+   */
+  readonly visible: Uint8Array | null;
+  /** Untraced gaps to show among the children of their spans. */
   readonly gaps?: readonly Gap[];
 }
 
-/** One element for each row. */
+/** Rows in columnar form: each array has one element per row, except for `members`. */
 export interface Rows {
   readonly count: number;
-  /** The span, or the first one of the group. */
+  /** The row's span, or the first span of its group. */
   readonly span: readonly number[];
   readonly depth: readonly number[];
-  /** The row of the parent, or of the group around it; or -1. */
+  /** The row of the parent span or enclosing group, or -1. */
   readonly parent: readonly number[];
   /**
-   * The spans of row r are `size[r]` elements of `members`, from `from[r]` on. A size of 1 is a single span, and 0 is a gap: its
-   * `span` is the one that waited.
+   * The spans of row r are the `size[r]` elements of `members` starting at `from[r]`. Size 1 is a single span. Size 0
+   * is a gap, whose `span` is the span that contains it.
    */
   readonly from: readonly number[];
   readonly size: readonly number[];
   readonly members: readonly number[];
-  /** null: there is nothing inside. */
+  /** Null for a row that cannot be expanded. */
   readonly isOpen: readonly (boolean | null)[];
-  /** By row. */
+  /** Keyed by row. */
   readonly gaps: ReadonlyMap<number, Gap>;
 }
 
-/** The spans below one span, as rows: `size` elements of `members` from `from` on. */
-interface Entry {
+/** The spans of one row: `size` elements of `members`, starting at `from`. */
+interface RowEntry {
   readonly from: number;
   readonly size: number;
   readonly gap?: Gap;
 }
 
-class Grouping {
+class SiblingGrouper {
   readonly members: number[] = [];
   readonly #trace: Trace;
-  readonly #folding: Pick<Folding, 'isGrouped' | 'kept'>;
-  /** For each operation, while `below` runs. */
-  readonly #count: Uint32Array;
-  readonly #next: Int32Array;
+  readonly #expansion: Pick<ExpansionState, 'isGrouped' | 'visible'>;
+  /** Scratch space for `groupChildren`, reset after each call. */
+  readonly #countByOperation: Uint32Array;
+  readonly #nextSlotByOperation: Int32Array;
 
-  constructor(trace: Trace, folding: Pick<Folding, 'isGrouped' | 'kept'>) {
+  constructor(trace: Trace, expansion: Pick<ExpansionState, 'isGrouped' | 'visible'>) {
     this.#trace = trace;
-    this.#folding = folding;
-    this.#count = new Uint32Array(trace.operations);
-    this.#next = new Int32Array(trace.operations).fill(none);
+    this.#expansion = expansion;
+    this.#countByOperation = new Uint32Array(trace.operationCount);
+    this.#nextSlotByOperation = new Int32Array(trace.operationCount).fill(none);
   }
 
-  /** The calls of a span, or of `none` the roots, in the order in which they began. */
-  below(span: number): Entry[] {
-    const { isGrouped, kept } = this.#folding;
+  /** Returns the entries for the children of a span, or for the roots if `span` is `none`, in start order. */
+  below(span: number): RowEntry[] {
+    const { isGrouped, visible } = this.#expansion;
     const { operation } = this.#trace;
-    const count = this.#count;
-    const next = this.#next;
+    const count = this.#countByOperation;
+    const next = this.#nextSlotByOperation;
     const { members } = this;
     const calls: number[] = [];
-    for (const call of childrenOf(this.#trace, span)) if (kept === null || kept[call] === 1) calls.push(call);
-    if (!isGrouped || calls.length < groupMin) return calls.map((call) => ({ from: members.push(call) - 1, size: 1 }));
+    for (const call of iterateChildren(this.#trace, span))
+      if (visible === null || visible[call] === 1) calls.push(call);
+    if (!isGrouped || calls.length < minGroupSize)
+      return calls.map((call) => ({ from: members.push(call) - 1, size: 1 }));
     for (const call of calls) {
-      const of = operation[call] as number;
-      count[of] = (count[of] as number) + 1;
+      const operationId = operation[call] as number;
+      count[operationId] = (count[operationId] as number) + 1;
     }
-    const entries: Entry[] = [];
+    const entries: RowEntry[] = [];
     for (const call of calls) {
-      const of = operation[call] as number;
-      const size = count[of] as number;
-      if (size < groupMin) {
+      const operationId = operation[call] as number;
+      const size = count[operationId] as number;
+      if (size < minGroupSize) {
         entries.push({ from: members.push(call) - 1, size: 1 });
         continue;
       }
-      if (next[of] === none) {
+      if (next[operationId] === none) {
         entries.push({ from: members.length, size });
-        next[of] = members.length;
+        next[operationId] = members.length;
         members.length += size;
       }
-      const place = next[of] as number;
-      members[place] = call;
-      next[of] = place + 1;
+      const slot = next[operationId] as number;
+      members[slot] = call;
+      next[operationId] = slot + 1;
     }
     for (const call of calls) {
-      const of = operation[call] as number;
-      count[of] = 0;
-      next[of] = none;
+      const operationId = operation[call] as number;
+      count[operationId] = 0;
+      next[operationId] = none;
     }
     return entries;
   }
 }
 
-export function rowsOf(trace: Trace, folding: Folding): Rows {
-  const { open, openGroups, kept } = folding;
-  const grouping = new Grouping(trace, folding);
-  const { members } = grouping;
+export function buildRows(trace: Trace, expansion: ExpansionState): Rows {
+  const { open, openGroups, visible } = expansion;
+  const grouper = new SiblingGrouper(trace, expansion);
+  const { members } = grouper;
   const span: number[] = [];
   const depth: number[] = [];
   const parent: number[] = [];
   const from: number[] = [];
   const size: number[] = [];
   const isOpen: (boolean | null)[] = [];
-  /** What is still to be shown, the next one last. */
-  const waiting: { readonly entry: Entry; readonly depth: number; readonly parent: number }[] = [];
-  const push = (entries: readonly Entry[], at: number, above: number): void => {
-    for (const entry of entries.toReversed()) waiting.push({ entry, depth: at, parent: above });
+  /** Entries still to be emitted, for an iterative depth-first traversal. */
+  const stack: { readonly entry: RowEntry; readonly depth: number; readonly parent: number }[] = [];
+  const push = (entries: readonly RowEntry[], rowDepth: number, parentRow: number): void => {
+    for (const entry of entries.toReversed()) stack.push({ entry, depth: rowDepth, parent: parentRow });
   };
-  const hasCalls = (of: number): boolean => {
-    for (const call of childrenOf(trace, of)) if (kept === null || kept[call] === 1) return true;
+  const hasVisibleChildren = (parentSpan: number): boolean => {
+    for (const call of iterateChildren(trace, parentSpan)) if (visible === null || visible[call] === 1) return true;
     return false;
   };
-  const gapsIn = Map.groupBy(folding.gaps ?? [], (gap) => gap.span);
+  const gapsBySpan = Map.groupBy(expansion.gaps ?? [], (gap) => gap.span);
   const gaps = new Map<number, Gap>();
-  /** The calls of a span and the gaps between them, in the order in which they began. */
-  const below = (of: number): readonly Entry[] => {
-    const calls = grouping.below(of);
-    const between = gapsIn.get(of);
-    if (between === undefined) return calls;
-    const startOf = ({ from: at, gap }: Entry): number =>
-      gap?.fromNs ?? (trace.startNs[members[at] as number] as number);
-    return [...calls, ...between.map((gap) => ({ from: 0, size: 0, gap }))].sort((a, b) => startOf(a) - startOf(b));
+  /** Returns the children of a span and the gaps between them, in start order. */
+  const getChildEntries = (parentSpan: number): readonly RowEntry[] => {
+    const calls = grouper.below(parentSpan);
+    const spanGaps = gapsBySpan.get(parentSpan);
+    if (spanGaps === undefined) return calls;
+    const getStartNs = ({ from: memberIndex, gap }: RowEntry): number =>
+      gap?.fromNs ?? (trace.startNs[members[memberIndex] as number] as number);
+    return [...calls, ...spanGaps.map((gap) => ({ from: 0, size: 0, gap }))].sort(
+      (a, b) => getStartNs(a) - getStartNs(b),
+    );
   };
-  push(below(none), 0, none);
-  for (let next = waiting.pop(); next !== undefined; next = waiting.pop()) {
+  push(getChildEntries(none), 0, none);
+  for (let next = stack.pop(); next !== undefined; next = stack.pop()) {
     const { entry } = next;
     const first = (entry.gap?.span ?? members[entry.from]) as number;
     const row = span.push(first) - 1;
@@ -154,108 +160,119 @@ export function rowsOf(trace: Trace, folding: Folding): Rows {
           next.depth + 1,
           row,
         );
-    } else if (hasCalls(first) || gapsIn.has(first)) {
+    } else if (hasVisibleChildren(first) || gapsBySpan.has(first)) {
       isOpen.push(open[first] === 1);
-      if (open[first] === 1) push(below(first), next.depth + 1, row);
+      if (open[first] === 1) push(getChildEntries(first), next.depth + 1, row);
     } else isOpen.push(null);
   }
   return { count: span.length, span, depth, parent, from, size, members, isOpen, gaps };
 }
 
-const rowsAtFirst = 80;
+const initialRowBudget = 80;
 
 /**
- * What is unfolded when a trace opens: as many rows as people can read, where the time went and where errors are. Groups are
- * closed, so that there are never more rows than spans.
+ * Chooses what to expand when a trace opens: greedily the spans with the most critical-path time or with errors below
+ * them, until the row budget is used. Groups stay collapsed, so there are never more rows than spans.
  */
-export function firstFolding(trace: Trace, { waitNs, waitBelowNs }: WaitPath, isGrouped = true): Folding {
-  const { firstChild, errorsBelow, lengthNs } = trace;
+export function computeInitialExpansion(
+  trace: Trace,
+  { selfNs, subtreeNs }: CriticalPath,
+  isGrouped = true,
+): ExpansionState {
+  const { firstChild, descendantErrors, lengthNs } = trace;
   const open = new Uint8Array(trace.count);
-  const grouping = new Grouping(trace, { isGrouped, kept: null });
+  const grouper = new SiblingGrouper(trace, { isGrouped, visible: null });
   let rows = 0;
-  /** What could be unfolded next. */
-  const closed: { readonly span: number; readonly weight: number }[] = [];
-  const show = (entries: readonly Entry[]): void => {
+  /** Collapsed spans that could be expanded next. */
+  const candidates: { readonly span: number; readonly weight: number }[] = [];
+  const addCandidates = (entries: readonly RowEntry[]): void => {
     rows += entries.length;
     for (const { from, size } of entries) {
-      const span = grouping.members[from] as number;
+      const span = grouper.members[from] as number;
       if (size > 1 || firstChild[span] === none) continue;
-      // What a span itself did is seen without unfolding it.
-      const belowNs = (waitBelowNs[span] as number) - (waitNs[span] as number);
-      closed.push({ span, weight: belowNs + ((errorsBelow[span] as number) > 0 ? lengthNs / 20 : 0) });
+      // A span's self time is visible without expanding it.
+      const descendantNs = (subtreeNs[span] as number) - (selfNs[span] as number);
+      candidates.push({ span, weight: descendantNs + ((descendantErrors[span] as number) > 0 ? lengthNs / 20 : 0) });
     }
   };
-  show(grouping.below(none));
-  while (closed.length > 0 && rows < rowsAtFirst) {
+  addCandidates(grouper.below(none));
+  while (candidates.length > 0 && rows < initialRowBudget) {
     let best = 0;
-    for (let at = 1; at < closed.length; at += 1)
-      if ((closed[at]?.weight ?? 0) > (closed[best]?.weight ?? 0)) best = at;
-    const [{ span } = { span: none }] = closed.splice(best, 1);
-    const inside = grouping.below(span);
-    // The root is always open.
-    if (rows + inside.length > rowsAtFirst && rows > 1) continue;
+    for (let index = 1; index < candidates.length; index += 1)
+      if ((candidates[index]?.weight ?? 0) > (candidates[best]?.weight ?? 0)) best = index;
+    const [{ span } = { span: none }] = candidates.splice(best, 1);
+    const children = grouper.below(span);
+    // The root is always expanded.
+    if (rows + children.length > initialRowBudget && rows > 1) continue;
     open[span] = 1;
-    show(inside);
+    addCandidates(children);
   }
-  return { open, openGroups: new Set(), isGrouped, kept: null };
+  return { open, openGroups: new Set(), isGrouped, visible: null };
 }
 
-/** Only these rows. They are in their order. */
-export function someRows(rows: Rows, kept: readonly number[]): Rows {
-  const places = new Map(kept.map((row, at) => [row, at]));
-  const of = <Value>(column: readonly Value[]): Value[] => kept.map((row) => column[row] as Value);
+/** Returns a subset of the rows. `selectedRows` must be in ascending order. */
+export function pickRows(rows: Rows, selectedRows: readonly number[]): Rows {
+  const newRowByOld = new Map(selectedRows.map((row, index) => [row, index]));
+  const pick = <Value>(column: readonly Value[]): Value[] => selectedRows.map((row) => column[row] as Value);
   return {
-    count: kept.length,
+    count: selectedRows.length,
     members: rows.members,
     ...{
-      span: of(rows.span),
-      depth: of(rows.depth),
-      from: of(rows.from),
-      size: of(rows.size),
-      isOpen: of(rows.isOpen),
+      span: pick(rows.span),
+      depth: pick(rows.depth),
+      from: pick(rows.from),
+      size: pick(rows.size),
+      isOpen: pick(rows.isOpen),
     },
-    parent: of(rows.parent).map((row) => places.get(row) ?? none),
+    parent: pick(rows.parent).map((row) => newRowByOld.get(row) ?? none),
     gaps: new Map(
       [...rows.gaps].flatMap(([row, gap]) => {
-        const place = places.get(row);
-        return place === undefined ? [] : [[place, gap]];
+        const newRow = newRowByOld.get(row);
+        return newRow === undefined ? [] : [[newRow, gap]];
       }),
     ),
   };
 }
 
-/** These spans and all above them. */
-export function withAncestors(trace: Trace, isWanted: (span: number) => boolean): Uint8Array {
-  const kept = new Uint8Array(trace.count);
+/** Returns a mask of the matching spans and their ancestors. */
+export function withAncestors(trace: Trace, predicate: (span: number) => boolean): Uint8Array {
+  const visible = new Uint8Array(trace.count);
   for (let span = 0; span < trace.count; span += 1)
-    if (isWanted(span))
-      for (let at = span; at !== none && kept[at] === 0; at = trace.parent[at] as number) kept[at] = 1;
-  return kept;
+    if (predicate(span))
+      for (
+        let ancestor = span;
+        ancestor !== none && visible[ancestor] === 0;
+        ancestor = trace.parent[ancestor] as number
+      )
+        visible[ancestor] = 1;
+  return visible;
 }
 
-/** Unfolds everything around a span, so that it has a row of its own. */
-export function revealing(trace: Trace, folding: Folding, span: number): Folding {
-  const open = folding.open.slice();
-  const openGroups = new Set(folding.openGroups);
-  const grouping = new Grouping(trace, folding);
-  for (let at = span; at !== none; at = trace.parent[at] as number) {
-    const above = trace.parent[at] as number;
-    if (above !== none) open[above] = 1;
-    const around = grouping.below(above).find(({ from, size }) => isAmong(grouping.members, from, size, at));
-    if (around !== undefined && around.size > 1) openGroups.add(grouping.members[around.from] as number);
+/** Expands the span's ancestors and enclosing groups, so that it gets its own row. */
+export function expandToSpan(trace: Trace, expansion: ExpansionState, span: number): ExpansionState {
+  const open = expansion.open.slice();
+  const openGroups = new Set(expansion.openGroups);
+  const grouper = new SiblingGrouper(trace, expansion);
+  for (let ancestor = span; ancestor !== none; ancestor = trace.parent[ancestor] as number) {
+    const parentSpan = trace.parent[ancestor] as number;
+    if (parentSpan !== none) open[parentSpan] = 1;
+    const entry = grouper
+      .below(parentSpan)
+      .find(({ from, size }) => sliceIncludes(grouper.members, from, size, ancestor));
+    if (entry !== undefined && entry.size > 1) openGroups.add(grouper.members[entry.from] as number);
   }
-  return { ...folding, open, openGroups };
+  return { ...expansion, open, openGroups };
 }
 
-/** The row that shows a span: its own, or else that of its group; -1 if it is folded away. */
-export function rowOf({ count, from, size, members }: Rows, span: number): number {
-  // The row of an open group stands before those of its calls.
+/** Returns the span's own row, or else the row of its group, or -1 if the span is hidden. */
+export function findRowForSpan({ count, from, size, members }: Rows, span: number): number {
+  // Scan backward, because an expanded group's row precedes the rows of its members.
   for (let row = count - 1; row >= 0; row -= 1)
-    if (isAmong(members, from[row] as number, size[row] as number, span)) return row;
+    if (sliceIncludes(members, from[row] as number, size[row] as number, span)) return row;
   return -1;
 }
 
-function isAmong(members: readonly number[], from: number, size: number, span: number): boolean {
-  for (let at = from; at < from + size; at += 1) if (members[at] === span) return true;
+function sliceIncludes(members: readonly number[], from: number, size: number, span: number): boolean {
+  for (let index = from; index < from + size; index += 1) if (members[index] === span) return true;
   return false;
 }

@@ -1,16 +1,16 @@
-/** Saves a trace as one HTML file: the viewer of ui/saved with the trace in it. It needs no node and no network. */
+/** Saves a trace as a self-contained HTML file: the viewer from ui/saved with the trace embedded. It works offline. */
 import page from '../saved/saved.tsx?page';
 import { currentLocation } from '../router.ts';
 import { saveFile } from '../shared/save-file.ts';
 import { getNodeUrl } from '../proxy-path.ts';
 import { embedTrace, type SavedTrace } from '../saved/saved-trace.ts';
 import type { LoadedTrace } from './worker-protocol.ts';
-import type { TraceReader } from './reader.ts';
-import { runBytesAtFirst } from './state.ts';
-import { mainRoot, nameOf, none } from './trace.ts';
+import type { TraceReader } from './trace-reader.ts';
+import { initialRunBytes } from './trace-state.ts';
+import { findMainRoot, getSpanName, none } from './trace.ts';
 
 export async function saveTrace(id: string, { trace, source }: LoadedTrace, reader: TraceReader): Promise<void> {
-  const [bytes, run] = await Promise.all([reader.bytes(), reader.agents(runBytesAtFirst)]);
+  const [bytes, run] = await Promise.all([reader.bytes(), reader.agents(initialRunBytes)]);
   const compressed = bytes.stream().pipeThrough(new CompressionStream('gzip'));
   const saved: SavedTrace = {
     id,
@@ -19,14 +19,14 @@ export async function saveTrace(id: string, { trace, source }: LoadedTrace, read
     savedMs: Date.now(),
     parameters: currentLocation.peek().parameters,
     run,
-    spans: await base64Of(await new Response(compressed).blob()),
+    spans: await encodeBase64(await new Response(compressed).blob()),
   };
-  const root = mainRoot(trace);
-  const name = root === none ? '' : nameOf(trace, root);
+  const root = findMainRoot(trace);
+  const name = root === none ? '' : getSpanName(trace, root);
   saveFile(`${name} ${id.slice(0, 8)}.html`, 'text/html', embedTrace(page, saved));
 }
 
-function base64Of(blob: Blob): Promise<string> {
+function encodeBase64(blob: Blob): Promise<string> {
   const reader = new FileReader();
   return new Promise((resolve, reject) => {
     reader.addEventListener('load', () => resolve((reader.result as string).replace(/^[^,]*,/, '')));

@@ -1,20 +1,26 @@
 /**
- * Reads the protobuf pages of a trace into columns: one array per fact, and no object per span. So 100,000 spans take
- * some MB, and go from the worker to the page without being copied.
+ * Decodes the protobuf pages of a trace into columns: one typed array per field, and no object per span. 100,000 spans
+ * need only a few megabytes, and can be transferred from the worker to the page without copying.
  *
- * A span that is on two pages counts once.
+ * A span that appears on two pages is stored once.
  */
 import { hasAddress } from '../../src/otlp/address-keys.ts';
 import { tagOf, WireReader, wireTypes } from '../../src/otlp/wire.ts';
 import { findCalledAddress } from './called-address.ts';
 import { findLastField, scanFields } from './protobuf-fields.ts';
-import { isSame, Texts } from './texts.ts';
+import { bytesEqual, StringTable } from './string-table.ts';
 
 const bytesTag = (field: number): number => tagOf(field, wireTypes.bytes);
-/** `resource_spans` of TracesData, `resource` of ResourceSpans, `scope` of ScopeSpans, `attributes` of Resource, `key` of KeyValue. */
-const first = bytesTag(1);
-/** `scope_spans` of ResourceSpans, `spans` of ScopeSpans, `value` of KeyValue, `span_id`, `message` of Status. */
-const second = bytesTag(2);
+/**
+ * `resource_spans` of TracesData, `resource` of ResourceSpans, `scope` of ScopeSpans, `attributes` of Resource, and
+ * `key` of KeyValue.
+ */
+const field1Tag = bytesTag(1);
+/**
+ * `scope_spans` of ResourceSpans, `spans` of ScopeSpans, `value` of KeyValue, `span_id` of Span, and `message` of
+ * Status.
+ */
+const field2Tag = bytesTag(2);
 const parentTag = bytesTag(4);
 const nameTag = bytesTag(5);
 const attributesTag = bytesTag(9);
@@ -23,14 +29,14 @@ const startTag = tagOf(7, wireTypes.fixed64);
 const endTag = tagOf(8, wireTypes.fixed64);
 const statusTag = bytesTag(15);
 const statusCodeTag = tagOf(3, wireTypes.varint);
-/** `scope_spans` as SDKs of 2022 and earlier call them. */
-const oldScopeSpansTag = bytesTag(1000);
+/** The field number that SDKs from 2022 and earlier use for `scope_spans`. */
+const legacyScopeSpansTag = bytesTag(1000);
 
-export const kinds = ['', 'internal', 'server', 'client', 'producer', 'consumer'] as const;
-export const isClient = (kind: number): boolean => kinds[kind] === 'client';
-export const isConsumer = (kind: number): boolean => kinds[kind] === 'consumer';
+export const spanKindNames = ['', 'internal', 'server', 'client', 'producer', 'consumer'] as const;
+export const isClient = (kind: number): boolean => spanKindNames[kind] === 'client';
+export const isConsumer = (kind: number): boolean => spanKindNames[kind] === 'consumer';
 
-/** Where the resource and the scope of a span are in its page. */
+/** The byte ranges of a span's resource and scope within its page. */
 export interface Envelope {
   readonly page: Uint8Array;
   readonly service: number;
@@ -40,106 +46,108 @@ export interface Envelope {
 
 const serviceNameKey = new TextEncoder().encode('service.name');
 
-/** An element for each span. Whoever reads a column ignores what is behind `count`. */
+/** Each column has one element per span. Elements from `count` on are unused capacity. */
 const columnNames = [
   'envelope',
   'start',
   'end',
   'name',
-  // The number of the text of what the span called; 0: it does not say.
+  // String ID of the called address, or 0 if there is none.
   'address',
   'kind',
   'status',
   'idHigh',
   'idLow',
-  // 0 and 0: the span has no parent.
+  // Both halves are 0 if the span has no parent.
   'parentHigh',
   'parentLow',
   'startHigh',
   'startLow',
   'endHigh',
   'endLow',
-  // 1 + the span before it with the same `slotOf`; 0: there is none.
+  // Hash chain: 1 + the index of the previous span in the same slot, or 0 at the end of the chain.
   'before',
 ] as const;
 type ColumnName = (typeof columnNames)[number];
 type Columns = Record<ColumnName, Uint32Array<ArrayBuffer>>;
 
-const columnsWith = (make: (name: ColumnName) => Uint32Array<ArrayBuffer>): Columns =>
-  Object.fromEntries(columnNames.map((name) => [name, make(name)])) as Columns;
+const createColumns = (createColumn: (name: ColumnName) => Uint32Array<ArrayBuffer>): Columns =>
+  Object.fromEntries(columnNames.map((name) => [name, createColumn(name)])) as Columns;
 
-const roomAtFirst = 4_096;
-const slots = 2 ** 16;
-/** Random, so that nobody can make a trace whose ids all share a slot. */
+const initialCapacity = 4_096;
+const slotCount = 2 ** 16;
+/** Random multipliers prevent hash flooding with crafted span IDs. */
 const [factorHigh = 1, factorLow = 1] = crypto.getRandomValues(new Uint32Array(2)).map((random) => random | 1);
-const slotOf = (high: number, low: number): number => (Math.imul(high, factorHigh) + Math.imul(low, factorLow)) >>> 16;
+const hashToSlot = (high: number, low: number): number =>
+  (Math.imul(high, factorHigh) + Math.imul(low, factorLow)) >>> 16;
 
 export class SpanColumns {
-  readonly texts = new Texts();
+  readonly strings = new StringTable();
   readonly envelopes: Envelope[] = [];
-  #columns = columnsWith(() => new Uint32Array(roomAtFirst));
+  #columns = createColumns(() => new Uint32Array(initialCapacity));
   #count = 0;
-  /** 1 + the last span of each slot; 0: there is none. */
-  readonly #last = new Uint32Array(slots);
+  /** The head of each hash chain: 1 + the index of the slot's latest span, or 0 if the slot is empty. */
+  readonly #slotHeads = new Uint32Array(slotCount);
 
   get count(): number {
     return this.#count;
   }
 
-  /** They are replaced when spans are added. */
-  get of(): Readonly<Columns> {
+  /** The arrays may be reallocated when spans are added. */
+  get arrays(): Readonly<Columns> {
     return this.#columns;
   }
 
-  /** Adds the spans of a page. The page must stay as it is. Throws WireError if it is damaged. */
+  /** Adds the spans of a page, which must not be modified afterward. Throws `WireError` if the page is malformed. */
   add(page: Uint8Array): void {
-    for (const _ of this.adding(page));
+    for (const _ of this.addIncrementally(page));
   }
 
-  /** The same, with a pause after every thousand spans. */
-  *adding(page: Uint8Array): Generator<void, void, void> {
-    for (const resourceSpans of scanFields(new WireReader(page), first)) yield* this.#addResource(page, resourceSpans);
+  /** Like `add`, but yields after every 1,000 spans. */
+  *addIncrementally(page: Uint8Array): Generator<void, void, void> {
+    for (const resourceSpans of scanFields(new WireReader(page), field1Tag))
+      yield* this.#addResource(page, resourceSpans);
   }
 
-  /** The first span with this id, or -1. */
+  /** Returns the first span with this ID, or -1. */
   find(high: number, low: number): number {
     const { idHigh, idLow, before } = this.#columns;
-    let found = -1;
-    for (let next = this.#last[slotOf(high, low)] as number; next !== 0; next = before[next - 1] as number)
-      if (idHigh[next - 1] === high && idLow[next - 1] === low) found = next - 1;
-    return found;
+    let earliest = -1;
+    for (let next = this.#slotHeads[hashToSlot(high, low)] as number; next !== 0; next = before[next - 1] as number)
+      if (idHigh[next - 1] === high && idLow[next - 1] === low) earliest = next - 1;
+    return earliest;
   }
 
   *#addResource(page: Uint8Array, [start, end]: readonly [number, number]): Generator<void, void, void> {
-    const resource = findLastField(new WireReader(page, start, end), first);
-    const service = this.#serviceIn(page, resource);
-    for (const tag of [second, oldScopeSpansTag])
+    const resource = findLastField(new WireReader(page, start, end), field1Tag);
+    const service = this.#readServiceName(page, resource);
+    for (const tag of [field2Tag, legacyScopeSpansTag])
       for (const [scopeStart, scopeEnd] of scanFields(new WireReader(page, start, end), tag)) {
-        const scope = findLastField(new WireReader(page, scopeStart, scopeEnd), first);
+        const scope = findLastField(new WireReader(page, scopeStart, scopeEnd), field1Tag);
         const envelope = this.envelopes.push({ page, service, resource, scope }) - 1;
-        for (const [from, to] of scanFields(new WireReader(page, scopeStart, scopeEnd), second)) {
+        for (const [from, to] of scanFields(new WireReader(page, scopeStart, scopeEnd), field2Tag)) {
           this.#addSpan(envelope, page, from, to);
           if (this.count % 1_000 === 0) yield;
         }
       }
   }
 
-  /** The number of the text of `service.name`. Without one it is the empty text. */
-  #serviceIn(page: Uint8Array, resource: readonly [number, number]): number {
+  /** Returns the string ID of `service.name`, or that of the empty string if the attribute is missing. */
+  #readServiceName(page: Uint8Array, resource: readonly [number, number]): number {
     let service: readonly [number, number] = [0, 0];
-    for (const [start, end] of scanFields(new WireReader(page, ...resource), first)) {
-      const [keyStart, keyEnd] = findLastField(new WireReader(page, start, end), first);
-      if (isSame(serviceNameKey, page, keyStart, keyEnd))
+    for (const [start, end] of scanFields(new WireReader(page, ...resource), field1Tag)) {
+      const [keyStart, keyEnd] = findLastField(new WireReader(page, start, end), field1Tag);
+      if (bytesEqual(serviceNameKey, page, keyStart, keyEnd))
         service = findLastField(
-          new WireReader(page, ...findLastField(new WireReader(page, start, end), second)),
-          first,
+          new WireReader(page, ...findLastField(new WireReader(page, start, end), field2Tag)),
+          field1Tag,
         );
     }
-    return this.texts.numberOf(page, ...service);
+    return this.strings.intern(page, ...service);
   }
 
   #addSpan(envelope: number, page: Uint8Array, start: number, end: number): void {
-    // One statement for each value: this runs for every span.
+    // Hot path: plain variables avoid allocations for each span.
     const reader = new WireReader(page, start, end);
     let idHigh = 0;
     let idLow = 0;
@@ -156,18 +164,18 @@ export class SpanColumns {
     while (reader.at < end) {
       const tag = reader.readTag();
       if (tag === attributesTag) reader.advance(reader.readLength());
-      else if (tag === second) {
+      else if (tag === field2Tag) {
         const length = reader.readLength();
         if (length === idLength) {
-          idHigh = bigEndian(page, reader.at);
-          idLow = bigEndian(page, reader.at + 4);
+          idHigh = readUint32BigEndian(page, reader.at);
+          idLow = readUint32BigEndian(page, reader.at + 4);
         }
         reader.advance(length);
       } else if (tag === parentTag) {
         const length = reader.readLength();
         if (length === idLength) {
-          parentHigh = bigEndian(page, reader.at);
-          parentLow = bigEndian(page, reader.at + 4);
+          parentHigh = readUint32BigEndian(page, reader.at);
+          parentLow = readUint32BigEndian(page, reader.at + 4);
         }
         reader.advance(length);
       } else if (tag === nameTag) {
@@ -186,47 +194,47 @@ export class SpanColumns {
         endLow = reader.low;
       } else if (tag === statusTag) {
         const length = reader.readLength();
-        status = statusCodeIn(new WireReader(page, reader.at, reader.at + length));
+        status = readStatusCode(new WireReader(page, reader.at, reader.at + length));
         reader.advance(length);
       } else reader.skip(tag);
     }
-    const slot = slotOf(idHigh, idLow);
-    const before = this.#last[slot] as number;
+    const slot = hashToSlot(idHigh, idLow);
+    const before = this.#slotHeads[slot] as number;
     const columns = this.#columns;
     for (let next = before; next !== 0; next = columns.before[next - 1] as number)
       if (
         columns.idHigh[next - 1] === idHigh &&
         columns.idLow[next - 1] === idLow &&
-        this.#isSpan(next - 1, page, start, end)
+        this.#hasSameBytes(next - 1, page, start, end)
       )
         return;
-    const into = this.#count === columns.start.length ? this.#grow() : columns;
+    const target = this.#count === columns.start.length ? this.#grow() : columns;
     const span = this.#count;
     this.#count += 1;
-    this.#last[slot] = this.#count;
-    into.before[span] = before;
-    into.envelope[span] = envelope;
-    into.start[span] = start;
-    into.end[span] = end;
-    into.name[span] = this.texts.numberOf(page, nameStart, nameEnd);
-    into.address[span] = hasAddress(kind)
-      ? this.texts.numberOf(page, ...findCalledAddress(new WireReader(page, start, end), kind))
+    this.#slotHeads[slot] = this.#count;
+    target.before[span] = before;
+    target.envelope[span] = envelope;
+    target.start[span] = start;
+    target.end[span] = end;
+    target.name[span] = this.strings.intern(page, nameStart, nameEnd);
+    target.address[span] = hasAddress(kind)
+      ? this.strings.intern(page, ...findCalledAddress(new WireReader(page, start, end), kind))
       : 0;
-    into.kind[span] = kind < kinds.length ? kind : 0;
-    into.status[span] = status;
-    into.idHigh[span] = idHigh;
-    into.idLow[span] = idLow;
-    into.parentHigh[span] = parentHigh;
-    into.parentLow[span] = parentLow;
-    into.startHigh[span] = startHigh;
-    into.startLow[span] = startLow;
-    into.endHigh[span] = endHigh;
-    into.endLow[span] = endLow;
+    target.kind[span] = kind < spanKindNames.length ? kind : 0;
+    target.status[span] = status;
+    target.idHigh[span] = idHigh;
+    target.idLow[span] = idLow;
+    target.parentHigh[span] = parentHigh;
+    target.parentLow[span] = parentLow;
+    target.startHigh[span] = startHigh;
+    target.startLow[span] = startLow;
+    target.endHigh[span] = endHigh;
+    target.endLow[span] = endLow;
   }
 
   #grow(): Columns {
     const before = this.#columns;
-    this.#columns = columnsWith((name) => {
+    this.#columns = createColumns((name) => {
       const column = new Uint32Array(before[name].length * 2);
       column.set(before[name]);
       return column;
@@ -234,14 +242,14 @@ export class SpanColumns {
     return this.#columns;
   }
 
-  #isSpan(known: number, page: Uint8Array, start: number, end: number): boolean {
+  #hasSameBytes(existing: number, page: Uint8Array, start: number, end: number): boolean {
     const { envelope, start: from, end: to } = this.#columns;
-    const its = (this.envelopes[envelope[known] as number] as Envelope).page;
-    return isSame(its.subarray(from[known], to[known]), page, start, end);
+    const existingPage = (this.envelopes[envelope[existing] as number] as Envelope).page;
+    return bytesEqual(existingPage.subarray(from[existing], to[existing]), page, start, end);
   }
 }
 
-function statusCodeIn(reader: WireReader): number {
+function readStatusCode(reader: WireReader): number {
   let code = 0;
   while (reader.at < reader.end) {
     const tag = reader.readTag();
@@ -253,9 +261,9 @@ function statusCodeIn(reader: WireReader): number {
 
 const idLength = 8;
 
-const bigEndian = (bytes: Uint8Array, at: number): number =>
-  (((bytes[at] as number) << 24) |
-    ((bytes[at + 1] as number) << 16) |
-    ((bytes[at + 2] as number) << 8) |
-    (bytes[at + 3] as number)) >>>
+const readUint32BigEndian = (bytes: Uint8Array, offset: number): number =>
+  (((bytes[offset] as number) << 24) |
+    ((bytes[offset + 1] as number) << 16) |
+    ((bytes[offset + 2] as number) << 8) |
+    (bytes[offset + 3] as number)) >>>
   0;

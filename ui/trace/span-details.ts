@@ -46,8 +46,8 @@ const resourceSchema = getFieldSchema(resourceSpans, 'resource');
 const scopeSchema = getFieldSchema(scopeSpans, 'scope');
 
 export function decodeSpanDetails(columns: SpanColumns, span: number): SpanDetails {
-  const { page, resource, scope } = columns.envelopes[columns.of.envelope[span] as number] as Envelope;
-  const decoded = readMessage(spanSchema, new WireReader(page, columns.of.start[span], columns.of.end[span]));
+  const { page, resource, scope } = columns.envelopes[columns.arrays.envelope[span] as number] as Envelope;
+  const decoded = readMessage(spanSchema, new WireReader(page, columns.arrays.start[span], columns.arrays.end[span]));
   const scopeMessage = readMessage(scopeSchema, new WireReader(page, ...scope));
   return {
     attributes: decodeAttributes(decoded),

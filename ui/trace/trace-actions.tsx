@@ -4,9 +4,9 @@ import { useShortcuts } from '../shortcuts.ts';
 import { lazy } from '../shared/lazy.tsx';
 import { showToast } from '../shell/clipboard.ts';
 import type { LoadedTrace } from './worker-protocol.ts';
-import type { TraceReader } from './reader.ts';
-import { rootOf, traceAfter, traceBefore } from './same-operation.ts';
-import { mainRoot, none } from './trace.ts';
+import type { TraceReader } from './trace-reader.ts';
+import { getRootOperation, findNextTrace, findPreviousTrace } from './same-operation.ts';
+import { findMainRoot, none } from './trace.ts';
 import { nsPerMs } from '../../src/common/units.ts';
 
 interface TraceActionsProps {
@@ -19,20 +19,22 @@ const DeleteButton = lazy(async () => (await import('./deletion/delete-button.ts
 
 export function TraceActions({ id, loaded, reader }: TraceActionsProps) {
   const { trace } = loaded;
-  const root = mainRoot(trace);
+  const root = findMainRoot(trace);
   const openRelated = async (relation: 'before' | 'after' | 'typical'): Promise<void> => {
     if (root === none || trace.isOrphan[root] === 1)
       return showToast('The root span is missing, so no trace is like this one.');
-    const rootOperation = rootOf(trace, root);
+    const rootOperation = getRootOperation(trace, root);
     if (relation === 'typical') {
       const durationNs = trace.isError[root] === 1 ? null : (trace.durationNs[root] as number);
-      const { typicalTrace } = await import('./typical.ts');
-      const median = await typicalTrace(rootOperation, { traceId: id, durationNs });
+      const { findMedianTrace } = await import('./median-trace.ts');
+      const median = await findMedianTrace(rootOperation, { traceId: id, durationNs });
       if (median === null) return showToast('No other trace of this operation succeeded around that time.');
       return navigate(`/ui/compare/${id}/${median.traceId}?like=${median.count}`);
     }
     const nowNs = BigInt(Date.now()) * nsPerMs;
-    const traceId = await (relation === 'before' ? traceBefore(rootOperation) : traceAfter(rootOperation, nowNs));
+    const traceId = await (relation === 'before'
+      ? findPreviousTrace(rootOperation)
+      : findNextTrace(rootOperation, nowNs));
     if (traceId === null) return showToast(`No trace of this operation came ${relation} this one.`);
     return navigate(`/ui/trace/${traceId}`);
   };

@@ -1,4 +1,4 @@
-/** A trace as people look at it: where its time went, in words and as a waterfall, and everything that a selected span says. */
+/** The page for one trace: a summary of where its time went, a visualization, and the details of the selected span. */
 import './trace.css';
 import type { ComponentChildren, ComponentType } from 'preact';
 import { useMemo } from 'preact/hooks';
@@ -10,91 +10,93 @@ import { settings } from '../settings.ts';
 import { DetailsPanel } from './details-panel.tsx';
 import type { LiveFeatures } from './live-features.ts';
 import type { LoadedTrace } from './worker-protocol.ts';
-import { usePrinter } from './printed.tsx';
-import { type DrawingProps, RowsView } from './rows-view.tsx';
-import type { Filter } from './state.ts';
-import { mainRoot, nameOf, none } from './trace.ts';
-import { failureSentence } from './what-failed.ts';
-import { lengthTexts, waitSentence, wholeSentence } from './words.ts';
+import { usePrintLayout } from './print.tsx';
+import { type VisualizationProps, WaterfallView } from './waterfall-view.tsx';
+import type { SpanFilter } from './trace-state.ts';
+import { findMainRoot, getSpanName, none } from './trace.ts';
+import { summarizeFailure } from './failure-cause.ts';
+import { formatTraceDurations, summarizeBottleneck, summarizeCompleteness } from './trace-summary.ts';
 import { nsPerMs } from '../../src/common/units.ts';
 
-export interface TracePageProps extends DrawingProps {
-  readonly opened: LoadedTrace;
-  /** What people can do with the whole trace. */
+export interface TracePageProps extends VisualizationProps {
+  readonly loaded: LoadedTrace;
+  /** Buttons that act on the whole trace. */
   readonly actions?: ComponentChildren;
-  /** What agents said and did, for the traces that have some. */
-  readonly conversation: ComponentType<DrawingProps>;
-  readonly live?: LiveFeatures;
+  /** The conversation view, for traces with AI agents. */
+  readonly conversation: ComponentType<VisualizationProps>;
+  readonly liveFeatures?: LiveFeatures;
 }
 
-/** The ways in which a trace is shown. `rows` has no parameter in the address. */
-type Look = 'rows' | 'flame' | 'conversation';
+/** `rows`, the waterfall, is the default and has no URL parameter. */
+type ViewMode = 'rows' | 'flame' | 'conversation';
 
-function lookNow(): Look {
+function getViewMode(): ViewMode {
   const { view, as } = currentLocation.value.parameters;
   if (view === 'conversation') return view;
   return as === 'flame' ? as : 'rows';
 }
 
-/** Shows the trace so, or as rows if that is done already. */
-function toggleLook(wanted: Look): void {
-  const next = lookNow() === wanted ? 'rows' : wanted;
+/** Switches to the given mode, or back to the waterfall if that mode is already active. */
+function toggleViewMode(target: ViewMode): void {
+  const next = getViewMode() === target ? 'rows' : target;
   replaceParameters({ view: next === 'conversation' ? next : null, as: next === 'flame' ? next : null });
 }
 
-export function TracePage({ state, opened, actions, conversation, live, leave }: TracePageProps) {
-  usePrinter(state);
-  const look = lookNow();
+export function TracePage({ state, loaded, actions, conversation, liveFeatures, leave }: TracePageProps) {
+  usePrintLayout(state);
+  const mode = getViewMode();
   useShortcuts({
-    ...(live === undefined ? {} : { flame: () => toggleLook('flame') }),
-    ...(state.run.value != null || look === 'conversation' ? { conversation: () => toggleLook('conversation') } : {}),
+    ...(liveFeatures === undefined ? {} : { flame: () => toggleViewMode('flame') }),
+    ...(state.run.value != null || mode === 'conversation'
+      ? { conversation: () => toggleViewMode('conversation') }
+      : {}),
   });
-  const Drawing = { rows: RowsView, flame: live?.Flame ?? RowsView, conversation }[look];
+  const Visualization = { rows: WaterfallView, flame: liveFeatures?.Flame ?? WaterfallView, conversation }[mode];
   return (
     <>
-      <Head opened={opened} state={state} actions={actions} hasFlame={live !== undefined} />
+      <TraceHeader loaded={loaded} state={state} actions={actions} hasFlame={liveFeatures !== undefined} />
       <div class="trace">
-        <Drawing state={state} leave={leave} />
-        <DetailsPanel state={state} loaded={opened} liveFeatures={live} />
+        <Visualization state={state} leave={leave} />
+        <DetailsPanel state={state} loaded={loaded} liveFeatures={liveFeatures} />
       </div>
     </>
   );
 }
 
-interface HeadProps extends Pick<TracePageProps, 'opened' | 'state' | 'actions'> {
+interface TraceHeaderProps extends Pick<TracePageProps, 'loaded' | 'state' | 'actions'> {
   readonly hasFlame: boolean;
 }
 
-function Head({ opened, state, actions, hasFlame }: HeadProps) {
-  const { trace, source, isComplete, failure } = opened;
+function TraceHeader({ loaded, state, actions, hasFlame }: TraceHeaderProps) {
+  const { trace, source, isComplete, failure } = loaded;
   const { zone } = settings.value;
-  const wait = useMemo(() => waitSentence(trace, opened.path), [opened]);
-  const whole = wholeSentence(trace, source, isComplete, zone);
-  const errors = useMemo(() => trace.isError.reduce((sum, one) => sum + one, 0), [trace]);
-  const matches = useMemo(() => state.matches.value?.reduce((sum, one) => sum + one, 0) ?? 0, [state.matches.value]);
+  const bottleneck = useMemo(() => summarizeBottleneck(trace, loaded.path), [loaded]);
+  const completeness = summarizeCompleteness(trace, source, isComplete, zone);
+  const errors = useMemo(() => trace.isError.reduce((sum, flag) => sum + flag, 0), [trace]);
+  const matches = useMemo(() => state.matches.value?.reduce((sum, flag) => sum + flag, 0) ?? 0, [state.matches.value]);
   const services = useMemo(() => new Set(trace.service).size, [trace]);
-  const root = mainRoot(trace);
-  const clocks = state.clocks.value;
+  const root = findMainRoot(trace);
+  const skew = state.skew.value;
   const run = state.run.value;
-  const look = lookNow();
-  const hasConversation = run != null || look === 'conversation';
-  const lookButton = (wanted: Look, words: string, key: string) => (
-    <button aria-pressed={look === wanted} onClick={() => toggleLook(wanted)}>
-      {words} {key === '' ? null : <kbd aria-hidden="true">{key}</kbd>}
+  const mode = getViewMode();
+  const hasConversation = run != null || mode === 'conversation';
+  const renderModeButton = (target: ViewMode, label: string, key: string) => (
+    <button aria-pressed={mode === target} onClick={() => toggleViewMode(target)}>
+      {label} {key === '' ? null : <kbd aria-hidden="true">{key}</kbd>}
     </button>
   );
-  const filter = (name: Filter, words: string, key: string) => (
+  const renderFilterButton = (name: SpanFilter, label: string, key: string) => (
     <button aria-pressed={state.filter.value === name} onClick={() => state.toggleFilter(name)}>
-      {words} {key === '' ? null : <kbd aria-hidden="true">{key}</kbd>}
+      {label} {key === '' ? null : <kbd aria-hidden="true">{key}</kbd>}
     </button>
   );
   return (
     <header class="trace-head">
       <div class="facts">
         <h1>
-          <bdi>{root === none ? 'Empty trace' : nameOf(trace, root)}</bdi>
+          <bdi>{root === none ? 'Empty trace' : getSpanName(trace, root)}</bdi>
         </h1>
-        {lengthTexts(trace).map((text) => (
+        {formatTraceDurations(trace).map((text) => (
           <span key={text}>{text}</span>
         ))}
         <span>{pluralize(trace.count, 'span')}</span>
@@ -118,25 +120,25 @@ function Head({ opened, state, actions, hasFlame }: HeadProps) {
       </div>
       {failure === null ? null : (
         <p class="sentence">
-          <span class="error">✕</span> {failureSentence(trace, failure)}{' '}
+          <span class="error">✕</span> {summarizeFailure(trace, failure)}{' '}
           <button class="bare" onClick={() => state.select(failure.span)}>
             Show it
           </button>
         </p>
       )}
       <p class="sentence">
-        {isComplete ? wait.text : 'Reading the rest of the trace'}{' '}
-        {wait.span === none || !isComplete ? null : (
-          <button class="bare" onClick={() => state.select(wait.span)}>
-            Show {wait.calls > 1 ? 'the first' : 'it'}
+        {isComplete ? bottleneck.text : 'Reading the rest of the trace'}{' '}
+        {bottleneck.span === none || !isComplete ? null : (
+          <button class="bare" onClick={() => state.select(bottleneck.span)}>
+            Show {bottleneck.calls > 1 ? 'the first' : 'it'}
           </button>
         )}
       </p>
       {run == null ? null : (
         <p class="sentence">
           {run.sentence}{' '}
-          {look === 'conversation' ? null : (
-            <button class="bare" onClick={() => toggleLook('conversation')}>
+          {mode === 'conversation' ? null : (
+            <button class="bare" onClick={() => toggleViewMode('conversation')}>
               Read what was said
             </button>
           )}{' '}
@@ -153,39 +155,39 @@ function Head({ opened, state, actions, hasFlame }: HeadProps) {
         </p>
       )}
       <div class="tools">
-        <p class={whole.mood === 'good' ? 'quiet' : 'warn'}>
-          <span class={whole.mood}>{whole.mood === 'good' ? '✓' : '!'}</span> {whole.text}
+        <p class={completeness.severity === 'good' ? 'quiet' : 'warn'}>
+          <span class={completeness.severity}>{completeness.severity === 'good' ? '✓' : '!'}</span> {completeness.text}
         </p>
-        {look === 'conversation' ? null : (
+        {mode === 'conversation' ? null : (
           <div role="group" aria-label="What is shown">
             {state.find.value === ''
               ? null
-              : filter('matches', `only the ${pluralize(matches, 'match', 'matches')}`, 'm')}
-            {errors === 0 ? null : filter('errors', 'only errors', '')}
-            {filter('path', 'only where the time went', 'c')}
+              : renderFilterButton('matches', `only the ${pluralize(matches, 'match', 'matches')}`, 'm')}
+            {errors === 0 ? null : renderFilterButton('errors', 'only errors', '')}
+            {renderFilterButton('path', 'only where the time went', 'c')}
             <button aria-pressed={state.isGrouped.value} onClick={() => state.toggleGroups()}>
               repeated calls as one row <kbd aria-hidden="true">g</kbd>
             </button>
-            {clocks === null || clocks.calls === 0 ? null : (
+            {skew === null || skew.calls === 0 ? null : (
               <button
                 aria-pressed={state.isAligned.value}
-                title={`${pluralize(clocks.calls, 'call')} did not fit into the time of the parent, by up to ${formatDuration(clocks.maxNs)}`}
+                title={`${pluralize(skew.calls, 'call')} did not fit into the time of the parent, by up to ${formatDuration(skew.maxNs)}`}
                 onClick={() => state.toggleTimes()}
               >
                 clocks differ: align the times <kbd aria-hidden="true">t</kbd>
               </button>
             )}
             {state.isZoomed.value ? (
-              <button onClick={() => state.showRange(state.whole)}>
+              <button onClick={() => state.showRange(state.fullRange)}>
                 whole time <kbd aria-hidden="true">0</kbd>
               </button>
             ) : null}
           </div>
         )}
         <div role="group" aria-label="How it is shown">
-          {hasConversation ? lookButton('rows', 'waterfall', '') : null}
-          {hasFlame ? lookButton('flame', 'flame graph', 'v') : null}
-          {hasConversation ? lookButton('conversation', 'conversation', 'r') : null}
+          {hasConversation ? renderModeButton('rows', 'waterfall', '') : null}
+          {hasFlame ? renderModeButton('flame', 'flame graph', 'v') : null}
+          {hasConversation ? renderModeButton('conversation', 'conversation', 'r') : null}
         </div>
       </div>
     </header>

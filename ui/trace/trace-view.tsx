@@ -1,4 +1,4 @@
-/** One trace, as the node has it. */
+/** The route `/ui/trace/:id`: loads a trace from the node and displays it. */
 import { useEffect, useMemo } from 'preact/hooks';
 import { replaceParameters, navigate, type ViewProps } from '../router.ts';
 import { buildRequestPath } from '../api.ts';
@@ -9,30 +9,30 @@ import { lazy } from '../shared/lazy.tsx';
 import { TraceActions } from './trace-actions.tsx';
 import type { LiveFeatures } from './live-features.ts';
 import { buildLogLink } from './log-link.ts';
-import { TraceReader } from './reader.ts';
-import { Slowness } from './slowness.tsx';
-import { TraceState } from './state.ts';
+import { TraceReader } from './trace-reader.ts';
+import { SpanSlowness } from './span-slowness.tsx';
+import { TraceState } from './trace-state.ts';
 import { TracePage } from './trace-page.tsx';
 
 const LiveConversation = lazy(async () => (await import('./agents/live-conversation.tsx')).LiveConversation);
-const live: LiveFeatures = {
+const liveFeatures: LiveFeatures = {
   Flame: lazy(async () => (await import('./flame/flame-graph.tsx')).FlameGraph),
   buildLogLink,
   Logs: lazy(async () => (await import('./logs/span-logs.tsx')).SpanLogs),
   Links: lazy(async () => (await import('./links/span-links.tsx')).SpanLinks),
-  Slowness,
+  Slowness: SpanSlowness,
 };
 
 export function TraceView({ path }: ViewProps) {
   const id = path['id'] ?? '';
   const [state, reader] = useMemo(() => {
-    const address = buildRequestPath(`/api/v1/traces/${encodeURIComponent(id)}`);
-    const its = new TraceReader(address, {
-      onTrace: (opened) => made.open(opened),
-      onError: (error) => (made.error.value = error),
+    const apiPath = buildRequestPath(`/api/v1/traces/${encodeURIComponent(id)}`);
+    const traceReader = new TraceReader(apiPath, {
+      onTrace: (loaded) => traceState.open(loaded),
+      onError: (error) => (traceState.error.value = error),
     });
-    const made = new TraceState(id, its);
-    return [made, its] as const;
+    const traceState = new TraceState(id, traceReader);
+    return [traceState, traceReader] as const;
   }, [id]);
   useEffect(() => () => state.close(), [state]);
   useSearchBox({
@@ -41,19 +41,19 @@ export function TraceView({ path }: ViewProps) {
     onType: (text) => replaceParameters({ find: text === '' ? null : text }),
     onEnter: () => triggerAction('nextMatch'),
   });
-  const opened = state.opened.value;
+  const loaded = state.loaded.value;
   const error = state.error.value;
   const failure = error === null ? null : <ErrorMessage error={error} retry={() => location.reload()} />;
-  if (opened === null) return <div class="page">{failure ?? <p class="quiet appears">Reading the trace</p>}</div>;
+  if (loaded === null) return <div class="page">{failure ?? <p class="quiet appears">Reading the trace</p>}</div>;
   return (
     <>
       {failure}
       <TracePage
         state={state}
-        opened={opened}
-        actions={<TraceActions id={id} loaded={opened} reader={reader} />}
+        loaded={loaded}
+        actions={<TraceActions id={id} loaded={loaded} reader={reader} />}
         conversation={LiveConversation}
-        live={live}
+        liveFeatures={liveFeatures}
         leave={() => navigate('/ui/')}
       />
     </>

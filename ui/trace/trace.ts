@@ -1,37 +1,38 @@
 /**
- * A trace as the page uses it: typed arrays with one element for each span, and links between spans. `treeOf` makes it.
+ * The UI's model of a trace: typed arrays with one element per span, and tree links between spans. Built by
+ * `buildTrace`.
  *
- * Always holds: the links form a forest. Whatever the senders wrote, no span is its own ancestor, and every span is reached
- * from `firstRoot`. Siblings are in the order in which they began.
+ * Invariant: the links form a forest, whatever the senders reported. No span is its own ancestor, every span is
+ * reachable from `firstRoot`, and siblings are in start order.
  */
 import { truncateMiddle } from '../format.ts';
 import { isConsumer, type SpanColumns } from './span-columns.ts';
 import { statusCode } from '../../src/otlp/constants.ts';
 
-/** In links: there is none. */
+/** The index that stands for a missing span or row. */
 export const none = -1;
 
 export interface Trace {
   readonly count: number;
-  /** ns since 1970 of the first start. Times of spans count from here. */
+  /** The earliest start, in ns since the epoch. Span times are relative to it. */
   readonly originNs: bigint;
   readonly lengthNs: number;
-  /** Names of services, operations and addresses, by number. */
-  readonly texts: readonly string[];
+  /** Names of services, operations and addresses, indexed by string ID. */
+  readonly strings: readonly string[];
   readonly service: Uint32Array;
   readonly name: Uint32Array;
-  /** What it called. 0, the empty text: it does not say. */
+  /** String ID of the called address, or 0 if there is none. */
   readonly address: Uint32Array;
-  /** The same number for spans with the same service, name and address; below `operations`. */
+  /** An ID below `operationCount`, shared by spans with the same service, name and address. */
   readonly operation: Uint32Array;
-  readonly operations: number;
+  readonly operationCount: number;
   readonly kind: Uint8Array;
   readonly isError: Uint8Array;
   readonly startNs: Float64Array;
-  /** 0 if the span has no end. */
+  /** 0 if the span has no end time. */
   readonly durationNs: Float64Array;
-  /** How much later each start is than its sender said, because clocks differ (clock-skew.ts). */
-  readonly movedNs: Float64Array;
+  /** How much each start was shifted to correct for clock skew (clock-skew.ts). */
+  readonly adjustmentNs: Float64Array;
   readonly idHigh: Uint32Array;
   readonly idLow: Uint32Array;
 
@@ -39,137 +40,138 @@ export interface Trace {
   readonly firstChild: Int32Array;
   readonly nextSibling: Int32Array;
   readonly firstRoot: number;
-  /** All spans, each before its children. */
+  /** All spans in depth-first preorder. */
   readonly order: Uint32Array;
-  /** Where a span is in `order`. */
+  /** The index of each span in `order`. */
   readonly position: Uint32Array;
   readonly depth: Uint32Array;
-  /** Failed spans below each span, without itself. */
-  readonly errorsBelow: Uint32Array;
-  /** 1: the span names a parent that is not there. */
+  /** Number of failed spans below each span. */
+  readonly descendantErrors: Uint32Array;
+  /** 1 if the span's parent is missing from the trace. */
   readonly isOrphan: Uint8Array;
-  /** How many such parents there are. */
+  /** Number of distinct missing parents. */
   readonly missingParents: number;
 }
 
 const twoTo32 = 2 ** 32;
 
-export function treeOf(columns: SpanColumns): Trace {
+export function buildTrace(columns: SpanColumns): Trace {
   const { count } = columns;
-  const of = (
+  const copyColumn = (
     name: 'envelope' | 'name' | 'address' | 'kind' | 'status' | 'idHigh' | 'idLow',
-  ): Uint32Array<ArrayBuffer> => columns.of[name].slice(0, count);
-  const times = timesOf(columns);
-  const { parent, isOrphan, missingParents } = parentsOf(columns);
-  const spans = byStart(times);
-  cutRings(parent, spans);
-  const links = linksOf(parent, spans);
+  ): Uint32Array<ArrayBuffer> => columns.arrays[name].slice(0, count);
+  const times = computeTimes(columns);
+  const { parent, isOrphan, missingParents } = resolveParents(columns);
+  const spans = sortByStart(times);
+  breakCycles(parent, spans);
+  const links = buildTreeLinks(parent, spans);
   const { order } = links;
 
-  const isError = Uint8Array.from(of('status'), (status) => (status === statusCode.error ? 1 : 0));
-  const errorsBelow = new Uint32Array(count);
-  for (let at = count - 1; at >= 0; at -= 1) {
-    const span = order[at] as number;
-    const above = parent[span] as number;
-    if (above !== none)
-      errorsBelow[above] = (errorsBelow[above] as number) + (errorsBelow[span] as number) + (isError[span] as number);
+  const isError = Uint8Array.from(copyColumn('status'), (status) => (status === statusCode.error ? 1 : 0));
+  const descendantErrors = new Uint32Array(count);
+  for (let index = count - 1; index >= 0; index -= 1) {
+    const span = order[index] as number;
+    const parentSpan = parent[span] as number;
+    if (parentSpan !== none)
+      descendantErrors[parentSpan] =
+        (descendantErrors[parentSpan] as number) + (descendantErrors[span] as number) + (isError[span] as number);
   }
 
-  const service = of('envelope').map((envelope) => columns.envelopes[envelope]?.service ?? 0);
-  const name = of('name');
-  const address = of('address');
+  const service = copyColumn('envelope').map((envelope) => columns.envelopes[envelope]?.service ?? 0);
+  const name = copyColumn('name');
+  const address = copyColumn('address');
   return {
     count,
     ...times,
-    movedNs: new Float64Array(count),
-    texts: [...columns.texts.all],
+    adjustmentNs: new Float64Array(count),
+    strings: [...columns.strings.all],
     service,
     name,
     address,
-    ...operationsOf(service, name, address),
-    kind: new Uint8Array(of('kind')),
+    ...assignOperationIds(service, name, address),
+    kind: new Uint8Array(copyColumn('kind')),
     isError,
-    idHigh: of('idHigh'),
-    idLow: of('idLow'),
+    idHigh: copyColumn('idHigh'),
+    idLow: copyColumn('idLow'),
     parent,
     ...links,
-    errorsBelow,
+    descendantErrors,
     isOrphan,
     missingParents,
   };
 }
 
-/** The same spans, each later by `byNs`. Times count from the first of them. */
-export function moved(trace: Trace, byNs: Float64Array): Trace {
-  const later = trace.startNs.map((ns, span) => ns + (byNs[span] as number));
-  const firstNs = Math.floor(later.reduce((least, ns) => Math.min(least, ns), Infinity));
-  const startNs = later.map((ns) => ns - firstNs);
+/** Returns the trace with each span shifted by `shiftNs`, and the origin moved to the new earliest start. */
+export function shiftSpans(trace: Trace, shiftNs: Float64Array): Trace {
+  const shiftedNs = trace.startNs.map((ns, span) => ns + (shiftNs[span] as number));
+  const firstNs = Math.floor(shiftedNs.reduce((min, ns) => Math.min(min, ns), Infinity));
+  const startNs = shiftedNs.map((ns) => ns - firstNs);
   const times = { startNs, durationNs: trace.durationNs };
   return {
     ...trace,
     ...times,
-    ...linksOf(trace.parent, byStart(times)),
+    ...buildTreeLinks(trace.parent, sortByStart(times)),
     originNs: trace.originNs + BigInt(firstNs),
-    lengthNs: startNs.reduce((most, _, span) => Math.max(most, endOf(times, span)), 0),
-    movedNs: trace.movedNs.map((ns, span) => ns + (byNs[span] as number)),
+    lengthNs: startNs.reduce((max, _, span) => Math.max(max, getEndNs(times, span)), 0),
+    adjustmentNs: trace.adjustmentNs.map((ns, span) => ns + (shiftNs[span] as number)),
   };
 }
 
-type Starts = Pick<Trace, 'startNs' | 'durationNs'>;
+type SpanTimes = Pick<Trace, 'startNs' | 'durationNs'>;
 
-function byStart({ startNs, durationNs }: Starts): Uint32Array {
+function sortByStart({ startNs, durationNs }: SpanTimes): Uint32Array {
   const spans = new Uint32Array(startNs.length).map((_, span) => span);
-  // Of spans that began together, the longer one is probably outside.
+  // If two spans start together, the longer one is probably the outer one.
   return spans.sort(
     (a, b) =>
       (startNs[a] as number) - (startNs[b] as number) || (durationNs[b] as number) - (durationNs[a] as number) || a - b,
   );
 }
 
-type Links = Pick<Trace, 'firstChild' | 'nextSibling' | 'firstRoot' | 'order' | 'position' | 'depth'>;
+type TreeLinks = Pick<Trace, 'firstChild' | 'nextSibling' | 'firstRoot' | 'order' | 'position' | 'depth'>;
 
-/** `spans`: in the order in which they began. */
-function linksOf(parent: Int32Array, spans: Uint32Array): Links {
+/** `spans` must be in start order. */
+function buildTreeLinks(parent: Int32Array, spans: Uint32Array): TreeLinks {
   const count = parent.length;
   const firstChild = new Int32Array(count).fill(none);
   const nextSibling = new Int32Array(count).fill(none);
   let firstRoot = none;
-  for (let at = count - 1; at >= 0; at -= 1) {
-    const span = spans[at] as number;
-    const above = parent[span] as number;
-    nextSibling[span] = above === none ? firstRoot : (firstChild[above] as number);
-    if (above === none) firstRoot = span;
-    else firstChild[above] = span;
+  for (let index = count - 1; index >= 0; index -= 1) {
+    const span = spans[index] as number;
+    const parentSpan = parent[span] as number;
+    nextSibling[span] = parentSpan === none ? firstRoot : (firstChild[parentSpan] as number);
+    if (parentSpan === none) firstRoot = span;
+    else firstChild[parentSpan] = span;
   }
 
   const order = new Uint32Array(count);
   const position = new Uint32Array(count);
   const depth = new Uint32Array(count);
-  for (let span = firstRoot, at = 0; span !== none; at += 1) {
-    order[at] = span;
-    position[span] = at;
-    const above = parent[span] as number;
-    depth[span] = above === none ? 0 : (depth[above] as number) + 1;
+  for (let span = firstRoot, index = 0; span !== none; index += 1) {
+    order[index] = span;
+    position[span] = index;
+    const parentSpan = parent[span] as number;
+    depth[span] = parentSpan === none ? 0 : (depth[parentSpan] as number) + 1;
     let next = firstChild[span] as number;
-    for (let from = span; next === none && from !== none; from = parent[from] as number)
-      next = nextSibling[from] as number;
+    for (let ancestor = span; next === none && ancestor !== none; ancestor = parent[ancestor] as number)
+      next = nextSibling[ancestor] as number;
     span = next;
   }
   return { firstChild, nextSibling, firstRoot, order, position, depth };
 }
 
-type Times = Starts & Pick<Trace, 'originNs' | 'lengthNs'>;
+type TraceTimes = SpanTimes & Pick<Trace, 'originNs' | 'lengthNs'>;
 
-/** Times have 64 bits, and numbers 53. So the start of the trace is subtracted first, in halves. */
-function timesOf(columns: SpanColumns): Times {
+/** Timestamps have 64 bits but numbers only 53, so the origin is subtracted in 32-bit halves before conversion. */
+function computeTimes(columns: SpanColumns): TraceTimes {
   const { count } = columns;
-  const { startHigh, startLow, endHigh, endLow } = columns.of;
+  const { startHigh, startLow, endHigh, endLow } = columns.arrays;
   let originHigh = Infinity;
   let originLow = 0;
   for (let span = 0; span < count; span += 1) {
     const high = startHigh[span] as number;
     const low = startLow[span] as number;
-    // A span without a start says nothing about the trace.
+    // Ignore spans without a start time.
     if (high === 0 && low === 0) continue;
     if (high > originHigh || (high === originHigh && low >= originLow)) continue;
     originHigh = high;
@@ -180,9 +182,9 @@ function timesOf(columns: SpanColumns): Times {
   const durationNs = new Float64Array(count);
   let lengthNs = 0;
   for (let span = 0; span < count; span += 1) {
-    const since = (high: number, low: number): number => (high - originHigh) * twoTo32 + (low - originLow);
-    const start = Math.max(0, since(startHigh[span] as number, startLow[span] as number));
-    const duration = Math.max(0, since(endHigh[span] as number, endLow[span] as number) - start);
+    const toRelativeNs = (high: number, low: number): number => (high - originHigh) * twoTo32 + (low - originLow);
+    const start = Math.max(0, toRelativeNs(startHigh[span] as number, startLow[span] as number));
+    const duration = Math.max(0, toRelativeNs(endHigh[span] as number, endLow[span] as number) - start);
     startNs[span] = start;
     durationNs[span] = duration;
     lengthNs = Math.max(lengthNs, start + duration);
@@ -190,9 +192,9 @@ function timesOf(columns: SpanColumns): Times {
   return { originNs: (BigInt(originHigh) << 32n) | BigInt(originLow), lengthNs, startNs, durationNs };
 }
 
-function parentsOf(columns: SpanColumns): Pick<Trace, 'parent' | 'isOrphan' | 'missingParents'> {
+function resolveParents(columns: SpanColumns): Pick<Trace, 'parent' | 'isOrphan' | 'missingParents'> {
   const { count } = columns;
-  const { parentHigh, parentLow } = columns.of;
+  const { parentHigh, parentLow } = columns.arrays;
   const parent = new Int32Array(count).fill(none);
   const isOrphan = new Uint8Array(count);
   const missing = new Set<string>();
@@ -200,8 +202,8 @@ function parentsOf(columns: SpanColumns): Pick<Trace, 'parent' | 'isOrphan' | 'm
     const high = parentHigh[span] as number;
     const low = parentLow[span] as number;
     if (high === 0 && low === 0) continue;
-    const found = columns.find(high, low);
-    if (found !== none) parent[span] = found;
+    const parentSpan = columns.find(high, low);
+    if (parentSpan !== none) parent[span] = parentSpan;
     else {
       isOrphan[span] = 1;
       missing.add(`${high} ${low}`);
@@ -210,75 +212,76 @@ function parentsOf(columns: SpanColumns): Pick<Trace, 'parent' | 'isOrphan' | 'm
   return { parent, isOrphan, missingParents: missing.size };
 }
 
-/** Where spans are their own ancestors, one of them becomes a root. */
-function cutRings(parent: Int32Array, spans: Uint32Array): void {
-  /** The walk that has visited each span. */
+/** Breaks each cycle of parent links by making one of its spans a root. */
+function breakCycles(parent: Int32Array, spans: Uint32Array): void {
+  /** For each span, the number of the walk that visited it. */
   const visited = new Uint32Array(parent.length);
   let walk = 0;
   for (const start of spans) {
     walk += 1;
     for (let span = start; span !== none && visited[span] === 0;) {
       visited[span] = walk;
-      const above = parent[span] as number;
-      if (above !== none && visited[above] === walk) {
-        // The first of the ring that the walk met begins it.
-        parent[above === start ? start : span] = none;
+      const parentSpan = parent[span] as number;
+      if (parentSpan !== none && visited[parentSpan] === walk) {
+        // If the walk began on the cycle, its starting span becomes the root.
+        parent[parentSpan === start ? start : span] = none;
         break;
       }
-      span = above;
+      span = parentSpan;
     }
   }
 }
 
-function operationsOf(
+function assignOperationIds(
   service: Uint32Array,
   name: Uint32Array,
   address: Uint32Array,
-): Pick<Trace, 'operation' | 'operations'> {
-  const operation = numbersOf(numbersOf(service, name), address);
-  return { operation, operations: operation.reduce((most, one) => Math.max(most, one + 1), 0) };
+): Pick<Trace, 'operation' | 'operationCount'> {
+  const operation = assignPairIds(assignPairIds(service, name), address);
+  return { operation, operationCount: operation.reduce((max, id) => Math.max(max, id + 1), 0) };
 }
 
-/** The same number, from 0 on, for the same pair. */
-function numbersOf(a: Uint32Array, b: Uint32Array): Uint32Array {
-  const numbers = new Map<number, number>();
-  return a.map((one, span) => {
-    const key = one * twoTo32 + (b[span] as number);
-    const known = numbers.get(key) ?? numbers.size;
-    numbers.set(key, known);
-    return known;
+/** Assigns dense IDs, starting at 0, to the distinct pairs (a[i], b[i]). */
+function assignPairIds(a: Uint32Array, b: Uint32Array): Uint32Array {
+  const ids = new Map<number, number>();
+  return a.map((first, span) => {
+    const key = first * twoTo32 + (b[span] as number);
+    const id = ids.get(key) ?? ids.size;
+    ids.set(key, id);
+    return id;
   });
 }
 
-export const serviceOf = ({ texts, service }: Trace, span: number): string =>
-  texts[service[span] as number] || 'unknown service';
-export const nameOf = ({ texts, name }: Trace, span: number): string => texts[name[span] as number] || '(no name)';
+export const getServiceName = ({ strings, service }: Trace, span: number): string =>
+  strings[service[span] as number] || 'unknown service';
+export const getSpanName = ({ strings, name }: Trace, span: number): string =>
+  strings[name[span] as number] || '(no name)';
 
-/** Its name, with what it called if the name does not say that: `GET → bureau.example`. */
-export function callOf(trace: Trace, span: number): string {
-  const name = nameOf(trace, span);
-  const address = trace.texts[trace.address[span] as number] as string;
-  // A message comes from there.
+/** Returns the span name, followed by the called address unless the name contains it: `GET → bureau.example`. */
+export function formatCall(trace: Trace, span: number): string {
+  const name = getSpanName(trace, span);
+  const address = trace.strings[trace.address[span] as number] as string;
+  // The arrow points left for a consumer, whose address is the source of the message.
   return name.includes(address) ? name : `${name} ${isConsumer(trace.kind[span] as number) ? '←' : '→'} ${address}`;
 }
 
-/** `loans GET → bureau.example`, where there is little room. Some names have hundreds of characters. */
-export const saidOf = (trace: Trace, span: number): string =>
-  `${truncateMiddle(serviceOf(trace, span), 40)} ${truncateMiddle(callOf(trace, span), 60)}`;
+/** Returns a short label such as `loans GET → bureau.example`, truncating long names. */
+export const formatSpanLabel = (trace: Trace, span: number): string =>
+  `${truncateMiddle(getServiceName(trace, span), 40)} ${truncateMiddle(formatCall(trace, span), 60)}`;
 
-export const endOf = ({ startNs, durationNs }: Starts, span: number): number =>
+export const getEndNs = ({ startNs, durationNs }: SpanTimes, span: number): number =>
   (startNs[span] as number) + (durationNs[span] as number);
 
-/** When it began, in ns since 1970, by the clock of its sender. Its events and logs have the same clock. */
-export const sentNsOf = ({ originNs, startNs, movedNs }: Trace, span: number): bigint =>
-  originNs + BigInt(Math.round((startNs[span] as number) - (movedNs[span] as number)));
+/** Returns the start in ns since the epoch by the sender's clock, which also timestamps the span's events and logs. */
+export const getReportedStartNs = ({ originNs, startNs, adjustmentNs }: Trace, span: number): bigint =>
+  originNs + BigInt(Math.round((startNs[span] as number) - (adjustmentNs[span] as number)));
 
-const hex = (half: number): string => half.toString(16).padStart(8, '0');
-export const spanIdOf = ({ idHigh, idLow }: Trace, span: number): string =>
-  hex(idHigh[span] as number) + hex(idLow[span] as number);
+const toHex = (half: number): string => half.toString(16).padStart(8, '0');
+export const getSpanId = ({ idHigh, idLow }: Trace, span: number): string =>
+  toHex(idHigh[span] as number) + toHex(idLow[span] as number);
 
-/** The span with this id, or `none`. */
-export function spanWithId({ idHigh, idLow }: Trace, id: string): number {
+/** Returns the span with this ID, or `none`. */
+export function findSpanById({ idHigh, idLow }: Trace, id: string): number {
   if (!/^[0-9a-f]{16}$/.test(id)) return none;
   const [high, low] = [Number.parseInt(id.slice(0, 8), 16), Number.parseInt(id.slice(8), 16)];
   for (let span = idHigh.indexOf(high); span !== none; span = idHigh.indexOf(high, span + 1))
@@ -286,18 +289,18 @@ export function spanWithId({ idHigh, idLow }: Trace, id: string): number {
   return none;
 }
 
-/** The children of a span in the order in which they began; of `none`: the roots. */
-export function* childrenOf({ firstChild, nextSibling, firstRoot }: Trace, span: number): Generator<number, void> {
+/** Yields the children of a span, or the roots if `span` is `none`, in start order. */
+export function* iterateChildren({ firstChild, nextSibling, firstRoot }: Trace, span: number): Generator<number, void> {
   for (let child = span === none ? firstRoot : (firstChild[span] as number); child !== none;) {
     yield child;
     child = nextSibling[child] as number;
   }
 }
 
-/** The span that stands for the trace, as in lists: the first one without a parent, or else the longest one on top. */
-export function mainRoot(trace: Trace): number {
+/** Returns the span that represents the trace, as in lists: the first true root, or else the longest orphan. */
+export function findMainRoot(trace: Trace): number {
   let longest = trace.firstRoot;
-  for (const root of childrenOf(trace, none)) {
+  for (const root of iterateChildren(trace, none)) {
     if (trace.isOrphan[root] === 0) return root;
     if ((trace.durationNs[root] as number) > (trace.durationNs[longest] as number)) longest = root;
   }

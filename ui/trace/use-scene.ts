@@ -1,23 +1,23 @@
-/** What the drawings of a trace show now. */
+/** A hook that derives the current scene from the trace state. */
 import { useMemo } from 'preact/hooks';
 import { palette } from '../colors.ts';
-import { coloursOf, type Scene } from './scene.ts';
-import type { TraceState } from './state.ts';
+import { assignServiceColors, type Scene } from './scene.ts';
+import type { TraceState } from './trace-state.ts';
 
-/** null: there is no trace yet. */
+/** Returns null until the trace has loaded. */
 export function useScene(state: TraceState): Scene | null {
-  const opened = state.opened.value;
+  const loaded = state.loaded.value;
   const rows = state.rows.value;
-  const look = palette.value;
-  const trace = opened?.trace;
-  const colours = useMemo(() => (trace === undefined ? [] : coloursOf(trace)), [trace, look]);
-  if (opened === null || rows === null) return null;
+  const themePalette = palette.value;
+  const trace = loaded?.trace;
+  const colors = useMemo(() => (trace === undefined ? [] : assignServiceColors(trace)), [trace, themePalette]);
+  if (loaded === null || rows === null) return null;
   return {
-    trace: opened.trace,
-    path: opened.path,
+    trace: loaded.trace,
+    path: loaded.path,
     rows,
-    colours,
-    palette: look,
+    colors,
+    palette: themePalette,
     range: state.range.value,
     cursor: state.cursor.value,
     matches: state.matches.value,

@@ -1,38 +1,38 @@
-/** A whole trace, for a view that shows more than one, or only a part of it. */
+/** A hook that loads a complete trace, for the comparison view and the list preview. */
 import { useEffect, useState } from 'preact/hooks';
 import { type ApiError, buildRequestPath } from '../api.ts';
 import type { LoadedTrace } from './worker-protocol.ts';
-import { TraceReader } from './reader.ts';
+import { TraceReader } from './trace-reader.ts';
 
-export interface ReadTrace {
-  /** null: it is not read yet. */
-  readonly opened: LoadedTrace | null;
-  /** Answers questions about its spans; null: it is not read yet. */
+export interface TraceLoadState {
+  /** Null while loading. */
+  readonly loaded: LoadedTrace | null;
+  /** Provides span details. Null while loading. */
   readonly reader: TraceReader | null;
   readonly error: ApiError | null;
 }
 
-const nothing: ReadTrace = { opened: null, reader: null, error: null };
+const initialState: TraceLoadState = { loaded: null, reader: null, error: null };
 
-/** With `afterMs`, it only begins when the reader has stayed at this trace for so long. */
-export function useTrace(traceId: string, { afterMs = 0 } = {}): ReadTrace {
-  const [read, setRead] = useState(nothing);
+/** `delayMs` debounces loading: it starts only after `traceId` has been stable for that long. */
+export function useTrace(traceId: string, { delayMs = 0 } = {}): TraceLoadState {
+  const [state, setState] = useState(initialState);
   useEffect(() => {
-    setRead(nothing);
+    setState(initialState);
     let reader: TraceReader | null = null;
     const timer = setTimeout(() => {
-      const its = new TraceReader(buildRequestPath(`/api/v1/traces/${encodeURIComponent(traceId)}`), {
-        onTrace: (opened) => {
-          if (opened.isComplete) setRead({ opened, reader: its, error: null });
+      const traceReader = new TraceReader(buildRequestPath(`/api/v1/traces/${encodeURIComponent(traceId)}`), {
+        onTrace: (loaded) => {
+          if (loaded.isComplete) setState({ loaded, reader: traceReader, error: null });
         },
-        onError: (error) => setRead({ ...nothing, error }),
+        onError: (error) => setState({ ...initialState, error }),
       });
-      reader = its;
-    }, afterMs);
+      reader = traceReader;
+    }, delayMs);
     return () => {
       clearTimeout(timer);
       reader?.close();
     };
   }, [traceId]);
-  return read;
+  return state;
 }

@@ -1,8 +1,8 @@
 /**
- * The rows of a trace. Names are elements, so that people can select them, have them read aloud, and find them in tests. All
- * bars are on one canvas, so that a zoom touches no element. The elements are made once and used again while scrolling.
+ * Renders the waterfall. Names are DOM elements, so that they can be selected, read by screen readers and found by
+ * tests. All bars are on one canvas, so that zooming touches no element. The elements are reused while scrolling.
  *
- * Preact does not take part here: the page gives a scene, and at most once a frame all of it is drawn.
+ * This bypasses Preact: the page supplies a scene, which is drawn at most once per frame.
  */
 import { chartFont, prepareCanvas, oncePerFrame } from '../charts/canvas.ts';
 import { rangeLength, computeTicks } from '../charts/range.ts';
@@ -12,120 +12,120 @@ import { Minimap } from './minimap.ts';
 import { RowElements } from './row-elements.ts';
 import type { Rows } from './rows.ts';
 import { rowHeight, type Scene } from './scene.ts';
-import { endOf } from './trace.ts';
+import { getEndNs } from './trace.ts';
 
-export interface Parts {
-  /** It scrolls. */
+export interface WaterfallElements {
   readonly scroller: HTMLElement;
-  /** As high as all rows together. */
-  readonly tall: HTMLElement;
+  /** Provides the scroll height of all rows. */
+  readonly spacer: HTMLElement;
   readonly names: HTMLElement;
   readonly bars: HTMLCanvasElement;
   readonly ruler: HTMLCanvasElement;
   readonly minimap: HTMLCanvasElement | null;
 }
 
-/** Browsers forget what is below some 17 million px. */
-const heightMax = 15_000_000;
+/** Browsers cap the height of an element at about 17 million px. */
+const maxScrollHeightPx = 15_000_000;
 const barTop = 6;
 const barHeight = 12;
-/** From dot to dot, where nothing was traced. */
-const dotPx = 6;
+/** Spacing of the dotted line that marks an untraced gap. */
+const dotSpacingPx = 6;
 
 export class Waterfall {
-  readonly #parts: Parts;
-  readonly #elements: RowElements;
+  readonly #dom: WaterfallElements;
+  readonly #rowElements: RowElements;
   readonly #minimap: Minimap | null;
   readonly #frame = oncePerFrame(() => this.#draw());
-  readonly #resized = new ResizeObserver(() => this.#resize());
+  readonly #resizeObserver = new ResizeObserver(() => this.#resize());
   #scene: Scene | null = null;
-  /** Of what scrolls, px. */
+  /** Height of the scroller, in px. */
   #height = 0;
 
-  constructor(parts: Parts) {
-    this.#parts = parts;
-    this.#elements = new RowElements(parts.names);
-    this.#minimap = parts.minimap === null ? null : new Minimap(parts.minimap);
-    parts.scroller.addEventListener('scroll', this.#frame.request, { passive: true });
-    this.#resized.observe(parts.scroller);
+  constructor(dom: WaterfallElements) {
+    this.#dom = dom;
+    this.#rowElements = new RowElements(dom.names);
+    this.#minimap = dom.minimap === null ? null : new Minimap(dom.minimap);
+    dom.scroller.addEventListener('scroll', this.#frame.request, { passive: true });
+    this.#resizeObserver.observe(dom.scroller);
   }
 
   close(): void {
     this.#frame.cancel();
-    this.#resized.disconnect();
-    this.#parts.scroller.removeEventListener('scroll', this.#frame.request);
+    this.#resizeObserver.disconnect();
+    this.#dom.scroller.removeEventListener('scroll', this.#frame.request);
   }
 
   show(scene: Scene): void {
-    const before = this.#scene;
-    const top = this.#topPx();
+    const previous = this.#scene;
+    const top = this.#getScrollTopPx();
     this.#scene = scene;
-    if (before?.rows !== scene.rows) {
-      const height = Math.min(heightMax, scene.rows.count * rowHeight + 12);
-      this.#parts.tall.style.height = `${height}px`;
-      if (before !== null && top > 0) this.#scrollTo(topAfter(before.rows, scene.rows, top));
+    if (previous?.rows !== scene.rows) {
+      const height = Math.min(maxScrollHeightPx, scene.rows.count * rowHeight + 12);
+      this.#dom.spacer.style.height = `${height}px`;
+      if (previous !== null && top > 0) this.#scrollTo(anchorScrollTop(previous.rows, scene.rows, top));
     }
     this.#frame.request();
   }
 
-  /** What a selected span says can take the place of its row, above all on phones. */
+  /** Keeps the selected row visible when the details panel covers it, which happens mostly on phones. */
   #resize(): void {
     const { cursor = -1 } = this.#scene ?? {};
-    const wasInSight = cursor >= 0 && isInSight(cursor, this.#topPx(), this.#height);
-    this.#height = this.#parts.scroller.clientHeight;
-    if (wasInSight) this.reveal(cursor);
+    const wasVisible = cursor >= 0 && isRowVisible(cursor, this.#getScrollTopPx(), this.#height);
+    this.#height = this.#dom.scroller.clientHeight;
+    if (wasVisible) this.reveal(cursor);
     this.#frame.request();
   }
 
-  /** How many rows fit on the screen. */
-  get page(): number {
-    return Math.max(1, Math.floor(this.#parts.scroller.clientHeight / rowHeight) - 1);
+  get rowsPerPage(): number {
+    return Math.max(1, Math.floor(this.#dom.scroller.clientHeight / rowHeight) - 1);
   }
 
-  /** The row at a height on the screen, or -1. */
-  rowAt(clientY: number): number {
-    const { top } = this.#parts.scroller.getBoundingClientRect();
-    const row = Math.floor((clientY - top + this.#topPx()) / rowHeight);
+  /** Returns the row at a viewport y coordinate, or -1. */
+  findRow(clientY: number): number {
+    const { top } = this.#dom.scroller.getBoundingClientRect();
+    const row = Math.floor((clientY - top + this.#getScrollTopPx()) / rowHeight);
     return this.#scene !== null && row >= 0 && row < this.#scene.rows.count ? row : -1;
   }
 
-  /** Scrolls until the row is on the screen, with some rows around it if it was far away. */
+  /** Scrolls the row into view, with some context around it if it was far away. */
   reveal(row: number): void {
-    const { scroller } = this.#parts;
+    const { scroller } = this.#dom;
     const height = scroller.clientHeight;
-    const top = this.#topPx();
-    if (isInSight(row, top, height)) return;
-    const at = row * rowHeight;
-    const isNear = at > top - 2 * rowHeight && at < top + height + 2 * rowHeight;
-    const wanted = isNear ? (at < top ? at : at + rowHeight - height) : at - height / 3;
-    this.#scrollTo(wanted);
+    const top = this.#getScrollTopPx();
+    if (isRowVisible(row, top, height)) return;
+    const rowTop = row * rowHeight;
+    const isNear = rowTop > top - 2 * rowHeight && rowTop < top + height + 2 * rowHeight;
+    const targetTop = isNear ? (rowTop < top ? rowTop : rowTop + rowHeight - height) : rowTop - height / 3;
+    this.#scrollTo(targetTop);
   }
 
   #scrollTo(topPx: number): void {
-    this.#parts.scroller.scrollTop = Math.max(0, topPx) * this.#scale();
+    this.#dom.scroller.scrollTop = Math.max(0, topPx) * this.#getScrollScale();
   }
 
-  /** px of the page for each px of the rows. It is less than 1 only for more rows than a browser can scroll. */
-  #scale(): number {
-    const { scroller, tall } = this.#parts;
+  /**
+   * Returns the ratio of scroll distance to row distance. It is below 1 only if the rows exceed `maxScrollHeightPx`.
+   */
+  #getScrollScale(): number {
+    const { scroller, spacer } = this.#dom;
     const height = (this.#scene?.rows.count ?? 0) * rowHeight + 12;
     const visible = scroller.clientHeight;
-    return height <= heightMax || height <= visible ? 1 : (tall.clientHeight - visible) / (height - visible);
+    return height <= maxScrollHeightPx || height <= visible ? 1 : (spacer.clientHeight - visible) / (height - visible);
   }
 
-  #topPx(): number {
-    return this.#parts.scroller.scrollTop / this.#scale();
+  #getScrollTopPx(): number {
+    return this.#dom.scroller.scrollTop / this.#getScrollScale();
   }
 
   #draw(): void {
     const scene = this.#scene;
     if (scene === null) return;
-    const { ruler, bars } = this.#parts;
-    const top = this.#topPx();
+    const { ruler, bars } = this.#dom;
+    const top = this.#getScrollTopPx();
     const { rows } = scene;
     const first = Math.max(0, Math.floor(top / rowHeight));
-    const last = Math.min(rows.count, Math.ceil((top + this.#parts.scroller.clientHeight) / rowHeight) + 1);
-    this.#elements.show(scene, first, last, top);
+    const last = Math.min(rows.count, Math.ceil((top + this.#dom.scroller.clientHeight) / rowHeight) + 1);
+    this.#rowElements.show(scene, first, last, top);
     this.#minimap?.draw(scene.trace, scene.range, scene);
     drawRuler(ruler, scene);
     const { ctx, width, height } = prepareCanvas(bars);
@@ -137,154 +137,157 @@ export class Waterfall {
   }
 }
 
-const isInSight = (row: number, topPx: number, heightPx: number): boolean =>
+const isRowVisible = (row: number, topPx: number, heightPx: number): boolean =>
   row * rowHeight >= topPx && (row + 1) * rowHeight <= topPx + heightPx;
 
-/** Where the first row on the screen that is still there stays in its place, after rows came or went. */
-export function topAfter(before: Rows, rows: Rows, topPx: number): number {
-  const placeOf = new Map(rows.span.map((span, row) => [`${span} ${rows.size[row]}`, row]));
-  for (let row = Math.floor(topPx / rowHeight); row < before.count; row += 1) {
-    const now = placeOf.get(`${before.span[row]} ${before.size[row]}`);
-    if (now !== undefined) return topPx + (now - row) * rowHeight;
+/**
+ * Scroll anchoring: returns the offset that keeps the first surviving visible row in place after rows are added or
+ * removed.
+ */
+export function anchorScrollTop(previous: Rows, rows: Rows, topPx: number): number {
+  const rowByKey = new Map(rows.span.map((span, row) => [`${span} ${rows.size[row]}`, row]));
+  for (let row = Math.floor(topPx / rowHeight); row < previous.count; row += 1) {
+    const newRow = rowByKey.get(`${previous.span[row]} ${previous.size[row]}`);
+    if (newRow !== undefined) return topPx + (newRow - row) * rowHeight;
   }
   return 0;
 }
 
-interface Place {
+interface RowGeometry {
   readonly top: number;
   readonly width: number;
-  /** px for each ns */
+  /** Pixels per nanosecond. */
   readonly scale: number;
 }
 
-function drawRow(pen: CanvasRenderingContext2D, scene: Scene, row: number, { top, width, scale }: Place): void {
-  const { trace, rows, range, palette, colours, path } = scene;
+function drawRow(ctx: CanvasRenderingContext2D, scene: Scene, row: number, { top, width, scale }: RowGeometry): void {
+  const { trace, rows, range, palette, colors, path } = scene;
   const { startNs, durationNs, isError, service } = trace;
   const size = rows.size[row] as number;
   const from = rows.from[row] as number;
   if (row === scene.cursor) {
-    pen.fillStyle = palette.chosen;
-    pen.fillRect(0, top, width, rowHeight);
+    ctx.fillStyle = palette.chosen;
+    ctx.fillRect(0, top, width, rowHeight);
   }
   const gap = rows.gaps.get(row);
   if (gap !== undefined) {
-    pen.fillStyle = palette.quiet;
-    const [begin, until] = [gap.fromNs, gap.untilNs].map((ns) => (ns - range.from) * scale) as [number, number];
-    const first = begin + Math.max(0, Math.ceil(-begin / dotPx)) * dotPx;
-    for (let at = first; at < Math.min(until, width); at += dotPx) pen.fillRect(at, top + barTop + barHeight / 2, 2, 2);
+    ctx.fillStyle = palette.quiet;
+    const [startX, endX] = [gap.fromNs, gap.untilNs].map((ns) => (ns - range.from) * scale) as [number, number];
+    const first = startX + Math.max(0, Math.ceil(-startX / dotSpacingPx)) * dotSpacingPx;
+    for (let position = first; position < Math.min(endX, width); position += dotSpacingPx)
+      ctx.fillRect(position, top + barTop + barHeight / 2, 2, 2);
     return;
   }
-  const colour = colours[service[rows.span[row] as number] as number] ?? palette.quiet;
-  const xOf = (ns: number): number => (ns - range.from) * scale;
+  const color = colors[service[rows.span[row] as number] as number] ?? palette.quiet;
+  const toX = (ns: number): number => (ns - range.from) * scale;
   let sumNs = 0;
   let failed = 0;
-  /** The last part of the row that is painted. */
-  let doneFrom = 0;
-  let doneTo = -1;
+  /** The most recently painted interval of the row. */
+  let paintedFrom = 0;
+  let paintedTo = -1;
   let rightmost = -Infinity;
   let leftmost = Infinity;
-  pen.fillStyle = colour;
-  for (let at = from; at < from + size; at += 1) {
-    const span = rows.members[at] as number;
+  ctx.fillStyle = color;
+  for (let position = from; position < from + size; position += 1) {
+    const span = rows.members[position] as number;
     sumNs += durationNs[span] as number;
     failed += isError[span] as number;
-    const left = xOf(startNs[span] as number);
-    const right = Math.max(left + 2, xOf(endOf(trace, span)));
+    const left = toX(startNs[span] as number);
+    const right = Math.max(left + 2, toX(getEndNs(trace, span)));
     leftmost = Math.min(leftmost, left);
     rightmost = Math.max(rightmost, right);
-    // Of a thousand calls, many end on a pixel that is painted already.
-    const isBeside = left >= doneFrom && left <= doneTo;
-    if ((isBeside && right <= doneTo) || right < 0 || left > width) continue;
-    const start = Math.max(isBeside ? doneTo : left, -2);
+    // In a large group, many calls fall on pixels that are already painted.
+    const isAdjacent = left >= paintedFrom && left <= paintedTo;
+    if ((isAdjacent && right <= paintedTo) || right < 0 || left > width) continue;
+    const start = Math.max(isAdjacent ? paintedTo : left, -2);
     const end = Math.min(right, width + 2);
-    pen.fillRect(start, top + barTop, end - start - (size > 1 && end - start > 3 ? 1 : 0), barHeight);
-    doneFrom = isBeside ? doneFrom : left;
-    doneTo = end;
+    ctx.fillRect(start, top + barTop, end - start - (size > 1 && end - start > 3 ? 1 : 0), barHeight);
+    paintedFrom = isAdjacent ? paintedFrom : left;
+    paintedTo = end;
   }
-  for (let at = from, done = -4; failed > 0 && at < from + size; at += 1) {
-    const span = rows.members[at] as number;
-    const left = xOf(startNs[span] as number);
-    if (isError[span] === 0 || left < done + 3 || left > width) continue;
-    pen.fillStyle = palette.error;
-    pen.fillRect(left, top + barTop - 2, 3, barHeight + 4);
-    done = left;
+  for (let position = from, lastMarkerX = -4; failed > 0 && position < from + size; position += 1) {
+    const span = rows.members[position] as number;
+    const left = toX(startNs[span] as number);
+    if (isError[span] === 0 || left < lastMarkerX + 3 || left > width) continue;
+    ctx.fillStyle = palette.error;
+    ctx.fillRect(left, top + barTop - 2, 3, barHeight + 4);
+    lastMarkerX = left;
   }
   if (size === 1) {
     const span = rows.span[row] as number;
-    const [begin, until] = [xOf(path.fromNs[span] as number), xOf(path.untilNs[span] as number)];
-    if (until > begin && until > 0 && begin < width) {
-      pen.fillStyle = palette.text;
-      pen.fillRect(
-        Math.max(0, begin),
+    const [startX, endX] = [toX(path.fromNs[span] as number), toX(path.untilNs[span] as number)];
+    if (endX > startX && endX > 0 && startX < width) {
+      ctx.fillStyle = palette.text;
+      ctx.fillRect(
+        Math.max(0, startX),
         top + barTop + barHeight + 1,
-        Math.max(1, Math.min(width, until) - Math.max(0, begin)),
+        Math.max(1, Math.min(width, endX) - Math.max(0, startX)),
         1,
       );
     }
   }
   const text = `${formatDuration(sumNs)}${size > 1 ? ' in all' : ''}`;
-  drawLabel(pen, text, { left: leftmost, right: rightmost, width, top, palette });
+  drawLabel(ctx, text, { left: leftmost, right: rightmost, width, top, palette });
 }
 
-/** The duration stands beside the bar, because no text can be read on all of its colours. */
+/** Draws the duration next to the bar, because no text color is readable on every service color. */
 function drawLabel(
-  pen: CanvasRenderingContext2D,
+  ctx: CanvasRenderingContext2D,
   text: string,
   { left, right, width, top, palette }: { left: number; right: number; width: number; top: number; palette: Palette },
 ): void {
   const middle = top + barTop + barHeight / 2 + 0.5;
-  pen.fillStyle = palette.quiet;
-  if (right < 0) pen.fillText(`◂ ${text}`, 4, middle);
+  ctx.fillStyle = palette.quiet;
+  if (right < 0) ctx.fillText(`◂ ${text}`, 4, middle);
   else if (left > width) {
-    const whole = `${text} ▸`;
-    pen.fillText(whole, width - 4 - pen.measureText(whole).width, middle);
+    const labelWithArrow = `${text} ▸`;
+    ctx.fillText(labelWithArrow, width - 4 - ctx.measureText(labelWithArrow).width, middle);
   } else {
-    const size = pen.measureText(text).width;
-    if (right + 6 + size < width) pen.fillText(text, right + 6, middle);
-    else if (left - 6 - size > 0) pen.fillText(text, left - 6 - size, middle);
+    const textWidth = ctx.measureText(text).width;
+    if (right + 6 + textWidth < width) ctx.fillText(text, right + 6, middle);
+    else if (left - 6 - textWidth > 0) ctx.fillText(text, left - 6 - textWidth, middle);
     else {
-      const at = Math.max(left, 0) + 4;
-      pen.fillStyle = palette.ground;
-      // The bar is seen on all sides, so that it does not look like two.
-      pen.beginPath();
-      pen.roundRect(at, top + barTop + 1, size + 8, barHeight - 2, 3);
-      pen.fill();
-      pen.fillStyle = palette.text;
-      pen.fillText(text, at + 4, middle);
+      const x = Math.max(left, 0) + 4;
+      ctx.fillStyle = palette.ground;
+      // Leave a border of the bar around the label, so that it does not appear split in two.
+      ctx.beginPath();
+      ctx.roundRect(x, top + barTop + 1, textWidth + 8, barHeight - 2, 3);
+      ctx.fill();
+      ctx.fillStyle = palette.text;
+      ctx.fillText(text, x + 4, middle);
     }
   }
 }
 
-const pxForTick = 110;
-/** On a phone, too, the first time alone would say nothing. */
-const ticksWanted = (width: number): number => Math.max(2, width / pxForTick);
+const tickSpacingPx = 110;
+/** At least two ticks even on a phone, because a single tick gives no scale. */
+const getTickCount = (width: number): number => Math.max(2, width / tickSpacingPx);
 
 function drawGrid(
-  pen: CanvasRenderingContext2D,
+  ctx: CanvasRenderingContext2D,
   size: { width: number; height: number },
   { range, palette }: Scene,
 ): void {
-  pen.fillStyle = palette.line;
-  for (const tick of computeTicks(range, ticksWanted(size.width)).ticks)
-    pen.fillRect(Math.round(((tick - range.from) / rangeLength(range)) * size.width), 0, 1, size.height);
+  ctx.fillStyle = palette.line;
+  for (const tick of computeTicks(range, getTickCount(size.width)).ticks)
+    ctx.fillRect(Math.round(((tick - range.from) / rangeLength(range)) * size.width), 0, 1, size.height);
 }
 
 export function drawRuler(canvas: HTMLCanvasElement, { range, palette }: Scene): void {
   const { ctx, width, height } = prepareCanvas(canvas);
   ctx.font = chartFont;
   ctx.textBaseline = 'middle';
-  const { step, ticks } = computeTicks(range, ticksWanted(width));
-  /** Where the text before ends. */
-  let doneTo = 0;
+  const { step, ticks } = computeTicks(range, getTickCount(width));
+  let lastLabelEnd = 0;
   for (const tick of ticks) {
-    const at = Math.round(((tick - range.from) / rangeLength(range)) * width);
+    const x = Math.round(((tick - range.from) / rangeLength(range)) * width);
     ctx.fillStyle = palette.faint;
-    ctx.fillRect(at, 0, 1, height);
+    ctx.fillRect(x, 0, 1, height);
     ctx.fillStyle = palette.quiet;
     const text = formatTick(tick, step);
-    const size = ctx.measureText(text).width;
-    const left = at + 5 + size <= width ? at + 5 : at - 5 - size;
-    if (left > doneTo) ctx.fillText(text, left, height / 2 + 0.5);
-    doneTo = left + size + 5;
+    const textWidth = ctx.measureText(text).width;
+    const left = x + 5 + textWidth <= width ? x + 5 : x - 5 - textWidth;
+    if (left > lastLabelEnd) ctx.fillText(text, left, height / 2 + 0.5);
+    lastLabelEnd = left + textWidth + 5;
   }
 }

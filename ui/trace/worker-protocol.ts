@@ -2,8 +2,8 @@
 import type { AgentRun } from './agents/agent-run.ts';
 import type { SpanDetails } from './span-details.ts';
 import type { Trace } from './trace.ts';
-import type { WaitPath } from './wait-path.ts';
-import type { WhatFailed } from './what-failed.ts';
+import type { CriticalPath } from './critical-path.ts';
+import type { FailureCause } from './failure-cause.ts';
 
 /** Provenance and completeness of a trace, from the response headers (docs/http.md). Embedded in saved traces. */
 export interface TraceSource {
@@ -29,9 +29,9 @@ export type WorkerRequest =
 export interface LoadedTrace {
   readonly kind: 'trace';
   readonly trace: Trace;
-  readonly path: WaitPath;
+  readonly path: CriticalPath;
   /** Null if no span failed. */
-  readonly failure: WhatFailed | null;
+  readonly failure: FailureCause | null;
   readonly source: TraceSource;
   /** False while more pages are loading. */
   readonly isComplete: boolean;

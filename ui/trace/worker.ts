@@ -1,30 +1,30 @@
 /**
- * Reads a trace beside the page: asks for its pages, turns them into columns, and keeps the bytes to answer questions about
- * single spans. The page gets the trace after each page of it, so that its first rows are there early.
+ * Web worker that loads a trace: fetches its pages, decodes them into columns, and keeps the bytes to serve requests
+ * for individual spans. It posts a partial trace early, so that the first rows appear quickly.
  */
 import { request, setAuthToken } from '../api.ts';
 import { buildAgentRun } from './agents/build-run.ts';
 import { decodeSpanDetails } from './span-details.ts';
 import { findSpans } from './find-spans.ts';
 import type { WorkerRequest, WorkerResponse, TraceSource } from './worker-protocol.ts';
-import { openedOf } from './opened.ts';
+import { buildLoadedTrace } from './loaded-trace.ts';
 import { SpanColumns } from './span-columns.ts';
 
-interface Scope {
+interface WorkerScope {
   addEventListener(type: 'message', listener: (event: MessageEvent<WorkerRequest>) => void): void;
-  postMessage(reply: WorkerResponse, transfer: readonly Transferable[]): void;
+  postMessage(response: WorkerResponse, transfer: readonly Transferable[]): void;
 }
-const scope = globalThis as unknown as Scope;
+const scope = globalThis as unknown as WorkerScope;
 const columns = new SpanColumns();
-/** The page shows the first rows when this many spans were read. */
-const spansOfFirstRows = 1_000;
-/** One after the other, they are a message with all spans. */
+/** The partial trace is posted once this many spans have been decoded. */
+const firstBatchSpans = 1_000;
+/** Concatenated, the pages form one protobuf message with all spans. */
 const pages: Uint8Array<ArrayBuffer>[] = [];
 
 scope.addEventListener('message', ({ data }) => {
   if (data.kind === 'open') {
     setAuthToken(data.token);
-    void open(data.path);
+    void loadTrace(data.path);
   } else if (data.kind === 'details')
     scope.postMessage(
       { kind: 'details', requestId: data.requestId, details: decodeSpanDetails(columns, data.span) },
@@ -37,26 +37,29 @@ scope.addEventListener('message', ({ data }) => {
   else scope.postMessage({ kind: 'bytes', requestId: data.requestId, bytes: new Blob(pages) }, []);
 });
 
-async function open(first: string): Promise<void> {
+async function loadTrace(firstPath: string): Promise<void> {
   const askedMs = Date.now();
   try {
-    let earlier: TraceSource | null = null;
-    let hasRows = false;
-    for (let next: Promise<Page> | null = pageAt(first); next !== null;) {
-      const { headers, bytes, path }: Page = await next;
-      // It is on its way while this page is read.
-      next = path === null ? null : pageAt(path);
+    let previousSource: TraceSource | null = null;
+    let hasSentFirstBatch = false;
+    for (let next: Promise<Page> | null = fetchPage(firstPath); next !== null;) {
+      const { headers, bytes, nextPath }: Page = await next;
+      // Prefetch the next page while decoding this one.
+      next = nextPath === null ? null : fetchPage(nextPath);
       pages.push(bytes);
-      const now = sourceOf(headers, askedMs);
-      const source: TraceSource = { ...(earlier ?? now), hasExpired: now.hasExpired || earlier?.hasExpired === true };
-      earlier = source;
-      // The first rows come early, and the rest when all of it is there.
-      for (const _ of columns.adding(bytes))
-        if (!hasRows && columns.count >= spansOfFirstRows) {
-          hasRows = true;
-          send(source, false);
+      const pageSource = parseSourceHeaders(headers, askedMs);
+      const source: TraceSource = {
+        ...(previousSource ?? pageSource),
+        hasExpired: pageSource.hasExpired || previousSource?.hasExpired === true,
+      };
+      previousSource = source;
+      // Post once with the first rows, and once more when the trace is complete.
+      for (const _ of columns.addIncrementally(bytes))
+        if (!hasSentFirstBatch && columns.count >= firstBatchSpans) {
+          hasSentFirstBatch = true;
+          postTrace(source, false);
         }
-      if (next === null) send(source, true);
+      if (next === null) postTrace(source, true);
     }
   } catch (error) {
     const code = error instanceof Error && 'code' in error ? String(error.code) : 'unknown';
@@ -67,18 +70,18 @@ async function open(first: string): Promise<void> {
 interface Page {
   readonly headers: Headers;
   readonly bytes: Uint8Array<ArrayBuffer>;
-  /** Of the next page; null: this is the last one. */
-  readonly path: string | null;
+  /** Null on the last page. */
+  readonly nextPath: string | null;
 }
 
-async function pageAt(at: string): Promise<Page> {
-  const response = await request(at, { headers: { accept: 'application/x-protobuf' } });
+async function fetchPage(pagePath: string): Promise<Page> {
+  const response = await request(pagePath, { headers: { accept: 'application/x-protobuf' } });
   const { headers } = response;
   const bytes = new Uint8Array(await response.arrayBuffer());
-  return { headers, bytes, path: /<([^>]+)>; rel="next"/.exec(headers.get('link') ?? '')?.[1] ?? null };
+  return { headers, bytes, nextPath: /<([^>]+)>; rel="next"/.exec(headers.get('link') ?? '')?.[1] ?? null };
 }
 
-function sourceOf(headers: Headers, askedMs: number): TraceSource {
+function parseSourceHeaders(headers: Headers, askedMs: number): TraceSource {
   return {
     node: headers.get('quorate-node') ?? '',
     mode: headers.get('quorate-mode') ?? '',
@@ -90,9 +93,9 @@ function sourceOf(headers: Headers, askedMs: number): TraceSource {
   };
 }
 
-function send(source: TraceSource, isWhole: boolean): void {
-  const opened = openedOf(columns, source, isWhole);
-  const columnsOfBoth: unknown[] = Object.values({ ...opened.trace, ...opened.path });
-  const buffers = columnsOfBoth.flatMap((value) => (ArrayBuffer.isView(value) ? [value.buffer as ArrayBuffer] : []));
-  scope.postMessage(opened, buffers);
+function postTrace(source: TraceSource, isComplete: boolean): void {
+  const loaded = buildLoadedTrace(columns, source, isComplete);
+  const fields: unknown[] = Object.values({ ...loaded.trace, ...loaded.path });
+  const buffers = fields.flatMap((value) => (ArrayBuffer.isView(value) ? [value.buffer as ArrayBuffer] : []));
+  scope.postMessage(loaded, buffers);
 }

@@ -2,13 +2,13 @@
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { none, type Trace } from '../../../ui/trace/trace.ts';
-import { waitPathOf } from '../../../ui/trace/wait-path.ts';
+import { computeCriticalPath } from '../../../ui/trace/critical-path.ts';
 import { billOf, type Line, type Side, worthReading } from '../../../ui/views/compare/bill.ts';
 import { commonLength, surroundingsOf } from '../../../ui/views/compare/place.ts';
 import { differenceSentence } from '../../../ui/views/compare/words.ts';
 import { type SpanWords, traceOf } from '../trace/pages.ts';
 
-const sideOf = (trace: Trace): Side => ({ trace, path: waitPathOf(trace) });
+const sideOf = (trace: Trace): Side => ({ trace, path: computeCriticalPath(trace) });
 const side = (...spans: SpanWords[]): Side => sideOf(traceOf(...spans));
 const root = { id: 1, from: 0, service: 'shop', name: 'Order' };
 const query = { service: 'db', name: 'SELECT' };

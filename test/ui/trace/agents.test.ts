@@ -6,7 +6,7 @@ import { findStepForSpan, getEnclosingTools } from '../../../ui/trace/agents/ste
 import { buildAgentRun } from '../../../ui/trace/agents/build-run.ts';
 import { summarizeRun } from '../../../ui/trace/agents/run-summary.ts';
 import { SpanColumns } from '../../../ui/trace/span-columns.ts';
-import { spanWithId, treeOf } from '../../../ui/trace/trace.ts';
+import { findSpanById, buildTrace } from '../../../ui/trace/trace.ts';
 import { type FormName, formNames } from '../../support/agents/forms.ts';
 import { Talk } from '../../support/agents/talk.ts';
 import { SeededRandom } from '../../support/seeded-random.ts';
@@ -132,9 +132,9 @@ test('a large trace is read up to a limit, and says how much is left', () => {
 
 test('a span that is no step belongs to the step around it', () => {
   const columns = turnsOf('semconv')[1] as SpanColumns;
-  const [run, trace] = [runOf(columns), treeOf(columns)];
+  const [run, trace] = [runOf(columns), buildTrace(columns)];
   const place = run.steps.findIndex(({ inside }) => inside !== -1);
-  const step = spanWithId(trace, run.steps[place]?.spanId ?? '');
+  const step = findSpanById(trace, run.steps[place]?.spanId ?? '');
   expect([findStepForSpan(run, trace, step), findStepForSpan(run, trace, -1)]).toEqual([place, -1]);
   expect(getEnclosingTools(run, place)).toEqual([run.steps[place]?.inside]);
 });

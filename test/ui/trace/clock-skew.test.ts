@@ -1,7 +1,7 @@
 /** Spans from a machine with a wrong clock. */
 import { expect, test } from 'vitest';
 import { adjustClockSkew, undoSkewAdjustment, summarizeSkew } from '../../../ui/trace/clock-skew.ts';
-import { childrenOf, sentNsOf, type Trace } from '../../../ui/trace/trace.ts';
+import { iterateChildren, getReportedStartNs, type Trace } from '../../../ui/trace/trace.ts';
 import { originMs, traceOf } from './pages.ts';
 
 const starts = ({ startNs }: Trace): number[] => Array.from(startNs, (ns) => ns / 1e6);
@@ -35,7 +35,7 @@ test('a request of 220 ms takes 220 ms, however wrong the clocks are', () => {
   expect(trace).toMatchObject({ lengthNs: 220e6, originNs: BigInt(originMs) * 1_000_000n });
   expect(starts(trace)).toEqual([0, 10, 110, 20, 120]);
   // Logs are found by the clock of the machine.
-  expect(sentNsOf(trace, 4)).toBe(BigInt(originMs + 90_120) * 1_000_000n);
+  expect(getReportedStartNs(trace, 4)).toBe(BigInt(originMs + 90_120) * 1_000_000n);
   expect(undoSkewAdjustment(trace)).toEqual(sent);
 });
 
@@ -47,7 +47,7 @@ test('siblings stay in the order in which they began', () => {
       { id: 3, parent: 1, from: -50, to: -10, service: 'b' },
     ),
   );
-  expect([...childrenOf(trace, 0)]).toEqual([1, 2]);
+  expect([...iterateChildren(trace, 0)]).toEqual([1, 2]);
 });
 
 test('a message is taken after it was sent', () => {

@@ -3,12 +3,12 @@ import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { hitTest, getStem } from '../../../ui/trace/flame/draw-flame.ts';
 import { boxHeight, computeFlameLayout } from '../../../ui/trace/flame/flame-layout.ts';
-import { type Folding, rowsOf } from '../../../ui/trace/rows.ts';
-import { endOf, nameOf, none, type Trace } from '../../../ui/trace/trace.ts';
+import { type ExpansionState, buildRows } from '../../../ui/trace/rows.ts';
+import { getEndNs, getSpanName, none, type Trace } from '../../../ui/trace/trace.ts';
 import { traceOf } from './pages.ts';
 
-const folding = (trace: Trace, openGroups: readonly number[] = []): Folding => ({
-  ...{ open: new Uint8Array(trace.count).fill(1), isGrouped: true, kept: null },
+const folding = (trace: Trace, openGroups: readonly number[] = []): ExpansionState => ({
+  ...{ open: new Uint8Array(trace.count).fill(1), isGrouped: true, visible: null },
   openGroups: new Set(openGroups),
 });
 
@@ -20,9 +20,13 @@ test('a call touches its caller, and calls side by side have a gap between them,
     { id: 4, parent: 1, from: 30, to: 60, name: 'bank' },
     { id: 5, parent: 1, from: 70, to: 90, name: 'mail' },
   );
-  const rows = rowsOf(trace, folding(trace));
+  const rows = buildRows(trace, folding(trace));
   const layout = computeFlameLayout(trace, rows);
-  const drawn = rows.span.map((span, row) => [nameOf(trace, span), layout.top[row], getStem({ rows, layout }, row)]);
+  const drawn = rows.span.map((span, row) => [
+    getSpanName(trace, span),
+    layout.top[row],
+    getStem({ rows, layout }, row),
+  ]);
   expect(drawn).toEqual([
     ['order', 0, null],
     ['stock', 21, null],
@@ -39,8 +43,8 @@ test('a call touches its caller, and calls side by side have a gap between them,
 test('repeated calls are at one height, and unfolded ones stand in their place', () => {
   const call = (id: number) => ({ id, parent: 1, from: 10 * id, to: 10 * id + 5, name: 'read' });
   const trace = traceOf({ id: 1, from: 0, to: 100, name: 'order' }, call(2), call(3), call(4));
-  expect([...computeFlameLayout(trace, rowsOf(trace, folding(trace))).top]).toEqual([0, 21]);
-  expect([...computeFlameLayout(trace, rowsOf(trace, folding(trace, [1]))).top]).toEqual([0, none, 21, 21, 21]);
+  expect([...computeFlameLayout(trace, buildRows(trace, folding(trace))).top]).toEqual([0, 21]);
+  expect([...computeFlameLayout(trace, buildRows(trace, folding(trace, [1]))).top]).toEqual([0, none, 21, 21, 21]);
 });
 
 test('boxes never overlap, whatever the spans are', () => {
@@ -48,7 +52,7 @@ test('boxes never overlap, whatever the spans are', () => {
   fc.assert(
     fc.property(fc.array(word, { maxLength: 20 }), (words) => {
       const trace = traceOf(...words.map((one, at) => ({ ...one, id: at + 1, name: `${at}` })));
-      const rows = rowsOf(trace, folding(trace));
+      const rows = buildRows(trace, folding(trace));
       const { top } = computeFlameLayout(trace, rows);
       for (const [row, span] of rows.span.entries())
         for (const [other, after] of rows.span.entries())
@@ -58,7 +62,8 @@ test('boxes never overlap, whatever the spans are', () => {
             trace.startNs[after] !== trace.startNs[span]
           )
             expect(
-              endOf(trace, span) <= (trace.startNs[after] ?? 0) || endOf(trace, after) <= (trace.startNs[span] ?? 0),
+              getEndNs(trace, span) <= (trace.startNs[after] ?? 0) ||
+                getEndNs(trace, after) <= (trace.startNs[span] ?? 0),
             ).toBe(true);
     }),
   );

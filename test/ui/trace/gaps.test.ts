@@ -1,13 +1,17 @@
 /** Times in which a call was to be expected, and nothing was traced. */
 import { expect, test } from 'vitest';
 import { findGaps } from '../../../ui/trace/gaps.ts';
-import { firstFolding, rowsOf } from '../../../ui/trace/rows.ts';
-import { waitPathOf } from '../../../ui/trace/wait-path.ts';
+import { computeInitialExpansion, buildRows } from '../../../ui/trace/rows.ts';
+import { computeCriticalPath } from '../../../ui/trace/critical-path.ts';
 import { type SpanWords, traceOf } from './pages.ts';
 
 const gaps = (...spans: SpanWords[]): unknown[] => {
   const trace = traceOf(...spans);
-  return findGaps(trace, waitPathOf(trace)).map(({ span, fromNs, untilNs }) => [span, fromNs / 1e6, untilNs / 1e6]);
+  return findGaps(trace, computeCriticalPath(trace)).map(({ span, fromNs, untilNs }) => [
+    span,
+    fromNs / 1e6,
+    untilNs / 1e6,
+  ]);
 };
 const root = { id: 1, from: 0, to: 100 };
 
@@ -47,8 +51,8 @@ test('a gap is a row among the calls, in the order of time', () => {
     { id: 2, parent: 1, from: 0, to: 30, name: 'a' },
     { id: 3, parent: 1, from: 70, to: 100, name: 'b' },
   );
-  const path = waitPathOf(trace);
-  const rows = rowsOf(trace, { ...firstFolding(trace, path), gaps: findGaps(trace, path) });
+  const path = computeCriticalPath(trace);
+  const rows = buildRows(trace, { ...computeInitialExpansion(trace, path), gaps: findGaps(trace, path) });
   expect([rows.span, rows.size, rows.depth]).toEqual([
     [0, 1, 0, 2],
     [1, 1, 0, 1],

@@ -1,6 +1,6 @@
 /** Makes pages of traces from a few words for each span, as a node would answer them. */
 import { SpanColumns } from '../../../ui/trace/span-columns.ts';
-import { type Trace, treeOf } from '../../../ui/trace/trace.ts';
+import { type Trace, buildTrace } from '../../../ui/trace/trace.ts';
 import { bytesField, type Encoded, fixed64Field, messageField, varintField } from '../../support/protobuf-writer.ts';
 import { attribute } from '../../support/shop-model.ts';
 
@@ -91,4 +91,4 @@ export function columnsOf(...pages: readonly (readonly SpanWords[])[]): SpanColu
   return columns;
 }
 
-export const traceOf = (...spans: readonly SpanWords[]): Trace => treeOf(columnsOf(spans));
+export const traceOf = (...spans: readonly SpanWords[]): Trace => buildTrace(columnsOf(spans));

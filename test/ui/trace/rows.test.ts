@@ -1,16 +1,16 @@
 /** Which rows a trace has, folded and unfolded. */
 import { expect, test } from 'vitest';
 import {
-  firstFolding,
-  type Folding,
-  revealing,
-  rowOf,
+  computeInitialExpansion,
+  type ExpansionState,
+  expandToSpan,
+  findRowForSpan,
   type Rows,
-  rowsOf,
+  buildRows,
   withAncestors,
 } from '../../../ui/trace/rows.ts';
-import { nameOf, type Trace } from '../../../ui/trace/trace.ts';
-import { waitPathOf } from '../../../ui/trace/wait-path.ts';
+import { getSpanName, type Trace } from '../../../ui/trace/trace.ts';
+import { computeCriticalPath } from '../../../ui/trace/critical-path.ts';
 import { type SpanWords, traceOf } from './pages.ts';
 
 const calls = (count: number, words: Omit<SpanWords, 'from' | 'to'>): SpanWords[] =>
@@ -23,13 +23,13 @@ const calls = (count: number, words: Omit<SpanWords, 'from' | 'to'>): SpanWords[
 const drawn = (trace: Trace, { count, span, depth, size }: Rows): string[] =>
   Array.from({ length: count }, (_, row) => {
     const times = size[row] === 1 ? '' : ` x${size[row]}`;
-    return '  '.repeat(depth[row] ?? 0) + nameOf(trace, span[row] ?? 0) + times;
+    return '  '.repeat(depth[row] ?? 0) + getSpanName(trace, span[row] ?? 0) + times;
   });
-const unfolded = (trace: Trace): Folding => ({
+const unfolded = (trace: Trace): ExpansionState => ({
   open: new Uint8Array(trace.count).fill(1),
   openGroups: new Set(),
   isGrouped: true,
-  kept: null,
+  visible: null,
 });
 
 const shop = traceOf(
@@ -40,8 +40,8 @@ const shop = traceOf(
 );
 
 test('repeated calls share a row, where the first of them is', () => {
-  expect(drawn(shop, rowsOf(shop, unfolded(shop)))).toEqual(['order', '  read x4', '  write', '  write']);
-  const each = rowsOf(shop, { ...unfolded(shop), isGrouped: false });
+  expect(drawn(shop, buildRows(shop, unfolded(shop)))).toEqual(['order', '  read x4', '  write', '  write']);
+  const each = buildRows(shop, { ...unfolded(shop), isGrouped: false });
   expect(drawn(shop, each)).toEqual([
     'order',
     '  read',
@@ -57,14 +57,14 @@ test('repeated calls share a row, where the first of them is', () => {
 test('a span inside a group gets a row when it is asked for', () => {
   const lock = shop.count - 1;
   const closed = { ...unfolded(shop), open: new Uint8Array(shop.count) };
-  expect(rowOf(rowsOf(shop, closed), lock)).toBe(-1);
-  const rows = rowsOf(shop, revealing(shop, closed, lock));
-  expect(drawn(shop, rows)[rowOf(rows, lock)]).toBe('      lock');
+  expect(findRowForSpan(buildRows(shop, closed), lock)).toBe(-1);
+  const rows = buildRows(shop, expandToSpan(shop, closed, lock));
+  expect(drawn(shop, rows)[findRowForSpan(rows, lock)]).toBe('      lock');
 });
 
 test('only errors, with all that is above them', () => {
-  const kept = withAncestors(shop, (span) => shop.isError[span] === 1);
-  expect(drawn(shop, rowsOf(shop, { ...unfolded(shop), kept }))).toEqual(['order', '  read', '    lock']);
+  const visible = withAncestors(shop, (span) => shop.isError[span] === 1);
+  expect(drawn(shop, buildRows(shop, { ...unfolded(shop), visible }))).toEqual(['order', '  read', '    lock']);
 });
 
 test('a large trace opens with few rows, where the time went', () => {
@@ -80,7 +80,7 @@ test('a large trace opens with few rows, where the time went', () => {
     })),
     { id: 90, parent: 51, from: 0, to: 900, name: 'slow' },
   );
-  const names = drawn(trace, rowsOf(trace, firstFolding(trace, waitPathOf(trace))));
+  const names = drawn(trace, buildRows(trace, computeInitialExpansion(trace, computeCriticalPath(trace))));
   expect(names).toContain('    slow');
   expect(names.length).toBeLessThanOrEqual(80);
 });

@@ -1,13 +1,13 @@
 /** The trace before and after, found by searches that give the newest first. */
 import { expect, test } from 'vitest';
-import { type Search, traceAfter, traceBefore } from '../../../ui/trace/same-operation.ts';
+import { type SearchFunction, findNextTrace, findPreviousTrace } from '../../../ui/trace/same-operation.ts';
 
 const root = { service: 'shop', name: 'Order', startNs: 1_800_000_000_000_000_000n };
 
 /** A node with traces that began at these times, and were named so. */
-function nodeWith(starts: readonly bigint[]): { readonly search: Search; readonly asked: () => number } {
+function nodeWith(starts: readonly bigint[]): { readonly search: SearchFunction; readonly asked: () => number } {
   let asked = 0;
-  const search: Search = async ({ from, to, limit }) => {
+  const search: SearchFunction = async ({ from, to, limit }) => {
     asked += 1;
     const found = starts.filter((start) => start >= from && start <= to).toSorted((a, b) => (a > b ? -1 : 1));
     return {
@@ -27,13 +27,13 @@ test.each([
   const starts = offsets.map((offset) => root.startNs + offset);
   const { search, asked } = nodeWith(starts);
   const after = starts.filter((start) => start > root.startNs).toSorted((a, b) => (a < b ? -1 : 1))[0];
-  expect(await traceAfter(root, root.startNs + 10n * hour, search)).toBe(after === undefined ? null : String(after));
+  expect(await findNextTrace(root, root.startNs + 10n * hour, search)).toBe(after === undefined ? null : String(after));
   expect(asked()).toBeLessThan(10);
   const before = starts.filter((start) => start < root.startNs).toSorted((a, b) => (a > b ? -1 : 1))[0];
-  expect(await traceBefore(root, search)).toBe(String(before));
+  expect(await findPreviousTrace(root, search)).toBe(String(before));
 });
 
 test('many that began at the same moment end the search, too', async () => {
   const { search } = nodeWith(Array<bigint>(200).fill(root.startNs + 5n));
-  expect(await traceAfter(root, root.startNs + hour, search)).toBe(String(root.startNs + 5n));
+  expect(await findNextTrace(root, root.startNs + hour, search)).toBe(String(root.startNs + 5n));
 });

@@ -2,21 +2,21 @@
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import {
-  callOf,
-  mainRoot,
-  nameOf,
+  formatCall,
+  findMainRoot,
+  getSpanName,
   none,
-  serviceOf,
-  spanIdOf,
-  spanWithId,
+  getServiceName,
+  getSpanId,
+  findSpanById,
   type Trace,
-  treeOf,
+  buildTrace,
 } from '../../../ui/trace/trace.ts';
 import { columnsOf, originMs, type SpanWords, traceOf } from './pages.ts';
 
 /** The tree as text: two spaces for each level, and the id of the span. */
 const drawn = (trace: Trace): string[] =>
-  Array.from(trace.order, (span) => '  '.repeat(trace.depth[span] ?? 0) + Number.parseInt(spanIdOf(trace, span), 16));
+  Array.from(trace.order, (span) => '  '.repeat(trace.depth[span] ?? 0) + Number.parseInt(getSpanId(trace, span), 16));
 
 test('spans stand below their parents, in the order in which they began', () => {
   const trace = traceOf(
@@ -32,14 +32,14 @@ test('spans stand below their parents, in the order in which they began', () => 
     lengthNs: 100e6,
     missingParents: 0,
   });
-  const root = spanWithId(trace, '0000000000000001');
-  expect([serviceOf(trace, 0), nameOf(trace, 1), trace.errorsBelow[root]]).toEqual(['cart', 'first', 1]);
+  const root = findSpanById(trace, '0000000000000001');
+  expect([getServiceName(trace, 0), getSpanName(trace, 1), trace.descendantErrors[root]]).toEqual(['cart', 'first', 1]);
 });
 
 test('a span that is on two pages counts once, and two spans with one id stay two', () => {
   const root = { id: 1, from: 0, to: 9 };
-  expect(treeOf(columnsOf([root], [root, { id: 2, parent: 1, from: 1, to: 2 }])).count).toBe(2);
-  expect(treeOf(columnsOf([root], [{ ...root, name: 'other' }])).count).toBe(2);
+  expect(buildTrace(columnsOf([root], [root, { id: 2, parent: 1, from: 1, to: 2 }])).count).toBe(2);
+  expect(buildTrace(columnsOf([root], [{ ...root, name: 'other' }])).count).toBe(2);
 });
 
 test.each<[string, SpanWords[], string[]]>([
@@ -122,7 +122,7 @@ test('calls to different servers are different calls, and say where they went', 
     { ...call, id: 5, name: 'POST bank.example/charges', ...to('bank.example') },
     { ...call, id: 6, name: 'process', kind: 5, attributes: { 'messaging.destination.name': 'orders' } },
   );
-  expect(Array.from(trace.operation, (_, span) => callOf(trace, span))).toEqual([
+  expect(Array.from(trace.operation, (_, span) => formatCall(trace, span))).toEqual([
     'work',
     'GET → bureau.example',
     'GET → customers',
@@ -131,11 +131,11 @@ test('calls to different servers are different calls, and say where they went', 
     'process ← orders',
   ]);
   expect([...trace.operation]).toEqual([0, 1, 2, 2, 3, 4]);
-  expect(trace.operations).toBe(5);
+  expect(trace.operationCount).toBe(5);
 });
 
 test('of several roots, the first stands for the trace, as in lists', () => {
-  expect(mainRoot(traceOf({ id: 1, from: 5, to: 90 }, { id: 2, from: 0, to: 9 }))).toBe(1);
+  expect(findMainRoot(traceOf({ id: 1, from: 5, to: 90 }, { id: 2, from: 0, to: 9 }))).toBe(1);
   const orphans = traceOf({ id: 1, parent: 8, from: 5, to: 90 }, { id: 2, parent: 9, from: 0, to: 9 });
-  expect(mainRoot(orphans)).toBe(0);
+  expect(findMainRoot(orphans)).toBe(0);
 });

@@ -6,7 +6,7 @@ import { tagOf, WireReader, wireTypes } from '../../../src/otlp/wire.ts';
 import { findLastField, scanFields } from '../protobuf-fields.ts';
 import { getMessages, type Message, readMessage, getString } from '../protobuf-message.ts';
 import type { Envelope, SpanColumns } from '../span-columns.ts';
-import { isSame } from '../texts.ts';
+import { bytesEqual } from '../string-table.ts';
 
 type AttributeValue = TurnSpan['attributes'][number][1];
 
@@ -40,10 +40,10 @@ function encodeUtf8(text: string): Uint8Array {
  * Whether the trace contains a model or tool call. This runs for every trace, so it decodes only values of matching
  * keys.
  */
-export function hasAgentCalls({ count, envelopes, of }: SpanColumns): boolean {
+export function hasAgentCalls({ count, envelopes, arrays }: SpanColumns): boolean {
   for (let span = 0; span < count; span += 1) {
-    const { page } = envelopes[of.envelope[span] as number] as Envelope;
-    const reader = new WireReader(page, of.start[span], of.end[span]);
+    const { page } = envelopes[arrays.envelope[span] as number] as Envelope;
+    const reader = new WireReader(page, arrays.start[span], arrays.end[span]);
     for (const [start, end] of scanFields(reader, attributesTag)) if (isCallAttribute(page, start, end)) return true;
   }
   return false;
@@ -53,7 +53,7 @@ function isCallAttribute(page: Uint8Array, start: number, end: number): boolean 
   // Fast path: the key is the first field, and its length rules out nearly all attributes.
   if (page[start] === keyTag && !callMarkersByKeyLength.has(page[start + 1] as number)) return false;
   const [from, to] = findLastField(new WireReader(page, start, end), keyTag);
-  const marker = callMarkersByKeyLength.get(to - from)?.find(({ key }) => isSame(key, page, from, to));
+  const marker = callMarkersByKeyLength.get(to - from)?.find(({ key }) => bytesEqual(key, page, from, to));
   if (marker === undefined) return false;
   const value = readMessage(
     anyValue,
@@ -70,32 +70,32 @@ export interface AgentSpans {
 
 /** Decodes spans in start order, up to `maxBytes`. The limit is needed because each model call repeats the history. */
 export function decodeAgentSpans(columns: SpanColumns, maxBytes: number): AgentSpans {
-  const { count, of } = columns;
+  const { count, arrays } = columns;
   const ordered = Array.from({ length: count }, (_, span) => span).sort(
     (a, b) =>
-      (of.startHigh[a] as number) - (of.startHigh[b] as number) ||
-      (of.startLow[a] as number) - (of.startLow[b] as number) ||
+      (arrays.startHigh[a] as number) - (arrays.startHigh[b] as number) ||
+      (arrays.startLow[a] as number) - (arrays.startLow[b] as number) ||
       a - b,
   );
   const spans: TurnSpan[] = [];
   let bytes = 0;
   for (const span of ordered) {
-    bytes += (of.end[span] as number) - (of.start[span] as number);
+    bytes += (arrays.end[span] as number) - (arrays.start[span] as number);
     if (bytes > maxBytes && spans.length > 0) break;
     spans.push(decodeSpan(columns, span));
   }
   return { spans, unreadCount: count - spans.length };
 }
 
-function decodeSpan({ envelopes, of, texts }: SpanColumns, span: number): TurnSpan {
-  const { page, service } = envelopes[of.envelope[span] as number] as Envelope;
-  const decoded = readMessage(spanSchema, new WireReader(page, of.start[span], of.end[span]));
+function decodeSpan({ envelopes, arrays, strings }: SpanColumns, span: number): TurnSpan {
+  const { page, service } = envelopes[arrays.envelope[span] as number] as Envelope;
+  const decoded = readMessage(spanSchema, new WireReader(page, arrays.start[span], arrays.end[span]));
   const status = (decoded['status'] as Message | undefined) ?? {};
   return {
     spanId: getString(decoded, 'spanId'),
     parentSpanId: getString(decoded, 'parentSpanId'),
     name: getString(decoded, 'name'),
-    resource: { serviceName: texts.all[service] ?? '' },
+    resource: { serviceName: strings.all[service] ?? '' },
     startTimeUnixNano: (decoded['startTimeUnixNano'] as bigint | undefined) ?? 0n,
     endTimeUnixNano: (decoded['endTimeUnixNano'] as bigint | undefined) ?? 0n,
     attributes: decodeAttributes(decoded, 'attributes'),

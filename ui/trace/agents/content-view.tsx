@@ -1,9 +1,9 @@
 /** Renders one piece of a transcript line. */
 import { useMemo, useState } from 'preact/hooks';
 import { quote } from '../../search-box/query-syntax.ts';
-import { JsonText } from '../values/json-text.ts';
-import { Text } from '../values/long-text.tsx';
-import { Structure } from '../values/structure.tsx';
+import { JsonIndex } from '../values/json-index.ts';
+import { TextValue } from '../values/text-value.tsx';
+import { JsonTree } from '../values/json-tree.tsx';
 import type { LineContent } from './agent-run.ts';
 
 interface ContentViewProps {
@@ -28,7 +28,7 @@ export function ContentView(props: ContentViewProps) {
           <b>
             <bdi>{content.name}</bdi>
           </b>{' '}
-          {text === '' ? null : <Text name="" text={text} pattern={pattern} />}
+          {text === '' ? null : <TextValue name="" text={text} pattern={pattern} />}
         </div>
       );
     case 'fold':
@@ -51,7 +51,7 @@ export function ContentView(props: ContentViewProps) {
     default:
       return (
         <div class={content.kind}>
-          <Text name="" text={text} pattern={pattern} />
+          <TextValue name="" text={text} pattern={pattern} />
         </div>
       );
   }
@@ -60,13 +60,15 @@ export function ContentView(props: ContentViewProps) {
 const maxQueryChars = 200;
 
 function JsonValue({ text, pattern }: { readonly text: string; readonly pattern: RegExp | null }) {
-  const json = useMemo(() => JsonText.of(text), [text]);
+  const json = useMemo(() => JsonIndex.parse(text), [text]);
   return json === null ? null : (
-    <Structure
+    <JsonTree
       key={pattern?.source}
       json={json}
       pattern={pattern}
-      queryOf={(source, value) => `text:${quote(source.textOf(source.leavesOf(value, 1)[0] ?? value, maxQueryChars))}`}
+      buildQuery={(source, value) =>
+        `text:${quote(source.getText(source.getLeaves(value, 1)[0] ?? value, maxQueryChars))}`
+      }
     />
   );
 }

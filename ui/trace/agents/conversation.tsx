@@ -5,21 +5,21 @@ import { useEffect, useMemo, useRef, useState } from 'preact/hooks';
 import { pluralize, formatDuration } from '../../format.ts';
 import { useShortcuts } from '../../shortcuts.ts';
 import { showToast } from '../../shell/clipboard.ts';
-import type { DrawingProps } from '../rows-view.tsx';
-import { none, spanWithId, type Trace } from '../trace.ts';
-import { patternOf } from '../values/filter.ts';
+import type { VisualizationProps } from '../waterfall-view.tsx';
+import { none, findSpanById, type Trace } from '../trace.ts';
+import { compileFilter } from '../values/filter.ts';
 import type { AgentRun } from './agent-run.ts';
 import { findStepForSpan, getEnclosingTools } from './step-lookup.ts';
 import { ContentView } from './content-view.tsx';
 
-export interface ConversationProps extends DrawingProps {
+export interface ConversationProps extends VisualizationProps {
   /** Extra content that needs a node, and so is absent from saved traces. */
   readonly header?: ComponentChildren;
 }
 
 export function Conversation(props: ConversationProps) {
-  const { run, opened } = props.state;
-  const trace = opened.value?.trace;
+  const { run, loaded } = props.state;
+  const trace = loaded.value?.trace;
   return run.value == null || trace === undefined ? null : <StepList {...props} run={run.value} trace={trace} />;
 }
 
@@ -40,8 +40,8 @@ function StepList({ state, leave, header, run, trace }: StepListProps) {
   const selected = state.selected.value;
   const current = useMemo(() => findStepForSpan(run, trace, selected), [run, trace, selected]);
   const find = state.find.value;
-  const pattern = useMemo(() => patternOf(find), [find]);
-  const selectSpanId = (spanId = ''): void => state.select(spanWithId(trace, spanId));
+  const pattern = useMemo(() => compileFilter(find), [find]);
+  const selectSpanId = (spanId = ''): void => state.select(findSpanById(trace, spanId));
   // Expand the ancestors of the selected step, even if it belongs to a subagent.
   useEffect(
     () => setExpanded((previous) => new Set([...previous, ...getEnclosingTools(run, current)])),
@@ -101,7 +101,7 @@ function StepList({ state, leave, header, run, trace }: StepListProps) {
     <ol>
       {stepsByParent.get(parentStep)?.map((stepIndex) => {
         const { spanId = '', lines = [] } = steps[stepIndex] ?? {};
-        const startNs = trace.startNs[spanWithId(trace, spanId)] ?? 0;
+        const startNs = trace.startNs[findSpanById(trace, spanId)] ?? 0;
         const childCount = stepsByParent.get(stepIndex)?.length ?? 0;
         return (
           <li

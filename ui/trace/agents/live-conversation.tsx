@@ -1,12 +1,12 @@
 /** The conversation view, with the features that need a node: the cost, and loading the rest of a large trace. */
 import { pluralize } from '../../format.ts';
-import type { DrawingProps } from '../rows-view.tsx';
+import type { VisualizationProps } from '../waterfall-view.tsx';
 import { Conversation } from './conversation.tsx';
 import { Cost } from './cost.tsx';
 
-export function LiveConversation(props: DrawingProps) {
+export function LiveConversation(props: VisualizationProps) {
   const { state } = props;
-  const trace = state.opened.value?.trace;
+  const trace = state.loaded.value?.trace;
   const unreadCount = state.run.value?.left ?? 0;
   if (trace === undefined || state.run.value == null)
     return (
@@ -27,7 +27,7 @@ export function LiveConversation(props: DrawingProps) {
           {unreadCount === 0 ? null : (
             <p class="warn">
               This trace is large: {pluralize(unreadCount, 'later span')} {unreadCount === 1 ? 'is' : 'are'} not read
-              yet. <button onClick={() => void state.readRun(Infinity)}>read all</button>
+              yet. <button onClick={() => void state.loadRun(Infinity)}>read all</button>
             </p>
           )}
         </>

@@ -2,8 +2,8 @@
 import type { Evaluation } from '../../../src/otlp/agents/evaluations.ts';
 import type { TurnStep } from '../../../src/otlp/agents/turn.ts';
 import { formatBytes, pluralize, formatDuration } from '../../format.ts';
-import { JsonText, whole } from '../values/json-text.ts';
-import { previewOf } from '../values/preview.ts';
+import { JsonIndex, rootNode } from '../values/json-index.ts';
+import { formatJsonPreview } from '../values/preview.ts';
 import type { TranscriptLine, LineContent } from './agent-run.ts';
 import { describeRewrite, formatTokenCounts } from './run-summary.ts';
 
@@ -160,10 +160,12 @@ const maxInlineChars = 100;
 /** Returns an empty list for a missing or empty value. */
 function toValueContent(text: string | null): LineContent[] {
   if (text === null || text === '') return [];
-  const json = JsonText.of(text);
+  const json = JsonIndex.parse(text);
   if (json === null) return [{ kind: 'text', text }];
   return [
-    text.length > maxInlineChars ? { kind: 'value', text } : { kind: 'text', text: previewOf(json, whole) || text },
+    text.length > maxInlineChars
+      ? { kind: 'value', text }
+      : { kind: 'text', text: formatJsonPreview(json, rootNode) || text },
   ];
 }
 

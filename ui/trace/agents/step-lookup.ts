@@ -1,12 +1,12 @@
 /** Lookups in the steps of an agent run. Steps are identified by their index. */
-import { none, spanIdOf, type Trace } from '../trace.ts';
+import { none, getSpanId, type Trace } from '../trace.ts';
 import type { AgentRun } from './agent-run.ts';
 
 /** Returns the step of the span or of its nearest ancestor that has one, or `none`. */
 export function findStepForSpan({ steps }: AgentRun, trace: Trace, span: number): number {
   const indexBySpanId = new Map(steps.map(({ spanId }, stepIndex) => [spanId, stepIndex]));
   for (let ancestor = span; ancestor !== none; ancestor = trace.parent[ancestor] as number) {
-    const stepIndex = indexBySpanId.get(spanIdOf(trace, ancestor));
+    const stepIndex = indexBySpanId.get(getSpanId(trace, ancestor));
     if (stepIndex !== undefined) return stepIndex;
   }
   return none;

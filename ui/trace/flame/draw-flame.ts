@@ -3,7 +3,7 @@ import { chartFont } from '../../charts/canvas.ts';
 import { rangeLength } from '../../charts/range.ts';
 import { formatDuration } from '../../format.ts';
 import type { Scene } from '../scene.ts';
-import { endOf, none, saidOf } from '../trace.ts';
+import { getEndNs, none, formatSpanLabel } from '../trace.ts';
 import { boxHeight, type FlameLayout } from './flame-layout.ts';
 
 const minLabelWidthPx = 36;
@@ -20,7 +20,7 @@ interface VisibleArea {
 }
 
 export function drawFlame(ctx: CanvasRenderingContext2D, scene: FlameScene, { width, height, top }: VisibleArea): void {
-  const { trace, rows, range, layout, palette, colours, cursor, matches } = scene;
+  const { trace, rows, range, layout, palette, colors, cursor, matches } = scene;
   const scale = width / rangeLength(range);
   const toX = (ns: number): number => (ns - range.from) * scale;
   ctx.font = chartFont;
@@ -38,9 +38,9 @@ export function drawFlame(ctx: CanvasRenderingContext2D, scene: FlameScene, { wi
     const from = rows.from[row] as number;
     for (const span of rows.members.slice(from, from + (rows.size[row] as number))) {
       const left = Math.max(-2, toX(trace.startNs[span] as number));
-      const right = Math.min(width + 2, Math.max(left + 1, toX(endOf(trace, span))));
+      const right = Math.min(width + 2, Math.max(left + 1, toX(getEndNs(trace, span))));
       if (right < 0 || left > width) continue;
-      const color = colours[trace.service[span] as number] ?? palette.quiet;
+      const color = colors[trace.service[span] as number] ?? palette.quiet;
       const box = [left, y, Math.max(1, right - left - 1), boxHeight - 1] as const;
       // An opaque background hides the stems behind the box.
       ctx.fillStyle = palette.ground;
@@ -61,7 +61,7 @@ export function drawFlame(ctx: CanvasRenderingContext2D, scene: FlameScene, { wi
         ctx.strokeRect(box[0] + 1, box[1] + 1, Math.max(1, box[2] - 2), box[3] - 2);
       }
       if (right - left < minLabelWidthPx) continue;
-      const text = `${saidOf(trace, span)}  ${formatDuration(trace.durationNs[span] as number)}`;
+      const text = `${formatSpanLabel(trace, span)}  ${formatDuration(trace.durationNs[span] as number)}`;
       ctx.fillStyle = palette.text;
       ctx.fillText(
         truncateToWidth(ctx, text, right - Math.max(0, left) - 12),
@@ -101,7 +101,7 @@ export function hitTest(
     if (top === none || y < top || y >= top + boxHeight) continue;
     const from = rows.from[row] as number;
     for (const span of rows.members.slice(from, from + (rows.size[row] as number)))
-      if (ns >= (trace.startNs[span] as number) - toleranceNs && ns <= endOf(trace, span) + toleranceNs)
+      if (ns >= (trace.startNs[span] as number) - toleranceNs && ns <= getEndNs(trace, span) + toleranceNs)
         return { row, span };
   }
   return null;

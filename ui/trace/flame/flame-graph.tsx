@@ -4,13 +4,13 @@ import { prepareCanvas, oncePerFrame } from '../../charts/canvas.ts';
 import { rangeLength } from '../../charts/range.ts';
 import { formatDuration } from '../../format.ts';
 import { Minimap } from '../minimap.ts';
-import { usePointer } from '../pointer.ts';
-import { idOfRow } from '../row-elements.ts';
-import { type DrawingProps, nothingShown } from '../rows-view.tsx';
-import { type Scene, spoken } from '../scene.ts';
-import { TimeStrip } from '../time-strip.tsx';
-import { none, saidOf } from '../trace.ts';
-import { useTraceKeys } from '../trace-keys.ts';
+import { usePointer } from '../use-pointer.ts';
+import { getRowElementId } from '../row-elements.ts';
+import { type VisualizationProps, noVisibleSpansMessage } from '../waterfall-view.tsx';
+import { type Scene, describeRow } from '../scene.ts';
+import { TimelineHeader } from '../timeline-header.tsx';
+import { none, formatSpanLabel } from '../trace.ts';
+import { useTraceShortcuts } from '../use-trace-shortcuts.ts';
 import { useScene } from '../use-scene.ts';
 import { drawRuler } from '../waterfall.ts';
 import { hitTest, drawFlame, type FlameScene } from './draw-flame.ts';
@@ -19,7 +19,7 @@ import { boxHeight, computeFlameLayout } from './flame-layout.ts';
 const hitTolerancePx = 2;
 const rowsPerPage = 15;
 
-export function FlameGraph({ state, leave }: DrawingProps) {
+export function FlameGraph({ state, leave }: VisualizationProps) {
   const scroller = useRef<HTMLDivElement>(null);
   const bars = useRef<HTMLCanvasElement>(null);
   const ruler = useRef<HTMLCanvasElement>(null);
@@ -77,23 +77,23 @@ export function FlameGraph({ state, leave }: DrawingProps) {
     });
   };
   usePointer({ scroller, bars, ruler, minimap }, state, (point) => findBoxUnder(point)?.row ?? none);
-  useTraceKeys(state, { leave, page: () => rowsPerPage });
+  useTraceShortcuts(state, { leave, getRowsPerPage: () => rowsPerPage });
   const updateTooltip = (event: PointerEvent): void => {
     const hit = findBoxUnder(event);
     if (!(event.currentTarget instanceof HTMLElement) || trace === undefined) return;
     event.currentTarget.title =
-      hit === null ? '' : `${saidOf(trace, hit.span)}\n${formatDuration(trace.durationNs[hit.span] ?? 0)}`;
+      hit === null ? '' : `${formatSpanLabel(trace, hit.span)}\n${formatDuration(trace.durationNs[hit.span] ?? 0)}`;
   };
   return (
     <div class="waterfall" style={{ '--names': '0px' }}>
-      <TimeStrip trace={trace} minimap={minimap} ruler={ruler} />
+      <TimelineHeader trace={trace} minimap={minimap} ruler={ruler} />
       <div
         ref={scroller}
         class="scroller"
         role="tree"
         aria-label="Spans, as a flame graph"
         tabIndex={0}
-        {...(cursor === none ? {} : { 'aria-activedescendant': idOfRow(cursor) })}
+        {...(cursor === none ? {} : { 'aria-activedescendant': getRowElementId(cursor) })}
         onScroll={frame.request}
       >
         {baseScene === null ? null : <ScreenReaderRow scene={baseScene} />}
@@ -103,7 +103,7 @@ export function FlameGraph({ state, leave }: DrawingProps) {
           </div>
         </div>
       </div>
-      {rows?.count === 0 ? <p class="page quiet">{nothingShown}</p> : null}
+      {rows?.count === 0 ? <p class="page quiet">{noVisibleSpansMessage}</p> : null}
     </div>
   );
 }
@@ -114,8 +114,8 @@ function ScreenReaderRow({ scene }: { readonly scene: Scene }) {
   const row = Math.max(cursor, 0);
   const span = rows.span[row];
   return span === undefined ? null : (
-    <div id={idOfRow(row)} class="spoken" role="treeitem" aria-selected={row === cursor}>
-      {saidOf(trace, span)} {spoken(scene, row)}
+    <div id={getRowElementId(row)} class="spoken" role="treeitem" aria-selected={row === cursor}>
+      {formatSpanLabel(trace, span)} {describeRow(scene, row)}
     </div>
   );
 }

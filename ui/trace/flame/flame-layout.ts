@@ -6,7 +6,7 @@
  */
 import type { Range } from '../../charts/range.ts';
 import type { Rows } from '../rows.ts';
-import { endOf, none, type Trace } from '../trace.ts';
+import { getEndNs, none, type Trace } from '../trace.ts';
 
 export interface FlameLayout {
   /** The top of each row in px, or `none` for rows without a box: expanded groups and untraced gaps. */
@@ -58,7 +58,7 @@ const getRowIntervals = (trace: Trace, rows: Rows, row: number): Range[] => {
   const from = rows.from[row] as number;
   return rows.members
     .slice(from, from + (rows.size[row] as number))
-    .map((span) => ({ from: trace.startNs[span] as number, to: endOf(trace, span) }));
+    .map((span) => ({ from: trace.startNs[span] as number, to: getEndNs(trace, span) }));
 };
 
 /** First-fit packing: places each block at the highest free position from `firstStep` on. Returns the steps used. */

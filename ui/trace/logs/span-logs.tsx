@@ -4,9 +4,9 @@ import { pluralize, formatTime } from '../../format.ts';
 import { useRequest } from '../../shared/use-request.ts';
 import { settings } from '../../settings.ts';
 import { toTrustedScriptUrl } from '../../trusted-script.ts';
-import { Text } from '../values/long-text.tsx';
-import { More } from '../values/more.tsx';
-import { partsMost } from '../values/unfolded.ts';
+import { TextValue } from '../values/text-value.tsx';
+import { ShowMore } from '../values/show-more.tsx';
+import { itemsPerPage } from '../values/auto-expand.ts';
 import type { LogResult } from './fetch-logs.ts';
 import script from './log-worker.ts?worker&url';
 import { nsPerMs } from '../../../src/common/units.ts';
@@ -25,7 +25,7 @@ export function SpanLogs({ url }: SpanLogsProps) {
     signal.throwIfAborted();
     return fetchLogsInWorker(url, signal);
   });
-  const [visibleCount, setVisibleCount] = useState(partsMost);
+  const [visibleCount, setVisibleCount] = useState(itemsPerPage);
   if (error !== null) return <p class="quiet">The logs could not be read: reload the page.</p>;
   if (value === null) return <p class="quiet appears">Reading the logs</p>;
   if ('reason' in value) return <p class="quiet">No logs here: {value.reason}</p>;
@@ -40,11 +40,11 @@ export function SpanLogs({ url }: SpanLogsProps) {
               <time class="quiet">{formatTime(Number(timeNs / nsPerMs), settings.value.zone)}</time>
             )}
             <div class="value">
-              <Text name="" text={text} pattern={null} />
+              <TextValue name="" text={text} pattern={null} />
             </div>
           </li>
         ))}
-        <More shown={visibleCount} all={lines.length} show={setVisibleCount} />
+        <ShowMore visibleCount={visibleCount} totalCount={lines.length} onChange={setVisibleCount} />
       </ul>
     </section>
   );

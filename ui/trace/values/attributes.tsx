@@ -1,77 +1,83 @@
-/** The attributes of a span, an event, a link or a resource, each on one line where it fits. */
+/** Lists the attributes of a span, event, link or resource, one per line where they fit. */
 import './values.css';
 import { useMemo, useState } from 'preact/hooks';
 import { replaceParameters, formatUrl } from '../../router.ts';
 import { copyToClipboard } from '../../shell/clipboard.ts';
 import type { Attribute } from '../span-details.ts';
-import { JsonText, whole } from './json-text.ts';
-import { Text } from './long-text.tsx';
-import { More } from './more.tsx';
-import { previewOf } from './preview.ts';
-import { Structure } from './structure.tsx';
-import { partQuery, textQuery } from './value-query.ts';
+import { JsonIndex, rootNode } from './json-index.ts';
+import { TextValue } from './text-value.tsx';
+import { ShowMore } from './show-more.tsx';
+import { formatJsonPreview } from './preview.ts';
+import { JsonTree } from './json-tree.tsx';
+import { buildJsonNodeQuery, buildValueQuery } from './value-query.ts';
 
 interface AttributesProps {
   readonly title: string;
   readonly attributes: readonly Attribute[];
-  /** What the reader looks for. Attributes without it are left out. */
+  /** The search filter. Attributes that do not match are hidden. */
   readonly pattern: RegExp | null;
-  /** To the spans that do the same, by this attribute. */
-  readonly groupLink: (key: string) => string;
-  /** The title is shown even without attributes. */
-  readonly isAlways?: boolean;
+  /** Returns a link to similar spans, grouped by the given attribute. */
+  readonly buildGroupLink: (key: string) => string;
+  /** Whether to show the title even if there are no attributes. */
+  readonly showsWhenEmpty?: boolean;
 }
 
-export function Attributes({ title, attributes, pattern, groupLink, isAlways = false }: AttributesProps) {
-  const shown = useMemo(() => inOrder(attributes, pattern), [attributes, pattern]);
-  const [most, setMost] = useState(attributesMost);
-  if (shown.length === 0 && !isAlways) return null;
+export function Attributes({ title, attributes, pattern, buildGroupLink, showsWhenEmpty = false }: AttributesProps) {
+  const matching = useMemo(() => filterAndSort(attributes, pattern), [attributes, pattern]);
+  const [visibleCount, setVisibleCount] = useState(initialAttributeCount);
+  if (matching.length === 0 && !showsWhenEmpty) return null;
   return (
     <section>
       {title === '' ? null : <h3>{title}</h3>}
       <ul class="attributes">
-        {shown.slice(0, most).map((attribute) => (
-          <Row key={attribute.key} attribute={attribute} pattern={pattern} groupHref={groupLink(attribute.key)} />
+        {matching.slice(0, visibleCount).map((attribute) => (
+          <AttributeRow
+            key={attribute.key}
+            attribute={attribute}
+            pattern={pattern}
+            groupHref={buildGroupLink(attribute.key)}
+          />
         ))}
-        <More shown={most} all={shown.length} show={setMost} />
+        <ShowMore visibleCount={visibleCount} totalCount={matching.length} onChange={setVisibleCount} />
       </ul>
     </section>
   );
 }
 
-/** Nearly all spans have fewer. Those of agents can have 10,000. */
-const attributesMost = 200;
+/** Nearly all spans have fewer attributes, but agent spans can have 10,000. */
+const initialAttributeCount = 200;
 
-/** A stack trace is what people open a failed span for, so it comes first. */
-function inOrder(attributes: readonly Attribute[], pattern: RegExp | null): Attribute[] {
+/** Sorts by key, with stack traces first because they matter most in a failed span. */
+function filterAndSort(attributes: readonly Attribute[], pattern: RegExp | null): Attribute[] {
   const rank = ({ key }: Attribute): string => `${/stack_?trace$/i.test(key) ? 0 : 1}${key}`;
   return attributes
     .filter(({ key, value }) => pattern === null || pattern.test(`${key} ${value}`))
     .toSorted((a, b) => (rank(a) < rank(b) ? -1 : 1));
 }
 
-interface RowProps {
+interface AttributeRowProps {
   readonly attribute: Attribute;
   readonly pattern: RegExp | null;
   readonly groupHref: string;
 }
 
-function Row({ attribute, pattern, groupHref }: RowProps) {
+function AttributeRow({ attribute, pattern, groupHref }: AttributeRowProps) {
   const { key, value, isString } = attribute;
-  const json = useMemo(() => JsonText.of(value), [value]);
-  const [isFolded, setIsFolded] = useState(json !== null && isShortList(json));
-  const [isAsSent, setIsAsSent] = useState(false);
-  const isTree = json?.hasParts(whole) === true;
-  const query = isTree && !isString ? partQuery(attribute, json, whole, 0) : textQuery(key, value, isString);
+  const json = useMemo(() => JsonIndex.parse(value), [value]);
+  const [isCollapsed, setIsCollapsed] = useState(json !== null && isShortArray(json));
+  const [isRaw, setIsRaw] = useState(false);
+  const isTree = json?.hasChildren(rootNode) === true;
+  const query =
+    isTree && !isString ? buildJsonNodeQuery(attribute, json, rootNode, 0) : buildValueQuery(key, value, isString);
   return (
     <li>
       {isTree ? (
         <div class="name">
-          <button class="fold" aria-expanded={!isFolded} onClick={() => setIsFolded(!isFolded)}>
+          <button class="fold" aria-expanded={!isCollapsed} onClick={() => setIsCollapsed(!isCollapsed)}>
             <bdi class="quiet">{key}</bdi>
           </button>
-          {isFolded ? null : (
-            <button class="bare" aria-pressed={isAsSent} onClick={() => setIsAsSent(!isAsSent)}>
+          {isCollapsed ? null : (
+            <button class="bare" aria-pressed={isRaw} onClick={() => setIsRaw(!isRaw)}>
               as text
             </button>
           )}
@@ -81,24 +87,24 @@ function Row({ attribute, pattern, groupHref }: RowProps) {
           <bdi>{key}</bdi>
         </div>
       )}
-      {isFolded && json !== null ? (
-        <bdi class="value in-short">{previewOf(json, whole)}</bdi>
+      {isCollapsed && json !== null ? (
+        <bdi class="value in-short">{formatJsonPreview(json, rootNode)}</bdi>
       ) : (
         <div class={isTree ? 'value tree' : 'value'}>
-          {isTree && !isAsSent ? (
-            <Structure
+          {isTree && !isRaw ? (
+            <JsonTree
               key={pattern?.source}
               json={json}
               pattern={pattern}
-              queryOf={(of, part, depth) => partQuery(attribute, of, part, depth)}
+              buildQuery={(source, node, depth) => buildJsonNodeQuery(attribute, source, node, depth)}
             />
           ) : (
-            <Text name={key} text={value} pattern={pattern} />
+            <TextValue name={key} text={value} pattern={pattern} />
           )}
         </div>
       )}
       <span class="uses">
-        {value.length > findMost ? null : (
+        {value.length > maxFindLength ? null : (
           <button onClick={() => replaceParameters({ find: `${key}=${value}` })}>find here</button>
         )}
         <a href={formatUrl({ path: '/ui/', parameters: { q: query } })}>search everywhere</a>
@@ -111,9 +117,11 @@ function Row({ attribute, pattern, groupHref }: RowProps) {
   );
 }
 
-/** `["stop"]` needs no lines of its own. */
-const isShortList = (json: JsonText): boolean =>
-  json.signOf(whole) === '[' && json.text.length < 60 && !json.partsOf(whole).some((part) => json.hasParts(part));
+/** A short array such as `["stop"]` is shown inline. */
+const isShortArray = (json: JsonIndex): boolean =>
+  json.getFirstChar(rootNode) === '[' &&
+  json.text.length < 60 &&
+  !json.getChildren(rootNode).some((node) => json.hasChildren(node));
 
-/** Longer texts do not fit into an address. */
-const findMost = 1_000;
+/** Longer values would not fit in the URL. */
+const maxFindLength = 1_000;

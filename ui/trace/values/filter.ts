@@ -1,16 +1,19 @@
-/** The filter of the panel: a text as people type it, also where JSON writes it with escapes. Upper and lower case are the same. */
-import type { JsonText } from './json-text.ts';
+/** The filter of the details panel: a case-insensitive search that also matches JSON-escaped forms of the input. */
+import type { JsonIndex } from './json-index.ts';
 
-/** null: nothing was typed. The pattern has no groups. */
-export function patternOf(typed: string): RegExp | null {
-  const wanted = typed.trim().replaceAll(/\\+/g, '\\');
-  return wanted === '' ? null : new RegExp(wanted.split('').map(formsOf).join(''), 'i');
+/** Returns null for empty input. The pattern has no capturing groups. */
+export function compileFilter(typed: string): RegExp | null {
+  const term = typed.trim().replaceAll(/\\+/g, '\\');
+  return term === '' ? null : new RegExp(term.split('').map(toCharacterPattern).join(''), 'i');
 }
 
-/** A JSON text can be in another one, so there can be many backslashes. They are read once, and not again from each of them. */
+/**
+ * JSON nested in JSON can have long runs of backslashes. The lookbehind matches each run only from its start, which
+ * avoids quadratic time.
+ */
 const backslashes = String.raw`(?<!\\)\\`;
 
-function formsOf(unit: string): string {
+function toCharacterPattern(unit: string): string {
   if (unit === '\\') return `${backslashes}+`;
   if (/["/]/.test(unit)) return `${backslashes}*${unit}`;
   if (unit < '\u0080') return unit.replace(/[$()*+.?[\]^{|}]/, String.raw`\$&`);
@@ -20,28 +23,27 @@ function formsOf(unit: string): string {
   return `(?:${unit}|${backslashes}+u(?:${codes.join('|')}))`;
 }
 
-export interface Found {
-  /** What was found, and all that it is in. */
-  readonly kept: ReadonlySet<number>;
-  /** What the first of them are in. */
+export interface JsonMatches {
+  /** The matching nodes and their ancestors. */
+  readonly visible: ReadonlySet<number>;
+  /** The nodes to expand, so that the first matches are visible. */
   readonly open: ReadonlySet<number>;
 }
 
-/** More than people look through. */
-const openedMost = 50;
+const maxExpandedMatches = 50;
 
-/** null: the pattern is nowhere in the value. */
-export function foundIn(json: JsonText, pattern: RegExp): Found | null {
-  const kept = new Set<number>();
+/** Returns null if nothing matches. */
+export function findJsonMatches(json: JsonIndex, pattern: RegExp): JsonMatches | null {
+  const visible = new Set<number>();
   const open = new Set<number>();
   let count = 0;
-  for (const found of json.found(pattern)) {
+  for (const match of json.findMatches(pattern)) {
     count += 1;
-    if (!json.hasParts(found) && count <= openedMost) open.add(found);
-    for (let value = found; value !== -1 && !kept.has(value); value = json.parentOf(value)) {
-      kept.add(value);
-      if (value !== found && count <= openedMost) open.add(value);
+    if (!json.hasChildren(match) && count <= maxExpandedMatches) open.add(match);
+    for (let node = match; node !== -1 && !visible.has(node); node = json.getParent(node)) {
+      visible.add(node);
+      if (node !== match && count <= maxExpandedMatches) open.add(node);
     }
   }
-  return count === 0 ? null : { kept, open };
+  return count === 0 ? null : { visible, open };
 }

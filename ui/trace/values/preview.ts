@@ -1,20 +1,23 @@
-/** A map or list in one line, for the row that hides it. */
-import { type JsonText, whole } from './json-text.ts';
+/** A one-line preview of a collapsed JSON object or array. */
+import { type JsonIndex, rootNode } from './json-index.ts';
 
-const charactersMost = 160;
-const leavesMost = 20;
+const maxPreviewChars = 160;
+const maxPreviewLeaves = 20;
 
-/** The things of a list are alike, so their keys say little: `user · text · Where is my parcel?`. In a map: `input: 12 · output: 40`. */
-export function previewOf(json: JsonText, value: number): string {
-  const hasKeys = json.signOf(value) === '{' && (value === whole || json.keyOf(value) !== null);
+/**
+ * Array elements tend to share their keys, so these are omitted: `user · text · Where is my parcel?`. Objects keep
+ * them: `input: 12 · output: 40`.
+ */
+export function formatJsonPreview(json: JsonIndex, node: number): string {
+  const hasKeys = json.getFirstChar(node) === '{' && (node === rootNode || json.getKey(node) !== null);
   return json
-    .leavesOf(value, leavesMost)
+    .getLeaves(node, maxPreviewLeaves)
     .map((leaf) => {
-      const key = hasKeys ? json.keyOf(leaf) : null;
-      const text = json.textOf(leaf, charactersMost);
+      const key = hasKeys ? json.getKey(leaf) : null;
+      const text = json.getText(leaf, maxPreviewChars);
       return key === null ? text : `${key}: ${text}`;
     })
     .join(' · ')
-    .slice(0, charactersMost)
+    .slice(0, maxPreviewChars)
     .toWellFormed();
 }

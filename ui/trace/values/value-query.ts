@@ -1,31 +1,33 @@
-/** Queries for all spans that say the same. They are short enough for a query, so a long text is found by its beginning. */
+/**
+ * Builds queries for spans with the same attribute value. Queries have a length limit, so long values match by prefix.
+ */
 import { formatAttributeCondition, formatQueryKey, quote } from '../../search-box/query-syntax.ts';
 import type { Attribute } from '../span-details.ts';
-import type { JsonText } from './json-text.ts';
+import type { JsonIndex } from './json-index.ts';
 
-const charactersMost = 400;
-/** Patterns are slower, and may have 1,024 characters together. */
-const patternMost = 60;
-/** Of a map or list. */
-const conditionsMost = 4;
+const maxValueChars = 400;
+/** Regular expressions are slower, and limited to 1,024 characters per query. */
+const maxPatternChars = 60;
+/** Maximum number of leaves of a map or array to match. */
+const maxConditions = 4;
 
-export function textQuery(key: string, text: string, isText: boolean): string {
-  if (text.length <= charactersMost) return formatAttributeCondition(key, text, isText);
-  return `${formatQueryKey(key)}=${quote(text.slice(0, charactersMost).replace(/[\uD800-\uDBFF]$/, ''))}*`;
+export function buildValueQuery(key: string, text: string, isString: boolean): string {
+  if (text.length <= maxValueChars) return formatAttributeCondition(key, text, isString);
+  return `${formatQueryKey(key)}=${quote(text.slice(0, maxValueChars).replace(/[\uD800-\uDBFF]$/, ''))}*`;
 }
 
 /**
- * For a value in an attribute. Searches look into maps and lists, and take a JSON text for a text: `depth` says in how many other
- * JSON texts it is.
+ * Builds a query for a node within an attribute. Search matches the elements of maps and arrays directly, but treats
+ * JSON in a string as plain text, which needs a regular expression. `depth` is the number of enclosing JSON strings.
  */
-export function partQuery({ key, isString }: Attribute, json: JsonText, value: number, depth: number): string {
+export function buildJsonNodeQuery({ key, isString }: Attribute, json: JsonIndex, node: number, depth: number): string {
   if (!isString && depth === 0)
     return json
-      .leavesOf(value, conditionsMost)
-      .map((leaf) => textQuery(key, json.textOf(leaf), json.signOf(leaf) === '"'))
+      .getLeaves(node, maxConditions)
+      .map((leaf) => buildValueQuery(key, json.getText(leaf), json.getFirstChar(leaf) === '"'))
       .join(' ');
-  let written = json.entryOf(value, patternMost).replace(/\\(?:u[\da-fA-F]{0,3})?$/, '');
-  for (let outer = 0; outer < depth; outer += 1) written = JSON.stringify(written).slice(1, -1);
-  const isWord = /[-+.\w]/.test(json.signOf(value));
-  return `${formatQueryKey(key)}=/${written.replaceAll(/[\\^$.+*?()[\]{}|/]/g, String.raw`\$&`)}${isWord ? String.raw`\b` : ''}/`;
+  let source = json.getEntrySource(node, maxPatternChars).replace(/\\(?:u[\da-fA-F]{0,3})?$/, '');
+  for (let level = 0; level < depth; level += 1) source = JSON.stringify(source).slice(1, -1);
+  const isLiteral = /[-+.\w]/.test(json.getFirstChar(node));
+  return `${formatQueryKey(key)}=/${source.replaceAll(/[\\^$.+*?()[\]{}|/]/g, String.raw`\$&`)}${isLiteral ? String.raw`\b` : ''}/`;
 }

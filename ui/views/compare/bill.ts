@@ -4,12 +4,12 @@
  *
  * Always holds: the differences of all lines add up to the difference between the durations of the two roots.
  */
-import { callOf, none, serviceOf, type Trace } from '../../trace/trace.ts';
-import type { WaitPath } from '../../trace/wait-path.ts';
+import { formatCall, none, getServiceName, type Trace } from '../../trace/trace.ts';
+import type { CriticalPath } from '../../trace/critical-path.ts';
 
 export interface Side {
   readonly trace: Trace;
-  readonly path: WaitPath;
+  readonly path: CriticalPath;
 }
 
 /** What one trace has at a line. */
@@ -71,11 +71,11 @@ class Places {
   readonly #byKey = new Map<number, number>();
 
   /** The calls at each place. The roots are at the same place, whatever their names are. */
-  sumsOf({ trace, path: { root, waitNs } }: Side): Sums {
+  sumsOf({ trace, path: { root, selfNs } }: Side): Sums {
     const sums: Sums = { ns: [], calls: [], span: [] };
     const placeOf = new Int32Array(trace.count).fill(none);
     /** Numbers that both traces share, by the numbers of this one. */
-    const shared = new Int32Array(trace.operations).fill(none);
+    const shared = new Int32Array(trace.operationCount).fill(none);
     for (const span of trace.order) {
       const caller = trace.parent[span] as number;
       const above = span === root || caller === none ? none : (placeOf[caller] as number);
@@ -85,9 +85,9 @@ class Places {
       if (shared[of] === none) shared[of] = this.#operationOf(trace, span);
       const place = this.#placeOf(trace, span, above, shared[of] as number);
       placeOf[span] = place;
-      const ns = waitNs[span] as number;
+      const ns = selfNs[span] as number;
       const longest = sums.span[place];
-      if (longest === undefined || ns > (waitNs[longest] as number)) sums.span[place] = span;
+      if (longest === undefined || ns > (selfNs[longest] as number)) sums.span[place] = span;
       sums.ns[place] = (sums.ns[place] ?? 0) + ns;
       sums.calls[place] = (sums.calls[place] ?? 0) + 1;
     }
@@ -101,7 +101,7 @@ class Places {
   }
 
   #operationOf(trace: Trace, span: number): number {
-    const key = `${serviceOf(trace, span)}\n${callOf(trace, span)}`;
+    const key = `${getServiceName(trace, span)}\n${formatCall(trace, span)}`;
     const known = this.#operations.get(key) ?? this.#operations.size;
     this.#operations.set(key, known);
     return known;
@@ -111,7 +111,7 @@ class Places {
     const key = above === none ? none : above * twoTo32 + operation;
     const known = this.#byKey.get(key);
     if (known !== undefined) return known;
-    const place = this.all.push({ service: serviceOf(trace, span), name: callOf(trace, span), above }) - 1;
+    const place = this.all.push({ service: getServiceName(trace, span), name: formatCall(trace, span), above }) - 1;
     this.#byKey.set(key, place);
     return place;
   }

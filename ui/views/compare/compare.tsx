@@ -9,9 +9,9 @@ import { useRowShortcuts } from '../../shortcuts.ts';
 import { ErrorMessage } from '../../shared/error-message.tsx';
 import { settings } from '../../settings.ts';
 import type { LoadedTrace } from '../../trace/worker-protocol.ts';
-import { nameOf, serviceOf } from '../../trace/trace.ts';
+import { getSpanName, getServiceName } from '../../trace/trace.ts';
 import { useTrace } from '../../trace/use-trace.ts';
-import { isRootMissing, tookNs, wholeSentence } from '../../trace/words.ts';
+import { isRootMissing, getTraceDurationNs, summarizeCompleteness } from '../../trace/trace-summary.ts';
 import { billOf, type Line, worthReading } from './bill.ts';
 import { PlacePanel } from './place-panel.tsx';
 import { WhyDiffer } from './why-differ.tsx';
@@ -28,15 +28,15 @@ export function CompareView({ path }: ViewProps) {
         <ErrorMessage error={error} retry={() => location.reload()} />
       </div>
     );
-  if (a.opened === null || b.opened === null || a.reader === null || b.reader === null)
+  if (a.loaded === null || b.loaded === null || a.reader === null || b.reader === null)
     return (
       <div class="page">
         <p class="quiet appears">Reading both traces</p>
       </div>
     );
   return (
-    <Comparison ids={ids} a={a.opened} b={b.opened}>
-      <WhyDiffer ids={ids} a={{ opened: a.opened, reader: a.reader }} b={{ opened: b.opened, reader: b.reader }} />
+    <Comparison ids={ids} a={a.loaded} b={b.loaded}>
+      <WhyDiffer ids={ids} a={{ opened: a.loaded, reader: a.reader }} b={{ opened: b.loaded, reader: b.reader }} />
     </Comparison>
   );
 }
@@ -153,14 +153,14 @@ interface TraceLineProps {
 
 function TraceLine({ letter, id, side: { trace, path, source, isComplete } }: TraceLineProps) {
   const { zone } = settings.value;
-  const whole = wholeSentence(trace, source, isComplete, zone);
+  const whole = summarizeCompleteness(trace, source, isComplete, zone);
   return (
     <li>
       <b>{letter}</b>
-      <span class="number">{formatDuration(tookNs(trace))}</span>
+      <span class="number">{formatDuration(getTraceDurationNs(trace))}</span>
       <a class="plain" href={formatUrl({ path: `/ui/trace/${id}`, parameters: {} })}>
         <bdi>
-          {serviceOf(trace, path.root)} {nameOf(trace, path.root)}
+          {getServiceName(trace, path.root)} {getSpanName(trace, path.root)}
         </bdi>
       </a>
       <span class="quiet">{formatTime(Number(trace.originNs / nsPerMs), zone, { date: true })}</span>
@@ -169,7 +169,7 @@ function TraceLine({ letter, id, side: { trace, path, source, isComplete } }: Tr
           ! Its root is missing: only the longest part, {formatDuration(trace.durationNs[path.root] ?? 0)}, is compared.
         </span>
       ) : null}
-      {whole.mood === 'good' ? null : <span class="warn">! {whole.text}</span>}
+      {whole.severity === 'good' ? null : <span class="warn">! {whole.text}</span>}
     </li>
   );
 }

@@ -3,8 +3,8 @@ import '../../trace/trace.css';
 import { useEffect, useMemo, useRef } from 'preact/hooks';
 import { navigate, formatUrl } from '../../router.ts';
 import { palette } from '../../colors.ts';
-import { coloursOf, rowHeight } from '../../trace/scene.ts';
-import { none, spanIdOf } from '../../trace/trace.ts';
+import { assignServiceColors, rowHeight } from '../../trace/scene.ts';
+import { none, getSpanId } from '../../trace/trace.ts';
 import { Waterfall } from '../../trace/waterfall.ts';
 import type { Line, Side } from './bill.ts';
 import { commonLength, type Surroundings, surroundingsOf } from './place.ts';
@@ -49,13 +49,20 @@ function OnePlace({ letter, id, span, around, lengthNs }: OnePlaceProps) {
     const parts = [scroller.current, tall.current, names.current, bars.current, ruler.current] as const;
     const [scrolls, high, left, right, top] = parts;
     if (scrolls === null || high === null || left === null || right === null || top === null) return undefined;
-    const made = new Waterfall({ scroller: scrolls, tall: high, names: left, bars: right, ruler: top, minimap: null });
+    const made = new Waterfall({
+      scroller: scrolls,
+      spacer: high,
+      names: left,
+      bars: right,
+      ruler: top,
+      minimap: null,
+    });
     waterfall.current = made;
     return () => made.close();
   }, []);
   const { trace, path, rows, cursor } = around;
   const addressOf = (one: number, size = 1): string =>
-    formatUrl({ path: `/ui/trace/${id}`, parameters: { [size > 1 ? 'group' : 'span']: spanIdOf(trace, one) } });
+    formatUrl({ path: `/ui/trace/${id}`, parameters: { [size > 1 ? 'group' : 'span']: getSpanId(trace, one) } });
   const look = palette.value;
   useEffect(() => {
     const range = { from: -lengthNs * 0.01, to: lengthNs * 1.12 };
@@ -66,7 +73,7 @@ function OnePlace({ letter, id, span, around, lengthNs }: OnePlaceProps) {
       range,
       cursor,
       matches: null,
-      colours: coloursOf(trace),
+      colors: assignServiceColors(trace),
       palette: look,
     });
     if (cursor !== none) waterfall.current?.reveal(cursor);
@@ -74,7 +81,7 @@ function OnePlace({ letter, id, span, around, lengthNs }: OnePlaceProps) {
   // The keyboard has the link above.
   useEffect(() => {
     const open = ({ clientY }: MouseEvent): void => {
-      const row = waterfall.current?.rowAt(clientY) ?? none;
+      const row = waterfall.current?.findRow(clientY) ?? none;
       const clicked = rows.span[row];
       if (clicked !== undefined) navigate(addressOf(clicked, rows.size[row]));
     };

@@ -1,6 +1,6 @@
 /** The part of a trace around one call, so that it can stand above the same part of another trace. */
-import { rowOf, type Rows, rowsOf, someRows } from '../../trace/rows.ts';
-import { childrenOf, endOf, none } from '../../trace/trace.ts';
+import { findRowForSpan, type Rows, buildRows, pickRows } from '../../trace/rows.ts';
+import { iterateChildren, getEndNs, none } from '../../trace/trace.ts';
 import type { Part, Side } from './bill.ts';
 
 export interface Surroundings extends Side {
@@ -19,11 +19,11 @@ export function surroundingsOf({ trace, path }: Side, { span, calls }: Part): Su
   const isThere = calls > 0;
   const above = trace.parent[span] as number;
   const top = isThere && above !== none ? above : span;
-  const kept = new Uint8Array(trace.count);
-  for (let at = top; at !== none; at = trace.parent[at] as number) kept[at] = 1;
-  for (const around of new Set([top, span])) for (const call of childrenOf(trace, around)) kept[call] = 1;
-  const open = kept.slice();
-  const all = rowsOf(trace, { open, openGroups: new Set(), isGrouped: true, kept });
+  const visible = new Uint8Array(trace.count);
+  for (let at = top; at !== none; at = trace.parent[at] as number) visible[at] = 1;
+  for (const around of new Set([top, span])) for (const call of iterateChildren(trace, around)) visible[call] = 1;
+  const open = visible.slice();
+  const all = buildRows(trace, { open, openGroups: new Set(), isGrouped: true, visible });
   const rows = without(all, trace.depth[top] as number);
   const startNs = trace.startNs[top] as number;
   const shifted = (times: Float64Array): Float64Array => times.map((ns) => ns - startNs);
@@ -31,8 +31,8 @@ export function surroundingsOf({ trace, path }: Side, { span, calls }: Part): Su
     trace: { ...trace, startNs: shifted(trace.startNs) },
     path: { ...path, fromNs: shifted(path.fromNs), untilNs: shifted(path.untilNs) },
     rows,
-    cursor: isThere ? rowOf(rows, span) : none,
-    lengthNs: Math.max(endOf(trace, top), endOf(trace, span)) - startNs,
+    cursor: isThere ? findRowForSpan(rows, span) : none,
+    lengthNs: Math.max(getEndNs(trace, top), getEndNs(trace, span)) - startNs,
   };
 }
 
@@ -47,6 +47,6 @@ export function commonLength(places: readonly Pick<Surroundings, 'cursor' | 'len
 
 /** Without the first rows, each of which is the only call of the one before. */
 function without(rows: Rows, first: number): Rows {
-  const rest = someRows(rows, rows.span.map((_, row) => row).slice(first));
+  const rest = pickRows(rows, rows.span.map((_, row) => row).slice(first));
   return { ...rest, depth: rest.depth.map((depth) => depth - first) };
 }

@@ -4,17 +4,17 @@ import { getJson } from '../../api.ts';
 import { pluralize } from '../../format.ts';
 import { useRequest } from '../../shared/use-request.ts';
 import type { LoadedTrace } from '../../trace/worker-protocol.ts';
-import type { Answers } from '../../trace/state.ts';
-import { hourAround, rootOf } from '../../trace/same-operation.ts';
-import { serviceOf } from '../../trace/trace.ts';
-import { isRootMissing, tookNs } from '../../trace/words.ts';
+import type { SpanDataSource } from '../../trace/trace-state.ts';
+import { getSurroundingHourParameters, getRootOperation } from '../../trace/same-operation.ts';
+import { getServiceName } from '../../trace/trace.ts';
+import { isRootMissing, getTraceDurationNs } from '../../trace/trace-summary.ts';
 import { type Differences, enoughOf } from '../traces/differences.ts';
 import { type Differing, differingAttributes, type Reason, reasonsFor } from './reasons.ts';
 
 /** A trace whose spans can be asked for. */
 interface Readable {
   readonly opened: LoadedTrace;
-  readonly reader: Pick<Answers, 'details' | 'find'>;
+  readonly reader: Pick<SpanDataSource, 'details' | 'find'>;
 }
 
 interface WhyProps {
@@ -24,9 +24,9 @@ interface WhyProps {
 }
 
 export function WhyDiffer({ ids, a, b }: WhyProps) {
-  const [failedA, failedB] = [a, b].map(({ opened }) => opened.failure?.isWhole === true);
+  const [failedA, failedB] = [a, b].map(({ opened }) => opened.failure?.isRootFailure === true);
   const isFailure = failedA !== failedB;
-  const isA = isFailure ? failedA === true : tookNs(a.opened.trace) >= tookNs(b.opened.trace);
+  const isA = isFailure ? failedA === true : getTraceDurationNs(a.opened.trace) >= getTraceDurationNs(b.opened.trace);
   const [its, other] = isA ? [a, b] : [b, a];
   const key = ids.join(' ');
   const { value: reasons } = useRequest(`reasons ${key}`, (stop) => reasonsOf(its, other, { isFailure, stop }));
@@ -64,7 +64,10 @@ async function reasonsOf(
 ): Promise<Reasons | null> {
   const { trace, path } = its.opened;
   if (isRootMissing(trace)) return null;
-  const parameters = { ...hourAround(rootOf(trace, path.root)), [isFailure ? 'failed' : 'slow']: 'true' };
+  const parameters = {
+    ...getSurroundingHourParameters(getRootOperation(trace, path.root)),
+    [isFailure ? 'failed' : 'slow']: 'true',
+  };
   const answer = await enoughOf(() => getJson<Differences>('/api/v1/traces/differences', parameters, stop));
   const found = await reasonsFor(answer, havingIn(its), havingIn(other));
   return { found, inside: answer.inside, outside: answer.outside };
@@ -75,7 +78,7 @@ const havingIn =
   async (attribute: string): Promise<ReadonlySet<string>> => {
     const services = new Set<string>();
     for (const [span, isMatch] of (await reader.find(attribute)).entries())
-      if (isMatch === 1) services.add(serviceOf(trace, span));
+      if (isMatch === 1) services.add(getServiceName(trace, span));
     return services;
   };
 

@@ -3,7 +3,7 @@ import { useState } from 'preact/hooks';
 import { formatUrl } from '../../router.ts';
 import { pluralize, formatCount, dollarText, formatDuration } from '../../format.ts';
 import { formatTokenCounts } from '../../trace/agents/run-summary.ts';
-import { Text } from '../../trace/values/long-text.tsx';
+import { TextValue } from '../../trace/values/text-value.tsx';
 import { tookNs } from '../traces/took.ts';
 import { When } from '../usage/when.tsx';
 import { toldOf, type ToldTrace } from './told.ts';
@@ -87,7 +87,7 @@ function Short({ text }: { readonly text: string }) {
   return (
     <div>
       {isOpen ? (
-        <Text name="" text={text} pattern={null} />
+        <TextValue name="" text={text} pattern={null} />
       ) : (
         <>
           <bdi>{text.slice(0, charactersMost).toWellFormed()}</bdi>…{' '}

@@ -21,8 +21,8 @@ import { ListHead, orderNow, orders } from './list-head.tsx';
 import { Overview } from './overview.tsx';
 import { getServiceColor } from '../../colors.ts';
 import { useTrace } from '../../trace/use-trace.ts';
-import { failureSentence } from '../../trace/what-failed.ts';
-import { waitSentence } from '../../trace/words.ts';
+import { summarizeFailure } from '../../trace/failure-cause.ts';
+import { summarizeBottleneck } from '../../trace/trace-summary.ts';
 import { tookNs } from './took.ts';
 import { QueryMistake } from './query-mistake.tsx';
 import { reachText } from './reach.ts';
@@ -254,7 +254,7 @@ const waitMs = 150;
 /** The selected trace beside the list: which services took part at which time, and where the time went. */
 function Preview({ trace }: { readonly trace: FoundTrace }) {
   const { traceId, startNs, durationNs, root, spans, errors, services } = trace;
-  const { opened, error } = useTrace(traceId, { afterMs: waitMs });
+  const { loaded, error } = useTrace(traceId, { delayMs: waitMs });
   const length = Math.max(1, Number(durationNs));
   return (
     <aside class="preview" aria-label="Preview">
@@ -265,8 +265,8 @@ function Preview({ trace }: { readonly trace: FoundTrace }) {
         {formatDuration(tookNs(trace))}, {pluralize(spans, 'span')},{' '}
         <span class={errors > 0 ? 'error' : ''}>{errors > 0 ? `✕ ${pluralize(errors, 'error')}` : 'no errors'}</span>
       </p>
-      {opened === null || opened.failure === null ? null : <p>{failureSentence(opened.trace, opened.failure)}</p>}
-      <p class="where">{opened === null ? error?.message : waitSentence(opened.trace, opened.path).text}</p>
+      {loaded === null || loaded.failure === null ? null : <p>{summarizeFailure(loaded.trace, loaded.failure)}</p>}
+      <p class="where">{loaded === null ? error?.message : summarizeBottleneck(loaded.trace, loaded.path).text}</p>
       <ul>
         {services.map(([name, from, took]) => (
           <li key={name}>

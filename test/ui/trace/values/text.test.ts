@@ -1,7 +1,7 @@
 /** Long texts: how they are laid out, and which part of them is shown. */
 import { expect, test } from 'vitest';
-import { partOf } from '../../../../ui/trace/values/long-text.tsx';
-import { lookOf, sqlLines } from '../../../../ui/trace/values/text-look.ts';
+import { getExcerpt } from '../../../../ui/trace/values/text-value.tsx';
+import { detectLayout, formatSql } from '../../../../ui/trace/values/text-layout.ts';
 
 test.each([
   ['frames', 'exception.stacktrace', 'x'],
@@ -12,12 +12,12 @@ test.each([
   ['sql', 'message', '/* till */ insert into orders values (1)'],
   ['prose', 'prompt', 'Select a ferry from the list.\nUpdate me when you set it.'],
   ['prose', 'prompt', 'See till.example:80.\nThanks'],
-])('%s: %s', (look, key, text) => expect(lookOf(key, text)).toBe(look));
+])('%s: %s', (look, key, text) => expect(detectLayout(key, text)).toBe(look));
 
 test('each clause of SQL has a line', () => {
   const query =
     "SELECT o.id, 'x from y' FROM orders o LEFT JOIN users u ON u.id = o.user WHERE o.at BETWEEN 1 AND 5 AND extract(day from o.at) = 3 AND u.id IN (SELECT id FROM vips) LIMIT 5";
-  expect(sqlLines(query).split('\n')).toEqual([
+  expect(formatSql(query).split('\n')).toEqual([
     "SELECT o.id, 'x from y'",
     'FROM orders o',
     'LEFT JOIN users u ON u.id = o.user',
@@ -28,14 +28,14 @@ test('each clause of SQL has a line', () => {
     '  FROM vips)',
     'LIMIT 5',
   ]);
-  expect(sqlLines('SELECT id FROM orders')).toBe('SELECT id FROM orders');
+  expect(formatSql('SELECT id FROM orders')).toBe('SELECT id FROM orders');
 });
 
 test('twelve lines of a text are shown, from where the filter finds something', () => {
   const text = Array.from({ length: 500 }, (_, line) => `line ${line}`).join('\n');
-  expect(partOf(text, null).split('\n')).toHaveLength(12);
-  expect(partOf(text, /line 3\b/)).toBe(partOf(text, null));
-  expect(partOf(text, /line 333/)).toMatch(/^…line 333\nline 334\n/);
-  expect(partOf('x'.repeat(1_000_000), null).length).toBeLessThan(10_000);
-  expect(partOf(`${'x'.repeat(500_000)}needle`, /needle/)).toContain('needle');
+  expect(getExcerpt(text, null).split('\n')).toHaveLength(12);
+  expect(getExcerpt(text, /line 3\b/)).toBe(getExcerpt(text, null));
+  expect(getExcerpt(text, /line 333/)).toMatch(/^…line 333\nline 334\n/);
+  expect(getExcerpt('x'.repeat(1_000_000), null).length).toBeLessThan(10_000);
+  expect(getExcerpt(`${'x'.repeat(500_000)}needle`, /needle/)).toContain('needle');
 });

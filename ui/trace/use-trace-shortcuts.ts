@@ -1,22 +1,21 @@
-/** What keys do in a trace, in each of its drawings. */
+/** Keyboard shortcuts shared by the waterfall and the flame graph. */
 import { replaceParameters } from '../router.ts';
 import { useShortcuts } from '../shortcuts.ts';
-import type { TraceState } from './state.ts';
+import type { TraceState } from './trace-state.ts';
 import { none } from './trace.ts';
 
-interface Around {
-  /** How many rows fit on the screen. */
-  readonly page: () => number;
-  /** Leaves the trace: what Escape does when nothing is open or selected. */
+interface ShortcutOptions {
+  readonly getRowsPerPage: () => number;
+  /** Navigates away from the trace. Called on Escape when nothing is open or selected. */
   readonly leave: () => void;
 }
 
-export function useTraceKeys(state: TraceState, { page, leave }: Around): void {
+export function useTraceShortcuts(state: TraceState, { getRowsPerPage, leave }: ShortcutOptions): void {
   useShortcuts({
     down: () => state.move(1),
     rise: () => state.move(-1),
-    pageDown: () => state.move(page()),
-    pageUp: () => state.move(-page()),
+    pageDown: () => state.move(getRowsPerPage()),
+    pageUp: () => state.move(-getRowsPerPage()),
     first: () => state.selectRow(0),
     last: () => state.selectRow(Infinity, -1),
     open: () => state.toggle(state.cursor.peek()),
@@ -32,7 +31,7 @@ export function useTraceKeys(state: TraceState, { page, leave }: Around): void {
     times: () => state.toggleTimes(),
     unfoldAll: () => state.toggleFilter('all'),
     fit: () => state.fit(),
-    whole: () => state.showRange(state.whole),
+    whole: () => state.showRange(state.fullRange),
     zoomIn: () => state.zoom(0.6),
     zoomOut: () => state.zoom(1 / 0.6),
     panLeft: () => state.pan(-0.25),
@@ -40,7 +39,7 @@ export function useTraceKeys(state: TraceState, { page, leave }: Around): void {
     up: () => {
       if (state.selected.peek() !== none) state.select(none);
       else if (state.filter.peek() !== null) replaceParameters({ show: null });
-      else if (state.isZoomed.peek()) state.showRange(state.whole);
+      else if (state.isZoomed.peek()) state.showRange(state.fullRange);
       else leave();
     },
   });

@@ -1,13 +1,13 @@
 /** The two sentences at the top of a trace. */
 import { expect, test } from 'vitest';
 import type { TraceSource } from '../../../ui/trace/worker-protocol.ts';
-import { waitPathOf } from '../../../ui/trace/wait-path.ts';
-import { lengthTexts, waitSentence, wholeSentence } from '../../../ui/trace/words.ts';
+import { computeCriticalPath } from '../../../ui/trace/critical-path.ts';
+import { formatTraceDurations, summarizeBottleneck, summarizeCompleteness } from '../../../ui/trace/trace-summary.ts';
 import { type SpanWords, traceOf } from './pages.ts';
 
 const said = (...spans: readonly SpanWords[]): string => {
   const trace = traceOf(...spans);
-  return waitSentence(trace, waitPathOf(trace)).text;
+  return summarizeBottleneck(trace, computeCriticalPath(trace)).text;
 };
 
 test('where the time went', () => {
@@ -36,12 +36,12 @@ test('calls to different servers are not summed up', () => {
 
 test('how long it took: as long as the first span, as lists say it', () => {
   const root = { id: 1, from: 10, to: 70 };
-  expect(lengthTexts(traceOf(root, { id: 2, parent: 1, from: 20, to: 72 }))).toEqual(['60.0 ms']);
-  expect(lengthTexts(traceOf(root, { id: 2, parent: 1, from: 60, to: 130 }))).toEqual([
+  expect(formatTraceDurations(traceOf(root, { id: 2, parent: 1, from: 20, to: 72 }))).toEqual(['60.0 ms']);
+  expect(formatTraceDurations(traceOf(root, { id: 2, parent: 1, from: 60, to: 130 }))).toEqual([
     '60.0 ms',
     '120 ms from the first span to the last',
   ]);
-  expect(lengthTexts(traceOf({ id: 1, from: 10, to: 10 }))).toEqual(['0 ns']);
+  expect(formatTraceDurations(traceOf({ id: 1, from: 10, to: 10 }))).toEqual(['0 ns']);
 });
 
 test('without its root, a trace took as long as all of it, and its sentence is about a part', () => {
@@ -49,7 +49,7 @@ test('without its root, a trace took as long as all of it, and its sentence is a
     { id: 2, parent: 9, from: 0, to: 5 },
     { id: 3, parent: 8, from: 20, to: 26 },
   ];
-  expect(lengthTexts(traceOf(...parts))).toEqual(['26.0 ms']);
+  expect(formatTraceDurations(traceOf(...parts))).toEqual(['26.0 ms']);
   expect(said(...parts)).toBe('100 % of the longest part went into shop work: 6.00 ms.');
 });
 
@@ -63,17 +63,17 @@ test('whether it is whole', () => {
     unsettled: '',
   };
   const whole = traceOf({ id: 1, from: 0, to: 1 });
-  expect(wholeSentence(whole, source, true, 'utc')).toEqual({
-    mood: 'good',
+  expect(summarizeCompleteness(whole, source, true, 'utc')).toEqual({
+    severity: 'good',
     text: 'Complete: all spans that arrived before 14:25:01 are here.',
   });
   const orphan = traceOf({ id: 1, parent: 9, from: 0, to: 1 });
-  expect(wholeSentence(orphan, source, true, 'utc').text).toBe(
+  expect(summarizeCompleteness(orphan, source, true, 'utc').text).toBe(
     'All spans that arrived before 14:25:01 are here. 1 parent span never arrived: it was lost, or its sender still has it.',
   );
-  expect(wholeSentence(whole, { ...source, isLinearizable: false }, true, 'utc')).toEqual({
-    mood: 'warn',
+  expect(summarizeCompleteness(whole, { ...source, isLinearizable: false }, true, 'utc')).toEqual({
+    severity: 'warn',
     text: 'What n3 had at 14:25:01. Other nodes may have more.',
   });
-  expect(wholeSentence(whole, source, false, 'utc').text).toBe('1 span so far. More are on their way.');
+  expect(summarizeCompleteness(whole, source, false, 'utc').text).toBe('1 span so far. More are on their way.');
 });

@@ -1,35 +1,35 @@
-/** What the mouse does in a waterfall: select, fold, zoom. Keys can do all of it, too. */
+/** Mouse handling for the waterfall and flame graph: select, collapse and zoom. Each action also has a shortcut. */
 import type { RefObject } from 'preact';
 import { useEffect } from 'preact/hooks';
-import type { TraceState } from './state.ts';
+import type { TraceState } from './trace-state.ts';
 import { none } from './trace.ts';
 
 interface Surfaces {
   readonly scroller: RefObject<HTMLElement | null>;
-  /** Absent: the names are in the bars. */
+  /** Absent in the flame graph, which draws names inside the bars. */
   readonly names?: RefObject<HTMLElement | null>;
   readonly bars: RefObject<HTMLCanvasElement | null>;
   readonly ruler: RefObject<HTMLCanvasElement | null>;
   readonly minimap: RefObject<HTMLCanvasElement | null>;
 }
 
-/** On the screen. */
+/** In viewport coordinates. */
 type Point = Pick<MouseEvent, 'clientX' | 'clientY'>;
 
-/** A shorter way of the mouse is a click. */
-const dragPx = 4;
+/** A shorter movement counts as a click. */
+const dragThresholdPx = 4;
 
-export function usePointer(surfaces: Surfaces, state: TraceState, rowAt: (at: Point) => number): void {
+export function usePointer(surfaces: Surfaces, state: TraceState, findRow: (point: Point) => number): void {
   useEffect(() => {
-    const stop = new AbortController();
-    const { signal } = stop;
+    const controller = new AbortController();
+    const { signal } = controller;
     const { names, bars, ruler, minimap, scroller } = surfaces;
 
     names?.current?.addEventListener(
       'click',
       (event) => {
         const { target } = event;
-        const row = rowAt(event);
+        const row = findRow(event);
         if (row === none || (getSelection()?.toString() ?? '') !== '') return;
         if (target instanceof Element && target.classList.contains('twist')) state.toggle(row);
         else state.selectRow(row);
@@ -37,17 +37,17 @@ export function usePointer(surfaces: Surfaces, state: TraceState, rowAt: (at: Po
       { signal },
     );
     const fit = (event: MouseEvent): void => {
-      state.selectRow(rowAt(event));
+      state.selectRow(findRow(event));
       state.fit();
     };
     names?.current?.addEventListener('dblclick', fit, { signal });
     bars.current?.addEventListener('dblclick', fit, { signal });
-    minimap.current?.addEventListener('dblclick', () => state.showRange(state.whole), { signal });
+    minimap.current?.addEventListener('dblclick', () => state.showRange(state.fullRange), { signal });
 
-    /** The time at a place on a canvas that shows `range`. */
-    const timeAt = (canvas: HTMLCanvasElement, clientX: number): number => {
+    /** Converts a horizontal position on a canvas to a time in the trace. */
+    const toTimeNs = (canvas: HTMLCanvasElement, clientX: number): number => {
       const { left, width } = canvas.getBoundingClientRect();
-      const range = canvas === minimap.current ? state.whole : state.range.peek();
+      const range = canvas === minimap.current ? state.fullRange : state.range.peek();
       return range.from + ((clientX - left) / width) * (range.to - range.from);
     };
     for (const { current: canvas } of [bars, ruler, minimap]) {
@@ -57,31 +57,31 @@ export function usePointer(surfaces: Surfaces, state: TraceState, rowAt: (at: Po
         (down) => {
           if (down.button !== 0) return;
           canvas.setPointerCapture(down.pointerId);
-          const from = timeAt(canvas, down.clientX);
-          const frame = document.createElement('div');
-          frame.className = 'dragged';
+          const from = toTimeNs(canvas, down.clientX);
+          const selectionBox = document.createElement('div');
+          selectionBox.className = 'dragged';
           const { left, top, height } = canvas.getBoundingClientRect();
-          Object.assign(frame.style, {
+          Object.assign(selectionBox.style, {
             top: `${top}px`,
             height: `${height}px`,
             left: `${Math.max(left, down.clientX)}px`,
           });
           const move = ({ clientX }: PointerEvent): void => {
-            if (Math.abs(clientX - down.clientX) < dragPx && !frame.isConnected) return;
-            if (!frame.isConnected) document.body.append(frame);
-            frame.style.left = `${Math.min(clientX, down.clientX)}px`;
-            frame.style.width = `${Math.abs(clientX - down.clientX)}px`;
+            if (Math.abs(clientX - down.clientX) < dragThresholdPx && !selectionBox.isConnected) return;
+            if (!selectionBox.isConnected) document.body.append(selectionBox);
+            selectionBox.style.left = `${Math.min(clientX, down.clientX)}px`;
+            selectionBox.style.width = `${Math.abs(clientX - down.clientX)}px`;
           };
           const end = (up: PointerEvent): void => {
             canvas.removeEventListener('pointermove', move);
             canvas.removeEventListener('pointerup', end);
             canvas.removeEventListener('pointercancel', end);
-            const isDrag = frame.isConnected;
-            frame.remove();
+            const isDrag = selectionBox.isConnected;
+            selectionBox.remove();
             if (up.type === 'pointercancel') return;
-            const to = timeAt(canvas, up.clientX);
+            const to = toTimeNs(canvas, up.clientX);
             if (isDrag) state.showRange({ from: Math.min(from, to), to: Math.max(from, to) });
-            else if (canvas === bars.current && rowAt(up) !== none) state.selectRow(rowAt(up));
+            else if (canvas === bars.current && findRow(up) !== none) state.selectRow(findRow(up));
           };
           canvas.addEventListener('pointermove', move);
           canvas.addEventListener('pointerup', end);
@@ -90,7 +90,7 @@ export function usePointer(surfaces: Surfaces, state: TraceState, rowAt: (at: Po
         { signal },
       );
     }
-    // Without Ctrl the wheel scrolls the rows. Sideways it moves the time.
+    // The wheel scrolls the rows. With Ctrl it zooms, and horizontal scrolling pans.
     scroller.current?.addEventListener(
       'wheel',
       (event) => {
@@ -99,11 +99,11 @@ export function usePointer(surfaces: Surfaces, state: TraceState, rowAt: (at: Po
         const isSideways = Math.abs(event.deltaX) > Math.abs(event.deltaY);
         if (!event.ctrlKey && !isSideways) return;
         event.preventDefault();
-        if (event.ctrlKey) state.zoom(2 ** (event.deltaY / 200), timeAt(canvas, event.clientX));
+        if (event.ctrlKey) state.zoom(2 ** (event.deltaY / 200), toTimeNs(canvas, event.clientX));
         else state.pan(event.deltaX / canvas.clientWidth);
       },
       { signal, passive: false },
     );
-    return () => stop.abort();
+    return () => controller.abort();
   }, [state]);
 }

@@ -1,11 +1,12 @@
 /** Where the time of a trace went. */
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { waitPathOf } from '../../../ui/trace/wait-path.ts';
+import { computeCriticalPath } from '../../../ui/trace/critical-path.ts';
 import { traceOf } from './pages.ts';
 
 /** ms that the end waited for each span, in the order of the words. */
-const waits = (trace: ReturnType<typeof traceOf>): number[] => Array.from(waitPathOf(trace).waitNs, (ns) => ns / 1e6);
+const waits = (trace: ReturnType<typeof traceOf>): number[] =>
+  Array.from(computeCriticalPath(trace).selfNs, (ns) => ns / 1e6);
 
 test('calls one after the other, with pauses between them', () => {
   const root = { id: 1, from: 0, to: 100 };
@@ -30,11 +31,11 @@ test('the times add up to the duration of the root, whatever the spans are', () 
   fc.assert(
     fc.property(fc.array(word, { maxLength: 20 }), (spans) => {
       const trace = traceOf({ id: 1, from: 0, to: 60 }, ...spans.map((span, index) => ({ ...span, id: index + 2 })));
-      const { root, waitNs, waitBelowNs } = waitPathOf(trace);
-      const sum = waitNs.reduce((total, ns) => total + ns, 0);
+      const { root, selfNs, subtreeNs } = computeCriticalPath(trace);
+      const sum = selfNs.reduce((total, ns) => total + ns, 0);
       expect(sum).toBe(trace.durationNs[root]);
-      expect(waitBelowNs[root]).toBe(sum);
-      expect(Math.min(...waitNs)).toBeGreaterThanOrEqual(0);
+      expect(subtreeNs[root]).toBe(sum);
+      expect(Math.min(...selfNs)).toBeGreaterThanOrEqual(0);
     }),
   );
 });

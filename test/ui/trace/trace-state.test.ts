@@ -3,9 +3,9 @@ import { afterEach, beforeEach, expect, test, vi } from 'vitest';
 import { navigate, currentLocation } from '../../../ui/router.ts';
 import type { TraceSource } from '../../../ui/trace/worker-protocol.ts';
 import { toastMessage } from '../../../ui/shell/clipboard.ts';
-import { openedOf } from '../../../ui/trace/opened.ts';
-import { TraceState } from '../../../ui/trace/state.ts';
-import { callOf } from '../../../ui/trace/trace.ts';
+import { buildLoadedTrace } from '../../../ui/trace/loaded-trace.ts';
+import { TraceState } from '../../../ui/trace/trace-state.ts';
+import { formatCall } from '../../../ui/trace/trace.ts';
 import { columnsOf, type SpanWords } from './pages.ts';
 
 const source: TraceSource = {
@@ -25,17 +25,17 @@ afterEach(() => {
 function open(...spans: readonly SpanWords[]): void {
   const unused = async (): Promise<never> => Promise.reject(new Error('nothing is asked'));
   state = new TraceState('1', { details: unused, find: unused, agents: async () => null, close: () => undefined });
-  state.open(openedOf(columnsOf(spans), source, true));
+  state.open(buildLoadedTrace(columnsOf(spans), source, true));
 }
 
 /** The rows of spans, without those of gaps. The selected one has a star. */
 const shown = (): string[] => {
-  const [trace, rows] = [state.opened.value?.trace, state.rows.value];
+  const [trace, rows] = [state.loaded.value?.trace, state.rows.value];
   if (trace === undefined || rows === null) return [];
   return rows.span.flatMap((span, row) => {
     const size = rows.size[row] ?? 0;
     const star = row === state.cursor.value ? '*' : '';
-    return size === 0 ? [] : [`${star}${callOf(trace, span)}${size === 1 ? '' : ` ×${size}`}`];
+    return size === 0 ? [] : [`${star}${formatCall(trace, span)}${size === 1 ? '' : ` ×${size}`}`];
   });
 };
 

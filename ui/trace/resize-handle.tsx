@@ -1,40 +1,48 @@
-/** The edge between two columns. Mouse and arrow keys move it, and the browser remembers where it was left. */
+/** A draggable divider between two columns, which also responds to arrow keys. */
 
-interface WidthHandleProps {
+interface ResizeHandleProps {
   readonly class: string;
   readonly label: string;
-  /** px, of the column that gets wider and narrower. */
+  /** Current width of the resized column, in px. */
   readonly width: number;
-  readonly least: number;
-  readonly most: number;
-  /** How wide the column is when the handle is at this place on the screen. */
-  readonly widthAt: (clientX: number, handle: HTMLElement) => number;
-  /** null: as wide as at first. */
-  readonly set: (width: number | null) => void;
+  readonly minWidth: number;
+  readonly maxWidth: number;
+  /** Returns the column's width for a handle position in viewport coordinates. */
+  readonly computeWidth: (clientX: number, handle: HTMLElement) => number;
+  /** Null resets the width to its default. */
+  readonly onResize: (width: number | null) => void;
 }
 
-/** For each press of an arrow key. */
+/** Distance moved per arrow key press. */
 const stepPx = 40;
 
-export function WidthHandle({ class: name, label, width, least, most, widthAt, set }: WidthHandleProps) {
+export function ResizeHandle({
+  class: className,
+  label,
+  width,
+  minWidth,
+  maxWidth,
+  computeWidth,
+  onResize,
+}: ResizeHandleProps) {
   const move = (handle: HTMLElement, clientX: number): void =>
-    set(Math.round(Math.min(most, Math.max(least, widthAt(clientX, handle)))));
+    onResize(Math.round(Math.min(maxWidth, Math.max(minWidth, computeWidth(clientX, handle)))));
   return (
     <div
-      class={`width-handle ${name}`}
+      class={`width-handle ${className}`}
       role="separator"
       aria-label={label}
       aria-orientation="vertical"
       aria-valuenow={width}
-      aria-valuemin={least}
-      aria-valuemax={most}
+      aria-valuemin={minWidth}
+      aria-valuemax={maxWidth}
       tabIndex={0}
       title="Drag to change the width"
       onPointerDown={(event) => event.currentTarget.setPointerCapture(event.pointerId)}
       onPointerMove={({ currentTarget, pointerId, clientX }) => {
         if (currentTarget.hasPointerCapture(pointerId)) move(currentTarget, clientX);
       }}
-      onDblClick={() => set(null)}
+      onDblClick={() => onResize(null)}
       onKeyDown={(event) => {
         const step = { ArrowLeft: -stepPx, ArrowRight: stepPx }[event.key];
         if (step === undefined) return;

@@ -1,18 +1,18 @@
 /** What the first sentence says about a trace in which something failed. */
 import { expect, test } from 'vitest';
-import { treeOf } from '../../../ui/trace/trace.ts';
-import { failureSentence, whatFailed } from '../../../ui/trace/what-failed.ts';
+import { buildTrace } from '../../../ui/trace/trace.ts';
+import { summarizeFailure, findFailureCause } from '../../../ui/trace/failure-cause.ts';
 import { failuresSentence } from '../../../ui/views/compare/words.ts';
 import { columnsOf, type SpanWords } from './pages.ts';
 
 const lookedAt = (...spans: readonly SpanWords[]) => {
   const columns = columnsOf(spans);
-  const trace = treeOf(columns);
-  return { trace, failed: whatFailed(trace, columns) };
+  const trace = buildTrace(columns);
+  return { trace, failed: findFailureCause(trace, columns) };
 };
 const said = (...spans: readonly SpanWords[]): string | null => {
   const { trace, failed } = lookedAt(...spans);
-  return failed === null ? null : failureSentence(trace, failed);
+  return failed === null ? null : summarizeFailure(trace, failed);
 };
 
 const root = { id: 1, from: 0, to: 100, service: 'edge', name: 'POST', failed: 'Bad Gateway' };

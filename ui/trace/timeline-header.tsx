@@ -1,17 +1,17 @@
-/** Above the rows of a trace: all of it in a strip, and the times that the rows show. */
+/** The minimap and the time ruler above the rows of a trace. */
 import type { RefObject } from 'preact';
 import { useMemo } from 'preact/hooks';
-import { minimapHeight } from './minimap.ts';
+import { getMinimapHeight } from './minimap.ts';
 import type { Trace } from './trace.ts';
 
-interface TimeStripProps {
+interface TimelineHeaderProps {
   readonly trace: Trace | undefined;
   readonly minimap: RefObject<HTMLCanvasElement | null>;
   readonly ruler: RefObject<HTMLCanvasElement | null>;
 }
 
-export function TimeStrip({ trace, minimap, ruler }: TimeStripProps) {
-  const height = useMemo(() => minimapHeight(trace), [trace]);
+export function TimelineHeader({ trace, minimap, ruler }: TimelineHeaderProps) {
+  const height = useMemo(() => getMinimapHeight(trace), [trace]);
   return (
     <>
       <canvas ref={minimap} class="minimap" aria-hidden="true" title="Drag to zoom" style={{ height: `${height}px` }} />

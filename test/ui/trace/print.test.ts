@@ -1,6 +1,6 @@
 /** The bars of a row on paper. */
 import { expect, test } from 'vitest';
-import { barsOf } from '../../../ui/trace/printed.tsx';
+import { computePrintBars } from '../../../ui/trace/print.tsx';
 import { traceOf } from './pages.ts';
 
 test('calls that touch are one bar, and what is out of sight has none', () => {
@@ -10,7 +10,7 @@ test('calls that touch are one bar, and what is out of sight has none', () => {
     { id: 3, from: 60, to: 120 },
     { id: 4, from: 150, to: 160 },
   );
-  expect(barsOf(trace, [0, 1, 2, 3], { from: 0, to: 100e6 })).toEqual([
+  expect(computePrintBars(trace, [0, 1, 2, 3], { from: 0, to: 100e6 })).toEqual([
     [0, 40],
     [60, 100],
   ]);

@@ -1,0 +1,60 @@
+/**
+ * Critical path analysis. The walk starts at the end of the root and moves backward in time. At each point it descends
+ * into the child that finished last before that point, or stays in the span if no child was running. It relies on
+ * timestamps alone, so it can be wrong for fire-and-forget calls.
+ *
+ * Invariant: the self times of all spans on the path add up to the duration of the root.
+ */
+import { isConsumer } from './span-columns.ts';
+import { iterateChildren, getEndNs, findMainRoot, none, type Trace } from './trace.ts';
+
+export interface CriticalPath {
+  readonly root: number;
+  /** Each span's own time on the critical path, excluding its children. */
+  readonly selfNs: Float64Array;
+  /** Each span's time on the critical path, including its descendants. */
+  readonly subtreeNs: Float64Array;
+  /** The interval in which the span or its descendants were on the critical path. Empty if they never were. */
+  readonly fromNs: Float64Array;
+  readonly untilNs: Float64Array;
+}
+
+export function computeCriticalPath(trace: Trace): CriticalPath {
+  const { count, startNs, kind, parent, order } = trace;
+  const selfNs = new Float64Array(count);
+  const fromNs = new Float64Array(count);
+  const untilNs = new Float64Array(count);
+  const root = findMainRoot(trace);
+  /** Spans to visit, as flattened (span, from, until) triples. */
+  const stack: number[] = root === none ? [] : [root, startNs[root] as number, getEndNs(trace, root)];
+  while (stack.length > 0) {
+    const [span, from, until] = stack.splice(-3) as [number, number, number];
+    fromNs[span] = from;
+    untilNs[span] = until;
+    const calls = [...iterateChildren(trace, span)];
+    if (calls.length > 1) calls.sort((a, b) => getEndNs(trace, b) - getEndNs(trace, a));
+    let ownNs = 0;
+    let cursorNs = until;
+    for (const call of calls) {
+      if (cursorNs <= from) break;
+      const end = getEndNs(trace, call);
+      // A consumer that outlives its parent is asynchronous, so the parent did not wait for it.
+      if (isConsumer(kind[call] as number) && end > getEndNs(trace, span)) continue;
+      const callUntil = Math.min(end, until);
+      const callFrom = Math.max(startNs[call] as number, from);
+      // The call overlapped a sibling that finished later, or took no time.
+      if (callUntil > cursorNs || callFrom >= callUntil) continue;
+      ownNs += cursorNs - callUntil;
+      stack.push(call, callFrom, callUntil);
+      cursorNs = callFrom;
+    }
+    selfNs[span] = ownNs + Math.max(0, cursorNs - from);
+  }
+  const subtreeNs = selfNs.slice();
+  for (let position = count - 1; position >= 0; position -= 1) {
+    const span = order[position] as number;
+    const parentSpan = parent[span] as number;
+    if (parentSpan !== none) subtreeNs[parentSpan] = (subtreeNs[parentSpan] as number) + (subtreeNs[span] as number);
+  }
+  return { root, selfNs, subtreeNs, fromNs, untilNs };
+}

@@ -1,0 +1,66 @@
+/** Finds the trace of median duration among successful traces with the same root operation around the same time. */
+import { getJson } from '../api.ts';
+import { getSurroundingHourParameters, type RootOperation } from './same-operation.ts';
+
+const pageSize = 100;
+
+export interface ExcludedTrace {
+  readonly traceId: string;
+  /** Duration of the root span. Null if the trace failed, in which case it is not among the candidates anyway. */
+  readonly durationNs: number | null;
+}
+
+export interface MedianTrace {
+  readonly traceId: string;
+  /** Number of traces that the median was taken from. */
+  readonly count: number;
+}
+
+interface SearchResult {
+  readonly traceId: string;
+  readonly durationNs: string;
+}
+
+/** The requests to the node, which tests replace. */
+export interface MedianTraceApi {
+  /** `durations[step][k]` is the number of traces with a duration in (2^(k-1), 2^k] ns. */
+  readonly count: () => Promise<{ readonly durations: readonly (readonly number[])[] }>;
+  /** Returns one page of the traces with a duration in (`over`, `upTo`] ns. */
+  readonly search: (over: number, upTo: number) => Promise<{ readonly traces: readonly SearchResult[] }>;
+}
+
+function createApi(root: RootOperation): MedianTraceApi {
+  const hour = getSurroundingHourParameters(root);
+  const parameters = { ...hour, q: `${hour.q} -error` };
+  return {
+    count: () => getJson('/api/v1/traces/histogram', parameters),
+    search: (over, upTo) => getJson('/api/v1/traces', { ...parameters, over, upTo, limit: pageSize }),
+  };
+}
+
+/** Returns null if there are no candidates other than `excluded`. */
+export async function findMedianTrace(
+  root: RootOperation,
+  excluded: ExcludedTrace,
+  api = createApi(root),
+): Promise<MedianTrace | null> {
+  const counts: number[] = [];
+  for (const step of (await api.count()).durations)
+    for (const [bucket, count] of step.entries()) counts[bucket] = (counts[bucket] ?? 0) + count;
+  const excludedBucket = excluded.durationNs === null ? -1 : Math.max(0, Math.ceil(Math.log2(excluded.durationNs)));
+  if ((counts[excludedBucket] ?? 0) > 0) counts[excludedBucket] = (counts[excludedBucket] ?? 0) - 1;
+  const count = counts.reduce((sum, bucketCount) => sum + bucketCount, 0);
+  if (count === 0) return null;
+  let rank = Math.floor((count - 1) / 2);
+  let bucket = 0;
+  while (rank >= (counts[bucket] ?? 0)) {
+    rank -= counts[bucket] ?? 0;
+    bucket += 1;
+  }
+  const { traces } = await api.search(bucket === 0 ? 0 : 2 ** (bucket - 1), 2 ** bucket);
+  const others = traces.filter(({ traceId }) => traceId !== excluded.traceId);
+  others.sort((a, b) => Number(a.durationNs) - Number(b.durationNs));
+  // The page is a sample of the bucket, so pick the same relative rank within it.
+  const median = others[Math.floor((rank / (counts[bucket] ?? 1)) * others.length)];
+  return median === undefined ? null : { traceId: median.traceId, count };
+}

@@ -1,0 +1,102 @@
+/**
+ * Print layout of a trace. On screen, only the visible rows exist and the bars are on a canvas, so a separate list is
+ * rendered for the duration of printing.
+ */
+import { render } from 'preact';
+import { useEffect } from 'preact/hooks';
+import { type Range, rangeLength } from '../charts/range.ts';
+import { formatCount, formatDuration } from '../format.ts';
+import { assignServiceColors } from './scene.ts';
+import type { TraceState } from './trace-state.ts';
+import { formatCall, getEndNs, getServiceName, type Trace } from './trace.ts';
+import type { Rows } from './rows.ts';
+import { describeGap } from './trace-summary.ts';
+
+/** About 20 pages. */
+const maxPrintedRows = 1_000;
+
+export function usePrintLayout(state: TraceState): void {
+  useEffect(() => {
+    const controller = new AbortController();
+    const container = document.createElement('ol');
+    container.className = 'printed';
+    const mount = (): void => {
+      const trace = state.loaded.peek()?.trace;
+      const rows = state.rows.peek();
+      if (trace === undefined || rows === null) return;
+      document.body.append(container);
+      render(<PrintedRows trace={trace} rows={rows} range={state.range.peek()} />, container);
+    };
+    const unmount = (): void => {
+      render(null, container);
+      container.remove();
+    };
+    addEventListener('beforeprint', mount, { signal: controller.signal });
+    addEventListener('afterprint', unmount, { signal: controller.signal });
+    return () => {
+      controller.abort();
+      unmount();
+    };
+  }, [state]);
+}
+
+function PrintedRows({ trace, rows, range }: { readonly trace: Trace; readonly rows: Rows; readonly range: Range }) {
+  const colors = assignServiceColors(trace);
+  return (
+    <>
+      {rows.span.slice(0, maxPrintedRows).map((span, row) => {
+        const from = rows.from[row] ?? 0;
+        const members = rows.members.slice(from, from + (rows.size[row] ?? 1));
+        const sumNs = members.reduce((sum, member) => sum + (trace.durationNs[member] ?? 0), 0);
+        const gap = rows.gaps.get(row);
+        const failed = members.filter((member) => trace.isError[member] === 1).length;
+        return (
+          <li key={row}>
+            <span style={{ 'padding-left': `${Math.min(rows.depth[row] ?? 0, 16) * 9}px` }}>
+              <span class="quiet">{gap === undefined ? getServiceName(trace, span) : describeGap(gap)}</span>{' '}
+              {gap === undefined ? formatCall(trace, span) : ''}
+              {members.length > 1 ? `×${formatCount(members.length)}` : ''}
+              {failed > 0 ? <span class="error"> ✕ {formatCount(failed)}</span> : null}
+            </span>
+            <span class="number">{gap === undefined ? formatDuration(sumNs) : ''}</span>
+            <span>
+              {computePrintBars(trace, members, range).map(([left, right]) => (
+                <i
+                  key={left}
+                  style={{
+                    left: `${left}%`,
+                    width: `${right - left}%`,
+                    background: colors[trace.service[span] ?? 0] ?? '',
+                  }}
+                />
+              ))}
+            </span>
+          </li>
+        );
+      })}
+      {rows.count > maxPrintedRows ? (
+        <li>{formatCount(rows.count - maxPrintedRows)} more rows are not printed.</li>
+      ) : null}
+    </>
+  );
+}
+
+/** Returns the bars of the spans as percentages of the range, merging bars too close to distinguish. */
+export function computePrintBars(
+  trace: Trace,
+  members: readonly number[],
+  range: Range,
+): [left: number, right: number][] {
+  const toPercent = (ns: number): number =>
+    Math.min(100, Math.max(0, (100 * (ns - range.from)) / Math.max(1, rangeLength(range))));
+  const bars: [number, number][] = [];
+  for (const span of members) {
+    const startNs = trace.startNs[span] ?? 0;
+    if (startNs > range.to || getEndNs(trace, span) < range.from) continue;
+    const [left, right] = [toPercent(startNs), toPercent(getEndNs(trace, span))];
+    const previous = bars.at(-1);
+    if (previous !== undefined && left - previous[1] < 0.2) previous[1] = Math.max(previous[1], right);
+    else bars.push([left, right]);
+  }
+  return bars;
+}

@@ -1,0 +1,34 @@
+/** Shows how the duration of the selected span ranks among similar calls. */
+import { describeSlowness } from '../shared/latency-baseline.ts';
+import { useRequest } from '../shared/use-request.ts';
+import type { SpanDetails } from './span-details.ts';
+import { spanKindNames } from './span-columns.ts';
+import type { TraceState } from './trace-state.ts';
+import { getSpanName, getReportedStartNs, getServiceName, type Trace } from './trace.ts';
+
+/** Avoids requests while the user steps quickly through spans. */
+const debounceMs = 200;
+
+export interface SpanSlownessProps {
+  readonly state: TraceState;
+  readonly trace: Trace;
+  readonly span: number;
+  readonly details: SpanDetails;
+}
+
+export function SpanSlowness({ state, trace, span, details }: SpanSlownessProps) {
+  const { value } = useRequest(`${state.traceId} ${span}`, async (signal) => {
+    await new Promise((resolve) => setTimeout(resolve, debounceMs));
+    signal.throwIfAborted();
+    const call = {
+      service: getServiceName(trace, span),
+      name: getSpanName(trace, span),
+      kind: spanKindNames[trace.kind[span] ?? 0] ?? '',
+      atNs: getReportedStartNs(trace, span),
+      durationNs: trace.durationNs[span] ?? 0,
+      attributes: details.attributes,
+    };
+    return describeSlowness(call, signal);
+  });
+  return value === null ? null : <span class="quiet">, {value}</span>;
+}

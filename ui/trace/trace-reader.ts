@@ -1,0 +1,76 @@
+/** Client for the web worker that loads a trace. */
+import { ApiError, reportApiError, getAuthToken } from '../api.ts';
+import { toTrustedScriptUrl } from '../trusted-script.ts';
+import type { AgentRun } from './agents/agent-run.ts';
+import type { SpanDetails } from './span-details.ts';
+import type { LoadedTrace, WorkerRequest, WorkerResponse } from './worker-protocol.ts';
+import type { SpanDataSource } from './trace-state.ts';
+import workerUrl from './worker.ts?worker&url';
+
+export interface TraceListener {
+  /** Called as the trace loads, each time with all spans received so far. */
+  readonly onTrace: (loaded: LoadedTrace) => void;
+  readonly onError: (error: ApiError) => void;
+}
+
+export class TraceReader implements SpanDataSource {
+  readonly #worker = new Worker(toTrustedScriptUrl(workerUrl), { type: 'module' });
+  readonly #pending = new Map<number, (response: WorkerResponse) => void>();
+  #lastRequestId = 0;
+
+  /** `path` is the API path, `/api/v1/traces/ID`. */
+  constructor(path: string, { onTrace, onError }: TraceListener) {
+    const token = getAuthToken();
+    this.#worker.addEventListener('message', ({ data }: MessageEvent<WorkerResponse>) => {
+      if (data.kind === 'trace') onTrace(data);
+      else if (data.kind === 'failed') {
+        const error = new ApiError(data.code, data.message);
+        reportApiError(error, token);
+        onError(error);
+      } else {
+        this.#pending.get(data.requestId)?.(data);
+        this.#pending.delete(data.requestId);
+      }
+    });
+    this.#worker.addEventListener('error', (event) => onError(new ApiError('unknown', event.message)));
+    this.#worker.postMessage({ kind: 'open', path, token } satisfies WorkerRequest);
+  }
+
+  async details(span: number): Promise<SpanDetails> {
+    const response = await this.#send((requestId) => ({ kind: 'details', requestId, span }));
+    if (response.kind !== 'details') throw new Error('the worker gave another answer');
+    return response.details;
+  }
+
+  async find(text: string): Promise<Uint8Array> {
+    const response = await this.#send((requestId) => ({ kind: 'find', requestId, text }));
+    if (response.kind !== 'found') throw new Error('the worker gave another answer');
+    return response.matches;
+  }
+
+  async agents(maxBytes: number): Promise<AgentRun | null> {
+    const response = await this.#send((requestId) => ({ kind: 'agents', requestId, maxBytes }));
+    if (response.kind !== 'agents') throw new Error('the worker gave another answer');
+    return response.run;
+  }
+
+  /** Returns all spans as one protobuf message. */
+  async bytes(): Promise<Blob> {
+    const response = await this.#send((requestId) => ({ kind: 'bytes', requestId }));
+    if (response.kind !== 'bytes') throw new Error('the worker gave another answer');
+    return response.bytes;
+  }
+
+  close(): void {
+    this.#worker.terminate();
+  }
+
+  #send(createRequest: (requestId: number) => WorkerRequest): Promise<WorkerResponse> {
+    this.#lastRequestId += 1;
+    const requestId = this.#lastRequestId;
+    return new Promise((resolve) => {
+      this.#pending.set(requestId, resolve);
+      this.#worker.postMessage(createRequest(requestId));
+    });
+  }
+}

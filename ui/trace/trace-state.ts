@@ -1,0 +1,381 @@
+/**
+ * View state of the trace page, and the commands that change it. The selection, search text, filter and zoom are stored
+ * in the URL. The expansion state is not, because selecting a span expands its ancestors.
+ */
+import { computed, effect, signal } from '@preact/signals';
+import { replaceParameters, currentLocation } from '../router.ts';
+import type { ApiError } from '../api.ts';
+import { rangeLength, panRange, type Range, clampRange, zoomRange } from '../charts/range.ts';
+import { showToast } from '../shell/clipboard.ts';
+import type { AgentRun } from './agents/agent-run.ts';
+import { undoSkewAdjustment, summarizeSkew } from './clock-skew.ts';
+import type { SpanDetails } from './span-details.ts';
+import { findGaps } from './gaps.ts';
+import type { LoadedTrace } from './worker-protocol.ts';
+import {
+  computeInitialExpansion,
+  type ExpansionState,
+  expandToSpan,
+  findRowForSpan,
+  type Rows,
+  buildRows,
+  withAncestors,
+} from './rows.ts';
+import { type SubtreeExtents, computeSubtreeExtents, overlapsRange, filterRowsByRange } from './range-filter.ts';
+import { getEndNs, none, getSpanId, findSpanById, type Trace } from './trace.ts';
+import { computeCriticalPath } from './critical-path.ts';
+
+/**
+ * Which spans to show: those on the critical path, those that failed, or search matches, each with their ancestors; or
+ * all spans, fully expanded. Without a filter, `computeInitialExpansion` decides.
+ */
+export const spanFilters = ['path', 'errors', 'matches', 'all'] as const;
+export type SpanFilter = (typeof spanFilters)[number];
+
+const minRangeNs = 100;
+/**
+ * How many bytes of spans to read for the agent transcript at first. Each model call repeats the history, so traces get
+ * large.
+ */
+export const initialRunBytes = 16 * 1024 * 1024;
+
+const emptySearchMessage = 'Type something to find into the box first: /';
+
+const getParameter = (name: string): string => currentLocation.value.parameters[name] ?? '';
+
+/** Provides the span data that is not in the columns: the worker, or the embedded data of a saved trace. */
+export interface SpanDataSource {
+  details(span: number): Promise<SpanDetails>;
+  /** Returns one flag per span, set to 1 if the span matches. See find-spans.ts. */
+  find(text: string): Promise<Uint8Array>;
+  /** Returns the agent transcript, or null if the trace has none. Reads at most `maxBytes` of spans. */
+  agents(maxBytes: number): Promise<AgentRun | null>;
+  close(): void;
+}
+
+export class TraceState {
+  /** The trace with clock skew adjusted. */
+  readonly #adjusted = signal<LoadedTrace | null>(null);
+  readonly skew = computed(() => (this.#adjusted.value === null ? null : summarizeSkew(this.#adjusted.value.trace)));
+  readonly isAligned = computed(() => getParameter('times') !== 'sent');
+  /** The trace as displayed, with or without the skew adjustment. */
+  readonly loaded = computed((): LoadedTrace | null => {
+    const adjusted = this.#adjusted.value;
+    if (adjusted === null || this.isAligned.value) return adjusted;
+    const trace = undoSkewAdjustment(adjusted.trace);
+    return { ...adjusted, trace, path: computeCriticalPath(trace) };
+  });
+  readonly error = signal<ApiError | null>(null);
+  readonly matches = signal<Uint8Array | null>(null);
+  /** Undefined until the trace has been checked for agent calls. */
+  readonly run = signal<AgentRun | null | undefined>(undefined);
+  /** The range during a zoom gesture, before it is written to the URL. */
+  readonly #pendingZoom = signal<Range | null>(null);
+  readonly #expansion = signal<ExpansionState | null>(null);
+  readonly traceId: string;
+  readonly reader: SpanDataSource;
+  readonly #disposers: (() => void)[] = [];
+  /** The search text that produced `matches`. */
+  #searchedText = '';
+  #zoomTimer: ReturnType<typeof setTimeout> | undefined;
+
+  readonly find = computed(() => getParameter('find'));
+  readonly filter = computed(
+    (): SpanFilter | null => spanFilters.find((candidate) => candidate === getParameter('show')) ?? null,
+  );
+  readonly isGrouped = computed(() => getParameter('groups') !== 'off');
+  /** A string, so that changes to other URL parameters do not trigger recomputation. */
+  readonly #rangeParameters = computed(() => `${getParameter('from')} ${getParameter('to')}`);
+  /** The range given in the URL, or the full range. */
+  readonly #urlRange = computed((): Range => {
+    const [from = 0, to = 0] = this.#rangeParameters.value.split(' ').map(Number);
+    return to > from ? clampRange({ from, to }, this.fullRange) : this.fullRange;
+  });
+  readonly range = computed(() => this.#pendingZoom.value ?? this.#urlRange.value);
+  readonly isZoomed = computed(() => rangeLength(this.range.value) < rangeLength(this.fullRange));
+
+  readonly #extents = computed((): SubtreeExtents | null => {
+    const trace = this.loaded.value?.trace;
+    return trace === undefined ? null : computeSubtreeExtents(trace);
+  });
+  readonly #allRows = computed((): Rows | null => {
+    const trace = this.loaded.value?.trace;
+    const expansion = this.#expansion.value;
+    return trace === undefined || expansion === null ? null : buildRows(trace, expansion);
+  });
+  /** The rows stay fixed during a zoom gesture, and update when the URL does. */
+  readonly rows = computed((): Rows | null => {
+    const [rows, extents] = [this.#allRows.value, this.#extents.value];
+    return rows === null || extents === null ? null : filterRowsByRange(rows, extents, this.#urlRange.value);
+  });
+
+  /** The selected span, or `none`. */
+  readonly selected = computed(() => {
+    const trace = this.loaded.value?.trace;
+    return trace === undefined ? none : findSpanById(trace, getParameter('group') || getParameter('span'));
+  });
+
+  /** The selected row. A group is identified by its first span. */
+  readonly cursor = computed(() => {
+    const rows = this.rows.value;
+    const span = this.selected.value;
+    if (rows === null || span === none) return none;
+    if (getParameter('group') === '') return findRowForSpan(rows, span);
+    const group = rows.span.findIndex((rowSpan, row) => rowSpan === span && (rows.size[row] ?? 1) > 1);
+    return group === none ? findRowForSpan(rows, span) : group;
+  });
+
+  constructor(traceId: string, reader: SpanDataSource) {
+    this.traceId = traceId;
+    this.reader = reader;
+    // Debounce the search while the user types.
+    this.#disposers.push(
+      effect(() => {
+        const text = this.find.value;
+        const { loaded } = this;
+        if (loaded.value === null) return undefined;
+        const timer = setTimeout(() => void this.#search(text), 80);
+        return () => clearTimeout(timer);
+      }),
+      effect(() => {
+        const trace = this.loaded.value?.trace;
+        if (trace === undefined) return;
+        const filter = this.filter.value;
+        const isGrouped = this.isGrouped.value;
+        const matches = filter === 'matches' ? this.matches.value : null;
+        this.#expansion.value = this.#computeExpansion(trace, filter, isGrouped, matches);
+        this.#reveal();
+      }),
+    );
+  }
+
+  close(): void {
+    clearTimeout(this.#zoomTimer);
+    for (const dispose of this.#disposers) dispose();
+    this.reader.close();
+  }
+
+  select(span: number, { isGroup = false } = {}): void {
+    const trace = this.loaded.peek()?.trace;
+    if (trace === undefined) return;
+    const id = span === none ? null : getSpanId(trace, span);
+    replaceParameters({ span: isGroup ? null : id, group: isGroup ? id : null });
+    if (isGroup || span === none) return;
+    // Clear any filter or zoom that would hide the selected span.
+    if (this.#expansion.peek()?.visible?.[span] === 0) replaceParameters({ show: null });
+    const extents = this.#extents.peek();
+    if (extents !== null && !overlapsRange(extents, span, this.#urlRange.peek())) this.showRange(this.fullRange);
+    this.#reveal();
+  }
+
+  /** A nonzero `step` skips gap rows in that direction. Otherwise, a gap row selects the span that contains it. */
+  selectRow(row: number, step: -1 | 0 | 1 = 0): void {
+    const rows = this.rows.peek();
+    if (rows === null || rows.count === 0) return;
+    let target = Math.min(Math.max(row, 0), rows.count - 1);
+    while (step !== 0 && rows.size[target] === 0) target += step;
+    if (target === rows.count) for (target -= 1; rows.size[target] === 0;) target -= 1;
+    this.select(rows.span[target] ?? none, { isGroup: (rows.size[target] ?? 1) > 1 });
+  }
+
+  move(delta: number): void {
+    const cursor = this.cursor.peek();
+    this.selectRow(cursor === none ? 0 : cursor + delta, delta > 0 ? 1 : -1);
+  }
+
+  /** Expands or collapses a row. */
+  toggle(row: number, shouldOpen?: boolean): void {
+    const rows = this.rows.peek();
+    const expansion = this.#expansion.peek();
+    const isOpen = rows?.isOpen[row] ?? null;
+    if (rows === null || expansion === null || isOpen === null || isOpen === shouldOpen) return;
+    const span = rows.span[row] as number;
+    const openGroups = new Set(expansion.openGroups);
+    const open = expansion.open.slice();
+    if ((rows.size[row] as number) === 1) open[span] = isOpen ? 0 : 1;
+    else if (isOpen) openGroups.delete(span);
+    else openGroups.add(span);
+    this.#expansion.value = { ...expansion, open, openGroups };
+  }
+
+  unfold(): void {
+    const cursor = this.cursor.peek();
+    const isOpen = this.rows.peek()?.isOpen[cursor] ?? null;
+    if (isOpen === false) this.toggle(cursor, true);
+    else if (isOpen === true) this.selectRow(cursor + 1, 1);
+  }
+
+  fold(): void {
+    const cursor = this.cursor.peek();
+    const rows = this.rows.peek();
+    if (rows === null || cursor === none) return;
+    if (rows.isOpen[cursor] === true) this.toggle(cursor, false);
+    else if ((rows.parent[cursor] ?? none) !== none) this.selectRow(rows.parent[cursor] as number);
+  }
+
+  /** Selects the next matching span, or the previous one if `step` is -1, wrapping around at either end. */
+  selectNext(step: 1 | -1, predicate: (span: number) => boolean, noun: string): void {
+    const trace = this.loaded.peek()?.trace;
+    if (trace === undefined) return;
+    const { count, order, position } = trace;
+    const selected = this.selected.peek();
+    const start = selected === none ? (step === 1 ? -1 : 0) : (position[selected] as number);
+    for (let distance = 1; distance <= count; distance += 1) {
+      const span = order[(((start + step * distance) % count) + count) % count] as number;
+      if (!predicate(span)) continue;
+      if (span === selected) showToast(`This is the only ${noun}.`);
+      this.select(span);
+      return;
+    }
+    showToast(`There is no ${noun} in this trace.`);
+  }
+
+  /** Selects the cause of the trace's failure first, and then each error in order. */
+  nextError(step: 1 | -1): void {
+    const loaded = this.loaded.peek();
+    const isError = (span: number): boolean => loaded?.trace.isError[span] === 1;
+    if (step === 1 && loaded?.failure != null && !isError(this.selected.peek())) this.select(loaded.failure.span);
+    else this.selectNext(step, isError, 'error');
+  }
+
+  async nextMatch(step: 1 | -1): Promise<void> {
+    const text = this.find.peek();
+    if (text === '') {
+      showToast(emptySearchMessage);
+      return;
+    }
+    if (text !== this.#searchedText) await this.#search(text);
+    this.selectNext(step, (span) => this.matches.peek()?.[span] === 1, 'match');
+  }
+
+  /** Applies the filter, or clears it if it is already active. */
+  toggleFilter(filter: SpanFilter): void {
+    if (filter === 'matches' && this.find.peek() === '' && this.filter.peek() !== filter) showToast(emptySearchMessage);
+    else replaceParameters({ show: this.filter.peek() === filter ? null : filter });
+  }
+
+  /** When grouping is turned on, the selection moves to the group that contains the selected span. */
+  toggleGroups(): void {
+    replaceParameters({ groups: this.isGrouped.peek() ? 'off' : null });
+    const rows = this.rows.peek();
+    let group = none;
+    for (let row = this.cursor.peek(); rows !== null && row !== none; row = rows.parent[row] ?? none)
+      if ((rows.size[row] ?? 1) > 1) group = row;
+    if (group === none) return;
+    this.selectRow(group);
+    this.toggle(group, false);
+  }
+
+  toggleTimes(): void {
+    if (this.skew.peek()?.calls === 0) showToast('The times fit together as they were sent.');
+    // Reset the zoom, because the same range would show different spans on the other time axis.
+    else replaceParameters({ times: this.isAligned.peek() ? 'sent' : null, from: null, to: null });
+  }
+
+  get fullRange(): Range {
+    return { from: 0, to: Math.max(1, this.loaded.value?.trace.lengthNs ?? 1) };
+  }
+
+  showRange(range: Range): void {
+    clearTimeout(this.#zoomTimer);
+    const { from, to } = clampRange(range, this.fullRange);
+    const isFullRange = to - from >= rangeLength(this.fullRange);
+    replaceParameters(
+      isFullRange ? { from: null, to: null } : { from: `${Math.round(from)}`, to: `${Math.round(to)}` },
+    );
+    this.#pendingZoom.value = null;
+  }
+
+  /** Delays the URL update, because browsers allow only about 200 history changes in 30 s. */
+  #showRangeDebounced(range: Range): void {
+    this.#pendingZoom.value = range;
+    clearTimeout(this.#zoomTimer);
+    this.#zoomTimer = setTimeout(() => this.showRange(range), 250);
+  }
+
+  zoom(factor: number, anchor?: number): void {
+    const range = this.range.peek();
+    const middle = (range.from + range.to) / 2;
+    this.#showRangeDebounced(
+      zoomRange(range, { factor, anchor: anchor ?? middle, bounds: this.fullRange, minLength: minRangeNs }),
+    );
+  }
+
+  pan(share: number): void {
+    this.#showRangeDebounced(panRange(this.range.peek(), share, this.fullRange));
+  }
+
+  /** Zooms to the selected span or group, with some padding. */
+  fit(): void {
+    const trace = this.loaded.peek()?.trace;
+    const rows = this.rows.peek();
+    const cursor = this.cursor.peek();
+    if (trace === undefined || rows === null) return;
+    if (cursor === none) {
+      showToast('Select a span first.');
+      return;
+    }
+    const from = rows.from[cursor] as number;
+    const members = rows.members.slice(from, from + (rows.size[cursor] as number));
+    const start = members.reduce((min, span) => Math.min(min, trace.startNs[span] as number), Infinity);
+    const end = members.reduce((max, span) => Math.max(max, getEndNs(trace, span)), 0);
+    const paddingNs = Math.max((end - start) * 0.08, minRangeNs / 2);
+    this.showRange({ from: start - paddingNs, to: end + paddingNs });
+  }
+
+  /** Displays a newly loaded trace, or a more complete version of it. */
+  open(loaded: LoadedTrace): void {
+    this.#adjusted.value = loaded;
+    if (loaded.isComplete) void this.loadRun(initialRunBytes);
+  }
+
+  async loadRun(maxBytes: number): Promise<void> {
+    this.run.value = await this.reader.agents(maxBytes);
+  }
+
+  async #search(text: string): Promise<void> {
+    const matches = text === '' ? null : await this.reader.find(text);
+    if (text !== this.find.peek()) return;
+    this.#searchedText = text;
+    this.matches.value = matches;
+  }
+
+  #computeExpansion(
+    trace: Trace,
+    filter: SpanFilter | null,
+    isGrouped: boolean,
+    matches: Uint8Array | null,
+  ): ExpansionState {
+    const path = this.loaded.peek()?.path;
+    if (path === undefined) throw new Error('there is no trace yet');
+    // Gaps are misleading when only some of the spans are shown.
+    const gaps = filter === 'errors' || filter === 'matches' ? [] : findGaps(trace, path);
+    if (filter === null) return { ...computeInitialExpansion(trace, path, isGrouped), gaps };
+    const predicate = {
+      path: (span: number) => (path.selfNs[span] as number) > 0,
+      errors: (span: number) => trace.isError[span] === 1,
+      matches: (span: number) => matches?.[span] === 1,
+      all: () => true,
+    }[filter];
+    const visible = filter === 'all' ? null : withAncestors(trace, predicate);
+    return { open: new Uint8Array(trace.count).fill(1), openGroups: new Set(), isGrouped, visible, gaps };
+  }
+
+  /** Expands rows until the selected span has its own, unless the filter hides it. */
+  #reveal(): void {
+    const trace = this.loaded.peek()?.trace;
+    const expansion = this.#expansion.peek();
+    const selected = this.selected.peek();
+    if (
+      trace === undefined ||
+      expansion === null ||
+      selected === none ||
+      currentLocation.peek().parameters['group'] !== undefined
+    )
+      return;
+    if (expansion.visible?.[selected] === 0) return;
+    const rows = this.#allRows.peek();
+    const row = rows === null ? none : findRowForSpan(rows, selected);
+    if (row === none || (rows?.size[row] ?? 1) > 1) this.#expansion.value = expandToSpan(trace, expansion, selected);
+  }
+}

@@ -1,0 +1,113 @@
+/** The summary at the top of a trace: where its time went, and whether it is complete. */
+import { pluralize, formatDuration, formatTime, type TimeZone } from '../format.ts';
+import type { Gap } from './gaps.ts';
+import type { TraceSource } from './worker-protocol.ts';
+import { findMainRoot, none, formatSpanLabel, type Trace } from './trace.ts';
+import type { CriticalPath } from './critical-path.ts';
+
+export interface BottleneckSummary {
+  readonly text: string;
+  /** The operation's first span on the critical path, or `none`. */
+  readonly span: number;
+  /** Number of the operation's spans on the critical path. */
+  readonly calls: number;
+}
+
+/** Describes the operation with the most self time on the critical path. */
+export function summarizeBottleneck(trace: Trace, { root, selfNs }: CriticalPath): BottleneckSummary {
+  const totalNs = root === none ? 0 : (trace.durationNs[root] as number);
+  if (totalNs === 0) return { text: 'This trace took no time that could be measured.', span: none, calls: 0 };
+  const sums = new Float64Array(trace.operationCount);
+  const counts = new Uint32Array(trace.operationCount);
+  const firstSpans = new Int32Array(trace.operationCount).fill(none);
+  for (const span of trace.order) {
+    const ns = selfNs[span] as number;
+    if (ns === 0) continue;
+    const operationId = trace.operation[span] as number;
+    sums[operationId] = (sums[operationId] as number) + ns;
+    counts[operationId] = (counts[operationId] as number) + 1;
+    if (firstSpans[operationId] === none) firstSpans[operationId] = span;
+  }
+  const topOperation = sums.indexOf(Math.max(...sums));
+  const [ns, calls, span] = [
+    sums[topOperation] as number,
+    counts[topOperation] as number,
+    firstSpans[topOperation] as number,
+  ];
+  const basis = isRootMissing(trace) ? 'the longest part' : 'the time';
+  const share = `${Math.max(1, Math.round((100 * ns) / totalNs))} % of ${basis}`;
+  const spanLabel = formatSpanLabel(trace, span);
+  const text =
+    calls > 1
+      ? `${share} went into ${pluralize(calls, 'call')} of ${spanLabel}, ${formatDuration(ns / calls)} each.`
+      : trace.firstChild[span] === none
+        ? `${share} went into ${spanLabel}: ${formatDuration(ns)}.`
+        : `${share} was spent in ${spanLabel} itself, outside the calls that it made: ${formatDuration(ns)}.`;
+  return { text, span, calls };
+}
+
+/** Spans that extend beyond the root by less than this fraction are not worth mentioning. */
+const minOverhangShare = 1 / 20;
+
+/** Without the root span, the duration of the request is unknown. */
+export function isRootMissing(trace: Trace): boolean {
+  const root = findMainRoot(trace);
+  return root === none || trace.isOrphan[root] === 1;
+}
+
+/** Returns the duration shown in lists: that of the root span, or the extent of all spans if the root is missing. */
+export const getTraceDurationNs = (trace: Trace): number =>
+  isRootMissing(trace) ? trace.lengthNs : (trace.durationNs[findMainRoot(trace)] as number);
+
+/** Returns the duration, followed by the extent of all spans if that is noticeably longer. */
+export function formatTraceDurations(trace: Trace): string[] {
+  const ns = getTraceDurationNs(trace);
+  const duration = formatDuration(ns);
+  return trace.lengthNs <= (1 + minOverhangShare) * ns || isRootMissing(trace)
+    ? [duration]
+    : [duration, `${formatDuration(trace.lengthNs)} from the first span to the last`];
+}
+
+export const describeGap = ({ fromNs, untilNs }: Gap): string =>
+  `(${formatDuration(untilNs - fromNs)} in which nothing was traced)`;
+
+export interface CompletenessSummary {
+  readonly severity: 'good' | 'warn';
+  readonly text: string;
+}
+
+/** Describes whether spans are missing, and whether they may still arrive. */
+export function summarizeCompleteness(
+  trace: Trace,
+  source: TraceSource,
+  isComplete: boolean,
+  zone: TimeZone,
+): CompletenessSummary {
+  if (!isComplete)
+    return { severity: 'warn', text: `${pluralize(trace.count, 'span')} so far. More are on their way.` };
+  const { node, isLinearizable, askedMs, unsettled, lacksArchive = false } = source;
+  const hasExpired = source.hasExpired || lacksArchive;
+  const { missingParents } = trace;
+  const time = formatTime(askedMs, zone, { fraction: false });
+  const isGood = isLinearizable && !hasExpired && !lacksArchive && unsettled === '' && missingParents === 0;
+  const sentences: string[] = [];
+  if (!isLinearizable) sentences.push(`What ${node} had at ${time}. Other nodes may have more.`);
+  else if (!hasExpired && !lacksArchive)
+    sentences.push(`${isGood ? 'Complete: all' : 'All'} spans that arrived before ${time} are here.`);
+  if (lacksArchive) sentences.push('Older parts are in the archive, which cannot be read now.');
+  else if (hasExpired) sentences.push('Older parts have expired.');
+  if (unsettled !== '') sentences.push(`${unsettled} may have spans that the others still lack.`);
+  if (missingParents > 0) {
+    const isOne = missingParents === 1;
+    const parents = pluralize(missingParents, 'parent span');
+    const explanation = isOne
+      ? 'it was lost, or its sender still has it'
+      : 'they were lost, or their senders still have them';
+    sentences.push(
+      isLinearizable && !hasExpired
+        ? `${parents} never arrived: ${explanation}.`
+        : `${parents} ${isOne ? 'is' : 'are'} missing.`,
+    );
+  }
+  return { severity: isGood ? 'good' : 'warn', text: sentences.join(' ') };
+}

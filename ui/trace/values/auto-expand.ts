@@ -1,0 +1,70 @@
+/** Decides how much of a JSON tree to expand automatically: as much as can be read at a glance. */
+import { JsonIndex, rootNode } from './json-index.ts';
+
+/** Number of children of an object or array that are shown at a time. */
+export const itemsPerPage = 100;
+export const maxCollapsedLines = 12;
+/** The row budget of an automatic expansion. The first level is always expanded. */
+const maxExpandedRows = 30;
+const charsPerRow = 50;
+/** Maximum number of nested single-element arrays that expand together. */
+const maxChainDepth = 4;
+
+/** Whether the text is long, has line breaks, or is non-empty JSON. */
+export const needsMultipleRows = (text: string): boolean =>
+  text.length > charsPerRow || text.includes('\n') || JsonIndex.parse(text)?.hasChildren(rootNode) === true;
+
+/**
+ * Returns the nodes to expand along with `node`: up to two levels and the strings below them, within the row budget.
+ */
+export function getAutoExpandedNodes(json: JsonIndex, node: number): number[] {
+  const first = expandNode(json, node);
+  const open = [...first.open];
+  let { children } = first;
+  let rows = children.length;
+  for (const isLastLevel of [false, true]) {
+    const expansions = children.map((child) => {
+      if (json.hasChildren(child)) return isLastLevel ? noExpansion : expandNode(json, child);
+      const lines = estimateLines(json.getText(child, maxCollapsedLines * charsPerRow));
+      return lines === 1 ? noExpansion : { open: [child], children: [], rows: lines };
+    });
+    rows += expansions.reduce((sum, expansion) => sum + expansion.rows, 0);
+    if (rows > maxExpandedRows) break;
+    open.push(...expansions.flatMap((expansion) => expansion.open));
+    children = expansions.flatMap((expansion) => expansion.children);
+  }
+  return open;
+}
+
+interface Expansion {
+  readonly open: readonly number[];
+  /** The nodes that become visible, and could be expanded next. */
+  readonly children: readonly number[];
+  readonly rows: number;
+}
+const noExpansion: Expansion = { open: [], children: [], rows: 0 };
+
+/** A single-element array does not count as a level. */
+function expandNode(json: JsonIndex, node: number): Expansion {
+  const open = [node];
+  let children = json.getChildren(node);
+  while (children.length === 1 && open.length < maxChainDepth) {
+    const [onlyChild] = children as [number];
+    if (json.getKey(onlyChild) !== null || !json.hasChildren(onlyChild)) break;
+    open.push(onlyChild);
+    children = json.getChildren(onlyChild);
+  }
+  return {
+    open,
+    children: children.slice(0, itemsPerPage),
+    rows: Math.min(children.length, itemsPerPage) + open.length - 1,
+  };
+}
+
+const estimateLines = (text: string): number =>
+  needsMultipleRows(text)
+    ? Math.min(
+        maxCollapsedLines,
+        text.split('\n').reduce((sum, line) => sum + Math.ceil((line.length + 1) / charsPerRow), 1),
+      )
+    : 1;

@@ -1,0 +1,129 @@
+/** Renders JSON as a collapsible tree. Each node can be copied, or used to search all traces. */
+import { useMemo, useState } from 'preact/hooks';
+import { formatUrl } from '../../router.ts';
+import { copyToClipboard } from '../../shell/clipboard.ts';
+import { findJsonMatches } from './filter.ts';
+import { JsonIndex, jsonLiteralPattern, rootNode } from './json-index.ts';
+import { TextValue } from './text-value.tsx';
+import { ShowMore } from './show-more.tsx';
+import { formatJsonPreview } from './preview.ts';
+import { needsMultipleRows, getAutoExpandedNodes, itemsPerPage } from './auto-expand.ts';
+
+interface JsonTreeProps {
+  readonly json: JsonIndex;
+  /** The search filter, which expands matches and hides the rest. The element's `key` must change with it. */
+  readonly pattern: RegExp | null;
+  /**
+   * Returns a query for spans with the same value. `depth` is the number of JSON strings that this JSON is nested in.
+   */
+  readonly buildQuery: (json: JsonIndex, node: number, depth: number) => string;
+  readonly depth?: number;
+}
+
+interface TreeContext extends Required<JsonTreeProps> {
+  /** Null if all nodes are visible. */
+  readonly visible: ReadonlySet<number> | null;
+  readonly open: ReadonlySet<number>;
+  readonly toggle: (node: number) => void;
+}
+
+export function JsonTree({ json, pattern, buildQuery, depth = 0 }: JsonTreeProps) {
+  const matches = useMemo(() => (pattern === null ? null : findJsonMatches(json, pattern)), [json, pattern]);
+  const [open, setOpen] = useState<ReadonlySet<number>>(
+    () => matches?.open ?? new Set(getAutoExpandedNodes(json, rootNode)),
+  );
+  const toggle = (node: number): void => {
+    const next = new Set(open);
+    if (!next.delete(node)) for (const descendant of getAutoExpandedNodes(json, node)) next.add(descendant);
+    setOpen(next);
+  };
+  return (
+    <>
+      <ChildList
+        tree={{ json, pattern, buildQuery, depth, visible: matches?.visible ?? null, open, toggle }}
+        node={rootNode}
+      />
+      {json.isTruncated ? <p class="quiet">The sender cut off the rest.</p> : null}
+    </>
+  );
+}
+
+interface NodeProps {
+  readonly tree: TreeContext;
+  readonly node: number;
+}
+
+function ChildList({ tree: { json, visible }, tree, node }: NodeProps) {
+  const [visibleCount, setVisibleCount] = useState(itemsPerPage);
+  const entries = useMemo(() => {
+    const all = json.getChildren(node).map((part, index) => ({ part, index }));
+    const matching = visible === null ? all : all.filter(({ part }) => visible.has(part));
+    // If only the parent's key matched, show all of its children.
+    return matching.length === 0 ? all : matching;
+  }, [json, visible, node]);
+  return (
+    <ul class="parts">
+      {entries.slice(0, visibleCount).map(({ part, index }) => (
+        <TreeNode key={part} tree={tree} node={part} name={json.getKey(part) ?? `${index}`} />
+      ))}
+      <ShowMore visibleCount={visibleCount} totalCount={entries.length} onChange={setVisibleCount} />
+    </ul>
+  );
+}
+
+function TreeNode({ tree, node, name }: NodeProps & { readonly name: string }) {
+  const { json, pattern, buildQuery, depth } = tree;
+  const hasChildren = json.hasChildren(node);
+  const isOpen = tree.open.has(node);
+  const preview = hasChildren ? formatJsonPreview(json, node) : json.getText(node, maxPreviewChars);
+  const isString = json.getFirstChar(node) === '"';
+  return (
+    <li>
+      <div class="part">
+        {hasChildren || needsMultipleRows(preview) ? (
+          <button class="fold" aria-expanded={isOpen} onClick={() => tree.toggle(node)}>
+            <bdi class="quiet">{name}</bdi> {isOpen ? null : <bdi>{preview}</bdi>}
+          </button>
+        ) : (
+          <>
+            <bdi class="quiet">{name}</bdi>{' '}
+            {isString && jsonLiteralPattern.test(preview) ? (
+              `"${preview}"`
+            ) : (
+              <TextValue name={name} text={preview} pattern={pattern} />
+            )}
+          </>
+        )}
+        <span class="uses">
+          <button onClick={() => void copyToClipboard(json.getText(node), name)}>copy</button>
+          <a href={formatUrl({ path: '/ui/', parameters: { q: buildQuery(json, node, depth) } })}>search everywhere</a>
+        </span>
+      </div>
+      {isOpen ? (
+        hasChildren ? (
+          <ChildList tree={tree} node={node} />
+        ) : (
+          <ExpandedString tree={tree} node={node} name={name} />
+        )
+      ) : null}
+    </li>
+  );
+}
+
+/** Enough to fill a row. */
+const maxPreviewChars = 200;
+
+/** A long string, which may itself contain JSON. */
+function ExpandedString({
+  tree: { json, pattern, buildQuery, depth },
+  node,
+  name,
+}: NodeProps & { readonly name: string }) {
+  const text = useMemo(() => json.getText(node), [json, node]);
+  const nested = useMemo(() => JsonIndex.parse(text), [text]);
+  return nested === null ? (
+    <TextValue name={name} text={text} pattern={pattern} />
+  ) : (
+    <JsonTree json={nested} pattern={pattern} buildQuery={buildQuery} depth={depth + 1} />
+  );
+}

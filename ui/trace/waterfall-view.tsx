@@ -1,0 +1,85 @@
+/** The waterfall view: one row per span, with names on the left and a timeline on the right. */
+import { useEffect, useRef } from 'preact/hooks';
+import { defaultSettings, updateSettings, settings } from '../settings.ts';
+import { usePointer } from './use-pointer.ts';
+import { getRowElementId } from './row-elements.ts';
+import type { TraceState } from './trace-state.ts';
+import { TimelineHeader } from './timeline-header.tsx';
+import { none } from './trace.ts';
+import { useTraceShortcuts } from './use-trace-shortcuts.ts';
+import { useScene } from './use-scene.ts';
+import { type WaterfallElements, Waterfall } from './waterfall.ts';
+import { ResizeHandle } from './resize-handle.tsx';
+
+export const noVisibleSpansMessage = 'No span is shown. Esc shows all again.';
+
+export interface VisualizationProps {
+  readonly state: TraceState;
+  /** Navigates away from the trace. Called on Escape when nothing is open or selected. */
+  readonly leave: () => void;
+}
+
+export function WaterfallView({ state, leave }: VisualizationProps) {
+  const scroller = useRef<HTMLDivElement>(null);
+  const spacer = useRef<HTMLDivElement>(null);
+  const names = useRef<HTMLDivElement>(null);
+  const bars = useRef<HTMLCanvasElement>(null);
+  const ruler = useRef<HTMLCanvasElement>(null);
+  const minimap = useRef<HTMLCanvasElement>(null);
+  const waterfall = useRef<Waterfall | null>(null);
+
+  useEffect(() => {
+    const refs = { scroller, tall: spacer, names, bars, ruler, minimap };
+    const elements = Object.fromEntries(Object.entries(refs).map(([name, { current }]) => [name, current]));
+    const instance = new Waterfall(elements as unknown as WaterfallElements);
+    waterfall.current = instance;
+    scroller.current?.focus({ preventScroll: true });
+    return () => instance.close();
+  }, []);
+
+  const scene = useScene(state);
+  const { rows = null, cursor = none } = scene ?? {};
+  useEffect(() => {
+    if (scene !== null) waterfall.current?.show(scene);
+  });
+  useEffect(() => {
+    if (cursor !== none) waterfall.current?.reveal(cursor);
+  }, [cursor, rows]);
+
+  usePointer(
+    { scroller, names, bars, ruler, minimap },
+    state,
+    ({ clientY }) => waterfall.current?.findRow(clientY) ?? none,
+  );
+  useTraceShortcuts(state, { leave, getRowsPerPage: () => waterfall.current?.rowsPerPage ?? 1 });
+  return (
+    <div class="waterfall" style={{ '--names': `min(${settings.value.namesWidth}px, 60%)` }}>
+      <ResizeHandle
+        class="splitter"
+        label="Width of the names"
+        width={settings.value.namesWidth}
+        minWidth={120}
+        maxWidth={900}
+        computeWidth={(clientX, { parentElement }) => clientX - (parentElement?.getBoundingClientRect().left ?? 0)}
+        onResize={(width) => updateSettings({ namesWidth: width ?? defaultSettings.namesWidth })}
+      />
+      <TimelineHeader trace={scene?.trace} minimap={minimap} ruler={ruler} />
+      <div
+        ref={scroller}
+        class="scroller"
+        role="tree"
+        aria-label="Spans"
+        tabIndex={0}
+        {...(cursor === none ? {} : { 'aria-activedescendant': getRowElementId(cursor) })}
+      >
+        <div ref={spacer} class="tall">
+          <div class="screen">
+            <div ref={names} class="row-names" />
+            <canvas ref={bars} class="bars" aria-hidden="true" />
+          </div>
+        </div>
+      </div>
+      {rows?.count === 0 ? <p class="page quiet">{noVisibleSpansMessage}</p> : null}
+    </div>
+  );
+}
