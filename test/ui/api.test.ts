@@ -1,4 +1,4 @@
-/** What the UI says if a request fails. */
+/** Tests the error that the UI reports when a request fails. */
 import { afterEach, expect, test, vi } from 'vitest';
 import { ApiError, request } from '../../ui/api.ts';
 
@@ -10,7 +10,7 @@ test.each([
   ['application/json', json, 'ask again later'],
   ['text/plain; charset=utf-8', 'too many searches run: try again later', 'too many searches run: try again later'],
   ['text/html', '<h1>502 Bad Gateway</h1>', 'the node answered 503'],
-])('an error as %s', async (type, body, message) => {
+])('derives the error message from a %s response', async (type, body, message) => {
   vi.stubGlobal('fetch', async () => new Response(body, { status: 503, headers: { 'content-type': type } }));
   await expect(request('/api/v1/cluster')).rejects.toThrow(
     new ApiError(type.endsWith('json') ? 'busy' : 'unknown', message),

@@ -1,13 +1,16 @@
-/** Screen readers say what a button does, and not which key does the same: "previous", and not "previous [". */
+/** A button's accessible name must describe its action without the keyboard shortcut: "previous", not "previous [". */
 import { globSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
 
-const folder = join(import.meta.dirname, '../../ui');
+const uiDirectory = join(import.meta.dirname, '../../ui');
 
-test('no key is part of the name of a button', () => {
-  const buttons = globSync('**/*.tsx', { cwd: folder }).flatMap((file) =>
-    Array.from(readFileSync(join(folder, file), 'utf8').matchAll(/<(button|a|form)\b[^]*?<\/\1>/g), ([text]) => text),
+test('keeps keyboard shortcuts out of accessible names', () => {
+  const buttons = globSync('**/*.tsx', { cwd: uiDirectory }).flatMap((file) =>
+    Array.from(
+      readFileSync(join(uiDirectory, file), 'utf8').matchAll(/<(button|a|form)\b[^]*?<\/\1>/g),
+      ([text]) => text,
+    ),
   );
   expect(buttons.length).toBeGreaterThan(20);
   expect(buttons.filter((text) => text.includes('<kbd>'))).toEqual([]);

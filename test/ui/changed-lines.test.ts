@@ -1,21 +1,23 @@
-/** Whoever opens the first page must not take old news for all there is. */
+/** Tests the list of detected changes on the home page, which must not present stale results as current. */
 import { expect, test } from 'vitest';
 import type { Change } from '../../src/common/http-answers.ts';
 import { moreText, readingText } from '../../ui/views/traces/changed-lines.tsx';
 
 const nowMs = Date.UTC(2026, 11, 24, 3, 47, 9);
-const known = { changes: [], share: 1, isReading: true };
+const response = { changes: [], share: 1, isReading: true };
 
-test('the page says that the search for changes is behind', () => {
+test('reports when change detection is lagging', () => {
   const minutesAgo = (minutes: number) => ({ fromMs: 0, toMs: nowMs - 60_000 * minutes });
-  expect(readingText({ ...known, looked: null }, 'utc', nowMs)).toMatch(/the last three hours/);
-  expect(readingText({ ...known, looked: minutesAgo(8) }, 'utc', nowMs)).toMatch(/reading what came after .*03:39 to/);
-  // It reads each minute when it has ended.
-  expect(readingText({ ...known, looked: minutesAgo(1) }, 'utc', nowMs)).toBeNull();
-  expect(readingText({ ...known, looked: minutesAgo(8), isReading: false }, 'utc', nowMs)).toBeNull();
+  expect(readingText({ ...response, looked: null }, 'utc', nowMs)).toMatch(/the last three hours/);
+  expect(readingText({ ...response, looked: minutesAgo(8) }, 'utc', nowMs)).toMatch(
+    /reading what came after .*03:39 to/,
+  );
+  // Each minute is scanned after it ends, so a lag of one minute is normal.
+  expect(readingText({ ...response, looked: minutesAgo(1) }, 'utc', nowMs)).toBeNull();
+  expect(readingText({ ...response, looked: minutesAgo(8), isReading: false }, 'utc', nowMs)).toBeNull();
 });
 
-test('a line says for whom it matters, and what else can be the cause', () => {
+test('lists the affected operations and alternative causes of a change', () => {
   const change: Change = {
     ...{
       kind: 'failed',
@@ -38,7 +40,7 @@ test('a line says for whom it matters, and what else can be the cause', () => {
       usualMs: 1,
     },
   };
-  // Older versions told no more.
+  // Older versions do not send these fields.
   expect(moreText(change)).toBe('');
   const affects = ['GET /home', 'GET /cart'].map((operation) => ({ service: 'web', operation }));
   const cards = { attribute: null, caller: 'cards', spans: 213, of: 400, tookMs: 70.1 };

@@ -1,4 +1,4 @@
-/** Services are told apart by their colours, in both themes. */
+/** Services must be distinguishable by color in both themes. */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
@@ -7,22 +7,22 @@ import { updateSettings } from '../../ui/settings.ts';
 import { assignServiceColors } from '../../ui/trace/scene.ts';
 import type { Trace } from '../../ui/trace/trace.ts';
 
-const bank =
+const serviceNames =
   'mobile-gateway web-gateway auth accounts ledger cards customers payments fraud limits fx-rates notifications statements documents loans search';
-const base = readFileSync(join(import.meta.dirname, '../../ui/base.css'), 'utf8');
+const baseCss = readFileSync(join(import.meta.dirname, '../../ui/base.css'), 'utf8');
 
-/** Red, green and blue, linear from 0 to 1. */
-function lightOf(colour: string): readonly [number, number, number] {
-  const digits = colour.length === 4 ? colour.replaceAll(/[\da-f]/g, '$&$&') : colour;
-  return [1, 3, 5].map((at) => {
-    const value = Number.parseInt(digits.slice(at, at + 2), 16) / 255;
+/** Converts a hex color to linear RGB, with components from 0 to 1. */
+function toLinearRgb(color: string): readonly [number, number, number] {
+  const digits = color.length === 4 ? color.replaceAll(/[\da-f]/g, '$&$&') : color;
+  return [1, 3, 5].map((offset) => {
+    const value = Number.parseInt(digits.slice(offset, offset + 2), 16) / 255;
     return value <= 0.04045 ? value / 12.92 : ((value + 0.055) / 1.055) ** 2.4;
   }) as [number, number, number];
 }
 
-/** OKLab, in which equal distances look equal. */
-function seen(colour: string): readonly number[] {
-  const [r, g, b] = lightOf(colour);
+/** Converts to OKLab, in which Euclidean distance approximates perceived difference. */
+function toOklab(color: string): readonly number[] {
+  const [r, g, b] = toLinearRgb(color);
   const l = Math.cbrt(0.4122214708 * r + 0.5363325363 * g + 0.0514459929 * b);
   const m = Math.cbrt(0.2119034982 * r + 0.6806995451 * g + 0.1073969566 * b);
   const s = Math.cbrt(0.0883024619 * r + 0.2817188376 * g + 0.6299787005 * b);
@@ -33,15 +33,15 @@ function seen(colour: string): readonly number[] {
   ];
 }
 const distance = (a: string, b: string): number =>
-  Math.hypot(...seen(a).map((value, at) => value - (seen(b)[at] ?? 0)));
+  Math.hypot(...toOklab(a).map((value, offset) => value - (toOklab(b)[offset] ?? 0)));
 
 function contrast(a: string, b: string): number {
   const [dark = 0, light = 0] = [a, b]
-    .map((colour) => {
-      const [red, green, blue] = lightOf(colour);
+    .map((color) => {
+      const [red, green, blue] = toLinearRgb(color);
       return 0.2126 * red + 0.7152 * green + 0.0722 * blue;
     })
-    .toSorted((one, other) => one - other);
+    .toSorted((x, y) => x - y);
   return (light + 0.05) / (dark + 0.05);
 }
 
@@ -51,35 +51,35 @@ beforeEach(() => {
 });
 afterEach(() => updateSettings({ theme: 'system' }));
 
-describe.each(['light', 'dark'] as const)('on a %s page', (theme) => {
-  const variable = (name: string): string =>
-    new RegExp(`--${name}: light-dark\\((#\\w+), (#\\w+)\\)`).exec(base)?.[theme === 'light' ? 1 : 2] ?? '';
+describe.each(['light', 'dark'] as const)('in the %s theme', (theme) => {
+  const readCssVariable = (name: string): string =>
+    new RegExp(`--${name}: light-dark\\((#\\w+), (#\\w+)\\)`).exec(baseCss)?.[theme === 'light' ? 1 : 2] ?? '';
 
-  test('the 16 services of a bank have 16 colours that nobody takes for one another, for errors or for the ground', () => {
+  test('gives 16 services colors that are distinct from each other, from the error color and from the backgrounds', () => {
     updateSettings({ theme });
-    const colours = bank.split(' ').map((name) => getServiceColor(name));
-    for (const [index, colour] of colours.entries()) {
-      for (const other of colours.slice(index + 1)) expect(distance(colour, other)).toBeGreaterThan(0.075);
-      expect(distance(colour, variable('error'))).toBeGreaterThan(0.1);
-      for (const ground of ['ground', 'raised', 'chosen'])
-        expect(contrast(colour, variable(ground))).toBeGreaterThan(3);
+    const colors = serviceNames.split(' ').map((name) => getServiceColor(name));
+    for (const [index, color] of colors.entries()) {
+      for (const other of colors.slice(index + 1)) expect(distance(color, other)).toBeGreaterThan(0.075);
+      expect(distance(color, readCssVariable('error'))).toBeGreaterThan(0.1);
+      for (const background of ['ground', 'raised', 'chosen'])
+        expect(contrast(color, readCssVariable(background))).toBeGreaterThan(3);
     }
   });
 });
 
-test('a service keeps its colour, also when the page is opened again and others come first', () => {
-  const before = bank.split(' ').map((name) => getServiceColor(name));
-  for (const [service, look] of assignedColors) storedColors.set(service, look);
+test("keeps each service's color after a reload, regardless of the order in which services appear", () => {
+  const before = serviceNames.split(' ').map((name) => getServiceColor(name));
+  for (const [service, assigned] of assignedColors) storedColors.set(service, assigned);
   assignedColors.clear();
   expect(
-    bank
+    serviceNames
       .split(' ')
       .toReversed()
       .map((name) => getServiceColor(name)),
   ).toEqual(before.toReversed());
 });
 
-test('in one trace, services differ also if there are more of them than colours', () => {
+test('gives the services of one trace distinct colors, even when the palette is exhausted', () => {
   for (let index = 0; index < 200; index += 1) getServiceColor(`service ${index}`);
   const strings = Array.from({ length: 20 }, (_, index) => `service ${9 * index}`);
   const trace: Pick<Trace, 'strings' | 'service'> = { strings, service: Uint32Array.from(strings.keys()) };

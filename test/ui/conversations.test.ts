@@ -1,4 +1,4 @@
-/** The list of conversations: traces put together, and what was used in each. */
+/** Tests the conversation list: grouping traces into conversations, and summing their usage. */
 import { expect, test } from 'vitest';
 import type { FoundTurn } from '../../src/common/http-answers.ts';
 import { parseQuery } from '../../src/query/language/parse-query.ts';
@@ -16,66 +16,84 @@ const turn: FoundTurn = {
   ...{ agent: 'support', conversation: 'c-17', asked: 'Fine.', first: 'Where is it?', failed: null, tokens: 100 },
   cost: 0.5,
 };
-const trace = (traceId: string, changes: Partial<FoundTurn> = {}) => ({
-  ...{ traceId, startNs: '1797908928407550000', turn: { ...turn, ...changes } },
+const createTurnTrace = (traceId: string, overrides: Partial<FoundTurn> = {}) => ({
+  ...{ traceId, startNs: '1797908928407550000', turn: { ...turn, ...overrides } },
 });
-const sum = (value: string, read: number, cost: number | null): Row => ({
+const createUsageRow = (value: string, read: number, cost: number | null): Row => ({
   ...{ value, calls: 3, errors: 0, tookNs: 1, read, cached: 0, written: 0, cost, unpriced: 0, overTime: null },
 });
 
-test('traces with the same conversation are one row, with the first words and the last failure', () => {
+test('merges the traces of a conversation into one row, with its first message and last failure', () => {
   const failed = { name: 'pay_credit', error: 'card declined' };
   const rows = conversationsOf(
-    [trace('d'), { traceId: 'c', startNs: '1' }, trace('b', { failed }), trace('a', { first: 'Hello' })],
+    [
+      createTurnTrace('d'),
+      { traceId: 'c', startNs: '1' },
+      createTurnTrace('b', { failed }),
+      createTurnTrace('a', { first: 'Hello' }),
+    ],
     [],
   );
   expect(rows).toMatchObject([{ first: 'Hello', failed, turns: 3, tokens: 300, cost: 1.5, isPart: false }]);
   expect(rows[0]?.href).toBe('/ui/story?q=conversation:c-17');
 });
 
-test('a trace that names no conversation is one', () => {
+test('treats a trace without a conversation ID as its own conversation', () => {
   const unnamed = { conversation: null, cost: null };
-  const rows = conversationsOf([trace('b', unnamed), trace('a', unnamed)], [sum('c-17', 900, 1)]);
+  const rows = conversationsOf(
+    [createTurnTrace('b', unnamed), createTurnTrace('a', unnamed)],
+    [createUsageRow('c-17', 900, 1)],
+  );
   expect(rows.map(({ href }) => href)).toEqual(['b', 'a'].map((id) => `/ui/trace/${id}?view=conversation`));
   expect(rows[0]).toMatchObject({ turns: 1, tokens: 100, cost: null });
 });
 
-test('turns that are not in the list count, too', () => {
-  expect(conversationsOf([trace('a')], [sum('c-17', 900, 4)])).toMatchObject([{ turns: null, tokens: 900, cost: 4 }]);
-  // The list can be newer than the sums.
-  expect(conversationsOf([trace('a')], [sum('c-17', 50, 4)])).toMatchObject([{ turns: 1, tokens: 100, cost: 0.5 }]);
+test('includes the usage of turns that are not in the list', () => {
+  expect(conversationsOf([createTurnTrace('a')], [createUsageRow('c-17', 900, 4)])).toMatchObject([
+    { turns: null, tokens: 900, cost: 4 },
+  ]);
+  // The list may be newer than the totals.
+  expect(conversationsOf([createTurnTrace('a')], [createUsageRow('c-17', 50, 4)])).toMatchObject([
+    { turns: 1, tokens: 100, cost: 0.5 },
+  ]);
 });
 
-test('the sentence says which ones there are, and how many had a failure', () => {
-  const words = 'in the last hour';
+test('summarizes the number of conversations and failures', () => {
+  const periodLabel = 'in the last hour';
   const rows = conversationsOf(
-    [trace('b', { conversation: null, failed: { name: null, error: 'x' } }), trace('a')],
+    [createTurnTrace('b', { conversation: null, failed: { name: null, error: 'x' } }), createTurnTrace('a')],
     [],
   );
-  const said = (some: typeof rows) => conversationsSentence(some, { which: '', words });
-  expect(said(rows)).toBe('2 conversations of AI agents in the last hour. 1 had a failure.');
-  expect(said(rows.slice(0, 1))).toBe('1 conversation of AI agents in the last hour. It had a failure.');
-  expect(said(rows.slice(1))).toBe('1 conversation of AI agents in the last hour. None had a failure.');
-  expect(said([])).toBe('No conversations of AI agents in the last hour.');
-  expect(conversationsSentence(rows, { which: 'newest', words })).toMatch(/^The newest 2 conversations of/);
+  const summarize = (subset: typeof rows) => conversationsSentence(subset, { which: '', words: periodLabel });
+  expect(summarize(rows)).toBe('2 conversations of AI agents in the last hour. 1 had a failure.');
+  expect(summarize(rows.slice(0, 1))).toBe('1 conversation of AI agents in the last hour. It had a failure.');
+  expect(summarize(rows.slice(1))).toBe('1 conversation of AI agents in the last hour. None had a failure.');
+  expect(summarize([])).toBe('No conversations of AI agents in the last hour.');
+  expect(conversationsSentence(rows, { which: 'newest', words: periodLabel })).toMatch(
+    /^The newest 2 conversations of/,
+  );
 });
 
-test('queries that find them', () => {
+test('builds valid queries for conversations', () => {
   for (const q of ['', 'agent:support', 'a=1 or b=2', '{error} {root}', meantText('steel "burr" (x)')])
     for (const isFailed of [false, true]) expect(() => parseQuery(agentsQuery(q, isFailed))).not.toThrow();
-  const dearest = dearestIn([sum('cheap', 9, 1), sum('a "b"', 1, 2), { ...sum('', 1, 9), value: null }]);
-  expect(dearest).toBe('{conversation:"a \\"b\\"" or conversation:cheap}');
-  expect(() => parseQuery(`${dearest} ${agentsQuery('', true)}`)).not.toThrow();
+  const mostExpensive = dearestIn([
+    createUsageRow('cheap', 9, 1),
+    createUsageRow('a "b"', 1, 2),
+    { ...createUsageRow('', 1, 9), value: null },
+  ]);
+  expect(mostExpensive).toBe('{conversation:"a \\"b\\"" or conversation:cheap}');
+  expect(() => parseQuery(`${mostExpensive} ${agentsQuery('', true)}`)).not.toThrow();
 });
 
-test('words are looked for in what was said, and conditions stay as they are', () => {
+test('turns plain words into a text search, and leaves conditions unchanged', () => {
   for (const typed of ['steel burr', '"steel burr"']) expect(meantText(typed)).toBe('text:"steel burr"');
   expect(meantText('Where is "it"?')).toBe('text:"Where is \\"it\\"?"');
   for (const condition of ['', 'error', '-error', 'agent:support', 'order.id=4711', '{root}'])
     expect(meantText(condition)).toBe(condition);
 });
 
-test('times of other days have their date', () => {
+test('includes the date in times from another day', () => {
   const ms = Date.UTC(2026, 11, 23, 20, 51, 7);
   expect([whenText(ms, 'utc', ms + 1), whenText(ms, 'utc', ms + 4 * 3_600_000)]).toEqual(['20:51:07', '12-23 20:51']);
 });

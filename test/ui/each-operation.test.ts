@@ -1,72 +1,83 @@
-/** A reason that is lost among all operations is found within one of them. */
+/** Tests the per-operation comparison, which finds causes that are diluted across all operations. */
 import { expect, test } from 'vitest';
 import { joinedDurations, singleDuration } from '../../src/common/duration-quantile.ts';
 import type { GroupsAnswer } from '../../src/common/http-answers.ts';
 import type { Difference, Differences } from '../../ui/views/traces/differences.ts';
 import { type CloserLook, lookCloser, type Questions } from '../../ui/views/traces/each-operation.ts';
 
-const difference = (condition: string, inside: number, outside: number): Difference => ({
+const createDifference = (condition: string, inside: number, outside: number): Difference => ({
   ...{ condition, inside, outside, also: [] },
   ...{ only: `{root} {${condition}}`, without: null },
 });
-const answer = (inside: number, ...differences: readonly Difference[]): Differences => ({
+const createResponse = (inside: number, ...differences: readonly Difference[]): Differences => ({
   ...{ query: '', inside, outside: 60, differences, sampled: true },
 });
-const nothing = answer(60);
+const noDifferences = createResponse(60);
 
-/** Of 100 calls that took 20 ms, some took as long as `slow` says. */
-function operation(value: string, slow: readonly number[] = [], errors = 0): GroupsAnswer['groups'][number] {
+/** Creates a group of 100 calls: one for each duration in `slow`, and the rest at 20 ms. */
+function createGroup(value: string, slow: readonly number[] = [], errors = 0): GroupsAnswer['groups'][number] {
   const ms = [...Array.from({ length: 100 - slow.length }, () => 20), ...slow];
-  const fineDurations = joinedDurations(ms.map((one) => singleDuration(one * 1e6)));
-  const of = { calls: [100], errors: [errors], fineDurations, longestNs: fineDurations.longestNs };
-  return { value, query: `root operation:${value}`, p50Ns: 20e6, p95Ns: 20e6, ...of };
+  const fineDurations = joinedDurations(ms.map((durationMs) => singleDuration(durationMs * 1e6)));
+  const counts = { calls: [100], errors: [errors], fineDurations, longestNs: fineDurations.longestNs };
+  return { value, query: `root operation:${value}`, p50Ns: 20e6, p95Ns: 20e6, ...counts };
 }
 
-/** A node that gives these answers about single operations, and what it was asked for. */
-function node(groups: GroupsAnswer['groups'], answers: Readonly<Record<string, Differences>>) {
-  const asked: string[] = [];
-  const questions: Questions = {
+/** Creates a fake node that returns `responses` by query, and records the queries that it receives. */
+function createFakeNode(groups: GroupsAnswer['groups'], responses: Readonly<Record<string, Differences>>) {
+  const queries: string[] = [];
+  const client: Questions = {
     operations: async () => ({ groups }),
     compare: async (query) => {
-      asked.push(query);
-      return answers[query] ?? nothing;
+      queries.push(query);
+      return responses[query] ?? noDifferences;
     },
   };
-  return { asked, questions };
+  return { queries, client };
 }
 
-test('a tenant who waits for one operation only', async () => {
-  const { asked, questions } = node([operation('Home'), operation('Offers', [300, 300, 300])], {
-    'root operation:Offers': answer(20, difference('tenant.id=kestrel', 16, 1), difference('service:db >50ms', 20, 2)),
-    'root operation:Home': answer(60, difference('service:db >5ms', 50, 2), difference('cache=hit', 9, 40)),
+test('finds a tenant that is slow in only one operation', async () => {
+  const { queries, client } = createFakeNode([createGroup('Home'), createGroup('Offers', [300, 300, 300])], {
+    'root operation:Offers': createResponse(
+      20,
+      createDifference('tenant.id=kestrel', 16, 1),
+      createDifference('service:db >50ms', 20, 2),
+    ),
+    'root operation:Home': createResponse(
+      60,
+      createDifference('service:db >5ms', 50, 2),
+      createDifference('cache=hit', 9, 40),
+    ),
   });
-  const looks: CloserLook[] = [];
-  const last = await lookCloser(nothing, 'slow', questions, (look) => void looks.push(look));
-  // That a call was slow is no reason, and neither is what the others have.
-  expect(last.within).toEqual([
+  const updates: CloserLook[] = [];
+  const result = await lookCloser(noDifferences, 'slow', client, (update) => void updates.push(update));
+  // Duration conditions are not causes, and neither are conditions that are more common in the baseline.
+  expect(result.within).toEqual([
     {
       ...{ operation: 'Offers', query: 'root operation:Offers', inside: 20, outside: 60 },
-      differences: [difference('tenant.id=kestrel', 16, 1)],
+      differences: [createDifference('tenant.id=kestrel', 16, 1)],
     },
   ]);
-  // The most promising comes first, and the reader sees it before the rest is there.
-  expect(asked).toEqual(['root operation:Offers', 'root operation:Home']);
-  expect(looks.map(({ within }) => within.length)).toEqual([1, 1]);
+  // The most promising operation is compared first, and partial results are reported immediately.
+  expect(queries).toEqual(['root operation:Offers', 'root operation:Home']);
+  expect(updates.map(({ within }) => within.length)).toEqual([1, 1]);
 });
 
-test('what is known over all operations is not said again', async () => {
-  const known = answer(60, difference('tenant.id=kestrel', 40, 2));
-  const { questions } = node([operation('Home'), operation('Offers')], {
-    'root operation:Home': answer(20, difference('tenant.id=kestrel', 16, 1)),
+test('does not repeat a cause that was already found across all operations', async () => {
+  const overall = createResponse(60, createDifference('tenant.id=kestrel', 40, 2));
+  const { client } = createFakeNode([createGroup('Home'), createGroup('Offers')], {
+    'root operation:Home': createResponse(20, createDifference('tenant.id=kestrel', 16, 1)),
   });
-  expect((await lookCloser(known, 'slow', questions, () => {})).within).toEqual([]);
+  expect((await lookCloser(overall, 'slow', client, () => {})).within).toEqual([]);
 });
 
-test('nobody asks twice about the only operation, or about those in which too few traces failed', async () => {
-  const alone = node([operation('Home')], {});
-  await lookCloser(nothing, 'slow', alone.questions, () => {});
-  expect(alone.asked).toEqual([]);
-  const failing = node([operation('Home', [], 3), operation('Offers', [], 4), operation('Search', [], 9)], {});
-  await lookCloser(nothing, 'failed', failing.questions, () => {});
-  expect([...new Set(failing.asked)]).toEqual(['root operation:Search', 'root operation:Offers']);
+test('skips the comparison for a sole operation, and for operations with too few failures', async () => {
+  const single = createFakeNode([createGroup('Home')], {});
+  await lookCloser(noDifferences, 'slow', single.client, () => {});
+  expect(single.queries).toEqual([]);
+  const failing = createFakeNode(
+    [createGroup('Home', [], 3), createGroup('Offers', [], 4), createGroup('Search', [], 9)],
+    {},
+  );
+  await lookCloser(noDifferences, 'failed', failing.client, () => {});
+  expect([...new Set(failing.queries)]).toEqual(['root operation:Search', 'root operation:Offers']);
 });

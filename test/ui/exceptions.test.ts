@@ -1,32 +1,32 @@
-/** Exceptions are counted by service and type, and each leads to its traces. */
+/** Tests the exceptions view, which counts exceptions by service and type and links to their traces. */
 import { expect, test } from 'vitest';
 import { parseQuery } from '../../src/query/language/parse-query.ts';
 import { parseTraceql } from '../../src/query/traceql/parse.ts';
 import { exceptionsIn, metricsFor, type MetricAnswer, queryFor } from '../../ui/views/exceptions/ask-exceptions.ts';
 
 const stepMs = 60_000;
-const labelsFrom = (...texts: readonly string[]) => texts.map((stringValue) => ({ value: { stringValue } }));
-const samplesFrom = (...counts: readonly number[]) =>
-  counts.map((value, at) => ({ timestampMs: String((at + 1) * stepMs), ...(value === 0 ? {} : { value }) }));
+const toLabels = (...texts: readonly string[]) => texts.map((stringValue) => ({ value: { stringValue } }));
+const toSamples = (...counts: readonly number[]) =>
+  counts.map((value, index) => ({ timestampMs: String((index + 1) * stepMs), ...(value === 0 ? {} : { value }) }));
 
-test('a row has its most frequent message, and when the exception came first and last', () => {
-  const counted: MetricAnswer = {
+test('gives each row its most frequent message, and its first and last occurrence', () => {
+  const occurrences: MetricAnswer = {
     series: [
-      { labels: labelsFrom('search', 'Timeout'), samples: samplesFrom(0, 1, 0, 0) },
-      { labels: labelsFrom('payments', 'Timeout'), samples: samplesFrom(0, 2, 0, 3, 0) },
-      { labels: labelsFrom('payments', 'nil'), samples: samplesFrom(4) },
-      { labels: labelsFrom('payments', 'Gone'), samples: samplesFrom(0, 0) },
+      { labels: toLabels('search', 'Timeout'), samples: toSamples(0, 1, 0, 0) },
+      { labels: toLabels('payments', 'Timeout'), samples: toSamples(0, 2, 0, 3, 0) },
+      { labels: toLabels('payments', 'nil'), samples: toSamples(4) },
+      { labels: toLabels('payments', 'Gone'), samples: toSamples(0, 0) },
     ],
   };
   const messages: MetricAnswer = {
     series: [
-      { labels: labelsFrom('payments', 'Timeout', 'after 2 s'), value: 1 },
-      { labels: labelsFrom('payments', 'Timeout', 'after 1 s'), value: 4 },
-      { labels: labelsFrom('search', 'Timeout', 'nil'), value: 1 },
-      { labels: labelsFrom('payments', 'nil', 'no money'), value: 4 },
+      { labels: toLabels('payments', 'Timeout', 'after 2 s'), value: 1 },
+      { labels: toLabels('payments', 'Timeout', 'after 1 s'), value: 4 },
+      { labels: toLabels('search', 'Timeout', 'nil'), value: 1 },
+      { labels: toLabels('payments', 'nil', 'no money'), value: 4 },
     ],
   };
-  const rows = exceptionsIn(counted, messages, stepMs);
+  const rows = exceptionsIn(occurrences, messages, stepMs);
   expect(rows).toMatchObject([
     {
       service: 'payments',
@@ -48,7 +48,7 @@ test('a row has its most frequent message, and when the exception came first and
 });
 
 test.each(['cart', '<img src=x onerror=alert(1)>', 'سلة', '', 'a"b\\', 'line\nline', '5'])(
-  '%j can be asked for, and searched',
+  'builds valid search and metrics queries for the name %j',
   (name) => {
     const row = {
       service: name,

@@ -1,4 +1,4 @@
-/** How numbers and times look, and where the ticks of an axis are. */
+/** Tests the formatting of numbers and times, axis ticks, and zooming. */
 import { expect, test } from 'vitest';
 import { panRange, computeTicks, clampRange, zoomRange } from '../../ui/charts/range.ts';
 import { computeTimeTicks } from '../../ui/charts/time-ticks.ts';
@@ -25,22 +25,22 @@ test.each([
   [7_500e9, '2 h 5 min'],
   [90_000e9, '1 d 1 h'],
   [-5e6, '-5.00 ms'],
-])('%d ns is %s', (ns, text) => {
+])('formats %d ns as %s', (ns, text) => {
   expect(formatDuration(ns)).toBe(text);
 });
 
-test('counts, for every length', () => {
+test('formats counts of any length with thousands separators', () => {
   for (let count = 1; count < 1e15; count = count * 10 + 7) expect(formatCount(count)).toBe(count.toLocaleString('en'));
 });
 
-test('bytes and times', () => {
+test('formats byte sizes and timestamps', () => {
   expect([formatBytes(999), formatBytes(27_000_000)]).toEqual(['999 B', '27.0 MB']);
   const ms = Date.UTC(2026, 11, 21, 14, 21, 7, 312);
   expect(formatTime(ms, 'utc', { date: true })).toBe('2026-12-21 14:21:07.312');
   expect(formatTime(Number.NaN, 'utc')).toBe('at an unknown time');
 });
 
-test('zoom keeps what is under the pointer, and never leaves the whole', () => {
+test('zooms around the pointer, and stays within bounds', () => {
   const bounds = { from: 0, to: 100 };
   expect(zoomRange(bounds, { factor: 0.5, anchor: 20, bounds, minLength: 1 })).toEqual({ from: 10, to: 60 });
   expect(zoomRange({ from: 10, to: 20 }, { factor: 100, anchor: 15, bounds, minLength: 1 })).toEqual(bounds);
@@ -56,7 +56,7 @@ test.each([
   [200e6, 200e6, '200 ms'],
   [600e9, 60e9, '10 min'],
   [90e9, 30e9, '1 min 30 s'],
-])('a tick at %d ns, %d ns from the next one, is %s', (ns, step, text) => {
+])('formats a tick at %d ns with a step of %d ns as %s', (ns, step, text) => {
   expect(formatTick(ns, step)).toBe(text);
 });
 
@@ -67,27 +67,27 @@ test.each([
   [1_800, ['0', '5 min', '10 min', '15 min', '20 min', '25 min', '30 min']],
   [4 * 86_400, ['0', '12 h', '1 d', '1 d 12 h', '2 d', '2 d 12 h', '3 d', '3 d 12 h', '4 d']],
   [60 * 86_400, ['0', '10 d', '20 d', '30 d', '40 d', '50 d', '60 d']],
-])('a scale up to %d s has times that people say', (seconds, texts) => {
+])('chooses round durations for an axis of %d s', (seconds, texts) => {
   const { step, ticks } = computeTicks({ from: 0, to: seconds * 1e9 }, 9);
   expect(ticks.map((tick) => formatTick(tick, step))).toEqual(texts);
 });
 
-test('a long name keeps its beginning and its end', () => {
+test('truncates a long name in the middle', () => {
   expect(truncateMiddle('GET /offers', 21)).toBe('GET /offers');
   expect(truncateMiddle(`${'a'.repeat(200)}.create`, 21)).toBe('aaaaaaaaaa…aaa.create');
 });
 
-test('ticks are round', () => {
+test('places ticks at round values', () => {
   expect(computeTicks({ from: 0, to: 9.2 }, 10).ticks).toEqual([0, 1, 2, 3, 4, 5, 6, 7, 8, 9]);
   expect(computeTicks({ from: 0, to: 0 }, 10).ticks).toEqual([0]);
-  // Nothing is shorter than 1 ns.
+  // The smallest step is 1 ns.
   expect(computeTicks({ from: 0, to: 1 }, 10).ticks).toEqual([0, 1]);
   const from = Date.UTC(2026, 11, 21, 23, 31);
   const ticks = computeTimeTicks({ from, to: from + 3_600_000 }, 4, 'utc');
   expect(ticks.map(({ text }) => text)).toEqual(['23:45', '12-22', '00:15', '00:30']);
 });
 
-test('a time in a link has one meaning in every unit', () => {
+test('parses a timestamp in any unit to the same instant', () => {
   for (const time of ['1798552320', '1798552320000', '1798552320000000', '1798552320000000000', '2026-12-29T13:52:00Z'])
     expect(parseTimestampNs(time), time).toBe('1798552320000000000');
   for (const time of ['', 'yesterday', '5']) expect(parseTimestampNs(time), time).toBeNull();

@@ -1,10 +1,10 @@
-/** The first sentence of the traces view counts what the list below it has: traces. */
+/** Tests the headline of the traces view, which must count traces, like the list below it. */
 import type { RankedTrace } from '../../src/common/http-answers.ts';
 import { expect, test } from 'vitest';
 import { headline, type Known } from '../../ui/views/traces/headline.ts';
 
 const hourMs = 3_600_000;
-const traceAt = (ms: number, errors = 0): RankedTrace => ({
+const createTraceAt = (ms: number, errors = 0): RankedTrace => ({
   traceId: `${ms}`,
   startNs: `${ms}000000`,
   durationNs: '1000',
@@ -14,10 +14,10 @@ const traceAt = (ms: number, errors = 0): RankedTrace => ({
   services: [],
   rankNs: `${ms}000000`,
 });
-const end = { searchedTo: null, next: null };
+const lastPage = { searchedTo: null, next: null };
 
-/** `spans` that the chart counts, and the traces of the list. */
-const known = (q: string, spans: number, search: Known['search'], sample?: { traces?: number }): Known => ({
+/** `spans` is the chart's count, and `search` holds the listed traces. */
+const createInput = (q: string, spans: number, search: Known['search'], sample?: { traces?: number }): Known => ({
   wanted: { q, from: null, to: null, over: null, upTo: null, order: 'newest', columns: '' },
   histogram: {
     fromMs: hourMs,
@@ -34,71 +34,75 @@ const known = (q: string, spans: number, search: Known['search'], sample?: { tra
   firstMs: null,
   zone: 'utc',
 });
-const two = [traceAt(hourMs + 5, 3), traceAt(hourMs + 1), traceAt(hourMs - 9)];
-/** Some exports came twice. */
-const repeated = (given: Known): Known => ({
-  ...given,
-  histogram: given.histogram && { ...given.histogram, counted: { atLeast: 2, atMost: 20 } },
+const traces = [createTraceAt(hourMs + 5, 3), createTraceAt(hourMs + 1), createTraceAt(hourMs - 9)];
+/** Marks the count as an upper bound, as when some exports were resent. */
+const withResentSpans = (input: Known): Known => ({
+  ...input,
+  histogram: input.histogram && { ...input.histogram, counted: { atLeast: 2, atMost: 20 } },
 });
-const more = { searchedTo: `${hourMs}000000`, next: 'page' };
+const partialPage = { searchedTo: `${hourMs}000000`, next: 'page' };
 
 test.each([
-  ['roots are traces', known('', 2_388, { traces: two, end: more }), '2,388 traces in the last hour, 1 failed.'],
   [
-    'the node had no time to find the longest of all',
-    known('root a=b', 9, { traces: two, end: { ...end, truncated: true } }, { traces: 2 }),
+    'the chart counts root spans',
+    createInput('', 2_388, { traces, end: partialPage }),
+    '2,388 traces in the last hour, 1 failed.',
+  ],
+  [
+    'the search was truncated',
+    createInput('root a=b', 9, { traces, end: { ...lastPage, truncated: true } }, { traces: 2 }),
     'At least 2 traces in the last hour.',
   ],
   [
-    'some came twice',
-    repeated(known('', 2_388, { traces: two, end: more })),
+    'some traces were resent',
+    withResentSpans(createInput('', 2_388, { traces, end: partialPage })),
     'At most 2,388 traces in the last hour, 1 failed.',
   ],
   [
-    'some came twice, and the list has each once',
-    repeated(known('root', 4, { traces: two, end })),
+    'some traces were resent, and the list is complete',
+    withResentSpans(createInput('root', 4, { traces, end: lastPage })),
     '2 traces in the last hour, 1 with errors.',
   ],
   [
-    'some spans came twice',
-    repeated(known('service:a', 4, { traces: two, end })),
+    'some matching spans were resent',
+    withResentSpans(createInput('service:a', 4, { traces, end: lastPage })),
     '2 traces in the last hour, 1 with errors. At most 4 spans match.',
   ],
   [
-    'not all are listed',
-    known('service:a', 310, { traces: two, end: more }),
+    'the list has more pages',
+    createInput('service:a', 310, { traces, end: partialPage }),
     'At least 2 traces in the last hour. 310 spans match.',
   ],
   [
-    'all are listed',
-    known('service:a', 310, { traces: two, end }),
+    'the list is complete',
+    createInput('service:a', 310, { traces, end: lastPage }),
     '2 traces in the last hour, 1 with errors. 310 spans match.',
   ],
   [
     'the chart has a small sample',
-    known('trace>700ms', 1, { traces: two, end }, { traces: 1 }),
+    createInput('trace>700ms', 1, { traces, end: lastPage }, { traces: 1 }),
     '2 traces in the last hour, 1 with errors.',
   ],
   [
     'the chart has a large sample',
-    known('trace>700ms', 200, { traces: two, end: more }, { traces: 200 }),
+    createInput('trace>700ms', 200, { traces, end: partialPage }, { traces: 200 }),
     'At least 200 traces in the last hour.',
   ],
-  ['nothing yet', known('trace>700ms', 0, { traces: [], end: null }), 'Searching for traces'],
-  ['nothing', known('trace>700ms', 0, { traces: [], end }), 'No traces in the last hour.'],
-])('%s', (_, given, sentence) => {
-  expect(headline(given)).toBe(sentence);
+  ['the search is still running', createInput('trace>700ms', 0, { traces: [], end: null }), 'Searching for traces'],
+  ['nothing matches', createInput('trace>700ms', 0, { traces: [], end: lastPage }), 'No traces in the last hour.'],
+])('counts traces when %s', (_, input, expected) => {
+  expect(headline(input)).toBe(expected);
 });
 
-test('a link that was copied is about the hour before that', () => {
-  const given = known('service:a', 2, { traces: two, end });
+test("describes a shared link's range relative to its fixed end time", () => {
+  const input = createInput('service:a', 2, { traces, end: lastPage });
   const to = `${Date.now() - 600_000}000000`;
-  expect(headline({ ...given, wanted: { ...given.wanted, to } })).toMatch(/^2 traces in the hour before \d\d:\d\d, /);
+  expect(headline({ ...input, wanted: { ...input.wanted, to } })).toMatch(/^2 traces in the hour before \d\d:\d\d, /);
 });
 
-test('a time that ends just before a minute ends with that minute', () => {
-  const given = known('service:a', 2, { traces: two, end });
-  const at = Math.floor(Date.now() / hourMs) * hourMs - hourMs;
-  const wanted = { ...given.wanted, from: `${at}000000`, to: `${at + 599_999}999999` };
-  expect(headline({ ...given, wanted })).toMatch(/ from \d\d:00 to \d\d:10/);
+test('rounds up an end time that is just before a full minute', () => {
+  const input = createInput('service:a', 2, { traces, end: lastPage });
+  const startMs = Math.floor(Date.now() / hourMs) * hourMs - hourMs;
+  const wanted = { ...input.wanted, from: `${startMs}000000`, to: `${startMs + 599_999}999999` };
+  expect(headline({ ...input, wanted })).toMatch(/ from \d\d:00 to \d\d:10/);
 });

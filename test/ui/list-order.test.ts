@@ -1,28 +1,28 @@
-/** One duration for each trace, in the list as in the chart above it. */
+/** Tests the order of the trace list, which must use the same duration for a trace as the chart does. */
 import { expect, test } from 'vitest';
 import type { FoundTrace } from '../../src/common/http-answers.ts';
 import { inOrder } from '../../ui/views/traces/search.ts';
 import type { Order } from '../../ui/views/traces/search.ts';
 import { tookNs } from '../../ui/views/traces/took.ts';
 
-const traceOf = (traceId: string, rootNs: string | undefined, durationNs: string): FoundTrace => ({
+const createFoundTrace = (traceId: string, rootNs: string | undefined, durationNs: string): FoundTrace => ({
   ...{ traceId, startNs: '1', durationNs, spans: 2, errors: 0, services: [] },
   root: { service: 'shop', name: 'order', ...(rootNs === undefined ? {} : { durationNs: rootNs }) },
 });
 
-test('what goes on after the answer makes no trace longer', () => {
+test("uses the root span's duration, ignoring asynchronous work that continues after it", () => {
   const traces = [
-    traceOf('mailed later', '50', '900'),
-    traceOf('slow', '80', '80'),
-    traceOf('old node', undefined, '60'),
+    createFoundTrace('mailed later', '50', '900'),
+    createFoundTrace('slow', '80', '80'),
+    createFoundTrace('old node', undefined, '60'),
   ];
   expect(traces.map(tookNs)).toEqual([50, 80, 60]);
-  expect(tookNs(traceOf('no length', '0', '0'))).toBe(0);
+  expect(tookNs(createFoundTrace('no length', '0', '0'))).toBe(0);
   expect(inOrder(traces, 'longest').map(({ traceId }) => traceId)).toEqual(['slow', 'old node', 'mailed later']);
 });
 
-test('the oldest or the newest are first', () => {
-  const traces = ['5', '7', '6'].map((startNs) => ({ ...traceOf(startNs, '1', '1'), startNs }));
+test('sorts by newest or oldest first', () => {
+  const traces = ['5', '7', '6'].map((startNs) => ({ ...createFoundTrace(startNs, '1', '1'), startNs }));
   const ids = (order: Order): string[] => inOrder(traces, order).map(({ traceId }) => traceId);
   expect([ids('newest'), ids('oldest')]).toEqual([
     ['7', '6', '5'],

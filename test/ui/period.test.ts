@@ -1,14 +1,14 @@
-/** The time that numbers are about, as the address says it. */
+/** Tests the time period that statistics cover, as specified in the URL. */
 import { expect, test } from 'vitest';
 import { formatInputValues } from '../../ui/shared/time-range-picker.tsx';
 import { getEffectivePeriod, getPeriod, toAlignedRelativeTime } from '../../ui/shared/period.ts';
 
 const minuteMs = 60_000;
 const nowMs = Date.parse('2026-12-21T14:30:00Z');
-const of = (parameters: Record<string, string>) => getPeriod({ path: '/ui/services', parameters });
+const parsePeriod = (parameters: Record<string, string>) => getPeriod({ path: '/ui/services', parameters });
 
-test('rates of a new cluster are about the time since its first span', () => {
-  const hour = of({});
+test("computes a new cluster's rates over the time since its first span", () => {
+  const hour = parsePeriod({});
   expect(getEffectivePeriod(hour, nowMs - 59 * minuteMs, nowMs)).toEqual({
     ms: 60 * minuteMs,
     label: 'in the last hour',
@@ -18,30 +18,31 @@ test('rates of a new cluster are about the time since its first span', () => {
     label: expect.stringMatching(/^since \d\d:20$/),
   });
   expect(getEffectivePeriod(hour, nowMs + minuteMs, nowMs).ms).toBeGreaterThan(0);
-  expect(getEffectivePeriod(of({ last: '7d' }), nowMs - 3 * 1_440 * minuteMs, nowMs).label).toMatch(
+  expect(getEffectivePeriod(parsePeriod({ last: '7d' }), nowMs - 3 * 1_440 * minuteMs, nowMs).label).toMatch(
     /^since 2026-12-18 /,
   );
   expect(getEffectivePeriod(hour, null, nowMs).label).toBe('in the last hour');
 });
 
-test('a period with an end stays where it is', () => {
+test('keeps an absolute period fixed', () => {
   const parameters = { from: `${nowMs - 60 * minuteMs}000000`, to: `${nowMs - 30 * minuteMs}000000` };
-  const period = of(parameters);
+  const period = parsePeriod(parameters);
   expect(period.getParameters()).toEqual(parameters);
   expect(getEffectivePeriod(period, nowMs - 40 * minuteMs, nowMs)).toEqual({ ms: 10 * minuteMs, label: period.label });
 });
 
-test.each([{ last: 'constructor' }, { last: '' }, { from: 'x', to: 'y' }])('%j is the last hour', (parameters) =>
-  expect(of(parameters).label).toBe('in the last hour'),
+test.each([{ last: 'constructor' }, { last: '' }, { from: 'x', to: 'y' }])(
+  'falls back to the last hour for %j',
+  (parameters) => expect(parsePeriod(parameters).label).toBe('in the last hour'),
 );
 
-test('several days begin with an hour, and shorter times with a minute', () => {
+test('aligns multi-day periods to the hour, and shorter ones to the minute', () => {
   expect(['15m', '1h', '29h', '48h', '1d', '7d', '2w'].map(toAlignedRelativeTime)).toEqual(
     ['15m/m', '1h/m', '29h/m', '48h/h', '1d/m', '7d/h', '2w/h'].map((since) => `now-${since}`),
   );
 });
 
-test('another time is chosen from the one that is shown, to the second', () => {
+test('prefills the time picker with the current range, rounded to seconds', () => {
   const lengthMs = 360 * minuteMs;
   expect(formatInputValues({ from: null, to: null, lengthMs }, 'utc', nowMs)).toEqual([
     '2026-12-21T08:30:00',

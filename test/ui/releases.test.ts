@@ -1,4 +1,4 @@
-/** Releases are on the chart of a search that is about one service. */
+/** The chart shows releases only if the query is restricted to a single service. */
 import { expect, test } from 'vitest';
 import { parseQuery } from '../../src/query/language/parse-query.ts';
 import { serviceIn } from '../../ui/views/traces/service-in.ts';
@@ -11,7 +11,7 @@ test.each([
   ['service:cart service:cart', 'cart'],
   [String.raw`service:"my \"old\" shop" root`, 'my "old" shop'],
   ["service:'a or b' error", 'a or b'],
-  // As the page of a service links here.
+  // The form of query that the service page links to.
   ['service:cart (kind:server or kind:consumer or root) error', 'cart'],
   ['', null],
   ['error last:1h', null],
@@ -23,7 +23,7 @@ test.each([
   ['service:cart*', null],
   ['service:/^cart/', null],
   ['user="service:cart"', null],
-])('%j is about %j', (query, service) => {
+])('resolves %j to the service %j', (query, service) => {
   expect(() => parseQuery(query)).not.toThrow();
   expect(serviceIn(query)).toBe(service);
 });

@@ -1,4 +1,4 @@
-/** What the page Traces does while a node is gone, and while nothing is there yet. */
+/** Tests the traces view's search while the node is down, and while there are no results yet. */
 import { afterEach, beforeEach, expect, test, vi } from 'vitest';
 import type { Cluster } from '../../ui/cluster-status.ts';
 import { getPeerLinks } from '../../ui/shared/peer-links.tsx';
@@ -7,8 +7,8 @@ import { retrySearch, search, searchFurther, startSearch, type Wanted } from '..
 import { lookAgainMs } from '../../ui/views/traces/use-search.ts';
 import { hangTimeoutMs } from '../support/timeouts.ts';
 
-const wanted: Wanted = { q: '', from: null, to: null, over: null, upTo: null, order: 'newest', columns: '' };
-/** What the node has; null: it is gone. */
+const baseQuery: Wanted = { q: '', from: null, to: null, over: null, upTo: null, order: 'newest', columns: '' };
+/** The mock node's pages, by cursor. Null while the node is down. */
 let pages: Readonly<Record<string, readonly object[]>> | null = {};
 
 beforeEach(() => {
@@ -20,64 +20,67 @@ beforeEach(() => {
 });
 afterEach(() => vi.unstubAllGlobals());
 
-const ids = (): readonly string[] | undefined => search.value?.traces.map(({ traceId }) => traceId);
-const asked = (): Promise<void> =>
+const getTraceIds = (): readonly string[] | undefined => search.value?.traces.map(({ traceId }) => traceId);
+const waitForSearch = (): Promise<void> =>
   vi.waitFor(() => expect(search.value?.isAsking).toBe(false), { timeout: hangTimeoutMs });
-const end = { searchedTo: null, next: null };
+const lastPage = { searchedTo: null, next: null };
 
-test('a list stays while its node is gone, and goes on when it is back', async () => {
-  pages = { '': [{ traceId: 'a' }, { ...end, next: 'more' }], more: [{ traceId: 'b' }, end] };
-  startSearch(wanted);
-  await asked();
-  expect(ids()).toEqual(['a']);
-  const there = pages;
+test('keeps the list while the node is down, and resumes when it is back', async () => {
+  pages = { '': [{ traceId: 'a' }, { ...lastPage, next: 'more' }], more: [{ traceId: 'b' }, lastPage] };
+  startSearch(baseQuery);
+  await waitForSearch();
+  expect(getTraceIds()).toEqual(['a']);
+  const savedPages = pages;
   pages = null;
-  for (const ask of [() => startSearch(wanted), searchFurther]) {
-    ask();
-    await asked();
-    expect([ids(), search.value?.error]).toMatchObject([['a'], { code: 'no-answer' }]);
+  for (const action of [() => startSearch(baseQuery), searchFurther]) {
+    action();
+    await waitForSearch();
+    expect([getTraceIds(), search.value?.error]).toMatchObject([['a'], { code: 'no-answer' }]);
   }
-  pages = there;
+  pages = savedPages;
   retrySearch();
-  await asked();
-  expect([ids(), search.value?.error]).toEqual([['a', 'b'], null]);
+  await waitForSearch();
+  expect([getTraceIds(), search.value?.error]).toEqual([['a', 'b'], null]);
 });
 
-test('an empty page looks again, and more seldom if that is much work', async () => {
-  pages = { '': [end] };
-  startSearch({ ...wanted, q: 'service:new' });
+test('polls an empty result again, less often if the search was slow', async () => {
+  pages = { '': [lastPage] };
+  startSearch({ ...baseQuery, q: 'service:new' });
   expect(search.value && lookAgainMs(search.value)).toBeNull();
-  await asked();
+  await waitForSearch();
   const empty = search.value;
   if (empty === null) throw new Error('there was a search');
   expect(lookAgainMs(empty)).toBe(2_000);
   expect(lookAgainMs({ ...empty, tookMs: 4_000 })).toBe(80_000);
-  // Nothing new can come.
-  expect(lookAgainMs({ ...empty, wanted: { ...wanted, to: '1' } })).toBeNull();
-  pages = { '': [{ traceId: 'first' }, end] };
+  // A range with a fixed end is not polled.
+  expect(lookAgainMs({ ...empty, wanted: { ...baseQuery, to: '1' } })).toBeNull();
+  pages = { '': [{ traceId: 'first' }, lastPage] };
   startSearch(empty.wanted);
-  await asked();
-  expect(ids()).toEqual(['first']);
+  await waitForSearch();
+  expect(getTraceIds()).toEqual(['first']);
   expect(search.value && lookAgainMs(search.value)).toBeNull();
 });
 
-test('an error ends with its reason', () => {
-  const [led, unled] = [
+test('considers an error resolved once its cause is gone', () => {
+  const [withLeader, withoutLeader] = [
     { ready: true, leader: 'n2' },
     { ready: false, leader: null },
   ];
-  expect(['no-answer', 'unavailable', 'bad-request'].map((code) => hasRecovered(code, led))).toEqual([
+  expect(['no-answer', 'unavailable', 'bad-request'].map((code) => hasRecovered(code, withLeader))).toEqual([
     true,
     true,
     false,
   ]);
-  expect(['no-answer', 'unavailable'].map((code) => hasRecovered(code, unled))).toEqual([true, false]);
+  expect(['no-answer', 'unavailable'].map((code) => hasRecovered(code, withoutLeader))).toEqual([true, false]);
 });
 
-test('other nodes have the same page', () => {
-  const member = (id: string, connected = true) => ({ id, http: `http://${id}:4318`, connected });
-  const known = { id: 'n1', members: [member('n1'), member('n2'), member('n3', false)] } as unknown as Cluster;
-  expect(getPeerLinks(known, { path: '/ui/', parameters: { q: 'error' } })).toEqual([
+test('links to the same page on the other connected nodes', () => {
+  const createMember = (id: string, connected = true) => ({ id, http: `http://${id}:4318`, connected });
+  const status = {
+    id: 'n1',
+    members: [createMember('n1'), createMember('n2'), createMember('n3', false)],
+  } as unknown as Cluster;
+  expect(getPeerLinks(status, { path: '/ui/', parameters: { q: 'error' } })).toEqual([
     { node: 'n2', url: 'http://n2:4318/ui/?q=error' },
   ]);
 });

@@ -1,8 +1,8 @@
-/** Who reads the list as a story wants to read the same traces. */
+/** The link from the trace list to the story view must select the same traces. */
 import { expect, test } from 'vitest';
 import { storyLink } from '../../ui/views/traces/list-tools.tsx';
 
-test('the story is of the time that was chosen in the list', () => {
+test("preserves the list's query and time range", () => {
   expect(storyLink({ q: 'user.id=7', from: '1000', to: '2000' })).toBe('/ui/story?q=user.id%3D7&from=1000&to=2000');
   expect(storyLink({ q: 'user.id=7', from: null, to: null })).toBe('/ui/story?q=user.id%3D7');
 });

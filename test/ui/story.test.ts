@@ -1,4 +1,4 @@
-/** A conversation of four traces in short, from the answer of `GET /api/v1/turns`. */
+/** Tests the summary of a four-turn conversation, built from a `GET /api/v1/turns` response. */
 import { expect, test } from 'vitest';
 import { Conversation } from '../../src/otlp/agents/conversation.ts';
 import { turnSteps } from '../../src/otlp/agents/turn.ts';
@@ -12,21 +12,21 @@ import { SeededRandom } from '../support/seeded-random.ts';
 const conversation = new Conversation();
 const traces = new Talk('semconv', new SeededRandom(1), { startMs: 1_798_000_000_000 }).all().map((turn): ToldTrace => {
   const spans = spansOf(turn);
-  const { steps, ...told } = finish(conversation.reading(spans));
+  const { steps, ...summary } = finish(conversation.reading(spans));
   const [first] = spans.toSorted((a, b) => Number(a.startTimeUnixNano - b.startTimeUnixNano));
-  const about = { traceId: turn.traceId, startNs: `${first?.startTimeUnixNano}`, durationNs: '4000000000' };
+  const identity = { traceId: turn.traceId, startNs: `${first?.startTimeUnixNano}`, durationNs: '4000000000' };
   return {
-    ...{ ...about, root: null, spans: spans.length, errors: 0, services: [], ...told },
+    ...{ ...identity, root: null, spans: spans.length, errors: 0, services: [], ...summary },
     steps: [...turnSteps(spans, steps)],
   };
 });
 
-test('each turn has its question, its tools and its answer', () => {
-  const told = traces.map((trace) => {
+test('extracts the question, tools and answer of each turn', () => {
+  const summary = traces.map((trace) => {
     const { question, tools, answer, rewritten } = toldOf(trace);
     return [question, tools.map(({ name, error }) => (error === null ? name : `✕ ${name}`)), answer, rewritten];
   });
-  expect(told).toMatchInlineSnapshot(`
+  expect(summary).toMatchInlineSnapshot(`
     [
       [
         "My order 4711 has not arrived. Where is it?",
@@ -68,7 +68,7 @@ test('each turn has its question, its tools and its answer', () => {
   `);
 });
 
-test('a tool that is called again and again is named once', () => {
+test('collapses consecutive calls of a tool that have the same outcome', () => {
   const [step] = traces[0]?.steps.filter(({ tool }) => tool !== null) ?? [];
   const steps = ['', '', 'exit 1', ''].flatMap((error) =>
     step === undefined ? [] : [{ ...step, error: error || null }],
@@ -80,20 +80,23 @@ test('a tool that is called again and again is named once', () => {
   ]);
 });
 
-test('the first sentences say what happened, and what was used', () => {
+test('summarizes the turns, failures and token usage', () => {
   expect(storySentence(traces)).toBe('support answered 4 times in 1 min 34 s, and a tool failed once.');
   expect(storySentence(traces.map((trace) => ({ ...trace, steps: [] })))).toBe(
     '4 traces in 1 min 34 s, the oldest first.',
   );
-  const silent = traces.map((trace) => ({ ...trace, steps: trace.steps.map((step) => ({ ...step, error: '503' })) }));
-  expect(storySentence(silent)).toMatch(/^support gave no answer in/);
-  expect(toldOf(silent[3] ?? { steps: [] }).unanswered).toBe('503');
-  expect(storySentence([...traces.slice(0, 3), ...silent.slice(3)])).toMatch(/^support answered 3 of 4 times in/);
+  const allFailed = traces.map((trace) => ({
+    ...trace,
+    steps: trace.steps.map((step) => ({ ...step, error: '503' })),
+  }));
+  expect(storySentence(allFailed)).toMatch(/^support gave no answer in/);
+  expect(toldOf(allFailed[3] ?? { steps: [] }).unanswered).toBe('503');
+  expect(storySentence([...traces.slice(0, 3), ...allFailed.slice(3)])).toMatch(/^support answered 3 of 4 times in/);
   expect(tokensOf(traces).read).toBe(traces.reduce((sum, { tokens }) => sum + tokens.read, 0));
   expect(timeOf([])).toEqual({ from: '0', to: '1' });
 });
 
-test('a model without a price is named, and never costs 0', () => {
+test('names a model that has no price instead of treating it as free', () => {
   const priced = { model: 'a', cost: 0.0042, unpriced: { calls: 0 } };
   const unpriced = { model: 'b', cost: null, unpriced: { calls: 2 } };
   expect(describeCost([priced])).toBe('The tokens cost about $0.0042.');

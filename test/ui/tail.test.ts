@@ -1,8 +1,9 @@
+/** Tests how the live tail merges incoming traces into its list. */
 import { expect, test } from 'vitest';
 import { emptyTail, type Line, shareOf, withNews, withNote } from '../../ui/views/tail/follow.ts';
 import type { FoundTrace } from '../../src/common/http-answers.ts';
 
-const trace = (traceId: string, spans = 1, startNs = '1'): FoundTrace => ({
+const createFoundTrace = (traceId: string, spans = 1, startNs = '1'): FoundTrace => ({
   traceId,
   startNs,
   durationNs: '1',
@@ -11,20 +12,26 @@ const trace = (traceId: string, spans = 1, startNs = '1'): FoundTrace => ({
   errors: 0,
   services: [],
 });
-const shown = (lines: readonly Line[]): string[] =>
+const formatLines = (lines: readonly Line[]): string[] =>
   lines.map((line) => ('note' in line ? line.note : `${line.traceId}${line.spans}`));
 
-test('new traces are on top, and a trace that got more spans stays where it is', () => {
-  const first = withNews(emptyTail, { traces: [trace('a'), trace('b')], skipped: 0 });
-  expect(shown(first.lines)).toEqual(['b1', 'a1']);
-  const second = withNews(withNote(first, 'a break', 1), { traces: [trace('a', 4), trace('c')], skipped: 4 });
-  expect(shown(second.lines)).toEqual(['c1', 'a break', 'b1', 'a4']);
+test('adds new traces at the top, and updates an existing trace in place', () => {
+  const first = withNews(emptyTail, { traces: [createFoundTrace('a'), createFoundTrace('b')], skipped: 0 });
+  expect(formatLines(first.lines)).toEqual(['b1', 'a1']);
+  const second = withNews(withNote(first, 'a break', 1), {
+    traces: [createFoundTrace('a', 4), createFoundTrace('c')],
+    skipped: 4,
+  });
+  expect(formatLines(second.lines)).toEqual(['c1', 'a break', 'b1', 'a4']);
   expect(shareOf(first)).toBe(1);
   expect(shareOf(second)).toBe(2);
 });
 
-test('traces are in the order of their times, though short ones come first', () => {
-  const first = withNews(emptyTail, { traces: [trace('short', 1, '5'), trace('next', 1, '7')], skipped: 0 });
-  const all = withNews(first, { traces: [trace('long', 1, '6')], skipped: 0 });
-  expect(shown(all.lines)).toEqual(['next1', 'long1', 'short1']);
+test('orders traces by start time, although short traces arrive first', () => {
+  const first = withNews(emptyTail, {
+    traces: [createFoundTrace('short', 1, '5'), createFoundTrace('next', 1, '7')],
+    skipped: 0,
+  });
+  const all = withNews(first, { traces: [createFoundTrace('long', 1, '6')], skipped: 0 });
+  expect(formatLines(all.lines)).toEqual(['next1', 'long1', 'short1']);
 });

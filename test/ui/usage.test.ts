@@ -1,4 +1,4 @@
-/** The page of usage: rows of one value for all models, and queries that find their calls. */
+/** Tests the usage page: rows that aggregate across models, and the queries for their calls. */
 import { expect, test } from 'vitest';
 import type { Usage } from '../../src/common/http-answers.ts';
 import { parseQuery } from '../../src/query/language/parse-query.ts';
@@ -6,14 +6,14 @@ import { formatCompact, dollarText } from '../../ui/format.ts';
 import { kinds, queryFor, rowsOf, totalOf, unpricedModels } from '../../ui/views/usage/rows.ts';
 import { inOrder } from '../../ui/views/usage/usage-table.tsx';
 
-const nothing = { calls: 0, read: 0, cached: 0, written: 0 };
+const noUsage = { calls: 0, read: 0, cached: 0, written: 0 };
 const call: Usage = {
   ...{ value: 'support', model: 'opal-4', calls: 2, errors: 0, tookNs: 2e9 },
-  ...{ read: 900, cached: 100, written: 50, cost: 0.25, unpriced: nothing },
+  ...{ read: 900, cached: 100, written: 50, cost: 0.25, unpriced: noUsage },
   overTime: { calls: [0, 2], errors: [0, 0], tokens: [0, 950], cost: [0, 0.25] },
 };
-/** It has no price. */
-const jade: Usage = {
+/** A model without a price. */
+const unpricedCall: Usage = {
   ...call,
   model: 'jade-1',
   errors: 1,
@@ -21,27 +21,27 @@ const jade: Usage = {
   unpriced: { calls: 2, read: 900, cached: 100, written: 50 },
 };
 
-test('an agent is one row, whatever the models that it calls', () => {
-  const [support, other] = rowsOf([call, { ...call, value: null }, jade]);
+test("merges an agent's usage across models into one row", () => {
+  const [support, other] = rowsOf([call, { ...call, value: null }, unpricedCall]);
   expect(support?.overTime?.tokens).toEqual([0, 1_900]);
   expect(support).toMatchObject({ value: 'support', calls: 4, errors: 1, read: 1_800, cost: 0.25, unpriced: 2 });
   expect(other).toMatchObject({ value: null, calls: 2, unpriced: 0 });
-  expect(totalOf([call, jade, jade])).toMatchObject({ calls: 6, written: 150, cost: 0.25 });
+  expect(totalOf([call, unpricedCall, unpricedCall])).toMatchObject({ calls: 6, written: 150, cost: 0.25 });
 });
 
-test('what has no price costs nothing that is known, and never 0', () => {
-  expect(totalOf([jade]).cost).toBeNull();
-  expect(unpricedModels([call, jade, { ...jade, value: 'other' }])).toEqual(['jade-1']);
+test('reports the cost of an unpriced model as unknown, not 0', () => {
+  expect(totalOf([unpricedCall]).cost).toBeNull();
+  expect(unpricedModels([call, unpricedCall, { ...unpricedCall, value: 'other' }])).toEqual(['jade-1']);
 });
 
-test('an order that the address asks for, if the table has it', () => {
-  const rows = rowsOf([call, { ...call, value: 'cheap', read: 9_000, cost: 0.01 }, { ...jade, value: 'free' }]);
+test('sorts by the column in the URL, or by the default if the table lacks that column', () => {
+  const rows = rowsOf([call, { ...call, value: 'cheap', read: 9_000, cost: 0.01 }, { ...unpricedCall, value: 'free' }]);
   const order = (sort?: string) => inOrder(rows, 'agent', sort).map(({ value }) => value);
   expect(order('cost')).toEqual(['support', 'cheap', 'free']);
   for (const other of [undefined, 'took', '<b>']) expect(order(other)).toEqual(['cheap', 'support', 'free']);
 });
 
-test.each(Object.keys(kinds) as (keyof typeof kinds)[])('the calls of any %s can be found', (kind) => {
+test.each(Object.keys(kinds) as (keyof typeof kinds)[])('builds a valid query for the calls of any %s', (kind) => {
   for (const value of ['opal-4', 'a "b" \\ c', '4711', 'or', '*', '/x/', '<script>', 'Lübeck 谢谢'])
     for (const q of ['', 'service:shop or error'])
       for (const isFailed of [false, true]) {
@@ -50,21 +50,21 @@ test.each(Object.keys(kinds) as (keyof typeof kinds)[])('the calls of any %s can
       }
 });
 
-test('a cost that is no cost breaks no page', () => {
+test('formats a vanishingly small cost without throwing', () => {
   expect(dollarText(1e-110)).toBe(`$0.${'0'.repeat(20)}`);
 });
 
-test('a call can fail in another span than the one that names the conversation', () => {
-  const wanted = { kind: 'conversation', value: 'c-17', q: '' } as const;
-  expect(queryFor(wanted)).toBe('conversation:c-17');
-  expect(queryFor({ ...wanted, isFailed: true })).toBe('{conversation:c-17} {model:* error}');
-  const unnamed = queryFor({ ...wanted, value: null }) ?? '';
+test('matches a failure in a different span from the one that names the conversation', () => {
+  const target = { kind: 'conversation', value: 'c-17', q: '' } as const;
+  expect(queryFor(target)).toBe('conversation:c-17');
+  expect(queryFor({ ...target, isFailed: true })).toBe('{conversation:c-17} {model:* error}');
+  const unnamed = queryFor({ ...target, value: null }) ?? '';
   expect(unnamed).toBe('{model:*} !{conversation:*}');
   expect(() => parseQuery(unnamed)).not.toThrow();
-  expect(queryFor({ ...wanted, kind: 'model', value: null })).toBeNull();
+  expect(queryFor({ ...target, kind: 'model', value: null })).toBeNull();
 });
 
-test('tokens and money', () => {
+test('formats token counts and dollar amounts', () => {
   expect([0, 950, 12_345, 4_712_000].map(formatCompact)).toEqual(['0', '950', '12.3 k', '4.71 M']);
   expect([0, 0.00421, 0.31, 3.1, 99.996, 12_345.6].map(dollarText)).toEqual([
     '$0',

@@ -1,4 +1,4 @@
-/** Which calls make the difference between two traces. */
+/** Tests the latency breakdown, which attributes the difference between two traces to individual calls. */
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { none, type Trace } from '../../../ui/trace/trace.ts';
@@ -6,13 +6,13 @@ import { computeCriticalPath } from '../../../ui/trace/critical-path.ts';
 import { billOf, type Line, type Side, worthReading } from '../../../ui/views/compare/bill.ts';
 import { commonLength, surroundingsOf } from '../../../ui/views/compare/place.ts';
 import { differenceSentence } from '../../../ui/views/compare/words.ts';
-import { type SpanWords, traceOf } from '../trace/pages.ts';
+import { type SpanSpec, createTrace } from '../trace/fixtures.ts';
 
-const sideOf = (trace: Trace): Side => ({ trace, path: computeCriticalPath(trace) });
-const side = (...spans: SpanWords[]): Side => sideOf(traceOf(...spans));
+const toSide = (trace: Trace): Side => ({ trace, path: computeCriticalPath(trace) });
+const createSide = (...spans: SpanSpec[]): Side => toSide(createTrace(...spans));
 const root = { id: 1, from: 0, service: 'shop', name: 'Order' };
 const query = { service: 'db', name: 'SELECT' };
-const summary = ({ service, name, caller, a, b, moreNs }: Line): unknown[] => [
+const summarize = ({ service, name, caller, a, b, moreNs }: Line): unknown[] => [
   `${service} ${name}`,
   caller,
   a.calls,
@@ -20,44 +20,47 @@ const summary = ({ service, name, caller, a, b, moreNs }: Line): unknown[] => [
   moreNs / 1e6,
 ];
 
-const slow = side(
+const slow = createSide(
   { ...root, to: 100 },
   { ...query, id: 2, parent: 1, from: 5, to: 35 },
   { ...query, id: 3, parent: 1, from: 35, to: 75 },
   { id: 4, parent: 1, from: 80, to: 95, service: 'mail', name: 'Send' },
 );
-const quick = side({ ...root, to: 30, name: 'Order again' }, { ...query, id: 2, parent: 1, from: 5, to: 15 });
+const fast = createSide({ ...root, to: 30, name: 'Order again' }, { ...query, id: 2, parent: 1, from: 5, to: 15 });
 
-test('repeated calls are one line, and a call that only one trace has is a line, too', () => {
-  expect(billOf(slow, quick).map(summary)).toEqual([
+test('merges repeated calls into one line, and includes calls that only one trace has', () => {
+  expect(billOf(slow, fast).map(summarize)).toEqual([
     ['db SELECT', 'Order', 2, 1, 60],
     ['mail Send', 'Order', 1, 0, 15],
-    // Both roots are the same place, whatever their names are.
+    // The roots are always matched, even if their names differ.
     ['shop Order', '', 1, 1, -5],
   ]);
 });
 
-test('the same call of two callers is two lines', () => {
-  const both = side(
+test('separates the same call by caller', () => {
+  const twoCallers = createSide(
     { ...root, to: 50 },
     { id: 2, parent: 1, from: 0, to: 20, name: 'Cart' },
     { ...query, id: 3, parent: 2, from: 0, to: 10 },
     { ...query, id: 4, parent: 1, from: 20, to: 45 },
   );
-  const lines = billOf(both, side({ ...root, to: 1 })).filter(({ name }) => name === 'SELECT');
+  const lines = billOf(twoCallers, createSide({ ...root, to: 1 })).filter(({ name }) => name === 'SELECT');
   expect(lines.map(({ caller, moreNs }) => [caller, moreNs / 1e6])).toEqual([
     ['Order', 25],
     ['Cart', 10],
   ]);
 });
 
-test('calls to different servers are different lines', () => {
-  const call = (id: number, ms: number, to: string): SpanWords => ({
+test('separates calls to different servers', () => {
+  const call = (id: number, ms: number, to: string): SpanSpec => ({
     ...{ id, parent: 1, from: 0, to: ms, service: 'loans', name: 'GET', kind: 3 },
     attributes: { 'server.address': to },
   });
-  const calls = side({ ...root, to: 90 }, call(2, 5, 'customers'), { ...call(3, 80, 'bureau.example'), from: 10 });
-  const lines = billOf(calls, side({ ...root, to: 20 }, call(2, 5, 'customers')));
+  const calls = createSide({ ...root, to: 90 }, call(2, 5, 'customers'), {
+    ...call(3, 80, 'bureau.example'),
+    from: 10,
+  });
+  const lines = billOf(calls, createSide({ ...root, to: 20 }, call(2, 5, 'customers')));
   expect(lines.map(({ name, moreNs }) => [name, moreNs / 1e6])).toEqual([
     ['GET → bureau.example', 70],
     ['Order', 0],
@@ -65,27 +68,27 @@ test('calls to different servers are different lines', () => {
   ]);
 });
 
-test('the lines add up to the difference, whatever the traces are', () => {
-  const word = fc.record({
+test('sums to the total difference for arbitrary traces', () => {
+  const spanArbitrary = fc.record({
     parent: fc.integer({ min: 1, max: 9 }),
     from: fc.nat(50),
     to: fc.nat(90),
     name: fc.constantFrom('a', 'b', 'c'),
   });
   const trace = fc
-    .tuple(fc.integer({ min: 1, max: 80 }), fc.array(word, { maxLength: 15 }))
-    .map(([to, words]) => side({ ...root, to }, ...words.map((one, index) => ({ ...one, id: index + 2 }))));
+    .tuple(fc.integer({ min: 1, max: 80 }), fc.array(spanArbitrary, { maxLength: 15 }))
+    .map(([to, specs]) => createSide({ ...root, to }, ...specs.map((spec, index) => ({ ...spec, id: index + 2 }))));
   fc.assert(
     fc.property(trace, trace, (a, b) => {
-      const duration = (one: Side): number => one.trace.durationNs[one.path.root] ?? 0;
+      const duration = (side: Side): number => side.trace.durationNs[side.path.root] ?? 0;
       const lines = billOf(a, b);
       expect(lines.reduce((sum, { moreNs }) => sum + moreNs, 0)).toBe(duration(a) - duration(b));
       for (const line of lines)
-        for (const [one, part] of [
+        for (const [side, part] of [
           [a, line.a],
           [b, line.b],
         ] as const) {
-          const { rows, cursor } = surroundingsOf(one, part);
+          const { rows, cursor } = surroundingsOf(side, part);
           expect(rows.parent[0]).toBe(none);
           expect(cursor === none).toBe(part.calls === 0);
         }
@@ -93,24 +96,24 @@ test('the lines add up to the difference, whatever the traces are', () => {
   );
 });
 
-test('what is small shares a line', () => {
-  const lines = (...more: number[]): Line[] => more.map((moreNs) => ({ moreNs }) as Line);
+test('collapses insignificant lines into one', () => {
+  const lines = (...differences: number[]): Line[] => differences.map((moreNs) => ({ moreNs }) as Line);
   expect(worthReading(lines(1_000, -500, 19, 3))).toBe(2);
   expect(worthReading(lines(1_000, -500, 19))).toBe(3);
   expect(worthReading(lines(0, 0, 0))).toBe(3);
   expect(worthReading([])).toBe(0);
 });
 
-test('both places begin at the same time, and where a call is missing, its caller is shown', () => {
-  const [selects, mail] = billOf(slow, quick) as [Line, Line];
-  const inSlow = surroundingsOf(slow, selects.a);
-  expect(inSlow.rows.span).toEqual([0, 1, 2, 3]);
-  // The longer of the two.
-  expect([inSlow.cursor, inSlow.lengthNs]).toEqual([2, 100e6]);
-  const missing = surroundingsOf(quick, mail.b);
+test('aligns the context of a call in both traces, and shows the caller where the call is missing', () => {
+  const [selects, mail] = billOf(slow, fast) as [Line, Line];
+  const slowContext = surroundingsOf(slow, selects.a);
+  expect(slowContext.rows.span).toEqual([0, 1, 2, 3]);
+  // The cursor is on the longer of the two calls.
+  expect([slowContext.cursor, slowContext.lengthNs]).toEqual([2, 100e6]);
+  const missing = surroundingsOf(fast, mail.b);
   expect([missing.rows.span, missing.cursor]).toEqual([[0, 1], none]);
-  // A place deep in a trace begins with the caller.
-  const deep = side(
+  // The context of a deeply nested call starts at its caller.
+  const deep = createSide(
     { ...root, to: 90 },
     { id: 2, parent: 1, from: 40, to: 80 },
     { ...query, id: 3, parent: 2, from: 50, to: 80 },
@@ -124,7 +127,7 @@ test('both places begin at the same time, and where a call is missing, its calle
   expect(rows.span.map((span) => trace.startNs[span])).toEqual([0, 10e6]);
 });
 
-test('the time scale fits the call, also beside a trace that lacks it', () => {
+test('fits the time scale to the call, even if one trace lacks it', () => {
   expect(
     commonLength([
       { cursor: 1, lengthNs: 50 },
@@ -145,9 +148,9 @@ test('the time scale fits the call, also beside a trace that lacks it', () => {
   ).toBe(500);
 });
 
-test('the sentence says which one took longer', () => {
-  expect(differenceSentence(slow, quick, null)).toBe('A took 70.0 ms longer than B.');
-  expect(differenceSentence(quick, slow, 1_190)).toBe(
+test('states which trace took longer', () => {
+  expect(differenceSentence(slow, fast, null)).toBe('A took 70.0 ms longer than B.');
+  expect(differenceSentence(fast, slow, 1_190)).toBe(
     'A took 70.0 ms less than B, the median of 1,190 that succeeded around that time.',
   );
   expect(differenceSentence(slow, slow, null)).toBe('A took as long as B: 100 ms.');

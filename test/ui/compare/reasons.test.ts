@@ -1,25 +1,25 @@
-/** What sets a slow trace apart from another one. */
+/** Tests how the comparison view finds the attributes that distinguish a slow trace from another trace. */
 import { expect, test } from 'vitest';
 import { decodeSpanDetails } from '../../../ui/trace/span-details.ts';
 import { attributeIn, differingAttributes, reasonsFor } from '../../../ui/views/compare/reasons.ts';
-import { columnsOf } from '../trace/pages.ts';
+import { createColumns } from '../trace/fixtures.ts';
 
-const difference = (condition: string | null, inside = 29, outside = 2, also: string[] = []) => ({
+const createDifference = (condition: string | null, inside = 29, outside = 2, also: string[] = []) => ({
   ...{ condition, inside, outside, also },
   ...{ only: `only ${condition}`, without: null },
 });
 
-test('only what the slow trace has, the other lacks, and other slow traces have more often', async () => {
+test('reports only conditions that the slow trace has, the other lacks, and slow traces have more often', async () => {
   const differences = [
-    difference('service:loans >200ms'),
-    difference('region=eu'),
-    difference('pool=7', 29, 2, ['tenant.id="delta savings"']),
-    difference('cache=hit', 1, 60),
-    difference(null),
+    createDifference('service:loans >200ms'),
+    createDifference('region=eu'),
+    createDifference('pool=7', 29, 2, ['tenant.id="delta savings"']),
+    createDifference('cache=hit', 1, 60),
+    createDifference(null),
   ];
-  const having = async (text: string) => new Set(text === 'pool=7' ? [] : ['loans']);
-  const otherHaving = async (text: string) => new Set(text === 'region=eu' ? ['loans'] : []);
-  expect(await reasonsFor({ inside: 49, outside: 60, differences }, having, otherHaving)).toEqual([
+  const findInSlow = async (text: string) => new Set(text === 'pool=7' ? [] : ['loans']);
+  const findInOther = async (text: string) => new Set(text === 'region=eu' ? ['loans'] : []);
+  expect(await reasonsFor({ inside: 49, outside: 60, differences }, findInSlow, findInOther)).toEqual([
     { condition: 'tenant.id="delta savings"', query: 'only pool=7', inside: 29, outside: 2, service: 'loans' },
   ]);
 });
@@ -33,16 +33,16 @@ test.each([
   ['service:loans operation:"a=b"', null],
   ['retries>=2', null],
   ['error', null],
-])('%s', (condition, attribute) => {
+])('extracts the attribute, if any, from %s', (condition, attribute) => {
   expect(attributeIn(condition)).toBe(attribute);
 });
 
-test('attributes that differ, also where one trace has none', () => {
+test('lists differing attributes, including those that one trace lacks', () => {
   const span = { id: 1, from: 0, to: 1 };
   const [a, b] = [
     { tenant: 'kestrel', size: 3, same: 1 },
     { tenant: 'wren', same: 1 },
-  ].map((attributes) => decodeSpanDetails(columnsOf([{ ...span, attributes }]), 0));
+  ].map((attributes) => decodeSpanDetails(createColumns([{ ...span, attributes }]), 0));
   expect(a !== undefined && b !== undefined && differingAttributes(a, b)).toEqual([
     { key: 'size', a: '3', b: null },
     { key: 'tenant', a: 'kestrel', b: 'wren' },

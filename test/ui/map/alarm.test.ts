@@ -1,14 +1,14 @@
-/** Which calls the map speaks of first. */
+/** Tests which failing edge the map's headline reports. */
 import { expect, test } from 'vitest';
 import { worstOf } from '../../../ui/views/map/alarm.ts';
 
-test('one failed call of one is no headline above many of many', () => {
-  const [one, many, fine] = [
+test('ranks many failures above a single failed call, despite its higher rate', () => {
+  const [single, many, healthy] = [
     { errors: 1, calls: 1 },
     { errors: 450, calls: 5_000 },
     { errors: 0, calls: 90_000 },
   ];
-  expect(worstOf([one, many, fine])).toBe(many);
-  expect(worstOf([one, fine])).toBe(one);
-  expect(worstOf([fine])).toBeNull();
+  expect(worstOf([single, many, healthy])).toBe(many);
+  expect(worstOf([single, healthy])).toBe(single);
+  expect(worstOf([healthy])).toBeNull();
 });

@@ -1,14 +1,14 @@
-/** Where everything stands on the map, whatever its size. */
+/** Tests the layout of service maps of all sizes. */
 import { describe, expect, test } from 'vitest';
 import { placed, type PlacedMap } from '../../../ui/views/map/layout.ts';
 import { scrollAfter, startScale } from '../../../ui/views/map/viewport.ts';
 import { wordsOn } from '../../../ui/views/map/words-on-lines.ts';
-import { largeMap, mapOf } from './maps.ts';
+import { createLargeMap, parseTestMap } from './fixtures.ts';
 
-const shop = mapOf('web>cart:5 web>pay:2 app>pay:1 cart>db:9 pay>bank:2 bank>audit:1');
+const shop = parseTestMap('web>cart:5 web>pay:2 app>pay:1 cart>db:9 pay>bank:2 bank>audit:1');
 
-test('callers stand at the left, also in a ring and with names that objects have', () => {
-  const { nodes, edges } = mapOf('__proto__>constructor constructor>toString toString>__proto__ a>constructor');
+test('places callers on the left, even with cycles and names such as __proto__', () => {
+  const { nodes, edges } = parseTestMap('__proto__>constructor constructor>toString toString>__proto__ a>constructor');
   const map = placed(nodes, edges);
   const x = new Map(map.nodes.map((node) => [node.name, node.x]));
   expect(x.get('a')).toBeLessThan(x.get('constructor') ?? 0);
@@ -16,7 +16,7 @@ test('callers stand at the left, also in a ring and with names that objects have
   for (const { points } of map.edges) for (const point of points) expect(point.x + point.y).toBeGreaterThan(0);
 });
 
-test('on a narrow screen, callers stand above', () => {
+test('places callers above their callees on a narrow screen', () => {
   const map = placed(shop.nodes, shop.edges, true);
   const y = new Map(map.nodes.map((node) => [node.name, node.y]));
   for (const { from, to, points } of map.edges) {
@@ -26,24 +26,24 @@ test('on a narrow screen, callers stand above', () => {
   expect(map.width).toBeLessThan(placed(shop.nodes, shop.edges).width);
 });
 
-const hub = mapOf(Array.from({ length: 150 }, (_, index) => `hub>s${index}`).join(' '));
+const hub = parseTestMap(Array.from({ length: 150 }, (_, index) => `hub>s${index}`).join(' '));
 
-/** Pairs of services that overlap, and lines that are hidden by a service. */
-function faultsOf({ nodes, edges, nodeWidth, nodeHeight }: PlacedMap): string[] {
-  const apart = (a: number, b: number, least: number): boolean => Math.abs(a - b) >= least - 0.01;
+/** Lists the overlapping nodes, and the edges that pass behind a node. */
+function findOverlaps({ nodes, edges, nodeWidth, nodeHeight }: PlacedMap): string[] {
+  const isApart = (a: number, b: number, minDistance: number): boolean => Math.abs(a - b) >= minDistance - 0.01;
   const pairs = nodes.flatMap((a, index) => nodes.slice(index + 1).map((b) => [a, b] as const));
   const hidden = edges.flatMap(({ from, to, points }) =>
     points.slice(1).flatMap((end, index) => {
       const start = points[index] ?? end;
       const [x, y] = [(start.x + end.x) / 2, (start.y + end.y) / 2];
       return nodes
-        .filter((node) => !apart(node.x, x, nodeWidth / 2) && !apart(node.y, y, nodeHeight / 2))
+        .filter((node) => !isApart(node.x, x, nodeWidth / 2) && !isApart(node.y, y, nodeHeight / 2))
         .map(({ name }) => `${name} hides ${from}>${to}`);
     }),
   );
   return [
     ...pairs
-      .filter(([a, b]) => !apart(a.x, b.x, nodeWidth) && !apart(a.y, b.y, nodeHeight))
+      .filter(([a, b]) => !isApart(a.x, b.x, nodeWidth) && !isApart(a.y, b.y, nodeHeight))
       .map(([a, b]) => `${a.name} is on ${b.name}`),
     ...hidden,
   ];
@@ -51,42 +51,42 @@ function faultsOf({ nodes, edges, nodeWidth, nodeHeight }: PlacedMap): string[] 
 
 describe.each([
   ['a shop', shop],
-  ['60 services', largeMap(60)],
-  ['150 services that one calls', hub],
+  ['60 services', createLargeMap(60)],
+  ['a hub that calls 150 services', hub],
 ])('%s', (_, map) => {
-  test.each([false, true])('has all services, none on another or on a line (narrow screen: %s)', (isNarrow) => {
-    const drawn = placed(map.nodes, map.edges, isNarrow);
-    expect(drawn.nodes).toHaveLength(map.nodes.length);
-    expect(drawn.edges).toHaveLength(map.edges.length);
-    expect(faultsOf(drawn)).toEqual([]);
+  test.each([false, true])('draws every node and edge without overlaps (narrow screen: %s)', (isNarrow) => {
+    const layout = placed(map.nodes, map.edges, isNarrow);
+    expect(layout.nodes).toHaveLength(map.nodes.length);
+    expect(layout.edges).toHaveLength(map.edges.length);
+    expect(findOverlaps(layout)).toEqual([]);
   });
 });
 
-test('a map of a hundred services can be read on one screen', () => {
-  const map = largeMap(100);
-  const drawn = placed(map.nodes, map.edges);
+test('keeps a map of 100 services readable on about one screen', () => {
+  const map = createLargeMap(100);
+  const layout = placed(map.nodes, map.edges);
   const screen = { width: 1_412, height: 700 };
-  const scale = startScale(drawn, screen);
+  const scale = startScale(layout, screen);
   expect(scale).toBeGreaterThanOrEqual(0.75);
-  expect(drawn.width * scale).toBeLessThan(1.2 * screen.width);
-  expect(drawn.height * scale).toBeLessThan(1.5 * screen.height);
+  expect(layout.width * scale).toBeLessThan(1.2 * screen.width);
+  expect(layout.height * scale).toBeLessThan(1.5 * screen.height);
 });
 
-test('when a map grows, what is under the mouse stays there', () => {
+test('keeps the point under the pointer fixed while zooming', () => {
   expect(scrollAfter(100, 50, 2)).toBe(250);
   expect(scrollAfter(250, 50, 0.5)).toBe(100);
 });
 
-test('a large map has words on the lines of the chosen service, or on those that fail', () => {
-  const { nodes, edges } = mapOf(
+test("labels only the selected service's edges on a large map, or else the failing ones", () => {
+  const { nodes, edges } = parseTestMap(
     `a>s0:100/90 b>s0:100/20 c>s1:1000/2 ${Array.from({ length: 80 }, (_, index) => `hub>s${index}`).join(' ')}`,
   );
-  const drawn = placed(nodes, edges);
-  expect(drawn.isDetailed).toBe(false);
-  const callersOf = (...asked: Parameters<typeof wordsOn>) => wordsOn(...asked).map(({ edge }) => edge.from);
-  expect(callersOf(drawn, null)).toEqual(['a']);
-  expect(callersOf(drawn, { name: 's0' }).toSorted()).toEqual(['a', 'b', 'hub']);
-  expect(callersOf(drawn, { from: 'c', to: 's1', pivot: 'to' })).toEqual(['c']);
-  const places = wordsOn(drawn, { name: 'hub' }).map(({ x, y }) => `${x} ${y}`);
-  expect(new Set(places).size).toBe(80);
+  const layout = placed(nodes, edges);
+  expect(layout.isDetailed).toBe(false);
+  const getLabeledCallers = (...args: Parameters<typeof wordsOn>) => wordsOn(...args).map(({ edge }) => edge.from);
+  expect(getLabeledCallers(layout, null)).toEqual(['a']);
+  expect(getLabeledCallers(layout, { name: 's0' }).toSorted()).toEqual(['a', 'b', 'hub']);
+  expect(getLabeledCallers(layout, { from: 'c', to: 's1', pivot: 'to' })).toEqual(['c']);
+  const positions = wordsOn(layout, { name: 'hub' }).map(({ x, y }) => `${x} ${y}`);
+  expect(new Set(positions).size).toBe(80);
 });

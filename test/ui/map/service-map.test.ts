@@ -1,22 +1,24 @@
-/** A busy node knows the whole map only after some answers. */
+/** A busy node may need several requests to build the complete service map. */
 import { expect, test } from 'vitest';
 import { inTurns, type ServiceMap } from '../../../ui/views/map/service-map.ts';
 
 const complete: ServiceMap = { nodes: [], edges: [] };
-const cut: ServiceMap = { ...complete, more: true };
+const partial: ServiceMap = { ...complete, more: true };
 
-async function turnsOf(...answers: readonly ServiceMap[]): Promise<readonly [parts: number, last: ServiceMap]> {
-  const rest = [...answers];
-  const parts: ServiceMap[] = [];
+async function fetchWithResponses(
+  ...responses: readonly ServiceMap[]
+): Promise<readonly [partialCount: number, last: ServiceMap]> {
+  const remaining = [...responses];
+  const partialMaps: ServiceMap[] = [];
   const last = await inTurns(
-    async () => rest.shift() ?? cut,
-    (map) => void parts.push(map),
+    async () => remaining.shift() ?? partial,
+    (map) => void partialMaps.push(map),
   );
-  return [parts.length, last];
+  return [partialMaps.length, last];
 }
 
-test('who calls a service is asked for until the map has everybody, and not for ever', async () => {
-  expect(await turnsOf(complete)).toEqual([0, complete]);
-  expect(await turnsOf(cut, cut, complete)).toEqual([2, complete]);
-  expect(await turnsOf()).toEqual([3, cut]);
+test('repeats the request until the map is complete, up to a limit', async () => {
+  expect(await fetchWithResponses(complete)).toEqual([0, complete]);
+  expect(await fetchWithResponses(partial, partial, complete)).toEqual([2, complete]);
+  expect(await fetchWithResponses()).toEqual([3, partial]);
 });

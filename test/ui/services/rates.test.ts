@@ -1,4 +1,4 @@
-/** Rates, errors and durations, and what stands out among them. */
+/** Tests request rates, error rates and durations, and the detection of outliers among them. */
 import { expect, test } from 'vitest';
 import { parseQuery } from '../../../src/query/language/parse-query.ts';
 import { failingVersion } from '../../../ui/views/services/failing-version.ts';
@@ -17,14 +17,14 @@ import { queryFor } from '../../../ui/views/services/traces-of.ts';
 import { deployments, versionsIn } from '../../../ui/views/services/versions.ts';
 
 const minuteMs = 60_000;
-const ratesOf = (...series: readonly Series[]): CallRates => ({
+const createRates = (...series: readonly Series[]): CallRates => ({
   fromMs: 0,
   stepMs: minuteMs,
   series,
   summarisedFrom: null,
 });
-/** `bucket`: how long all calls took. */
-const steady = (name: string, calls: readonly number[], errors: readonly number[], bucket = 20): Series => ({
+/** Creates a series in which every call falls into the duration bucket `bucket`. */
+const createSeries = (name: string, calls: readonly number[], errors: readonly number[], bucket = 20): Series => ({
   name,
   calls,
   errors,
@@ -32,51 +32,52 @@ const steady = (name: string, calls: readonly number[], errors: readonly number[
   fineDurations: calls.map((count) => ({ longestNs: 2 ** bucket, buckets: [16 * bucket + 15], counts: [count] })),
 });
 
-test('a minute that has only begun does not look like a fall', () => {
-  const cart = steady('cart', [60, 60, 30, 0], [0, 6, 3, 0]);
-  const half = untilNow(ratesOf(cart), 2.5 * minuteMs);
+test('does not show the current, partial minute as a drop in rate', () => {
+  const cart = createSeries('cart', [60, 60, 30, 0], [0, 6, 3, 0]);
+  const half = untilNow(createRates(cart), 2.5 * minuteMs);
   expect(perSecond(half.series[0]?.calls ?? [], half)).toEqual([1, 1, 1]);
   expect(rateOf(half.series[0] as Series, half.lengthMs)).toMatchObject({ total: 150, failed: 9, perSecond: 1 });
-  const begun = untilNow(ratesOf(cart), 2.1 * minuteMs);
-  expect(perSecond(begun.series[0]?.calls ?? [], begun)).toEqual([1, 1]);
-  // The clock of the browser is behind that of the node.
-  const early = untilNow(ratesOf(cart), -minuteMs);
+  const justStarted = untilNow(createRates(cart), 2.1 * minuteMs);
+  expect(perSecond(justStarted.series[0]?.calls ?? [], justStarted)).toEqual([1, 1]);
+  // The browser's clock is behind the node's.
+  const early = untilNow(createRates(cart), -minuteMs);
   expect(early.lengthMs).toBeGreaterThan(0);
 });
 
-const rates = (...series: readonly Series[]): Rate[] => series.map((one) => rateOf(one, one.calls.length * minuteMs));
+const toRates = (...series: readonly Series[]): Rate[] =>
+  series.map((item) => rateOf(item, item.calls.length * minuteMs));
 
-test('a version fails if the others do not', () => {
-  const old = steady('7.32.2', [600, 600], [1, 0]);
-  const newer = steady('7.33.0', [400, 400], [0, 30]);
+test('blames a version only if it fails while the others do not', () => {
+  const old = createSeries('7.32.2', [600, 600], [1, 0]);
+  const newer = createSeries('7.33.0', [400, 400], [0, 30]);
   expect(failingVersion([old, newer])).toEqual({
     ...{ version: '7.33.0', failed: 30, total: 800 },
     ...{ othersFailed: 1, othersTotal: 1_200 },
   });
-  // Both do, there is no other one, or it may be chance.
-  expect(failingVersion([steady('7.32.2', [600], [20]), steady('7.33.0', [400], [30])])).toBeNull();
+  // No version is blamed if both fail, if there is only one, or if the failures may be due to chance.
+  expect(failingVersion([createSeries('7.32.2', [600], [20]), createSeries('7.33.0', [400], [30])])).toBeNull();
   expect(failingVersion([newer])).toBeNull();
-  expect(failingVersion([old, steady('7.33.0', [400], [3])])).toBeNull();
+  expect(failingVersion([old, createSeries('7.33.0', [400], [3])])).toBeNull();
 });
 
-test('one failure of two calls stands out less than many of a thousand', () => {
-  const [few, many, fine] = rates(
-    steady('few', [2], [1]),
-    steady('many', [1_000], [400]),
-    steady('fine', [9_000], [0]),
+test('ranks 400 failures in 1,000 calls above one failure in two', () => {
+  const [few, many, healthy] = toRates(
+    createSeries('few', [2], [1]),
+    createSeries('many', [1_000], [400]),
+    createSeries('fine', [9_000], [0]),
   );
-  expect(mostFailing([few as Rate, many as Rate, fine as Rate])?.name).toBe('many');
-  expect(mostFailing([few as Rate, fine as Rate])?.name).toBe('few');
-  // One of one would be more than 9 %.
-  const [one, ledger] = rates(steady('one', [1], [1]), steady('ledger', [50_000], [4_500]));
-  expect(mostFailing([one as Rate, ledger as Rate])?.name).toBe('ledger');
-  expect(mostFailing([fine as Rate])).toBeNull();
+  expect(mostFailing([few as Rate, many as Rate, healthy as Rate])?.name).toBe('many');
+  expect(mostFailing([few as Rate, healthy as Rate])?.name).toBe('few');
+  // By raw rate, one failure in one call would outrank 9%.
+  const [single, ledger] = toRates(createSeries('one', [1], [1]), createSeries('ledger', [50_000], [4_500]));
+  expect(mostFailing([single as Rate, ledger as Rate])?.name).toBe('ledger');
+  expect(mostFailing([healthy as Rate])).toBeNull();
 });
 
-test('who got slower is found by the last quarter, if there were enough calls', () => {
-  const turning = (name: string, calls: number): Series => {
-    const fast = steady(name, Array<number>(6).fill(calls), Array<number>(6).fill(0), 20);
-    const slow = steady(name, [calls, calls], [0, 0], 23);
+test('detects a slowdown in the last quarter of the period, given enough calls', () => {
+  const createSlowingSeries = (name: string, calls: number): Series => {
+    const fast = createSeries(name, Array<number>(6).fill(calls), Array<number>(6).fill(0), 20);
+    const slow = createSeries(name, [calls, calls], [0, 0], 23);
     return {
       name,
       calls: [...fast.calls, ...slow.calls],
@@ -86,12 +87,17 @@ test('who got slower is found by the last quarter, if there were enough calls', 
     };
   };
   expect(
-    mostSlowed(rates(steady('same', Array<number>(8).fill(90), Array<number>(8).fill(0)), turning('slow', 90))),
+    mostSlowed(
+      toRates(
+        createSeries('same', Array<number>(8).fill(90), Array<number>(8).fill(0)),
+        createSlowingSeries('slow', 90),
+      ),
+    ),
   ).toMatchObject({
     name: 'slow',
     steps: 2,
   });
-  expect(mostSlowed(rates(turning('rare', 1)))).toBeNull();
+  expect(mostSlowed(toRates(createSlowingSeries('rare', 1)))).toBeNull();
 });
 
 test.each([
@@ -100,35 +106,35 @@ test.each([
   [1.4, 0, '1.40'],
   [99.96, 0, '100'],
   [12_345, 0, '12,345'],
-])('%d calls a second', (rate, _, text) => expect(perSecondText(rate)).toBe(text));
+])('formats %d calls per second', (rate, _, text) => expect(perSecondText(rate)).toBe(text));
 
 test.each([
   [1, 12, '8.3 %'],
   [1, 100_000, '<0.1 %'],
   [99_999, 100_000, '>99.9 %'],
   [5, 5, '100 %'],
-])('%d of %d', (part, total, text) => expect(shareText(part, total)).toBe(text));
+])('formats %d of %d as a percentage', (part, total, text) => expect(shareText(part, total)).toBe(text));
 
-test('versions come, and may be taken back', () => {
+test('detects deployments and rollbacks', () => {
   const version = (value: string, first: number, last: number) => ({
     value,
     firstMs: first * minuteMs,
     lastMs: last * minuteMs,
   });
-  const textsOf = (...values: ReturnType<typeof version>[]): string[] =>
+  const describeDeployments = (...values: ReturnType<typeof version>[]): string[] =>
     deployments({ values }, minuteMs).map(({ atMs, text }) => `${atMs / minuteMs}: ${text}`);
-  // A canary that was there from the beginning is no deployment.
-  expect(textsOf(version('2.5', 30, 60), version('2.4', 1, 31), version('2.4-canary', 2, 30))).toEqual([
+  // A canary that was present from the start is not a deployment.
+  expect(describeDeployments(version('2.5', 30, 60), version('2.4', 1, 31), version('2.4-canary', 2, 30))).toEqual([
     '30: version 2.5 came',
   ]);
-  expect(textsOf(version('2.5', 30, 40), version('2.4', 1, 60))).toEqual([
+  expect(describeDeployments(version('2.5', 30, 40), version('2.4', 1, 60))).toEqual([
     '30: version 2.5 came',
     '40: version 2.5 went',
   ]);
-  expect(textsOf()).toEqual([]);
+  expect(describeDeployments()).toEqual([]);
 });
 
-test('a version is there from its first span to its last one', () => {
+test("derives each version's lifetime from its first and last span", () => {
   const version = (name: string, ...calls: readonly number[]): Series => {
     return { name, calls, errors: [], durations: [], fineDurations: [] };
   };
@@ -140,12 +146,12 @@ test('a version is there from its first span to its last one', () => {
 });
 
 test.each(['cart', 'a b"c\\', '<img src=x onerror=alert(1)>', 'سلة', '', '/x/', 'or', 'a*', "it's", '{}', '-x'])(
-  'the traces of a service and an operation called %j can be searched for',
+  'builds a valid query for a service and an operation named %j',
   (name) => {
-    const all = { service: name, isCalled: true };
-    const word = JSON.stringify(name);
+    const base = { service: name, isCalled: true };
+    const quoted = JSON.stringify(name);
     for (const operation of [null, { name, kind: 'client' }, { name, kind: 'unknown' }])
-      expect(() => parseQuery(`${queryFor({ ...all, operation, isFailed: true })} last:1h`)).not.toThrow();
-    expect(parseQuery(queryFor({ ...all, operation: null }))).toEqual(parseQuery(`service:${word}`));
+      expect(() => parseQuery(`${queryFor({ ...base, operation, isFailed: true })} last:1h`)).not.toThrow();
+    expect(parseQuery(queryFor({ ...base, operation: null }))).toEqual(parseQuery(`service:${quoted}`));
   },
 );

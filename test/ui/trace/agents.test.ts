@@ -1,4 +1,4 @@
-/** What agents said and did, as the page shows it: the same lines, whichever SDK has sent the trace. */
+/** Tests the transcript of an agent's trace, which must be the same for every instrumentation SDK. */
 import { expect, test } from 'vitest';
 import { exportFromJson } from '../../../src/otlp/json/json-decode.ts';
 import type { AgentRun, LineContent } from '../../../ui/trace/agents/agent-run.ts';
@@ -10,40 +10,43 @@ import { findSpanById, buildTrace } from '../../../ui/trace/trace.ts';
 import { type FormName, formNames } from '../../support/agents/forms.ts';
 import { Talk } from '../../support/agents/talk.ts';
 import { SeededRandom } from '../../support/seeded-random.ts';
-import { columnsOf } from './pages.ts';
+import { createColumns } from './fixtures.ts';
 
 const startMs = 1_798_000_000_000;
 
-/** The columns of the four turns. */
-const turnsOf = (form: FormName): SpanColumns[] =>
+/** Returns the span columns of each of the four sample turns. */
+const createTurns = (form: FormName): SpanColumns[] =>
   new Talk(form, new SeededRandom(1), { startMs }).all().map(({ body }) => {
     const columns = new SpanColumns();
     columns.add(exportFromJson(Buffer.from(JSON.stringify(body))).request);
     return columns;
   });
 
-const runOf = (columns: SpanColumns): AgentRun => {
+const requireRun = (columns: SpanColumns): AgentRun => {
   const run = buildAgentRun(columns, Infinity);
   if (run === null) throw new Error('no agent took part');
   return run;
 };
 
-/** Without thoughts and images, which only some SDKs send. */
-function textOf(said: LineContent): string[] {
-  if (said.kind === 'fold') return said.title === 'thought' ? [] : [`[${said.title}]`, ...said.said.flatMap(textOf)];
-  if (said.kind === 'tool') return [`${said.name}(${said.text})`];
-  return said.text.startsWith('https://') ? [] : [said.text];
+/** Omits reasoning and images, which only some SDKs send. */
+function formatContent(content: LineContent): string[] {
+  if (content.kind === 'fold')
+    return content.title === 'thought' ? [] : [`[${content.title}]`, ...content.said.flatMap(formatContent)];
+  if (content.kind === 'tool') return [`${content.name}(${content.text})`];
+  return content.text.startsWith('https://') ? [] : [content.text];
 }
 
-const textsOf = ({ steps }: AgentRun): string[] =>
+const formatTranscript = ({ steps }: AgentRun): string[] =>
   steps.flatMap(({ inside, lines }) =>
-    lines.map(({ who, said }) => `${inside === -1 ? '' : '  '}${who}: ${said.flatMap(textOf).join(' / ')}`),
+    lines.map(
+      ({ who, said: content }) => `${inside === -1 ? '' : '  '}${who}: ${content.flatMap(formatContent).join(' / ')}`,
+    ),
   );
 
-const plain = turnsOf('semconv').map(runOf);
+const semconvRuns = createTurns('semconv').map(requireRun);
 
-test('why a voucher was paid', () => {
-  expect(textsOf(plain[2] as AgentRun).slice(2)).toMatchInlineSnapshot(`
+test('shows failed and retried model and tool calls in order', () => {
+  expect(formatTranscript(semconvRuns[2] as AgentRun).slice(2)).toMatchInlineSnapshot(`
     [
       "user: Fine, do that.",
       "opal-4: ✕ 429: too many requests",
@@ -56,15 +59,15 @@ test('why a voucher was paid', () => {
   `);
 });
 
-test('earlier turns are one folded row', () => {
-  expect(textsOf(plain[1] as AgentRun)[0]).toMatchInlineSnapshot(
+test('collapses earlier turns into one row', () => {
+  expect(formatTranscript(semconvRuns[1] as AgentRun)[0]).toMatchInlineSnapshot(
     `": [6 messages of earlier turns] / user(My order 4711 has not arrived. Where is it?) / find_order(order: 4711) / tool(id: 4711 · price: 129.5 · sku: grinder · parcel: ZX-88) / track_parcel(parcel: ZX-88) / tool(city: Lübeck · since: 2026-12-20 · state: at the depot) / assistant(Your grinder is at the depot in **Lübeck** since Sunday. It should reach you tomorrow.)"`,
   );
 });
 
-test('another agent is inside of its tool', () => {
-  const [, second] = plain;
-  expect(textsOf(second as AgentRun).slice(3)).toMatchInlineSnapshot(`
+test('nests a sub-agent under the tool call that invoked it', () => {
+  const [, second] = semconvRuns;
+  expect(formatTranscript(second as AgentRun).slice(3)).toMatchInlineSnapshot(`
     [
       "opal-4: asked for refund_checker",
       "tool: refund_checker(question: May order 4711 be refunded? It costs 129.50 EUR.) / No: the parcel moves. Offer 10 EUR.",
@@ -80,29 +83,33 @@ test('another agent is inside of its tool', () => {
   `);
 });
 
-test.each(formNames.filter((form) => form !== 'claude-code'))('%s: the same lines', (form) => {
-  expect(turnsOf(form).map((columns) => textsOf(runOf(columns)))).toEqual(plain.map(textsOf));
+test.each(formNames.filter((form) => form !== 'claude-code'))('produces the same transcript for %s', (form) => {
+  expect(createTurns(form).map((columns) => formatTranscript(requireRun(columns)))).toEqual(
+    semconvRuns.map(formatTranscript),
+  );
 });
 
-test('an agent that hands over to another one is named', () => {
-  const asked = (id: number, name: string) => ({
+test('names the new agent after a handoff', () => {
+  const createChatSpan = (id: number, name: string) => ({
     ...{ id, from: id, to: id + 1 },
     attributes: { 'gen_ai.operation.name': 'chat', 'gen_ai.request.model': 'm', 'gen_ai.agent.name': name },
   });
-  const run = runOf(columnsOf([asked(1, 'triage'), asked(2, 'triage'), asked(3, 'refunds')]));
-  expect(textsOf(run)).toEqual(['m: ', 'm: ', ': refunds goes on', 'm: ']);
+  const run = requireRun(
+    createColumns([createChatSpan(1, 'triage'), createChatSpan(2, 'triage'), createChatSpan(3, 'refunds')]),
+  );
+  expect(formatTranscript(run)).toEqual(['m: ', 'm: ', ': refunds goes on', 'm: ']);
 });
 
-test('without messages, steps are there, and a sentence says what to do', () => {
-  const [first] = turnsOf('claude-code').map(runOf);
+test('shows the steps and a setup hint when messages were not captured', () => {
+  const [first] = createTurns('claude-code').map(requireRun);
   expect(first?.notes).toEqual([expect.stringContaining('only if they are told to')]);
   expect(first?.steps.flatMap(({ lines }) => lines.map(({ who }) => who))).toEqual([
     ...['user', 'opal-4', 'tool', 'opal-4', 'tool', 'opal-4'],
   ]);
 });
 
-test('the sentence counts tokens once', () => {
-  expect(plain[2]?.sentence).toBe(
+test('counts tokens once in the summary', () => {
+  expect(semconvRuns[2]?.sentence).toBe(
     'support made 4 calls of opal-4 and used pay_credit. It read 1,589 tokens, 86 % of them from the cache, and wrote 107.',
   );
   const tool = (name: string) => ({ agents: [], model: null, tool: { name, id: null, args: null, result: null } });
@@ -111,30 +118,32 @@ test('the sentence counts tokens once', () => {
   );
 });
 
-test('other traces have no conversation', () => {
+test('returns null for a trace without agent spans', () => {
   const span = { id: 1, from: 0, to: 9 };
   expect(
     buildAgentRun(
-      columnsOf([
+      createColumns([
         { ...span, attributes: { 'span.type': 'web' } },
         { ...span, id: 2 },
       ]),
       Infinity,
     ),
   ).toBe(null);
-  expect(buildAgentRun(columnsOf([{ ...span, attributes: { 'span.type': 'llm_request' } }]), Infinity)).not.toBe(null);
+  expect(buildAgentRun(createColumns([{ ...span, attributes: { 'span.type': 'llm_request' } }]), Infinity)).not.toBe(
+    null,
+  );
 });
 
-test('a large trace is read up to a limit, and says how much is left', () => {
-  const [columns] = turnsOf('semconv') as [SpanColumns];
+test('stops reading a large trace at the limit, and reports how many spans remain', () => {
+  const [columns] = createTurns('semconv') as [SpanColumns];
   expect(buildAgentRun(columns, 1)).toMatchObject({ left: columns.count - 1 });
 });
 
-test('a span that is no step belongs to the step around it', () => {
-  const columns = turnsOf('semconv')[1] as SpanColumns;
-  const [run, trace] = [runOf(columns), buildTrace(columns)];
-  const place = run.steps.findIndex(({ inside }) => inside !== -1);
-  const step = findSpanById(trace, run.steps[place]?.spanId ?? '');
-  expect([findStepForSpan(run, trace, step), findStepForSpan(run, trace, -1)]).toEqual([place, -1]);
-  expect(getEnclosingTools(run, place)).toEqual([run.steps[place]?.inside]);
+test('maps spans to their step, and a step to its enclosing tool call', () => {
+  const columns = createTurns('semconv')[1] as SpanColumns;
+  const [run, trace] = [requireRun(columns), buildTrace(columns)];
+  const stepIndex = run.steps.findIndex(({ inside }) => inside !== -1);
+  const step = findSpanById(trace, run.steps[stepIndex]?.spanId ?? '');
+  expect([findStepForSpan(run, trace, step), findStepForSpan(run, trace, -1)]).toEqual([stepIndex, -1]);
+  expect(getEnclosingTools(run, stepIndex)).toEqual([run.steps[stepIndex]?.inside]);
 });

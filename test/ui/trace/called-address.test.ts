@@ -1,6 +1,6 @@
-/** What a span called: the page says the same as searches do. */
+/** The UI must derive the same destination address from a span as the server's search does. */
 import { expect, test } from 'vitest';
-import { calledAddress as inNode } from '../../../src/otlp/called-address.ts';
+import { calledAddress as getServerAddress } from '../../../src/otlp/called-address.ts';
 import { SpanFields } from '../../../src/otlp/span-fields.ts';
 import { WireReader } from '../../../src/otlp/wire.ts';
 import { findCalledAddress } from '../../../ui/trace/called-address.ts';
@@ -8,22 +8,22 @@ import { scanFields } from '../../../ui/trace/protobuf-fields.ts';
 import { randomExport } from '../../store/blocks/random-spans.ts';
 import { SeededRandom } from '../../support/seeded-random.ts';
 
-const second = 0x12;
+const field2Tag = 0x12;
 
-test('for spans of all kinds', () => {
+test('matches the server for randomly generated spans', () => {
   const options = { nowMs: 1_800_000_000_000, services: 2, versions: 2, operations: 3, addresses: 40 };
   const page = Buffer.from(randomExport(new SeededRandom(4), 3_000, options));
   const fields = new SpanFields();
-  const named = new Set<string>();
+  const addresses = new Set<string>();
   for (const resource of scanFields(new WireReader(page), 0x0a))
-    for (const scope of scanFields(new WireReader(page, ...resource), second))
-      for (const [start, end] of scanFields(new WireReader(page, ...scope), second)) {
+    for (const scope of scanFields(new WireReader(page, ...resource), field2Tag))
+      for (const [start, end] of scanFields(new WireReader(page, ...scope), field2Tag)) {
         fields.read(page, start, end);
-        const expected = Buffer.from(inNode(page, fields)).toString();
+        const expected = Buffer.from(getServerAddress(page, fields)).toString();
         const [from, to] = findCalledAddress(new WireReader(page, start, end), fields.kind);
-        // The columns of a trace do not ask for the others.
+        // The UI reads the address only for client, producer and consumer spans.
         if (fields.kind >= 3 && fields.kind <= 5) expect(page.toString('utf8', from, to)).toBe(expected);
-        named.add(expected);
+        addresses.add(expected);
       }
-  expect(named.size).toBeGreaterThan(30);
+  expect(addresses.size).toBeGreaterThan(30);
 });

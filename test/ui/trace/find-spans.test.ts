@@ -1,10 +1,10 @@
-/** Finding spans within a trace, and what a span says. */
+/** Tests finding spans within a trace, and decoding a span's details. */
 import { expect, test } from 'vitest';
 import { decodeSpanDetails, formatAnyValue } from '../../../ui/trace/span-details.ts';
 import { findSpans } from '../../../ui/trace/find-spans.ts';
-import { columnsOf } from './pages.ts';
+import { createColumns } from './fixtures.ts';
 
-const columns = columnsOf([
+const columns = createColumns([
   { id: 1, from: 0, to: 9, service: 'cart', name: 'GET /cart', attributes: { 'http.status_code': 500, user: 'Anna' } },
   { id: 2, from: 0, to: 9, service: 'payment', name: 'Charge', attributes: { 'http.status_code': 200 }, failed: true },
 ]);
@@ -21,13 +21,18 @@ test.each([
   ['user=', [1, 0]],
   ['nothing', [0, 0]],
   ['', [0, 0]],
-])('%s', (text, expected) => {
+])('finds the spans that match %s', (text, expected) => {
   expect([...findSpans(columns, text)]).toEqual(expected);
 });
 
-const odd = { 'order ids': ['A 1', 'B'], note: 'two\nlines ', 'url.full': 'https://shop/?cart=7', user: 'note' };
+const unusualAttributes = {
+  'order ids': ['A 1', 'B'],
+  note: 'two\nlines ',
+  'url.full': 'https://shop/?cart=7',
+  user: 'note',
+};
 test.each([
-  // As links of 0.4 have it, as people type it, and as the panel writes it.
+  // Array values can be written as in links from version 0.4, as users type them, or as the panel displays them.
   ['order ids=[A 1, B]', true],
   ['order ids=["A 1","B"]', true],
   ['order ids=[A 1]', false],
@@ -35,12 +40,12 @@ test.each([
   ['cart=7', true],
   ['cart=8', false],
   ['note=note', false],
-])('the panel finds what it shows, whatever the sender wrote: %j', (text, expected) => {
-  const one = columnsOf([{ id: 1, from: 0, to: 9, attributes: odd }]);
-  expect([...findSpans(one, text)]).toEqual([expected ? 1 : 0]);
+])('matches attributes with unusual keys and values: %j', (text, expected) => {
+  const singleSpan = createColumns([{ id: 1, from: 0, to: 9, attributes: unusualAttributes }]);
+  expect([...findSpans(singleSpan, text)]).toEqual([expected ? 1 : 0]);
 });
 
-test('details have the attributes of the span and of its resource', () => {
+test('includes span and resource attributes in the details', () => {
   expect(decodeSpanDetails(columns, 1)).toMatchObject({
     attributes: [{ key: 'http.status_code', value: '200', isString: false }],
     resource: [{ key: 'service.name', value: 'payment', isString: true }, { key: 'host.name' }],
@@ -49,7 +54,7 @@ test('details have the attributes of the span and of its resource', () => {
   });
 });
 
-test('maps and lists are JSON, with all digits of their numbers', () => {
+test('formats maps and arrays as JSON, without rounding large integers', () => {
   const order = [
     { key: 'id', value: { intValue: 9_007_199_254_740_993n } },
     { key: 'say "hi"', value: { arrayValue: { values: [{ stringValue: 'a' }, { boolValue: true }, {}] } } },

@@ -1,12 +1,12 @@
-/** Times in which a call was to be expected, and nothing was traced. */
+/** Tests the detection of gaps: intervals in which a child span would be expected, but none was recorded. */
 import { expect, test } from 'vitest';
 import { findGaps } from '../../../ui/trace/gaps.ts';
 import { computeInitialExpansion, buildRows } from '../../../ui/trace/rows.ts';
 import { computeCriticalPath } from '../../../ui/trace/critical-path.ts';
-import { type SpanWords, traceOf } from './pages.ts';
+import { type SpanSpec, createTrace } from './fixtures.ts';
 
-const gaps = (...spans: SpanWords[]): unknown[] => {
-  const trace = traceOf(...spans);
+const getGapsMs = (...spans: SpanSpec[]): unknown[] => {
+  const trace = createTrace(...spans);
   return findGaps(trace, computeCriticalPath(trace)).map(({ span, fromNs, untilNs }) => [
     span,
     fromNs / 1e6,
@@ -15,18 +15,22 @@ const gaps = (...spans: SpanWords[]): unknown[] => {
 };
 const root = { id: 1, from: 0, to: 100 };
 
-test('between calls, and after the last one', () => {
+test('finds gaps between calls and after the last call', () => {
   expect(
-    gaps(root, { id: 2, parent: 1, from: 5, to: 20, name: 'a' }, { id: 3, parent: 1, from: 50, to: 80, name: 'b' }),
+    getGapsMs(
+      root,
+      { id: 2, parent: 1, from: 5, to: 20, name: 'a' },
+      { id: 3, parent: 1, from: 50, to: 80, name: 'b' },
+    ),
   ).toEqual([
     [0, 20, 50],
     [0, 80, 100],
   ]);
 });
 
-test('a call that runs beside others leaves no gap', () => {
+test('reports no gap while a concurrent call is running', () => {
   expect(
-    gaps(
+    getGapsMs(
       root,
       { id: 2, parent: 1, from: 0, to: 95, name: 'a' },
       { id: 3, parent: 1, from: 10, to: 20, name: 'b' },
@@ -35,18 +39,18 @@ test('a call that runs beside others leaves no gap', () => {
   ).toEqual([]);
 });
 
-test('without calls, only where the same operation has some elsewhere', () => {
+test('reports a gap in a leaf span only if the same operation has children elsewhere', () => {
   const charge = { parent: 1, name: 'Charge' };
   const calls = [
     { ...charge, id: 2, from: 0, to: 50 },
     { ...charge, id: 3, from: 50, to: 100 },
   ];
-  expect(gaps(root, ...calls)).toEqual([]);
-  expect(gaps(root, ...calls, { id: 4, parent: 2, from: 0, to: 50, name: 'bank' })).toEqual([[2, 50, 100]]);
+  expect(getGapsMs(root, ...calls)).toEqual([]);
+  expect(getGapsMs(root, ...calls, { id: 4, parent: 2, from: 0, to: 50, name: 'bank' })).toEqual([[2, 50, 100]]);
 });
 
-test('a gap is a row among the calls, in the order of time', () => {
-  const trace = traceOf(
+test('inserts a gap as a row among the calls, in time order', () => {
+  const trace = createTrace(
     root,
     { id: 2, parent: 1, from: 0, to: 30, name: 'a' },
     { id: 3, parent: 1, from: 70, to: 100, name: 'b' },

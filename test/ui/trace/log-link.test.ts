@@ -1,8 +1,8 @@
-/** Links from spans to their logs. */
+/** Tests the URL templates that link a span to its logs. */
 import { expect, test } from 'vitest';
 import { buildLogLink } from '../../../ui/trace/log-link.ts';
 
-const words = {
+const variables = {
   traceId: '4bf9',
   spanId: '00f0',
   service: 'a&b=<c>/../',
@@ -10,17 +10,17 @@ const words = {
   endMs: 1_797_908_928_500,
 };
 
-test('a template gets the ids and times of the span', () => {
-  expect(buildLogLink('https://logs/?trace={traceId}&from={start}', words)).toBe(
+test("substitutes the span's IDs and times", () => {
+  expect(buildLogLink('https://logs/?trace={traceId}&from={start}', variables)).toBe(
     'https://logs/?trace=4bf9&from=2026-12-22T03%3A08%3A48.407Z',
   );
-  expect(buildLogLink('http://logs:3000/{spanId}#{startMs}-{endMs}', words)).toBe(
+  expect(buildLogLink('http://logs:3000/{spanId}#{startMs}-{endMs}', variables)).toBe(
     'http://logs:3000/00f0#1797908928407-1797908928500',
   );
 });
 
-test('what a span says cannot change the rest of the link', () => {
-  expect(buildLogLink('https://logs/{service}?q={service}&x={other}', words)).toBe(
+test('URL-encodes span data, so that it cannot alter the rest of the link', () => {
+  expect(buildLogLink('https://logs/{service}?q={service}&x={other}', variables)).toBe(
     'https://logs/a%26b%3D%3Cc%3E%2F..%2F?q=a%26b%3D%3Cc%3E%2F..%2F&x={other}',
   );
 });
@@ -34,6 +34,6 @@ test.each([
   'javascript:alert(1)//{traceId}',
   'file:///{traceId}',
   'https://',
-])('%j makes no link', (template) => {
-  expect(buildLogLink(template, words)).toBeNull();
+])('rejects the template %j', (template) => {
+  expect(buildLogLink(template, variables)).toBeNull();
 });

@@ -1,10 +1,10 @@
-/** The bars of a row on paper. */
+/** Tests the bars of a row in the print layout. */
 import { expect, test } from 'vitest';
 import { computePrintBars } from '../../../ui/trace/print.tsx';
-import { traceOf } from './pages.ts';
+import { createTrace } from './fixtures.ts';
 
-test('calls that touch are one bar, and what is out of sight has none', () => {
-  const trace = traceOf(
+test('merges adjacent calls into one bar, and clips bars to the visible range', () => {
+  const trace = createTrace(
     { id: 1, from: 0, to: 20 },
     { id: 2, from: 20.1, to: 40 },
     { id: 3, from: 60, to: 120 },

@@ -1,4 +1,4 @@
-/** Which rows a trace has, folded and unfolded. */
+/** Tests the waterfall's rows, with spans collapsed, expanded, grouped and filtered. */
 import { expect, test } from 'vitest';
 import {
   computeInitialExpansion,
@@ -11,38 +11,38 @@ import {
 } from '../../../ui/trace/rows.ts';
 import { getSpanName, type Trace } from '../../../ui/trace/trace.ts';
 import { computeCriticalPath } from '../../../ui/trace/critical-path.ts';
-import { type SpanWords, traceOf } from './pages.ts';
+import { type SpanSpec, createTrace } from './fixtures.ts';
 
-const calls = (count: number, words: Omit<SpanWords, 'from' | 'to'>): SpanWords[] =>
+const repeatCall = (count: number, spec: Omit<SpanSpec, 'from' | 'to'>): SpanSpec[] =>
   Array.from({ length: count }, (_, index) => ({
-    ...words,
-    id: words.id + index,
+    ...spec,
+    id: spec.id + index,
     from: 10 * index,
     to: 10 * index + 5,
   }));
-const drawn = (trace: Trace, { count, span, depth, size }: Rows): string[] =>
+const formatRows = (trace: Trace, { count, span, depth, size }: Rows): string[] =>
   Array.from({ length: count }, (_, row) => {
-    const times = size[row] === 1 ? '' : ` x${size[row]}`;
-    return '  '.repeat(depth[row] ?? 0) + getSpanName(trace, span[row] ?? 0) + times;
+    const countSuffix = size[row] === 1 ? '' : ` x${size[row]}`;
+    return '  '.repeat(depth[row] ?? 0) + getSpanName(trace, span[row] ?? 0) + countSuffix;
   });
-const unfolded = (trace: Trace): ExpansionState => ({
+const expandAll = (trace: Trace): ExpansionState => ({
   open: new Uint8Array(trace.count).fill(1),
   openGroups: new Set(),
   isGrouped: true,
   visible: null,
 });
 
-const shop = traceOf(
+const shop = createTrace(
   { id: 1, from: 0, to: 1_000, name: 'order' },
-  ...calls(4, { id: 10, parent: 1, name: 'read' }),
-  ...calls(2, { id: 20, parent: 1, name: 'write' }),
+  ...repeatCall(4, { id: 10, parent: 1, name: 'read' }),
+  ...repeatCall(2, { id: 20, parent: 1, name: 'write' }),
   { id: 30, parent: 12, from: 21, to: 22, name: 'lock', failed: true },
 );
 
-test('repeated calls share a row, where the first of them is', () => {
-  expect(drawn(shop, buildRows(shop, unfolded(shop)))).toEqual(['order', '  read x4', '  write', '  write']);
-  const each = buildRows(shop, { ...unfolded(shop), isGrouped: false });
-  expect(drawn(shop, each)).toEqual([
+test('groups repeated calls into one row, at the position of the first', () => {
+  expect(formatRows(shop, buildRows(shop, expandAll(shop)))).toEqual(['order', '  read x4', '  write', '  write']);
+  const ungrouped = buildRows(shop, { ...expandAll(shop), isGrouped: false });
+  expect(formatRows(shop, ungrouped)).toEqual([
     'order',
     '  read',
     '  write',
@@ -54,21 +54,21 @@ test('repeated calls share a row, where the first of them is', () => {
   ]);
 });
 
-test('a span inside a group gets a row when it is asked for', () => {
+test('gives a grouped span its own row when it is revealed', () => {
   const lock = shop.count - 1;
-  const closed = { ...unfolded(shop), open: new Uint8Array(shop.count) };
-  expect(findRowForSpan(buildRows(shop, closed), lock)).toBe(-1);
-  const rows = buildRows(shop, expandToSpan(shop, closed, lock));
-  expect(drawn(shop, rows)[findRowForSpan(rows, lock)]).toBe('      lock');
+  const collapsed = { ...expandAll(shop), open: new Uint8Array(shop.count) };
+  expect(findRowForSpan(buildRows(shop, collapsed), lock)).toBe(-1);
+  const rows = buildRows(shop, expandToSpan(shop, collapsed, lock));
+  expect(formatRows(shop, rows)[findRowForSpan(rows, lock)]).toBe('      lock');
 });
 
-test('only errors, with all that is above them', () => {
+test('filters to errors and their ancestors', () => {
   const visible = withAncestors(shop, (span) => shop.isError[span] === 1);
-  expect(drawn(shop, buildRows(shop, { ...unfolded(shop), visible }))).toEqual(['order', '  read', '    lock']);
+  expect(formatRows(shop, buildRows(shop, { ...expandAll(shop), visible }))).toEqual(['order', '  read', '    lock']);
 });
 
-test('a large trace opens with few rows, where the time went', () => {
-  const trace = traceOf(
+test('opens a large trace with few rows, expanded along the critical path', () => {
+  const trace = createTrace(
     { id: 1, from: 0, to: 1_000, name: 'root' },
     ...Array.from({ length: 50 }, (_, index) => ({ id: 2 + index, parent: 1, from: 0, to: 1, name: `a${index}` })),
     ...Array.from({ length: 500 }, (_, index) => ({
@@ -80,7 +80,7 @@ test('a large trace opens with few rows, where the time went', () => {
     })),
     { id: 90, parent: 51, from: 0, to: 900, name: 'slow' },
   );
-  const names = drawn(trace, buildRows(trace, computeInitialExpansion(trace, computeCriticalPath(trace))));
+  const names = formatRows(trace, buildRows(trace, computeInitialExpansion(trace, computeCriticalPath(trace))));
   expect(names).toContain('    slow');
   expect(names.length).toBeLessThanOrEqual(80);
 });

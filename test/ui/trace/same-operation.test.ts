@@ -1,39 +1,41 @@
-/** The trace before and after, found by searches that give the newest first. */
+/** Tests finding the previous and next trace of an operation, using only searches that return the newest first. */
 import { expect, test } from 'vitest';
 import { type SearchFunction, findNextTrace, findPreviousTrace } from '../../../ui/trace/same-operation.ts';
 
 const root = { service: 'shop', name: 'Order', startNs: 1_800_000_000_000_000_000n };
 
-/** A node with traces that began at these times, and were named so. */
-function nodeWith(starts: readonly bigint[]): { readonly search: SearchFunction; readonly asked: () => number } {
-  let asked = 0;
+/** Creates a fake node with one trace for each start time, which also serves as the trace ID. */
+function createFakeNode(starts: readonly bigint[]): { readonly search: SearchFunction; readonly asked: () => number } {
+  let searchCount = 0;
   const search: SearchFunction = async ({ from, to, limit }) => {
-    asked += 1;
-    const found = starts.filter((start) => start >= from && start <= to).toSorted((a, b) => (a > b ? -1 : 1));
+    searchCount += 1;
+    const matches = starts.filter((start) => start >= from && start <= to).toSorted((a, b) => (a > b ? -1 : 1));
     return {
-      traces: found.slice(0, limit).map((start) => ({ traceId: String(start) })),
-      next: found.length > limit ? 'more' : null,
+      traces: matches.slice(0, limit).map((start) => ({ traceId: String(start) })),
+      next: matches.length > limit ? 'more' : null,
     };
   };
-  return { search, asked: () => asked };
+  return { search, getSearchCount: () => searchCount };
 }
 
-const hour = 3_600_000_000_000n;
+const hourNs = 3_600_000_000_000n;
 test.each([
-  ['the next one of thousands a second', Array.from({ length: 5_000 }, (_, at) => BigInt(at - 2_000) * 200_000n)],
-  ['one that came hours later', [-3n * hour, 0n, 5n * hour, 6n * hour]],
-  ['none', [-1n, 0n]],
-])('%s', async (_name, offsets) => {
+  ['thousands arrive per second', Array.from({ length: 5_000 }, (_, index) => BigInt(index - 2_000) * 200_000n)],
+  ['they are hours apart', [-3n * hourNs, 0n, 5n * hourNs, 6n * hourNs]],
+  ['there is no later one', [-1n, 0n]],
+])('finds the adjacent traces with few searches when %s', async (_name, offsets) => {
   const starts = offsets.map((offset) => root.startNs + offset);
-  const { search, asked } = nodeWith(starts);
+  const { search, getSearchCount } = createFakeNode(starts);
   const after = starts.filter((start) => start > root.startNs).toSorted((a, b) => (a < b ? -1 : 1))[0];
-  expect(await findNextTrace(root, root.startNs + 10n * hour, search)).toBe(after === undefined ? null : String(after));
-  expect(asked()).toBeLessThan(10);
+  expect(await findNextTrace(root, root.startNs + 10n * hourNs, search)).toBe(
+    after === undefined ? null : String(after),
+  );
+  expect(getSearchCount()).toBeLessThan(10);
   const before = starts.filter((start) => start < root.startNs).toSorted((a, b) => (a > b ? -1 : 1))[0];
   expect(await findPreviousTrace(root, search)).toBe(String(before));
 });
 
-test('many that began at the same moment end the search, too', async () => {
-  const { search } = nodeWith(Array<bigint>(200).fill(root.startNs + 5n));
-  expect(await findNextTrace(root, root.startNs + hour, search)).toBe(String(root.startNs + 5n));
+test('terminates when many traces share a start time', async () => {
+  const { search } = createFakeNode(Array<bigint>(200).fill(root.startNs + 5n));
+  expect(await findNextTrace(root, root.startNs + hourNs, search)).toBe(String(root.startNs + 5n));
 });

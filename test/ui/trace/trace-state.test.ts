@@ -1,4 +1,4 @@
-/** What keys and buttons make of a trace. */
+/** Tests how user actions change the state of the trace viewer. */
 import { afterEach, beforeEach, expect, test, vi } from 'vitest';
 import { navigate, currentLocation } from '../../../ui/router.ts';
 import type { TraceSource } from '../../../ui/trace/worker-protocol.ts';
@@ -6,7 +6,7 @@ import { toastMessage } from '../../../ui/shell/clipboard.ts';
 import { buildLoadedTrace } from '../../../ui/trace/loaded-trace.ts';
 import { TraceState } from '../../../ui/trace/trace-state.ts';
 import { formatCall } from '../../../ui/trace/trace.ts';
-import { columnsOf, type SpanWords } from './pages.ts';
+import { createColumns, type SpanSpec } from './fixtures.ts';
 
 const source: TraceSource = {
   ...{ node: 'n1', mode: 'cp', isLinearizable: true },
@@ -22,14 +22,14 @@ afterEach(() => {
   vi.unstubAllGlobals();
 });
 
-function open(...spans: readonly SpanWords[]): void {
+function open(...spans: readonly SpanSpec[]): void {
   const unused = async (): Promise<never> => Promise.reject(new Error('nothing is asked'));
   state = new TraceState('1', { details: unused, find: unused, agents: async () => null, close: () => undefined });
-  state.open(buildLoadedTrace(columnsOf(spans), source, true));
+  state.open(buildLoadedTrace(createColumns(spans), source, true));
 }
 
-/** The rows of spans, without those of gaps. The selected one has a star. */
-const shown = (): string[] => {
+/** Returns the span rows, without gap rows. The selected row is prefixed with an asterisk. */
+const getVisibleRows = (): string[] => {
   const [trace, rows] = [state.loaded.value?.trace, state.rows.value];
   if (trace === undefined || rows === null) return [];
   return rows.span.flatMap((span, row) => {
@@ -44,20 +44,20 @@ const bank = { id: 2, parent: 1, from: 10, to: 90, name: 'bank', failed: true };
 const debit = { id: 3, parent: 2, from: 60, to: 80, name: 'debit', failed: true };
 const mail = { id: 4, parent: 1, from: 92, to: 93, name: 'mail' };
 
-test('a filter works while a span is selected that it hides, and what people go to is shown', () => {
+test('lets a filter hide the selected span, but reveals a span that is selected afterward', () => {
   open(order, bank, debit, mail);
   state.select(3);
   state.toggleFilter('errors');
-  expect(shown()).toEqual(['order', 'bank', 'debit']);
-  // So the reader is at the same place when the filter is off again.
+  expect(getVisibleRows()).toEqual(['order', 'bank', 'debit']);
+  // The selection is restored when the filter is turned off.
   state.toggleFilter('errors');
-  expect(shown()).toEqual(['order', 'bank', 'debit', '*mail']);
+  expect(getVisibleRows()).toEqual(['order', 'bank', 'debit', '*mail']);
   state.toggleFilter('errors');
   state.select(3);
-  expect(shown()).toEqual(['order', 'bank', 'debit', '*mail']);
+  expect(getVisibleRows()).toEqual(['order', 'bank', 'debit', '*mail']);
 });
 
-test('the next error is first the cause, and then each of the others', () => {
+test('jumps to the root cause first, and then through the other errors', () => {
   open(order, bank, debit, mail);
   state.nextError(1);
   expect(state.selected.value).toBe(2);
@@ -68,41 +68,41 @@ test('the next error is first the cause, and then each of the others', () => {
   expect(state.selected.value).toBe(2);
 });
 
-test('repeated calls are one row, also if one of them is selected', () => {
-  const read = (id: number): SpanWords => ({ id, parent: 1, from: id, to: id + 1, name: 'read' });
+test('regroups repeated calls even if one of them is selected', () => {
+  const read = (id: number): SpanSpec => ({ id, parent: 1, from: id, to: id + 1, name: 'read' });
   open(order, read(5), read(6), read(7), { id: 8, parent: 6, from: 6, to: 7, name: 'disk' });
-  expect(shown()).toEqual(['order', 'read ×3']);
+  expect(getVisibleRows()).toEqual(['order', 'read ×3']);
   state.toggleGroups();
-  expect(shown()).toEqual(['order', 'read', 'read', 'disk', 'read']);
+  expect(getVisibleRows()).toEqual(['order', 'read', 'read', 'disk', 'read']);
   state.select(4);
   state.toggleGroups();
-  expect(shown()).toEqual(['order', '*read ×3']);
+  expect(getVisibleRows()).toEqual(['order', '*read ×3']);
 });
 
-test('a part of the time has the rows that were busy then', () => {
+test('shows only the spans that overlap the selected time range', () => {
   open(order, bank, debit, mail);
   state.select(3);
   state.showRange({ from: 20e6, to: 50e6 });
-  expect(shown()).toEqual(['order', 'bank']);
+  expect(getVisibleRows()).toEqual(['order', 'bank']);
   expect(currentLocation.value.parameters).toMatchObject({ from: '20000000', to: '50000000' });
   const rows = state.rows.value;
   state.select(1);
   expect(state.rows.value).toBe(rows);
   state.select(3);
-  expect(shown()).toEqual(['order', 'bank', 'debit', '*mail']);
+  expect(getVisibleRows()).toEqual(['order', 'bank', 'debit', '*mail']);
 });
 
-test('rows stay where they are while people zoom', () => {
+test('defers filtering rows until zooming has stopped', () => {
   vi.useFakeTimers();
   open(order, bank, debit, mail);
   state.zoom(0.1, 5e6);
-  expect([state.isZoomed.value, shown().length]).toEqual([true, 4]);
+  expect([state.isZoomed.value, getVisibleRows().length]).toEqual([true, 4]);
   vi.runAllTimers();
-  expect(shown()).toEqual(['order', 'bank']);
+  expect(getVisibleRows()).toEqual(['order', 'bank']);
   vi.useRealTimers();
 });
 
-test('the time axis fits the times: aligned at first, and as they were sent', () => {
+test('refits the time axis when clock skew correction is toggled', () => {
   open({ ...order, kind: 3 }, { id: 9, parent: 1, from: 9_000, to: 9_050, service: 'ahead', kind: 2 });
   expect(state.range.value).toEqual({ from: 0, to: 100e6 });
   state.showRange({ from: 0, to: 10e6 });
@@ -112,10 +112,10 @@ test('the time axis fits the times: aligned at first, and as they were sent', ()
   expect(state.range.value).toEqual({ from: 0, to: 100e6 });
 });
 
-test('what cannot do anything yet says what is missing', () => {
+test('explains what is missing when an action is not yet possible', () => {
   open(order, bank, debit, mail);
   state.toggleFilter('matches');
-  expect(shown()).toHaveLength(4);
+  expect(getVisibleRows()).toHaveLength(4);
   expect(toastMessage.value).toContain('Type something to find');
   state.fit();
   expect(toastMessage.value).toBe('Select a span first.');

@@ -1,32 +1,32 @@
-/** The two sentences at the top of a trace. */
+/** Tests the summary at the top of a trace: where the time was spent, and whether the trace is complete. */
 import { expect, test } from 'vitest';
 import type { TraceSource } from '../../../ui/trace/worker-protocol.ts';
 import { computeCriticalPath } from '../../../ui/trace/critical-path.ts';
 import { formatTraceDurations, summarizeBottleneck, summarizeCompleteness } from '../../../ui/trace/trace-summary.ts';
-import { type SpanWords, traceOf } from './pages.ts';
+import { type SpanSpec, createTrace } from './fixtures.ts';
 
-const said = (...spans: readonly SpanWords[]): string => {
-  const trace = traceOf(...spans);
+const summarize = (...spans: readonly SpanSpec[]): string => {
+  const trace = createTrace(...spans);
   return summarizeBottleneck(trace, computeCriticalPath(trace)).text;
 };
 
-test('where the time went', () => {
+test('names the operation that took most of the time', () => {
   const root = { id: 1, from: 0, to: 100, service: 'shop', name: 'order' };
   const query = { parent: 1, service: 'db', name: 'SELECT' };
-  expect(said(root)).toBe('100 % of the time went into shop order: 100 ms.');
-  expect(said(root, { ...query, id: 2, from: 0, to: 60 })).toBe('60 % of the time went into db SELECT: 60.0 ms.');
-  expect(said(root, { ...query, id: 2, from: 0, to: 40 })).toBe(
+  expect(summarize(root)).toBe('100 % of the time went into shop order: 100 ms.');
+  expect(summarize(root, { ...query, id: 2, from: 0, to: 60 })).toBe('60 % of the time went into db SELECT: 60.0 ms.');
+  expect(summarize(root, { ...query, id: 2, from: 0, to: 40 })).toBe(
     '60 % of the time was spent in shop order itself, outside the calls that it made: 60.0 ms.',
   );
-  expect(said(root, { ...query, id: 2, from: 0, to: 40 }, { ...query, id: 3, from: 50, to: 90 })).toBe(
+  expect(summarize(root, { ...query, id: 2, from: 0, to: 40 }, { ...query, id: 3, from: 50, to: 90 })).toBe(
     '80 % of the time went into 2 calls of db SELECT, 40.0 ms each.',
   );
 });
 
-test('calls to different servers are not summed up', () => {
+test('does not sum calls to different servers', () => {
   const get = { parent: 1, service: 'loans', name: 'GET', kind: 3 };
   expect(
-    said(
+    summarize(
       { id: 1, from: 0, to: 100 },
       { ...get, id: 2, from: 0, to: 5, attributes: { 'server.address': 'customers' } },
       { ...get, id: 3, from: 10, to: 90, attributes: { 'server.address': 'bureau.example' } },
@@ -34,26 +34,26 @@ test('calls to different servers are not summed up', () => {
   ).toBe('80 % of the time went into loans GET → bureau.example: 80.0 ms.');
 });
 
-test('how long it took: as long as the first span, as lists say it', () => {
+test("reports the root span's duration, and the full extent if that is much longer", () => {
   const root = { id: 1, from: 10, to: 70 };
-  expect(formatTraceDurations(traceOf(root, { id: 2, parent: 1, from: 20, to: 72 }))).toEqual(['60.0 ms']);
-  expect(formatTraceDurations(traceOf(root, { id: 2, parent: 1, from: 60, to: 130 }))).toEqual([
+  expect(formatTraceDurations(createTrace(root, { id: 2, parent: 1, from: 20, to: 72 }))).toEqual(['60.0 ms']);
+  expect(formatTraceDurations(createTrace(root, { id: 2, parent: 1, from: 60, to: 130 }))).toEqual([
     '60.0 ms',
     '120 ms from the first span to the last',
   ]);
-  expect(formatTraceDurations(traceOf({ id: 1, from: 10, to: 10 }))).toEqual(['0 ns']);
+  expect(formatTraceDurations(createTrace({ id: 1, from: 10, to: 10 }))).toEqual(['0 ns']);
 });
 
-test('without its root, a trace took as long as all of it, and its sentence is about a part', () => {
-  const parts = [
+test('reports the full extent of a trace without a root, and summarizes its longest subtree', () => {
+  const orphans = [
     { id: 2, parent: 9, from: 0, to: 5 },
     { id: 3, parent: 8, from: 20, to: 26 },
   ];
-  expect(formatTraceDurations(traceOf(...parts))).toEqual(['26.0 ms']);
-  expect(said(...parts)).toBe('100 % of the longest part went into shop work: 6.00 ms.');
+  expect(formatTraceDurations(createTrace(...orphans))).toEqual(['26.0 ms']);
+  expect(summarize(...orphans)).toBe('100 % of the longest part went into shop work: 6.00 ms.');
 });
 
-test('whether it is whole', () => {
+test('states whether the trace is complete', () => {
   const source: TraceSource = {
     node: 'n3',
     mode: 'cp',
@@ -62,18 +62,18 @@ test('whether it is whole', () => {
     hasExpired: false,
     unsettled: '',
   };
-  const whole = traceOf({ id: 1, from: 0, to: 1 });
-  expect(summarizeCompleteness(whole, source, true, 'utc')).toEqual({
+  const complete = createTrace({ id: 1, from: 0, to: 1 });
+  expect(summarizeCompleteness(complete, source, true, 'utc')).toEqual({
     severity: 'good',
     text: 'Complete: all spans that arrived before 14:25:01 are here.',
   });
-  const orphan = traceOf({ id: 1, parent: 9, from: 0, to: 1 });
+  const orphan = createTrace({ id: 1, parent: 9, from: 0, to: 1 });
   expect(summarizeCompleteness(orphan, source, true, 'utc').text).toBe(
     'All spans that arrived before 14:25:01 are here. 1 parent span never arrived: it was lost, or its sender still has it.',
   );
-  expect(summarizeCompleteness(whole, { ...source, isLinearizable: false }, true, 'utc')).toEqual({
+  expect(summarizeCompleteness(complete, { ...source, isLinearizable: false }, true, 'utc')).toEqual({
     severity: 'warn',
     text: 'What n3 had at 14:25:01. Other nodes may have more.',
   });
-  expect(summarizeCompleteness(whole, source, false, 'utc').text).toBe('1 span so far. More are on their way.');
+  expect(summarizeCompleteness(complete, source, false, 'utc').text).toBe('1 span so far. More are on their way.');
 });

@@ -1,4 +1,4 @@
-/** Whatever senders wrote, a trace becomes a forest in which every span has its place. */
+/** Any set of spans, however malformed, must form a forest that contains each span exactly once. */
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import {
@@ -12,20 +12,20 @@ import {
   type Trace,
   buildTrace,
 } from '../../../ui/trace/trace.ts';
-import { columnsOf, originMs, type SpanWords, traceOf } from './pages.ts';
+import { createColumns, originMs, type SpanSpec, createTrace } from './fixtures.ts';
 
-/** The tree as text: two spaces for each level, and the id of the span. */
-const drawn = (trace: Trace): string[] =>
+/** Formats the tree as span IDs, indented by two spaces per level. */
+const formatTree = (trace: Trace): string[] =>
   Array.from(trace.order, (span) => '  '.repeat(trace.depth[span] ?? 0) + Number.parseInt(getSpanId(trace, span), 16));
 
-test('spans stand below their parents, in the order in which they began', () => {
-  const trace = traceOf(
+test('nests spans under their parents, ordered by start time', () => {
+  const trace = createTrace(
     { id: 3, parent: 1, from: 60, to: 70, service: 'cart' },
     { id: 2, parent: 1, from: 10, to: 50, name: 'first' },
     { id: 4, parent: 2, from: 20, to: 30, failed: true },
     { id: 1, from: 0, to: 100 },
   );
-  expect(drawn(trace)).toEqual(['1', '  2', '    4', '  3']);
+  expect(formatTree(trace)).toEqual(['1', '  2', '    4', '  3']);
   expect(trace).toMatchObject({
     count: 4,
     originNs: BigInt(originMs) * 1_000_000n,
@@ -36,13 +36,13 @@ test('spans stand below their parents, in the order in which they began', () => 
   expect([getServiceName(trace, 0), getSpanName(trace, 1), trace.descendantErrors[root]]).toEqual(['cart', 'first', 1]);
 });
 
-test('a span that is on two pages counts once, and two spans with one id stay two', () => {
+test('deduplicates a span across pages, but keeps different spans that share an ID', () => {
   const root = { id: 1, from: 0, to: 9 };
-  expect(buildTrace(columnsOf([root], [root, { id: 2, parent: 1, from: 1, to: 2 }])).count).toBe(2);
-  expect(buildTrace(columnsOf([root], [{ ...root, name: 'other' }])).count).toBe(2);
+  expect(buildTrace(createColumns([root], [root, { id: 2, parent: 1, from: 1, to: 2 }])).count).toBe(2);
+  expect(buildTrace(createColumns([root], [{ ...root, name: 'other' }])).count).toBe(2);
 });
 
-test.each<[string, SpanWords[], string[]]>([
+test.each<[string, SpanSpec[], string[]]>([
   [
     'no root',
     [
@@ -61,7 +61,7 @@ test.each<[string, SpanWords[], string[]]>([
   ],
   ['a span that is its own parent', [{ id: 1, parent: 1, from: 0, to: 9 }], ['1']],
   [
-    'a ring of parents',
+    'a parent cycle',
     [
       { id: 1, parent: 3, from: 0, to: 9 },
       { id: 2, parent: 1, from: 1, to: 9 },
@@ -70,56 +70,56 @@ test.each<[string, SpanWords[], string[]]>([
     ['1', '  2', '    3'],
   ],
   [
-    'a child before its parent',
+    'a child that starts before its parent',
     [
       { id: 1, from: 5, to: 9 },
       { id: 2, parent: 1, from: 0, to: 2 },
     ],
     ['1', '  2'],
   ],
-])('a trace with %s', (_what, spans, expected) => {
-  expect(drawn(traceOf(...spans))).toEqual(expected);
+])('builds a tree for a trace with %s', (_label, spans, expected) => {
+  expect(formatTree(createTrace(...spans))).toEqual(expected);
 });
 
-test('a span without times does not stretch the trace over fifty years', () => {
-  const trace = traceOf({ id: 1, from: 0, to: 10 }, { id: 2, parent: 1, from: -Infinity, to: -Infinity });
+test("ignores missing timestamps when computing the trace's time range", () => {
+  const trace = createTrace({ id: 1, from: 0, to: 10 }, { id: 2, parent: 1, from: -Infinity, to: -Infinity });
   expect(trace).toMatchObject({ originNs: BigInt(originMs) * 1_000_000n, lengthNs: 10e6 });
 });
 
-test('five thousand levels are no problem', () => {
+test('handles 5,000 levels of nesting', () => {
   const spans = Array.from({ length: 5_000 }, (_, id) => ({ id: id + 1, parent: id, from: id, to: 9_999 }));
-  const { depth, order } = traceOf(...spans);
+  const { depth, order } = createTrace(...spans);
   expect(depth[order.at(-1) ?? 0]).toBe(4_999);
 });
 
-test('every span is reached once, whatever the parents are', () => {
-  const word = fc.record({
+test('visits every span once, for arbitrary parent IDs', () => {
+  const spanArbitrary = fc.record({
     id: fc.integer({ min: 1, max: 9 }),
     parent: fc.integer({ min: 0, max: 12 }),
     from: fc.nat(20),
     to: fc.nat(40),
   });
   fc.assert(
-    fc.property(fc.array(word, { minLength: 1, maxLength: 20 }), (spans) => {
-      const { count, order, parent, position } = traceOf(...spans);
+    fc.property(fc.array(spanArbitrary, { minLength: 1, maxLength: 20 }), (spans) => {
+      const { count, order, parent, position } = createTrace(...spans);
       expect(order.toSorted()).toEqual(Uint32Array.from({ length: count }, (_, span) => span));
       for (const span of order) {
-        const above = parent[span] ?? none;
-        if (above !== none) expect(position[above]).toBeLessThan(position[span] ?? 0);
+        const parentSpan = parent[span] ?? none;
+        if (parentSpan !== none) expect(position[parentSpan]).toBeLessThan(position[span] ?? 0);
       }
     }),
   );
 });
 
-test('calls to different servers are different calls, and say where they went', () => {
+test('treats calls to different servers as different operations, and shows their destinations', () => {
   const call = { parent: 1, from: 0, to: 9, service: 'loans', name: 'GET', kind: 3 };
-  const to = (address: string) => ({ attributes: { 'server.address': address } });
-  const trace = traceOf(
-    { id: 1, from: 0, to: 9, ...to('not a call') },
-    { ...call, id: 2, ...to('bureau.example') },
-    { ...call, id: 3, ...to('customers') },
-    { ...call, id: 4, ...to('customers') },
-    { ...call, id: 5, name: 'POST bank.example/charges', ...to('bank.example') },
+  const withAddress = (address: string) => ({ attributes: { 'server.address': address } });
+  const trace = createTrace(
+    { id: 1, from: 0, to: 9, ...withAddress('not a call') },
+    { ...call, id: 2, ...withAddress('bureau.example') },
+    { ...call, id: 3, ...withAddress('customers') },
+    { ...call, id: 4, ...withAddress('customers') },
+    { ...call, id: 5, name: 'POST bank.example/charges', ...withAddress('bank.example') },
     { ...call, id: 6, name: 'process', kind: 5, attributes: { 'messaging.destination.name': 'orders' } },
   );
   expect(Array.from(trace.operation, (_, span) => formatCall(trace, span))).toEqual([
@@ -134,8 +134,8 @@ test('calls to different servers are different calls, and say where they went', 
   expect(trace.operationCount).toBe(5);
 });
 
-test('of several roots, the first stands for the trace, as in lists', () => {
-  expect(findMainRoot(traceOf({ id: 1, from: 5, to: 90 }, { id: 2, from: 0, to: 9 }))).toBe(1);
-  const orphans = traceOf({ id: 1, parent: 8, from: 5, to: 90 }, { id: 2, parent: 9, from: 0, to: 9 });
+test('chooses the earliest root as the main root, or the longest span if there are only orphans', () => {
+  expect(findMainRoot(createTrace({ id: 1, from: 5, to: 90 }, { id: 2, from: 0, to: 9 }))).toBe(1);
+  const orphans = createTrace({ id: 1, parent: 8, from: 5, to: 90 }, { id: 2, parent: 9, from: 0, to: 9 });
   expect(findMainRoot(orphans)).toBe(0);
 });

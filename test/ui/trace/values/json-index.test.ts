@@ -1,30 +1,30 @@
-/** JSON texts as senders write them, whole or cut off. */
+/** Tests the parser for JSON in attribute values, which senders may have truncated. */
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { JsonIndex, rootNode } from '../../../../ui/trace/values/json-index.ts';
 
-/** As JSON.parse reads it, from the parts that the tree shows. */
-function readBack(json: JsonIndex, value = rootNode): unknown {
-  const sign = json.getFirstChar(value);
-  if (sign === '[') return json.getChildren(value).map((part) => readBack(json, part));
-  if (sign === '{')
-    return Object.fromEntries(json.getChildren(value).map((part) => [json.getKey(part), readBack(json, part)]));
-  return sign === '"' ? json.getText(value) : JSON.parse(json.getText(value));
+/** Rebuilds a JavaScript value from the parsed tree, for comparison with JSON.parse. */
+function toValue(json: JsonIndex, value = rootNode): unknown {
+  const firstChar = json.getFirstChar(value);
+  if (firstChar === '[') return json.getChildren(value).map((part) => toValue(json, part));
+  if (firstChar === '{')
+    return Object.fromEntries(json.getChildren(value).map((part) => [json.getKey(part), toValue(json, part)]));
+  return firstChar === '"' ? json.getText(value) : JSON.parse(json.getText(value));
 }
 
 const roots = fc.oneof(fc.array(fc.jsonValue()), fc.dictionary(fc.string(), fc.jsonValue()));
 
-test('all parts of a JSON text are there', () => {
+test('parses arbitrary JSON to the same value as JSON.parse', () => {
   fc.assert(
     fc.property(roots, fc.constantFrom(undefined, 2, '\t'), (value, space) => {
       const json = JsonIndex.parse(JSON.stringify(value, null, space));
       expect(json?.isTruncated).toBe(false);
-      expect(readBack(json as JsonIndex)).toEqual(JSON.parse(JSON.stringify(value)));
+      expect(toValue(json as JsonIndex)).toEqual(JSON.parse(JSON.stringify(value)));
     }),
   );
 });
 
-test('numbers keep the digits that were sent', () => {
+test('preserves the original digits of numbers', () => {
   const json = JsonIndex.parse('[9007199254740993, 1.10, 1e400, NaN]') as JsonIndex;
   expect(json.getChildren(rootNode).map((part) => json.getText(part))).toEqual([
     '9007199254740993',
@@ -34,7 +34,7 @@ test('numbers keep the digits that were sent', () => {
   ]);
 });
 
-test('wherever a sender cuts a text off, the rest can be read', () => {
+test('parses JSON that is truncated at any offset', () => {
   const text = String.raw`[{"role":"user","parts":[{"content":"f\u00fcr \"Pier 4\"\n"}]},12,true]`;
   for (let length = '[{"role":"u'.length; length < text.length; length += 1) {
     const json = JsonIndex.parse(text.slice(0, length));
@@ -56,13 +56,13 @@ test.each([
   '12',
   '"a"',
   '[1,]',
-])('%j is no JSON to unfold', (text) => expect(JsonIndex.parse(text)).toBe(null));
+])('does not treat %j as expandable JSON', (text) => expect(JsonIndex.parse(text)).toBe(null));
 
-test('a MiB of the smallest values, and a hundred thousand levels, are read at once', () => {
+test('parses 1 MB of tiny values and 100,000 levels of nesting quickly', () => {
   for (const text of [`[${'0,'.repeat(500_000)}0]`, '['.repeat(100_000) + ']'.repeat(100_000)]) {
     const before = process.cpuUsage().user;
     expect(JsonIndex.parse(text)).not.toBe(null);
-    // It takes 0.1 s. JSON.parse with a reviver takes many times that.
+    // This takes about 0.1 s. JSON.parse with a reviver is many times slower.
     expect((process.cpuUsage().user - before) / 1e6).toBeLessThan(2);
   }
 });

@@ -1,4 +1,4 @@
-/** Long texts: how they are laid out, and which part of them is shown. */
+/** Tests how long text values are classified, formatted and truncated. */
 import { expect, test } from 'vitest';
 import { getExcerpt } from '../../../../ui/trace/values/text-value.tsx';
 import { detectLayout, formatSql } from '../../../../ui/trace/values/text-layout.ts';
@@ -12,9 +12,9 @@ test.each([
   ['sql', 'message', '/* till */ insert into orders values (1)'],
   ['prose', 'prompt', 'Select a ferry from the list.\nUpdate me when you set it.'],
   ['prose', 'prompt', 'See till.example:80.\nThanks'],
-])('%s: %s', (look, key, text) => expect(detectLayout(key, text)).toBe(look));
+])('detects %s content in the attribute %s', (expected, key, text) => expect(detectLayout(key, text)).toBe(expected));
 
-test('each clause of SQL has a line', () => {
+test('puts each SQL clause on its own line', () => {
   const query =
     "SELECT o.id, 'x from y' FROM orders o LEFT JOIN users u ON u.id = o.user WHERE o.at BETWEEN 1 AND 5 AND extract(day from o.at) = 3 AND u.id IN (SELECT id FROM vips) LIMIT 5";
   expect(formatSql(query).split('\n')).toEqual([
@@ -31,7 +31,7 @@ test('each clause of SQL has a line', () => {
   expect(formatSql('SELECT id FROM orders')).toBe('SELECT id FROM orders');
 });
 
-test('twelve lines of a text are shown, from where the filter finds something', () => {
+test("shows twelve lines of a long text, starting at the filter's match", () => {
   const text = Array.from({ length: 500 }, (_, line) => `line ${line}`).join('\n');
   expect(getExcerpt(text, null).split('\n')).toHaveLength(12);
   expect(getExcerpt(text, /line 3\b/)).toBe(getExcerpt(text, null));

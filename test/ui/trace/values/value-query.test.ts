@@ -1,17 +1,17 @@
-/** "search everywhere" finds the span that it was clicked on. */
+/** The query behind "search everywhere" must match the span that it was generated from. */
 import { expect, test } from 'vitest';
 import { parseQuery } from '../../../../src/query/language/parse-query.ts';
 import { JsonIndex, rootNode } from '../../../../ui/trace/values/json-index.ts';
 import { buildJsonNodeQuery, buildValueQuery } from '../../../../ui/trace/values/value-query.ts';
 
-test('a query for a long text has its beginning', () => {
+test('searches for a long string by prefix', () => {
   expect(buildValueQuery('user', 'Anna', true)).toBe('user=Anna');
   const query = buildValueQuery('prompt', 'Say "hi".\n'.repeat(1_000), true);
   expect(query).toMatch(/^prompt="Say \\"hi\\"\.\\nSay .*"\*$/);
   expect(() => parseQuery(query)).not.toThrow();
 });
 
-test('a part of a JSON text is found by a pattern, a part of a map by its value', () => {
+test('searches for part of a JSON string by regular expression, and for part of a map by value', () => {
   const text = String.raw`{"tool":"pay/credit","args":"{\"order\":4711}","list":[1,"a b"]}`;
   const json = JsonIndex.parse(text) as JsonIndex;
   const queries = (isString: boolean): string[] =>

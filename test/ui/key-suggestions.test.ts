@@ -1,4 +1,4 @@
-/** Who writes `version=7.33.0` and finds nothing gets the query for the release. */
+/** Tests the suggestions for a query that finds nothing, such as `version:7.33.0` for `version=7.33.0`. */
 import { expect, test } from 'vitest';
 import { fieldMeant, keyMeant } from '../../ui/views/traces/key-meant.ts';
 
@@ -8,15 +8,17 @@ test.each([
   ['service.version=7.33.0', null],
   ['to:ledger.svc version:7', null],
   ['goto=1 to!=x', null],
-])('%s', (query, meant) => expect(fieldMeant(query)).toBe(meant));
+])('suggests a built-in field, if any, for %s', (query, expected) => expect(fieldMeant(query)).toBe(expected));
 
-const stored = ['http.response.status_code', 'tenant.id', 'db.statement'];
+const storedKeys = ['http.response.status_code', 'tenant.id', 'db.statement'];
 test.each([
   ['service:web http.status_code=500 last:1h', 'service:web http.response.status_code=500 last:1h'],
   ['{-http.status_code>=500}', '{-http.response.status_code>=500}'],
-  // The other way round: the services are older than the person.
+  // The reverse case: the query uses a newer semantic convention than the services do.
   ['db.query.text=*x*', 'db.statement=*x*'],
   ['tennant.id=acme', 'tenant.id=acme'],
   ['tenant.id=acme trace>2s', null],
   ['order.id=7', null],
-])('%s finds nothing: is %s meant?', (query, meant) => expect(keyMeant(query, stored)?.query ?? null).toBe(meant));
+])('corrects the attribute key in %s to %s', (query, expected) =>
+  expect(keyMeant(query, storedKeys)?.query ?? null).toBe(expected),
+);

@@ -1,48 +1,49 @@
-/** Makes pages of traces from a few words for each span, as a node would answer them. */
+/** Builds traces from compact span specs, by encoding them as the OTLP pages that a node would return. */
 import { SpanColumns } from '../../../ui/trace/span-columns.ts';
 import { type Trace, buildTrace } from '../../../ui/trace/trace.ts';
 import { bytesField, type Encoded, fixed64Field, messageField, varintField } from '../../support/protobuf-writer.ts';
 import { attribute } from '../../support/shop-model.ts';
 
-export interface SpanWords {
+export interface SpanSpec {
   readonly id: number;
   readonly parent?: number;
-  /** ms */
+  /** Milliseconds since `originMs`. */
   readonly from: number;
   readonly to: number;
   readonly service?: string;
   readonly name?: string;
   readonly kind?: number;
-  /** With a text: the message of the status. */
+  /** A string is used as the status message. */
   readonly failed?: boolean | string;
-  /** The message of an exception. */
+  /** The message of an exception event. */
   readonly exception?: string;
   readonly attributes?: Readonly<Record<string, string | number | boolean | readonly string[]>>;
 }
 
-/** ms since 1970 of the time 0 in the words of a span. */
+/** The Unix time that corresponds to 0 in a `SpanSpec`. */
 export const originMs = 1_797_908_928_407;
 
-const idOf = (id: number): Uint8Array => {
+const encodeSpanId = (id: number): Uint8Array => {
   const bytes = Buffer.alloc(8);
   bytes.writeBigUInt64BE(BigInt(id));
   return bytes;
 };
 
-/** A KeyValue whose value is a list of texts. */
-const list = (field: number, key: string, texts: readonly string[]): Encoded =>
+/** Encodes a KeyValue whose value is an array of strings. */
+const encodeArrayAttribute = (field: number, key: string, values: readonly string[]): Encoded =>
   messageField(field, [
     bytesField(1, key),
     messageField(2, [
       messageField(
         5,
-        texts.map((text) => messageField(1, [bytesField(1, text)])),
+        values.map((text) => messageField(1, [bytesField(1, text)])),
       ),
     ]),
   ]);
 
-function pageOf(spans: readonly SpanWords[]): Uint8Array {
-  const ns = (ms: number): bigint => (ms === -Infinity ? 0n : BigInt(Math.round((originMs + ms) * 1e3)) * 1_000n);
+function encodePage(spans: readonly SpanSpec[]): Uint8Array {
+  const toUnixNano = (ms: number): bigint =>
+    ms === -Infinity ? 0n : BigInt(Math.round((originMs + ms) * 1e3)) * 1_000n;
   return Buffer.concat(
     spans.map(
       ({
@@ -63,14 +64,14 @@ function pageOf(spans: readonly SpanWords[]): Uint8Array {
             messageField(1, [bytesField(1, 'tests')]),
             messageField(2, [
               bytesField(1, Buffer.alloc(16, 1)),
-              bytesField(2, idOf(id)),
-              ...(parent === undefined ? [] : [bytesField(4, idOf(parent))]),
+              bytesField(2, encodeSpanId(id)),
+              ...(parent === undefined ? [] : [bytesField(4, encodeSpanId(parent))]),
               bytesField(5, name),
               varintField(6, kind),
-              fixed64Field(7, ns(from)),
-              fixed64Field(8, ns(to)),
+              fixed64Field(7, toUnixNano(from)),
+              fixed64Field(8, toUnixNano(to)),
               ...Object.entries(attributes).map(([key, value]) =>
-                typeof value === 'object' ? list(9, key, value) : attribute(9, key, value),
+                typeof value === 'object' ? encodeArrayAttribute(9, key, value) : attribute(9, key, value),
               ),
               ...(exception === undefined
                 ? []
@@ -85,10 +86,10 @@ function pageOf(spans: readonly SpanWords[]): Uint8Array {
   );
 }
 
-export function columnsOf(...pages: readonly (readonly SpanWords[])[]): SpanColumns {
+export function createColumns(...pages: readonly (readonly SpanSpec[])[]): SpanColumns {
   const columns = new SpanColumns();
-  for (const page of pages) columns.add(pageOf(page));
+  for (const page of pages) columns.add(encodePage(page));
   return columns;
 }
 
-export const traceOf = (...spans: readonly SpanWords[]): Trace => buildTrace(columnsOf(spans));
+export const createTrace = (...spans: readonly SpanSpec[]): Trace => buildTrace(createColumns(spans));

@@ -1,4 +1,4 @@
-/** Plain words become conditions by what is stored. */
+/** Tests how plain words in a query are turned into conditions, based on the stored values. */
 import { expect, test } from 'vitest';
 import { type ConditionLookup, suggestQueries } from '../../ui/search-box/query-correction.ts';
 
@@ -21,6 +21,6 @@ test.each([
   ['acme nobody', []],
   ['user.id:tri', []],
   ['(acme)', []],
-])('%s', async (query, meant) => {
-  expect(await suggestQueries(query, lookUp)).toEqual(meant);
+])('suggests corrections for %s', async (query, expected) => {
+  expect(await suggestQueries(query, lookUp)).toEqual(expected);
 });

@@ -1,4 +1,4 @@
-/** Conditions that the UI writes mean what they should to the node, and suggestions replace the right word. */
+/** Conditions that the UI generates must parse as intended, and completions must replace the right word. */
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { parseQuery } from '../../src/query/language/parse-query.ts';
@@ -11,7 +11,7 @@ const texts = fc.oneof(
   fc.constantFrom('4711', 'true', '-5', '/cart/', 'GET /cart', '*', 'a*', 'or', 'error', 'status', 'say "hi"', 'a\nb'),
 );
 
-test('every attribute can be searched for', () => {
+test('builds a condition that round-trips for any attribute', () => {
   fc.assert(
     fc.property(texts, texts, (key, value) => {
       const { traces } = parseQuery(formatAttributeCondition(key, value, true));
@@ -20,7 +20,7 @@ test('every attribute can be searched for', () => {
   );
 });
 
-test('every service can be searched for', () => {
+test('builds a condition that round-trips for any service name', () => {
   fc.assert(
     fc.property(texts, (name) => {
       const { traces } = parseQuery(`service:${formatQueryValue(name)}`);
@@ -29,7 +29,7 @@ test('every service can be searched for', () => {
   );
 });
 
-test('a number is searched for as a number', () => {
+test('quotes a numeric string, but not a number', () => {
   expect(formatAttributeCondition('http.status_code', '500', false)).toBe('http.status_code=500');
   expect(formatAttributeCondition('user.id', '500', true)).toBe('user.id="500"');
 });
@@ -41,14 +41,14 @@ test.each([
   ['operation:"GET /c', 17, { from: 0, text: 'operation:"GET /c' }],
   ['error root', 5, { from: 0, text: 'error' }],
   ['error ', 6, { from: 6, text: '' }],
-])('the word before the caret in %j', (query, caret, word) => {
+])('finds the word before the caret in %j', (query, caret, word) => {
   expect(getWordBeforeCaret(query, caret)).toEqual(word);
 });
 
-test('names that begin with the typed text come first', () => {
+test('ranks prefix matches first', () => {
   expect(rankMatches(['recart', 'cart', 'shop', 'Cartel'], 'cart')).toEqual(['cart', 'Cartel', 'recart']);
 });
 
-test('each kind of condition has a suggestion, or null', () => {
+test('has a suggestion entry for every kind of condition', () => {
   expect(Object.keys(suggestionsByKind)).toEqual(expect.arrayContaining(Object.keys(conditionKinds)));
 });

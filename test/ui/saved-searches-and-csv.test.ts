@@ -1,26 +1,26 @@
-/** What people take with them: their searches, and a list as a file. */
+/** Tests saved searches, and the CSV export of a trace list. */
 import { expect, test } from 'vitest';
 import type { RankedTrace } from '../../src/common/http-answers.ts';
 import { suggestSavedSearches } from '../../ui/search-box/completion.ts';
 import { type SavedSearch, withSearch } from '../../ui/search-box/saved-searches.ts';
 import { csvOf } from '../../ui/views/traces/list-file.ts';
 
-test('the last searches are kept, and the named ones for good', () => {
-  let kept: readonly SavedSearch[] = [];
-  for (const q of ['error', ...Array.from({ length: 20 }, (_, at) => `retries=${at}`)])
-    kept = withSearch(kept, { q, name: q === 'error' ? 'All errors' : null });
-  expect(kept).toHaveLength(9);
-  expect(kept.slice(0, 2)).toEqual([
+test('keeps the most recent searches, and never evicts named ones', () => {
+  let searches: readonly SavedSearch[] = [];
+  for (const q of ['error', ...Array.from({ length: 20 }, (_, index) => `retries=${index}`)])
+    searches = withSearch(searches, { q, name: q === 'error' ? 'All errors' : null });
+  expect(searches).toHaveLength(9);
+  expect(searches.slice(0, 2)).toEqual([
     { q: 'error', name: 'All errors' },
     { q: 'retries=19', name: null },
   ]);
-  // It is used again.
-  expect(withSearch(kept, { q: 'error', name: null })[0]?.name).toBe('All errors');
-  expect(suggestSavedSearches(kept, '')).toHaveLength(9);
-  expect(suggestSavedSearches(kept, 'errors')).toEqual([{ text: 'error', description: 'All errors' }]);
+  // Repeating a named search keeps its name.
+  expect(withSearch(searches, { q: 'error', name: null })[0]?.name).toBe('All errors');
+  expect(suggestSavedSearches(searches, '')).toHaveLength(9);
+  expect(suggestSavedSearches(searches, 'errors')).toEqual([{ text: 'error', description: 'All errors' }]);
 });
 
-test('a spreadsheet gets a row for each trace, and runs nothing that spans say', () => {
+test('exports one CSV row per trace, and neutralizes spreadsheet formulas', () => {
   const trace: RankedTrace = {
     ...{
       traceId: 'a1',

@@ -1,0 +1,43 @@
+/** Tests links to the group-by table, which preserve the query and the time range. */
+import { expect, test } from 'vitest';
+import { buildSimilarSpansLink } from '../../ui/trace/similar-spans-link.ts';
+import { groupsLink, keyIn } from '../../ui/views/groups/group-link.ts';
+
+const nowMs = 1_797_908_928_407;
+const defaults = { order: 'newest' as const, columns: '', q: '', from: null, to: null, over: null, upTo: null };
+
+test.each([
+  ['tenant.id=kestrel', 'tenant.id'],
+  ['"my key"="a=b"', '"my key"'],
+  ['http.status_code>=500', 'http.status_code'],
+  ['service:cart >5ms', null],
+  ['error', null],
+  ['-tenant.id=*', null],
+])('extracts the attribute key, if any, from %s', (condition, key) => {
+  expect(keyIn(condition)).toBe(key);
+});
+
+test.each([
+  [{ q: 'error' }, 'q=error&by=host'],
+  [{ q: 'error last:6h' }, 'q=error&by=host&last=6h'],
+  [{ q: 'error last:2h' }, `q=error&by=host&from=${nowMs - 7_200_000}000000&to=${nowMs}000000`],
+  [
+    { from: `${nowMs}000000`, to: `${nowMs}000009`, over: '200' },
+    `by=host&from=${nowMs}000000&to=${nowMs}000009&over=200`,
+  ],
+])('builds the link for %j', (overrides, link) => {
+  expect(groupsLink('host', { ...defaults, ...overrides }, nowMs)).toBe(`/ui/groups?${link}`);
+});
+
+test("links to spans of the same operation around the span's start time", () => {
+  const operation = { service: 'loans', operation: 'GET /offers', kind: 'server' };
+  const q = 'service:loans operation:"GET /offers" kind:server';
+  const getLinkParameters = (key: string, startMs: number): object => {
+    const { searchParams } = new URL(buildSimilarSpansLink(key, { ...operation, startMs }, nowMs), 'http://node');
+    return Object.fromEntries(searchParams);
+  };
+  expect(getLinkParameters('status', nowMs - 1_000)).toEqual({ q, by: '"status"' });
+  // The range starts 30 minutes before the span, rounded down to a minute.
+  const [from, to] = ['1797820680000000000', '1797824280000000000'];
+  expect(getLinkParameters('host', nowMs - 86_400_000)).toEqual({ q, by: 'host', from, to });
+});

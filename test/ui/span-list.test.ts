@@ -1,0 +1,103 @@
+/** Tests the list of individual spans: its order, headline, footer and CSV export. */
+import { expect, test } from 'vitest';
+import type { RankedTrace } from '../../src/common/http-answers.ts';
+import type { Histogram } from '../../ui/charts/heatmap-grid.ts';
+import { parametersOf, type Order, type Wanted } from '../../ui/views/traces/search.ts';
+import { spansCsvOf } from '../../ui/views/traces/list-file.ts';
+import { cutTraces, spanLink, spansIn } from '../../ui/views/traces/single-spans.ts';
+import { reachText } from '../../ui/views/traces/reach.ts';
+import { spanHeadline } from '../../ui/views/traces/span-headline.ts';
+
+/** Creates a trace whose span IDs are `start/duration`. */
+const createRankedTrace = (
+  traceId: string,
+  ...spans: readonly (readonly [start: number, duration: number])[]
+): RankedTrace => ({
+  ...{ traceId, startNs: '1', durationNs: '9', root: null, spans: 9, errors: 0, services: [], rankNs: '1' },
+  matches: spans.length,
+  matching: spans.map(([start, duration]) => ({
+    ...{ spanId: `${start}/${duration}`, service: 'shop', name: 'order', failed: duration > 50 },
+    ...{ startNs: String(start), durationNs: String(duration) },
+  })),
+});
+const baseQuery: Wanted = {
+  ...{ q: '', from: null, to: null, over: null, upTo: null, order: 'longest', columns: 'user.id' },
+  isSpans: true,
+};
+const getSpanIds = (traces: readonly RankedTrace[], order: Order, hasMore = false): string[] =>
+  spansIn(traces, order, hasMore).map(({ span }) => span.spanId);
+
+test('sorts spans across traces', () => {
+  const traces = [createRankedTrace('a', [9, 10], [3, 90]), createRankedTrace('b', [7, 60], [5, 20])];
+  expect(getSpanIds(traces, 'newest')).toEqual(['9/10', '7/60', '5/20', '3/90']);
+  expect(getSpanIds(traces, 'oldest')).toEqual(['3/90', '5/20', '7/60', '9/10']);
+  expect(getSpanIds(traces, 'longest')).toEqual(['3/90', '7/60', '5/20', '9/10']);
+});
+
+test('holds back a span that a later page could still precede', () => {
+  const first = createRankedTrace('a', [9, 10], [3, 90]);
+  const pages = [[first, createRankedTrace('b', [7, 60])], [createRankedTrace('c', [5, 20])]] as const;
+  expect(getSpanIds(pages[0], 'newest', true)).toEqual(['9/10', '7/60']);
+  expect(getSpanIds(pages.flat(), 'newest')).toEqual(['9/10', '7/60', '5/20', '3/90']);
+  expect(getSpanIds([{ ...first, matching: [] }], 'newest', true)).toEqual([]);
+});
+
+test('states in the footer whether all matching spans are listed', () => {
+  const page = { searchedTo: null, next: null };
+  const search = { wanted: { ...baseQuery, order: 'newest' }, end: page, isAsking: false, error: null } as const;
+  const getFooter = (traces: readonly RankedTrace[], end: object = {}): string =>
+    reachText({ ...search, traces, end: { ...page, ...end }, askedMs: 0, tookMs: 0 }, 1, 'utc');
+  const trace = createRankedTrace('a', [1, 1]);
+  expect(getFooter([])).toBe('No span matches.');
+  expect(getFooter([trace], { expired: true })).toBe('These are all. Older traces have expired.');
+  expect(getFooter([], { skippedFiles: [{ name: 'spans/a.parquet', problem: 'cold', reason: '' }] })).toBe(
+    'The list is incomplete: 1 archive file could not be read (spans/a.parquet).',
+  );
+  expect(getFooter([trace], { truncated: true })).toBe(
+    'There was no time to find all: refresh, or choose a shorter time.',
+  );
+  expect(getFooter([{ ...trace, matches: 101 }])).toBe('1 trace has more matching spans than are listed here.');
+  expect(getFooter([trace], { next: 'more', searchedTo: '1797908928000000000' })).toBe(
+    'Searched back to 2026-12-22 03:08:48.',
+  );
+});
+
+test('links a row to its span within the trace', () => {
+  const [listed] = spansIn([createRankedTrace('a1', [9, 10])], 'newest', false);
+  expect(listed && spanLink({ ...listed, span: { ...listed.span, spanId: '00f0' } })).toBe('/ui/trace/a1?span=00f0');
+});
+
+test('counts the traces that have more matching spans than are listed', () => {
+  expect(cutTraces([createRankedTrace('a', [1, 1]), { ...createRankedTrace('b', [1, 1]), matches: 101 }])).toBe(1);
+});
+
+test('lists all spans, not only roots, for an empty query', () => {
+  expect(parametersOf(baseQuery)).toMatchObject({ q: '', matching: 100, columns: 'user.id' });
+  expect(parametersOf({ ...baseQuery, isSpans: false })).toMatchObject({ q: 'root', matching: null });
+});
+
+test('exports the selected columns of each span as CSV', () => {
+  const trace = createRankedTrace('a1', [1_797_908_928_407_000_000, 60_000_000]);
+  const matching = trace.matching?.map((span) => ({ ...span, columns: { 'user.id': ['=7'] } })) ?? [];
+  expect(spansCsvOf(spansIn([{ ...trace, matching }], 'newest', false), ['user.id', 'absent']).split('\r\n')).toEqual([
+    'start,service,operation,duration_ms,failed,span_id,trace_id,user.id,absent',
+    "2026-12-22T03:08:48.407Z,shop,order,60,true,1797908928407000000/60000000,a1,'=7,",
+    '',
+  ]);
+});
+
+test.each([
+  [[40], {}, '40 spans in the last hour, 1 failed.'],
+  [[4_321], { sample: {} }, 'About 4,300 spans in the last hour, about 1 failed.'],
+  [[40], { searchedTo: '5' }, 'At least 40 spans in the last hour, 1 failed.'],
+  [[0], { sample: {} }, 'At least 2 spans.'],
+  [[40], { sample: { traces: 20 } }, 'At least 40 spans.'],
+])("bases the headline on the chart's counts: %j %j", (counts, overrides, expected) => {
+  const failed = counts[0] === 0 ? 0 : 1;
+  const histogram: Histogram = {
+    ...{ fromMs: 0, stepMs: 1, counts, errors: [failed], durations: [counts], errorDurations: [[failed]] },
+    ...{ searchedTo: null, counted: 'all', ...overrides },
+  };
+  const search = { traces: [createRankedTrace('a', [1, 1], [2, 1])], end: null };
+  expect(spanHeadline({ wanted: baseQuery, histogram, search, firstMs: null, zone: 'utc' })).toBe(expected);
+});
