@@ -1,10 +1,10 @@
 /**
  * Measures whether a user can find hidden faults through the web UI alone. Simulated banks run in real time, as in
- * detect-in-api.ts. A fixed sequence of clicks then visits each bank's pages and records the causes that they report. Only
- * afterward are those causes compared with the injected faults.
+ * detect-in-api.ts. A fixed sequence of clicks then visits each bank's pages and records the causes that they report.
+ * Only afterward are those causes compared with the injected faults.
  *
  *   node bench/hidden-faults/detect-in-ui.ts                       102 faults; takes an hour on an idle machine
- *   node bench/hidden-faults/detect-in-ui.ts --banks 1 --live 1    3 faults in 2 minutes; backfills all but the last minute
+ *   node bench/hidden-faults/detect-in-ui.ts --banks 1 --live 1    3 faults in 2 minutes, with backfilled history
  */
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -26,13 +26,13 @@ const { values } = parseArgs({
     banks: { type: 'string', default: '34' },
     /** Age of each bank when it is investigated. */
     minutes: { type: 'string', default: String(roundMinutes) },
-    liveFeatures: { type: 'string' },
+    live: { type: 'string' },
     seed: { type: 'string', default: '1' },
   },
 });
 const banks = parsePositiveInteger(values, 'banks');
 const minutes = parsePositiveInteger(values, 'minutes');
-const liveMinutes = parsePositiveInteger({ liveFeatures: values.liveFeatures ?? values.minutes }, 'live');
+const liveMinutes = parsePositiveInteger({ live: values.live ?? values.minutes }, 'live');
 const firstSeed = parsePositiveInteger(values, 'seed');
 const directory = mkdtempSync(join(tmpdir(), 'quorate-click-hunt-'));
 

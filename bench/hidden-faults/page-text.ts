@@ -59,14 +59,14 @@ export interface Neighbor {
 /** Parses an error rate such as `✕ 4.6 %`. Returns 0 if there is none. */
 export const parseErrorPercent = (text: string): number => Number(/✕ [<>]?([\d.]+) %/.exec(text)?.[1] ?? 0);
 
-/** Extracts the callers or the callees from a line such as `CallSeries by accounts ✕ 15 %, payments. Calls limits.` */
+/** Extracts the callers or the callees from a line such as `Called by accounts ✕ 15 %, payments. Calls limits.` */
 export function parseNeighbors(lines: readonly string[], side: 'Called by' | 'Calls'): readonly Neighbor[] {
   const listPattern = new RegExp(`(?:^|\\. )${side} (.+?)(?: and \\d+ more)?\\.(?: |$)`, 'm');
   const [, list = ''] = listPattern.exec(lines.join('\n')) ?? [];
   return list
     .split(', ')
     .filter((item) => item !== '')
-    .map((item) => ({ name: item.split(' ')[0] ?? '', failed: parseErrorPercent(item) }));
+    .map((item) => ({ name: item.split(' ')[0] ?? '', errorPercent: parseErrorPercent(item) }));
 }
 
 /** Extracts the incoming operations from the table on a service's page. */

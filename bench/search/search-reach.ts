@@ -165,10 +165,10 @@ async function readWindows(index: KeyValue): Promise<SourceWindow[]> {
   const windows: SourceWindow[] = [];
   for (let number = decodeFlushRecord(key, flush).firstWindow; number <= last; number += 1) {
     const keys = [windowKey(number), timesKey(number), summaryKey(number), filterKey(number, shard)];
-    const [window, ...rest] = await index.getMany(keys);
+    const [window, ...sealedRecords] = await index.getMany(keys);
     // The last window may contain no blocks, only the entry that a new leader appends.
-    if (rest.some((record) => record === undefined || record.length <= checksumBytes)) continue;
-    const [times, summary, filterShard] = rest.map((bytes, position) =>
+    if (sealedRecords.some((record) => record === undefined || record.length <= checksumBytes)) continue;
+    const [times, summary, filterShard] = sealedRecords.map((bytes, position) =>
       openRecord(keys[position + 1] as Uint8Array, bytes as Uint8Array, `window ${number}`),
     );
     windows.push({

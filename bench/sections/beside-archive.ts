@@ -100,12 +100,12 @@ export function renderBesideArchive({
   ]);
   const sum = (pick: (phase: Phase) => number, phases = allPhases): number =>
     phases.reduce((total, phase) => total + pick(phase), 0);
-  const sent = sum(({ load }) => load.spansAcked, [...alternating.beside, ...concurrent.beside]);
+  const ackedSpans = sum(({ load }) => load.spansAcked, [...alternating.beside, ...concurrent.beside]);
   return [
     `Beside an archive at work, with a file every ${archiveInterval}, ms:`,
     ...renderComparison('by turns', alternating),
     ...renderComparison('at the same time', concurrent),
-    `${archived.toLocaleString('en')} of ${sent.toLocaleString('en')} spans were archived meanwhile. ` +
+    `${archived.toLocaleString('en')} of ${ackedSpans.toLocaleString('en')} spans were archived meanwhile. ` +
       `${sum(({ elections }) => elections)} elections, ${sum(({ load }) => load.lookupsWrong)} wrong lookups.`,
   ];
 }

@@ -57,10 +57,10 @@ export async function compareWithEtcd(
   const measure = async (
     name: string,
     round: number,
-    [system, other]: readonly [SystemUnderTest, SystemUnderTest],
+    [system, idleSystem]: readonly [SystemUnderTest, SystemUnderTest],
     spec: LoadShape,
   ): Promise<Phase> => {
-    const phase = await runPhase({ name, round, other }, system, { seconds, ...spec });
+    const phase = await runPhase({ name, round, other: idleSystem }, system, { seconds, ...spec });
     phases.push(phase);
     return phase;
   };
@@ -76,26 +76,26 @@ export async function compareWithEtcd(
     await testbed.withEtcd(async (etcd) => {
       const quorateActive = [quorate, etcd] as const;
       const etcdActive = [etcd, quorate] as const;
-      let put = await etcd.runLoad({
+      let etcdResult = await etcd.runLoad({
         seconds: etcdWarmUpSeconds,
         ...closedLoop(toEquivalentPuts(peakConcurrencies[0])),
       });
-      let putBytes = put.bytesAcked;
+      let putBytes = etcdResult.bytesAcked;
       let peakBytesPerSecond = 0;
       for (const inFlight of peakConcurrencies) {
         const ours = await measure(phaseNames.peak(inFlight), round, quorateActive, closedLoop(inFlight));
         peakBytesPerSecond = Math.max(peakBytesPerSecond, ours.load.bytesPerSecond);
-        ({ load: put } = await measure(
+        ({ load: etcdResult } = await measure(
           phaseNames.peak(inFlight),
           round,
           etcdActive,
           closedLoop(toEquivalentPuts(inFlight)),
         ));
-        putBytes += put.bytesAcked;
+        putBytes += etcdResult.bytesAcked;
       }
       await measure(phaseNames.serial, round, quorateActive, closedLoop(1));
-      ({ load: put } = await measure(phaseNames.serial, round, etcdActive, closedLoop(1)));
-      putBytes += put.bytesAcked;
+      ({ load: etcdResult } = await measure(phaseNames.serial, round, etcdActive, closedLoop(1)));
+      putBytes += etcdResult.bytesAcked;
       etcdDisk.push(etcd.measureDisk(putBytes));
       await measure(phaseNames.half, round, quorateActive, openLoop(peakBytesPerSecond / 2));
       let isDone = false;

@@ -80,13 +80,13 @@ export async function measureSecurity(
         ] as const) {
           const bytesPerSecond = factor * limitBytesPerSecond * secured.cluster.nodes.length;
           const model = { kind: 'open', bytesPerSecond, isCoarse: true } as const;
-          const [phase, sent] = await Promise.all([
+          const [phase, greedyResult] = await Promise.all([
             measure(`${name}, beside a client at ${factor} x its limit`, round, secured, spec),
             greedy.run({ seconds, ingest: model, noRetry: true }),
           ]);
           others[n]?.[key].push(phase);
-          rejected += sent.refused['503'] ?? 0;
-          greedyCores = Math.max(greedyCores, sent.generatorCores);
+          rejected += greedyResult.refused['503'] ?? 0;
+          greedyCores = Math.max(greedyCores, greedyResult.generatorCores);
         }
   } finally {
     greedy.stop();

@@ -42,7 +42,7 @@ test('keeps the trace list while its node is down, links to other nodes, and rec
     await browser.close();
     await cluster.stop();
   });
-  const [{ id, url } = { id: '', url: '' }, other = { id: '', url: '' }] = cluster.clients;
+  const [{ id, url } = { id: '', url: '' }, otherNode = { id: '', url: '' }] = cluster.clients;
   const shop = sampleTraces(new SeededRandom(4));
   const spans: SampleSpans = new Map();
   shop.encode(shop.checkout(), Date.now(), spans);
@@ -57,11 +57,11 @@ test('keeps the trace list while its node is down, links to other nodes, and rec
   const alert = page.getByRole('alert').filter({ hasText: 'This node does not answer' });
   await alert.waitFor();
   expect(await trace.count()).toBe(1);
-  expect(await alert.getByRole('link', { name: other.id }).getAttribute('href')).toBe(`${other.url}/ui/`);
+  expect(await alert.getByRole('link', { name: otherNode.id }).getAttribute('href')).toBe(`${otherNode.url}/ui/`);
   // A view whose code has not been loaded yet shows the same alert, and also recovers.
-  const servicesPage = await browser.open(`${other.url}/ui/`);
+  const servicesPage = await browser.open(`${otherNode.url}/ui/`);
   await servicesPage.getByText('3 nodes').waitFor();
-  await cluster.node(other.id).kill('SIGKILL');
+  await cluster.node(otherNode.id).kill('SIGKILL');
   await servicesPage.keyboard.press('2');
   await servicesPage.getByRole('alert').filter({ hasText: 'This node does not answer' }).waitFor();
 
@@ -103,8 +103,8 @@ test('shows the outage and the new leader after a kill under load, and is operab
     await cluster.stop();
   });
   const { id: firstLeaderId } = await cluster.leader();
-  const [pageNode, other] = cluster.others(firstLeaderId);
-  if (pageNode === undefined || other === undefined) throw new Error('there are three nodes');
+  const [pageNode, otherNode] = cluster.others(firstLeaderId);
+  if (pageNode === undefined || otherNode === undefined) throw new Error('there are three nodes');
   const traffic = startLoad(pageNode.url);
   onTestFinished(traffic.stop);
 
@@ -127,8 +127,8 @@ test('shows the outage and the new leader after a kill under load, and is operab
   await eventually('acknowledgements to go on', async () => traffic.acked() > acked);
 
   // Transfer leadership to the other survivor.
-  const secondLeader = await cluster.leader([pageNode, other]);
-  const transferTargetId = secondLeader.id === pageNode.id ? other.id : pageNode.id;
+  const secondLeader = await cluster.leader([pageNode, otherNode]);
+  const transferTargetId = secondLeader.id === pageNode.id ? otherNode.id : pageNode.id;
   await page.keyboard.press('Home');
   for (const _ of cluster.ids.slice(0, cluster.ids.indexOf(transferTargetId))) await page.keyboard.press('j');
   await page.keyboard.press('L');
@@ -141,7 +141,7 @@ test('shows the outage and the new leader after a kill under load, and is operab
   await traffic.stop();
 
   // Without a quorum, the page shows the node's local state.
-  await cluster.node(other.id).kill('SIGKILL');
+  await cluster.node(otherNode.id).kill('SIGKILL');
   await page.getByText(`Reads show what ${pageNode.id} has`).waitFor();
   await page.getByText(/[\d.]+ s without an acknowledgement/).waitFor();
   expect(await barriersOn(page)).toEqual([]);

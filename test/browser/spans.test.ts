@@ -60,12 +60,12 @@ beforeAll(async () => {
     response.end(JSON.stringify({ data: { resultType: 'streams', result: [{ stream: {}, values }] } }));
   }).listen(0, '127.0.0.1');
   [node, browser] = await Promise.all([OneNode.start(), TestBrowser.start()]);
-  const sent = await fetch(`${node.url}/v1/traces`, {
+  const exported = await fetch(`${node.url}/v1/traces`, {
     method: 'POST',
     headers: { 'content-type': 'application/json' },
     body: JSON.stringify({ resourceSpans: Array.from({ length: 30 }, (_, index) => createOrder(index)).flat() }),
   });
-  expect(sent.status).toBe(200);
+  expect(exported.status).toBe(200);
 });
 afterAll(async () => {
   await browser.close();

@@ -51,14 +51,14 @@ function createOrder(index: number, firstMs: number) {
 beforeAll(async () => {
   [node, browser] = await Promise.all([OneNode.start(), TestBrowser.start()]);
   const firstMs = Date.now() - 50 * minuteMs;
-  const sent = await fetch(`${node.url}/v1/traces`, {
+  const exported = await fetch(`${node.url}/v1/traces`, {
     method: 'POST',
     headers: { 'content-type': 'application/json' },
     body: JSON.stringify({
       resourceSpans: Array.from({ length: orderCount }, (_, index) => createOrder(index, firstMs)),
     }),
   });
-  expect(sent.status).toBe(200);
+  expect(exported.status).toBe(200);
 });
 afterAll(() => tearDown(browser, node));
 

@@ -20,17 +20,17 @@ test('streams new traces, buffers them while paused, and resumes on another node
     await browser.close();
     await cluster.stop();
   });
-  const [{ id, url } = { id: '', url: '' }, other = { url: '' }] = cluster.clients;
+  const [{ id, url } = { id: '', url: '' }, otherNode = { url: '' }] = cluster.clients;
   const page = await browser.open(`${url}/ui/`);
   await page.keyboard.press('4');
   await page.getByText('appear here as soon as they are stored').waitFor();
   const rows = page.getByRole('listitem');
-  await exportTrace(other.url, 'first');
+  await exportTrace(otherNode.url, 'first');
   await rows.filter({ hasText: 'first' }).waitFor();
   expect(await barriersOn(page)).toEqual([]);
 
   await page.keyboard.press(' ');
-  await exportTrace(other.url, 'second');
+  await exportTrace(otherNode.url, 'second');
   await page.getByText('1 new trace.').waitFor();
   expect(await rows.count()).toBe(1);
   await page.keyboard.press('r');
@@ -38,7 +38,7 @@ test('streams new traces, buffers them while paused, and resumes on another node
 
   await cluster.node(id).kill('SIGKILL');
   await page.getByText(`${id} is gone`).waitFor();
-  await exportTrace(other.url, 'third');
+  await exportTrace(otherNode.url, 'third');
   await page.keyboard.press('Enter');
   await rows.filter({ hasText: 'third' }).waitFor();
   expect(new URL(page.url()).port).not.toBe(new URL(url).port);

@@ -26,8 +26,8 @@ test('prompts for a token once per tab, sends it in a header, and prompts again 
   const spans: SampleSpans = new Map();
   const traceId = shop.encode(shop.checkout(), Date.now(), spans);
   const headers = { 'content-type': 'application/x-protobuf', authorization: `Bearer ${testToken('shop')}` };
-  const sent = await fetch(`${node.url}/v1/traces`, { method: 'POST', headers, body: exportOf(spans) });
-  expect(sent.status).toBe(200);
+  const exported = await fetch(`${node.url}/v1/traces`, { method: 'POST', headers, body: exportOf(spans) });
+  expect(exported.status).toBe(200);
 
   const page = await browser.open(`${node.url}/ui/trace/${traceId}`);
   const requestedUrls: string[] = [];

@@ -25,8 +25,8 @@ test('navigates from the navigation bar to a conversation, a failing tool, and i
   for (const form of formNames)
     for (const { body } of new Talk(form, random, { startMs: Date.now() - 600_000 }).all()) {
       const headers = { 'content-type': 'application/json' };
-      const sent = await fetch(`${node.url}/v1/traces`, { method: 'POST', headers, body: JSON.stringify(body) });
-      expect(sent.status).toBe(200);
+      const exported = await fetch(`${node.url}/v1/traces`, { method: 'POST', headers, body: JSON.stringify(body) });
+      expect(exported.status).toBe(200);
     }
   const page = await browser.open(`${node.url}/ui/`);
   await page.getByRole('link', navLink).click();

@@ -103,6 +103,6 @@ test("describes a shared link's range relative to its fixed end time", () => {
 test('rounds up an end time that is just before a full minute', () => {
   const input = createInput('service:a', 2, { traces, end: lastPage });
   const startMs = Math.floor(Date.now() / hourMs) * hourMs - hourMs;
-  const wanted = { ...input.wanted, from: `${startMs}000000`, to: `${startMs + 599_999}999999` };
-  expect(headline({ ...input, wanted })).toMatch(/ from \d\d:00 to \d\d:10/);
+  const query = { ...input.wanted, from: `${startMs}000000`, to: `${startMs + 599_999}999999` };
+  expect(headline({ ...input, wanted: query })).toMatch(/ from \d\d:00 to \d\d:10/);
 });

@@ -8,11 +8,11 @@ import { createColumns, type SpanSpec } from './fixtures.ts';
 const analyze = (...spans: readonly SpanSpec[]) => {
   const columns = createColumns(spans);
   const trace = buildTrace(columns);
-  return { trace, failed: findFailureCause(trace, columns) };
+  return { trace, failure: findFailureCause(trace, columns) };
 };
 const summarize = (...spans: readonly SpanSpec[]): string | null => {
-  const { trace, failed } = analyze(...spans);
-  return failed === null ? null : summarizeFailure(trace, failed);
+  const { trace, failure } = analyze(...spans);
+  return failure === null ? null : summarizeFailure(trace, failure);
 };
 
 const root = { id: 1, from: 0, to: 100, service: 'edge', name: 'POST', failed: 'Bad Gateway' };

@@ -36,8 +36,8 @@ test('draws a call directly below its caller, and separates concurrent calls wit
     ['mail', 21, null],
   ]);
   expect(layout.height).toBe(91);
-  const at = (y: number, ms: number) => hitTest({ trace, rows, layout }, { y, ns: ms * 1e6, toleranceNs: 0 });
-  expect([at(75, 40)?.span, at(75, 65), at(65, 40)]).toEqual([3, null, null]);
+  const findBox = (y: number, ms: number) => hitTest({ trace, rows, layout }, { y, ns: ms * 1e6, toleranceNs: 0 });
+  expect([findBox(75, 40)?.span, findBox(75, 65), findBox(65, 40)]).toEqual([3, null, null]);
 });
 
 test('draws grouped calls at one height, and replaces the group with its members when expanded', () => {

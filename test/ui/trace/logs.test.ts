@@ -19,7 +19,7 @@ const streams = [
 
 test.each([
   [
-    'Loki',
+    'a Loki response',
     JSON.stringify({ status: 'success', data: { resultType: 'streams', result: streams } }),
     [
       [toTimestampNs(5n), 'first'],

@@ -5,7 +5,10 @@ import { type SearchFunction, findNextTrace, findPreviousTrace } from '../../../
 const root = { service: 'shop', name: 'Order', startNs: 1_800_000_000_000_000_000n };
 
 /** Creates a fake node with one trace for each start time, which also serves as the trace ID. */
-function createFakeNode(starts: readonly bigint[]): { readonly search: SearchFunction; readonly asked: () => number } {
+function createFakeNode(starts: readonly bigint[]): {
+  readonly search: SearchFunction;
+  readonly getSearchCount: () => number;
+} {
   let searchCount = 0;
   const search: SearchFunction = async ({ from, to, limit }) => {
     searchCount += 1;

@@ -134,7 +134,7 @@ test('treats calls to different servers as different operations, and shows their
   expect(trace.operationCount).toBe(5);
 });
 
-test('chooses the earliest root as the main root, or the longest span if there are only orphans', () => {
+test('chooses the earliest root as the main root, or else the longest orphan', () => {
   expect(findMainRoot(createTrace({ id: 1, from: 5, to: 90 }, { id: 2, from: 0, to: 9 }))).toBe(1);
   const orphans = createTrace({ id: 1, parent: 8, from: 5, to: 90 }, { id: 2, parent: 9, from: 0, to: 9 });
   expect(findMainRoot(orphans)).toBe(0);
