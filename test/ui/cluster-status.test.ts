@@ -1,17 +1,23 @@
 /** Tests the cluster view: quorum calculations, failure scenarios, the timeline and the headline. */
 import { describe, expect, test } from 'vitest';
 import type { Cluster, Member } from '../../ui/cluster-status.ts';
-import { gapsIn, happenings, ledBy, type Past, presenceOf } from '../../ui/views/cluster/past.ts';
-import { effectOf, outlook } from '../../ui/views/cluster/what-if.ts';
 import {
-  goneNow,
-  lagText,
-  notesOf,
-  roleText,
-  stateOf,
-  withNewDisk,
-  withoutLeft,
-} from '../../ui/views/cluster/words.ts';
+  getLeaderlessIntervals,
+  listClusterEvents,
+  getLeaderIntervals,
+  type ClusterHistory,
+  getConnectedIntervals,
+} from '../../ui/views/cluster/cluster-history.ts';
+import { describeFailureImpact, evaluateQuorum } from '../../ui/views/cluster/failure-impact.ts';
+import {
+  getUnavailableNodes,
+  describeLag,
+  getClusterNotes,
+  describeRole,
+  describeCluster,
+  getWipedVoters,
+  excludeRemovedMembers,
+} from '../../ui/views/cluster/cluster-summary.ts';
 
 const threeVoters = [['n1', 'n2', 'n3']];
 const fiveVoters = [['n1', 'n2', 'n3', 'n4', 'n5']];
@@ -38,14 +44,17 @@ describe('quorum', () => {
     [jointVoters, ['n1', 'n3'], false, 0, 1],
     [[], [], false, 0, 0],
   ])('is computed for voters %j with %j down', (voterSets, down, hasMajority, spare, missing) => {
-    expect(outlook(voterSets, new Set(down))).toMatchObject({ hasMajority, spare, missing });
+    expect(evaluateQuorum(voterSets, new Set(down))).toMatchObject({ hasMajority, spare, missing });
   });
 });
 
 describe('what-if analysis', () => {
   const describeOutage = (down: readonly string[], mode: 'cp' | 'ap' = 'cp', voterSets = threeVoters): string => {
-    const { isFine, writes, reads, help } = effectOf({ voterSets, mode, leader: 'n2' }, new Set(down));
-    return [isFine ? 'fine' : 'not fine', writes, reads, help].join('\n');
+    const { isHealthy, writes, reads, remedy } = describeFailureImpact(
+      { voterSets, mode, leader: 'n2' },
+      new Set(down),
+    );
+    return [isHealthy ? 'fine' : 'not fine', writes, reads, remedy].join('\n');
   };
 
   test('describes the loss of the leader', () => {
@@ -98,7 +107,7 @@ describe('what-if analysis', () => {
   });
 });
 
-const history: Past = {
+const history: ClusterHistory = {
   sinceMs: 1_000,
   toMs: 20_000,
   stepMs: 1_000,
@@ -117,28 +126,28 @@ const history: Past = {
 
 describe('timeline', () => {
   test("ends a leader's interval at its last known activity", () => {
-    expect(ledBy('n1', history, null)).toEqual([
+    expect(getLeaderIntervals('n1', history, null)).toEqual([
       { fromMs: 2_000, toMs: 8_588 },
       { fromMs: 12_000, toMs: 20_000 },
     ]);
-    expect(ledBy('n1', history, 500).at(-1)).toEqual({ fromMs: 12_000, toMs: 19_500 });
-    expect(gapsIn(history, 500)).toEqual([
+    expect(getLeaderIntervals('n1', history, 500).at(-1)).toEqual({ fromMs: 12_000, toMs: 19_500 });
+    expect(getLeaderlessIntervals(history, 500)).toEqual([
       { fromMs: 8_588, toMs: 9_000 },
       { fromMs: 19_500, toMs: 20_000 },
     ]);
   });
 
   test("derives a node's uptime intervals from connection events", () => {
-    expect(presenceOf('n1', history, true)).toEqual([
+    expect(getConnectedIntervals('n1', history, true)).toEqual([
       { fromMs: 1_000, toMs: 8_700 },
       { fromMs: 11_000, toMs: 20_000 },
     ]);
-    expect(presenceOf('n2', history, true)).toEqual([{ fromMs: 1_000, toMs: 20_000 }]);
-    expect(presenceOf('n3', history, false)).toEqual([]);
+    expect(getConnectedIntervals('n2', history, true)).toEqual([{ fromMs: 1_000, toMs: 20_000 }]);
+    expect(getConnectedIntervals('n3', history, false)).toEqual([]);
   });
 
   test("merges a leader's failure and the election into one event, and lists the newest first", () => {
-    expect(happenings(history, 'n3', 'cp').map(({ text }) => text)).toMatchInlineSnapshot(`
+    expect(listClusterEvents(history, 'n3', 'cp').map(({ text }) => text)).toMatchInlineSnapshot(`
       [
         "n4 joins, and copies the log.",
         "n2 handed over to n1, as it was asked to. 9 ms without an acknowledgement.",
@@ -150,7 +159,7 @@ describe('timeline', () => {
 
   test('merges them even if the election was recorded before the failure', () => {
     const reordered = history.changes.map((change) => (change.to === 'down' ? { ...change, atMs: 9_013 } : change));
-    const events = happenings({ ...history, changes: reordered }, 'n3', 'cp').map(({ text }) => text);
+    const events = listClusterEvents({ ...history, changes: reordered }, 'n3', 'cp').map(({ text }) => text);
     expect(events.at(-1)).toBe('n1 was gone, and n2 was elected. 412 ms without an acknowledgement.');
   });
 });
@@ -229,15 +238,15 @@ test.each([
     'n2 leads since 14:02:11. An export is acknowledged when the node that took it has it on disk. Only there right now: n2 800 KB, the oldest 14.1 s.',
   ],
 ])("summarizes the cluster's state in the headline, case %#", (status, expected) => {
-  const { text, outlook: detail } = stateOf(status, '14:02:11');
+  const { text, outlook: detail } = describeCluster(status, '14:02:11');
   expect(`${text} ${detail}`).toBe(expected);
 });
 
 test("formats a member's replication lag", () => {
-  expect(lagText(createMember('n1'), 100)).toBe('up to date');
-  expect(lagText(createMember('n1', { behind: 24, behindMs: 38 }), 124)).toBe('24 behind, 38 ms');
-  expect(lagText(createMember('n1', { connected: false, lastIndex: 90 }), 100)).toBe('10 behind');
-  expect(lagText(createMember('n1', { behind: null }), 100)).toBe('');
+  expect(describeLag(createMember('n1'), 100)).toBe('up to date');
+  expect(describeLag(createMember('n1', { behind: 24, behindMs: 38 }), 124)).toBe('24 behind, 38 ms');
+  expect(describeLag(createMember('n1', { connected: false, lastIndex: 90 }), 100)).toBe('10 behind');
+  expect(describeLag(createMember('n1', { behind: null }), 100)).toBe('');
 });
 
 test('hides a removed node from the members, and advises stopping it', () => {
@@ -248,8 +257,8 @@ test('hides a removed node from the members, and advises stopping it', () => {
       { id: 'n6', peer: 'm6:4319' },
     ],
   });
-  expect(withoutLeft(status).members.map(({ id }) => id)).toEqual(['n1']);
-  expect(notesOf(status)).toEqual([
+  expect(excludeRemovedMembers(status).members.map(({ id }) => id)).toEqual(['n1']);
+  expect(getClusterNotes(status)).toEqual([
     'n5 does not belong to the cluster any more: stop it, and delete its data.',
     'n6 at m6:4319 waits to be added: `quorate cluster add n6`',
   ]);
@@ -258,17 +267,21 @@ test('hides a removed node from the members, and advises stopping it', () => {
 test('keeps a node that lost its disk as a member, but does not count its vote', () => {
   const wiped = createMember('n1', { voter: false });
   const status = createStatus({ leader: null, members: [wiped, createMember('n2', down), createMember('n3')] });
-  expect(withoutLeft(status).members).toHaveLength(3);
-  expect(roleText(wiped, status)).toBe('has a new disk');
-  expect(stateOf(status, null).text).toBe('1 of 3 voters is here, and 2 are needed.');
-  expect(notesOf({ ...status, applicants: [{ id: 'n1', peer: 'm1:4319' }] })).toEqual([
+  expect(excludeRemovedMembers(status).members).toHaveLength(3);
+  expect(describeRole(wiped, status)).toBe('has a new disk');
+  expect(describeCluster(status, null).text).toBe('1 of 3 voters is here, and 2 are needed.');
+  expect(getClusterNotes({ ...status, applicants: [{ id: 'n1', peer: 'm1:4319' }] })).toEqual([
     'n1 has lost its data. The others give it all again, as soon as a majority is there.',
   ]);
-  expect(effectOf(status, goneNow(status), withNewDisk(status)).help).toMatch(/^Start n2 again/);
+  expect(describeFailureImpact(status, getUnavailableNodes(status), getWipedVoters(status)).remedy).toMatch(
+    /^Start n2 again/,
+  );
 });
 
 test('warns about an election only if it does not finish', () => {
   const waiting = { ready: false, waiting: 'no leader: start the missing nodes', leader: null };
-  expect(notesOf(createStatus({ ...waiting, stalledMs: 400 }))).toEqual([]);
-  expect(notesOf(createStatus({ ...waiting, stalledMs: 4_000 }))).toEqual(['No leader: start the missing nodes.']);
+  expect(getClusterNotes(createStatus({ ...waiting, stalledMs: 400 }))).toEqual([]);
+  expect(getClusterNotes(createStatus({ ...waiting, stalledMs: 4_000 }))).toEqual([
+    'No leader: start the missing nodes.',
+  ]);
 });

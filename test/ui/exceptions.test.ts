@@ -2,7 +2,12 @@
 import { expect, test } from 'vitest';
 import { parseQuery } from '../../src/query/language/parse-query.ts';
 import { parseTraceql } from '../../src/query/traceql/parse.ts';
-import { exceptionsIn, metricsFor, type MetricAnswer, queryFor } from '../../ui/views/exceptions/ask-exceptions.ts';
+import {
+  groupExceptions,
+  buildMetricsQueries,
+  type MetricsResponse,
+  buildExceptionQuery,
+} from '../../ui/views/exceptions/fetch-exceptions.ts';
 
 const stepMs = 60_000;
 const toLabels = (...texts: readonly string[]) => texts.map((stringValue) => ({ value: { stringValue } }));
@@ -10,7 +15,7 @@ const toSamples = (...counts: readonly number[]) =>
   counts.map((value, index) => ({ timestampMs: String((index + 1) * stepMs), ...(value === 0 ? {} : { value }) }));
 
 test('gives each row its most frequent message, and its first and last occurrence', () => {
-  const occurrences: MetricAnswer = {
+  const occurrences: MetricsResponse = {
     series: [
       { labels: toLabels('search', 'Timeout'), samples: toSamples(0, 1, 0, 0) },
       { labels: toLabels('payments', 'Timeout'), samples: toSamples(0, 2, 0, 3, 0) },
@@ -18,7 +23,7 @@ test('gives each row its most frequent message, and its first and last occurrenc
       { labels: toLabels('payments', 'Gone'), samples: toSamples(0, 0) },
     ],
   };
-  const messages: MetricAnswer = {
+  const messages: MetricsResponse = {
     series: [
       { labels: toLabels('payments', 'Timeout', 'after 2 s'), value: 1 },
       { labels: toLabels('payments', 'Timeout', 'after 1 s'), value: 4 },
@@ -26,7 +31,7 @@ test('gives each row its most frequent message, and its first and last occurrenc
       { labels: toLabels('payments', 'nil', 'no money'), value: 4 },
     ],
   };
-  const rows = exceptionsIn(occurrences, messages, stepMs);
+  const rows = groupExceptions(occurrences, messages, stepMs);
   expect(rows).toMatchObject([
     {
       service: 'payments',
@@ -40,7 +45,7 @@ test('gives each row its most frequent message, and its first and last occurrenc
     { service: 'payments', type: null, message: 'no money', otherMessages: 0, total: 4, firstMs: 0, lastMs: 60_000 },
     { service: 'search', type: 'Timeout', message: null, otherMessages: 0, total: 1 },
   ]);
-  expect(rows.map((row) => queryFor(row))).toEqual([
+  expect(rows.map((row) => buildExceptionQuery(row))).toEqual([
     'service:payments exception.type=Timeout',
     'service:payments exception.message=*',
     'service:search exception.type=Timeout',
@@ -60,8 +65,12 @@ test.each(['cart', '<img src=x onerror=alert(1)>', 'سلة', '', 'a"b\\', 'line\
       firstMs: 0,
       lastMs: 0,
     };
-    for (const query of [queryFor(row), queryFor(row, name), queryFor({ ...row, type: null })])
+    for (const query of [
+      buildExceptionQuery(row),
+      buildExceptionQuery(row, name),
+      buildExceptionQuery({ ...row, type: null }),
+    ])
       expect(() => parseQuery(`${query} last:1h`)).not.toThrow();
-    for (const query of Object.values(metricsFor(name))) expect(() => parseTraceql(query)).not.toThrow();
+    for (const query of Object.values(buildMetricsQueries(name))) expect(() => parseTraceql(query)).not.toThrow();
   },
 );

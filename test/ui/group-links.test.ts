@@ -1,7 +1,7 @@
 /** Tests links to the group-by table, which preserve the query and the time range. */
 import { expect, test } from 'vitest';
 import { buildSimilarSpansLink } from '../../ui/trace/similar-spans-link.ts';
-import { groupsLink, keyIn } from '../../ui/views/groups/group-link.ts';
+import { buildGroupsLink, parseConditionKey } from '../../ui/views/groups/group-link.ts';
 
 const nowMs = 1_797_908_928_407;
 const defaults = { order: 'newest' as const, columns: '', q: '', from: null, to: null, over: null, upTo: null };
@@ -14,7 +14,7 @@ test.each([
   ['error', null],
   ['-tenant.id=*', null],
 ])('extracts the attribute key, if any, from %s', (condition, key) => {
-  expect(keyIn(condition)).toBe(key);
+  expect(parseConditionKey(condition)).toBe(key);
 });
 
 test.each([
@@ -26,7 +26,7 @@ test.each([
     `by=host&from=${nowMs}000000&to=${nowMs}000009&over=200`,
   ],
 ])('builds the link for %j', (overrides, link) => {
-  expect(groupsLink('host', { ...defaults, ...overrides }, nowMs)).toBe(`/ui/groups?${link}`);
+  expect(buildGroupsLink('host', { ...defaults, ...overrides }, nowMs)).toBe(`/ui/groups?${link}`);
 });
 
 test("links to spans of the same operation around the span's start time", () => {

@@ -66,7 +66,7 @@ class SiblingGrouper {
   }
 
   /** Returns the entries for the children of a span, or for the roots if `span` is `none`, in start order. */
-  below(span: number): RowEntry[] {
+  groupChildren(span: number): RowEntry[] {
     const { isGrouped, visible } = this.#expansion;
     const { operation } = this.#trace;
     const count = this.#countByOperation;
@@ -130,7 +130,7 @@ export function buildRows(trace: Trace, expansion: ExpansionState): Rows {
   const gaps = new Map<number, Gap>();
   /** Returns the children of a span and the gaps between them, in start order. */
   const getChildEntries = (parentSpan: number): readonly RowEntry[] => {
-    const calls = grouper.below(parentSpan);
+    const calls = grouper.groupChildren(parentSpan);
     const spanGaps = gapsBySpan.get(parentSpan);
     if (spanGaps === undefined) return calls;
     const getStartNs = ({ from: memberIndex, gap }: RowEntry): number =>
@@ -195,13 +195,13 @@ export function computeInitialExpansion(
       candidates.push({ span, weight: descendantNs + ((descendantErrors[span] as number) > 0 ? lengthNs / 20 : 0) });
     }
   };
-  addCandidates(grouper.below(none));
+  addCandidates(grouper.groupChildren(none));
   while (candidates.length > 0 && rows < initialRowBudget) {
     let best = 0;
     for (let index = 1; index < candidates.length; index += 1)
       if ((candidates[index]?.weight ?? 0) > (candidates[best]?.weight ?? 0)) best = index;
     const [{ span } = { span: none }] = candidates.splice(best, 1);
-    const children = grouper.below(span);
+    const children = grouper.groupChildren(span);
     // The root is always expanded.
     if (rows + children.length > initialRowBudget && rows > 1) continue;
     open[span] = 1;
@@ -257,7 +257,7 @@ export function expandToSpan(trace: Trace, expansion: ExpansionState, span: numb
     const parentSpan = trace.parent[ancestor] as number;
     if (parentSpan !== none) open[parentSpan] = 1;
     const entry = grouper
-      .below(parentSpan)
+      .groupChildren(parentSpan)
       .find(({ from, size }) => sliceIncludes(grouper.members, from, size, ancestor));
     if (entry !== undefined && entry.size > 1) openGroups.add(grouper.members[entry.from] as number);
   }

@@ -78,7 +78,7 @@ const decodeAttributes = (message: Message): Attribute[] =>
     return {
       key: getString(attribute, 'key'),
       value: formatAnyValue(value),
-      isText: value?.['stringValue'] !== undefined,
+      isString: value?.['stringValue'] !== undefined,
     };
   });
 

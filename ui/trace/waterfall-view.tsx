@@ -29,7 +29,7 @@ export function WaterfallView({ state, leave }: VisualizationProps) {
   const waterfall = useRef<Waterfall | null>(null);
 
   useEffect(() => {
-    const refs = { scroller, tall: spacer, names, bars, ruler, minimap };
+    const refs = { scroller, spacer, names, bars, ruler, minimap };
     const elements = Object.fromEntries(Object.entries(refs).map(([name, { current }]) => [name, current]));
     const instance = new Waterfall(elements as unknown as WaterfallElements);
     waterfall.current = instance;

@@ -3,21 +3,26 @@ import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { none, type Trace } from '../../../ui/trace/trace.ts';
 import { computeCriticalPath } from '../../../ui/trace/critical-path.ts';
-import { billOf, type Line, type Side, worthReading } from '../../../ui/views/compare/bill.ts';
-import { commonLength, surroundingsOf } from '../../../ui/views/compare/place.ts';
-import { differenceSentence } from '../../../ui/views/compare/words.ts';
+import {
+  computeBreakdown,
+  type BreakdownLine,
+  type ComparedTrace,
+  countSignificantLines,
+} from '../../../ui/views/compare/latency-breakdown.ts';
+import { computeCommonLengthNs, buildCallContext } from '../../../ui/views/compare/call-context.ts';
+import { describeDifference } from '../../../ui/views/compare/comparison-summary.ts';
 import { type SpanSpec, createTrace } from '../trace/fixtures.ts';
 
-const toSide = (trace: Trace): Side => ({ trace, path: computeCriticalPath(trace) });
-const createSide = (...spans: SpanSpec[]): Side => toSide(createTrace(...spans));
+const toSide = (trace: Trace): ComparedTrace => ({ trace, path: computeCriticalPath(trace) });
+const createSide = (...spans: SpanSpec[]): ComparedTrace => toSide(createTrace(...spans));
 const root = { id: 1, from: 0, service: 'shop', name: 'Order' };
 const query = { service: 'db', name: 'SELECT' };
-const summarize = ({ service, name, caller, a, b, moreNs }: Line): unknown[] => [
+const summarize = ({ service, name, caller, a, b, deltaNs }: BreakdownLine): unknown[] => [
   `${service} ${name}`,
   caller,
   a.calls,
   b.calls,
-  moreNs / 1e6,
+  deltaNs / 1e6,
 ];
 
 const slow = createSide(
@@ -29,7 +34,7 @@ const slow = createSide(
 const fast = createSide({ ...root, to: 30, name: 'Order again' }, { ...query, id: 2, parent: 1, from: 5, to: 15 });
 
 test('merges repeated calls into one line, and includes calls that only one trace has', () => {
-  expect(billOf(slow, fast).map(summarize)).toEqual([
+  expect(computeBreakdown(slow, fast).map(summarize)).toEqual([
     ['db SELECT', 'Order', 2, 1, 60],
     ['mail Send', 'Order', 1, 0, 15],
     // The roots are always matched, even if their names differ.
@@ -44,8 +49,8 @@ test('separates the same call by caller', () => {
     { ...query, id: 3, parent: 2, from: 0, to: 10 },
     { ...query, id: 4, parent: 1, from: 20, to: 45 },
   );
-  const lines = billOf(twoCallers, createSide({ ...root, to: 1 })).filter(({ name }) => name === 'SELECT');
-  expect(lines.map(({ caller, moreNs }) => [caller, moreNs / 1e6])).toEqual([
+  const lines = computeBreakdown(twoCallers, createSide({ ...root, to: 1 })).filter(({ name }) => name === 'SELECT');
+  expect(lines.map(({ caller, deltaNs }) => [caller, deltaNs / 1e6])).toEqual([
     ['Order', 25],
     ['Cart', 10],
   ]);
@@ -60,8 +65,8 @@ test('separates calls to different servers', () => {
     ...call(3, 80, 'bureau.example'),
     from: 10,
   });
-  const lines = billOf(calls, createSide({ ...root, to: 20 }, call(2, 5, 'customers')));
-  expect(lines.map(({ name, moreNs }) => [name, moreNs / 1e6])).toEqual([
+  const lines = computeBreakdown(calls, createSide({ ...root, to: 20 }, call(2, 5, 'customers')));
+  expect(lines.map(({ name, deltaNs }) => [name, deltaNs / 1e6])).toEqual([
     ['GET → bureau.example', 70],
     ['Order', 0],
     ['GET → customers', 0],
@@ -80,15 +85,15 @@ test('sums to the total difference for arbitrary traces', () => {
     .map(([to, specs]) => createSide({ ...root, to }, ...specs.map((spec, index) => ({ ...spec, id: index + 2 }))));
   fc.assert(
     fc.property(trace, trace, (a, b) => {
-      const duration = (side: Side): number => side.trace.durationNs[side.path.root] ?? 0;
-      const lines = billOf(a, b);
-      expect(lines.reduce((sum, { moreNs }) => sum + moreNs, 0)).toBe(duration(a) - duration(b));
+      const duration = (side: ComparedTrace): number => side.trace.durationNs[side.path.root] ?? 0;
+      const lines = computeBreakdown(a, b);
+      expect(lines.reduce((sum, { deltaNs }) => sum + deltaNs, 0)).toBe(duration(a) - duration(b));
       for (const line of lines)
         for (const [side, part] of [
           [a, line.a],
           [b, line.b],
         ] as const) {
-          const { rows, cursor } = surroundingsOf(side, part);
+          const { rows, cursor } = buildCallContext(side, part);
           expect(rows.parent[0]).toBe(none);
           expect(cursor === none).toBe(part.calls === 0);
         }
@@ -97,20 +102,21 @@ test('sums to the total difference for arbitrary traces', () => {
 });
 
 test('collapses insignificant lines into one', () => {
-  const lines = (...differences: number[]): Line[] => differences.map((moreNs) => ({ moreNs }) as Line);
-  expect(worthReading(lines(1_000, -500, 19, 3))).toBe(2);
-  expect(worthReading(lines(1_000, -500, 19))).toBe(3);
-  expect(worthReading(lines(0, 0, 0))).toBe(3);
-  expect(worthReading([])).toBe(0);
+  const lines = (...differences: number[]): BreakdownLine[] =>
+    differences.map((deltaNs) => ({ deltaNs }) as BreakdownLine);
+  expect(countSignificantLines(lines(1_000, -500, 19, 3))).toBe(2);
+  expect(countSignificantLines(lines(1_000, -500, 19))).toBe(3);
+  expect(countSignificantLines(lines(0, 0, 0))).toBe(3);
+  expect(countSignificantLines([])).toBe(0);
 });
 
 test('aligns the context of a call in both traces, and shows the caller where the call is missing', () => {
-  const [selects, mail] = billOf(slow, fast) as [Line, Line];
-  const slowContext = surroundingsOf(slow, selects.a);
+  const [selects, mail] = computeBreakdown(slow, fast) as [BreakdownLine, BreakdownLine];
+  const slowContext = buildCallContext(slow, selects.a);
   expect(slowContext.rows.span).toEqual([0, 1, 2, 3]);
   // The cursor is on the longer of the two calls.
   expect([slowContext.cursor, slowContext.lengthNs]).toEqual([2, 100e6]);
-  const missing = surroundingsOf(fast, mail.b);
+  const missing = buildCallContext(fast, mail.b);
   expect([missing.rows.span, missing.cursor]).toEqual([[0, 1], none]);
   // The context of a deeply nested call starts at its caller.
   const deep = createSide(
@@ -118,7 +124,7 @@ test('aligns the context of a call in both traces, and shows the caller where th
     { id: 2, parent: 1, from: 40, to: 80 },
     { ...query, id: 3, parent: 2, from: 50, to: 80 },
   );
-  const { trace, rows } = surroundingsOf(deep, { ns: 0, calls: 1, span: 2 });
+  const { trace, rows } = buildCallContext(deep, { ns: 0, calls: 1, span: 2 });
   expect([rows.span, rows.depth, rows.parent]).toEqual([
     [1, 2],
     [0, 1],
@@ -129,19 +135,19 @@ test('aligns the context of a call in both traces, and shows the caller where th
 
 test('fits the time scale to the call, even if one trace lacks it', () => {
   expect(
-    commonLength([
+    computeCommonLengthNs([
       { cursor: 1, lengthNs: 50 },
       { cursor: 2, lengthNs: 9_000 },
     ]),
   ).toBe(9_000);
   expect(
-    commonLength([
+    computeCommonLengthNs([
       { cursor: 1, lengthNs: 50 },
       { cursor: none, lengthNs: 200 },
     ]),
   ).toBe(200);
   expect(
-    commonLength([
+    computeCommonLengthNs([
       { cursor: none, lengthNs: 9_000 },
       { cursor: 1, lengthNs: 50 },
     ]),
@@ -149,9 +155,9 @@ test('fits the time scale to the call, even if one trace lacks it', () => {
 });
 
 test('states which trace took longer', () => {
-  expect(differenceSentence(slow, fast, null)).toBe('A took 70.0 ms longer than B.');
-  expect(differenceSentence(fast, slow, 1_190)).toBe(
+  expect(describeDifference(slow, fast, null)).toBe('A took 70.0 ms longer than B.');
+  expect(describeDifference(fast, slow, 1_190)).toBe(
     'A took 70.0 ms less than B, the median of 1,190 that succeeded around that time.',
   );
-  expect(differenceSentence(slow, slow, null)).toBe('A took as long as B: 100 ms.');
+  expect(describeDifference(slow, slow, null)).toBe('A took as long as B: 100 ms.');
 });

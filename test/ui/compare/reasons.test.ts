@@ -1,7 +1,7 @@
 /** Tests how the comparison view finds the attributes that distinguish a slow trace from another trace. */
 import { expect, test } from 'vitest';
 import { decodeSpanDetails } from '../../../ui/trace/span-details.ts';
-import { attributeIn, differingAttributes, reasonsFor } from '../../../ui/views/compare/reasons.ts';
+import { parseAttributeCondition, diffAttributes, findReasons } from '../../../ui/views/compare/reasons.ts';
 import { createColumns } from '../trace/fixtures.ts';
 
 const createDifference = (condition: string | null, inside = 29, outside = 2, also: string[] = []) => ({
@@ -19,7 +19,7 @@ test('reports only conditions that the slow trace has, the other lacks, and slow
   ];
   const findInSlow = async (text: string) => new Set(text === 'pool=7' ? [] : ['loans']);
   const findInOther = async (text: string) => new Set(text === 'region=eu' ? ['loans'] : []);
-  expect(await reasonsFor({ inside: 49, outside: 60, differences }, findInSlow, findInOther)).toEqual([
+  expect(await findReasons({ inside: 49, outside: 60, differences }, findInSlow, findInOther)).toEqual([
     { condition: 'tenant.id="delta savings"', query: 'only pool=7', inside: 29, outside: 2, service: 'loans' },
   ]);
 });
@@ -34,7 +34,7 @@ test.each([
   ['retries>=2', null],
   ['error', null],
 ])('extracts the attribute, if any, from %s', (condition, attribute) => {
-  expect(attributeIn(condition)).toBe(attribute);
+  expect(parseAttributeCondition(condition)).toBe(attribute);
 });
 
 test('lists differing attributes, including those that one trace lacks', () => {
@@ -43,7 +43,7 @@ test('lists differing attributes, including those that one trace lacks', () => {
     { tenant: 'kestrel', size: 3, same: 1 },
     { tenant: 'wren', same: 1 },
   ].map((attributes) => decodeSpanDetails(createColumns([{ ...span, attributes }]), 0));
-  expect(a !== undefined && b !== undefined && differingAttributes(a, b)).toEqual([
+  expect(a !== undefined && b !== undefined && diffAttributes(a, b)).toEqual([
     { key: 'size', a: '3', b: null },
     { key: 'tenant', a: 'kestrel', b: 'wren' },
   ]);

@@ -1,6 +1,6 @@
 /** Tests which failing edge the map's headline reports. */
 import { expect, test } from 'vitest';
-import { worstOf } from '../../../ui/views/map/alarm.ts';
+import { findWorstEdge } from '../../../ui/views/map/edge-severity.ts';
 
 test('ranks many failures above a single failed call, despite its higher rate', () => {
   const [single, many, healthy] = [
@@ -8,7 +8,7 @@ test('ranks many failures above a single failed call, despite its higher rate', 
     { errors: 450, calls: 5_000 },
     { errors: 0, calls: 90_000 },
   ];
-  expect(worstOf([single, many, healthy])).toBe(many);
-  expect(worstOf([single, healthy])).toBe(single);
-  expect(worstOf([healthy])).toBeNull();
+  expect(findWorstEdge([single, many, healthy])).toBe(many);
+  expect(findWorstEdge([single, healthy])).toBe(single);
+  expect(findWorstEdge([healthy])).toBeNull();
 });

@@ -1,15 +1,15 @@
 /** Tests the layout of service maps of all sizes. */
 import { describe, expect, test } from 'vitest';
-import { placed, type PlacedMap } from '../../../ui/views/map/layout.ts';
-import { scrollAfter, startScale } from '../../../ui/views/map/viewport.ts';
-import { wordsOn } from '../../../ui/views/map/words-on-lines.ts';
+import { layOutMap, type PlacedMap } from '../../../ui/views/map/layout.ts';
+import { getScrollAfterZoom, getInitialScale } from '../../../ui/views/map/viewport.ts';
+import { placeEdgeLabels } from '../../../ui/views/map/edge-labels.ts';
 import { createLargeMap, parseTestMap } from './fixtures.ts';
 
 const shop = parseTestMap('web>cart:5 web>pay:2 app>pay:1 cart>db:9 pay>bank:2 bank>audit:1');
 
 test('places callers on the left, even with cycles and names such as __proto__', () => {
   const { nodes, edges } = parseTestMap('__proto__>constructor constructor>toString toString>__proto__ a>constructor');
-  const map = placed(nodes, edges);
+  const map = layOutMap(nodes, edges);
   const x = new Map(map.nodes.map((node) => [node.name, node.x]));
   expect(x.get('a')).toBeLessThan(x.get('constructor') ?? 0);
   expect(map.edges).toHaveLength(4);
@@ -17,13 +17,13 @@ test('places callers on the left, even with cycles and names such as __proto__',
 });
 
 test('places callers above their callees on a narrow screen', () => {
-  const map = placed(shop.nodes, shop.edges, true);
+  const map = layOutMap(shop.nodes, shop.edges, true);
   const y = new Map(map.nodes.map((node) => [node.name, node.y]));
   for (const { from, to, points } of map.edges) {
     expect(y.get(from)).toBeLessThan(y.get(to) ?? 0);
     expect(points[0]?.y).toBeLessThan(points.at(-1)?.y ?? 0);
   }
-  expect(map.width).toBeLessThan(placed(shop.nodes, shop.edges).width);
+  expect(map.width).toBeLessThan(layOutMap(shop.nodes, shop.edges).width);
 });
 
 const hub = parseTestMap(Array.from({ length: 150 }, (_, index) => `hub>s${index}`).join(' '));
@@ -55,7 +55,7 @@ describe.each([
   ['a hub that calls 150 services', hub],
 ])('%s', (_, map) => {
   test.each([false, true])('draws every node and edge without overlaps (narrow screen: %s)', (isNarrow) => {
-    const layout = placed(map.nodes, map.edges, isNarrow);
+    const layout = layOutMap(map.nodes, map.edges, isNarrow);
     expect(layout.nodes).toHaveLength(map.nodes.length);
     expect(layout.edges).toHaveLength(map.edges.length);
     expect(findOverlaps(layout)).toEqual([]);
@@ -64,29 +64,30 @@ describe.each([
 
 test('keeps a map of 100 services readable on about one screen', () => {
   const map = createLargeMap(100);
-  const layout = placed(map.nodes, map.edges);
+  const layout = layOutMap(map.nodes, map.edges);
   const screen = { width: 1_412, height: 700 };
-  const scale = startScale(layout, screen);
+  const scale = getInitialScale(layout, screen);
   expect(scale).toBeGreaterThanOrEqual(0.75);
   expect(layout.width * scale).toBeLessThan(1.2 * screen.width);
   expect(layout.height * scale).toBeLessThan(1.5 * screen.height);
 });
 
 test('keeps the point under the pointer fixed while zooming', () => {
-  expect(scrollAfter(100, 50, 2)).toBe(250);
-  expect(scrollAfter(250, 50, 0.5)).toBe(100);
+  expect(getScrollAfterZoom(100, 50, 2)).toBe(250);
+  expect(getScrollAfterZoom(250, 50, 0.5)).toBe(100);
 });
 
 test("labels only the selected service's edges on a large map, or else the failing ones", () => {
   const { nodes, edges } = parseTestMap(
     `a>s0:100/90 b>s0:100/20 c>s1:1000/2 ${Array.from({ length: 80 }, (_, index) => `hub>s${index}`).join(' ')}`,
   );
-  const layout = placed(nodes, edges);
+  const layout = layOutMap(nodes, edges);
   expect(layout.isDetailed).toBe(false);
-  const getLabeledCallers = (...args: Parameters<typeof wordsOn>) => wordsOn(...args).map(({ edge }) => edge.from);
+  const getLabeledCallers = (...args: Parameters<typeof placeEdgeLabels>) =>
+    placeEdgeLabels(...args).map(({ edge }) => edge.from);
   expect(getLabeledCallers(layout, null)).toEqual(['a']);
   expect(getLabeledCallers(layout, { name: 's0' }).toSorted()).toEqual(['a', 'b', 'hub']);
   expect(getLabeledCallers(layout, { from: 'c', to: 's1', pivot: 'to' })).toEqual(['c']);
-  const positions = wordsOn(layout, { name: 'hub' }).map(({ x, y }) => `${x} ${y}`);
+  const positions = placeEdgeLabels(layout, { name: 'hub' }).map(({ x, y }) => `${x} ${y}`);
   expect(new Set(positions).size).toBe(80);
 });

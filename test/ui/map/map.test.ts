@@ -2,12 +2,12 @@
 import type { MapNode } from '../../../src/common/http-answers.ts';
 import { expect, test } from 'vitest';
 import { parseQuery } from '../../../src/query/language/parse-query.ts';
-import { alarm, alarmColour } from '../../../ui/views/map/alarm.ts';
-import { found } from '../../../ui/views/map/find-service.ts';
-import { placed } from '../../../ui/views/map/layout.ts';
-import { around, busiest, partOf } from '../../../ui/views/map/surroundings.ts';
-import { queryOver } from '../../../ui/views/map/traces-over.ts';
-import { type Spot, walk } from '../../../ui/views/map/walk.ts';
+import { getEdgeSeverity, getEdgeColor } from '../../../ui/views/map/edge-severity.ts';
+import { findServices } from '../../../ui/views/map/find-service.ts';
+import { layOutMap } from '../../../ui/views/map/layout.ts';
+import { getNeighborhood, findBusiestService, selectSubgraph } from '../../../ui/views/map/subgraph.ts';
+import { buildEdgeQuery } from '../../../ui/views/map/edge-query.ts';
+import { type MapSelection, moveSelection } from '../../../ui/views/map/keyboard-navigation.ts';
 import { parseTestMap } from './fixtures.ts';
 
 const shop = parseTestMap('web>cart:5 web>pay:2 app>pay:1 cart>db:9 pay>bank:2 bank>audit:1');
@@ -15,31 +15,34 @@ const getSortedNames = ({ nodes }: { readonly nodes: readonly MapNode[] }): stri
   nodes.map(({ name }) => name).toSorted();
 
 test("selects a service's neighbors within one or two hops, and finds the busiest service", () => {
-  expect(getSortedNames(around(shop, 'pay', 1))).toEqual(['app', 'bank', 'pay', 'web']);
-  expect(getSortedNames(around(shop, 'pay', 2))).toEqual(['app', 'audit', 'bank', 'cart', 'pay', 'web']);
-  expect(getSortedNames(around(shop, 'nobody', 2))).toEqual([]);
+  expect(getSortedNames(getNeighborhood(shop, 'pay', 1))).toEqual(['app', 'bank', 'pay', 'web']);
+  expect(getSortedNames(getNeighborhood(shop, 'pay', 2))).toEqual(['app', 'audit', 'bank', 'cart', 'pay', 'web']);
+  expect(getSortedNames(getNeighborhood(shop, 'nobody', 2))).toEqual([]);
   const nodes = shop.nodes.map((node): MapNode => (node.name === 'db' ? { ...node, kind: 'database' } : node));
-  expect(busiest({ ...shop, nodes })).toBe('cart');
+  expect(findBusiestService({ ...shop, nodes })).toBe('cart');
   expect(
-    busiest({ ...shop, nodes: nodes.map((node) => (node.name === 'web' ? { ...node, otherCalls: 6 } : node)) }),
+    findBusiestService({
+      ...shop,
+      nodes: nodes.map((node) => (node.name === 'web' ? { ...node, otherCalls: 6 } : node)),
+    }),
   ).toBe('web');
-  expect(busiest({ nodes: [], edges: [] })).toBeNull();
+  expect(findBusiestService({ nodes: [], edges: [] })).toBeNull();
   const estimatedEdges = parseTestMap('web>web:9000').edges.map((edge) => ({ ...edge, about: true as const }));
-  expect(busiest({ nodes, edges: [...shop.edges, ...estimatedEdges] })).toBe('cart');
-  expect(busiest({ nodes, edges: estimatedEdges })).toBe('web');
+  expect(findBusiestService({ nodes, edges: [...shop.edges, ...estimatedEdges] })).toBe('cart');
+  expect(findBusiestService({ nodes, edges: estimatedEdges })).toBe('web');
 });
 
 test('shows the whole map when no service is focused, regardless of its size', () => {
   const calls = Array.from({ length: 200 }, (_, index) => `s${index}>s${index + 1} s${index}>db${index}`);
   const map = parseTestMap(calls.join(' '));
-  expect(partOf(map, null, 1)).toEqual({ ...map, at: null });
-  expect(getSortedNames(partOf(map, 's3', 1))).toEqual(['db3', 's2', 's3', 's4']);
+  expect(selectSubgraph(map, null, 1)).toEqual({ ...map, center: null });
+  expect(getSortedNames(selectSubgraph(map, 's3', 1))).toEqual(['db3', 's2', 's3', 's4']);
 });
 
 test('moves along and between edges with the arrow keys', () => {
-  const map = placed(shop.nodes, shop.edges);
-  const move = (start: Spot, ...directions: readonly Parameters<typeof walk>[2][]): Spot =>
-    directions.reduce((current, direction) => walk(map, current, direction), start);
+  const map = layOutMap(shop.nodes, shop.edges);
+  const move = (start: MapSelection, ...directions: readonly Parameters<typeof moveSelection>[2][]): MapSelection =>
+    directions.reduce((current, direction) => moveSelection(map, current, direction), start);
   expect(move({ name: 'web' }, 'right')).toMatchObject({ from: 'web', to: 'cart' });
   expect(move({ name: 'web' }, 'right', 'right', 'right', 'right')).toEqual({ name: 'db' });
   expect(move({ name: 'db' }, 'right')).toEqual({ name: 'db' });
@@ -52,7 +55,7 @@ test('moves along and between edges with the arrow keys', () => {
 });
 
 test('increases the red tint with the error rate, and leaves healthy edges untinted', () => {
-  const getLevel = (errors: number, calls = 10_000): number => alarm({ errors, calls });
+  const getLevel = (errors: number, calls = 10_000): number => getEdgeSeverity({ errors, calls });
   for (const errors of [0, 10, 50, 100]) expect(getLevel(errors)).toBe(0);
   const levels = [200, 400, 800, 2_000].map((errors) => getLevel(errors));
   expect(levels).toEqual([...new Set(levels)].toSorted((a, b) => a - b));
@@ -60,17 +63,17 @@ test('increases the red tint with the error rate, and leaves healthy edges untin
   expect(levels[3]).toBe(1);
   // One failure among a few calls may be due to chance.
   expect(getLevel(1, 40)).toBeLessThan(getLevel(25, 1_000));
-  expect(alarmColour({ errors: 9, calls: 10_000 }, 'bar')).toContain('var(--error) 0%, var(--bar)');
+  expect(getEdgeColor({ errors: 9, calls: 10_000 }, 'bar')).toContain('var(--error) 0%, var(--bar)');
 });
 
 test('finds services by substring, with the best match first', () => {
   const { nodes } = parseTestMap('svc-100>my-svc-10 svc-10-gate>mysvc-10 web>svc-10-gate');
-  const findNames = (text: string) => found(nodes, text).map(({ name }) => name);
+  const findNames = (text: string) => findServices(nodes, text).map(({ name }) => name);
   expect(findNames('SVC-10')).toEqual(['svc-100', 'svc-10-gate', 'my-svc-10', 'mysvc-10']);
   expect(findNames('svc-10-')).toEqual(['svc-10-gate']);
   expect([findNames('nobody'), findNames(' ')]).toEqual([[], []]);
   const databases = nodes.map((node): MapNode => (node.name === 'svc-100' ? { ...node, kind: 'database' } : node));
-  expect(found(databases, 'svc-10')[0]?.name).toBe('svc-10-gate');
+  expect(findServices(databases, 'svc-10')[0]?.name).toBe('svc-10-gate');
 });
 
 test.each(['cart', '<img src=x onerror=alert(1)>', 'سلة', '', 'a"b'])(
@@ -83,7 +86,9 @@ test.each(['cart', '<img src=x onerror=alert(1)>', 'سلة', '', 'a"b'])(
       ])
         for (const isFailed of [false, true])
           expect(() =>
-            parseQuery(`${queryOver(edge, (nodeName) => (nodeName === name ? kind : 'service'), isFailed)} last:1h`),
+            parseQuery(
+              `${buildEdgeQuery(edge, (nodeName) => (nodeName === name ? kind : 'service'), isFailed)} last:1h`,
+            ),
           ).not.toThrow();
   },
 );

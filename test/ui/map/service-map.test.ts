@@ -1,6 +1,6 @@
 /** A busy node may need several requests to build the complete service map. */
 import { expect, test } from 'vitest';
-import { inTurns, type ServiceMap } from '../../../ui/views/map/service-map.ts';
+import { fetchUntilComplete, type ServiceMap } from '../../../ui/views/map/service-map.ts';
 
 const complete: ServiceMap = { nodes: [], edges: [] };
 const partial: ServiceMap = { ...complete, more: true };
@@ -10,7 +10,7 @@ async function fetchWithResponses(
 ): Promise<readonly [partialCount: number, last: ServiceMap]> {
   const remaining = [...responses];
   const partialMaps: ServiceMap[] = [];
-  const last = await inTurns(
+  const last = await fetchUntilComplete(
     async () => remaining.shift() ?? partial,
     (map) => void partialMaps.push(map),
   );

@@ -2,7 +2,7 @@
 import { expect, test } from 'vitest';
 import { buildTrace } from '../../../ui/trace/trace.ts';
 import { summarizeFailure, findFailureCause } from '../../../ui/trace/failure-cause.ts';
-import { failuresSentence } from '../../../ui/views/compare/words.ts';
+import { describeFailures } from '../../../ui/views/compare/comparison-summary.ts';
 import { createColumns, type SpanSpec } from './fixtures.ts';
 
 const analyze = (...spans: readonly SpanSpec[]) => {
@@ -48,10 +48,10 @@ test('states which of two compared traces failed', () => {
   const good = analyze({ ...root, failed: false });
   const bad = analyze(root);
   const recovered = analyze({ ...root, failed: false }, { ...quote, failed: 'no rate' });
-  expect(failuresSentence(good, good)).toBe('');
-  expect(failuresSentence(bad, good)).toBe('A failed: Bad Gateway, in edge POST. ');
-  expect(failuresSentence(bad, recovered)).toBe(
+  expect(describeFailures(good, good)).toBe('');
+  expect(describeFailures(bad, good)).toBe('A failed: Bad Gateway, in edge POST. ');
+  expect(describeFailures(bad, recovered)).toBe(
     'A failed: Bad Gateway, in edge POST. A call in B failed: no rate, in quotes Quote. ',
   );
-  expect(failuresSentence(bad, bad)).toBe('Both failed: Bad Gateway, in edge POST. ');
+  expect(describeFailures(bad, bad)).toBe('Both failed: Bad Gateway, in edge POST. ');
 });

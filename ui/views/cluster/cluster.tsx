@@ -1,4 +1,6 @@
-/** The cluster at work: who leads, what an acknowledgement means now, what happened lately, and what would happen if. */
+/**
+ * The cluster view: the leader, the current durability guarantee, recent events, and a what-if tool for node failures.
+ */
 import './cluster.css';
 import { useEffect, useLayoutEffect, useRef, useState } from 'preact/hooks';
 import { replaceParameters, currentLocation } from '../../router.ts';
@@ -11,68 +13,76 @@ import { InlineCodeText } from '../../shared/inline-code-text.tsx';
 import { useRequest } from '../../shared/use-request.ts';
 import { settings } from '../../settings.ts';
 import { showToast } from '../../shell/clipboard.ts';
-import { Elsewhere } from './elsewhere.tsx';
-import { Members } from './members.tsx';
-import { happenings, type Past } from './past.ts';
-import { PastChart } from './past-chart.tsx';
-import { effectOf } from './what-if.ts';
-import { goneNow, notesOf, stateOf, whyNotLead, withNewDisk, withoutLeft } from './words.ts';
+import { NodeDownBanner } from './node-down-banner.tsx';
+import { MemberList } from './member-list.tsx';
+import { listClusterEvents, type ClusterHistory } from './cluster-history.ts';
+import { HistoryChart } from './history-chart.tsx';
+import { describeFailureImpact } from './failure-impact.ts';
+import {
+  getUnavailableNodes,
+  getClusterNotes,
+  describeCluster,
+  getTransferBlocker,
+  getWipedVoters,
+  excludeRemovedMembers,
+} from './cluster-summary.ts';
 
-/** A killed node is seen to be gone within a second. */
-const closelyMs = 500;
+/** Short enough that a killed node shows as down within a second. */
+const pollIntervalFastMs = 500;
 
-/** A cluster that has trouble makes a long list. */
-const firstShown = 12;
+/** An unstable cluster produces a long list of events. */
+const initialEventCount = 12;
 
-interface Picture {
-  readonly now: Cluster;
-  readonly past: Past | null;
+interface ClusterSnapshot {
+  readonly status: Cluster;
+  readonly history: ClusterHistory | null;
   readonly atMs: number;
 }
 
 export function ClusterView() {
-  useEffect(() => startFastPolling(closelyMs), []);
-  const known = cluster.value === null ? null : withoutLeft(cluster.value);
-  const leaderKey = known === null ? '' : `${known.leader} ${known.term} ${known.stalledMs === null}`;
-  const past = useRequest(leaderKey, (stop) => getJson<Past>('/api/v1/cluster/history', {}, stop), {
+  useEffect(() => startFastPolling(pollIntervalFastMs), []);
+  const latest = cluster.value === null ? null : excludeRemovedMembers(cluster.value);
+  const leaderKey = latest === null ? '' : `${latest.leader} ${latest.term} ${latest.stalledMs === null}`;
+  const history = useRequest(leaderKey, (signal) => getJson<ClusterHistory>('/api/v1/cluster/history', {}, signal), {
     pollIntervalMs: 1_000,
   });
-  const [held, setHeld] = useState<Picture | null>(null);
-  const live: Picture | null = known === null ? null : { now: known, past: past.value, atMs: Date.now() };
-  const picture = held ?? live;
-  const [chosen, choose] = useState(0);
-  const [isAsking, setIsAsking] = useState(false);
-  const members = picture?.now.members ?? [];
-  const gone = new Set((currentLocation.value.parameters['gone'] ?? '').split(',').filter((id) => id !== ''));
+  const [frozen, setFrozen] = useState<ClusterSnapshot | null>(null);
+  const live: ClusterSnapshot | null =
+    latest === null ? null : { status: latest, history: history.value, atMs: Date.now() };
+  const snapshot = frozen ?? live;
+  const [selectedRow, setSelectedRow] = useState(0);
+  const [isConfirming, setIsConfirming] = useState(false);
+  const members = snapshot?.status.members ?? [];
+  const simulatedDown = new Set((currentLocation.value.parameters['gone'] ?? '').split(',').filter((id) => id !== ''));
   const toggle = (id: string): void => {
-    const next = gone.has(id) ? [...gone].filter((one) => one !== id) : [...gone, id];
+    const next = simulatedDown.has(id) ? [...simulatedDown].filter((other) => other !== id) : [...simulatedDown, id];
     replaceParameters({ gone: next.length === 0 ? null : next.toSorted().join(',') });
   };
   const select = (row: number): void => {
-    setIsAsking(false);
-    choose(Math.min(Math.max(row, 0), members.length - 1));
+    setIsConfirming(false);
+    setSelectedRow(Math.min(Math.max(row, 0), members.length - 1));
   };
   useShortcuts({
-    down: () => select(chosen + 1),
-    rise: () => select(chosen - 1),
+    down: () => select(selectedRow + 1),
+    rise: () => select(selectedRow - 1),
     first: () => select(0),
     last: () => select(members.length - 1),
     mark: () => {
-      const member = members[chosen];
+      const member = members[selectedRow];
       if (member !== undefined) toggle(member.id);
     },
-    hold: () => setHeld(held === null && past.value !== null ? live : null),
-    resume: () => setHeld(null),
+    hold: () => setFrozen(frozen === null && history.value !== null ? live : null),
+    resume: () => setFrozen(null),
     lead: () => {
-      const member = members[chosen];
-      if (picture === null || member === undefined) return;
-      const why = whyNotLead(picture.now, member);
-      if (why === null) setIsAsking(true);
-      else showToast(why);
+      const member = members[selectedRow];
+      if (snapshot === null || member === undefined) return;
+      const blocker = getTransferBlocker(snapshot.status, member);
+      if (blocker === null) setIsConfirming(true);
+      else showToast(blocker);
     },
-    ...(isAsking ? { up: () => setIsAsking(false) } : {}),
+    ...(isConfirming ? { up: () => setIsConfirming(false) } : {}),
   });
-  if (picture === null)
+  if (snapshot === null)
     return (
       <div class="page">
         {clusterError.value === null ? (
@@ -82,34 +92,41 @@ export function ClusterView() {
         )}
       </div>
     );
-  const { now } = picture;
+  const { status } = snapshot;
   const { zone } = settings.value;
-  const clock = (ms: number): string => formatTime(ms, zone, { fraction: false });
-  const notes = cluster.value === null ? [] : notesOf(cluster.value);
-  const state = stateOf(now, now.leaderSinceMs === null ? null : clock(now.leaderSinceMs));
+  const formatTimestamp = (ms: number): string => formatTime(ms, zone, { fraction: false });
+  const notes = cluster.value === null ? [] : getClusterNotes(cluster.value);
+  const summary = describeCluster(status, status.leaderSinceMs === null ? null : formatTimestamp(status.leaderSinceMs));
   return (
     <div class="page cluster">
       <header>
         <h1 class="sentence">
-          {state.text} <span class={state.isFine ? '' : 'warn'}>{state.outlook}</span>{' '}
-          <Stopwatch now={now} isHeld={held !== null} />
+          {summary.text} <span class={summary.isHealthy ? '' : 'warn'}>{summary.outlook}</span>{' '}
+          <StallTimer status={status} isPaused={frozen !== null} />
         </h1>
-        {now.leader === null && now.mode === 'cp' ? (
+        {status.leader === null && status.mode === 'cp' ? (
           <p>
-            <a href="/ui/?consistency=stale">Look at the traces that {now.id} has</a>
+            <a href="/ui/?consistency=stale">Look at the traces that {status.id} has</a>
           </p>
         ) : null}
-        {held === null ? null : (
+        {frozen === null ? null : (
           <p class="warn">
-            Paused at {clock(held.atMs)}.{' '}
-            <button onClick={() => setHeld(null)}>
+            Paused at {formatTimestamp(frozen.atMs)}.{' '}
+            <button onClick={() => setFrozen(null)}>
               go on <kbd aria-hidden="true">r</kbd>
             </button>
           </p>
         )}
       </header>
-      {clusterError.value === null ? null : <Elsewhere now={now} />}
-      <Members now={now} gone={gone} chosen={chosen} onChoose={select} isAsking={isAsking} onAsk={setIsAsking} />
+      {clusterError.value === null ? null : <NodeDownBanner status={status} />}
+      <MemberList
+        status={status}
+        simulatedDown={simulatedDown}
+        selectedRow={selectedRow}
+        onSelect={select}
+        isConfirming={isConfirming}
+        onConfirmingChange={setIsConfirming}
+      />
       {notes.length === 0 ? null : (
         <ul class="notes">
           {notes.map((note) => (
@@ -119,116 +136,123 @@ export function ClusterView() {
           ))}
         </ul>
       )}
-      {picture.past === null ? null : <PastChart past={picture.past} now={now} />}
-      {past.error === null || clusterError.value !== null || now.voterSets.length === 0 ? null : (
-        <ErrorMessage error={past.error} />
+      {snapshot.history === null ? null : <HistoryChart history={snapshot.history} status={status} />}
+      {history.error === null || clusterError.value !== null || status.voterSets.length === 0 ? null : (
+        <ErrorMessage error={history.error} />
       )}
       <div class="below">
-        <WhatIf now={now} gone={gone} onToggle={toggle} />
-        {picture.past === null ? null : <Happenings past={picture.past} now={now} clock={clock} />}
+        <FailureSimulator status={status} simulatedDown={simulatedDown} onToggle={toggle} />
+        {snapshot.history === null ? null : (
+          <EventList history={snapshot.history} status={status} formatTimestamp={formatTimestamp} />
+        )}
       </div>
     </div>
   );
 }
 
-function Happenings({
-  past,
-  now,
-  clock,
+function EventList({
+  history,
+  status,
+  formatTimestamp,
 }: {
-  readonly past: Past;
-  readonly now: Cluster;
-  readonly clock: (ms: number) => string;
+  readonly history: ClusterHistory;
+  readonly status: Cluster;
+  readonly formatTimestamp: (ms: number) => string;
 }) {
-  const [hasAll, setHasAll] = useState(false);
-  const all = happenings(past, now.id, now.mode);
-  const shown = hasAll ? all : all.slice(0, firstShown);
+  const [showsAll, setShowsAll] = useState(false);
+  const events = listClusterEvents(history, status.id, status.mode);
+  const shown = showsAll ? events : events.slice(0, initialEventCount);
   return (
     <section aria-labelledby="happenings">
       <h2 id="happenings">What happened</h2>
-      {all.length === 0 ? (
-        <p class="quiet">Nothing since {clock(Math.max(past.sinceMs, past.toMs - past.spans.length * past.stepMs))}.</p>
+      {events.length === 0 ? (
+        <p class="quiet">
+          Nothing since{' '}
+          {formatTimestamp(Math.max(history.sinceMs, history.toMs - history.spans.length * history.stepMs))}.
+        </p>
       ) : (
         <ol class="happenings">
-          {shown.map(({ atMs, text, isGood }) => (
-            <li key={`${atMs} ${text}`}>
-              <time dateTime={new Date(atMs).toISOString()}>{clock(atMs)}</time>{' '}
-              <span class={isGood ? '' : 'warn'}>{text}</span>
+          {shown.map(({ atMs, text: textRef, isGood }) => (
+            <li key={`${atMs} ${textRef}`}>
+              <time dateTime={new Date(atMs).toISOString()}>{formatTimestamp(atMs)}</time>{' '}
+              <span class={isGood ? '' : 'warn'}>{textRef}</span>
             </li>
           ))}
         </ol>
       )}
-      {shown.length === all.length ? null : <button onClick={() => setHasAll(true)}>show all {all.length}</button>}
+      {shown.length === events.length ? null : (
+        <button onClick={() => setShowsAll(true)}>show all {events.length}</button>
+      )}
     </section>
   );
 }
 
-/** Runs from the last acknowledgement to the next one. */
-function Stopwatch({ now, isHeld }: { readonly now: Cluster; readonly isHeld: boolean }) {
-  const text = useRef<HTMLSpanElement>(null);
+/** Shows the time since the last acknowledgement while writes are stalled. */
+function StallTimer({ status, isPaused }: { readonly status: Cluster; readonly isPaused: boolean }) {
+  const textRef = useRef<HTMLSpanElement>(null);
   const sinceMs = useRef(Infinity);
-  const { stalledMs, mode } = now;
+  const { stalledMs, mode } = status;
   useLayoutEffect(() => {
     if (stalledMs === null) {
       sinceMs.current = Infinity;
       return undefined;
     }
-    // An answer that was long on its way must not turn the watch back.
+    // A delayed response must not make the timer run backward.
     sinceMs.current = Math.min(sinceMs.current, performance.now() - stalledMs);
-    const write = (): void => {
-      const seconds = (isHeld ? stalledMs : performance.now() - sinceMs.current) / 1_000;
-      if (text.current !== null) text.current.textContent = `${seconds.toFixed(1)} s`;
+    const update = (): void => {
+      const seconds = (isPaused ? stalledMs : performance.now() - sinceMs.current) / 1_000;
+      if (textRef.current !== null) textRef.current.textContent = `${seconds.toFixed(1)} s`;
     };
-    write();
-    const timer = setInterval(write, 100);
+    update();
+    const timer = setInterval(update, 100);
     return () => clearInterval(timer);
-  }, [stalledMs, isHeld]);
+  }, [stalledMs, isPaused]);
   if (stalledMs === null) return null;
   return (
     <span class="stopwatch">
-      <b ref={text} /> {mode === 'cp' ? 'without an acknowledgement' : 'without copies'}
+      <b ref={textRef} /> {mode === 'cp' ? 'without an acknowledgement' : 'without copies'}
     </span>
   );
 }
 
-interface WhatIfProps {
-  readonly now: Cluster;
-  readonly gone: ReadonlySet<string>;
+interface FailureSimulatorProps {
+  readonly status: Cluster;
+  readonly simulatedDown: ReadonlySet<string>;
   readonly onToggle: (id: string) => void;
 }
 
-/** Nodes are thought away by buttons, and a few sentences say what would go on. */
-function WhatIf({ now, gone, onToggle }: WhatIfProps) {
-  const really = goneNow(now);
-  const all = new Set([...really, ...gone]);
-  const effect = all.size === 0 ? null : effectOf(now, all, withNewDisk(now));
+/** Lets the user mark nodes as failed, and describes the effect on reads and writes. */
+function FailureSimulator({ status, simulatedDown, onToggle }: FailureSimulatorProps) {
+  const actuallyDown = getUnavailableNodes(status);
+  const allDown = new Set([...actuallyDown, ...simulatedDown]);
+  const impact = allDown.size === 0 ? null : describeFailureImpact(status, allDown, getWipedVoters(status));
   return (
     <section class="what-if" aria-labelledby="what-if">
       <h2 id="what-if">What would happen without</h2>
       <div role="group" aria-labelledby="what-if">
-        {now.members.map(({ id }) => (
-          <button key={id} aria-pressed={all.has(id)} disabled={really.has(id)} onClick={() => onToggle(id)}>
+        {status.members.map(({ id }) => (
+          <button key={id} aria-pressed={allDown.has(id)} disabled={actuallyDown.has(id)} onClick={() => onToggle(id)}>
             {id}
           </button>
         ))}
       </div>
-      {effect === null ? (
+      {impact === null ? (
         <p class="quiet">
           Choose nodes, here or with <kbd>x</kbd> in the list above. Nothing is done to them.
         </p>
       ) : (
         <dl aria-live="polite">
           <dt>Writes</dt>
-          <dd class={effect.isFine ? '' : 'warn'}>
-            <InlineCodeText text={effect.writes} />
+          <dd class={impact.isHealthy ? '' : 'warn'}>
+            <InlineCodeText text={impact.writes} />
           </dd>
           <dt>Reads</dt>
           <dd>
-            <InlineCodeText text={effect.reads} />
+            <InlineCodeText text={impact.reads} />
           </dd>
           <dt>What helps</dt>
           <dd>
-            <InlineCodeText text={effect.help} />
+            <InlineCodeText text={impact.remedy} />
           </dd>
         </dl>
       )}

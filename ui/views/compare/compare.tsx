@@ -1,4 +1,4 @@
-/** Two traces: how much longer one took, and which calls cost the difference. */
+/** Compares two traces: the difference in duration, and the calls that account for it. */
 import './compare.css';
 import { type ComponentChildren, Fragment } from 'preact';
 import { useEffect, useMemo, useRef, useState } from 'preact/hooks';
@@ -12,10 +12,10 @@ import type { LoadedTrace } from '../../trace/worker-protocol.ts';
 import { getSpanName, getServiceName } from '../../trace/trace.ts';
 import { useTrace } from '../../trace/use-trace.ts';
 import { isRootMissing, getTraceDurationNs, summarizeCompleteness } from '../../trace/trace-summary.ts';
-import { billOf, type Line, worthReading } from './bill.ts';
-import { PlacePanel } from './place-panel.tsx';
-import { WhyDiffer } from './why-differ.tsx';
-import { differenceSentence, failuresSentence, moreText } from './words.ts';
+import { computeBreakdown, type BreakdownLine, countSignificantLines } from './latency-breakdown.ts';
+import { CallContextPanel } from './call-context-panel.tsx';
+import { DifferenceExplanation } from './difference-explanation.tsx';
+import { describeDifference, describeFailures, formatDelta } from './comparison-summary.ts';
 import { nsPerMs } from '../../../src/common/units.ts';
 
 export function CompareView({ path }: ViewProps) {
@@ -36,7 +36,11 @@ export function CompareView({ path }: ViewProps) {
     );
   return (
     <Comparison ids={ids} a={a.loaded} b={b.loaded}>
-      <WhyDiffer ids={ids} a={{ opened: a.loaded, reader: a.reader }} b={{ opened: b.loaded, reader: b.reader }} />
+      <DifferenceExplanation
+        ids={ids}
+        a={{ loaded: a.loaded, reader: a.reader }}
+        b={{ loaded: b.loaded, reader: b.reader }}
+      />
     </Comparison>
   );
 }
@@ -45,59 +49,61 @@ interface ComparisonProps {
   readonly ids: readonly [a: string, b: string];
   readonly a: LoadedTrace;
   readonly b: LoadedTrace;
-  /** What explains the difference. */
+  /** The explanation of the difference. */
   readonly children: ComponentChildren;
 }
 
-/** Large traces differ in many thousands of calls. */
-const linesMore = 100;
+/** Large traces differ in thousands of calls. */
+const linesPerPage = 100;
 
 function Comparison({ ids, a, b, children }: ComparisonProps) {
-  const lines = useMemo(() => billOf(a, b), [a, b]);
-  const { like = null, line: chosen = null } = currentLocation.value.parameters;
-  const opened = chosen === null ? null : (lines[Number(chosen)] ?? null);
-  const [cursor, setCursor] = useState(opened === null ? 0 : Number(chosen));
-  const [wanted, setWanted] = useState(() => Math.max(worthReading(lines), opened === null ? 0 : Number(chosen) + 1));
-  const count = Math.min(wanted, lines.length);
+  const lines = useMemo(() => computeBreakdown(a, b), [a, b]);
+  const { like: medianSampleSize = null, line: lineParameter = null } = currentLocation.value.parameters;
+  const expanded = lineParameter === null ? null : (lines[Number(lineParameter)] ?? null);
+  const [cursor, setCursor] = useState(expanded === null ? 0 : Number(lineParameter));
+  const [visibleCount, setVisibleCount] = useState(() =>
+    Math.max(countSignificantLines(lines), expanded === null ? 0 : Number(lineParameter) + 1),
+  );
+  const count = Math.min(visibleCount, lines.length);
   const rest = lines.slice(count);
   const last = count - (rest.length === 0 ? 1 : 0);
   const body = useRef<HTMLTableSectionElement>(null);
-  const show = (row: number): void => replaceParameters({ line: String(row) });
+  const expandLine = (row: number): void => replaceParameters({ line: String(row) });
   const select = (row: number): void => {
     const next = Math.min(Math.max(row, 0), last);
     setCursor(next);
-    if (opened !== null && next < count) show(next);
+    if (expanded !== null && next < count) expandLine(next);
   };
-  const open = (row: number): void => {
+  const activateRow = (row: number): void => {
     setCursor(row);
-    if (row === count) setWanted(count + linesMore);
-    else if (opened === lines[row]) replaceParameters({ line: null });
-    else show(row);
+    if (row === count) setVisibleCount(count + linesPerPage);
+    else if (expanded === lines[row]) replaceParameters({ line: null });
+    else expandLine(row);
   };
   useEffect(() => {
     const current = body.current?.querySelector('[aria-current]');
-    if (opened !== null) current?.nextElementSibling?.scrollIntoView({ block: 'nearest' });
+    if (expanded !== null) current?.nextElementSibling?.scrollIntoView({ block: 'nearest' });
     current?.scrollIntoView({ block: 'nearest' });
-  }, [cursor, opened]);
+  }, [cursor, expanded]);
   useRowShortcuts(cursor, select, {
-    open: () => open(cursor),
-    up: () => (opened === null ? navigate(`/ui/trace/${ids[0]}`) : replaceParameters({ line: null })),
+    open: () => activateRow(cursor),
+    up: () => (expanded === null ? navigate(`/ui/trace/${ids[0]}`) : replaceParameters({ line: null })),
   });
-  const most = Math.max(1, Math.abs(lines[0]?.moreNs ?? 0));
-  const row = (at: number) => ({
-    onClick: () => open(at),
-    ...(at === cursor ? { 'aria-current': 'true' as const } : {}),
+  const maxDeltaNs = Math.max(1, Math.abs(lines[0]?.deltaNs ?? 0));
+  const getRowProps = (index: number) => ({
+    onClick: () => activateRow(index),
+    ...(index === cursor ? { 'aria-current': 'true' as const } : {}),
   });
-  const restNs = rest.reduce((sum, { moreNs }) => sum + moreNs, 0);
+  const restNs = rest.reduce((sum, { deltaNs }) => sum + deltaNs, 0);
   return (
     <div class="page compare">
       <h1 class="sentence">
-        {failuresSentence(a, b)}
-        {differenceSentence(a, b, like === null ? null : Number(like))}
+        {describeFailures(a, b)}
+        {describeDifference(a, b, medianSampleSize === null ? null : Number(medianSampleSize))}
       </h1>
       <ul>
-        <TraceLine letter="A" id={ids[0]} side={a} />
-        <TraceLine letter="B" id={ids[1]} side={b} />
+        <TraceHeading letter="A" id={ids[0]} side={a} />
+        <TraceHeading letter="B" id={ids[1]} side={b} />
       </ul>
       {children}
       <table>
@@ -112,31 +118,36 @@ function Comparison({ ids, a, b, children }: ComparisonProps) {
           </tr>
         </thead>
         <tbody ref={body}>
-          {lines.slice(0, count).map((line, at) => (
-            <Fragment key={at}>
-              <BillLine line={line} most={most} isOpen={line === opened} row={row(at)} />
-              {line === opened ? (
+          {lines.slice(0, count).map((line, index) => (
+            <Fragment key={index}>
+              <BreakdownRow
+                line={line}
+                maxDeltaNs={maxDeltaNs}
+                isOpen={line === expanded}
+                rowProps={getRowProps(index)}
+              />
+              {line === expanded ? (
                 <tr class="inside">
                   <td colSpan={6}>
-                    <PlacePanel ids={ids} a={a} b={b} line={line} />
+                    <CallContextPanel ids={ids} a={a} b={b} line={line} />
                   </td>
                 </tr>
               ) : null}
             </Fragment>
           ))}
           {rest.length === 0 ? null : (
-            <tr {...row(count)}>
-              <td class="number">{moreText(restNs)}</td>
+            <tr {...getRowProps(count)}>
+              <td class="number">{formatDelta(restNs)}</td>
               <th scope="row">
                 <button class="bare">{formatCount(rest.length)} others</button>
               </th>
               <td colSpan={3}>&nbsp;</td>
-              <Bar moreNs={restNs} most={most} colour="var(--bar)" />
+              <DeltaBar deltaNs={restNs} maxDeltaNs={maxDeltaNs} color="var(--bar)" />
             </tr>
           )}
         </tbody>
       </table>
-      {opened === null ? (
+      {expanded === null ? (
         <p class="quiet">
           Choose a line to see both places on one time scale. <kbd>Enter</kbd>
         </p>
@@ -145,15 +156,15 @@ function Comparison({ ids, a, b, children }: ComparisonProps) {
   );
 }
 
-interface TraceLineProps {
+interface TraceHeadingProps {
   readonly letter: string;
   readonly id: string;
   readonly side: LoadedTrace;
 }
 
-function TraceLine({ letter, id, side: { trace, path, source, isComplete } }: TraceLineProps) {
+function TraceHeading({ letter, id, side: { trace, path, source, isComplete } }: TraceHeadingProps) {
   const { zone } = settings.value;
-  const whole = summarizeCompleteness(trace, source, isComplete, zone);
+  const completeness = summarizeCompleteness(trace, source, isComplete, zone);
   return (
     <li>
       <b>{letter}</b>
@@ -169,22 +180,27 @@ function TraceLine({ letter, id, side: { trace, path, source, isComplete } }: Tr
           ! Its root is missing: only the longest part, {formatDuration(trace.durationNs[path.root] ?? 0)}, is compared.
         </span>
       ) : null}
-      {whole.severity === 'good' ? null : <span class="warn">! {whole.text}</span>}
+      {completeness.severity === 'good' ? null : <span class="warn">! {completeness.text}</span>}
     </li>
   );
 }
 
-interface BillLineProps {
-  readonly line: Line;
-  readonly most: number;
+interface BreakdownRowProps {
+  readonly line: BreakdownLine;
+  readonly maxDeltaNs: number;
   readonly isOpen: boolean;
-  readonly row: object;
+  readonly rowProps: object;
 }
 
-function BillLine({ line: { service, name, caller, a, b, moreNs }, most, isOpen, row }: BillLineProps) {
+function BreakdownRow({
+  line: { service, name, caller, a, b, deltaNs },
+  maxDeltaNs,
+  isOpen,
+  rowProps,
+}: BreakdownRowProps) {
   return (
-    <tr {...row}>
-      <td class="number">{moreText(moreNs)}</td>
+    <tr {...rowProps}>
+      <td class="number">{formatDelta(deltaNs)}</td>
       <th scope="row">
         <button class="bare" aria-expanded={isOpen}>
           <span class="quiet">
@@ -206,17 +222,25 @@ function BillLine({ line: { service, name, caller, a, b, moreNs }, most, isOpen,
           ? formatCount(a.calls)
           : `${a.calls === 0 ? 'none' : formatCount(a.calls)} instead of ${b.calls === 0 ? 'none' : formatCount(b.calls)}`}
       </td>
-      <Bar moreNs={moreNs} most={most} colour={getServiceColor(service)} />
+      <DeltaBar deltaNs={deltaNs} maxDeltaNs={maxDeltaNs} color={getServiceColor(service)} />
     </tr>
   );
 }
 
-/** To the right: A took longer. */
-function Bar({ moreNs, most, colour }: { readonly moreNs: number; readonly most: number; readonly colour: string }) {
-  const width = (50 * Math.abs(moreNs)) / most;
+/** Extends to the right if A took longer. */
+function DeltaBar({
+  deltaNs,
+  maxDeltaNs,
+  color,
+}: {
+  readonly deltaNs: number;
+  readonly maxDeltaNs: number;
+  readonly color: string;
+}) {
+  const width = (50 * Math.abs(deltaNs)) / maxDeltaNs;
   return (
     <td class="difference" aria-hidden="true">
-      <i style={{ left: `${moreNs > 0 ? 50 : 50 - width}%`, width: `${width}%`, background: colour }} />
+      <i style={{ left: `${deltaNs > 0 ? 50 : 50 - width}%`, width: `${width}%`, background: color }} />
     </td>
   );
 }

@@ -1,76 +1,77 @@
 /**
- * Why one of two traces took longer, or failed: what it has and the other lacks, and other such traces have more often than the
- * rest. That one trace lacks an attribute says little alone, because each has ids of its own.
+ * Explains why one of two traces was slower or failed. A reason is an attribute that only this trace has, and that is
+ * also more common among slow or failed traces in general. Uniqueness alone proves little, because every trace has its
+ * own IDs.
  */
 import type { SpanDetails } from '../../trace/span-details.ts';
 import type { Differences } from '../traces/differences.ts';
 
 export interface Reason {
-  /** `tenant.id=kestrel` */
+  /** For example, `tenant.id=kestrel`. */
   readonly condition: string;
-  /** Finds the traces that have it. */
+  /** A query for the traces that have the attribute. */
   readonly query: string;
-  /** How many of the compared traces have it, among those that are like this one and among others. */
+  /** Number of traces with the attribute among the slow or failed ones (`inside`), and among the rest (`outside`). */
   readonly inside: number;
   readonly outside: number;
-  /** The service whose spans have it; null: spans of several have it. */
+  /** The service whose spans have the attribute, or null if there are several. */
   readonly service: string | null;
 }
 
-/** The services whose spans have an attribute in one trace. It is written as the box of a trace takes it. */
-type Having = (attribute: string) => Promise<ReadonlySet<string>>;
+/** Returns the services in one trace that have an attribute, given as `key=value` like in the trace's search box. */
+type AttributeLookup = (attribute: string) => Promise<ReadonlySet<string>>;
 
-const reasonsMost = 3;
+const maxReasons = 3;
 
-export async function reasonsFor(
+export async function findReasons(
   { inside, outside, differences }: Pick<Differences, 'inside' | 'outside' | 'differences'>,
-  having: Having,
-  otherHaving: Having,
+  lookup: AttributeLookup,
+  otherLookup: AttributeLookup,
 ): Promise<Reason[]> {
   const reasons: Reason[] = [];
-  for (const { condition, also, only, inside: its, outside: others } of differences) {
-    if (condition === null || only === null || its * outside <= others * inside) continue;
-    for (const one of [condition, ...also]) {
-      const attribute = attributeIn(one);
+  for (const { condition, also, only, inside: insideCount, outside: outsideCount } of differences) {
+    if (condition === null || only === null || insideCount * outside <= outsideCount * inside) continue;
+    for (const candidate of [condition, ...also]) {
+      const attribute = parseAttributeCondition(candidate);
       if (attribute === null) continue;
-      const [services, ofOther] = await Promise.all([having(attribute), otherHaving(attribute)]);
-      if (services.size === 0 || ofOther.size > 0) continue;
+      const [services, otherServices] = await Promise.all([lookup(attribute), otherLookup(attribute)]);
+      if (services.size === 0 || otherServices.size > 0) continue;
       const [service = null] = services.size === 1 ? services : [];
-      reasons.push({ condition: one, query: only, inside: its, outside: others, service });
+      reasons.push({ condition: candidate, query: only, inside: insideCount, outside: outsideCount, service });
       break;
     }
-    if (reasons.length === reasonsMost) break;
+    if (reasons.length === maxReasons) break;
   }
   return reasons;
 }
 
-const quoted = /^"(.*)"$/s;
+const quotedPattern = /^"(.*)"$/s;
 const escapes: Readonly<Record<string, string>> = { n: '\n', r: '\r', t: '\t' };
-const plain = (text: string): string => {
-  const inside = quoted.exec(text)?.[1];
-  return inside?.replaceAll(/\\(.)/gs, (_, letter: string) => escapes[letter] ?? letter) ?? text;
+const unquote = (text: string): string => {
+  const content = quotedPattern.exec(text)?.[1];
+  return content?.replaceAll(/\\(.)/gs, (_, letter: string) => escapes[letter] ?? letter) ?? text;
 };
 
-/** The attribute that a condition asks for, without quotes; null: it asks for something else. */
-export function attributeIn(condition: string): string | null {
+/** Returns the condition as unquoted `key=value`, or null if it is not an attribute equality. */
+export function parseAttributeCondition(condition: string): string | null {
   const [, key, value] = /^("(?:[^"\\]|\\.)+"|[^\s"=!<>:]+)=("(?:[^"\\]|\\.)*"|[^\s"]+)$/s.exec(condition) ?? [];
-  return key === undefined || value === undefined ? null : `${plain(key)}=${plain(value)}`;
+  return key === undefined || value === undefined ? null : `${unquote(key)}=${unquote(value)}`;
 }
 
-export interface Differing {
+export interface AttributeDiff {
   readonly key: string;
-  /** null: it has no such attribute. */
+  /** Null if the span lacks the attribute. */
   readonly a: string | null;
   readonly b: string | null;
 }
 
-/** What two spans and their resources say differently, by key. */
-export function differingAttributes(a: SpanDetails, b: SpanDetails): Differing[] {
-  const valuesOf = ({ attributes, resource }: SpanDetails): ReadonlyMap<string, string> =>
+/** Returns the span and resource attributes that differ between two spans, sorted by key. */
+export function diffAttributes(a: SpanDetails, b: SpanDetails): AttributeDiff[] {
+  const toValueMap = ({ attributes, resource }: SpanDetails): ReadonlyMap<string, string> =>
     new Map([...resource, ...attributes].map(({ key, value }) => [key, value]));
-  const [inA, inB] = [valuesOf(a), valuesOf(b)];
-  return [...new Set([...inA.keys(), ...inB.keys()])]
+  const [valuesA, valuesB] = [toValueMap(a), toValueMap(b)];
+  return [...new Set([...valuesA.keys(), ...valuesB.keys()])]
     .toSorted()
-    .map((key) => ({ key, a: inA.get(key) ?? null, b: inB.get(key) ?? null }))
-    .filter((one) => one.a !== one.b);
+    .map((key) => ({ key, a: valuesA.get(key) ?? null, b: valuesB.get(key) ?? null }))
+    .filter((entry) => entry.a !== entry.b);
 }

@@ -1,4 +1,7 @@
-/** Exceptions, by service and type: what they say, how many there were, and since when. Each leads to its traces. */
+/**
+ * The exceptions view: messages, counts, and first and last occurrence, by service and type. Each row links to its
+ * traces.
+ */
 import '../services/rates.css';
 import './exceptions.css';
 import { useRef } from 'preact/hooks';
@@ -13,45 +16,47 @@ import { PeriodButtons } from '../../shared/period-buttons.tsx';
 import { useRequest } from '../../shared/use-request.ts';
 import { settings } from '../../settings.ts';
 import { allServices, serviceLink } from '../services/service-link.ts';
-import { askExceptions, type Exception, queryFor } from './ask-exceptions.ts';
-import { exceptionsLink } from './exceptions-link.ts';
+import { fetchExceptions, type ExceptionGroup, buildExceptionQuery } from './fetch-exceptions.ts';
+import { buildExceptionsLink } from './exceptions-link.ts';
 import { useRowSelection } from '../../shared/use-row-selection.ts';
 
-const orders = {
-  count: (a: Exception, b: Exception) => b.total - a.total,
-  first: (a: Exception, b: Exception) => b.firstMs - a.firstMs,
-  last: (a: Exception, b: Exception) => b.lastMs - a.lastMs,
+const comparators = {
+  count: (a: ExceptionGroup, b: ExceptionGroup) => b.total - a.total,
+  first: (a: ExceptionGroup, b: ExceptionGroup) => b.firstMs - a.firstMs,
+  last: (a: ExceptionGroup, b: ExceptionGroup) => b.lastMs - a.lastMs,
 } as const;
-type Order = keyof typeof orders;
+type SortOrder = keyof typeof comparators;
 
-/** Characters. A query cannot have any message. */
-const linkedMax = 500;
+/** A longer message would not fit in a query. */
+const maxLinkedMessageLength = 500;
 
 export function ExceptionsView() {
   const { service = null, find = '', sort = '' } = currentLocation.value.parameters;
   const period = getPeriod(currentLocation.value);
-  const order = Object.hasOwn(orders, sort) ? (sort as Order) : 'count';
+  const order = Object.hasOwn(comparators, sort) ? (sort as SortOrder) : 'count';
   const { value, error, retry } = useRequest(
     JSON.stringify([service, period.key]),
-    (stop) => askExceptions(service, period, stop),
+    (signal) => fetchExceptions(service, period, signal),
     { isIncomplete: ({ all }) => all.length === 0 && period.last !== null },
   );
-  const wanted = find.toLowerCase();
+  const term = find.toLowerCase();
   const rows = (value?.all ?? [])
-    .filter((one) => [one.service, one.type, one.message].some((text) => text?.toLowerCase().includes(wanted)))
-    .toSorted(orders[order]);
+    .filter((exception) =>
+      [exception.service, exception.type, exception.message].some((text) => text?.toLowerCase().includes(term)),
+    )
+    .toSorted(comparators[order]);
   const body = useRef<HTMLTableSectionElement>(null);
-  const [at, select] = useRowSelection(body, rows.length);
+  const [selectedRow, select] = useRowSelection(body, rows.length);
   useSearchBox({
     label: 'Find an exception, or paste a trace id',
     text: find,
     onType: (text) => replaceParameters({ find: text === '' ? null : text }),
     onEnter: () => select(0),
   });
-  useRowShortcuts(at, select, {
+  useRowShortcuts(selectedRow, select, {
     open: () => {
-      const row = rows[at];
-      if (row !== undefined) navigate(buildTracesLink(queryFor(row)));
+      const row = rows[selectedRow];
+      if (row !== undefined) navigate(buildTracesLink(buildExceptionQuery(row)));
     },
     up: () => {
       if (find !== '') replaceParameters({ find: null });
@@ -59,10 +64,10 @@ export function ExceptionsView() {
     },
     copyLink: () => copyPeriodLink((period.endMs ?? Date.now()) - period.lengthMs, period.endMs ?? Date.now()),
   });
-  const head = (one: Order, word: string) => (
-    <th class={one} aria-sort={one === order ? 'descending' : 'none'}>
-      <button class="bare" onClick={() => replaceParameters({ sort: one === 'count' ? null : one })}>
-        {word}
+  const renderHeader = (column: SortOrder, label: string) => (
+    <th class={column} aria-sort={column === order ? 'descending' : 'none'}>
+      <button class="bare" onClick={() => replaceParameters({ sort: column === 'count' ? null : column })}>
+        {label}
       </button>
     </th>
   );
@@ -71,7 +76,7 @@ export function ExceptionsView() {
       <header class="head">
         <h1 class="sentence">
           {value !== null ? (
-            <Sentence all={value.all} service={service} period={period} />
+            <Headline all={value.all} service={service} period={period} />
           ) : error === null ? (
             'Counting exceptions'
           ) : (
@@ -92,15 +97,15 @@ export function ExceptionsView() {
             <tr>
               <th class="name">Exception</th>
               <th class="service">Service</th>
-              {head('count', 'Spans')}
+              {renderHeader('count', 'Spans')}
               <th class="line">Over time</th>
-              {head('first', 'First')}
-              {head('last', 'Last')}
+              {renderHeader('first', 'First')}
+              {renderHeader('last', 'Last')}
             </tr>
           </thead>
           <tbody ref={body}>
             {rows.map((row, index) => (
-              <ExceptionRow key={`${row.service} ${row.type}`} row={row} isCurrent={index === at} />
+              <ExceptionRow key={`${row.service} ${row.type}`} row={row} isCurrent={index === selectedRow} />
             ))}
           </tbody>
         </table>
@@ -109,29 +114,29 @@ export function ExceptionsView() {
         <p class="quiet">
           A span counts with the first exception that it has noted. First and last are right to{' '}
           {formatDuration(value.stepMs * 1e6)}.
-          {value.isPart ? ' The time was not enough for the older ones: choose a shorter time.' : ''}
+          {value.isPartial ? ' The time was not enough for the older ones: choose a shorter time.' : ''}
         </p>
       )}
     </div>
   );
 }
 
-function ExceptionRow({ row, isCurrent }: { readonly row: Exception; readonly isCurrent: boolean }) {
+function ExceptionRow({ row, isCurrent }: { readonly row: ExceptionGroup; readonly isCurrent: boolean }) {
   const { service, type, message, otherMessages, total, counts, firstMs, lastMs } = row;
   const { zone } = settings.value;
   return (
     <tr {...(isCurrent ? { 'aria-current': 'true' as const } : {})}>
       <th scope="row" class="name">
-        <a href={buildTracesLink(queryFor(row))}>
+        <a href={buildTracesLink(buildExceptionQuery(row))}>
           <bdi title={type ?? ''}>{type ?? 'without a type'}</bdi>
         </a>
         <small>
           {message === null ? (
             'without a message'
-          ) : message.length > linkedMax ? (
+          ) : message.length > maxLinkedMessageLength ? (
             <bdi title={message}>{message}</bdi>
           ) : (
-            <a class="own" href={buildTracesLink(queryFor(row, message))}>
+            <a class="own" href={buildTracesLink(buildExceptionQuery(row, message))}>
               <bdi title={message}>{message}</bdi>
             </a>
           )}
@@ -153,17 +158,17 @@ function ExceptionRow({ row, isCurrent }: { readonly row: Exception; readonly is
   );
 }
 
-function Sentence({
+function Headline({
   all,
   service,
   period,
 }: {
-  readonly all: readonly Exception[];
+  readonly all: readonly ExceptionGroup[];
   readonly service: string | null;
   readonly period: Period;
 }) {
-  const [most] = all;
-  const whose =
+  const [mostFrequent] = all;
+  const serviceSuffix =
     service === null ? null : (
       <>
         {' '}
@@ -173,14 +178,14 @@ function Sentence({
         </a>
       </>
     );
-  if (most === undefined)
+  if (mostFrequent === undefined)
     return (
       <>
-        No span{whose} has noted an exception {period.label}.
+        No span{serviceSuffix} has noted an exception {period.label}.
         {service === null ? null : (
           <>
             {' '}
-            <a class="plain" href={exceptionsLink(null)}>
+            <a class="plain" href={buildExceptionsLink(null)}>
               See those of all services
             </a>
             .
@@ -191,9 +196,10 @@ function Sentence({
   return (
     <>
       {pluralize(all.length, 'exception')}
-      {whose} {period.label}. <bdi>{most.type ?? most.message}</bdi> in <bdi>{most.service}</bdi> comes most:{' '}
-      <a class="plain" href={buildTracesLink(queryFor(most))}>
-        {pluralize(most.total, 'time')}
+      {serviceSuffix} {period.label}. <bdi>{mostFrequent.type ?? mostFrequent.message}</bdi> in{' '}
+      <bdi>{mostFrequent.service}</bdi> comes most:{' '}
+      <a class="plain" href={buildTracesLink(buildExceptionQuery(mostFrequent))}>
+        {pluralize(mostFrequent.total, 'time')}
       </a>
       .
     </>

@@ -1,4 +1,6 @@
-/** Spans by the values of an attribute: which customer, version or host has most of them, fails or waits. */
+/**
+ * The groups view: span counts, errors and latency for each value of an attribute, such as customer, version or host.
+ */
 import '../services/rates.css';
 import './groups.css';
 import { useMemo, useRef } from 'preact/hooks';
@@ -19,7 +21,7 @@ import { FailedShare } from '../services/failed-share.tsx';
 import { lastOf, withLast, withSpans } from '../traces/last.ts';
 import { useRowSelection } from '../../shared/use-row-selection.ts';
 
-const columns: Readonly<Record<GroupOrder, string>> = {
+const columnLabels: Readonly<Record<GroupOrder, string>> = {
   calls: 'Spans',
   errors: 'Errors',
   median: 'Half within',
@@ -27,18 +29,18 @@ const columns: Readonly<Record<GroupOrder, string>> = {
   longest: 'Longest',
 };
 
-/** What spans can be grouped by besides their attributes. */
+/** The built-in fields that spans can be grouped by. */
 const fields = ['service', 'version', 'operation', 'to', 'kind', 'status'];
 
-interface AttributesAnswer {
+interface AttributesResponse {
   readonly attributes: readonly { readonly name: string }[];
 }
 
 interface Row {
   readonly id: string;
-  /** null: it stands for several values, or for none. */
+  /** Null for the rows that cover all other values, or no value. */
   readonly value: string | null;
-  readonly words: string;
+  readonly fallbackLabel: string;
   readonly group: CountedGroup;
 }
 
@@ -46,20 +48,20 @@ export function GroupsView() {
   const { q = '', by = 'service', sort = '', over = null, upTo = null } = currentLocation.value.parameters;
   const period = getPeriod(currentLocation.value);
   const order = Object.hasOwn(groupOrders, sort) ? (sort as GroupOrder) : 'calls';
-  const asked = { q: withSpans(q), by, over, upTo };
+  const parameters = { q: withSpans(q), by, over, upTo };
   const { value, error, retry } = useRequest(
-    JSON.stringify([asked, period.key]),
-    async (stop) => ({
+    JSON.stringify([parameters, period.key]),
+    async (signal) => ({
       by,
-      answer: await getJson<GroupsAnswer>('/api/v1/groups', { ...asked, ...period.getParameters() }, stop),
+      answer: await getJson<GroupsAnswer>('/api/v1/groups', { ...parameters, ...period.getParameters() }, signal),
     }),
-    { isIncomplete: ({ answer }) => rowsOf(answer, 'calls').length === 0 && period.last !== null },
+    { isIncomplete: ({ answer: response }) => buildRows(response, 'calls').length === 0 && period.last !== null },
   );
-  const rows = useMemo(() => (value === null ? [] : rowsOf(value.answer, order)), [value, order]);
-  const names = useRequest('names', (stop) => getJson<AttributesAnswer>('/api/v1/attributes', {}, stop));
-  const keys = [...fields, ...(names.value?.attributes.map(({ name }) => name) ?? [])];
+  const rows = useMemo(() => (value === null ? [] : buildRows(value.answer, order)), [value, order]);
+  const attributeNames = useRequest('names', (signal) => getJson<AttributesResponse>('/api/v1/attributes', {}, signal));
+  const keys = [...fields, ...(attributeNames.value?.attributes.map(({ name }) => name) ?? [])];
   const body = useRef<HTMLTableSectionElement>(null);
-  const [at, select] = useRowSelection(body, rows.length);
+  const [selectedRow, select] = useRowSelection(body, rows.length);
   useSearchBox({
     label: 'Which spans count, for example service:checkout kind:server',
     text: q,
@@ -69,13 +71,13 @@ export function GroupsView() {
       pushParameters({ q: withLast(text, null) || null, ...(last === null ? {} : { last, from: null, to: null }) });
     },
   });
-  useRowShortcuts(at, select, {
+  useRowShortcuts(selectedRow, select, {
     open: () => {
-      const query = rows[at]?.group.query ?? null;
+      const query = rows[selectedRow]?.group.query ?? null;
       if (query !== null) navigate(buildTracesLink(query));
     },
     up: () => navigate(q === '' ? '/ui/' : buildTracesLink(q)),
-    ...(value === null ? {} : { copyLink: () => copyPeriodLink(value.answer.fromMs, endOf(value.answer)) }),
+    ...(value === null ? {} : { copyLink: () => copyPeriodLink(value.answer.fromMs, getEndMs(value.answer)) }),
   });
   return (
     <div class="page">
@@ -88,7 +90,7 @@ export function GroupsView() {
               'The spans could not be counted.'
             )
           ) : (
-            <Sentence by={value.by} answer={value.answer} words={timeWords(value.answer, period)} />
+            <Headline by={value.by} response={value.answer} periodLabel={describePeriod(value.answer, period)} />
           )}
         </h1>
         <PeriodButtons />
@@ -115,56 +117,63 @@ export function GroupsView() {
           <thead>
             <tr>
               <th class="name">{value.by}</th>
-              <Head of="calls" order={order} />
+              <SortHeader column="calls" order={order} />
               <th class="line">Over time</th>
-              <Head of="errors" order={order} />
-              <Head of="median" order={order} />
-              <Head of="p95" order={order} />
-              <Head of="longest" order={order} />
+              <SortHeader column="errors" order={order} />
+              <SortHeader column="median" order={order} />
+              <SortHeader column="p95" order={order} />
+              <SortHeader column="longest" order={order} />
             </tr>
           </thead>
           <tbody ref={body}>
             {rows.map((row, index) => (
-              <GroupRow key={row.id} row={row} isCurrent={index === at} />
+              <GroupRow key={row.id} row={row} isCurrent={index === selectedRow} />
             ))}
           </tbody>
         </table>
       )}
-      {value === null ? null : <Honesty answer={value.answer} />}
+      {value === null ? null : <AccuracyNote response={value.answer} />}
     </div>
   );
 }
 
-const endOf = ({ fromMs, stepMs, groups, others, without }: GroupsAnswer): number =>
+const getEndMs = ({ fromMs, stepMs, groups, others, without }: GroupsAnswer): number =>
   fromMs + stepMs * ((groups[0] ?? others ?? without)?.calls.length ?? 1);
 
-/** What has no value of its own stays at the end. */
-function rowsOf({ groups, others, without }: GroupsAnswer, order: GroupOrder): Row[] {
-  const row = (id: string, words: string, group: CountedGroup | null): Row[] =>
-    group === null ? [] : [{ id, value: null, words, group }];
+/** The rows for other values and for no value always come last. */
+function buildRows({ groups, others, without }: GroupsAnswer, order: GroupOrder): Row[] {
+  const createExtraRow = (id: string, fallbackLabel: string, group: CountedGroup | null): Row[] =>
+    group === null ? [] : [{ id, value: null, fallbackLabel, group }];
   return [
     ...groups
       .toSorted(groupOrders[order])
       .map((group) => ({ id: `=${group.value}`, value: group.value, words: 'empty', group })),
-    ...row('others', 'other values', others),
-    ...row('without', 'without it', without),
+    ...createExtraRow('others', 'other values', others),
+    ...createExtraRow('without', 'without it', without),
   ];
 }
 
-function Head({ of, order }: { readonly of: GroupOrder; readonly order: GroupOrder }) {
+function SortHeader({ column, order }: { readonly column: GroupOrder; readonly order: GroupOrder }) {
   return (
-    <th class={of} aria-sort={of === order ? 'descending' : 'none'}>
-      <button class="bare" onClick={() => replaceParameters({ sort: of === 'calls' ? null : of })}>
-        {columns[of]}
+    <th class={column} aria-sort={column === order ? 'descending' : 'none'}>
+      <button class="bare" onClick={() => replaceParameters({ sort: column === 'calls' ? null : column })}>
+        {columnLabels[column]}
       </button>
     </th>
   );
 }
 
-function GroupRow({ row: { value, words, group }, isCurrent }: { readonly row: Row; readonly isCurrent: boolean }) {
+function GroupRow({
+  row: { value, fallbackLabel, group },
+  isCurrent,
+}: {
+  readonly row: Row;
+  readonly isCurrent: boolean;
+}) {
   const { query, calls, errors, p50Ns, p95Ns, longestNs } = group;
   const [total, failed] = [callsOf(group), errorsOf(group)];
-  const name = value === null || value === '' ? <span class="quiet">{words}</span> : <bdi title={value}>{value}</bdi>;
+  const name =
+    value === null || value === '' ? <span class="quiet">{fallbackLabel}</span> : <bdi title={value}>{value}</bdi>;
   return (
     <tr {...(isCurrent ? { 'aria-current': 'true' as const } : {})}>
       <th scope="row" class="name">
@@ -176,7 +185,7 @@ function GroupRow({ row: { value, words, group }, isCurrent }: { readonly row: R
       </td>
       <td class="number" title={`${formatCount(failed)} of ${pluralize(total, 'span')}`}>
         {query === null ? null : (
-          <FailedShare failed={failed} total={total} href={buildTracesLink(failedQuery(query))} />
+          <FailedShare failed={failed} total={total} href={buildTracesLink(addErrorCondition(query))} />
         )}
       </td>
       <td class="number">{p50Ns === null ? null : formatDuration(p50Ns)}</td>
@@ -186,33 +195,33 @@ function GroupRow({ row: { value, words, group }, isCurrent }: { readonly row: R
   );
 }
 
-/** The time that the numbers are about: `in the last hour`, or less if the node had no time for the older spans. */
-const timeWords = ({ summarisedFrom }: GroupsAnswer, { label }: Period): string =>
+/** Describes the period that was counted, which is shorter than requested if older spans are not summarized yet. */
+const describePeriod = ({ summarisedFrom }: GroupsAnswer, { label }: Period): string =>
   summarisedFrom === null ? label : `since ${formatClock(summarisedFrom, settings.value.zone)}`;
 
-/** Conditions side by side hold for the same span. The first group of several is the one that counts. */
-const failedQuery = (query: string): string =>
+/** Adjacent conditions apply to the same span. In a query with several groups, the first selects the counted spans. */
+const addErrorCondition = (query: string): string =>
   query.startsWith('{') ? query.replace(/^\{/, '{error ') : `${query} error`;
 
-function Sentence(props: { readonly by: string; readonly answer: GroupsAnswer; readonly words: string }) {
-  const { by, answer, words } = props;
-  const { groups, others, without } = answer;
+function Headline(props: { readonly by: string; readonly response: GroupsAnswer; readonly periodLabel: string }) {
+  const { by, response, periodLabel } = props;
+  const { groups, others, without } = response;
   const spans = [...groups, others, without].reduce((sum, group) => sum + (group === null ? 0 : callsOf(group)), 0);
-  if (spans === 0) return <>No span matches {words}.</>;
+  if (spans === 0) return <>No span matches {periodLabel}.</>;
   if (groups.length === 0 && others === null)
     return (
       <>
-        None of the {pluralize(spans, 'span')} {words} has {by}.{' '}
+        None of the {pluralize(spans, 'span')} {periodLabel} has {by}.{' '}
         <button onClick={() => pushParameters({ q: `${by}=*`, over: null, upTo: null })}>
           count all spans that have it
         </button>
       </>
     );
-  const slowest = slowestOf(groups);
+  const slowest = findSlowOutlier(groups);
   return (
     <>
       {others === null ? pluralize(groups.length, 'value') : `The ${pluralize(groups.length, 'largest value')}`} of {by}{' '}
-      {words}.
+      {periodLabel}.
       {slowest === null ? null : (
         <>
           {' '}
@@ -223,25 +232,25 @@ function Sentence(props: { readonly by: string; readonly answer: GroupsAnswer; r
   );
 }
 
-/** Fewer spans can be slow by chance. */
-const slowSpansMin = 10;
-/** So many times as long as the next one. */
-const slowFactor = 1.2;
+/** A smaller group can be slow by chance. */
+const minSpansForOutlier = 10;
+/** Minimum ratio of the slowest median to the second slowest. */
+const outlierFactor = 1.2;
 
-/** The value that stands out; null: none does. */
-function slowestOf(groups: GroupsAnswer['groups']): GroupsAnswer['groups'][number] | null {
-  const [first, second] = groups.filter((group) => callsOf(group) >= slowSpansMin).toSorted(groupOrders.median);
+/** Returns the group that is clearly the slowest, or null if there is none. */
+function findSlowOutlier(groups: GroupsAnswer['groups']): GroupsAnswer['groups'][number] | null {
+  const [first, second] = groups.filter((group) => callsOf(group) >= minSpansForOutlier).toSorted(groupOrders.median);
   if (first === undefined || second === undefined) return null;
-  return (first.p50Ns ?? 0) >= slowFactor * (second.p50Ns ?? 0) ? first : null;
+  return (first.p50Ns ?? 0) >= outlierFactor * (second.p50Ns ?? 0) ? first : null;
 }
 
-function Honesty({ answer: { counted: how, more, summarisedFrom } }: { readonly answer: GroupsAnswer }) {
-  const share = typeof how === 'object' && 'share' in how ? how.share : 1;
+function AccuracyNote({ response: { counted: accuracy, more, summarisedFrom } }: { readonly response: GroupsAnswer }) {
+  const share = typeof accuracy === 'object' && 'share' in accuracy ? accuracy.share : 1;
   return (
     <p class="quiet">
       Each row leads to its traces. A span with several values is in several rows.
       {share === 1 ? null : ` The numbers are estimates, from ${Math.max(0.1, 100 * share).toFixed(1)} % of the spans.`}
-      {typeof how === 'object' && 'atMost' in how ? ' Only a part of the traces was counted.' : null}
+      {typeof accuracy === 'object' && 'atMost' in accuracy ? ' Only a part of the traces was counted.' : null}
       {more === true ? ' There are so many values that some can have more spans than it says here.' : null}
       {summarisedFrom === null ? null : ' Older spans are not counted yet: choose a shorter time.'}
     </p>

@@ -1,4 +1,4 @@
-/** The map as a table: one row for each pair of services. Enter shows the traces. */
+/** The service map as a table, with one row per edge. Enter opens the edge's traces. */
 import type { MapEdge } from '../../../src/common/http-answers.ts';
 import '../services/rates.css';
 import { useRef, useState } from 'preact/hooks';
@@ -8,31 +8,31 @@ import { formatDuration } from '../../format.ts';
 import { useRowShortcuts } from '../../shortcuts.ts';
 import { FailedShare } from '../services/failed-share.tsx';
 import { perSecondText } from '../services/rates.ts';
-import { edgeKey } from './service-map.ts';
-import { aboutText, nameText } from './spot-words.tsx';
+import { getEdgeKey } from './service-map.ts';
+import { getEstimatePrefix, formatNodeName } from './edge-description.tsx';
 
 export interface EdgeTableProps {
   readonly edges: readonly MapEdge[];
   readonly seconds: number;
-  readonly tracesOver: (edge: MapEdge, isFailed?: boolean) => string;
+  readonly buildEdgeLink: (edge: MapEdge, isFailed?: boolean) => string;
 }
 
-export function EdgeTable({ edges, seconds, tracesOver }: EdgeTableProps) {
-  const [at, setAt] = useState(0);
+export function EdgeTable({ edges, seconds, buildEdgeLink }: EdgeTableProps) {
+  const [selectedRow, setSelectedRow] = useState(0);
   const body = useRef<HTMLTableSectionElement>(null);
   const select = (row: number): void => {
     const next = Math.min(Math.max(row, 0), edges.length - 1);
-    setAt(next);
+    setSelectedRow(next);
     body.current?.children[next]?.scrollIntoView({ block: 'nearest' });
   };
-  useRowShortcuts(at, select, {
+  useRowShortcuts(selectedRow, select, {
     open: () => {
-      const edge = edges[at];
-      if (edge !== undefined) navigate(tracesOver(edge, false));
+      const edge = edges[selectedRow];
+      if (edge !== undefined) navigate(buildEdgeLink(edge, false));
     },
   });
-  const time = (durations: CountedDurations, share: number): string => {
-    const ns = withinNs(durations, share);
+  const formatQuantile = (durations: CountedDurations, quantile: number): string => {
+    const ns = withinNs(durations, quantile);
     return ns === null ? '' : formatDuration(ns);
   };
   return (
@@ -49,24 +49,24 @@ export function EdgeTable({ edges, seconds, tracesOver }: EdgeTableProps) {
       </thead>
       <tbody ref={body}>
         {edges.map((edge, row) => (
-          <tr key={edgeKey(edge)} {...(row === at ? { 'aria-current': 'true' as const } : {})}>
-            <th scope="row" class="name" aria-label={nameText(edge.from)}>
-              <a href={tracesOver(edge, false)}>
-                <bdi>{nameText(edge.from)}</bdi>
+          <tr key={getEdgeKey(edge)} {...(row === selectedRow ? { 'aria-current': 'true' as const } : {})}>
+            <th scope="row" class="name" aria-label={formatNodeName(edge.from)}>
+              <a href={buildEdgeLink(edge, false)}>
+                <bdi>{formatNodeName(edge.from)}</bdi>
               </a>
             </th>
             <td>
-              <bdi>{nameText(edge.to)}</bdi>
+              <bdi>{formatNodeName(edge.to)}</bdi>
             </td>
             <td class="number">
-              {aboutText(edge)}
+              {getEstimatePrefix(edge)}
               {perSecondText(edge.calls / seconds)}
             </td>
             <td class="number">
-              <FailedShare failed={edge.errors} total={edge.calls} href={tracesOver(edge)} />
+              <FailedShare failed={edge.errors} total={edge.calls} href={buildEdgeLink(edge)} />
             </td>
-            <td class="number">{time(edge.fineDurations, 0.5)}</td>
-            <td class="number">{time(edge.fineDurations, 0.95)}</td>
+            <td class="number">{formatQuantile(edge.fineDurations, 0.5)}</td>
+            <td class="number">{formatQuantile(edge.fineDurations, 0.95)}</td>
           </tr>
         ))}
       </tbody>

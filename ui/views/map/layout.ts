@@ -1,10 +1,10 @@
 /**
- * Where the services of a map stand: callers at the left of what they call, or above it on a narrow screen. A map of few calls has
- * room for words on each line. On a larger one, the lines of a service share their way.
+ * Lays out the service map, with callers to the left of their callees, or above them on a narrow screen. A small map
+ * has a label on every edge. On a larger one, the edges of each service are bundled.
  */
 import type { MapEdge, MapNode } from '../../../src/common/http-answers.ts';
-import { arrange, type Place } from './arrange.ts';
-import { lanesOf } from './lanes.ts';
+import { arrangeLayers, type LayoutVertex } from './arrange-layers.ts';
+import { buildLayeredGraph } from './layered-graph.ts';
 
 export interface Point {
   readonly x: number;
@@ -13,7 +13,7 @@ export interface Point {
 
 export interface PlacedNode extends MapNode, Point {}
 export interface PlacedEdge extends MapEdge, Point {
-  /** From the caller to the called. `x` and `y` are where words stand. */
+  /** From caller to callee. The edge's own `x` and `y` are the position of its label. */
   readonly points: readonly Point[];
 }
 
@@ -22,101 +22,121 @@ export interface PlacedMap {
   readonly edges: readonly PlacedEdge[];
   readonly width: number;
   readonly height: number;
-  /** All services have the same. */
+  /** All nodes have the same size. */
   readonly nodeWidth: number;
   readonly nodeHeight: number;
-  /** Callers are above what they call. */
+  /** Whether the layout runs from top to bottom. */
   readonly isTall: boolean;
-  /** Each line has room for words. */
+  /** Whether every edge has room for a label. */
   readonly isDetailed: boolean;
 }
 
-/** px */
-interface Form {
-  /** About what a letter takes, and what is beside the name. */
-  readonly letter: number;
-  readonly besideName: number;
-  readonly widthMax: number;
+/** All sizes are in px. */
+interface LayoutStyle {
+  /** Approximate width of a character. `namePadding` is the node's width apart from the name. */
+  readonly charWidth: number;
+  readonly namePadding: number;
+  readonly maxWidth: number;
   readonly nodeHeight: number;
-  /** Between services of a layer, between layers, and what a line takes that passes. */
-  readonly apart: number;
-  readonly gap: number;
+  /** Spacing within a layer and between layers. `line` is the width reserved for a passing edge. */
+  readonly nodeGap: number;
+  readonly layerGap: number;
   readonly line: number;
-  /** Words on a line: none, if lines have no room for them. */
-  readonly words: { readonly width: number; readonly height: number } | null;
+  /** Size of an edge label, or null if edges are unlabeled. */
+  readonly label: { readonly width: number; readonly height: number } | null;
 }
 
-const widthMin = 96;
+const minWidth = 96;
 const margin = 4;
-const forms = {
+const layoutStyles = {
   wide: {
     detailed: {
-      letter: 8.2,
-      besideName: 34,
-      widthMax: 184,
+      charWidth: 8.2,
+      namePadding: 34,
+      maxWidth: 184,
       nodeHeight: 36,
-      apart: 10,
-      gap: 24,
+      nodeGap: 10,
+      layerGap: 24,
       line: 10,
-      words: { width: 54, height: 24 },
+      label: { width: 54, height: 24 },
     },
-    dense: { letter: 7.2, besideName: 24, widthMax: 164, nodeHeight: 22, apart: 4, gap: 58, line: 5, words: null },
+    dense: {
+      charWidth: 7.2,
+      namePadding: 24,
+      maxWidth: 164,
+      nodeHeight: 22,
+      nodeGap: 4,
+      layerGap: 58,
+      line: 5,
+      label: null,
+    },
   },
   // Three services fit side by side on a phone.
   tall: {
     detailed: {
-      letter: 7.2,
-      besideName: 28,
-      widthMax: 106,
+      charWidth: 7.2,
+      namePadding: 28,
+      maxWidth: 106,
       nodeHeight: 36,
-      apart: 6,
-      gap: 10,
+      nodeGap: 6,
+      layerGap: 10,
       line: 8,
-      words: { width: 50, height: 18 },
+      label: { width: 50, height: 18 },
     },
-    dense: { letter: 7.2, besideName: 20, widthMax: 106, nodeHeight: 24, apart: 4, gap: 26, line: 4, words: null },
+    dense: {
+      charWidth: 7.2,
+      namePadding: 20,
+      maxWidth: 106,
+      nodeHeight: 24,
+      nodeGap: 4,
+      layerGap: 26,
+      line: 4,
+      label: null,
+    },
   },
-} as const satisfies Record<string, Record<string, Form>>;
+} as const satisfies Record<string, Record<string, LayoutStyle>>;
 
-/** Where a layer begins and ends, along the calls. */
-interface Column {
+/** The position of a layer along the direction of the calls. */
+interface LayerExtent {
   readonly start: number;
   readonly middle: number;
   readonly end: number;
 }
 
-/** Lines that have room for words. With more, a map would be larger than a screen. */
-const detailedLines = { wide: 60, tall: 16 } as const;
+/** With more edges, a labeled map would not fit on the screen. */
+const maxLabeledEdges = { wide: 60, tall: 16 } as const;
 
-/** So many services stand in a layer that the map has the shape of a screen. */
-const layerMax = (services: number, isTall: boolean): number =>
+/** Limits the services per layer so that the map has roughly the aspect ratio of the screen. */
+const getMaxLayerSize = (services: number, isTall: boolean): number =>
   Math.ceil(isTall ? Math.max(3, Math.sqrt(services / 8)) : Math.max(14, Math.sqrt(4 * services)));
 
-export function placed(nodes: readonly MapNode[], edges: readonly MapEdge[], isTall = false): PlacedMap {
-  const way = isTall ? 'tall' : 'wide';
-  const isDetailed = edges.length <= detailedLines[way];
-  const form: Form = forms[way][isDetailed ? 'detailed' : 'dense'];
-  const { nodeHeight, words, gap, line } = form;
-  const longest = nodes.reduce((most, { name }) => Math.max(most, name.length), 0);
-  const nodeWidth = Math.round(Math.min(form.widthMax, Math.max(widthMin, form.besideName + form.letter * longest)));
+export function layOutMap(nodes: readonly MapNode[], edges: readonly MapEdge[], isTall = false): PlacedMap {
+  const orientation = isTall ? 'tall' : 'wide';
+  const isDetailed = edges.length <= maxLabeledEdges[orientation];
+  const style: LayoutStyle = layoutStyles[orientation][isDetailed ? 'detailed' : 'dense'];
+  const { nodeHeight, label, layerGap, line } = style;
+  const longest = nodes.reduce((max, { name }) => Math.max(max, name.length), 0);
+  const nodeWidth = Math.round(
+    Math.min(style.maxWidth, Math.max(minWidth, style.namePadding + style.charWidth * longest)),
+  );
   const node = { width: nodeWidth, height: nodeHeight };
   const across = isTall ? 'width' : 'height';
-  const sizes = { node: node[across] + form.apart, line, words: words?.[across] ?? null };
-  const found = lanesOf(nodes, edges, sizes, layerMax(nodes.length, isTall));
-  arrange(found.layers);
+  const sizes = { node: node[across] + style.nodeGap, line, label: label?.[across] ?? null };
+  const graph = buildLayeredGraph(nodes, edges, sizes, getMaxLayerSize(nodes.length, isTall));
+  arrangeLayers(graph.layers);
 
   const along = isTall ? 'height' : 'width';
-  let end = margin - gap;
-  const columns = found.layers.map((_, layer) => {
-    const start = end + gap;
-    end = start + (layer % 2 === 1 && words !== null ? words : node)[along];
+  let end = margin - layerGap;
+  const extents = graph.layers.map((_, layer) => {
+    const start = end + layerGap;
+    end = start + (layer % 2 === 1 && label !== null ? label : node)[along];
     return { start, middle: (start + end) / 2, end };
   });
-  const pointOf = ({ layer, at }: Place, part: keyof Column): Point => {
-    const [x, y] = [columns[layer]?.[part] ?? 0, margin + at];
+  const toPoint = ({ layer, position }: LayoutVertex, part: keyof LayerExtent): Point => {
+    const [x, y] = [extents[layer]?.[part] ?? 0, margin + position];
     return isTall ? { x: y, y: x } : { x, y };
   };
-  const breadth = 2 * margin + Math.max(0, ...found.layers.flat().map(({ at, size }) => at + size / 2));
+  const breadth = 2 * margin + Math.max(0, ...graph.layers.flat().map(({ position, size }) => position + size / 2));
   return {
     nodeWidth,
     nodeHeight,
@@ -124,28 +144,31 @@ export function placed(nodes: readonly MapNode[], edges: readonly MapEdge[], isT
     isDetailed,
     width: isTall ? breadth : end + margin,
     height: isTall ? end + margin : breadth,
-    nodes: nodes.map((one) => ({ ...one, ...pointOf(found.nodes.get(one.name) as Place, 'middle') })),
-    edges: found.lanes.map(({ edge, stops }) => {
-      const [first, ...others] = stops as [Place, ...Place[]];
-      const last = others.pop() as Place;
-      const isBack = first.layer > last.layer;
-      const [near, far] = isBack ? (['start', 'end'] as const) : (['end', 'start'] as const);
+    nodes: nodes.map((mapNode) => ({
+      ...mapNode,
+      ...toPoint(graph.nodes.get(mapNode.name) as LayoutVertex, 'middle'),
+    })),
+    edges: graph.routes.map(({ edge, vertices }) => {
+      const [first, ...middle] = vertices as [LayoutVertex, ...LayoutVertex[]];
+      const last = middle.pop() as LayoutVertex;
+      const isBackEdge = first.layer > last.layer;
+      const [near, far] = isBackEdge ? (['start', 'end'] as const) : (['end', 'start'] as const);
       const points = [
-        pointOf(first, near),
-        ...others.flatMap((stop) => [pointOf(stop, far), pointOf(stop, near)]),
-        pointOf(last, far),
+        toPoint(first, near),
+        ...middle.flatMap((vertex) => [toPoint(vertex, far), toPoint(vertex, near)]),
+        toPoint(last, far),
       ];
-      return { ...edge, points, ...pointOf((isBack ? others[0] : others.at(-1)) ?? last, 'middle') };
+      return { ...edge, points, ...toPoint((isBackEdge ? middle[0] : middle.at(-1)) ?? last, 'middle') };
     }),
   };
 }
 
-/** A smooth line: it leaves and arrives level, or upright on a tall map. */
-export function pathOf(points: readonly Point[], isTall: boolean): string {
-  const [first, ...others] = points;
+/** Returns an SVG path of Bézier curves whose ends are horizontal, or vertical on a tall map. */
+export function buildEdgePath(points: readonly Point[], isTall: boolean): string {
+  const [first, ...middle] = points;
   if (first === undefined) return '';
   let last = first;
-  const curves = others.map((point) => {
+  const curves = middle.map((point) => {
     const [x, y] = [(last.x + point.x) / 2, (last.y + point.y) / 2];
     const bend = isTall ? `${last.x} ${y} ${point.x} ${y}` : `${x} ${last.y} ${x} ${point.y}`;
     const curve = `C${bend} ${point.x} ${point.y}`;

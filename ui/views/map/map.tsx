@@ -1,6 +1,6 @@
 /**
- * Which services call which: everything, or one service with its callers and what it calls. The width of a line is the number of
- * calls, and red grows with the share that failed.
+ * The map view: the whole service graph, or the neighborhood of one service. Edge width shows the number of calls, and
+ * red shows the error rate.
  */
 import type { MapEdge, MapNode } from '../../../src/common/http-answers.ts';
 import './map.css';
@@ -22,28 +22,28 @@ import { copyPeriodLink, getEffectivePeriod, getPeriod, buildTracesLink } from '
 import { PeriodButtons } from '../../shared/period-buttons.tsx';
 import { useRequest } from '../../shared/use-request.ts';
 import { serviceLink } from '../services/service-link.ts';
-import { alarm } from './alarm.ts';
-import { Drawing } from './drawing.tsx';
+import { getEdgeSeverity } from './edge-severity.ts';
+import { MapGraph } from './map-graph.tsx';
 import { EdgeTable } from './edge-table.tsx';
-import { found } from './find-service.ts';
-import { placed, type PlacedEdge } from './layout.ts';
-import { MapSentence } from './map-sentence.tsx';
-import { askMap, edgeKey, inTurns, type TimedMap } from './service-map.ts';
-import { EdgeWords, NodeName } from './spot-words.tsx';
-import { busiest, partOf, type Surroundings } from './surroundings.ts';
-import { queryOver } from './traces-over.ts';
-import { type Direction, type Spot, walk } from './walk.ts';
+import { findServices } from './find-service.ts';
+import { layOutMap, type PlacedEdge } from './layout.ts';
+import { MapHeadline } from './map-headline.tsx';
+import { fetchMap, getEdgeKey, fetchUntilComplete, type TimedMap } from './service-map.ts';
+import { EdgeDescription, NodeName } from './edge-description.tsx';
+import { findBusiestService, selectSubgraph, type Subgraph } from './subgraph.ts';
+import { buildEdgeQuery } from './edge-query.ts';
+import { type Direction, type MapSelection, moveSelection } from './keyboard-navigation.ts';
 
-const spot = signal<Spot | null>(null);
+const selectionSignal = signal<MapSelection | null>(null);
 
-const narrow = matchMedia('(max-width: 560px)');
+const narrowScreenQuery = matchMedia('(max-width: 560px)');
 
 function useIsNarrow(): boolean {
-  const [isNarrow, setIsNarrow] = useState(narrow.matches);
+  const [isNarrow, setIsNarrow] = useState(narrowScreenQuery.matches);
   useEffect(() => {
-    const read = (): void => setIsNarrow(narrow.matches);
-    narrow.addEventListener('change', read);
-    return () => narrow.removeEventListener('change', read);
+    const update = (): void => setIsNarrow(narrowScreenQuery.matches);
+    narrowScreenQuery.addEventListener('change', update);
+    return () => narrowScreenQuery.removeEventListener('change', update);
   }, []);
   return isNarrow;
 }
@@ -51,89 +51,96 @@ function useIsNarrow(): boolean {
 export function MapView() {
   const { parameters } = currentLocation.value;
   const period = getPeriod(currentLocation.value);
-  const { at: wantedAt, find = '' } = parameters;
-  const hops = hopsIn(parameters['hops']);
+  const { at: centerName, find = '' } = parameters;
+  const hops = parseHops(parameters['hops']);
   const isTable = parameters['as'] === 'table';
   const isNarrow = useIsNarrow();
-  const whole = useRequest<TimedMap>(
+  const fullMap = useRequest<TimedMap>(
     period.key,
-    (stop, takePart) => inTurns(() => askMap(period.getParameters(), {}, stop), takePart),
+    (abortSignal, onPartial) => fetchUntilComplete(() => fetchMap(period.getParameters(), {}, abortSignal), onPartial),
     {
       isIncomplete: ({ nodes }) => nodes.length === 0 && period.last !== null,
     },
   );
-  // Only a map that is too large for one answer has to be asked for again when the reader walks on.
-  const isCut = whole.value?.more === true && wantedAt !== undefined;
-  const near = useRequest<TimedMap | null>(
-    `${period.key} ${isCut ? `${hops} ${wantedAt}` : ''}`,
-    async (stop, takePart) =>
-      isCut ? inTurns(() => askMap(period.getParameters(), { at: wantedAt, hops }, stop), takePart) : null,
+  // Only a map too large for one response needs another request when the center changes.
+  const isTruncated = fullMap.value?.more === true && centerName !== undefined;
+  const partialMap = useRequest<TimedMap | null>(
+    `${period.key} ${isTruncated ? `${hops} ${centerName}` : ''}`,
+    async (abortSignal, onPartial) =>
+      isTruncated
+        ? fetchUntilComplete(() => fetchMap(period.getParameters(), { at: centerName, hops }, abortSignal), onPartial)
+        : null,
   );
-  const { value, error, retry } = isCut ? near : whole;
-  const shown = useMemo(
-    (): Surroundings | null => (value === null ? null : partOf(value, wantedAt ?? null, hops)),
-    [value, wantedAt, hops],
+  const { value, error, retry } = isTruncated ? partialMap : fullMap;
+  const subgraph = useMemo(
+    (): Subgraph | null => (value === null ? null : selectSubgraph(value, centerName ?? null, hops)),
+    [value, centerName, hops],
   );
-  const drawn = useMemo(
-    () => (shown === null || isTable ? null : placed(shown.nodes, shown.edges, isNarrow)),
-    [shown, isTable, isNarrow],
+  const layout = useMemo(
+    () => (subgraph === null || isTable ? null : layOutMap(subgraph.nodes, subgraph.edges, isNarrow)),
+    [subgraph, isTable, isNarrow],
   );
   const kinds = new Map(value?.nodes.map(({ name, kind }) => [name, kind]));
-  const kindOf = (name: string) => kinds.get(name) ?? 'service';
+  const getKind = (name: string) => kinds.get(name) ?? 'service';
 
-  /** Who sees that calls fail wants to see those that did. */
-  const tracesOver = (edge: MapEdge, isFailed = alarm(edge) > 0): string =>
-    buildTracesLink(queryOver(edge, kindOf, isFailed));
-  const linkTo = (name: string | null): string =>
+  /** For an edge with a high error rate, link to the failed traces by default. */
+  const buildEdgeLink = (edge: MapEdge, isFailed = getEdgeSeverity(edge) > 0): string =>
+    buildTracesLink(buildEdgeQuery(edge, getKind, isFailed));
+  const buildCenterLink = (name: string | null): string =>
     formatUrl(withParameters(currentLocation.value, { at: name, find: null }));
-  const middle = (name: string): void => {
-    spot.value = { name };
-    if (name !== shown?.at) navigate(linkTo(name));
-    else if (kindOf(name) === 'service') navigate(serviceLink(name));
+  const centerOn = (name: string): void => {
+    selectionSignal.value = { name };
+    if (name !== subgraph?.center) navigate(buildCenterLink(name));
+    else if (getKind(name) === 'service') navigate(serviceLink(name));
   };
 
-  const matching = found(whole.value?.nodes ?? [], find);
-  const isThere = (one: Spot | null): one is Spot =>
-    one !== null &&
-    (shown?.nodes.some(({ name }) => 'name' in one && name === one.name) === true ||
-      shown?.edges.some(({ from, to }) => 'from' in one && from === one.from && to === one.to) === true);
-  const wanted = [spot.value, ...matching].find(isThere) ?? null;
-  const first = shown === null ? undefined : (shown.at ?? busiest(shown) ?? shown.nodes[0]?.name);
-  const chosen: Spot | null = wanted ?? (first === undefined || shown?.nodes.length === 0 ? null : { name: first });
-  const edge = drawn?.edges.find((one) => chosen !== null && 'from' in chosen && edgeKey(one) === edgeKey(chosen));
-  const node = drawn?.nodes.find(({ name }) => chosen !== null && 'name' in chosen && name === chosen.name);
+  const matching = findServices(fullMap.value?.nodes ?? [], find);
+  const isOnMap = (candidate: MapSelection | null): candidate is MapSelection =>
+    candidate !== null &&
+    (subgraph?.nodes.some(({ name }) => 'name' in candidate && name === candidate.name) === true ||
+      subgraph?.edges.some(({ from, to }) => 'from' in candidate && from === candidate.from && to === candidate.to) ===
+        true);
+  const explicitSelection = [selectionSignal.value, ...matching].find(isOnMap) ?? null;
+  const first =
+    subgraph === null ? undefined : (subgraph.center ?? findBusiestService(subgraph) ?? subgraph.nodes[0]?.name);
+  const selection: MapSelection | null =
+    explicitSelection ?? (first === undefined || subgraph?.nodes.length === 0 ? null : { name: first });
+  const edge = layout?.edges.find(
+    (candidate) => selection !== null && 'from' in selection && getEdgeKey(candidate) === getEdgeKey(selection),
+  );
+  const node = layout?.nodes.find(({ name }) => selection !== null && 'name' in selection && name === selection.name);
   const move = (direction: Direction): void => {
-    if (drawn !== null && chosen !== null) spot.value = walk(drawn, chosen, direction);
+    if (layout !== null && selection !== null) selectionSignal.value = moveSelection(layout, selection, direction);
   };
   useSearchBox({
     label: 'Find a service by a part of its name, or paste a trace id',
     text: find,
     onType: (text) => {
-      spot.value = null;
+      selectionSignal.value = null;
       replaceParameters({ find: text === '' ? null : text });
     },
     onEnter: (text) => {
-      const [best] = found(whole.value?.nodes ?? [], text);
-      // A map that is too large for one answer may lack it.
-      if (best !== undefined) middle(best.name);
-      else if (text !== '' && whole.value?.more === true) navigate(linkTo(text));
+      const [best] = findServices(fullMap.value?.nodes ?? [], text);
+      // A truncated map may be missing the service.
+      if (best !== undefined) centerOn(best.name);
+      else if (text !== '' && fullMap.value?.more === true) navigate(buildCenterLink(text));
     },
   });
   useShortcuts({
     copyLink: () => copyPeriodLink((period.endMs ?? Date.now()) - period.lengthMs, period.endMs ?? Date.now()),
     table: () => replaceParameters({ as: isTable ? null : 'table' }),
-    ...(shown === null || isTable
+    ...(subgraph === null || isTable
       ? {}
       : {
-          further: () => (shown.at === null ? triggerAction('closer') : setHops(hops + 1)),
-          nearer: () => (shown.at === null ? triggerAction('farther') : setHops(hops - 1)),
+          further: () => (subgraph.center === null ? triggerAction('closer') : setHops(hops + 1)),
+          nearer: () => (subgraph.center === null ? triggerAction('farther') : setHops(hops - 1)),
         }),
     ...(find !== ''
       ? { up: () => replaceParameters({ find: null }) }
-      : wantedAt !== undefined
-        ? { up: () => navigate(linkTo(null)) }
+      : centerName !== undefined
+        ? { up: () => navigate(buildCenterLink(null)) }
         : {}),
-    ...(isTable || chosen === null
+    ...(isTable || selection === null
       ? {}
       : {
           against: () => move('left'),
@@ -141,56 +148,63 @@ export function MapView() {
           down: () => move('down'),
           rise: () => move('up'),
           open: () => {
-            if ('name' in chosen) middle(chosen.name);
-            else if (edge !== undefined) navigate(tracesOver(edge));
+            if ('name' in selection) centerOn(selection.name);
+            else if (edge !== undefined) navigate(buildEdgeLink(edge));
           },
         }),
   });
   const time = getEffectivePeriod(period, value?.firstMs ?? null);
   const seconds = time.ms / 1_000;
   const names = new Set(matching.map(({ name }) => name));
-  const inTable = shown?.edges.filter(({ from, to }) => find === '' || names.has(from) || names.has(to)) ?? [];
+  const tableEdges = subgraph?.edges.filter(({ from, to }) => find === '' || names.has(from) || names.has(to)) ?? [];
   return (
     <div class="page">
       <header class="head">
         <h1 class="sentence">
-          {value === null || shown === null ? (
+          {value === null || subgraph === null ? (
             error === null ? (
               'Counting calls'
             ) : (
               'The calls could not be counted.'
             )
           ) : (
-            <MapSentence map={value} shown={shown} words={time.label} tracesOver={(worst) => tracesOver(worst, true)} />
+            <MapHeadline
+              map={value}
+              subgraph={subgraph}
+              periodLabel={time.label}
+              buildEdgeLink={(worst) => buildEdgeLink(worst, true)}
+            />
           )}
         </h1>
         <PeriodButtons />
       </header>
       {error === null ? null : <ErrorMessage error={error} retry={retry} />}
-      {shown === null || value === null || shown.nodes.length === 0 ? null : (
+      {subgraph === null || value === null || subgraph.nodes.length === 0 ? null : (
         <>
           <div class="head">
             <p role="status">
               {find !== '' ? (
-                <Found names={matching.map(({ name }) => name)} find={find} />
+                <MatchSummary names={matching.map(({ name }) => name)} find={find} />
               ) : isTable ? null : (
-                <SpotLine {...{ node, edge, at: shown.at, seconds, tracesOver }} />
+                <SelectionSummary {...{ node, edge, center: subgraph.center, seconds, buildEdgeLink }} />
               )}
             </p>
-            <MapChoices {...{ at: shown.at, hops, isTable }} />
+            <MapToolbar {...{ center: subgraph.center, hops, isTable }} />
           </div>
-          {drawn === null ? (
-            <EdgeTable edges={inTable} seconds={seconds} tracesOver={tracesOver} />
+          {layout === null ? (
+            <EdgeTable edges={tableEdges} seconds={seconds} buildEdgeLink={buildEdgeLink} />
           ) : (
-            <Drawing
-              map={drawn}
-              at={shown.at}
-              chosen={chosen}
-              isWanted={shown.at !== null || wanted !== null}
-              found={names}
+            <MapGraph
+              map={layout}
+              center={subgraph.center}
+              selection={selection}
+              isExplicitSelection={subgraph.center !== null || explicitSelection !== null}
+              matches={names}
               seconds={seconds}
-              tracesOver={tracesOver}
-              nodeLink={(name) => (name === shown.at && kindOf(name) === 'service' ? serviceLink(name) : linkTo(name))}
+              buildEdgeLink={buildEdgeLink}
+              buildNodeLink={(name) =>
+                name === subgraph.center && getKind(name) === 'service' ? serviceLink(name) : buildCenterLink(name)
+              }
             />
           )}
           <p class="quiet">
@@ -206,8 +220,14 @@ export function MapView() {
   );
 }
 
-/** The services whose names have what the reader types. */
-function Found({ names: [best, ...others], find }: { readonly names: readonly string[]; readonly find: string }) {
+/** Summarizes the services that match the search text. */
+function MatchSummary({
+  names: [best, ...others],
+  find,
+}: {
+  readonly names: readonly string[];
+  readonly find: string;
+}) {
   if (best === undefined) return <>No service has “{find}” in its name.</>;
   return (
     <>
@@ -217,28 +237,28 @@ function Found({ names: [best, ...others], find }: { readonly names: readonly st
   );
 }
 
-// How much of the map is shown, how large, and whether as a table.
+// Controls for the hop count, the zoom and the table mode.
 
-const hopsMax = 10;
-const within = (hops: number): number => Math.min(hopsMax, Math.max(1, hops));
+const maxHops = 10;
+const clampHops = (hops: number): number => Math.min(maxHops, Math.max(1, hops));
 
-const hopsIn = (text = '1'): number => within(Number.parseInt(text, 10) || 1);
+const parseHops = (text = '1'): number => clampHops(Number.parseInt(text, 10) || 1);
 
 function setHops(hops: number): void {
-  replaceParameters({ hops: within(hops) === 1 ? null : String(within(hops)) });
+  replaceParameters({ hops: clampHops(hops) === 1 ? null : String(clampHops(hops)) });
 }
 
-interface MapChoicesProps {
-  /** The service in the middle. */
-  readonly at: string | null;
+interface MapToolbarProps {
+  /** The service at the center, or null for the whole map. */
+  readonly center: string | null;
   readonly hops: number;
   readonly isTable: boolean;
 }
 
-function MapChoices({ at, hops, isTable }: MapChoicesProps) {
+function MapToolbar({ center, hops, isTable }: MapToolbarProps) {
   return (
     <div class="choices" role="group" aria-label="What is shown">
-      {at === null || isTable ? null : (
+      {center === null || isTable ? null : (
         <>
           <button onClick={() => pushParameters({ at: null })}>
             all services <kbd aria-hidden="true">Esc</kbd>
@@ -246,7 +266,7 @@ function MapChoices({ at, hops, isTable }: MapChoicesProps) {
           <button disabled={hops === 1} onClick={() => setHops(hops - 1)}>
             one hop less <kbd aria-hidden="true">-</kbd>
           </button>
-          <button disabled={hops === hopsMax} onClick={() => setHops(hops + 1)}>
+          <button disabled={hops === maxHops} onClick={() => setHops(hops + 1)}>
             one more hop <kbd aria-hidden="true">+</kbd>
           </button>
         </>
@@ -271,25 +291,25 @@ function MapChoices({ at, hops, isTable }: MapChoicesProps) {
   );
 }
 
-interface SpotLineProps {
+interface SelectionSummaryProps {
   readonly node: MapNode | undefined;
   readonly edge: PlacedEdge | undefined;
-  /** The service in the middle. */
-  readonly at: string | null;
+  /** The service at the center, or null for the whole map. */
+  readonly center: string | null;
   readonly seconds: number;
-  /** To the traces over an edge: those that failed, or all. */
-  readonly tracesOver: (edge: PlacedEdge, isFailed?: boolean) => string;
+  /** Returns a link to the traces of an edge, optionally only the failed ones. */
+  readonly buildEdgeLink: (edge: PlacedEdge, isFailed?: boolean) => string;
 }
 
-/** What is chosen on the map, in words, and what Enter does there. */
-function SpotLine({ node, edge, at, seconds, tracesOver }: SpotLineProps) {
+/** Describes the selected node or edge, and what Enter does. */
+function SelectionSummary({ node, edge, center, seconds, buildEdgeLink }: SelectionSummaryProps) {
   if (edge !== undefined) {
-    const isFailed = alarm(edge) > 0;
+    const isFailed = getEdgeSeverity(edge) > 0;
     const [first, second] = isFailed ? ['the failed traces', 'all'] : ['the traces', 'those that failed'];
     return (
       <>
-        <EdgeWords edge={edge} seconds={seconds} />{' '}
-        <a class="plain" href={tracesOver(edge, isFailed)}>
+        <EdgeDescription edge={edge} seconds={seconds} />{' '}
+        <a class="plain" href={buildEdgeLink(edge, isFailed)}>
           Show {first}
         </a>{' '}
         <kbd>Enter</kbd>
@@ -297,7 +317,7 @@ function SpotLine({ node, edge, at, seconds, tracesOver }: SpotLineProps) {
           <>
             {' '}
             or{' '}
-            <a class="plain" href={tracesOver(edge, !isFailed)}>
+            <a class="plain" href={buildEdgeLink(edge, !isFailed)}>
               {second}
             </a>
           </>
@@ -307,13 +327,13 @@ function SpotLine({ node, edge, at, seconds, tracesOver }: SpotLineProps) {
   }
   if (node === undefined) return null;
   const { name, kind, otherCalls = 0 } = node;
-  const enter = name !== at ? 'puts it in the middle' : kind === 'service' ? 'shows its numbers' : null;
+  const enterHint = name !== center ? 'puts it in the middle' : kind === 'service' ? 'shows its numbers' : null;
   return (
     <span class="hint">
       <NodeName name={name} />: <kbd>←</kbd> <kbd>→</kbd> go to its calls
-      {enter === null ? null : (
+      {enterHint === null ? null : (
         <>
-          , <kbd>Enter</kbd> {enter}
+          , <kbd>Enter</kbd> {enterHint}
         </>
       )}
       {otherCalls === 0 ? '' : `. ${pluralize(otherCalls, 'call')} came from callers that send no spans`}

@@ -1,46 +1,51 @@
-/** The calls between services, as the map and its table show them. */
+/** Fetches the call graph between services, for the map and its table. */
 import type { MapEdge, MapNode } from '../../../src/common/http-answers.ts';
 import { getJson, type QueryParameters } from '../../api.ts';
 import { askRates } from '../services/ask-rates.ts';
 import { untilNow } from '../services/rates.ts';
 
-/** The answer of `GET /api/v1/map` (docs/http.md). */
+/** Response of `GET /api/v1/map` (docs/http.md). */
 export interface ServiceMap {
   readonly nodes: readonly MapNode[];
   readonly edges: readonly MapEdge[];
   readonly more?: boolean;
 }
 
-/** Then the rest is probably not to be had. */
-const turnsMost = 4;
+/** Further attempts are unlikely to complete the map. */
+const maxAttempts = 4;
 
 /**
- * Who answers at an address is known from traces, and a busy node has no time to look at all of them at once. It remembers what
- * it has found, so each answer lacks less. `takePart` gets those that still lack something.
+ * Repeats the request while the map is incomplete. The node resolves addresses to services by reading traces, which a
+ * busy node cannot finish in one request. It caches its findings, so each response is more complete. `onPartial`
+ * receives the incomplete ones.
  */
-export async function inTurns<Answer extends ServiceMap>(
-  ask: () => Promise<Answer>,
-  takePart: (map: Answer) => void,
-): Promise<Answer> {
-  for (let turn = 1; ; turn += 1) {
-    const map = await ask();
-    if (map.more !== true || turn === turnsMost) return map;
-    takePart(map);
+export async function fetchUntilComplete<Result extends ServiceMap>(
+  load: () => Promise<Result>,
+  onPartial: (map: Result) => void,
+): Promise<Result> {
+  for (let attempt = 1; ; attempt += 1) {
+    const map = await load();
+    if (map.more !== true || attempt === maxAttempts) return map;
+    onPartial(map);
   }
 }
 
 export interface TimedMap extends ServiceMap {
-  /** When the first calls of all began; null: there are none. */
+  /** Start of the earliest calls, or null if there are none. */
   readonly firstMs: number | null;
 }
 
-/** The node only knows when it stored the calls, and late ones would seem to be many in a short time. */
-export async function askMap(asked: QueryParameters, around: QueryParameters, stop: AbortSignal): Promise<TimedMap> {
+/** Takes `firstMs` from the call rates. The map has only storage times, which would inflate the rate of late calls. */
+export async function fetchMap(
+  period: QueryParameters,
+  neighborhood: QueryParameters,
+  signal: AbortSignal,
+): Promise<TimedMap> {
   const [map, rates] = await Promise.all([
-    getJson<ServiceMap>('/api/v1/map', { ...asked, ...around }, stop),
-    askRates('/api/v1/services', asked, stop),
+    getJson<ServiceMap>('/api/v1/map', { ...period, ...neighborhood }, signal),
+    askRates('/api/v1/services', period, signal),
   ]);
   return { ...map, firstMs: untilNow(rates, Date.now()).firstMs };
 }
 
-export const edgeKey = ({ from, to }: Pick<MapEdge, 'from' | 'to'>): string => JSON.stringify([from, to]);
+export const getEdgeKey = ({ from, to }: Pick<MapEdge, 'from' | 'to'>): string => JSON.stringify([from, to]);

@@ -1,31 +1,33 @@
 /**
- * Moves and zooms a map: by wheel, fingers, dragging and keys. The browser scrolls it, so whatever gets the focus comes into view.
+ * Pans and zooms the map by wheel, touch, drag and keyboard. It uses native scrolling, so a focused element scrolls
+ * into view.
  */
 import type { PlacedMap } from './layout.ts';
 
-export interface Spread {
+export interface Size {
   readonly width: number;
   readonly height: number;
 }
 
 const scales = { min: 0.15, readable: 0.75, start: 1.3, max: 3 } as const;
-/** px. On a wider screen, names begin larger than elsewhere on the page. */
-const usualWidth = 1_800;
-const step = 1.25;
-/** A notch of a wheel is one step, and fingers on a trackpad send many small parts of one. */
-const wheelPerStep = 25;
-/** px. A shorter way is a click. */
-const dragMin = 4;
+/** On a wider screen, the map starts magnified. */
+const referenceWidthPx = 1_800;
+const zoomStep = 1.25;
+/** One wheel notch is one zoom step, while a trackpad sends many fractions of a step. */
+const wheelDeltaPerStep = 25;
+/** A shorter movement counts as a click. */
+const dragThresholdPx = 4;
 
-/** Shows all of the map if it can be read then. A tall one is read from above. */
-export function startScale({ width, height, isTall }: Spread & Pick<PlacedMap, 'isTall'>, view: Spread): number {
+/** Fits the whole map if it stays readable. A tall map is fitted by width only. */
+export function getInitialScale({ width, height, isTall }: Size & Pick<PlacedMap, 'isTall'>, view: Size): number {
   const fitting = isTall ? view.width / width : Math.min(view.width / width, view.height / height);
-  const largest = Math.min(scales.start, Math.max(1, view.width / usualWidth));
+  const largest = Math.min(scales.start, Math.max(1, view.width / referenceWidthPx));
   return Math.min(largest, Math.max(scales.readable, fitting));
 }
 
-/** Where to scroll so that what is at `at` px in the view stays there when everything grows by `factor`. */
-export const scrollAfter = (scroll: number, at: number, factor: number): number => (scroll + at) * factor - at;
+/** Returns the scroll offset that keeps the point at `anchor` px fixed when the content is scaled by `factor`. */
+export const getScrollAfterZoom = (scroll: number, anchor: number, factor: number): number =>
+  (scroll + anchor) * factor - anchor;
 
 export class Viewport {
   readonly #view: HTMLElement;
@@ -33,45 +35,48 @@ export class Viewport {
   readonly #map: PlacedMap;
   #scale = 1;
 
-  /** `view` scrolls `drawing`. */
+  /** `view` is the scroll container of `drawing`. */
   constructor(view: HTMLElement, drawing: HTMLElement, map: PlacedMap) {
     this.#view = view;
     this.#drawing = drawing;
     this.#map = map;
-    this.#set(startScale(map, this.#spread()));
+    this.#setScale(getInitialScale(map, this.#getViewSize()));
   }
 
-  #spread(): Spread {
+  #getViewSize(): Size {
     return { width: this.#view.clientWidth, height: Number.parseFloat(getComputedStyle(this.#view).maxHeight) };
   }
 
-  #set(scale: number): void {
+  #setScale(scale: number): void {
     this.#scale = scale;
     this.#drawing.style.setProperty('zoom', String(scale));
   }
 
-  /** `at`: what stays where it is, in px from the corner of the view. Otherwise its middle does. */
-  zoom(by: number, at = { x: this.#view.clientWidth / 2, y: this.#view.clientHeight / 2 }): void {
-    const scale = Math.min(scales.max, Math.max(scales.min, this.#scale * by));
+  /** `anchor` is the point that stays fixed, in px from the view's top left corner. Defaults to the center. */
+  zoom(multiplier: number, anchor = { x: this.#view.clientWidth / 2, y: this.#view.clientHeight / 2 }): void {
+    const scale = Math.min(scales.max, Math.max(scales.min, this.#scale * multiplier));
     const factor = scale / this.#scale;
     const { scrollLeft, scrollTop } = this.#view;
-    this.#set(scale);
-    this.#view.scrollTo(scrollAfter(scrollLeft, at.x, factor), scrollAfter(scrollTop, at.y, factor));
+    this.#setScale(scale);
+    this.#view.scrollTo(
+      getScrollAfterZoom(scrollLeft, anchor.x, factor),
+      getScrollAfterZoom(scrollTop, anchor.y, factor),
+    );
   }
 
-  closer(): void {
-    this.zoom(step);
+  zoomIn(): void {
+    this.zoom(zoomStep);
   }
-  farther(): void {
-    this.zoom(1 / step);
-  }
-
-  whole(): void {
-    const { width, height } = this.#spread();
-    this.#set(Math.min(scales.start, width / this.#map.width, height / this.#map.height));
+  zoomOut(): void {
+    this.zoom(1 / zoomStep);
   }
 
-  /** Brings an element of the map into the view, and leaves the page around it where it is. */
+  zoomToFit(): void {
+    const { width, height } = this.#getViewSize();
+    this.#setScale(Math.min(scales.start, width / this.#map.width, height / this.#map.height));
+  }
+
+  /** Scrolls an element of the map into view without scrolling the page. */
   reveal(element: Element): void {
     const view = this.#view.getBoundingClientRect();
     const { left, right, top, bottom } = element.getBoundingClientRect();
@@ -81,16 +86,16 @@ export class Viewport {
     );
   }
 
-  /** By quarters of the view. */
-  move(right: number, down: number): void {
+  /** The unit is a quarter of the view. */
+  pan(right: number, down: number): void {
     const { clientWidth, clientHeight } = this.#view;
     this.#view.scrollBy({ left: (right * clientWidth) / 4, top: (down * clientHeight) / 4, behavior: 'smooth' });
   }
 
-  /** Until `signal` ends it. */
+  /** Handles pointer input until `signal` is aborted. */
   listen(signal: AbortSignal): void {
     const view = this.#view;
-    const inView = (x: number, y: number): { x: number; y: number } => {
+    const toViewPoint = (x: number, y: number): { x: number; y: number } => {
       const { left, top } = view.getBoundingClientRect();
       return { x: x - left, y: y - top };
     };
@@ -99,20 +104,23 @@ export class Viewport {
       (event) => {
         if (!event.ctrlKey && !event.metaKey) return;
         event.preventDefault();
-        const steps = Math.min(1, Math.max(-1, -event.deltaY / wheelPerStep));
-        this.zoom(step ** steps, inView(event.clientX, event.clientY));
+        const steps = Math.min(1, Math.max(-1, -event.deltaY / wheelDeltaPerStep));
+        this.zoom(zoomStep ** steps, toViewPoint(event.clientX, event.clientY));
       },
       { signal, passive: false },
     );
-    let apart = 0;
+    let lastDistance = 0;
     const pinch = (event: TouchEvent): void => {
-      const [one, other] = event.touches;
-      if (one === undefined || other === undefined) return;
+      const [firstTouch, secondTouch] = event.touches;
+      if (firstTouch === undefined || secondTouch === undefined) return;
       event.preventDefault();
-      const now = Math.hypot(one.clientX - other.clientX, one.clientY - other.clientY);
-      const middle = inView((one.clientX + other.clientX) / 2, (one.clientY + other.clientY) / 2);
-      if (event.type === 'touchmove') this.zoom(now / Math.max(1, apart), middle);
-      apart = now;
+      const distance = Math.hypot(firstTouch.clientX - secondTouch.clientX, firstTouch.clientY - secondTouch.clientY);
+      const middle = toViewPoint(
+        (firstTouch.clientX + secondTouch.clientX) / 2,
+        (firstTouch.clientY + secondTouch.clientY) / 2,
+      );
+      if (event.type === 'touchmove') this.zoom(distance / Math.max(1, lastDistance), middle);
+      lastDistance = distance;
     };
     view.addEventListener('touchstart', pinch, { signal, passive: false });
     view.addEventListener('touchmove', pinch, { signal, passive: false });
@@ -120,30 +128,30 @@ export class Viewport {
   }
 }
 
-/** With a mouse. Fingers scroll anyway. */
+/** Mouse only, because touch already scrolls natively. */
 function listenToDrags(view: HTMLElement, signal: AbortSignal): void {
-  let from: { readonly x: number; readonly y: number; readonly left: number; readonly top: number } | null = null;
+  let dragStart: { readonly x: number; readonly y: number; readonly left: number; readonly top: number } | null = null;
   let isDragged = false;
   view.addEventListener(
     'pointerdown',
     ({ pointerType, button, clientX: x, clientY: y }) => {
       isDragged = false;
-      if (pointerType === 'mouse' && button === 0) from = { x, y, left: view.scrollLeft, top: view.scrollTop };
+      if (pointerType === 'mouse' && button === 0) dragStart = { x, y, left: view.scrollLeft, top: view.scrollTop };
     },
     { signal },
   );
   addEventListener(
     'pointermove',
     ({ clientX, clientY }) => {
-      if (from === null) return;
-      const [x, y] = [clientX - from.x, clientY - from.y];
-      isDragged ||= Math.hypot(x, y) > dragMin;
-      if (isDragged) view.scrollTo(from.left - x, from.top - y);
+      if (dragStart === null) return;
+      const [x, y] = [clientX - dragStart.x, clientY - dragStart.y];
+      isDragged ||= Math.hypot(x, y) > dragThresholdPx;
+      if (isDragged) view.scrollTo(dragStart.left - x, dragStart.top - y);
     },
     { signal },
   );
-  addEventListener('pointerup', () => (from = null), { signal });
-  // Links are no things to drag, and the end of a drag is no click.
+  addEventListener('pointerup', () => (dragStart = null), { signal });
+  // Suppress native link dragging, and the click at the end of a drag.
   view.addEventListener('dragstart', (event) => event.preventDefault(), { signal });
   view.addEventListener('click', (event) => isDragged && event.preventDefault(), { signal, capture: true });
 }

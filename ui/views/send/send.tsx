@@ -1,4 +1,4 @@
-/** How applications send their traces here. A cluster without traces shows it first. */
+/** Instructions for sending traces to this cluster. Also the landing page of an empty cluster. */
 import './send.css';
 import { useState } from 'preact/hooks';
 import { navigate } from '../../router.ts';
@@ -7,24 +7,24 @@ import { ErrorMessage } from '../../shared/error-message.tsx';
 import { getNodeUrl } from '../../proxy-path.ts';
 import { copyToClipboard } from '../../shell/clipboard.ts';
 
-export const SendView = () => <HowToSend isFirst={false} />;
-export const FirstRun = () => <HowToSend isFirst />;
+export const SendView = () => <SetupInstructions isFirstRun={false} />;
+export const FirstRun = () => <SetupInstructions isFirstRun />;
 
-function HowToSend({ isFirst }: { readonly isFirst: boolean }) {
+function SetupInstructions({ isFirstRun }: { readonly isFirstRun: boolean }) {
   const [error, setError] = useState<unknown>(null);
   const hasToken = getAuthToken() !== null;
-  const of = { url: getNodeUrl(), hasToken };
-  const send = (): void => void sendTrace().then((id) => navigate(`/ui/trace/${id}`), setError);
+  const receiver = { url: getNodeUrl(), hasToken };
+  const send = (): void => void sendSampleTrace().then((id) => navigate(`/ui/trace/${id}`), setError);
   return (
     <div class="page send">
-      <h1>{isFirst ? `No spans yet${hasToken ? ' that your token may see' : ''}` : 'Send traces'}</h1>
+      <h1>{isFirstRun ? `No spans yet${hasToken ? ' that your token may see' : ''}` : 'Send traces'}</h1>
       <p>
         Start any application that has an OpenTelemetry SDK with these settings.
-        {isFirst ? ' Its first trace appears here by itself.' : null}
+        {isFirstRun ? ' Its first trace appears here by itself.' : null}
       </p>
-      <Lines text={sdkLines(of)} what="the settings" />
+      <CopyableSnippet text={buildSdkSnippet(receiver)} description="the settings" />
       <p>An OpenTelemetry Collector needs this exporter, and its name in the pipeline of the traces:</p>
-      <Lines text={collectorLines(of)} what="the exporter" />
+      <CopyableSnippet text={buildCollectorSnippet(receiver)} description="the exporter" />
       <p class="quiet">
         gRPC is at port 4317, unless the node was started with another <code>--grpc</code>.
       </p>
@@ -36,37 +36,39 @@ function HowToSend({ isFirst }: { readonly isFirst: boolean }) {
   );
 }
 
-const Lines = ({ text, what }: { readonly text: string; readonly what: string }) => (
+const CopyableSnippet = ({ text, description }: { readonly text: string; readonly description: string }) => (
   <div class="lines">
     <pre>{text}</pre>
-    <button aria-label={`Copy ${what}`} onClick={() => void copyToClipboard(text, what)}>
+    <button aria-label={`Copy ${description}`} onClick={() => void copyToClipboard(text, description)}>
       copy
     </button>
   </div>
 );
 
-const randomId = (bytes: number): string =>
+const generateHexId = (bytes: number): string =>
   Array.from(crypto.getRandomValues(new Uint8Array(bytes)), (byte) => byte.toString(16).padStart(2, '0')).join('');
 
-/** Exports one real trace: how long this page took to load. Returns its id. */
-async function sendTrace(): Promise<string> {
-  const traceId = randomId(16);
-  const rootId = randomId(8);
+/** Exports a real trace of this page's load time, and returns its ID. */
+async function sendSampleTrace(): Promise<string> {
+  const traceId = generateHexId(16);
+  const rootId = generateHexId(8);
   const [navigation] = performance.getEntriesByType('navigation');
   const loadedMs = navigation === undefined ? 1 : Math.max(1, navigation.duration);
   const files = performance.getEntriesByType('resource').filter(({ duration }) => duration > 0);
-  const span = (name: string, fromMs: number, tookMs: number, isRoot = false): object => ({
+  const createSpan = (name: string, fromMs: number, durationMs: number, isRoot = false): object => ({
     traceId,
-    spanId: isRoot ? rootId : randomId(8),
+    spanId: isRoot ? rootId : generateHexId(8),
     ...(isRoot ? {} : { parentSpanId: rootId }),
     name,
     kind: isRoot ? 1 : 3,
     startTimeUnixNano: `${Math.round((performance.timeOrigin + fromMs) * 1e3)}000`,
-    endTimeUnixNano: `${Math.round((performance.timeOrigin + fromMs + tookMs) * 1e3)}000`,
+    endTimeUnixNano: `${Math.round((performance.timeOrigin + fromMs + durationMs) * 1e3)}000`,
   });
   const spans = [
-    span('load the page', 0, loadedMs, true),
-    ...files.slice(0, 20).map((file) => span(`GET ${new URL(file.name).pathname}`, file.startTime, file.duration)),
+    createSpan('load the page', 0, loadedMs, true),
+    ...files
+      .slice(0, 20)
+      .map((file) => createSpan(`GET ${new URL(file.name).pathname}`, file.startTime, file.duration)),
   ];
   const resource = { attributes: [{ key: 'service.name', value: { stringValue: 'browser' } }] };
   const body = JSON.stringify({ resourceSpans: [{ resource, scopeSpans: [{ spans }] }] });
@@ -74,16 +76,16 @@ async function sendTrace(): Promise<string> {
   return traceId;
 }
 
-// Settings to copy, for whatever sends traces.
+// Configuration snippets for SDKs and the Collector.
 
 interface Receiver {
-  /** Where clients reach the node. */
+  /** The node's base URL. */
   readonly url: string;
-  /** It takes spans only with a token. */
+  /** Whether the node requires a token. */
   readonly hasToken: boolean;
 }
 
-const sdkLines = ({ url, hasToken }: Receiver): string =>
+const buildSdkSnippet = ({ url, hasToken }: Receiver): string =>
   [
     'export OTEL_SERVICE_NAME=my-service',
     `export OTEL_EXPORTER_OTLP_TRACES_ENDPOINT=${url}/v1/traces`,
@@ -92,7 +94,7 @@ const sdkLines = ({ url, hasToken }: Receiver): string =>
     'export OTEL_METRICS_EXPORTER=none OTEL_LOGS_EXPORTER=none',
   ].join('\n');
 
-const collectorLines = ({ url, hasToken }: Receiver): string =>
+const buildCollectorSnippet = ({ url, hasToken }: Receiver): string =>
   [
     'exporters:',
     '  otlp_http/quorate:    # otlphttp/quorate before version 0.144',

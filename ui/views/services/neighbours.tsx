@@ -4,8 +4,8 @@ import { formatUrl } from '../../router.ts';
 import { pluralize } from '../../format.ts';
 import type { ServiceMap } from '../map/service-map.ts';
 import { getPeriodParameters, buildTracesLink } from '../../shared/period.ts';
-import { exceptionsLink } from '../exceptions/exceptions-link.ts';
-import { queryOver } from '../map/traces-over.ts';
+import { buildExceptionsLink } from '../exceptions/exceptions-link.ts';
+import { buildEdgeQuery } from '../map/edge-query.ts';
 import { FailedShare } from './failed-share.tsx';
 import { serviceLink } from './service-link.ts';
 
@@ -43,7 +43,7 @@ export function Neighbours({ name, map, isCalled, isCalling }: NeighboursProps) 
             <FailedShare
               failed={edge.errors}
               total={edge.calls}
-              href={buildTracesLink(queryOver(edge, (one) => kindOf.get(one) ?? 'service', true))}
+              href={buildTracesLink(buildEdgeQuery(edge, (one) => kindOf.get(one) ?? 'service', true))}
             />
           </span>
         );
@@ -62,7 +62,7 @@ export function Neighbours({ name, map, isCalled, isCalling }: NeighboursProps) 
       <p class="quiet">
         {noCallers}
         {noCalled}
-        <a href={exceptionsLink(name)}>Show its exceptions</a>
+        <a href={buildExceptionsLink(name)}>Show its exceptions</a>
       </p>
     );
   return (
@@ -72,7 +72,7 @@ export function Neighbours({ name, map, isCalled, isCalling }: NeighboursProps) 
         ? ''
         : `And ${pluralize(otherCalls, 'call')} from callers that send no spans. `}
       {called.length === 0 ? noCalled : <>Calls{list(called, 'to')}</>}
-      <a href={mapLink(name)}>Show the map</a> <a href={exceptionsLink(name)}>and its exceptions</a>
+      <a href={mapLink(name)}>Show the map</a> <a href={buildExceptionsLink(name)}>and its exceptions</a>
     </p>
   );
 }

@@ -16,7 +16,7 @@ import { useRequest } from '../../shared/use-request.ts';
 import { settings } from '../../settings.ts';
 import { Honesty } from './honesty.tsx';
 import { failingVersion } from './failing-version.ts';
-import { inTurns, type ServiceMap } from '../map/service-map.ts';
+import { fetchUntilComplete, type ServiceMap } from '../map/service-map.ts';
 import { ChangedLines, told } from '../traces/changed-lines.tsx';
 import { Neighbours } from './neighbours.tsx';
 import { askService, choiceOf, chosenRow, operationRows } from './operations.ts';
@@ -59,7 +59,10 @@ export function ServiceView({ path }: ViewProps) {
   const map = useRequest<ServiceMap>(
     period.key,
     (stop, takePart) =>
-      inTurns(() => getJson('/api/v1/map', { ...period.getParameters(), at: name, hops: 1 }, stop), takePart),
+      fetchUntilComplete(
+        () => getJson('/api/v1/map', { ...period.getParameters(), at: name, hops: 1 }, stop),
+        takePart,
+      ),
     hasMap ? often : { pollIntervalMs: soonMs },
   );
   useEffect(() => setHasMap(map.value !== null), [map.value]);

@@ -9,7 +9,7 @@ import { ErrorMessage } from '../../shared/error-message.tsx';
 import { copyPeriodLink, getEffectivePeriod, getPeriod, buildTracesLink } from '../../shared/period.ts';
 import { PeriodButtons } from '../../shared/period-buttons.tsx';
 import { useRequest } from '../../shared/use-request.ts';
-import { exceptionsLink } from '../exceptions/exceptions-link.ts';
+import { buildExceptionsLink } from '../exceptions/exceptions-link.ts';
 import { ChangedLines } from '../traces/changed-lines.tsx';
 import { RateHead, RateRow } from './rate-row.tsx';
 import {
@@ -146,7 +146,7 @@ function Sentence({
           .
         </>
       )}{' '}
-      <a class="plain" href={exceptionsLink(null)}>
+      <a class="plain" href={buildExceptionsLink(null)}>
         All exceptions
       </a>
       .{' '}

@@ -10,7 +10,7 @@ import { pluralize, formatTime } from '../../format.ts';
 import { useShortcuts } from '../../shortcuts.ts';
 import { ErrorMessage } from '../../shared/error-message.tsx';
 import { settings } from '../../settings.ts';
-import { Elsewhere } from '../cluster/elsewhere.tsx';
+import { NodeDownBanner } from '../cluster/node-down-banner.tsx';
 import { barWidths } from '../traces/bar-widths.ts';
 import { QueryMistake } from '../traces/query-mistake.tsx';
 import { TraceRow } from '../traces/trace-row.tsx';
@@ -105,7 +105,7 @@ export function TailView() {
           )}
         </p>
       </header>
-      {isGone && cluster.value !== null ? <Elsewhere now={cluster.value} /> : null}
+      {isGone && cluster.value !== null ? <NodeDownBanner status={cluster.value} /> : null}
       {error === null ? null : <ErrorMessage error={error} retry={() => setTurn(turn + 1)} />}
       <ol
         class="found"

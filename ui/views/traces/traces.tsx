@@ -13,7 +13,7 @@ import { lazy } from '../../shared/lazy.tsx';
 import { getNodeUrl } from '../../proxy-path.ts';
 import { settings } from '../../settings.ts';
 import { copyToClipboard, showToast } from '../../shell/clipboard.ts';
-import { groupsLink } from '../groups/group-link.ts';
+import { buildGroupsLink } from '../groups/group-link.ts';
 import { barWidths } from './bar-widths.ts';
 import { ChangedLines } from './changed-lines.tsx';
 import { chartTime, lastOf, withLast } from './last.ts';
@@ -139,7 +139,7 @@ export function TracesView() {
     compare,
     preview: () => (hasPreview.value = !hasPreview.peek()),
     ...(hasPreview.value ? { up: () => (hasPreview.value = false) } : {}),
-    groupBy: () => navigate(groupsLink('service', wanted)),
+    groupBy: () => navigate(buildGroupsLink('service', wanted)),
     resume: () => startSearch(wanted),
     copyLink: () => {
       const { parameters } = currentLocation.peek();

@@ -3,7 +3,7 @@ import { replaceParameters, navigate } from '../../router.ts';
 import { getJson } from '../../api.ts';
 import { pluralize } from '../../format.ts';
 import { useRequest } from '../../shared/use-request.ts';
-import { groupsLink, keyIn } from '../groups/group-link.ts';
+import { buildGroupsLink, parseConditionKey } from '../groups/group-link.ts';
 import { areFew, type Difference, type Differences, isCompared } from './differences.ts';
 import { type CloserLook, lookCloser } from './each-operation.ts';
 import { lastOf, withLast } from './last.ts';
@@ -126,9 +126,9 @@ function Rows({ of, wanted }: RowsProps) {
 
 /** All values of the attribute, and not only the one that stands out. */
 function GroupBy({ condition, wanted }: { readonly condition: string | null; readonly wanted: Wanted }) {
-  const key = condition === null ? null : keyIn(condition);
+  const key = condition === null ? null : parseConditionKey(condition);
   return key === null ? null : (
-    <button title={`Count by ${key}`} onClick={() => navigate(groupsLink(key, wanted))}>
+    <button title={`Count by ${key}`} onClick={() => navigate(buildGroupsLink(key, wanted))}>
       group by
     </button>
   );

@@ -1,0 +1,124 @@
+/** Shows the same call in both traces, one above the other, on a common time scale. */
+import '../../trace/trace.css';
+import { useEffect, useMemo, useRef } from 'preact/hooks';
+import { navigate, formatUrl } from '../../router.ts';
+import { palette } from '../../colors.ts';
+import { assignServiceColors, rowHeight } from '../../trace/scene.ts';
+import { none, getSpanId } from '../../trace/trace.ts';
+import { Waterfall } from '../../trace/waterfall.ts';
+import type { BreakdownLine, ComparedTrace } from './latency-breakdown.ts';
+import { computeCommonLengthNs, type CallContext, buildCallContext } from './call-context.ts';
+
+export interface CallContextPanelProps {
+  readonly ids: readonly [a: string, b: string];
+  readonly a: ComparedTrace;
+  readonly b: ComparedTrace;
+  readonly line: BreakdownLine;
+}
+
+export function CallContextPanel({ ids, a, b, line }: CallContextPanelProps) {
+  const contexts = useMemo(() => [buildCallContext(a, line.a), buildCallContext(b, line.b)] as const, [a, b, line]);
+  const lengthNs = computeCommonLengthNs(contexts);
+  return (
+    <section class="places" aria-label="Both places, on one time scale">
+      <ContextWaterfall letter="A" id={ids[0]} span={line.a.span} context={contexts[0]} lengthNs={lengthNs} />
+      <ContextWaterfall letter="B" id={ids[1]} span={line.b.span} context={contexts[1]} lengthNs={lengthNs} />
+    </section>
+  );
+}
+
+interface ContextWaterfallProps {
+  readonly letter: string;
+  readonly id: string;
+  readonly span: number;
+  readonly context: CallContext;
+  readonly lengthNs: number;
+}
+
+/** Additional rows scroll. */
+const maxVisibleRows = 12;
+
+function ContextWaterfall({ letter, id, span, context, lengthNs }: ContextWaterfallProps) {
+  const scroller = useRef<HTMLDivElement>(null);
+  const spacer = useRef<HTMLDivElement>(null);
+  const names = useRef<HTMLDivElement>(null);
+  const bars = useRef<HTMLCanvasElement>(null);
+  const ruler = useRef<HTMLCanvasElement>(null);
+  const waterfall = useRef<Waterfall | null>(null);
+  useEffect(() => {
+    const elements = [scroller.current, spacer.current, names.current, bars.current, ruler.current] as const;
+    const [scrollerElement, spacerElement, namesElement, barsElement, rulerElement] = elements;
+    if (
+      scrollerElement === null ||
+      spacerElement === null ||
+      namesElement === null ||
+      barsElement === null ||
+      rulerElement === null
+    )
+      return undefined;
+    const instance = new Waterfall({
+      scroller: scrollerElement,
+      spacer: spacerElement,
+      names: namesElement,
+      bars: barsElement,
+      ruler: rulerElement,
+      minimap: null,
+    });
+    waterfall.current = instance;
+    return () => instance.close();
+  }, []);
+  const { trace, path, rows, cursor } = context;
+  const buildSpanLink = (target: number, size = 1): string =>
+    formatUrl({ path: `/ui/trace/${id}`, parameters: { [size > 1 ? 'group' : 'span']: getSpanId(trace, target) } });
+  const themePalette = palette.value;
+  useEffect(() => {
+    const range = { from: -lengthNs * 0.01, to: lengthNs * 1.12 };
+    waterfall.current?.show({
+      trace,
+      path,
+      rows,
+      range,
+      cursor,
+      matches: null,
+      colors: assignServiceColors(trace),
+      palette: themePalette,
+    });
+    if (cursor !== none) waterfall.current?.reveal(cursor);
+  }, [context, lengthNs, themePalette]);
+  // Keyboard users have the link above instead.
+  useEffect(() => {
+    const handleClick = ({ clientY }: MouseEvent): void => {
+      const row = waterfall.current?.findRow(clientY) ?? none;
+      const clicked = rows.span[row];
+      if (clicked !== undefined) navigate(buildSpanLink(clicked, rows.size[row]));
+    };
+    scroller.current?.addEventListener('click', handleClick);
+    return () => scroller.current?.removeEventListener('click', handleClick);
+  }, [context]);
+  return (
+    <div class="waterfall">
+      <p>
+        <b>{letter}</b> {cursor === none ? <span class="warn">There is no such call here. </span> : null}
+        <a href={buildSpanLink(span)}>open it in its trace</a>
+      </p>
+      <div class="ruler">
+        <canvas ref={ruler} aria-hidden="true" />
+      </div>
+      <div
+        ref={scroller}
+        class="scroller"
+        role="tree"
+        aria-label={`The place in ${letter}`}
+        tabIndex={0}
+        style={{ height: `${Math.min(maxVisibleRows, rows.count) * rowHeight + 12}px` }}
+      >
+        <div ref={spacer} class="tall">
+          <div class="screen">
+            <div ref={names} id={`${letter}-`} class="row-names" />
+            <canvas ref={bars} class="bars" aria-hidden="true" />
+          </div>
+        </div>
+      </div>
+    </div>
+  );
+}

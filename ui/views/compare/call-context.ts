@@ -1,0 +1,53 @@
+/** The part of a trace around one call, for display next to the same part of another trace. */
+import { findRowForSpan, type Rows, buildRows, pickRows } from '../../trace/rows.ts';
+import { iterateChildren, getEndNs, none } from '../../trace/trace.ts';
+import type { CallStats, ComparedTrace } from './latency-breakdown.ts';
+
+export interface CallContext extends ComparedTrace {
+  readonly rows: Rows;
+  /** The row of the call, or `none` if this trace does not have it. */
+  readonly cursor: number;
+  /** The time that the rows span. */
+  readonly lengthNs: number;
+}
+
+/**
+ * Returns the caller, its children, and the children of the call itself. Times are relative to the first row, so that
+ * both traces start at the same position.
+ */
+export function buildCallContext({ trace, path }: ComparedTrace, { span, calls }: CallStats): CallContext {
+  const hasCall = calls > 0;
+  const parentSpan = trace.parent[span] as number;
+  const top = hasCall && parentSpan !== none ? parentSpan : span;
+  const visible = new Uint8Array(trace.count);
+  for (let ancestor = top; ancestor !== none; ancestor = trace.parent[ancestor] as number) visible[ancestor] = 1;
+  for (const expandedSpan of new Set([top, span]))
+    for (const call of iterateChildren(trace, expandedSpan)) visible[call] = 1;
+  const open = visible.slice();
+  const allRows = buildRows(trace, { open, openGroups: new Set(), isGrouped: true, visible });
+  const rows = dropLeadingRows(allRows, trace.depth[top] as number);
+  const startNs = trace.startNs[top] as number;
+  const shift = (times: Float64Array): Float64Array => times.map((ns) => ns - startNs);
+  return {
+    trace: { ...trace, startNs: shift(trace.startNs) },
+    path: { ...path, fromNs: shift(path.fromNs), untilNs: shift(path.untilNs) },
+    rows,
+    cursor: hasCall ? findRowForSpan(rows, span) : none,
+    lengthNs: Math.max(getEndNs(trace, top), getEndNs(trace, span)) - startNs,
+  };
+}
+
+/**
+ * Returns the time scale for both traces. A trace that lacks the call shows a distant ancestor, which can be a thousand
+ * times longer, so the scale is capped to keep the other trace's call visible.
+ */
+export function computeCommonLengthNs(contexts: readonly Pick<CallContext, 'cursor' | 'lengthNs'>[]): number {
+  const longest = (subset: typeof contexts): number => Math.max(1, ...subset.map(({ lengthNs }) => lengthNs));
+  return Math.min(longest(contexts), 10 * longest(contexts.filter(({ cursor }) => cursor !== none)));
+}
+
+/** Removes the chain of ancestors at the top, and reduces the depth of the other rows to match. */
+function dropLeadingRows(rows: Rows, count: number): Rows {
+  const rest = pickRows(rows, rows.span.map((_, row) => row).slice(count));
+  return { ...rest, depth: rest.depth.map((depth) => depth - count) };
+}

@@ -1,0 +1,43 @@
+/** The headline of a trace comparison. */
+import { formatCount, formatDuration } from '../../format.ts';
+import type { LoadedTrace } from '../../trace/worker-protocol.ts';
+import { describeFailure } from '../../trace/failure-cause.ts';
+import { getTraceDurationNs } from '../../trace/trace-summary.ts';
+import type { ComparedTrace } from './latency-breakdown.ts';
+
+/** Returns `+431 ms` or `−6.00 ms`. */
+export const formatDelta = (ns: number): string =>
+  ns === 0 ? '0' : `${ns > 0 ? '+' : '−'}${formatDuration(Math.abs(ns))}`;
+
+/** `medianSampleSize` is the number of traces that B is the median of, or null if the user selected B. */
+export function describeDifference(a: ComparedTrace, b: ComparedTrace, medianSampleSize: number | null): string {
+  const [aNs, bNs] = [getTraceDurationNs(a.trace), getTraceDurationNs(b.trace)];
+  const other =
+    medianSampleSize === null
+      ? 'B'
+      : `B, the median of ${formatCount(medianSampleSize)} that succeeded around that time`;
+  if (aNs === bNs) return `A took as long as ${other}: ${formatDuration(aNs)}.`;
+  const comparative = aNs > bNs ? 'longer' : 'less';
+  return `A took ${formatDuration(Math.abs(aNs - bNs))} ${comparative} than ${other}.`;
+}
+
+type TraceOutcome = Pick<LoadedTrace, 'trace' | 'failure'>;
+
+/**
+ * Describes the failures in each trace. This precedes the time difference, because a trace that fails early is shorter.
+ */
+export function describeFailures(a: TraceOutcome, b: TraceOutcome): string {
+  const descriptions = [a, b].map(({ trace, failure }) => (failure === null ? '' : describeFailure(trace, failure)));
+  if (descriptions[0] === descriptions[1] && a.failure?.isRootFailure === b.failure?.isRootFailure)
+    return descriptions[0] === ''
+      ? ''
+      : `${a.failure?.isRootFailure === true ? 'Both failed' : 'A call failed in both'}: ${descriptions[0]}. `;
+  return [a, b]
+    .map(({ failure }, index) => {
+      const name = index === 0 ? 'A' : 'B';
+      return failure === null
+        ? ''
+        : `${failure.isRootFailure ? name : `A call in ${name}`} failed: ${descriptions[index]}. `;
+    })
+    .join('');
+}

@@ -1,0 +1,155 @@
+/**
+ * Explains a comparison: what distinguishes the slower or failed trace, and how the attributes of the root spans
+ * differ.
+ */
+import { formatUrl } from '../../router.ts';
+import { getJson } from '../../api.ts';
+import { pluralize } from '../../format.ts';
+import { useRequest } from '../../shared/use-request.ts';
+import type { LoadedTrace } from '../../trace/worker-protocol.ts';
+import type { SpanDataSource } from '../../trace/trace-state.ts';
+import { getSurroundingHourParameters, getRootOperation } from '../../trace/same-operation.ts';
+import { getServiceName } from '../../trace/trace.ts';
+import { isRootMissing, getTraceDurationNs } from '../../trace/trace-summary.ts';
+import { type Differences, enoughOf } from '../traces/differences.ts';
+import { type AttributeDiff, diffAttributes, type Reason, findReasons } from './reasons.ts';
+
+/** A loaded trace, with access to its span data. */
+interface TraceHandle {
+  readonly loaded: LoadedTrace;
+  readonly reader: Pick<SpanDataSource, 'details' | 'find'>;
+}
+
+interface DifferenceExplanationProps {
+  readonly ids: readonly [a: string, b: string];
+  readonly a: TraceHandle;
+  readonly b: TraceHandle;
+}
+
+export function DifferenceExplanation({ ids, a, b }: DifferenceExplanationProps) {
+  const [failedA, failedB] = [a, b].map(({ loaded }) => loaded.failure?.isRootFailure === true);
+  const isFailure = failedA !== failedB;
+  const isOutlierA = isFailure
+    ? failedA === true
+    : getTraceDurationNs(a.loaded.trace) >= getTraceDurationNs(b.loaded.trace);
+  const [outlier, other] = isOutlierA ? [a, b] : [b, a];
+  const key = ids.join(' ');
+  const { value: reasonSet } = useRequest(`reasons ${key}`, (signal) =>
+    fetchReasons(outlier, other, { isFailure, signal }),
+  );
+  const { value: attributeDiffs } = useRequest(`attributes ${key}`, async () => {
+    const [detailsA, detailsB] = await Promise.all(
+      [a, b].map(({ loaded, reader }) => reader.details(loaded.path.root)),
+    );
+    return detailsA === undefined || detailsB === undefined ? [] : diffAttributes(detailsA, detailsB);
+  });
+  return (
+    <>
+      {reasonSet?.reasons.map((reason) => (
+        <ReasonLine
+          key={reason.condition}
+          reason={reason}
+          names={isOutlierA ? ['A', 'B'] : ['B', 'A']}
+          totals={reasonSet}
+          category={isFailure ? 'failed' : 'slowest'}
+        />
+      ))}
+      {attributeDiffs === null || attributeDiffs.length === 0 ? null : <AttributeDiffTable diffs={attributeDiffs} />}
+    </>
+  );
+}
+
+interface ReasonSet {
+  readonly reasons: readonly Reason[];
+  /** Number of traces in each of the compared groups. */
+  readonly inside: number;
+  readonly outside: number;
+}
+
+async function fetchReasons(
+  outlier: TraceHandle,
+  other: TraceHandle,
+  { isFailure, signal }: { readonly isFailure: boolean; readonly signal: AbortSignal },
+): Promise<ReasonSet | null> {
+  const { trace, path } = outlier.loaded;
+  if (isRootMissing(trace)) return null;
+  const parameters = {
+    ...getSurroundingHourParameters(getRootOperation(trace, path.root)),
+    [isFailure ? 'failed' : 'slow']: 'true',
+  };
+  const response = await enoughOf(() => getJson<Differences>('/api/v1/traces/differences', parameters, signal));
+  const reasons = await findReasons(response, createAttributeLookup(outlier), createAttributeLookup(other));
+  return { reasons, inside: response.inside, outside: response.outside };
+}
+
+const createAttributeLookup =
+  ({ loaded: { trace }, reader }: TraceHandle) =>
+  async (attribute: string): Promise<ReadonlySet<string>> => {
+    const services = new Set<string>();
+    for (const [span, isMatch] of (await reader.find(attribute)).entries())
+      if (isMatch === 1) services.add(getServiceName(trace, span));
+    return services;
+  };
+
+interface ReasonLineProps {
+  readonly reason: Reason;
+  readonly names: readonly [outlier: string, other: string];
+  readonly totals: ReasonSet;
+  /** The group of traces that the outlier belongs to. */
+  readonly category: 'failed' | 'slowest';
+}
+
+function ReasonLine({
+  reason: { condition, query, inside, outside, service },
+  names,
+  totals,
+  category,
+}: ReasonLineProps) {
+  return (
+    <p class="sentence">
+      {names[0]} has{' '}
+      <a href={formatUrl({ path: '/ui/', parameters: { q: query } })} title="Search for such traces">
+        <code>{condition}</code>
+      </a>
+      {service === null ? null : (
+        <>
+          {' '}
+          in <bdi>{service}</bdi>
+        </>
+      )}
+      , {names[1]} has not. Of the {category} traces of this operation, {inside} of {totals.inside} have it; of others,{' '}
+      {outside} of {totals.outside}.
+    </p>
+  );
+}
+
+function AttributeDiffTable({ diffs }: { readonly diffs: readonly AttributeDiff[] }) {
+  const renderCell = (text: string | null) => <td>{text === null ? <i class="quiet">none</i> : <bdi>{text}</bdi>}</td>;
+  return (
+    <details class="differing">
+      <summary>
+        {pluralize(diffs.length, 'attribute')} of the first span differ{diffs.length === 1 ? 's' : ''}
+      </summary>
+      <table>
+        <thead>
+          <tr>
+            <th>Attribute</th>
+            <th>A</th>
+            <th>B</th>
+          </tr>
+        </thead>
+        <tbody>
+          {diffs.map(({ key, a, b }) => (
+            <tr key={key}>
+              <th scope="row">
+                <bdi>{key}</bdi>
+              </th>
+              {renderCell(a)}
+              {renderCell(b)}
+            </tr>
+          ))}
+        </tbody>
+      </table>
+    </details>
+  );
+}

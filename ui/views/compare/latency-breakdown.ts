@@ -1,0 +1,134 @@
+/**
+ * Breaks down the latency difference between two traces by call path. Two calls share a path if they and all their
+ * ancestors have the same service, name and address. Each call contributes its self time on the critical path.
+ *
+ * Invariant: the deltas of all lines add up to the difference between the durations of the two roots.
+ */
+import { formatCall, none, getServiceName, type Trace } from '../../trace/trace.ts';
+import type { CriticalPath } from '../../trace/critical-path.ts';
+
+export interface ComparedTrace {
+  readonly trace: Trace;
+  readonly path: CriticalPath;
+}
+
+/** The calls of one trace on one call path. */
+export interface CallStats {
+  /** Total self time of these calls on the critical path. */
+  readonly ns: number;
+  readonly calls: number;
+  /**
+   * The call with the most self time or, if the trace has no call on this path, a call on the nearest ancestor path.
+   */
+  readonly span: number;
+}
+
+export interface BreakdownLine {
+  readonly service: string;
+  /** Includes the called address. */
+  readonly name: string;
+  /** The caller's name, or empty for the root. */
+  readonly caller: string;
+  readonly a: CallStats;
+  readonly b: CallStats;
+  /** `a.ns - b.ns` */
+  readonly deltaNs: number;
+}
+
+/** Returns the lines by descending absolute delta. Omits calls that are on neither critical path. */
+export function computeBreakdown(a: ComparedTrace, b: ComparedTrace): BreakdownLine[] {
+  const callPaths = new CallPathTable();
+  const [totalsA, totalsB] = [callPaths.accumulate(a), callPaths.accumulate(b)];
+  const lines: BreakdownLine[] = [];
+  for (const [pathId, { service, name, parentPath }] of callPaths.all.entries()) {
+    const [statsA, statsB] = [callPaths.getStats(totalsA, pathId), callPaths.getStats(totalsB, pathId)];
+    if (statsA.ns === 0 && statsB.ns === 0) continue;
+    const caller = callPaths.all[parentPath]?.name ?? '';
+    lines.push({ service, name, caller, a: statsA, b: statsB, deltaNs: statsA.ns - statsB.ns });
+  }
+  return lines.sort((x, y) => Math.abs(y.deltaNs) - Math.abs(x.deltaNs));
+}
+
+interface CallPath {
+  readonly service: string;
+  readonly name: string;
+  /** The caller's path, or `none`. */
+  readonly parentPath: number;
+}
+
+/** Statistics by path ID, stored as columns because large traces have very many paths. */
+interface PathTotals {
+  readonly ns: number[];
+  readonly calls: number[];
+  readonly span: number[];
+}
+
+const twoTo32 = 2 ** 32;
+
+class CallPathTable {
+  /** Each path follows its parent. */
+  readonly all: CallPath[] = [];
+  readonly #operations = new Map<string, number>();
+  /** Keyed by parent path and operation ID. */
+  readonly #byKey = new Map<number, number>();
+
+  /** Sums the calls on each path. Both roots share one path, regardless of their names. */
+  accumulate({ trace, path: { root, selfNs } }: ComparedTrace): PathTotals {
+    const totals: PathTotals = { ns: [], calls: [], span: [] };
+    const pathBySpan = new Int32Array(trace.count).fill(none);
+    /** Maps this trace's operation IDs to IDs that both traces share. */
+    const sharedOperationIds = new Int32Array(trace.operationCount).fill(none);
+    for (const span of trace.order) {
+      const caller = trace.parent[span] as number;
+      const parentPath = span === root || caller === none ? none : (pathBySpan[caller] as number);
+      // Skip spans under another root.
+      if (parentPath === none && span !== root) continue;
+      const operationId = trace.operation[span] as number;
+      if (sharedOperationIds[operationId] === none)
+        sharedOperationIds[operationId] = this.#internOperation(trace, span);
+      const pathId = this.#internPath(trace, span, parentPath, sharedOperationIds[operationId] as number);
+      pathBySpan[span] = pathId;
+      const ns = selfNs[span] as number;
+      const longest = totals.span[pathId];
+      if (longest === undefined || ns > (selfNs[longest] as number)) totals.span[pathId] = span;
+      totals.ns[pathId] = (totals.ns[pathId] ?? 0) + ns;
+      totals.calls[pathId] = (totals.calls[pathId] ?? 0) + 1;
+    }
+    return totals;
+  }
+
+  getStats({ ns, calls, span }: PathTotals, pathId: number): CallStats {
+    let nearest = pathId;
+    while (nearest !== none && span[nearest] === undefined) nearest = this.all[nearest]?.parentPath ?? none;
+    return { ns: ns[pathId] ?? 0, calls: calls[pathId] ?? 0, span: span[nearest] ?? none };
+  }
+
+  #internOperation(trace: Trace, span: number): number {
+    const key = `${getServiceName(trace, span)}\n${formatCall(trace, span)}`;
+    const id = this.#operations.get(key) ?? this.#operations.size;
+    this.#operations.set(key, id);
+    return id;
+  }
+
+  #internPath(trace: Trace, span: number, parentPath: number, operation: number): number {
+    const key = parentPath === none ? none : parentPath * twoTo32 + operation;
+    const id = this.#byKey.get(key);
+    if (id !== undefined) return id;
+    const pathId =
+      this.all.push({ service: getServiceName(trace, span), name: formatCall(trace, span), parentPath }) - 1;
+    this.#byKey.set(key, pathId);
+    return pathId;
+  }
+}
+
+const maxLines = 12;
+/** Lines below this fraction of the largest delta are insignificant. */
+const minDeltaShare = 0.02;
+
+/** Returns the number of lines to show before the rest are collapsed into one row. */
+export function countSignificantLines(lines: readonly BreakdownLine[]): number {
+  const minDeltaNs = Math.abs(lines[0]?.deltaNs ?? 0) * minDeltaShare;
+  const count = lines.findIndex(({ deltaNs }, index) => index >= maxLines || Math.abs(deltaNs) < minDeltaNs);
+  // A single remaining line takes no more room than a row for "1 other".
+  return count === none || count === lines.length - 1 ? lines.length : count;
+}

@@ -1,0 +1,126 @@
+/**
+ * Counts the exceptions recorded on spans, by service and type. Uses TraceQL, which can group by several attributes of
+ * the same event.
+ */
+import { getJson, type QueryParameters } from '../../api.ts';
+import { formatAttributeCondition, formatQueryValue } from '../../search-box/query-syntax.ts';
+import type { Period } from '../../shared/period.ts';
+
+/** A series in the response of `GET /tempo/api/metrics/query` or `query_range`. */
+interface MetricSeries {
+  readonly labels: readonly { readonly value: Readonly<Record<string, string | number | boolean>> }[];
+  readonly value?: number;
+  readonly samples?: readonly { readonly timestampMs: string; readonly value?: number }[];
+}
+export interface MetricsResponse {
+  readonly series: readonly MetricSeries[];
+  /** Present if the query timed out before everything was counted. */
+  readonly metrics?: { readonly totalJobs?: number };
+}
+
+export interface ExceptionGroup {
+  readonly service: string;
+  /** Null if the spans have no exception type. */
+  readonly type: string | null;
+  /** The most frequent message. `otherMessages` is the number of other distinct ones. */
+  readonly message: string | null;
+  readonly otherMessages: number;
+  readonly total: number;
+  /** One count per time step. */
+  readonly counts: readonly number[];
+  /** The start of the first step and the end of the last step in which the exception occurred. */
+  readonly firstMs: number;
+  readonly lastMs: number;
+}
+
+export interface ExceptionReport {
+  readonly all: readonly ExceptionGroup[];
+  readonly stepMs: number;
+  /** Whether older exceptions may be missing. */
+  readonly isPartial: boolean;
+}
+
+/** A null `service` selects all services. */
+export function buildMetricsQueries(service: string | null): { readonly counts: string; readonly messages: string } {
+  const serviceFilter = service === null ? '' : `resource.service.name = ${JSON.stringify(service)} && `;
+  const countQuery = `{ ${serviceFilter}(event.exception.type != nil || event.exception.message != nil) } | count_over_time()`;
+  const by = 'resource.service.name, event.exception.type';
+  return { counts: `${countQuery} by (${by})`, messages: `${countQuery} by (${by}, event.exception.message)` };
+}
+
+const stepCount = 60;
+const minStepMs = 15_000;
+
+export async function fetchExceptions(
+  service: string | null,
+  period: Period,
+  signal: AbortSignal,
+): Promise<ExceptionReport> {
+  const queries = buildMetricsQueries(service);
+  const { from, to } = period.getParameters();
+  const time: QueryParameters = period.last === null ? { start: from, end: to } : { since: period.last };
+  const stepMs = Math.max(minStepMs, Math.ceil(period.lengthMs / stepCount / 1_000) * 1_000);
+  const [counts, messages] = await Promise.all([
+    getJson<MetricsResponse>(
+      '/tempo/api/metrics/query_range',
+      { q: queries.counts, ...time, step: `${stepMs / 1_000}s` },
+      signal,
+    ),
+    getJson<MetricsResponse>('/tempo/api/metrics/query', { q: queries.messages, ...time }, signal),
+  ]);
+  return {
+    all: groupExceptions(counts, messages, stepMs),
+    stepMs,
+    isPartial: [counts, messages].some(({ metrics }) => metrics?.totalJobs !== undefined),
+  };
+}
+
+/** TraceQL's label for a missing attribute. */
+const missingLabel = 'nil';
+
+function getLabels({ labels }: MetricSeries): readonly (string | null)[] {
+  const values = labels.map(({ value }) => String(Object.values(value)[0] ?? missingLabel));
+  return values.map((text) => (text === missingLabel ? null : text));
+}
+
+/** Returns the groups, most frequent first. */
+export function groupExceptions(counts: MetricsResponse, messages: MetricsResponse, stepMs: number): ExceptionGroup[] {
+  const toKey = (labels: readonly (string | null)[]): string => JSON.stringify(labels.slice(0, 2));
+  const byException = Map.groupBy(messages.series, (series) => toKey(getLabels(series)));
+  return counts.series
+    .flatMap((series): ExceptionGroup[] => {
+      const [service, type = null] = getLabels(series);
+      const samples = series.samples ?? [];
+      const nonzero = samples.filter(({ value = 0 }) => value > 0);
+      const [first, last] = [nonzero[0], nonzero.at(-1)];
+      if (first === undefined || last === undefined) return [];
+      const byFrequency = (byException.get(toKey([service ?? null, type])) ?? []).toSorted(
+        (a, b) => (b.value ?? 0) - (a.value ?? 0),
+      );
+      return [
+        {
+          service: service ?? '',
+          type,
+          otherMessages: Math.max(0, byFrequency.length - 1),
+          message: byFrequency[0] === undefined ? null : (getLabels(byFrequency[0])[2] ?? null),
+          total: nonzero.reduce((sum, { value = 0 }) => sum + value, 0),
+          counts: samples.map(({ value = 0 }) => value),
+          firstMs: Number(first.timestampMs) - stepMs,
+          lastMs: Number(last.timestampMs),
+        },
+      ];
+    })
+    .toSorted((a, b) => b.total - a.total);
+}
+
+/** Returns a query for the spans with this exception, optionally restricted to one message. */
+export function buildExceptionQuery({ service, type }: ExceptionGroup, message: string | null = null): string {
+  const messageConditions = message === null ? [] : [formatAttributeCondition('exception.message', message, true)];
+  const typeConditions =
+    type === null
+      ? message === null
+        ? ['exception.message=*']
+        : []
+      : [formatAttributeCondition('exception.type', type, true)];
+  return [`service:${formatQueryValue(service)}`, ...typeConditions, ...messageConditions].join(' ');
+}

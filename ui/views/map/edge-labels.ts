@@ -1,0 +1,39 @@
+/** Decides which edges of the map get a label, and where. */
+import { surelyFailing } from '../services/stands-out.ts';
+import { getEdgeSeverity } from './edge-severity.ts';
+import type { PlacedEdge, PlacedMap, Point } from './layout.ts';
+import type { MapSelection } from './keyboard-navigation.ts';
+
+export interface EdgeLabel extends Point {
+  readonly edge: PlacedEdge;
+}
+
+/**
+ * On a detailed map, all edges are labeled. Otherwise, only the selected edge or the edges of the selected service are,
+ * near their far end. Without a selection, the worst failing edge into each service is labeled.
+ */
+export function placeEdgeLabels(
+  { edges, isDetailed, isTall }: PlacedMap,
+  selection: MapSelection | null,
+): readonly EdgeLabel[] {
+  if (isDetailed) return edges.map((edge) => ({ edge, x: edge.x, y: edge.y }));
+  const placeNear = (edge: PlacedEdge, end: 'from' | 'to'): EdgeLabel => {
+    const [service, next] = (end === 'from' ? edge.points : edge.points.toReversed()) as [Point, Point];
+    const [x, y] = [(service.x + next.x) / 2, (service.y + next.y) / 2];
+    return isTall ? { edge, x: service.x, y } : { edge, x, y: service.y };
+  };
+  if (selection === null) {
+    const getLowerBound = ({ errors, calls }: PlacedEdge): number => surelyFailing(errors, calls);
+    const failing = edges
+      .filter((edge) => getEdgeSeverity(edge) > 0)
+      .toSorted((a, b) => getLowerBound(a) - getLowerBound(b));
+    return Array.from(new Map(failing.map((edge) => [edge.to, edge])).values(), (edge) => placeNear(edge, 'to'));
+  }
+  if ('name' in selection)
+    return edges
+      .filter(({ from, to }) => [from, to].includes(selection.name))
+      .map((edge) => placeNear(edge, edge.to === selection.name ? 'from' : 'to'));
+  return edges
+    .filter(({ from, to }) => from === selection.from && to === selection.to)
+    .map((edge) => placeNear(edge, 'to'));
+}

@@ -1,0 +1,156 @@
+/**
+ * Draws the service map. Every service and every labeled edge is a link, so it is accessible by keyboard and screen
+ * reader.
+ */
+import { useEffect, useLayoutEffect, useRef, useState } from 'preact/hooks';
+import { getServiceColor } from '../../colors.ts';
+import { useShortcuts } from '../../shortcuts.ts';
+import { perSecondText, shareText } from '../services/rates.ts';
+import { getEdgeSeverity, getEdgeColor } from './edge-severity.ts';
+import { buildEdgePath, type PlacedEdge, type PlacedMap, type PlacedNode } from './layout.ts';
+import { getEdgeKey } from './service-map.ts';
+import { getEstimatePrefix, describeEdgeStats, formatNodeName } from './edge-description.tsx';
+import { Viewport } from './viewport.ts';
+import type { MapSelection } from './keyboard-navigation.ts';
+import { placeEdgeLabels } from './edge-labels.ts';
+
+export interface MapGraphProps {
+  readonly map: PlacedMap;
+  readonly center: string | null;
+  readonly selection: MapSelection | null;
+  /** Whether the user made the selection. A default selection is neither highlighted nor scrolled into view. */
+  readonly isExplicitSelection: boolean;
+  /** Services whose names match the search text. */
+  readonly matches: ReadonlySet<string>;
+  readonly seconds: number;
+  readonly buildEdgeLink: (edge: PlacedEdge) => string;
+  readonly buildNodeLink: (name: string) => string;
+}
+
+const kindLabels = { database: 'database', messaging: 'broker', outside: 'sends no spans' } as const;
+/** Stroke widths in px, for the fewest and the most calls. */
+const lineWidths = { detailed: [1.5, 6], dense: [1, 3] } as const;
+
+export function MapGraph({
+  map,
+  center,
+  selection,
+  isExplicitSelection,
+  matches,
+  seconds,
+  buildEdgeLink,
+  buildNodeLink,
+}: MapGraphProps) {
+  const view = useRef<HTMLDivElement>(null);
+  const drawing = useRef<HTMLDivElement>(null);
+  const viewport = useRef<Viewport | null>(null);
+  const previousMap = useRef<PlacedMap | null>(null);
+  /** The service that is hovered or focused. */
+  const [hovered, setHovered] = useState<string | null>(null);
+  useLayoutEffect(() => {
+    if (view.current === null || drawing.current === null) return undefined;
+    viewport.current = new Viewport(view.current, drawing.current, map);
+    const controller = new AbortController();
+    viewport.current.listen(controller.signal);
+    return () => controller.abort();
+  }, [map]);
+  const key = JSON.stringify(selection);
+  useEffect(() => {
+    setHovered(null);
+    const isNew = previousMap.current !== map;
+    previousMap.current = map;
+    const current = isExplicitSelection ? view.current?.querySelector('[aria-current]') : null;
+    if (current == null) return;
+    // For a new map, scroll only the map itself, so that the headline stays visible.
+    if (isNew) viewport.current?.reveal(current);
+    else current.scrollIntoView({ block: 'nearest', inline: 'nearest' });
+  }, [key, map]);
+  useShortcuts({
+    closer: () => viewport.current?.zoomIn(),
+    farther: () => viewport.current?.zoomOut(),
+    wholeMap: () => viewport.current?.zoomToFit(),
+    moveMap: (press) =>
+      viewport.current?.pan(
+        Number(press.endsWith('Right')) - Number(press.endsWith('Left')),
+        Number(press.endsWith('Down')) - Number(press.endsWith('Up')),
+      ),
+  });
+  const highlighted: MapSelection | null =
+    hovered !== null ? { name: hovered } : isExplicitSelection ? selection : null;
+  const isHighlighted = (edge: PlacedEdge): boolean =>
+    highlighted !== null &&
+    ('name' in highlighted
+      ? [edge.from, edge.to].includes(highlighted.name)
+      : getEdgeKey(edge) === getEdgeKey(highlighted));
+  const neighbors = new Set(map.edges.filter(isHighlighted).flatMap(({ from, to }) => [from, to]));
+  const maxCalls = Math.max(1, ...map.edges.map(({ calls }) => calls));
+  const [minWidth, maxWidth] = lineWidths[map.isDetailed ? 'detailed' : 'dense'];
+  const ariaCurrent = (isSelected: boolean) => (isSelected ? { 'aria-current': 'true' as const } : {});
+  return (
+    <div
+      ref={view}
+      class={`map ${map.isDetailed ? '' : 'dense'} ${map.isTall ? 'tall' : ''} ${highlighted === null ? '' : 'lit'}`}
+      onPointerLeave={() => setHovered(null)}
+    >
+      <div ref={drawing} style={{ width: `${map.width}px`, height: `${map.height}px` }}>
+        <svg width={map.width} height={map.height} aria-hidden="true">
+          {map.edges
+            .toSorted(
+              (a, b) => Number(isHighlighted(a)) - Number(isHighlighted(b)) || getEdgeSeverity(a) - getEdgeSeverity(b),
+            )
+            .map((edge) => (
+              <path
+                key={getEdgeKey(edge)}
+                class={isHighlighted(edge) ? 'lit' : ''}
+                d={buildEdgePath(edge.points, map.isTall)}
+                style={{
+                  stroke: getEdgeColor(edge, isHighlighted(edge) && !map.isDetailed ? 'quiet' : 'bar'),
+                  strokeWidth: `${minWidth + (maxWidth - minWidth) * Math.sqrt(edge.calls / maxCalls)}px`,
+                }}
+              />
+            ))}
+        </svg>
+        {map.nodes.map((node) => (
+          <a
+            key={node.name}
+            class={`node ${node.kind} ${node.name === center ? 'middle' : ''} ${neighbors.has(node.name) || matches.has(node.name) ? 'near' : ''}`}
+            href={buildNodeLink(node.name)}
+            title={formatNodeName(node.name)}
+            style={toBoxStyle(node, map)}
+            onPointerEnter={({ pointerType }) => pointerType === 'mouse' && setHovered(node.name)}
+            onFocus={() => setHovered(node.name)}
+            {...ariaCurrent(selection !== null && 'name' in selection && selection.name === node.name)}
+          >
+            <i {...(node.kind === 'service' ? { style: { background: getServiceColor(node.name) } } : {})} />
+            <span>
+              <bdi>{formatNodeName(node.name)}</bdi>
+              {node.kind === 'service' ? null : <small>{node.system ?? kindLabels[node.kind]}</small>}
+            </span>
+          </a>
+        ))}
+        {placeEdgeLabels(map, highlighted).map(({ edge, x, y }) => (
+          <a
+            key={getEdgeKey(edge)}
+            class="edge"
+            href={buildEdgeLink(edge)}
+            aria-label={`${formatNodeName(edge.from)} calls ${formatNodeName(edge.to)}: ${describeEdgeStats(edge, seconds)}`}
+            title={describeEdgeStats(edge, seconds)}
+            style={{ left: `${x}px`, top: `${y}px`, color: getEdgeColor(edge, 'quiet') }}
+            {...ariaCurrent(selection !== null && 'from' in selection && getEdgeKey(selection) === getEdgeKey(edge))}
+          >
+            {getEdgeSeverity(edge) === 0
+              ? `${getEstimatePrefix(edge)}${perSecondText(edge.calls / seconds)}/s`
+              : `✕ ${shareText(edge.errors, edge.calls)}`}
+          </a>
+        ))}
+      </div>
+    </div>
+  );
+}
+
+const toBoxStyle = ({ x, y }: PlacedNode, { nodeWidth, nodeHeight }: PlacedMap) => ({
+  left: `${x - nodeWidth / 2}px`,
+  top: `${y - nodeHeight / 2}px`,
+  width: `${nodeWidth}px`,
+  height: `${nodeHeight}px`,
+});
