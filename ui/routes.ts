@@ -67,7 +67,7 @@ export const routes: readonly Route[] = [
   {
     path: '/ui/usage',
     title: 'AI agents',
-    view: lazy(async () => (await import('./views/usage/agents.tsx')).OldUsageView),
+    view: lazy(async () => (await import('./views/usage/agents.tsx')).UsageRedirect),
   },
   {
     path: '/ui/trace/:id',

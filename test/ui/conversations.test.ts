@@ -3,14 +3,14 @@ import { expect, test } from 'vitest';
 import type { FoundTurn } from '../../src/common/http-answers.ts';
 import { parseQuery } from '../../src/query/language/parse-query.ts';
 import {
-  agentsQuery,
-  conversationsOf,
-  conversationsSentence,
-  dearestIn,
-  meantText,
+  buildAgentsQuery,
+  groupConversations,
+  summarizeConversations,
+  buildCostliestQuery,
+  interpretSearchText,
 } from '../../ui/views/usage/conversation-rows.ts';
-import type { Row } from '../../ui/views/usage/rows.ts';
-import { whenText } from '../../ui/views/usage/when.tsx';
+import type { UsageRow } from '../../ui/views/usage/usage-rows.ts';
+import { formatTurnTime } from '../../ui/views/usage/turn-time.tsx';
 
 const turn: FoundTurn = {
   ...{ agent: 'support', conversation: 'c-17', asked: 'Fine.', first: 'Where is it?', failed: null, tokens: 100 },
@@ -19,13 +19,13 @@ const turn: FoundTurn = {
 const createTurnTrace = (traceId: string, overrides: Partial<FoundTurn> = {}) => ({
   ...{ traceId, startNs: '1797908928407550000', turn: { ...turn, ...overrides } },
 });
-const createUsageRow = (value: string, read: number, cost: number | null): Row => ({
+const createUsageRow = (value: string, read: number, cost: number | null): UsageRow => ({
   ...{ value, calls: 3, errors: 0, tookNs: 1, read, cached: 0, written: 0, cost, unpriced: 0, overTime: null },
 });
 
 test('merges the traces of a conversation into one row, with its first message and last failure', () => {
   const failed = { name: 'pay_credit', error: 'card declined' };
-  const rows = conversationsOf(
+  const rows = groupConversations(
     [
       createTurnTrace('d'),
       { traceId: 'c', startNs: '1' },
@@ -34,13 +34,15 @@ test('merges the traces of a conversation into one row, with its first message a
     ],
     [],
   );
-  expect(rows).toMatchObject([{ first: 'Hello', failed, turns: 3, tokens: 300, cost: 1.5, isPart: false }]);
+  expect(rows).toMatchObject([
+    { firstMessage: 'Hello', failed, turns: 3, tokens: 300, cost: 1.5, isCostPartial: false },
+  ]);
   expect(rows[0]?.href).toBe('/ui/story?q=conversation:c-17');
 });
 
 test('treats a trace without a conversation ID as its own conversation', () => {
   const unnamed = { conversation: null, cost: null };
-  const rows = conversationsOf(
+  const rows = groupConversations(
     [createTurnTrace('b', unnamed), createTurnTrace('a', unnamed)],
     [createUsageRow('c-17', 900, 1)],
   );
@@ -49,51 +51,52 @@ test('treats a trace without a conversation ID as its own conversation', () => {
 });
 
 test('includes the usage of turns that are not in the list', () => {
-  expect(conversationsOf([createTurnTrace('a')], [createUsageRow('c-17', 900, 4)])).toMatchObject([
+  expect(groupConversations([createTurnTrace('a')], [createUsageRow('c-17', 900, 4)])).toMatchObject([
     { turns: null, tokens: 900, cost: 4 },
   ]);
   // The list may be newer than the totals.
-  expect(conversationsOf([createTurnTrace('a')], [createUsageRow('c-17', 50, 4)])).toMatchObject([
+  expect(groupConversations([createTurnTrace('a')], [createUsageRow('c-17', 50, 4)])).toMatchObject([
     { turns: 1, tokens: 100, cost: 0.5 },
   ]);
 });
 
 test('summarizes the number of conversations and failures', () => {
   const periodLabel = 'in the last hour';
-  const rows = conversationsOf(
+  const rows = groupConversations(
     [createTurnTrace('b', { conversation: null, failed: { name: null, error: 'x' } }), createTurnTrace('a')],
     [],
   );
-  const summarize = (subset: typeof rows) => conversationsSentence(subset, { which: '', words: periodLabel });
+  const summarize = (subset: typeof rows) => summarizeConversations(subset, { selection: '', periodLabel });
   expect(summarize(rows)).toBe('2 conversations of AI agents in the last hour. 1 had a failure.');
   expect(summarize(rows.slice(0, 1))).toBe('1 conversation of AI agents in the last hour. It had a failure.');
   expect(summarize(rows.slice(1))).toBe('1 conversation of AI agents in the last hour. None had a failure.');
   expect(summarize([])).toBe('No conversations of AI agents in the last hour.');
-  expect(conversationsSentence(rows, { which: 'newest', words: periodLabel })).toMatch(
-    /^The newest 2 conversations of/,
-  );
+  expect(summarizeConversations(rows, { selection: 'newest', periodLabel })).toMatch(/^The newest 2 conversations of/);
 });
 
 test('builds valid queries for conversations', () => {
-  for (const q of ['', 'agent:support', 'a=1 or b=2', '{error} {root}', meantText('steel "burr" (x)')])
-    for (const isFailed of [false, true]) expect(() => parseQuery(agentsQuery(q, isFailed))).not.toThrow();
-  const mostExpensive = dearestIn([
+  for (const q of ['', 'agent:support', 'a=1 or b=2', '{error} {root}', interpretSearchText('steel "burr" (x)')])
+    for (const isFailed of [false, true]) expect(() => parseQuery(buildAgentsQuery(q, isFailed))).not.toThrow();
+  const mostExpensive = buildCostliestQuery([
     createUsageRow('cheap', 9, 1),
     createUsageRow('a "b"', 1, 2),
     { ...createUsageRow('', 1, 9), value: null },
   ]);
   expect(mostExpensive).toBe('{conversation:"a \\"b\\"" or conversation:cheap}');
-  expect(() => parseQuery(`${mostExpensive} ${agentsQuery('', true)}`)).not.toThrow();
+  expect(() => parseQuery(`${mostExpensive} ${buildAgentsQuery('', true)}`)).not.toThrow();
 });
 
 test('turns plain words into a text search, and leaves conditions unchanged', () => {
-  for (const typed of ['steel burr', '"steel burr"']) expect(meantText(typed)).toBe('text:"steel burr"');
-  expect(meantText('Where is "it"?')).toBe('text:"Where is \\"it\\"?"');
+  for (const typed of ['steel burr', '"steel burr"']) expect(interpretSearchText(typed)).toBe('text:"steel burr"');
+  expect(interpretSearchText('Where is "it"?')).toBe('text:"Where is \\"it\\"?"');
   for (const condition of ['', 'error', '-error', 'agent:support', 'order.id=4711', '{root}'])
-    expect(meantText(condition)).toBe(condition);
+    expect(interpretSearchText(condition)).toBe(condition);
 });
 
 test('includes the date in times from another day', () => {
   const ms = Date.UTC(2026, 11, 23, 20, 51, 7);
-  expect([whenText(ms, 'utc', ms + 1), whenText(ms, 'utc', ms + 4 * 3_600_000)]).toEqual(['20:51:07', '12-23 20:51']);
+  expect([formatTurnTime(ms, 'utc', ms + 1), formatTurnTime(ms, 'utc', ms + 4 * 3_600_000)]).toEqual([
+    '20:51:07',
+    '12-23 20:51',
+  ]);
 });

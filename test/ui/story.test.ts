@@ -4,26 +4,34 @@ import { Conversation } from '../../src/otlp/agents/conversation.ts';
 import { turnSteps } from '../../src/otlp/agents/turn.ts';
 import { finish } from '../../src/platform/executor.ts';
 import { describeCost } from '../../ui/trace/agents/cost.tsx';
-import { storySentence, timeOf, toldOf, tokensOf, type ToldTrace } from '../../ui/views/story/told.ts';
+import {
+  summarizeStory,
+  getTimeRange,
+  summarizeTurn,
+  sumTokens,
+  type StoryTrace,
+} from '../../ui/views/story/turn-summary.ts';
 import { spansOf } from '../support/agents/read-spans.ts';
 import { Talk } from '../support/agents/talk.ts';
 import { SeededRandom } from '../support/seeded-random.ts';
 
 const conversation = new Conversation();
-const traces = new Talk('semconv', new SeededRandom(1), { startMs: 1_798_000_000_000 }).all().map((turn): ToldTrace => {
-  const spans = spansOf(turn);
-  const { steps, ...summary } = finish(conversation.reading(spans));
-  const [first] = spans.toSorted((a, b) => Number(a.startTimeUnixNano - b.startTimeUnixNano));
-  const identity = { traceId: turn.traceId, startNs: `${first?.startTimeUnixNano}`, durationNs: '4000000000' };
-  return {
-    ...{ ...identity, root: null, spans: spans.length, errors: 0, services: [], ...summary },
-    steps: [...turnSteps(spans, steps)],
-  };
-});
+const traces = new Talk('semconv', new SeededRandom(1), { startMs: 1_798_000_000_000 })
+  .all()
+  .map((turn): StoryTrace => {
+    const spans = spansOf(turn);
+    const { steps, ...summary } = finish(conversation.reading(spans));
+    const [first] = spans.toSorted((a, b) => Number(a.startTimeUnixNano - b.startTimeUnixNano));
+    const identity = { traceId: turn.traceId, startNs: `${first?.startTimeUnixNano}`, durationNs: '4000000000' };
+    return {
+      ...{ ...identity, root: null, spans: spans.length, errors: 0, services: [], ...summary },
+      steps: [...turnSteps(spans, steps)],
+    };
+  });
 
 test('extracts the question, tools and answer of each turn', () => {
   const summary = traces.map((trace) => {
-    const { question, tools, answer, rewritten } = toldOf(trace);
+    const { question, tools, answer, rewritten } = summarizeTurn(trace);
     return [question, tools.map(({ name, error }) => (error === null ? name : `✕ ${name}`)), answer, rewritten];
   });
   expect(summary).toMatchInlineSnapshot(`
@@ -73,7 +81,7 @@ test('collapses consecutive calls of a tool that have the same outcome', () => {
   const steps = ['', '', 'exit 1', ''].flatMap((error) =>
     step === undefined ? [] : [{ ...step, error: error || null }],
   );
-  expect(toldOf({ steps }).tools.map(({ error, count }) => [error, count])).toEqual([
+  expect(summarizeTurn({ steps }).tools.map(({ error, count }) => [error, count])).toEqual([
     [null, 2],
     ['exit 1', 1],
     [null, 1],
@@ -81,19 +89,19 @@ test('collapses consecutive calls of a tool that have the same outcome', () => {
 });
 
 test('summarizes the turns, failures and token usage', () => {
-  expect(storySentence(traces)).toBe('support answered 4 times in 1 min 34 s, and a tool failed once.');
-  expect(storySentence(traces.map((trace) => ({ ...trace, steps: [] })))).toBe(
+  expect(summarizeStory(traces)).toBe('support answered 4 times in 1 min 34 s, and a tool failed once.');
+  expect(summarizeStory(traces.map((trace) => ({ ...trace, steps: [] })))).toBe(
     '4 traces in 1 min 34 s, the oldest first.',
   );
   const allFailed = traces.map((trace) => ({
     ...trace,
     steps: trace.steps.map((step) => ({ ...step, error: '503' })),
   }));
-  expect(storySentence(allFailed)).toMatch(/^support gave no answer in/);
-  expect(toldOf(allFailed[3] ?? { steps: [] }).unanswered).toBe('503');
-  expect(storySentence([...traces.slice(0, 3), ...allFailed.slice(3)])).toMatch(/^support answered 3 of 4 times in/);
-  expect(tokensOf(traces).read).toBe(traces.reduce((sum, { tokens }) => sum + tokens.read, 0));
-  expect(timeOf([])).toEqual({ from: '0', to: '1' });
+  expect(summarizeStory(allFailed)).toMatch(/^support gave no answer in/);
+  expect(summarizeTurn(allFailed[3] ?? { steps: [] }).modelError).toBe('503');
+  expect(summarizeStory([...traces.slice(0, 3), ...allFailed.slice(3)])).toMatch(/^support answered 3 of 4 times in/);
+  expect(sumTokens(traces).read).toBe(traces.reduce((sum, { tokens }) => sum + tokens.read, 0));
+  expect(getTimeRange([])).toEqual({ from: '0', to: '1' });
 });
 
 test('names a model that has no price instead of treating it as free', () => {

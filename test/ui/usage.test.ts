@@ -3,8 +3,14 @@ import { expect, test } from 'vitest';
 import type { Usage } from '../../src/common/http-answers.ts';
 import { parseQuery } from '../../src/query/language/parse-query.ts';
 import { formatCompact, dollarText } from '../../ui/format.ts';
-import { kinds, queryFor, rowsOf, totalOf, unpricedModels } from '../../ui/views/usage/rows.ts';
-import { inOrder } from '../../ui/views/usage/usage-table.tsx';
+import {
+  groupingLabels,
+  buildUsageQuery,
+  buildUsageRows,
+  sumUsage,
+  getUnpricedModels,
+} from '../../ui/views/usage/usage-rows.ts';
+import { sortUsageRows } from '../../ui/views/usage/usage-table.tsx';
 
 const noUsage = { calls: 0, read: 0, cached: 0, written: 0 };
 const call: Usage = {
@@ -22,33 +28,40 @@ const unpricedCall: Usage = {
 };
 
 test("merges an agent's usage across models into one row", () => {
-  const [support, other] = rowsOf([call, { ...call, value: null }, unpricedCall]);
+  const [support, other] = buildUsageRows([call, { ...call, value: null }, unpricedCall]);
   expect(support?.overTime?.tokens).toEqual([0, 1_900]);
   expect(support).toMatchObject({ value: 'support', calls: 4, errors: 1, read: 1_800, cost: 0.25, unpriced: 2 });
   expect(other).toMatchObject({ value: null, calls: 2, unpriced: 0 });
-  expect(totalOf([call, unpricedCall, unpricedCall])).toMatchObject({ calls: 6, written: 150, cost: 0.25 });
+  expect(sumUsage([call, unpricedCall, unpricedCall])).toMatchObject({ calls: 6, written: 150, cost: 0.25 });
 });
 
 test('reports the cost of an unpriced model as unknown, not 0', () => {
-  expect(totalOf([unpricedCall]).cost).toBeNull();
-  expect(unpricedModels([call, unpricedCall, { ...unpricedCall, value: 'other' }])).toEqual(['jade-1']);
+  expect(sumUsage([unpricedCall]).cost).toBeNull();
+  expect(getUnpricedModels([call, unpricedCall, { ...unpricedCall, value: 'other' }])).toEqual(['jade-1']);
 });
 
 test('sorts by the column in the URL, or by the default if the table lacks that column', () => {
-  const rows = rowsOf([call, { ...call, value: 'cheap', read: 9_000, cost: 0.01 }, { ...unpricedCall, value: 'free' }]);
-  const order = (sort?: string) => inOrder(rows, 'agent', sort).map(({ value }) => value);
+  const rows = buildUsageRows([
+    call,
+    { ...call, value: 'cheap', read: 9_000, cost: 0.01 },
+    { ...unpricedCall, value: 'free' },
+  ]);
+  const order = (sort?: string) => sortUsageRows(rows, 'agent', sort).map(({ value }) => value);
   expect(order('cost')).toEqual(['support', 'cheap', 'free']);
   for (const other of [undefined, 'took', '<b>']) expect(order(other)).toEqual(['cheap', 'support', 'free']);
 });
 
-test.each(Object.keys(kinds) as (keyof typeof kinds)[])('builds a valid query for the calls of any %s', (kind) => {
-  for (const value of ['opal-4', 'a "b" \\ c', '4711', 'or', '*', '/x/', '<script>', 'Lübeck 谢谢'])
-    for (const q of ['', 'service:shop or error'])
-      for (const isFailed of [false, true]) {
-        const { traces } = parseQuery(`${queryFor({ kind, value, q, isFailed })} last:1h`);
-        expect(JSON.stringify(traces)).toContain(JSON.stringify(value));
-      }
-});
+test.each(Object.keys(groupingLabels) as (keyof typeof groupingLabels)[])(
+  'builds a valid query for the calls of any %s',
+  (kind) => {
+    for (const value of ['opal-4', 'a "b" \\ c', '4711', 'or', '*', '/x/', '<script>', 'Lübeck 谢谢'])
+      for (const q of ['', 'service:shop or error'])
+        for (const isFailed of [false, true]) {
+          const { traces } = parseQuery(`${buildUsageQuery({ kind, value, q, isFailed })} last:1h`);
+          expect(JSON.stringify(traces)).toContain(JSON.stringify(value));
+        }
+  },
+);
 
 test('formats a vanishingly small cost without throwing', () => {
   expect(dollarText(1e-110)).toBe(`$0.${'0'.repeat(20)}`);
@@ -56,12 +69,12 @@ test('formats a vanishingly small cost without throwing', () => {
 
 test('matches a failure in a different span from the one that names the conversation', () => {
   const target = { kind: 'conversation', value: 'c-17', q: '' } as const;
-  expect(queryFor(target)).toBe('conversation:c-17');
-  expect(queryFor({ ...target, isFailed: true })).toBe('{conversation:c-17} {model:* error}');
-  const unnamed = queryFor({ ...target, value: null }) ?? '';
+  expect(buildUsageQuery(target)).toBe('conversation:c-17');
+  expect(buildUsageQuery({ ...target, isFailed: true })).toBe('{conversation:c-17} {model:* error}');
+  const unnamed = buildUsageQuery({ ...target, value: null }) ?? '';
   expect(unnamed).toBe('{model:*} !{conversation:*}');
   expect(() => parseQuery(unnamed)).not.toThrow();
-  expect(queryFor({ ...target, kind: 'model', value: null })).toBeNull();
+  expect(buildUsageQuery({ ...target, kind: 'model', value: null })).toBeNull();
 });
 
 test('formats token counts and dollar amounts', () => {

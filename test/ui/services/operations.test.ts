@@ -1,15 +1,15 @@
 /** Tests a service's operations table, which has one row per operation and called server. */
 import { expect, test } from 'vitest';
 import { parseQuery } from '../../../src/query/language/parse-query.ts';
-import { choiceOf, chosenRow, operationRows } from '../../../ui/views/services/operations.ts';
-import { callText, type Rates, type Series } from '../../../ui/views/services/rates.ts';
-import { queryFor } from '../../../ui/views/services/traces-of.ts';
+import { toOperationParameters, findSelectedRow, buildOperationRows } from '../../../ui/views/services/operations.ts';
+import { formatOperation, type TrimmedRates, type Series } from '../../../ui/views/services/rates.ts';
+import { buildCallQuery } from '../../../ui/views/services/call-query.ts';
 
 const createSeries = (name: string, kind: string, to = ''): Series => ({
   ...{ name, kind, to, calls: [9], errors: [0], durations: [[]] },
   fineDurations: [null],
 });
-const rates: Rates = {
+const rates: TrimmedRates = {
   ...{ fromMs: 0, stepMs: 60_000, lengthMs: 60_000, firstMs: 0, summarisedFrom: null },
   series: [
     createSeries('GET', 'client', 'bureau.example'),
@@ -18,15 +18,15 @@ const rates: Rates = {
     createSeries('GET', 'client'),
   ],
 };
-const filterRows = (find: string) => operationRows(rates, 60_000, { find, order: 'name' });
+const filterRows = (find: string) => buildOperationRows(rates, 60_000, { find, order: 'name' });
 
 test('lists calls to different servers in separate rows', () => {
-  expect(filterRows('').map(({ rate }) => callText(rate))).toEqual([
+  expect(filterRows('').map(({ rate }) => formatOperation(rate))).toEqual([
     ...['GET', 'GET → bureau.example', 'GET → customers.bank.svc', 'GET'],
   ]);
   expect(filterRows('bureau')).toHaveLength(1);
   const base = { service: 'loans', isCalled: true };
-  expect(queryFor({ ...base, operation: { name: 'GET', kind: 'client', to: 'bureau.example' } })).toBe(
+  expect(buildCallQuery({ ...base, operation: { name: 'GET', kind: 'client', to: 'bureau.example' } })).toBe(
     'service:loans operation:GET kind:client to:bureau.example',
   );
 });
@@ -34,16 +34,16 @@ test('lists calls to different servers in separate rows', () => {
 test('round-trips the selected row through URL parameters', () => {
   const rows = filterRows('');
   const getRowParameters = (row: number) =>
-    Object.fromEntries(Object.entries(choiceOf(rows, row)).filter(([, value]) => value !== null));
-  for (const row of rows.keys()) expect(chosenRow(rows, getRowParameters(row))).toBe(row);
+    Object.fromEntries(Object.entries(toOperationParameters(rows, row)).filter(([, value]) => value !== null));
+  for (const row of rows.keys()) expect(findSelectedRow(rows, getRowParameters(row))).toBe(row);
   expect(getRowParameters(0)).toEqual({ op: 'GET' });
   expect(getRowParameters(-1)).toEqual({});
-  expect(chosenRow(rows, {})).toBe(-1);
+  expect(findSelectedRow(rows, {})).toBe(-1);
 });
 
 test('searches by prefix for an operation whose name was truncated', () => {
   const parseOperationCondition = (name: string): unknown => {
-    const query = queryFor({ service: 'shop', isCalled: true, operation: { name, kind: '' } });
+    const query = buildCallQuery({ service: 'shop', isCalled: true, operation: { name, kind: '' } });
     const { traces } = parseQuery(query);
     return traces.kind === 'some' && traces.spans.kind === 'and' ? traces.spans.of[1] : null;
   };

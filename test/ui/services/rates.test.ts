@@ -1,20 +1,20 @@
 /** Tests request rates, error rates and durations, and the detection of outliers among them. */
 import { expect, test } from 'vitest';
 import { parseQuery } from '../../../src/query/language/parse-query.ts';
-import { failingVersion } from '../../../ui/views/services/failing-version.ts';
+import { findFailingVersion } from '../../../ui/views/services/failing-version.ts';
 import {
   type CallRates,
-  perSecond,
-  perSecondText,
-  type Rate,
-  rateOf,
+  toRatesPerSecond,
+  formatRate,
+  type SeriesSummary,
+  summarizeSeries,
   type Series,
-  shareText,
-  untilNow,
+  formatShare,
+  trimRates,
 } from '../../../ui/views/services/rates.ts';
-import { mostFailing, mostSlowed } from '../../../ui/views/services/stands-out.ts';
-import { queryFor } from '../../../ui/views/services/traces-of.ts';
-import { deployments, versionsIn } from '../../../ui/views/services/versions.ts';
+import { findMostFailing, findLargestSlowdown } from '../../../ui/views/services/outliers.ts';
+import { buildCallQuery } from '../../../ui/views/services/call-query.ts';
+import { findDeployments, getVersionLifetimes } from '../../../ui/views/services/versions.ts';
 
 const minuteMs = 60_000;
 const createRates = (...series: readonly Series[]): CallRates => ({
@@ -34,30 +34,34 @@ const createSeries = (name: string, calls: readonly number[], errors: readonly n
 
 test('does not show the current, partial minute as a drop in rate', () => {
   const cart = createSeries('cart', [60, 60, 30, 0], [0, 6, 3, 0]);
-  const half = untilNow(createRates(cart), 2.5 * minuteMs);
-  expect(perSecond(half.series[0]?.calls ?? [], half)).toEqual([1, 1, 1]);
-  expect(rateOf(half.series[0] as Series, half.lengthMs)).toMatchObject({ total: 150, failed: 9, perSecond: 1 });
-  const justStarted = untilNow(createRates(cart), 2.1 * minuteMs);
-  expect(perSecond(justStarted.series[0]?.calls ?? [], justStarted)).toEqual([1, 1]);
+  const half = trimRates(createRates(cart), 2.5 * minuteMs);
+  expect(toRatesPerSecond(half.series[0]?.calls ?? [], half)).toEqual([1, 1, 1]);
+  expect(summarizeSeries(half.series[0] as Series, half.lengthMs)).toMatchObject({
+    total: 150,
+    failed: 9,
+    perSecond: 1,
+  });
+  const justStarted = trimRates(createRates(cart), 2.1 * minuteMs);
+  expect(toRatesPerSecond(justStarted.series[0]?.calls ?? [], justStarted)).toEqual([1, 1]);
   // The browser's clock is behind the node's.
-  const early = untilNow(createRates(cart), -minuteMs);
+  const early = trimRates(createRates(cart), -minuteMs);
   expect(early.lengthMs).toBeGreaterThan(0);
 });
 
-const toRates = (...series: readonly Series[]): Rate[] =>
-  series.map((item) => rateOf(item, item.calls.length * minuteMs));
+const toRates = (...series: readonly Series[]): SeriesSummary[] =>
+  series.map((item) => summarizeSeries(item, item.calls.length * minuteMs));
 
 test('blames a version only if it fails while the others do not', () => {
   const old = createSeries('7.32.2', [600, 600], [1, 0]);
   const newer = createSeries('7.33.0', [400, 400], [0, 30]);
-  expect(failingVersion([old, newer])).toEqual({
+  expect(findFailingVersion([old, newer])).toEqual({
     ...{ version: '7.33.0', failed: 30, total: 800 },
     ...{ othersFailed: 1, othersTotal: 1_200 },
   });
   // No version is blamed if both fail, if there is only one, or if the failures may be due to chance.
-  expect(failingVersion([createSeries('7.32.2', [600], [20]), createSeries('7.33.0', [400], [30])])).toBeNull();
-  expect(failingVersion([newer])).toBeNull();
-  expect(failingVersion([old, createSeries('7.33.0', [400], [3])])).toBeNull();
+  expect(findFailingVersion([createSeries('7.32.2', [600], [20]), createSeries('7.33.0', [400], [30])])).toBeNull();
+  expect(findFailingVersion([newer])).toBeNull();
+  expect(findFailingVersion([old, createSeries('7.33.0', [400], [3])])).toBeNull();
 });
 
 test('ranks 400 failures in 1,000 calls above one failure in two', () => {
@@ -66,12 +70,12 @@ test('ranks 400 failures in 1,000 calls above one failure in two', () => {
     createSeries('many', [1_000], [400]),
     createSeries('fine', [9_000], [0]),
   );
-  expect(mostFailing([few as Rate, many as Rate, healthy as Rate])?.name).toBe('many');
-  expect(mostFailing([few as Rate, healthy as Rate])?.name).toBe('few');
+  expect(findMostFailing([few as SeriesSummary, many as SeriesSummary, healthy as SeriesSummary])?.name).toBe('many');
+  expect(findMostFailing([few as SeriesSummary, healthy as SeriesSummary])?.name).toBe('few');
   // By raw rate, one failure in one call would outrank 9%.
   const [single, ledger] = toRates(createSeries('one', [1], [1]), createSeries('ledger', [50_000], [4_500]));
-  expect(mostFailing([single as Rate, ledger as Rate])?.name).toBe('ledger');
-  expect(mostFailing([healthy as Rate])).toBeNull();
+  expect(findMostFailing([single as SeriesSummary, ledger as SeriesSummary])?.name).toBe('ledger');
+  expect(findMostFailing([healthy as SeriesSummary])).toBeNull();
 });
 
 test('detects a slowdown in the last quarter of the period, given enough calls', () => {
@@ -87,7 +91,7 @@ test('detects a slowdown in the last quarter of the period, given enough calls',
     };
   };
   expect(
-    mostSlowed(
+    findLargestSlowdown(
       toRates(
         createSeries('same', Array<number>(8).fill(90), Array<number>(8).fill(0)),
         createSlowingSeries('slow', 90),
@@ -97,7 +101,7 @@ test('detects a slowdown in the last quarter of the period, given enough calls',
     name: 'slow',
     steps: 2,
   });
-  expect(mostSlowed(toRates(createSlowingSeries('rare', 1)))).toBeNull();
+  expect(findLargestSlowdown(toRates(createSlowingSeries('rare', 1)))).toBeNull();
 });
 
 test.each([
@@ -106,14 +110,14 @@ test.each([
   [1.4, 0, '1.40'],
   [99.96, 0, '100'],
   [12_345, 0, '12,345'],
-])('formats %d calls per second', (rate, _, text) => expect(perSecondText(rate)).toBe(text));
+])('formats %d calls per second', (rate, _, text) => expect(formatRate(rate)).toBe(text));
 
 test.each([
   [1, 12, '8.3 %'],
   [1, 100_000, '<0.1 %'],
   [99_999, 100_000, '>99.9 %'],
   [5, 5, '100 %'],
-])('formats %d of %d as a percentage', (part, total, text) => expect(shareText(part, total)).toBe(text));
+])('formats %d of %d as a percentage', (part, total, text) => expect(formatShare(part, total)).toBe(text));
 
 test('detects deployments and rollbacks', () => {
   const version = (value: string, first: number, last: number) => ({
@@ -122,7 +126,7 @@ test('detects deployments and rollbacks', () => {
     lastMs: last * minuteMs,
   });
   const describeDeployments = (...values: ReturnType<typeof version>[]): string[] =>
-    deployments({ values }, minuteMs).map(({ atMs, text }) => `${atMs / minuteMs}: ${text}`);
+    findDeployments({ values }, minuteMs).map(({ atMs, text }) => `${atMs / minuteMs}: ${text}`);
   // A canary that was present from the start is not a deployment.
   expect(describeDeployments(version('2.5', 30, 60), version('2.4', 1, 31), version('2.4-canary', 2, 30))).toEqual([
     '30: version 2.5 came',
@@ -139,7 +143,7 @@ test("derives each version's lifetime from its first and last span", () => {
     return { name, calls, errors: [], durations: [], fineDurations: [] };
   };
   const series = [version('2.4', 9, 0, 5, 0), version('', 1, 1, 1, 1), version('2.5', 0, 0, 1, 7)];
-  expect(versionsIn({ fromMs: 100, stepMs: 10, series, summarisedFrom: null }).values).toEqual([
+  expect(getVersionLifetimes({ fromMs: 100, stepMs: 10, series, summarisedFrom: null }).values).toEqual([
     { value: '2.4', firstMs: 100, lastMs: 120 },
     { value: '2.5', firstMs: 120, lastMs: 130 },
   ]);
@@ -151,7 +155,7 @@ test.each(['cart', 'a b"c\\', '<img src=x onerror=alert(1)>', 'سلة', '', '/x/
     const base = { service: name, isCalled: true };
     const quoted = JSON.stringify(name);
     for (const operation of [null, { name, kind: 'client' }, { name, kind: 'unknown' }])
-      expect(() => parseQuery(`${queryFor({ ...base, operation, isFailed: true })} last:1h`)).not.toThrow();
-    expect(parseQuery(queryFor({ ...base, operation: null }))).toEqual(parseQuery(`service:${quoted}`));
+      expect(() => parseQuery(`${buildCallQuery({ ...base, operation, isFailed: true })} last:1h`)).not.toThrow();
+    expect(parseQuery(buildCallQuery({ ...base, operation: null }))).toEqual(parseQuery(`service:${quoted}`));
   },
 );

@@ -15,7 +15,7 @@ import { copyPeriodLink, type Period, getPeriod, buildTracesLink } from '../../s
 import { PeriodButtons } from '../../shared/period-buttons.tsx';
 import { useRequest } from '../../shared/use-request.ts';
 import { settings } from '../../settings.ts';
-import { allServices, serviceLink } from '../services/service-link.ts';
+import { buildServicesLink, buildServiceLink } from '../services/service-link.ts';
 import { fetchExceptions, type ExceptionGroup, buildExceptionQuery } from './fetch-exceptions.ts';
 import { buildExceptionsLink } from './exceptions-link.ts';
 import { useRowSelection } from '../../shared/use-row-selection.ts';
@@ -60,7 +60,7 @@ export function ExceptionsView() {
     },
     up: () => {
       if (find !== '') replaceParameters({ find: null });
-      else navigate(service === null ? allServices() : serviceLink(service));
+      else navigate(service === null ? buildServicesLink() : buildServiceLink(service));
     },
     copyLink: () => copyPeriodLink((period.endMs ?? Date.now()) - period.lengthMs, period.endMs ?? Date.now()),
   });
@@ -144,7 +144,7 @@ function ExceptionRow({ row, isCurrent }: { readonly row: ExceptionGroup; readon
         </small>
       </th>
       <td class="service" aria-label={service}>
-        <a class="own" href={serviceLink(service)}>
+        <a class="own" href={buildServiceLink(service)}>
           <bdi>{service || 'without a name'}</bdi>
         </a>
       </td>
@@ -173,7 +173,7 @@ function Headline({
       <>
         {' '}
         of{' '}
-        <a class="plain" href={serviceLink(service)}>
+        <a class="plain" href={buildServiceLink(service)}>
           <bdi>{service}</bdi>
         </a>
       </>

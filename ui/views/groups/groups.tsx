@@ -17,7 +17,7 @@ import { copyPeriodLink, type Period, getPeriod, buildTracesLink } from '../../s
 import { PeriodButtons } from '../../shared/period-buttons.tsx';
 import { useRequest } from '../../shared/use-request.ts';
 import { settings } from '../../settings.ts';
-import { FailedShare } from '../services/failed-share.tsx';
+import { ErrorRateLink } from '../services/error-rate-link.tsx';
 import { lastOf, withLast, withSpans } from '../traces/last.ts';
 import { useRowSelection } from '../../shared/use-row-selection.ts';
 
@@ -185,7 +185,7 @@ function GroupRow({
       </td>
       <td class="number" title={`${formatCount(failed)} of ${pluralize(total, 'span')}`}>
         {query === null ? null : (
-          <FailedShare failed={failed} total={total} href={buildTracesLink(addErrorCondition(query))} />
+          <ErrorRateLink failed={failed} total={total} href={buildTracesLink(addErrorCondition(query))} />
         )}
       </td>
       <td class="number">{p50Ns === null ? null : formatDuration(p50Ns)}</td>

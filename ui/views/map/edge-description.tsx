@@ -2,7 +2,7 @@
 import type { MapEdge } from '../../../src/common/http-answers.ts';
 import { withinNs } from '../../../src/common/duration-quantile.ts';
 import { formatDuration } from '../../format.ts';
-import { perSecondText, shareText } from '../services/rates.ts';
+import { formatRate, formatShare } from '../services/rates.ts';
 
 export const formatNodeName = (name: string): string => name || 'a service without a name';
 
@@ -17,8 +17,8 @@ export const getEstimatePrefix = ({ about }: MapEdge): string => (about === true
 export function describeEdgeStats(edge: MapEdge, seconds: number): string {
   const { calls, errors, fineDurations } = edge;
   const p50 = withinNs(fineDurations, 0.5);
-  const failures = errors === 0 ? 'none failed' : `${shareText(errors, calls)} failed`;
-  return `${getEstimatePrefix(edge)}${perSecondText(calls / seconds)}/s, ${failures}${p50 === null ? '' : `, half took up to ${formatDuration(p50)}`}.`;
+  const failures = errors === 0 ? 'none failed' : `${formatShare(errors, calls)} failed`;
+  return `${getEstimatePrefix(edge)}${formatRate(calls / seconds)}/s, ${failures}${p50 === null ? '' : `, half took up to ${formatDuration(p50)}`}.`;
 }
 
 export function EdgeDescription({ edge, seconds }: { readonly edge: MapEdge; readonly seconds: number }) {

@@ -1,5 +1,5 @@
 /** Decides which edges of the map get a label, and where. */
-import { surelyFailing } from '../services/stands-out.ts';
+import { getErrorRateLowerBound } from '../services/outliers.ts';
 import { getEdgeSeverity } from './edge-severity.ts';
 import type { PlacedEdge, PlacedMap, Point } from './layout.ts';
 import type { MapSelection } from './keyboard-navigation.ts';
@@ -23,7 +23,7 @@ export function placeEdgeLabels(
     return isTall ? { edge, x: service.x, y } : { edge, x, y: service.y };
   };
   if (selection === null) {
-    const getLowerBound = ({ errors, calls }: PlacedEdge): number => surelyFailing(errors, calls);
+    const getLowerBound = ({ errors, calls }: PlacedEdge): number => getErrorRateLowerBound(errors, calls);
     const failing = edges
       .filter((edge) => getEdgeSeverity(edge) > 0)
       .toSorted((a, b) => getLowerBound(a) - getLowerBound(b));

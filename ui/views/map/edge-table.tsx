@@ -6,8 +6,8 @@ import { type CountedDurations, withinNs } from '../../../src/common/duration-qu
 import { navigate } from '../../router.ts';
 import { formatDuration } from '../../format.ts';
 import { useRowShortcuts } from '../../shortcuts.ts';
-import { FailedShare } from '../services/failed-share.tsx';
-import { perSecondText } from '../services/rates.ts';
+import { ErrorRateLink } from '../services/error-rate-link.tsx';
+import { formatRate } from '../services/rates.ts';
 import { getEdgeKey } from './service-map.ts';
 import { getEstimatePrefix, formatNodeName } from './edge-description.tsx';
 
@@ -60,10 +60,10 @@ export function EdgeTable({ edges, seconds, buildEdgeLink }: EdgeTableProps) {
             </td>
             <td class="number">
               {getEstimatePrefix(edge)}
-              {perSecondText(edge.calls / seconds)}
+              {formatRate(edge.calls / seconds)}
             </td>
             <td class="number">
-              <FailedShare failed={edge.errors} total={edge.calls} href={buildEdgeLink(edge)} />
+              <ErrorRateLink failed={edge.errors} total={edge.calls} href={buildEdgeLink(edge)} />
             </td>
             <td class="number">{formatQuantile(edge.fineDurations, 0.5)}</td>
             <td class="number">{formatQuantile(edge.fineDurations, 0.95)}</td>

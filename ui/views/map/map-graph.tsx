@@ -5,7 +5,7 @@
 import { useEffect, useLayoutEffect, useRef, useState } from 'preact/hooks';
 import { getServiceColor } from '../../colors.ts';
 import { useShortcuts } from '../../shortcuts.ts';
-import { perSecondText, shareText } from '../services/rates.ts';
+import { formatRate, formatShare } from '../services/rates.ts';
 import { getEdgeSeverity, getEdgeColor } from './edge-severity.ts';
 import { buildEdgePath, type PlacedEdge, type PlacedMap, type PlacedNode } from './layout.ts';
 import { getEdgeKey } from './service-map.ts';
@@ -139,8 +139,8 @@ export function MapGraph({
             {...ariaCurrent(selection !== null && 'from' in selection && getEdgeKey(selection) === getEdgeKey(edge))}
           >
             {getEdgeSeverity(edge) === 0
-              ? `${getEstimatePrefix(edge)}${perSecondText(edge.calls / seconds)}/s`
-              : `✕ ${shareText(edge.errors, edge.calls)}`}
+              ? `${getEstimatePrefix(edge)}${formatRate(edge.calls / seconds)}/s`
+              : `✕ ${formatShare(edge.errors, edge.calls)}`}
           </a>
         ))}
       </div>

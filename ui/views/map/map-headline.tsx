@@ -4,7 +4,7 @@ import { formatUrl } from '../../router.ts';
 import { pluralize } from '../../format.ts';
 import { getPeriodParameters } from '../../shared/period.ts';
 import { findWorstEdge } from './edge-severity.ts';
-import { failedText } from '../services/rates.ts';
+import { formatFailures } from '../services/rates.ts';
 import type { ServiceMap } from './service-map.ts';
 import { NodeName } from './edge-description.tsx';
 import type { Subgraph } from './subgraph.ts';
@@ -56,7 +56,7 @@ export function MapHeadline(props: {
         <>
           Calls from <NodeName name={worst.from} /> to <NodeName name={worst.to} /> fail most:{' '}
           <a class="plain" href={buildEdgeLink(worst)}>
-            {failedText(worst.errors, worst.calls)}
+            {formatFailures(worst.errors, worst.calls)}
           </a>
           .
         </>

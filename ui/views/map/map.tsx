@@ -21,7 +21,7 @@ import { ErrorMessage } from '../../shared/error-message.tsx';
 import { copyPeriodLink, getEffectivePeriod, getPeriod, buildTracesLink } from '../../shared/period.ts';
 import { PeriodButtons } from '../../shared/period-buttons.tsx';
 import { useRequest } from '../../shared/use-request.ts';
-import { serviceLink } from '../services/service-link.ts';
+import { buildServiceLink } from '../services/service-link.ts';
 import { getEdgeSeverity } from './edge-severity.ts';
 import { MapGraph } from './map-graph.tsx';
 import { EdgeTable } from './edge-table.tsx';
@@ -91,7 +91,7 @@ export function MapView() {
   const centerOn = (name: string): void => {
     selectionSignal.value = { name };
     if (name !== subgraph?.center) navigate(buildCenterLink(name));
-    else if (getKind(name) === 'service') navigate(serviceLink(name));
+    else if (getKind(name) === 'service') navigate(buildServiceLink(name));
   };
 
   const matching = findServices(fullMap.value?.nodes ?? [], find);
@@ -203,7 +203,7 @@ export function MapView() {
               seconds={seconds}
               buildEdgeLink={buildEdgeLink}
               buildNodeLink={(name) =>
-                name === subgraph.center && getKind(name) === 'service' ? serviceLink(name) : buildCenterLink(name)
+                name === subgraph.center && getKind(name) === 'service' ? buildServiceLink(name) : buildCenterLink(name)
               }
             />
           )}

@@ -1,8 +1,8 @@
 /** Fetches the call graph between services, for the map and its table. */
 import type { MapEdge, MapNode } from '../../../src/common/http-answers.ts';
 import { getJson, type QueryParameters } from '../../api.ts';
-import { askRates } from '../services/ask-rates.ts';
-import { untilNow } from '../services/rates.ts';
+import { fetchRates } from '../services/fetch-rates.ts';
+import { trimRates } from '../services/rates.ts';
 
 /** Response of `GET /api/v1/map` (docs/http.md). */
 export interface ServiceMap {
@@ -43,9 +43,9 @@ export async function fetchMap(
 ): Promise<TimedMap> {
   const [map, rates] = await Promise.all([
     getJson<ServiceMap>('/api/v1/map', { ...period, ...neighborhood }, signal),
-    askRates('/api/v1/services', period, signal),
+    fetchRates('/api/v1/services', period, signal),
   ]);
-  return { ...map, firstMs: untilNow(rates, Date.now()).firstMs };
+  return { ...map, firstMs: trimRates(rates, Date.now()).firstMs };
 }
 
 export const getEdgeKey = ({ from, to }: Pick<MapEdge, 'from' | 'to'>): string => JSON.stringify([from, to]);

@@ -1,36 +1,45 @@
-/** The version of a service that fails, while its others do not: most faults come with a release. */
-import { surelyFailing } from './stands-out.ts';
-import { type Series, sumOf } from './rates.ts';
+/**
+ * Finds a version of a service that fails much more than its other versions, since most incidents start with a release.
+ */
+import { getErrorRateLowerBound } from './outliers.ts';
+import { type Series, sumValues } from './rates.ts';
 
 export interface FailingVersion {
   readonly version: string;
   readonly failed: number;
   readonly total: number;
-  /** The same of all others together. */
+  /** Totals over all other versions. */
   readonly othersFailed: number;
   readonly othersTotal: number;
 }
 
-/** What the others have, too, comes from somewhere else. */
-const leastFactor = 3;
-const failuresMin = 5;
+/** A similar error rate in the other versions points to a different cause. */
+const minErrorRatio = 3;
+const minFailures = 5;
 
-/** null: none does, or there is only one. `series`: from the answer of `GET /api/v1/services/:service/red?by=version`. */
-export function failingVersion(series: readonly Series[]): FailingVersion | null {
+/** Returns null if no version stands out. `series` comes from `GET /api/v1/services/:service/red?by=version`. */
+export function findFailingVersion(series: readonly Series[]): FailingVersion | null {
   const counts = series.map(({ name, calls, errors }) => ({
     version: name,
-    failed: sumOf(errors),
-    total: sumOf(calls),
+    failed: sumValues(errors),
+    total: sumValues(calls),
   }));
-  const [allFailed, all] = [sumOf(counts.map(({ failed }) => failed)), sumOf(counts.map(({ total }) => total))];
-  const found = counts
-    .map((one) => ({ ...one, othersFailed: allFailed - one.failed, othersTotal: all - one.total }))
+  const [allFailed, allCalls] = [
+    sumValues(counts.map(({ failed }) => failed)),
+    sumValues(counts.map(({ total }) => total)),
+  ];
+  const candidates = counts
+    .map((entry) => ({ ...entry, othersFailed: allFailed - entry.failed, othersTotal: allCalls - entry.total }))
     .filter(
       ({ version, failed, total, othersFailed, othersTotal }) =>
         version !== '' &&
-        failed >= failuresMin &&
+        failed >= minFailures &&
         othersTotal > 0 &&
-        surelyFailing(failed, total) > (leastFactor * othersFailed) / othersTotal,
+        getErrorRateLowerBound(failed, total) > (minErrorRatio * othersFailed) / othersTotal,
     );
-  return found.toSorted((a, b) => surelyFailing(b.failed, b.total) - surelyFailing(a.failed, a.total))[0] ?? null;
+  return (
+    candidates.toSorted(
+      (a, b) => getErrorRateLowerBound(b.failed, b.total) - getErrorRateLowerBound(a.failed, a.total),
+    )[0] ?? null
+  );
 }

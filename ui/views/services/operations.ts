@@ -1,83 +1,83 @@
-/** The operations of a service, and all calls that it got. */
+/** Call rates for a service as a whole and for each of its operations. */
 import { getJson } from '../../api.ts';
 import type { Period } from '../../shared/period.ts';
-import { askRates } from './ask-rates.ts';
+import { fetchRates } from './fetch-rates.ts';
 import {
   type CallRates,
-  callText,
-  type Order,
-  orders,
-  type Rate,
-  rateOf,
-  type Rates,
+  formatOperation,
+  type SeriesOrder,
+  seriesComparators,
+  type SeriesSummary,
+  summarizeSeries,
+  type TrimmedRates,
   type Series,
-  together,
-  untilNow,
+  mergeSeries,
+  trimRates,
 } from './rates.ts';
 
 export interface ServiceRates {
-  readonly rates: Rates;
-  /** All calls that came in; of a service that gets none, all that it made. */
-  readonly whole: Series;
+  readonly rates: TrimmedRates;
+  /** All incoming calls or, for a service that receives none, all of its spans. */
+  readonly overall: Series;
   readonly isCalled: boolean;
 }
 
-export async function askService(name: string, period: Period, stop: AbortSignal): Promise<ServiceRates> {
+export async function fetchServiceRates(name: string, period: Period, signal: AbortSignal): Promise<ServiceRates> {
   const path = `/api/v1/services/${encodeURIComponent(name)}/red`;
-  const operations = await askRates(path, { ...period.getParameters(), by: 'call' }, stop);
+  const operations = await fetchRates(path, { ...period.getParameters(), by: 'call' }, signal);
   const { fromMs, stepMs, series } = operations;
   const steps = series[0]?.calls.length ?? 1;
-  // The same steps, also if a minute ends between the two requests.
-  const same = { from: `${fromMs}000000`, to: `${fromMs + steps * stepMs}000000`, step: stepMs };
-  const service = await getJson<CallRates>(path, { ...same, by: 'service' }, stop);
+  // Pin the steps, in case a minute boundary passes between the two requests.
+  const sameSteps = { from: `${fromMs}000000`, to: `${fromMs + steps * stepMs}000000`, step: stepMs };
+  const service = await getJson<CallRates>(path, { ...sameSteps, by: 'service' }, signal);
   const [incoming] = service.series;
   const isCalled = incoming?.calls.some((count) => count > 0) === true;
-  const all = isCalled ? incoming : together(name, series);
-  const { series: shown, ...rates } = untilNow({ ...operations, series: [all, ...series] }, Date.now());
-  const [whole = all, ...others] = shown;
-  return { rates: { ...rates, series: others }, whole, isCalled };
+  const combined = isCalled ? incoming : mergeSeries(name, series);
+  const { series: trimmed, ...rates } = trimRates({ ...operations, series: [combined, ...series] }, Date.now());
+  const [overall = combined, ...operationSeries] = trimmed;
+  return { rates: { ...rates, series: operationSeries }, overall, isCalled };
 }
 
-const groups: readonly { readonly words: string; readonly has: (kind: string) => boolean }[] = [
-  { words: 'Calls that came in', has: (kind) => kind === 'server' || kind === 'consumer' },
-  { words: 'Calls to others', has: (kind) => kind === 'client' || kind === 'producer' },
-  { words: 'Steps inside', has: () => true },
+const sections: readonly { readonly heading: string; readonly includesKind: (kind: string) => boolean }[] = [
+  { heading: 'Calls that came in', includesKind: (kind) => kind === 'server' || kind === 'consumer' },
+  { heading: 'Calls to others', includesKind: (kind) => kind === 'client' || kind === 'producer' },
+  { heading: 'Steps inside', includesKind: () => true },
 ];
 
 export interface OperationRow {
-  readonly rate: Rate;
-  /** Of the group that begins with this row. */
+  readonly rate: SeriesSummary;
+  /** Set on the first row of each section. */
   readonly heading: string | null;
 }
 
-/** In groups, and sorted in each of them. `ms`: see `rateOf`. */
-export function operationRows(
-  rates: Rates,
-  ms: number,
-  { find, order }: { readonly find: string; readonly order: Order },
+/** Returns the rows by section, sorted within each. For `periodMs`, see `summarizeSeries`. */
+export function buildOperationRows(
+  rates: TrimmedRates,
+  periodMs: number,
+  { find, order }: { readonly find: string; readonly order: SeriesOrder },
 ): OperationRow[] {
-  const wanted = find.toLowerCase();
-  const found = rates.series
-    .filter((series) => callText(series).toLowerCase().includes(wanted))
-    .map((series) => rateOf(series, ms))
-    .toSorted(orders[order]);
-  const groupOf = ({ kind = '' }: Rate) => groups.find(({ has }) => has(kind));
-  return groups.flatMap((group) =>
-    found
-      .filter((rate) => groupOf(rate) === group)
-      .map((rate, index) => ({ rate, heading: index === 0 ? group.words : null })),
+  const term = find.toLowerCase();
+  const matching = rates.series
+    .filter((series) => formatOperation(series).toLowerCase().includes(term))
+    .map((series) => summarizeSeries(series, periodMs))
+    .toSorted(seriesComparators[order]);
+  const getSection = ({ kind = '' }: SeriesSummary) => sections.find(({ includesKind }) => includesKind(kind));
+  return sections.flatMap((section) =>
+    matching
+      .filter((rate) => getSection(rate) === section)
+      .map((rate, index) => ({ rate, heading: index === 0 ? section.heading : null })),
   );
 }
 
-/** What an address says of the chosen row. */
-export interface ChosenOperation {
+/** The URL parameters that identify the selected row. */
+export interface OperationParameters {
   readonly op?: string | undefined;
   readonly kind?: string | undefined;
   readonly callee?: string | undefined;
 }
 
-/** The first row that the address can mean; -1: there is none. */
-export const chosenRow = (rows: readonly OperationRow[], { op, kind, callee }: ChosenOperation): number =>
+/** Returns the first row that matches the parameters, or -1. */
+export const findSelectedRow = (rows: readonly OperationRow[], { op, kind, callee }: OperationParameters): number =>
   rows.findIndex(
     ({ rate }) =>
       rate.name === op &&
@@ -85,14 +85,14 @@ export const chosenRow = (rows: readonly OperationRow[], { op, kind, callee }: C
       (callee === undefined || (rate.to ?? '') === callee),
   );
 
-/** Chooses a row, with no more than it takes; null: none. */
-export function choiceOf(
+/** Returns the fewest URL parameters that identify the row. Null values clear a parameter. */
+export function toOperationParameters(
   rows: readonly OperationRow[],
   row: number,
-): Readonly<Record<keyof ChosenOperation, string | null>> {
+): Readonly<Record<keyof OperationParameters, string | null>> {
   const { name: op, kind, to: callee = '' } = rows[row]?.rate ?? {};
   if (op === undefined) return { op: null, kind: null, callee: null };
-  const isFirst = chosenRow(rows, { op }) === row;
-  const isFirstOfKind = chosenRow(rows, { op, kind }) === row;
+  const isFirst = findSelectedRow(rows, { op }) === row;
+  const isFirstOfKind = findSelectedRow(rows, { op, kind }) === row;
   return { op, kind: isFirst ? null : (kind ?? null), callee: isFirst || isFirstOfKind ? null : callee };
 }

@@ -1,4 +1,4 @@
-/** Rate, errors and durations over time, side by side, with one cursor. Dragging leads to the traces. */
+/** Rate, error and duration (RED) charts with a shared cursor. Dragging over a chart opens the matching traces. */
 import type { Signal } from '@preact/signals';
 import { joinedDurations, withinNs } from '../../../src/common/duration-quantile.ts';
 import { navigate } from '../../router.ts';
@@ -9,91 +9,93 @@ import { type ChartCursor, TimeChart } from '../../charts/time-chart.tsx';
 import type { ChartMark } from '../../charts/time-ticks.ts';
 import { formatClock, formatCount, formatDuration } from '../../format.ts';
 import { settings } from '../../settings.ts';
-import { perSecond, perSecondText, type Rates, type Series, shareText, sumOf } from './rates.ts';
-import { type Behind, tracesBetween } from './traces-of.ts';
+import { toRatesPerSecond, formatRate, type TrimmedRates, type Series, formatShare, sumValues } from './rates.ts';
+import { type CallScope, buildStepTracesLink } from './call-query.ts';
 
 export interface RateChartsProps {
   readonly series: Series;
-  readonly rates: Rates;
+  readonly rates: TrimmedRates;
   readonly marks: readonly ChartMark[];
   readonly cursor: Signal<ChartCursor | null>;
-  readonly behind: Behind;
+  readonly scope: CallScope;
 }
 
-/** If fewer calls fail, they do not fill the chart. */
-const fullShare = 0.1;
+/** The error axis extends to at least this fraction of the peak call rate. */
+const minErrorAxisShare = 0.1;
 
-export function RateCharts({ series, rates, marks, cursor, behind }: RateChartsProps) {
+export function RateCharts({ series, rates, marks, cursor, scope }: RateChartsProps) {
   const { fromMs, stepMs } = rates;
   const { zone } = settings.value;
   const steps = series.calls.length;
-  const calls = perSecond(series.calls, rates);
-  const errors = perSecond(series.errors, rates);
-  const mostCalls = Math.max(...calls, 1e-9);
-  // A few failures stay low.
-  const mostErrors = Math.max(...errors, fullShare * mostCalls);
+  const calls = toRatesPerSecond(series.calls, rates);
+  const errors = toRatesPerSecond(series.errors, rates);
+  const maxCalls = Math.max(...calls, 1e-9);
+  // Keep the bars low if only a few calls fail.
+  const maxErrors = Math.max(...errors, minErrorAxisShare * maxCalls);
   const grid = buildHeatmapGrid({ durations: series.durations, errorDurations: [] });
-  const clock = (step: number): string => formatClock(fromMs + step * stepMs, zone);
-  /** When, and what happened then. */
-  const when = ({ from, to }: Range): string => {
+  const formatStep = (step: number): string => formatClock(fromMs + step * stepMs, zone);
+  /** Formats the time range, with any deployment in it. */
+  const describeRange = ({ from, to }: Range): string => {
     const mark = marks.find(({ atMs }) => atMs >= fromMs + from * stepMs && atMs < fromMs + to * stepMs);
-    const time = to - from === 1 ? clock(from) : `${clock(from)} to ${clock(to)}`;
+    const time = to - from === 1 ? formatStep(from) : `${formatStep(from)} to ${formatStep(to)}`;
     return mark === undefined ? time : `${time}, ${mark.text}`;
   };
-  /** `words` says what there is in some steps. */
-  const say =
-    (words: (part: Series) => string) =>
+  /** Builds a caption function from one that describes a slice of the series. */
+  const createCaption =
+    (describeSeries: (part: Series) => string) =>
     (range: Range | null): string =>
-      range === null ? words(series) : `${when(range)}: ${words(partOf(series, range))}`;
-  const common = { fromMs, stepMs, steps, marks, cursor };
-  const open = (more: Partial<Behind>, chosen: Range, durations?: DurationRange): void =>
-    navigate(tracesBetween({ ...behind, ...more }, { fromMs, stepMs }, chosen, durations));
+      range === null
+        ? describeSeries(series)
+        : `${describeRange(range)}: ${describeSeries(sliceSeries(series, range))}`;
+  const sharedProps = { fromMs, stepMs, steps, marks, cursor };
+  const openTraces = (overrides: Partial<CallScope>, selected: Range, durations?: DurationRange): void =>
+    navigate(buildStepTracesLink({ ...scope, ...overrides }, { fromMs, stepMs }, selected, durations));
   return (
     <div class="charts">
       <TimeChart
-        {...common}
+        {...sharedProps}
         title="Calls"
         label="Calls over time"
         describe={(range) =>
           range === null
-            ? `up to ${perSecondText(mostCalls)}/s`
-            : `${when(range)}: ${perSecondText(meanOf(calls.slice(range.from, range.to)))}/s`
+            ? `up to ${formatRate(maxCalls)}/s`
+            : `${describeRange(range)}: ${formatRate(mean(calls.slice(range.from, range.to)))}/s`
         }
-        draw={(area) => drawBars(area, calls, mostCalls, area.colors.bar)}
-        onSelect={(chosen) => open({}, chosen)}
+        draw={(area) => drawBars(area, calls, maxCalls, area.colors.bar)}
+        onSelect={(selected) => openTraces({}, selected)}
       />
       <TimeChart
-        {...common}
+        {...sharedProps}
         title="Errors"
         label="Errors over time"
-        describe={say(errorWords)}
-        draw={(area) => drawBars(area, errors, mostErrors, area.colors.error)}
-        onSelect={(chosen) => open({ isFailed: true }, chosen)}
+        describe={createCaption(describeErrors)}
+        draw={(area) => drawBars(area, errors, maxErrors, area.colors.error)}
+        onSelect={(selected) => openTraces({ isFailed: true }, selected)}
       />
       <TimeChart
-        {...common}
+        {...sharedProps}
         selectsHeight
         title="Duration"
         label="Durations over time"
-        describe={say(durationWords)}
+        describe={createCaption(describeDurations)}
         draw={(area) => {
           drawCells(area, grid);
           const lines = [
             [0.5, area.colors.text],
             [0.95, area.colors.accent],
           ] as const;
-          for (const [share, colour] of lines)
+          for (const [quantile, color] of lines)
             drawDurations(
               area,
-              series.fineDurations.map((step) => step && withinNs(step, share)),
+              series.fineDurations.map((step) => step && withinNs(step, quantile)),
               grid,
-              colour,
+              color,
             );
           drawDecades(area, grid);
         }}
-        onSelect={(chosen, heights) => {
+        onSelect={(selected, heights) => {
           const [first, end] = [Math.floor(heights.from * grid.rows), Math.ceil(heights.to * grid.rows)];
-          open({}, chosen, {
+          openTraces({}, selected, {
             over: first === 0 ? null : getRowStartNs(grid, first),
             upTo: end === grid.rows ? null : getRowStartNs(grid, end),
           });
@@ -103,7 +105,7 @@ export function RateCharts({ series, rates, marks, cursor, behind }: RateChartsP
   );
 }
 
-const partOf = ({ name, calls, errors, durations, fineDurations }: Series, { from, to }: Range): Series => ({
+const sliceSeries = ({ name, calls, errors, durations, fineDurations }: Series, { from, to }: Range): Series => ({
   name,
   calls: calls.slice(from, to),
   errors: errors.slice(from, to),
@@ -111,16 +113,16 @@ const partOf = ({ name, calls, errors, durations, fineDurations }: Series, { fro
   fineDurations: fineDurations.slice(from, to),
 });
 
-const meanOf = (values: readonly number[]): number => sumOf(values) / Math.max(1, values.length);
+const mean = (values: readonly number[]): number => sumValues(values) / Math.max(1, values.length);
 
-function errorWords({ calls, errors }: Series): string {
-  const failed = sumOf(errors);
-  return failed === 0 ? 'none' : `${formatCount(failed)}, ${shareText(failed, sumOf(calls))} of the calls`;
+function describeErrors({ calls, errors }: Series): string {
+  const failed = sumValues(errors);
+  return failed === 0 ? 'none' : `${formatCount(failed)}, ${formatShare(failed, sumValues(calls))} of the calls`;
 }
 
-function durationWords({ fineDurations }: Series): string {
-  const all = joinedDurations(fineDurations);
-  const [p50, p95] = [withinNs(all, 0.5), withinNs(all, 0.95)];
+function describeDurations({ fineDurations }: Series): string {
+  const merged = joinedDurations(fineDurations);
+  const [p50, p95] = [withinNs(merged, 0.5), withinNs(merged, 0.95)];
   return p50 === null || p95 === null
     ? 'no call'
     : `half up to ${formatDuration(p50)}, 95 % up to ${formatDuration(p95)}`;

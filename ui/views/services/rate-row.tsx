@@ -1,50 +1,57 @@
-/** A service or an operation as a row: rate, errors and durations, and how they changed over time. */
+/** A table row for a service or an operation: rate, errors and latency, with sparklines. */
 import './rates.css';
 import { useMemo } from 'preact/hooks';
 import { withinNs } from '../../../src/common/duration-quantile.ts';
 import { Sparkline } from '../../charts/sparkline.tsx';
 import { getServiceColor } from '../../colors.ts';
 import { pluralize, formatCount, formatDuration } from '../../format.ts';
-import { FailedShare } from './failed-share.tsx';
-import { callText, type Order, perSecond, perSecondText, type Rate, type Rates } from './rates.ts';
+import { ErrorRateLink } from './error-rate-link.tsx';
+import {
+  formatOperation,
+  type SeriesOrder,
+  toRatesPerSecond,
+  formatRate,
+  type SeriesSummary,
+  type TrimmedRates,
+} from './rates.ts';
 
-const columns: Readonly<Record<Exclude<Order, 'name'>, string>> = {
+const columnLabels: Readonly<Record<Exclude<SeriesOrder, 'name'>, string>> = {
   calls: 'Calls/s',
   errors: 'Errors',
   median: 'Half within',
   p95: '95 % within',
 };
-const explained: Readonly<Partial<Record<Order, string>>> = {
+const columnTooltips: Readonly<Partial<Record<SeriesOrder, string>>> = {
   median: 'Half of the calls took at most this long',
   p95: '95 of 100 calls took at most this long, and the others longer',
 };
 
-/** The head of the table. Its words sort the rows. */
-export function RateHead(props: {
-  readonly of: string;
-  readonly order: Order;
-  readonly onOrder: (order: Order) => void;
+/** The table header. Clicking a column sorts by it. */
+export function RateTableHead(props: {
+  readonly nameLabel: string;
+  readonly order: SeriesOrder;
+  readonly onSort: (order: SeriesOrder) => void;
 }) {
-  const head = (order: Order, word: string) => (
+  const renderHeader = (order: SeriesOrder, label: string) => (
     <th
       key={order}
       class={order}
       aria-sort={props.order !== order ? 'none' : order === 'name' ? 'ascending' : 'descending'}
     >
-      <button class="bare" title={explained[order]} onClick={() => props.onOrder(order)}>
-        {word}
+      <button class="bare" title={columnTooltips[order]} onClick={() => props.onSort(order)}>
+        {label}
       </button>
     </th>
   );
   return (
     <thead>
       <tr>
-        {head('name', props.of)}
-        {head('calls', columns.calls)}
+        {renderHeader('name', props.nameLabel)}
+        {renderHeader('calls', columnLabels.calls)}
         <th class="line">Calls over time</th>
-        {head('errors', columns.errors)}
-        {head('median', columns.median)}
-        {head('p95', columns.p95)}
+        {renderHeader('errors', columnLabels.errors)}
+        {renderHeader('median', columnLabels.median)}
+        {renderHeader('p95', columnLabels.p95)}
         <th class="line">95 % within, over time</th>
       </tr>
     </thead>
@@ -52,27 +59,27 @@ export function RateHead(props: {
 }
 
 export interface RateRowProps {
-  readonly rate: Rate;
-  readonly rates: Rates;
+  readonly rate: SeriesSummary;
+  readonly rates: TrimmedRates;
   readonly href: string;
-  /** To the traces in which its calls failed. */
+  /** Link to the traces with failed calls. */
   readonly failedHref: string;
-  /** A service has its colour. */
+  /** Services get a color swatch. */
   readonly isService?: boolean;
   readonly isCurrent: boolean;
-  readonly onChoose?: (event: MouseEvent) => void;
+  readonly onSelect?: (event: MouseEvent) => void;
 }
 
-export function RateRow({ rate, rates, href, failedHref, isService = false, isCurrent, onChoose }: RateRowProps) {
+export function RateRow({ rate, rates, href, failedHref, isService = false, isCurrent, onSelect }: RateRowProps) {
   const { name } = rate;
-  // Made once: with hundreds of rows, a key would take long otherwise.
-  const cells = useMemo(() => cellsOf(rate, rates, failedHref), [rate, rates, failedHref]);
+  // Memoized, because rendering hundreds of rows on each key press would be slow.
+  const cells = useMemo(() => renderCells(rate, rates, failedHref), [rate, rates, failedHref]);
   return (
     <tr class={isService ? 'service' : 'operation'} {...(isCurrent ? { 'aria-current': 'true' as const } : {})}>
       <th scope="row" class="name">
         {isService ? <i style={{ background: getServiceColor(name) }} /> : null}
-        <a href={href} onClick={onChoose}>
-          <bdi>{callText({ ...rate, name: name || (isService ? 'without a name' : 'no name') })}</bdi>
+        <a href={href} onClick={onSelect}>
+          <bdi>{formatOperation({ ...rate, name: name || (isService ? 'without a name' : 'no name') })}</bdi>
         </a>
       </th>
       {cells}
@@ -80,19 +87,19 @@ export function RateRow({ rate, rates, href, failedHref, isService = false, isCu
   );
 }
 
-function cellsOf(rate: Rate, rates: Rates, failedHref: string) {
+function renderCells(rate: SeriesSummary, rates: TrimmedRates, failedHref: string) {
   const { total, failed, p50Ns, p95Ns } = rate;
-  const calls = perSecond(rate.calls, rates);
+  const calls = toRatesPerSecond(rate.calls, rates);
   return (
     <>
       <td class="number" title={pluralize(total, 'call')}>
-        {total === 0 ? <span class="quiet">none</span> : perSecondText(rate.perSecond)}
+        {total === 0 ? <span class="quiet">none</span> : formatRate(rate.perSecond)}
       </td>
       <td class="line">
-        <Sparkline values={calls} errors={perSecond(rate.errors, rates)} />
+        <Sparkline values={calls} errors={toRatesPerSecond(rate.errors, rates)} />
       </td>
       <td class="number" title={`${formatCount(failed)} of ${pluralize(total, 'call')}`}>
-        <FailedShare failed={failed} total={total} href={failedHref} />
+        <ErrorRateLink failed={failed} total={total} href={failedHref} />
       </td>
       <td class="number">{p50Ns === null ? null : formatDuration(p50Ns)}</td>
       <td class="number">{p95Ns === null ? null : formatDuration(p95Ns)}</td>

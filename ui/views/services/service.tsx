@@ -1,4 +1,6 @@
-/** One service: calls, errors and durations over time, and the same for each of its operations. Enter shows the traces. */
+/**
+ * The view of one service: calls, errors and durations over time, overall and per operation. Enter opens the traces.
+ */
 import './services.css';
 import { useSignal } from '@preact/signals';
 import { useEffect, useMemo, useRef, useState } from 'preact/hooks';
@@ -14,120 +16,127 @@ import { copyPeriodLink, getEffectivePeriod, getPeriod, buildTracesLink } from '
 import { PeriodButtons } from '../../shared/period-buttons.tsx';
 import { useRequest } from '../../shared/use-request.ts';
 import { settings } from '../../settings.ts';
-import { Honesty } from './honesty.tsx';
-import { failingVersion } from './failing-version.ts';
+import { AccuracyNote } from './accuracy-note.tsx';
+import { findFailingVersion } from './failing-version.ts';
 import { fetchUntilComplete, type ServiceMap } from '../map/service-map.ts';
 import { ChangedLines, told } from '../traces/changed-lines.tsx';
-import { Neighbours } from './neighbours.tsx';
-import { askService, choiceOf, chosenRow, operationRows } from './operations.ts';
+import { Neighbors } from './neighbors.tsx';
+import { fetchServiceRates, toOperationParameters, findSelectedRow, buildOperationRows } from './operations.ts';
 import { RateCharts } from './rate-charts.tsx';
-import { RateHead, RateRow } from './rate-row.tsx';
+import { RateTableHead, RateRow } from './rate-row.tsx';
 import {
   type CallRates,
-  callText,
-  fewCalls,
-  type Order,
-  orders,
-  perSecondText,
-  type Rate,
-  rateOf,
+  formatOperation,
+  minCallsForRate,
+  type SeriesOrder,
+  seriesComparators,
+  formatRate,
+  type SeriesSummary,
+  summarizeSeries,
   type Series,
-  shareText,
-  together,
+  formatShare,
+  mergeSeries,
 } from './rates.ts';
-import { allServices, serviceLink } from './service-link.ts';
-import { type Behind, queryFor, tracesBetween } from './traces-of.ts';
-import { deployments, versionsIn } from './versions.ts';
+import { buildServicesLink, buildServiceLink } from './service-link.ts';
+import { type CallScope, buildCallQuery, buildStepTracesLink } from './call-query.ts';
+import { findDeployments, getVersionLifetimes } from './versions.ts';
 
-const everyMs = 30_000;
-/** A busy node has no time for the map at first. */
-const soonMs = 3_000;
+const pollIntervalMs = 30_000;
+/** A busy node may time out on the first requests for the map. */
+const mapRetryMs = 3_000;
 
 export function ServiceView({ path }: ViewProps) {
   const name = path['name'] ?? '';
   const { parameters } = currentLocation.value;
   const { zone } = settings.value;
   const period = getPeriod(currentLocation.value);
-  const order = Object.hasOwn(orders, parameters['sort'] ?? '') ? (parameters['sort'] as Order) : 'calls';
-  const often = { pollIntervalMs: period.last === null ? 0 : everyMs };
-  const { value, error, retry } = useRequest(period.key, (stop) => askService(name, period, stop), {
-    ...often,
-    isIncomplete: ({ rates: its }) => its.series.length === 0 && period.last !== null,
+  const order = Object.hasOwn(seriesComparators, parameters['sort'] ?? '')
+    ? (parameters['sort'] as SeriesOrder)
+    : 'calls';
+  const polling = { pollIntervalMs: period.last === null ? 0 : pollIntervalMs };
+  const { value, error, retry } = useRequest(period.key, (signal) => fetchServiceRates(name, period, signal), {
+    ...polling,
+    isIncomplete: ({ rates: latestRates }) => latestRates.series.length === 0 && period.last !== null,
   });
-  // These are worth waiting for, but not needed: their errors are not shown, and the next answer can be there.
+  // The map and the versions are optional: their errors are not shown, and a later poll may succeed.
   const [hasMap, setHasMap] = useState(false);
   const map = useRequest<ServiceMap>(
     period.key,
-    (stop, takePart) =>
+    (signal, onPartial) =>
       fetchUntilComplete(
-        () => getJson('/api/v1/map', { ...period.getParameters(), at: name, hops: 1 }, stop),
-        takePart,
+        () => getJson('/api/v1/map', { ...period.getParameters(), at: name, hops: 1 }, signal),
+        onPartial,
       ),
-    hasMap ? often : { pollIntervalMs: soonMs },
+    hasMap ? polling : { pollIntervalMs: mapRetryMs },
   );
   useEffect(() => setHasMap(map.value !== null), [map.value]);
   const versions = useRequest(
     period.key,
-    (stop) =>
+    (signal) =>
       getJson<CallRates>(
         `/api/v1/services/${encodeURIComponent(name)}/red`,
         { ...period.getParameters(), by: 'version' },
-        stop,
+        signal,
       ),
-    often,
+    polling,
   );
   const cursor = useSignal<ChartCursor | null>(null);
   const body = useRef<HTMLTableElement>(null);
 
-  const { rates = null, whole = together(name, []), isCalled = false } = value ?? {};
+  const { rates = null, overall = mergeSeries(name, []), isCalled = false } = value ?? {};
   const { find = '' } = parameters;
-  const { time, rows, all } = useMemo(() => {
-    const its = getEffectivePeriod(period, rates?.firstMs ?? null);
+  const { time, rows, overallSummary } = useMemo(() => {
+    const effective = getEffectivePeriod(period, rates?.firstMs ?? null);
     return {
-      time: its,
-      rows: rates === null ? [] : operationRows(rates, its.ms, { find, order }),
-      all: { ...rateOf(whole, its.ms), name: isCalled ? 'All calls that came in' : 'All calls' },
+      time: effective,
+      rows: rates === null ? [] : buildOperationRows(rates, effective.ms, { find, order }),
+      overallSummary: {
+        ...summarizeSeries(overall, effective.ms),
+        name: isCalled ? 'All calls that came in' : 'All calls',
+      },
     };
   }, [value, find, order]);
-  const isCalling = rates?.series.some((one) => one.kind === 'client' || one.kind === 'producer') === true;
-  const at = chosenRow(rows, parameters);
-  const shown: Series = rows[at]?.rate ?? whole;
-  const behind: Behind = {
+  const isCalling = rates?.series.some((series) => series.kind === 'client' || series.kind === 'producer') === true;
+  const selectedRow = findSelectedRow(rows, parameters);
+  const displayed: Series = rows[selectedRow]?.rate ?? overall;
+  const scope: CallScope = {
     service: name,
-    operation: at === -1 ? null : operationOf(shown),
+    operation: selectedRow === -1 ? null : toOperation(displayed),
     isCalled,
   };
   const select = (row: number): void => {
     const next = Math.max(-1, Math.min(row, rows.length - 1));
-    replaceParameters(choiceOf(rows, next));
+    replaceParameters(toOperationParameters(rows, next));
     body.current?.querySelectorAll('tbody tr.operation')[next + 1]?.scrollIntoView({ block: 'nearest' });
   };
-  const steps = shown.calls.length;
-  /** Moves the cursor, or only its end. */
-  const point = (by: number, isWider = false): void => {
-    const to = Math.min(steps - 1, Math.max(0, (cursor.value?.to ?? steps) + by));
-    cursor.value = { anchor: isWider ? (cursor.value?.anchor ?? to) : to, to };
+  const steps = displayed.calls.length;
+  /** Moves the chart cursor, or only its end if `isExtending` is set. */
+  const moveCursor = (delta: number, isExtending = false): void => {
+    const to = Math.min(steps - 1, Math.max(0, (cursor.value?.to ?? steps) + delta));
+    cursor.value = { anchor: isExtending ? (cursor.value?.anchor ?? to) : to, to };
   };
   const { fromMs = 0, stepMs = 1, lengthMs = 1 } = rates ?? {};
-  const pointed = cursor.value === null ? null : toStepRange(cursor.value);
-  const traces =
-    pointed === null ? buildTracesLink(queryFor(behind)) : tracesBetween(behind, { fromMs, stepMs }, pointed);
+  const cursorSteps = cursor.value === null ? null : toStepRange(cursor.value);
+  const tracesHref =
+    cursorSteps === null
+      ? buildTracesLink(buildCallQuery(scope))
+      : buildStepTracesLink(scope, { fromMs, stepMs }, cursorSteps);
   useSearchBox({
     label: 'Find an operation, or paste a trace id',
     text: find,
-    onType: (text) => replaceParameters({ ...choiceOf(rows, -1), find: text === '' ? null : text }),
+    onType: (text) => replaceParameters({ ...toOperationParameters(rows, -1), find: text === '' ? null : text }),
     onEnter: () => select(0),
   });
-  // The first row is that of the whole service.
-  useRowShortcuts(at + 1, (row) => select(row - 1), {
-    earlier: () => point(-1),
-    later: () => point(1),
-    widen: (press) => point(press === 'Shift+ArrowLeft' ? -1 : 1, true),
-    ...(rates === null ? {} : { open: () => navigate(traces) }),
+  // The first row is the service as a whole.
+  useRowShortcuts(selectedRow + 1, (row) => select(row - 1), {
+    earlier: () => moveCursor(-1),
+    later: () => moveCursor(1),
+    widen: (press) => moveCursor(press === 'Shift+ArrowLeft' ? -1 : 1, true),
+    ...(rates === null ? {} : { open: () => navigate(tracesHref) }),
     up: () => {
       if (cursor.value !== null) cursor.value = null;
       else if (find !== '') replaceParameters({ find: null });
-      else if (parameters['op'] === undefined) navigate(allServices());
+      else if (parameters['op'] === undefined) navigate(buildServicesLink());
       else select(-1);
     },
     ...(rates === null ? {} : { copyLink: () => copyPeriodLink(fromMs, fromMs + lengthMs) }),
@@ -138,17 +147,20 @@ export function ServiceView({ path }: ViewProps) {
         <header class="head">
           <h1 class="sentence">
             <bdi>{name}</bdi> sent no spans {period.label}. Choose a longer time, or{' '}
-            <a href={allServices()}>go to all services</a>.
+            <a href={buildServicesLink()}>go to all services</a>.
           </h1>
           <PeriodButtons />
         </header>
       </div>
     );
-  const marks = versions.value === null ? [] : deployments(versionsIn(versions.value), versions.value.stepMs);
-  const newest = marks.at(-1);
-  const failing = versions.value === null ? null : failingVersion(versions.value.series);
-  const isTold = told.value.some(({ service, attribute }) => service === name && attribute?.value === failing?.version);
-  const clock = (ms: number): string => formatClock(ms, zone);
+  const marks =
+    versions.value === null ? [] : findDeployments(getVersionLifetimes(versions.value), versions.value.stepMs);
+  const latestDeployment = marks.at(-1);
+  const failing = versions.value === null ? null : findFailingVersion(versions.value.series);
+  const isAlreadyReported = told.value.some(
+    ({ service, attribute }) => service === name && attribute?.value === failing?.version,
+  );
+  const formatMinute = (ms: number): string => formatClock(ms, zone);
   return (
     <div class="page">
       <ChangedLines service={name} />
@@ -157,56 +169,56 @@ export function ServiceView({ path }: ViewProps) {
           <b>
             <bdi>{name || 'Without a name'}</bdi>
           </b>
-          {rates === null ? null : ` ${wordsOf(all, time.label, isCalled)}`}
-          {newest === undefined ? null : (
+          {rates === null ? null : ` ${describeService(overallSummary, time.label, isCalled)}`}
+          {latestDeployment === undefined ? null : (
             <>
               {' '}
-              At {clock(newest.atMs)} <bdi>{newest.text}</bdi>.
+              At {formatMinute(latestDeployment.atMs)} <bdi>{latestDeployment.text}</bdi>.
             </>
           )}
-          {failing === null || isTold ? null : (
+          {failing === null || isAlreadyReported ? null : (
             <>
               {' '}
               Version <bdi>{failing.version}</bdi> fails most:{' '}
-              <a class="plain" href={buildTracesLink(versionQuery(name, failing.version))}>
-                {shareText(failing.failed, failing.total)} of its spans
+              <a class="plain" href={buildTracesLink(buildVersionErrorQuery(name, failing.version))}>
+                {formatShare(failing.failed, failing.total)} of its spans
               </a>
-              , and {shareText(failing.othersFailed, failing.othersTotal)} of the others.
+              , and {formatShare(failing.othersFailed, failing.othersTotal)} of the others.
             </>
           )}
         </h1>
         <PeriodButtons />
       </header>
-      <Neighbours name={name} map={rates === null ? null : map.value} isCalled={isCalled} isCalling={isCalling} />
+      <Neighbors name={name} map={rates === null ? null : map.value} isCalled={isCalled} isCalling={isCalling} />
       {error === null ? null : <ErrorMessage error={error} retry={retry} />}
       {rates === null ? (
         <div class="charts" />
       ) : (
         <>
-          <RateCharts series={shown} rates={rates} marks={marks} cursor={cursor} behind={behind} />
+          <RateCharts series={displayed} rates={rates} marks={marks} cursor={cursor} scope={scope} />
           <p>
-            <a class="button" href={traces}>
-              Show the traces of <bdi>{at === -1 ? name : callText(shown)}</bdi>
-              {pointed === null
+            <a class="button" href={tracesHref}>
+              Show the traces of <bdi>{selectedRow === -1 ? name : formatOperation(displayed)}</bdi>
+              {cursorSteps === null
                 ? ` ${period.label}`
-                : ` from ${clock(fromMs + pointed.from * stepMs)} to ${clock(fromMs + pointed.to * stepMs)}`}
+                : ` from ${formatMinute(fromMs + cursorSteps.from * stepMs)} to ${formatMinute(fromMs + cursorSteps.to * stepMs)}`}
             </a>{' '}
             <kbd>Enter</kbd>
           </p>
           <table ref={body} class="rates">
-            <RateHead
-              of="Operation"
+            <RateTableHead
+              nameLabel="Operation"
               order={order}
-              onOrder={(sort) => replaceParameters({ sort: sort === 'calls' ? null : sort })}
+              onSort={(sort) => replaceParameters({ sort: sort === 'calls' ? null : sort })}
             />
             <tbody>
               <RateRow
-                rate={all}
+                rate={overallSummary}
                 rates={rates}
-                href={serviceLink(name)}
-                failedHref={buildTracesLink(queryFor({ ...behind, operation: null, isFailed: true }))}
-                isCurrent={at === -1}
-                onChoose={(event) => {
+                href={buildServiceLink(name)}
+                failedHref={buildTracesLink(buildCallQuery({ ...scope, operation: null, isFailed: true }))}
+                isCurrent={selectedRow === -1}
+                onSelect={(event) => {
                   event.preventDefault();
                   select(-1);
                 }}
@@ -218,13 +230,15 @@ export function ServiceView({ path }: ViewProps) {
                   </tr>
                 ),
                 <RateRow
-                  key={`${rate.kind} ${callText(rate)}`}
+                  key={`${rate.kind} ${formatOperation(rate)}`}
                   rate={rate}
                   rates={rates}
-                  href={buildTracesLink(queryFor({ ...behind, operation: operationOf(rate) }))}
-                  failedHref={buildTracesLink(queryFor({ ...behind, operation: operationOf(rate), isFailed: true }))}
-                  isCurrent={row === at}
-                  onChoose={(event) => {
+                  href={buildTracesLink(buildCallQuery({ ...scope, operation: toOperation(rate) }))}
+                  failedHref={buildTracesLink(
+                    buildCallQuery({ ...scope, operation: toOperation(rate), isFailed: true }),
+                  )}
+                  isCurrent={row === selectedRow}
+                  onSelect={(event) => {
                     if (event.ctrlKey || event.metaKey || event.shiftKey) return;
                     event.preventDefault();
                     select(row);
@@ -233,27 +247,32 @@ export function ServiceView({ path }: ViewProps) {
               ])}
             </tbody>
           </table>
-          <Honesty rates={rates} />
+          <AccuracyNote rates={rates} />
         </>
       )}
     </div>
   );
 }
 
-const versionQuery = (service: string, version: string): string =>
+const buildVersionErrorQuery = (service: string, version: string): string =>
   `service:${formatQueryValue(service)} version:${formatQueryValue(version)} error`;
 
-const operationOf = ({ name, kind = '', to = '' }: Series): Behind['operation'] => ({ name, kind, to });
+const toOperation = ({ name, kind = '', to = '' }: Series): CallScope['operation'] => ({ name, kind, to });
 
-function wordsOf({ total, failed, perSecond, p50Ns, p95Ns }: Rate, period: string, isCalled: boolean): string {
-  const what = isCalled ? 'had' : 'made';
-  const calls = total < fewCalls ? pluralize(total, 'call') : `${perSecondText(perSecond)} calls/s`;
-  const failures = failed === 0 ? 'none failed' : `${total < fewCalls ? failed : shareText(failed, total)} failed`;
-  const times =
+function describeService(
+  { total, failed, perSecond, p50Ns, p95Ns }: SeriesSummary,
+  period: string,
+  isCalled: boolean,
+): string {
+  const verb = isCalled ? 'had' : 'made';
+  const calls = total < minCallsForRate ? pluralize(total, 'call') : `${formatRate(perSecond)} calls/s`;
+  const failures =
+    failed === 0 ? 'none failed' : `${total < minCallsForRate ? failed : formatShare(failed, total)} failed`;
+  const latency =
     p50Ns === null || p95Ns === null
       ? ''
       : total === 1
         ? ` It took ${formatDuration(p95Ns)}.`
         : ` Half took up to ${formatDuration(p50Ns)}, 95 % up to ${formatDuration(p95Ns)}.`;
-  return `${what} ${calls} ${period}, ${failures}.${times}`;
+  return `${verb} ${calls} ${period}, ${failures}.${latency}`;
 }

@@ -1,4 +1,4 @@
-/** All services: how often each is called, how often it fails, and how long it takes. The sentence says where to look first. */
+/** The services view: rate, errors and latency of every service. The headline points out the likeliest problems. */
 import { signal } from '@preact/signals';
 import { useMemo, useRef } from 'preact/hooks';
 import { replaceParameters, navigate, currentLocation } from '../../router.ts';
@@ -11,57 +11,60 @@ import { PeriodButtons } from '../../shared/period-buttons.tsx';
 import { useRequest } from '../../shared/use-request.ts';
 import { buildExceptionsLink } from '../exceptions/exceptions-link.ts';
 import { ChangedLines } from '../traces/changed-lines.tsx';
-import { RateHead, RateRow } from './rate-row.tsx';
+import { RateTableHead, RateRow } from './rate-row.tsx';
 import {
-  failedText,
-  fewCalls,
-  type Order,
-  orders,
-  perSecondText,
-  type Rate,
-  rateOf,
-  type Rates,
-  untilNow,
+  formatFailures,
+  minCallsForRate,
+  type SeriesOrder,
+  seriesComparators,
+  formatRate,
+  type SeriesSummary,
+  summarizeSeries,
+  type TrimmedRates,
+  trimRates,
 } from './rates.ts';
-import { askRates } from './ask-rates.ts';
-import { Honesty } from './honesty.tsx';
-import { serviceLink } from './service-link.ts';
-import { mostFailing, mostSlowed } from './stands-out.ts';
-import { queryFor } from './traces-of.ts';
+import { fetchRates } from './fetch-rates.ts';
+import { AccuracyNote } from './accuracy-note.tsx';
+import { buildServiceLink } from './service-link.ts';
+import { findMostFailing, findLargestSlowdown } from './outliers.ts';
+import { buildCallQuery } from './call-query.ts';
 
-const everyMs = 30_000;
-/** The service that the reader was at. It stays when he comes back. */
-const chosen = signal<string | null>(null);
+const pollIntervalMs = 30_000;
+/** Module-level, so that the selection survives navigating away and back. */
+const selectedService = signal<string | null>(null);
 
 export function ServicesView() {
   const { parameters } = currentLocation.value;
   const period = getPeriod(currentLocation.value);
   const find = parameters['find'] ?? '';
-  const order = Object.hasOwn(orders, parameters['sort'] ?? '') ? (parameters['sort'] as Order) : 'calls';
+  const order = Object.hasOwn(seriesComparators, parameters['sort'] ?? '')
+    ? (parameters['sort'] as SeriesOrder)
+    : 'calls';
   const { value, error, retry } = useRequest(
     period.key,
-    async (stop) => untilNow(await askRates('/api/v1/services', period.getParameters(), stop), Date.now()),
-    period.last === null ? {} : { pollIntervalMs: everyMs, isIncomplete: ({ series }) => series.length === 0 },
+    async (abortSignal) =>
+      trimRates(await fetchRates('/api/v1/services', period.getParameters(), abortSignal), Date.now()),
+    period.last === null ? {} : { pollIntervalMs, isIncomplete: ({ series }) => series.length === 0 },
   );
-  const { all, words } = useMemo(() => {
+  const { all: summaries, words: periodLabel } = useMemo(() => {
     const time = getEffectivePeriod(period, value?.firstMs ?? null);
-    return { all: value?.series.map((series) => rateOf(series, time.ms)) ?? [], words: time.label };
+    return { all: value?.series.map((series) => summarizeSeries(series, time.ms)) ?? [], words: time.label };
   }, [value]);
-  const wanted = find.toLowerCase();
-  const rows = all.filter(({ name }) => name.toLowerCase().includes(wanted)).toSorted(orders[order]);
-  const at = Math.max(
+  const term = find.toLowerCase();
+  const rows = summaries.filter(({ name }) => name.toLowerCase().includes(term)).toSorted(seriesComparators[order]);
+  const selectedRow = Math.max(
     0,
-    rows.findIndex(({ name }) => name === chosen.value),
+    rows.findIndex(({ name }) => name === selectedService.value),
   );
   const body = useRef<HTMLTableSectionElement>(null);
   const select = (row: number): void => {
     const next = Math.min(Math.max(row, 0), rows.length - 1);
-    chosen.value = rows[next]?.name ?? null;
+    selectedService.value = rows[next]?.name ?? null;
     body.current?.children[next]?.scrollIntoView({ block: 'nearest' });
   };
   const open = (): void => {
-    const row = rows[at];
-    if (row !== undefined) navigate(serviceLink(row.name));
+    const row = rows[selectedRow];
+    if (row !== undefined) navigate(buildServiceLink(row.name));
   };
   useSearchBox({
     label: 'Find a service, or paste a trace id',
@@ -69,7 +72,7 @@ export function ServicesView() {
     onType: (text) => replaceParameters({ find: text === '' ? null : text }),
     onEnter: open,
   });
-  useRowShortcuts(at, select, {
+  useRowShortcuts(selectedRow, select, {
     open,
     ...(find === '' ? {} : { up: () => replaceParameters({ find: null }) }),
     ...(value === null ? {} : { copyLink: () => copyPeriodLink(value.fromMs, value.fromMs + value.lengthMs) }),
@@ -78,21 +81,23 @@ export function ServicesView() {
     <div class="page">
       <ChangedLines />
       <header class="head">
-        <h1 class="sentence">{value === null ? 'Services' : <Sentence all={all} rates={value} words={words} />}</h1>
+        <h1 class="sentence">
+          {value === null ? 'Services' : <Headline summaries={summaries} rates={value} periodLabel={periodLabel} />}
+        </h1>
         <PeriodButtons />
       </header>
       {error === null ? null : <ErrorMessage error={error} retry={retry} />}
-      {value === null || all.length === 0 ? null : rows.length === 0 ? (
+      {value === null || summaries.length === 0 ? null : rows.length === 0 ? (
         <p>
           No service has “{find}” in its name.{' '}
           <button onClick={() => replaceParameters({ find: null })}>show all</button>
         </p>
       ) : (
         <table class="rates">
-          <RateHead
-            of="Service"
+          <RateTableHead
+            nameLabel="Service"
             order={order}
-            onOrder={(sort) => replaceParameters({ sort: sort === 'calls' ? null : sort })}
+            onSort={(sort) => replaceParameters({ sort: sort === 'calls' ? null : sort })}
           />
           <tbody ref={body}>
             {rows.map((rate, row) => (
@@ -100,48 +105,51 @@ export function ServicesView() {
                 key={rate.name}
                 rate={rate}
                 rates={value}
-                href={serviceLink(rate.name)}
-                failedHref={failedTraces(rate.name)}
+                href={buildServiceLink(rate.name)}
+                failedHref={buildFailedTracesLink(rate.name)}
                 isService
-                isCurrent={row === at}
+                isCurrent={row === selectedRow}
               />
             ))}
           </tbody>
         </table>
       )}
-      {value === null ? null : <Honesty rates={value} />}
+      {value === null ? null : <AccuracyNote rates={value} />}
     </div>
   );
 }
 
-function Sentence({
-  all,
+function Headline({
+  summaries,
   rates,
-  words,
+  periodLabel,
 }: {
-  readonly all: readonly Rate[];
-  readonly rates: Rates;
-  readonly words: string;
+  readonly summaries: readonly SeriesSummary[];
+  readonly rates: TrimmedRates;
+  readonly periodLabel: string;
 }) {
-  const { failing, slowed } = useMemo(() => ({ failing: mostFailing(all), slowed: mostSlowed(all) }), [all]);
-  if (all.length === 0)
+  const { failing, slowed } = useMemo(
+    () => ({ failing: findMostFailing(summaries), slowed: findLargestSlowdown(summaries) }),
+    [summaries],
+  );
+  if (summaries.length === 0)
     return (
       <>
-        No service sent spans {words}. Choose a longer time, or <a href="/ui/send">see how to send some</a>.
+        No service sent spans {periodLabel}. Choose a longer time, or <a href="/ui/send">see how to send some</a>.
       </>
     );
-  const calls = all.reduce((sum, { perSecond }) => sum + perSecond, 0);
+  const calls = summaries.reduce((sum, { perSecond }) => sum + perSecond, 0);
   return (
     <>
-      {pluralize(all.length, 'service')}, {perSecondText(calls)} calls/s {words}.{' '}
+      {pluralize(summaries.length, 'service')}, {formatRate(calls)} calls/s {periodLabel}.{' '}
       {failing === null ? (
         'No call failed.'
       ) : (
         <>
           <ServiceName name={failing.name} /> fails most:{' '}
-          <a class="plain" href={failedTraces(failing.name)}>
-            {failedText(failing.failed, failing.total)}
-            {failing.total < fewCalls ? '' : ' of its calls'}
+          <a class="plain" href={buildFailedTracesLink(failing.name)}>
+            {formatFailures(failing.failed, failing.total)}
+            {failing.total < minCallsForRate ? '' : ' of its calls'}
           </a>
           .
         </>
@@ -152,20 +160,20 @@ function Sentence({
       .{' '}
       {slowed === null ? null : (
         <>
-          <ServiceName name={slowed.name} /> got slower: {slowed.share === 0.5 ? 'half' : '95 %'} of its calls took up
-          to {formatDuration(slowed.beforeNs)}, and in the last {formatDuration(slowed.steps * rates.stepMs * 1e6)} up
-          to {formatDuration(slowed.nowNs)}.
+          <ServiceName name={slowed.name} /> got slower: {slowed.quantile === 0.5 ? 'half' : '95 %'} of its calls took
+          up to {formatDuration(slowed.beforeNs)}, and in the last {formatDuration(slowed.steps * rates.stepMs * 1e6)}{' '}
+          up to {formatDuration(slowed.recentNs)}.
         </>
       )}
     </>
   );
 }
 
-const failedTraces = (service: string): string =>
-  buildTracesLink(queryFor({ service, isCalled: true, operation: null, isFailed: true }));
+const buildFailedTracesLink = (service: string): string =>
+  buildTracesLink(buildCallQuery({ service, isCalled: true, operation: null, isFailed: true }));
 
 const ServiceName = ({ name }: { readonly name: string }) => (
-  <a class="plain" href={serviceLink(name)}>
+  <a class="plain" href={buildServiceLink(name)}>
     <bdi>{name || 'the service without a name'}</bdi>
   </a>
 );

@@ -1,15 +1,15 @@
-/** Deployments: when a service began to send another `service.version`, and when it went back to the one before. */
+/** Detects deployments and rollbacks from changes in a service's `service.version`. */
 import type { ChartMark } from '../../charts/time-ticks.ts';
 import { truncateMiddle } from '../../format.ts';
 import type { CallRates } from './rates.ts';
 
-/** When each version had its first and its last spans. */
-export interface Versions {
+/** The times of each version's first and last spans. */
+export interface VersionLifetimes {
   readonly values: readonly { readonly value: string; readonly firstMs: number; readonly lastMs: number }[];
 }
 
-/** From the answer of `GET /api/v1/services/:service/red?by=version`. */
-export const versionsIn = ({ series, fromMs, stepMs }: CallRates): Versions => ({
+/** Takes the response of `GET /api/v1/services/:service/red?by=version`. */
+export const getVersionLifetimes = ({ series, fromMs, stepMs }: CallRates): VersionLifetimes => ({
   values: series
     .filter(({ name }) => name !== '')
     .map(({ name, calls }) => ({
@@ -19,27 +19,27 @@ export const versionsIn = ({ series, fromMs, stepMs }: CallRates): Versions => (
     })),
 });
 
-/** Version numbers fit, and commits can be told apart. */
-const labelMost = 12;
-/** Versions that differ by fewer steps came or went together. */
-const steps = 2;
+/** Long enough for a version number or a commit hash prefix. */
+const maxLabelLength = 12;
+/** Versions that start or end within this many steps of each other count as simultaneous. */
+const toleranceSteps = 2;
 
-export function deployments({ values }: Versions, stepMs: number): ChartMark[] {
-  const isLater = (a: number, b: number): boolean => a - b > steps * stepMs;
-  const came = values.filter(({ firstMs }) => values.some((other) => isLater(firstMs, other.firstMs)));
-  // What an older version outlives was taken back.
-  const went = came.filter(({ firstMs, lastMs }) =>
+export function findDeployments({ values }: VersionLifetimes, stepMs: number): ChartMark[] {
+  const isLater = (a: number, b: number): boolean => a - b > toleranceSteps * stepMs;
+  const deployed = values.filter(({ firstMs }) => values.some((other) => isLater(firstMs, other.firstMs)));
+  // A version that an older one outlives was rolled back.
+  const rolledBack = deployed.filter(({ firstMs, lastMs }) =>
     values.some((other) => isLater(firstMs, other.firstMs) && isLater(other.lastMs, lastMs)),
   );
   return [
-    ...came.map(({ value, firstMs }) => ({
+    ...deployed.map(({ value, firstMs }) => ({
       at: firstMs,
-      label: truncateMiddle(value, labelMost),
+      label: truncateMiddle(value, maxLabelLength),
       text: `version ${value} came`,
     })),
-    ...went.map(({ value, lastMs }) => ({
+    ...rolledBack.map(({ value, lastMs }) => ({
       at: lastMs,
-      label: `${truncateMiddle(value, labelMost)} went`,
+      label: `${truncateMiddle(value, maxLabelLength)} went`,
       text: `version ${value} went`,
     })),
   ].toSorted((a, b) => a.at - b.at);

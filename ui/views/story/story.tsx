@@ -1,4 +1,4 @@
-/** The traces of a search as one story, the oldest first: a conversation, or all that happened to an order. */
+/** The story view: the traces of a search in chronological order, such as a conversation or the history of an order. */
 import './story.css';
 import { useRef, useState } from 'preact/hooks';
 import type { TurnsAnswer } from '../../../src/otlp/agents/turn.ts';
@@ -11,8 +11,8 @@ import { ErrorMessage } from '../../shared/error-message.tsx';
 import { useRequest } from '../../shared/use-request.ts';
 import { fetchUsage, describeCost } from '../../trace/agents/cost.tsx';
 import { describeRewrite, describeTokens } from '../../trace/agents/run-summary.ts';
-import { storySentence, timeOf, tokensOf, toldOf, type ToldTrace } from './told.ts';
-import { traceLink, TurnRow } from './turn-row.tsx';
+import { summarizeStory, getTimeRange, sumTokens, summarizeTurn, type StoryTrace } from './turn-summary.ts';
+import { buildTraceLink, TurnRow } from './turn-row.tsx';
 import { useRowSelection } from '../../shared/use-row-selection.ts';
 
 export function StoryView() {
@@ -32,45 +32,45 @@ export function StoryView() {
       </p>
     </div>
   ) : (
-    <Story key={`${q} ${from} ${to}`} asked={{ q, from, to }} />
+    <Story key={`${q} ${from} ${to}`} parameters={{ q, from, to }} />
   );
 }
 
 interface StoryProps {
-  readonly asked: { readonly q: string; readonly from: string | undefined; readonly to: string | undefined };
+  readonly parameters: { readonly q: string; readonly from: string | undefined; readonly to: string | undefined };
 }
 
-function Story({ asked }: StoryProps) {
-  /** Where the next page begins, and the traces of those before it. */
-  const [page, setPage] = useState<{ readonly after: string | null; readonly before: readonly ToldTrace[] }>({
+function Story({ parameters }: StoryProps) {
+  /** The cursor of the page to load, and the traces of earlier pages. */
+  const [page, setPage] = useState<{ readonly after: string | null; readonly before: readonly StoryTrace[] }>({
     after: null,
     before: [],
   });
-  const { value, error, isLoading, retry } = useRequest(page.after ?? '', async (stop): Promise<TurnsAnswer> => {
-    const answer = await getJson<TurnsAnswer>('/api/v1/turns', { ...asked, after: page.after }, stop);
-    return { ...answer, turns: [...page.before, ...answer.turns] };
+  const { value, error, isLoading, retry } = useRequest(page.after ?? '', async (signal): Promise<TurnsAnswer> => {
+    const response = await getJson<TurnsAnswer>('/api/v1/turns', { ...parameters, after: page.after }, signal);
+    return { ...response, turns: [...page.before, ...response.turns] };
   });
   const traces = value?.turns ?? [];
   const rows = useRef<HTMLOListElement>(null);
-  const [at, select] = useRowSelection(rows, traces.length);
-  const list = formatUrl({ path: '/ui/', parameters: { q: asked.q } });
-  useRowShortcuts(at, select, {
+  const [selectedRow, select] = useRowSelection(rows, traces.length);
+  const listHref = formatUrl({ path: '/ui/', parameters: { q: parameters.q } });
+  useRowShortcuts(selectedRow, select, {
     open: () => {
-      const trace = traces[at];
-      if (trace !== undefined) navigate(traceLink(trace));
+      const trace = traces[selectedRow];
+      if (trace !== undefined) navigate(buildTraceLink(trace));
     },
-    up: () => navigate(list),
+    up: () => navigate(listHref),
   });
   const next = value?.next ?? null;
   const ids = traces.map(({ traceId }) => traceId);
-  const used = useRequest(ids.join(' '), async (stop) =>
-    ids.length === 0 ? null : fetchUsage({ traceIds: ids, ...timeOf(traces) }, stop),
+  const usageResult = useRequest(ids.join(' '), async (signal) =>
+    ids.length === 0 ? null : fetchUsage({ traceIds: ids, ...getTimeRange(traces) }, signal),
   ).value;
-  const tokens = tokensOf(traces);
-  /** By trace. Several models can take part in one. */
+  const tokens = sumTokens(traces);
+  /** Total cost by trace ID. A trace can use several models. */
   const costs = new Map<string | null, number>();
-  for (const one of used?.usage ?? [])
-    if (one.cost !== null) costs.set(one.value, (costs.get(one.value) ?? 0) + one.cost);
+  for (const entry of usageResult?.usage ?? [])
+    if (entry.cost !== null) costs.set(entry.value, (costs.get(entry.value) ?? 0) + entry.cost);
   return (
     <div class="page story">
       <h1 class="sentence">
@@ -80,16 +80,17 @@ function Story({ asked }: StoryProps) {
             : 'There is no story yet.'
           : traces.length === 0
             ? 'No trace was found.'
-            : storySentence(traces)}
+            : summarizeStory(traces)}
       </h1>
       {error === null ? null : <ErrorMessage error={error} retry={retry} />}
       {tokens.read + tokens.written === 0 ? null : (
         <p>
-          It {describeTokens(tokens)}. {used === null ? null : describeCost(used.usage, used.isPartial)}
+          It {describeTokens(tokens)}.{' '}
+          {usageResult === null ? null : describeCost(usageResult.usage, usageResult.isPartial)}
         </p>
       )}
       {traces.map((trace, index) => {
-        const { rewritten } = toldOf(trace);
+        const { rewritten } = summarizeTurn(trace);
         return rewritten === null ? null : (
           <p key={trace.traceId} class="warn">
             ! Before turn {index + 1} the history was rewritten: {describeRewrite(rewritten)}. The provider’s cache
@@ -109,7 +110,7 @@ function Story({ asked }: StoryProps) {
             trace={trace}
             turn={index + 1}
             cost={costs.get(trace.traceId) ?? null}
-            isCurrent={index === at}
+            isCurrent={index === selectedRow}
           />
         ))}
       </ol>
@@ -122,7 +123,7 @@ function Story({ asked }: StoryProps) {
         <p class="warn">The time was not enough to find the oldest traces for sure: add last: or a service.</p>
       ) : null}
       <p>
-        <a href={list}>The same traces as a list</a>
+        <a href={listHref}>The same traces as a list</a>
       </p>
     </div>
   );

@@ -1,43 +1,43 @@
-/** A trace in a story: question, tools and answer of an agent, or one row about anything else. */
+/** One trace in a story: an agent's question, tool calls and answer, or a single line for any other trace. */
 import { useState } from 'preact/hooks';
 import { formatUrl } from '../../router.ts';
 import { pluralize, formatCount, dollarText, formatDuration } from '../../format.ts';
 import { formatTokenCounts } from '../../trace/agents/run-summary.ts';
 import { TextValue } from '../../trace/values/text-value.tsx';
 import { tookNs } from '../traces/took.ts';
-import { When } from '../usage/when.tsx';
-import { toldOf, type ToldTrace } from './told.ts';
+import { TurnTime } from '../usage/turn-time.tsx';
+import { summarizeTurn, type StoryTrace } from './turn-summary.ts';
 
-/** An agent's trace opens with what was said. `span`: what is selected there. */
-export const traceLink = ({ traceId, steps }: ToldTrace, span?: string): string =>
+/** An agent's trace opens in the conversation view. `span` is the span to select. */
+export const buildTraceLink = ({ traceId, steps }: StoryTrace, span?: string): string =>
   formatUrl({
     path: `/ui/trace/${traceId}`,
     parameters: { ...(steps.length === 0 ? {} : { view: 'conversation' }), ...(span === undefined ? {} : { span }) },
   });
 
 interface TurnRowProps {
-  readonly trace: ToldTrace;
-  /** 1: the first one. */
+  readonly trace: StoryTrace;
+  /** Numbered from 1. */
   readonly turn: number;
-  /** US dollars; null: no price is known. */
+  /** In US dollars, or null if no price is known. */
   readonly cost: number | null;
   readonly isCurrent: boolean;
 }
 
 export function TurnRow({ trace, turn, cost, isCurrent }: TurnRowProps) {
   const { startNs, root, errors, spans, steps, tokens } = trace;
-  const { question, tools, answer, unanswered, evaluations } = toldOf(trace);
+  const { question, tools, answer, modelError, evaluations } = summarizeTurn(trace);
   const isTurn = steps.length > 0;
-  const numbers = [
+  const stats = [
     formatDuration(tookNs(trace)),
     ...(tokens.read + tokens.written === 0 ? [pluralize(spans, 'span')] : formatTokenCounts(tokens)),
     ...(cost === null ? [] : [dollarText(cost)]),
   ];
   return (
     <li {...(isCurrent ? { 'aria-current': 'true' as const } : {})}>
-      <When startNs={startNs} />
+      <TurnTime startNs={startNs} />
       <b>
-        <a class="plain" href={traceLink(trace)}>
+        <a class="plain" href={buildTraceLink(trace)}>
           <bdi>{isTurn ? `turn ${turn}` : (root?.service ?? 'trace')}</bdi>
         </a>
       </b>
@@ -48,7 +48,7 @@ export function TurnRow({ trace, turn, cost, isCurrent }: TurnRowProps) {
             {errors === 0 ? null : <span class="error">✕ {pluralize(errors, 'error')}</span>}
           </>
         )}
-        {question === '' ? null : <Short text={question} />}
+        {question === '' ? null : <Excerpt text={question} />}
         {tools.length === 0 ? null : (
           <p class="quiet">
             {tools.map(({ spanId, name, error, count }, index) => (
@@ -57,7 +57,7 @@ export function TurnRow({ trace, turn, cost, isCurrent }: TurnRowProps) {
                 {error === null ? (
                   <bdi>{name}</bdi>
                 ) : (
-                  <a class="error" href={traceLink(trace, spanId)}>
+                  <a class="error" href={buildTraceLink(trace, spanId)}>
                     ✕ <bdi>{name}</bdi>: {error}
                   </a>
                 )}
@@ -66,31 +66,31 @@ export function TurnRow({ trace, turn, cost, isCurrent }: TurnRowProps) {
             ))}
           </p>
         )}
-        {answer === '' ? null : <Short text={answer} />}
-        {unanswered === null ? null : <p class="error">✕ {unanswered}</p>}
+        {answer === '' ? null : <Excerpt text={answer} />}
+        {modelError === null ? null : <p class="error">✕ {modelError}</p>}
         {evaluations.map(({ name, score, label }, index) => (
           <p key={index} class="quiet">
-            {name} {[score, label].filter((one) => one !== null).join(', ')}
+            {name} {[score, label].filter((field) => field !== null).join(', ')}
           </p>
         ))}
       </div>
-      <span class="quiet">{numbers.join(' · ')}</span>
+      <span class="quiet">{stats.join(' · ')}</span>
     </li>
   );
 }
 
-/** A turn is a few lines, however long its texts are. */
-const charactersMost = 400;
+/** Keeps each turn to a few lines, however long its messages are. */
+const maxExcerptChars = 400;
 
-function Short({ text }: { readonly text: string }) {
-  const [isOpen, setIsOpen] = useState(text.length <= 2 * charactersMost);
+function Excerpt({ text }: { readonly text: string }) {
+  const [isOpen, setIsOpen] = useState(text.length <= 2 * maxExcerptChars);
   return (
     <div>
       {isOpen ? (
         <TextValue name="" text={text} pattern={null} />
       ) : (
         <>
-          <bdi>{text.slice(0, charactersMost).toWellFormed()}</bdi>…{' '}
+          <bdi>{text.slice(0, maxExcerptChars).toWellFormed()}</bdi>…{' '}
           <button class="bare" onClick={() => setIsOpen(true)}>
             show more
           </button>

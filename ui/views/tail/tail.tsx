@@ -1,4 +1,4 @@
-/** Traces as they come in, the newest on top. The list holds by itself while somebody reads it. */
+/** The tail view: traces as they arrive, newest first. The list pauses on hover, focus or scroll. */
 import '../traces/traces.css';
 import './tail.css';
 import { useEffect, useRef, useState } from 'preact/hooks';
@@ -14,15 +14,15 @@ import { NodeDownBanner } from '../cluster/node-down-banner.tsx';
 import { barWidths } from '../traces/bar-widths.ts';
 import { QueryMistake } from '../traces/query-mistake.tsx';
 import { TraceRow } from '../traces/trace-row.tsx';
-import { emptyTail, follow, type Line, reached, shareOf, type Tail } from './follow.ts';
+import { emptyTail, followTail, type TailLine, resumeCursor, getSamplingRatio, type TailState } from './tail-stream.ts';
 
 export function TailView() {
   const { q = '' } = currentLocation.value.parameters;
   const [error, setError] = useState<unknown>(null);
-  const [turn, setTurn] = useState(0);
+  const [attempt, setAttempt] = useState(0);
   const [tail, setTail] = useState(emptyTail);
-  /** What the reader sees while the list holds; null: it moves. */
-  const [held, setHeld] = useState<Tail | null>(null);
+  /** The snapshot shown while paused, or null while live. */
+  const [frozen, setFrozen] = useState<TailState | null>(null);
   const latest = useRef(tail);
   latest.current = tail;
 
@@ -33,41 +33,43 @@ export function TailView() {
     onEnter: (text) => replaceParameters({ q: text || null }),
   });
   useEffect(() => {
-    reached.value = currentLocation.peek().parameters['after'] ?? null;
+    resumeCursor.value = currentLocation.peek().parameters['after'] ?? null;
     setError(null);
     setTail(emptyTail);
-    setHeld(null);
-    return whileVisible((stop) => void follow(q, setTail, stop).catch((why: unknown) => stop.aborted || setError(why)));
-  }, [q, turn]);
+    setFrozen(null);
+    return runWhileVisible(
+      (signal) => void followTail(q, setTail, signal).catch((reason: unknown) => signal.aborted || setError(reason)),
+    );
+  }, [q, attempt]);
 
-  /** The list holds only because the pointer is on it. */
+  /** Whether the list is paused only because of the pointer. */
   const isHovered = useRef(false);
-  const hold = (): void => {
+  const pause = (): void => {
     isHovered.current = false;
-    setHeld((now) => now ?? latest.current);
+    setFrozen((previous) => previous ?? latest.current);
   };
-  const goOn = (): void => {
-    setHeld(null);
+  const resume = (): void => {
+    setFrozen(null);
     scrollTo({ top: 0 });
   };
-  const enter = (): void => {
-    if (held !== null) return;
-    hold();
+  const handlePointerEnter = (): void => {
+    if (frozen !== null) return;
+    pause();
     isHovered.current = true;
   };
-  const leave = (): void => {
-    if (isHovered.current) setHeld(null);
+  const handlePointerLeave = (): void => {
+    if (isHovered.current) setFrozen(null);
     isHovered.current = false;
   };
   useEffect(() => {
-    const look = (): void => (scrollY > 0 ? hold() : undefined);
-    addEventListener('scroll', look, { passive: true });
-    return () => removeEventListener('scroll', look);
+    const handleScroll = (): void => (scrollY > 0 ? pause() : undefined);
+    addEventListener('scroll', handleScroll, { passive: true });
+    return () => removeEventListener('scroll', handleScroll);
   }, []);
-  const isGone = clusterError.value?.code === 'no-answer';
-  // Another node goes on from there: nothing is left out.
-  useEffect(() => replaceParameters({ after: isGone ? reached.peek() : null }), [isGone]);
-  useShortcuts({ hold: () => (held === null ? hold() : goOn()), resume: goOn });
+  const isNodeDown = clusterError.value?.code === 'no-answer';
+  // Put the cursor in the URL, so that another node can resume without a gap.
+  useEffect(() => replaceParameters({ after: isNodeDown ? resumeCursor.peek() : null }), [isNodeDown]);
+  useShortcuts({ hold: () => (frozen === null ? pause() : resume()), resume });
 
   if (error instanceof ApiError && error.position !== null)
     return (
@@ -75,14 +77,14 @@ export function TailView() {
         <QueryMistake query={q} error={error} />
       </div>
     );
-  const { lines } = held ?? tail;
-  const widthOf = barWidths(lines.flatMap((line) => ('note' in line ? [] : [Number(line.durationNs)])));
-  const waiting = held === null ? 0 : newIn(tail.lines, held.lines);
+  const { lines } = frozen ?? tail;
+  const getBarWidth = barWidths(lines.flatMap((line) => ('note' in line ? [] : [Number(line.durationNs)])));
+  const newCount = frozen === null ? 0 : countNewTraces(tail.lines, frozen.lines);
   return (
     <div class="page tail">
       <header>
         <h1 class="sentence">
-          {sentence(q, held ?? tail)}
+          {describeTail(q, frozen ?? tail)}
           {lines.length === 0 && q === '' ? (
             <>
               {' '}
@@ -91,28 +93,28 @@ export function TailView() {
           ) : null}
         </h1>
         <p class="quiet" role="status">
-          {held === null ? (
-            <button onClick={hold}>
+          {frozen === null ? (
+            <button onClick={pause}>
               pause <kbd aria-hidden="true">Space</kbd>
             </button>
           ) : (
             <>
-              Paused. {waiting === 0 ? 'Nothing new.' : `${pluralize(waiting, 'new trace')}.`}{' '}
-              <button onClick={goOn}>
+              Paused. {newCount === 0 ? 'Nothing new.' : `${pluralize(newCount, 'new trace')}.`}{' '}
+              <button onClick={resume}>
                 go on <kbd aria-hidden="true">r</kbd>
               </button>
             </>
           )}
         </p>
       </header>
-      {isGone && cluster.value !== null ? <NodeDownBanner status={cluster.value} /> : null}
-      {error === null ? null : <ErrorMessage error={error} retry={() => setTurn(turn + 1)} />}
+      {isNodeDown && cluster.value !== null ? <NodeDownBanner status={cluster.value} /> : null}
+      {error === null ? null : <ErrorMessage error={error} retry={() => setAttempt(attempt + 1)} />}
       <ol
         class="found"
         aria-label="Traces, newest first"
-        onFocusCapture={hold}
-        onPointerEnter={enter}
-        onPointerLeave={leave}
+        onFocusCapture={pause}
+        onPointerEnter={handlePointerEnter}
+        onPointerLeave={handlePointerLeave}
       >
         {lines.map((line) =>
           'note' in line ? (
@@ -120,7 +122,7 @@ export function TailView() {
               {formatTime(line.atMs, settings.value.zone, { fraction: false })} {line.note}
             </li>
           ) : (
-            <TraceRow key={line.traceId} trace={line} widthOf={widthOf} isCurrent={false} isMarked={false} />
+            <TraceRow key={line.traceId} trace={line} widthOf={getBarWidth} isCurrent={false} isMarked={false} />
           ),
         )}
       </ol>
@@ -128,32 +130,35 @@ export function TailView() {
   );
 }
 
-function sentence(q: string, tail: Tail): string {
-  const what = q === '' ? 'New traces' : 'New traces that match';
-  if (tail.lines.length === 0) return `${what} appear here as soon as they are stored.`;
-  const share = Math.round(shareOf(tail));
-  const shown = q === '' ? 'New traces as they come in' : what;
-  const others = tail.isCut ? ', some of them' : share < 2 ? '' : `, about one of ${share}`;
-  return `${shown}${others}.`;
+function describeTail(q: string, tail: TailState): string {
+  const subject = q === '' ? 'New traces' : 'New traces that match';
+  if (tail.lines.length === 0) return `${subject} appear here as soon as they are stored.`;
+  const ratio = Math.round(getSamplingRatio(tail));
+  const heading = q === '' ? 'New traces as they come in' : subject;
+  const qualifier = tail.isTruncated ? ', some of them' : ratio < 2 ? '' : `, about one of ${ratio}`;
+  return `${heading}${qualifier}.`;
 }
 
-function newIn(lines: readonly Line[], held: readonly Line[]): number {
-  const known = new Set(held.map((line) => ('note' in line ? '' : line.traceId)));
-  return lines.filter((line) => !('note' in line) && !known.has(line.traceId)).length;
+function countNewTraces(lines: readonly TailLine[], frozenLines: readonly TailLine[]): number {
+  const seen = new Set(frozenLines.map((line) => ('note' in line ? '' : line.traceId)));
+  return lines.filter((line) => !('note' in line) && !seen.has(line.traceId)).length;
 }
 
-/** Calls `begin` now and whenever the page is shown again. A hidden page would take one of the few connections of the browser. */
-function whileVisible(begin: (stop: AbortSignal) => void): () => void {
-  let stop = new AbortController();
-  const look = (): void => {
-    stop.abort();
-    stop = new AbortController();
-    if (!document.hidden) begin(stop.signal);
+/**
+ * Calls `start` whenever the page becomes visible, and aborts it when hidden, to free one of the browser's few
+ * connections.
+ */
+function runWhileVisible(start: (signal: AbortSignal) => void): () => void {
+  let controller = new AbortController();
+  const restart = (): void => {
+    controller.abort();
+    controller = new AbortController();
+    if (!document.hidden) start(controller.signal);
   };
-  look();
-  document.addEventListener('visibilitychange', look);
+  restart();
+  document.addEventListener('visibilitychange', restart);
   return () => {
-    document.removeEventListener('visibilitychange', look);
-    stop.abort();
+    document.removeEventListener('visibilitychange', restart);
+    controller.abort();
   };
 }

@@ -5,7 +5,7 @@ import { formatClock, toNs } from '../../format.ts';
 import { useRequest } from '../../shared/use-request.ts';
 import { settings } from '../../settings.ts';
 import type { CallRates } from '../services/rates.ts';
-import { deployments, versionsIn } from '../services/versions.ts';
+import { findDeployments, getVersionLifetimes } from '../services/versions.ts';
 
 interface ReleasesProps {
   readonly service: string;
@@ -24,7 +24,7 @@ export function Releases({ service, fromMs, toMs }: ReleasesProps) {
     const asked = { by: 'version', from: toNs(fromMs), to: toNs(toMs) };
     return getJson<CallRates>(`/api/v1/services/${encodeURIComponent(service)}/red`, asked, stop);
   });
-  const marks = value === null ? [] : deployments(versionsIn(value), value.stepMs);
+  const marks = value === null ? [] : findDeployments(getVersionLifetimes(value), value.stepMs);
   if (marks.length === 0) return null;
   const shareOf = (ms: number): number => Math.min(1, Math.max(0, (ms - fromMs) / (toMs - fromMs)));
   return (

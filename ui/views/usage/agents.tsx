@@ -1,21 +1,21 @@
-/** AI agents: their conversations, and what they used, by model, agent, tool and user. */
+/** The AI agents view: conversations, and usage by model, agent, tool and user. */
 import '../services/rates.css';
 import '../services/services.css';
 import './usage.css';
 import { useEffect } from 'preact/hooks';
 import { withParameters, currentLocation, replaceLocation } from '../../router.ts';
 import { ConversationsView } from './conversations.tsx';
-import { kinds, type Kind } from './rows.ts';
+import { groupingLabels, type UsageGrouping } from './usage-rows.ts';
 import { UsageView } from './usage.tsx';
 
 export function AgentsView() {
   const { by = '' } = currentLocation.value.parameters;
-  const isOther = by !== 'conversation' && Object.hasOwn(kinds, by);
-  return isOther ? <UsageView kind={by as Exclude<Kind, 'conversation'>} /> : <ConversationsView />;
+  const isUsageTable = by !== 'conversation' && Object.hasOwn(groupingLabels, by);
+  return isUsageTable ? <UsageView kind={by as Exclude<UsageGrouping, 'conversation'>} /> : <ConversationsView />;
 }
 
-/** The sums once had an address of their own. */
-export function OldUsageView() {
+/** Redirects the legacy route `/ui/usage`. */
+export function UsageRedirect() {
   useEffect(
     () =>
       replaceLocation({

@@ -1,4 +1,4 @@
-/** The conversations of AI agents: what was asked, what failed, and what it cost. */
+/** Lists the conversations of AI agents, with their opening message, failures and cost. */
 import './conversations.css';
 import { useSignal } from '@preact/signals';
 import { useRef, useState } from 'preact/hooks';
@@ -14,79 +14,83 @@ import { useRequest } from '../../shared/use-request.ts';
 import { settings } from '../../settings.ts';
 import { isTrace } from '../traces/search.ts';
 import {
-  agentsQuery,
+  buildAgentsQuery,
   type ConversationRow,
-  conversationsOf,
-  conversationsSentence,
-  dearestIn,
+  groupConversations,
+  summarizeConversations,
+  buildCostliestQuery,
 } from './conversation-rows.ts';
-import { When } from './when.tsx';
-import { Head, useAgentsBox } from './head.tsx';
-import { rowsOf } from './rows.ts';
+import { TurnTime } from './turn-time.tsx';
+import { AgentsHeader, useAgentsSearchBox } from './agents-header.tsx';
+import { buildUsageRows } from './usage-rows.ts';
 import { UsageCharts } from './usage-charts.tsx';
-import { Notes } from './words.tsx';
+import { UsageNotes } from './usage-summary.tsx';
 import { useRowSelection } from '../../shared/use-row-selection.ts';
 
 export function ConversationsView() {
   const { q = '', failed, sort } = currentLocation.value.parameters;
-  useAgentsBox('Find what was said, or agent:support');
-  const wanted = { q, isFailed: failed !== undefined, isDearest: sort === 'cost' };
-  // Each list begins anew.
-  return <Conversations key={JSON.stringify([wanted, getPeriod(currentLocation.value).key])} {...wanted} />;
+  useAgentsSearchBox('Find what was said, or agent:support');
+  const options = { q, isFailed: failed !== undefined, isSortedByCost: sort === 'cost' };
+  // The key resets pagination whenever the options change.
+  return <ConversationList key={JSON.stringify([options, getPeriod(currentLocation.value).key])} {...options} />;
 }
 
-interface ConversationsProps {
+interface ConversationListProps {
   readonly q: string;
   readonly isFailed: boolean;
-  /** Those that cost most come first, and not the newest. */
-  readonly isDearest: boolean;
+  /** Sorts by descending cost instead of by time. */
+  readonly isSortedByCost: boolean;
 }
 
-function Conversations({ q, isFailed, isDearest }: ConversationsProps) {
+function ConversationList({ q, isFailed, isSortedByCost }: ConversationListProps) {
   const period = getPeriod(currentLocation.value);
-  const used = useRequest('', (stop) =>
-    getJson<UsageAnswer>('/api/v1/usage', { by: 'conversation', ...period.getParameters() }, stop),
+  const usageRequest = useRequest('', (signal) =>
+    getJson<UsageAnswer>('/api/v1/usage', { by: 'conversation', ...period.getParameters() }, signal),
   );
-  const sums = rowsOf(used.value?.usage ?? []);
-  const [before, setBefore] = useState<FoundTraces | null>(null);
-  const only = isDearest ? dearestIn(sums) : '';
-  const { value, error, isLoading, retry } = useRequest<FoundTraces>(
-    `${only} ${before?.next}`,
-    async (stop, takePart) => {
-      // Which ones they are is not known yet.
-      if (isDearest && only === '') return { traces: [], next: null, searchedTo: null };
-      const asked = { q: `${only} ${agentsQuery(q, isFailed)}`.trim(), ...period.getParameters() };
-      return askConversations(asked, before, { stop, takePart });
+  const usageRows = buildUsageRows(usageRequest.value?.usage ?? []);
+  const [previousPage, setPreviousPage] = useState<TracePage | null>(null);
+  const costliestQuery = isSortedByCost ? buildCostliestQuery(usageRows) : '';
+  const { value, error, isLoading, retry } = useRequest<TracePage>(
+    `${costliestQuery} ${previousPage?.next}`,
+    async (signal, onPartial) => {
+      // The most expensive conversations are not known yet.
+      if (isSortedByCost && costliestQuery === '') return { traces: [], next: null, searchedTo: null };
+      const query = { q: `${costliestQuery} ${buildAgentsQuery(q, isFailed)}`.trim(), ...period.getParameters() };
+      return fetchConversationTraces(query, previousPage, { signal, onPartial });
     },
   );
-  const found = conversationsOf(value?.traces ?? [], sums).filter((row) => !isFailed || row.failed !== null);
-  const rows = isDearest ? found.toSorted((a, b) => (b.cost ?? 0) - (a.cost ?? 0) || b.tokens - a.tokens) : found;
+  const conversations = groupConversations(value?.traces ?? [], usageRows).filter(
+    (row) => !isFailed || row.failed !== null,
+  );
+  const rows = isSortedByCost
+    ? conversations.toSorted((a, b) => (b.cost ?? 0) - (a.cost ?? 0) || b.tokens - a.tokens)
+    : conversations;
   const cursor = useSignal<ChartCursor | null>(null);
   const list = useRef<HTMLOListElement>(null);
-  const [at, select] = useRowSelection(list, rows.length);
-  useRowShortcuts(at, select, {
+  const [selectedRow, select] = useRowSelection(list, rows.length);
+  useRowShortcuts(selectedRow, select, {
     open: () => {
-      const row = rows[at];
+      const row = rows[selectedRow];
       if (row !== undefined) navigate(row.href);
     },
     up: () => (q === '' ? navigate('/ui/') : replaceParameters({ q: null })),
   });
   const next = value?.next ?? null;
-  // Without prices, tokens decide.
-  const most = sums.some(({ cost }) => cost !== null) ? 'most expensive' : 'longest';
-  const isReading = isLoading || (isDearest && used.isLoading);
+  // Without prices, conversations are ranked by tokens.
+  const rankingLabel = usageRows.some(({ cost }) => cost !== null) ? 'most expensive' : 'longest';
+  const isBusy = isLoading || (isSortedByCost && usageRequest.isLoading);
   return (
     <div class="page">
-      <Head
+      <AgentsHeader
         kind="conversation"
-        sentence={
+        headline={
           error !== null && rows.length === 0
             ? 'The conversations could not be read.'
-            : isReading && rows.length === 0
+            : isBusy && rows.length === 0
               ? 'Reading the conversations'
-              : conversationsSentence(rows, {
-                  which: isDearest ? most : next === null ? '' : 'newest',
-                  words: period.label,
+              : summarizeConversations(rows, {
+                  selection: isSortedByCost ? rankingLabel : next === null ? '' : 'newest',
+                  periodLabel: period.label,
                 })
         }
       >
@@ -97,74 +101,79 @@ function Conversations({ q, isFailed, isDearest }: ConversationsProps) {
         >
           only with failures
         </button>
-        <button aria-pressed={isDearest} onClick={() => replaceParameters({ sort: isDearest ? null : 'cost' })}>
-          {most} first
+        <button
+          aria-pressed={isSortedByCost}
+          onClick={() => replaceParameters({ sort: isSortedByCost ? null : 'cost' })}
+        >
+          {rankingLabel} first
         </button>
-      </Head>
+      </AgentsHeader>
       {error === null ? null : <ErrorMessage error={error} retry={retry} />}
-      {used.value === null || q !== '' || rows.length === 0 ? null : (
-        <UsageCharts answer={used.value} cursor={cursor} only={['cost', 'tokens']} />
+      {usageRequest.value === null || q !== '' || rows.length === 0 ? null : (
+        <UsageCharts response={usageRequest.value} cursor={cursor} metrics={['cost', 'tokens']} />
       )}
       <ol ref={list} class="conversations">
         {rows.map((row, index) => (
-          <Conversation key={row.key} row={row} isCurrent={index === at} />
+          <ConversationItem key={row.key} row={row} isCurrent={index === selectedRow} />
         ))}
       </ol>
       {next === null ? null : (
-        <button disabled={isLoading} onClick={() => setBefore(value)}>
+        <button disabled={isLoading} onClick={() => setPreviousPage(value)}>
           {isLoading ? 'Reading' : 'show'} older ones
           {value?.searchedTo == null ? '' : `, before ${formatClock(toMs(value.searchedTo), settings.value.zone)}`}
         </button>
       )}
-      {used.value === null || rows.length === 0 ? null : <Notes kind="conversation" answer={used.value} />}
+      {usageRequest.value === null || rows.length === 0 ? null : (
+        <UsageNotes kind="conversation" response={usageRequest.value} />
+      )}
     </div>
   );
 }
 
-// Asks for the traces of AI agents that a list of conversations is made of. They come as the node finds them.
+// The agent traces loaded so far.
 
-interface FoundTraces {
-  /** Those of earlier pages, too. */
+interface TracePage {
+  /** Includes the traces of earlier pages. */
   readonly traces: readonly RankedTrace[];
-  /** Where the next page begins; null: there is none. */
+  /** The cursor of the next page, or null on the last page. */
   readonly next: string | null;
-  /** Nothing older was looked at; null: everything was. */
+  /** Older traces have not been searched. Null if the search is complete. */
   readonly searchedTo: string | null;
 }
 
-const tracesOnPage = 200;
+const pageSize = 200;
 
-/** `before`: the page before; null: this is the first. `takePart` gets what is there by now. */
-async function askConversations(
-  asked: QueryParameters,
-  before: FoundTraces | null,
-  { stop, takePart }: { readonly stop: AbortSignal; readonly takePart: (part: FoundTraces) => void },
-): Promise<FoundTraces> {
-  const parameters = { ...asked, turns: 'true', limit: tracesOnPage, after: before?.next };
-  let traces = before?.traces ?? [];
-  for await (const line of streamJsonLines('/api/v1/traces', parameters, stop)) {
-    if (!isTrace(line)) return { ...(line as Omit<FoundTraces, 'traces'>), traces };
+/** Streams the page after `previousPage`, or the first page if that is null. `onPartial` receives the traces so far. */
+async function fetchConversationTraces(
+  query: QueryParameters,
+  previousPage: TracePage | null,
+  { signal, onPartial }: { readonly signal: AbortSignal; readonly onPartial: (part: TracePage) => void },
+): Promise<TracePage> {
+  const parameters = { ...query, turns: 'true', limit: pageSize, after: previousPage?.next };
+  let traces = previousPage?.traces ?? [];
+  for await (const line of streamJsonLines('/api/v1/traces', parameters, signal)) {
+    if (!isTrace(line)) return { ...(line as Omit<TracePage, 'traces'>), traces };
     traces = [...traces, line];
-    takePart({ traces, next: null, searchedTo: null });
+    onPartial({ traces, next: null, searchedTo: null });
   }
   throw new Error('The node did not finish the search: try again.');
 }
 
-interface ConversationProps {
+interface ConversationItemProps {
   readonly row: ConversationRow;
   readonly isCurrent: boolean;
 }
 
-/** A conversation in the list: when it went on last, with what it began, what failed, and what it cost. */
-function Conversation({ row, isCurrent }: ConversationProps) {
-  const { href, startNs, agent, first, failed, turns, tokens, cost, isPart } = row;
+/** One conversation: its last activity, opening message, failure and cost. */
+function ConversationItem({ row, isCurrent }: ConversationItemProps) {
+  const { href, startNs, agent, firstMessage, failed, turns, tokens, cost, isCostPartial } = row;
   return (
     <li {...(isCurrent ? { 'aria-current': 'true' as const } : {})}>
       <a href={href}>
-        <When startNs={startNs} />
+        <TurnTime startNs={startNs} />
         <bdi class="quiet">{agent}</bdi>
         <span class="what">
-          {first === null ? <span class="quiet">Its SDK sent no texts.</span> : <bdi>{first}</bdi>}
+          {firstMessage === null ? <span class="quiet">Its SDK sent no texts.</span> : <bdi>{firstMessage}</bdi>}
           {failed === null ? null : (
             <span class="error">
               ✕ <bdi>{failed.name === null ? failed.error : `${failed.name}: ${failed.error}`}</bdi>
@@ -173,7 +182,7 @@ function Conversation({ row, isCurrent }: ConversationProps) {
         </span>
         <span class="number quiet">{turns === null ? '' : pluralize(turns, 'turn')}</span>
         <span class="number quiet tokens">{tokens === 0 ? '' : `${formatCompact(tokens)} tokens`}</span>
-        <span class="number">{cost === null ? '' : `${isPart ? '>' : ''}${dollarText(cost)}`}</span>
+        <span class="number">{cost === null ? '' : `${isCostPartial ? '>' : ''}${dollarText(cost)}`}</span>
       </a>
     </li>
   );

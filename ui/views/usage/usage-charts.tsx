@@ -1,4 +1,4 @@
-/** What was used over time, side by side, with one cursor. Dragging chooses the time that the page is about. */
+/** Charts of usage over time, with a shared cursor. Dragging over a chart sets the period of the page. */
 import type { Signal } from '@preact/signals';
 import type { UsageAnswer, UsedOverTime } from '../../../src/common/http-answers.ts';
 import { pushParameters } from '../../router.ts';
@@ -7,55 +7,58 @@ import { type ChartCursor, TimeChart } from '../../charts/time-chart.tsx';
 import { formatCompact, formatClock, formatCount, dollarText, toNs } from '../../format.ts';
 import { settings } from '../../settings.ts';
 
-interface Chart {
-  readonly of: keyof UsedOverTime;
+interface ChartSpec {
+  readonly metric: keyof UsedOverTime;
   readonly title: string;
-  readonly text: (value: number) => string;
+  readonly format: (value: number) => string;
 }
 
-/** Phones show the first one that has something. */
-const charts: readonly Chart[] = [
-  { of: 'tokens', title: 'Tokens', text: formatCompact },
-  { of: 'cost', title: 'Cost', text: dollarText },
-  { of: 'calls', title: 'Calls', text: formatCount },
-  { of: 'errors', title: 'Errors', text: formatCount },
+/** Phones show only the first chart that has data. */
+const charts: readonly ChartSpec[] = [
+  { metric: 'tokens', title: 'Tokens', format: formatCompact },
+  { metric: 'cost', title: 'Cost', format: dollarText },
+  { metric: 'calls', title: 'Calls', format: formatCount },
+  { metric: 'errors', title: 'Errors', format: formatCount },
 ];
-/** If fewer calls fail, they do not fill the chart. */
-const fullShare = 0.1;
+/** The error axis extends to at least this fraction of the peak call count. */
+const minErrorAxisShare = 0.1;
 
 export interface UsageChartsProps {
-  readonly answer: Pick<UsageAnswer, 'fromMs' | 'stepMs' | 'overTime'>;
+  readonly response: Pick<UsageAnswer, 'fromMs' | 'stepMs' | 'overTime'>;
   readonly cursor: Signal<ChartCursor | null>;
-  /** In this order. Absent: all. */
-  readonly only?: readonly Chart['of'][];
+  /** The charts to show, in order. Defaults to all. */
+  readonly metrics?: readonly ChartSpec['metric'][];
 }
 
-export function UsageCharts({ answer: { fromMs, stepMs, overTime }, cursor, only }: UsageChartsProps) {
+export function UsageCharts({ response: { fromMs, stepMs, overTime }, cursor, metrics }: UsageChartsProps) {
   const { zone } = settings.value;
-  const timeOf = (step: number): number => fromMs + step * stepMs;
-  const shown = only?.flatMap((name) => charts.filter(({ of }) => of === name)) ?? charts;
+  const getStepMs = (step: number): number => fromMs + step * stepMs;
+  const shown = metrics?.flatMap((name) => charts.filter(({ metric }) => metric === name)) ?? charts;
   return (
     <div class="charts used">
-      {shown.map(({ of, title, text }) => {
-        const values = overTime[of];
+      {shown.map(({ metric, title, format }) => {
+        const values = overTime[metric];
         const highest = Math.max(...values);
         if (highest === 0) return null;
-        const most = of === 'errors' ? Math.max(highest, fullShare * Math.max(...overTime.calls)) : highest;
-        const sum = (from?: number, to?: number): string =>
-          text(values.slice(from, to).reduce((before, value) => before + value, 0));
+        const axisMax =
+          metric === 'errors' ? Math.max(highest, minErrorAxisShare * Math.max(...overTime.calls)) : highest;
+        const formatSum = (from?: number, to?: number): string =>
+          format(values.slice(from, to).reduce((total, value) => total + value, 0));
         return (
           <TimeChart
-            key={of}
+            key={metric}
             title={title}
             label={`${title} over time`}
             {...{ fromMs, stepMs, steps: values.length, cursor }}
             describe={(steps) =>
               steps === null
-                ? sum()
-                : `${formatClock(timeOf(steps.from), zone)} to ${formatClock(timeOf(steps.to), zone)}: ${sum(steps.from, steps.to)}`
+                ? formatSum()
+                : `${formatClock(getStepMs(steps.from), zone)} to ${formatClock(getStepMs(steps.to), zone)}: ${formatSum(steps.from, steps.to)}`
             }
-            draw={(area) => drawBars(area, values, most, of === 'errors' ? area.colors.error : area.colors.bar)}
-            onSelect={({ from, to }) => pushParameters({ last: null, from: toNs(timeOf(from)), to: toNs(timeOf(to)) })}
+            draw={(area) => drawBars(area, values, axisMax, metric === 'errors' ? area.colors.error : area.colors.bar)}
+            onSelect={({ from, to }) =>
+              pushParameters({ last: null, from: toNs(getStepMs(from)), to: toNs(getStepMs(to)) })
+            }
           />
         );
       })}

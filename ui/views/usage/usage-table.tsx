@@ -1,107 +1,112 @@
-/** The table of what AI agents used. Tools have times, and all others have tokens. */
+/** The usage table. Tools show durations, and all other groupings show tokens. */
 import type { ComponentChildren, Ref } from 'preact';
 import { replaceParameters } from '../../router.ts';
 import { Sparkline } from '../../charts/sparkline.tsx';
 import { formatCompact, pluralize, formatCount, dollarText, formatDuration } from '../../format.ts';
 import { buildTracesLink } from '../../shared/period.ts';
-import { FailedShare } from '../services/failed-share.tsx';
-import { shareText } from '../services/rates.ts';
-import { type Kind, queryFor, type Row } from './rows.ts';
+import { ErrorRateLink } from '../services/error-rate-link.tsx';
+import { formatShare } from '../services/rates.ts';
+import { type UsageGrouping, buildUsageQuery, type UsageRow } from './usage-rows.ts';
 
 interface Column {
-  readonly word: string;
+  readonly label: string;
   readonly title?: string;
-  /** The rows with the most of it come first. */
-  readonly of: (row: Row) => number;
-  /** `failed`: a query that finds the traces of failed calls; null: none does. */
-  readonly cell: (row: Row, failed: string | null) => ComponentChildren;
+  /** Rows are sorted by this value, descending. */
+  readonly getSortValue: (row: UsageRow) => number;
+  /** `addErrorCondition` finds the traces with failed calls, or is null if no query can. */
+  readonly renderCell: (row: UsageRow, failedQuery: string | null) => ComponentChildren;
 }
 
-type Order = 'calls' | 'errors' | 'read' | 'cached' | 'written' | 'cost' | 'mean' | 'took';
-const columns: Readonly<Record<Order, Column>> = {
-  calls: { word: 'Calls', of: ({ calls }) => calls, cell: ({ calls }) => formatCount(calls) },
+type ColumnId = 'calls' | 'errors' | 'read' | 'cached' | 'written' | 'cost' | 'mean' | 'took';
+const columns: Readonly<Record<ColumnId, Column>> = {
+  calls: { label: 'Calls', getSortValue: ({ calls }) => calls, renderCell: ({ calls }) => formatCount(calls) },
   errors: {
-    word: 'Errors',
-    of: ({ errors, calls }) => errors / calls,
-    cell: ({ errors, calls }, failed) =>
-      failed === null ? null : <FailedShare failed={errors} total={calls} href={buildTracesLink(failed)} />,
+    label: 'Errors',
+    getSortValue: ({ errors, calls }) => errors / calls,
+    renderCell: ({ errors, calls }, failedQuery) =>
+      failedQuery === null ? null : <ErrorRateLink failed={errors} total={calls} href={buildTracesLink(failedQuery)} />,
   },
   read: {
-    word: 'Read',
+    label: 'Read',
     title: 'Tokens that the models were sent',
-    of: ({ read }) => read,
-    cell: ({ read }) => <Amount of={read} />,
+    getSortValue: ({ read }) => read,
+    renderCell: ({ read }) => <Amount count={read} />,
   },
   cached: {
-    word: 'Cached',
+    label: 'Cached',
     title: 'The part of these that the provider had in its cache',
-    of: ({ cached, read }) => cached / Math.max(1, read),
-    cell: ({ cached, read }) => (cached === 0 ? null : shareText(cached, read)),
+    getSortValue: ({ cached, read }) => cached / Math.max(1, read),
+    renderCell: ({ cached, read }) => (cached === 0 ? null : formatShare(cached, read)),
   },
   written: {
-    word: 'Written',
+    label: 'Written',
     title: 'Tokens that the models answered',
-    of: ({ written }) => written,
-    cell: ({ written }) => <Amount of={written} />,
+    getSortValue: ({ written }) => written,
+    renderCell: ({ written }) => <Amount count={written} />,
   },
-  cost: { word: 'Cost', of: ({ cost }) => cost ?? -1, cell: (row) => <Cost row={row} /> },
+  cost: { label: 'Cost', getSortValue: ({ cost }) => cost ?? -1, renderCell: (row) => <Cost row={row} /> },
   mean: {
-    word: 'On average',
+    label: 'On average',
     title: 'How long a call took',
-    of: ({ tookNs, calls }) => tookNs / calls,
-    cell: ({ tookNs, calls }) => formatDuration(tookNs / calls),
+    getSortValue: ({ tookNs, calls }) => tookNs / calls,
+    renderCell: ({ tookNs, calls }) => formatDuration(tookNs / calls),
   },
   took: {
-    word: 'Together',
+    label: 'Together',
     title: 'How long all calls took',
-    of: ({ tookNs }) => tookNs,
-    cell: ({ tookNs }) => formatDuration(tookNs),
+    getSortValue: ({ tookNs }) => tookNs,
+    renderCell: ({ tookNs }) => formatDuration(tookNs),
   },
 };
 
-const ofTools: readonly Order[] = ['calls', 'errors', 'mean', 'took'];
-const ofModels: readonly Order[] = ['calls', 'errors', 'read', 'cached', 'written', 'cost'];
-const usualOrder = (kind: Kind): Order => (kind === 'tool' ? 'calls' : 'read');
+const toolColumns: readonly ColumnId[] = ['calls', 'errors', 'mean', 'took'];
+const modelColumns: readonly ColumnId[] = ['calls', 'errors', 'read', 'cached', 'written', 'cost'];
+const getDefaultOrder = (kind: UsageGrouping): ColumnId => (kind === 'tool' ? 'calls' : 'read');
 
-const orderNow = (kind: Kind, sort = ''): Order =>
-  (kind === 'tool' ? ofTools : ofModels).find((one) => one === sort) ?? usualOrder(kind);
+const resolveOrder = (kind: UsageGrouping, sort = ''): ColumnId =>
+  (kind === 'tool' ? toolColumns : modelColumns).find((columnId) => columnId === sort) ?? getDefaultOrder(kind);
 
-/** `sort`: as the address says it. */
-export function inOrder(rows: readonly Row[], kind: Kind, sort: string | undefined): readonly Row[] {
-  const { of } = columns[orderNow(kind, sort)];
-  return rows.toSorted((a, b) => of(b) - of(a));
+/** `sort` is the URL parameter. */
+export function sortUsageRows(
+  rows: readonly UsageRow[],
+  kind: UsageGrouping,
+  sort: string | undefined,
+): readonly UsageRow[] {
+  const { getSortValue } = columns[resolveOrder(kind, sort)];
+  return rows.toSorted((a, b) => getSortValue(b) - getSortValue(a));
 }
 
 export interface UsageTableProps {
-  readonly kind: Kind;
-  /** In their order. */
-  readonly rows: readonly Row[];
+  readonly kind: UsageGrouping;
+  /** Already sorted. */
+  readonly rows: readonly UsageRow[];
   readonly sort: string | undefined;
-  /** Which calls count. */
+  /** The filter that selects the counted calls. */
   readonly q: string;
-  readonly at: number;
+  readonly selectedRow: number;
   readonly body: Ref<HTMLTableSectionElement>;
 }
 
-export function UsageTable({ kind, rows, sort, q, at, body }: UsageTableProps) {
-  const order = orderNow(kind, sort);
-  // Nobody has to know of prices.
+export function UsageTable({ kind, rows, sort, q, selectedRow, body }: UsageTableProps) {
+  const order = resolveOrder(kind, sort);
+  // Prices are optional, so the column is hidden without them.
   const hasCost = rows.some(({ cost }) => cost !== null);
-  const shown = kind === 'tool' ? ofTools : ofModels.filter((one) => one !== 'cost' || hasCost);
+  const visibleColumns =
+    kind === 'tool' ? toolColumns : modelColumns.filter((columnId) => columnId !== 'cost' || hasCost);
   return (
     <table class="rates usage">
       <thead>
         <tr>
           <th class="name">{kind}</th>
           <th class="line">{kind === 'tool' ? 'Calls' : 'Tokens'} over time</th>
-          {shown.map((one) => (
-            <th key={one} class={one} aria-sort={one === order ? 'descending' : 'none'}>
+          {visibleColumns.map((columnId) => (
+            <th key={columnId} class={columnId} aria-sort={columnId === order ? 'descending' : 'none'}>
               <button
                 class="bare"
-                title={columns[one].title}
-                onClick={() => replaceParameters({ sort: one === usualOrder(kind) ? null : one })}
+                title={columns[columnId].title}
+                onClick={() => replaceParameters({ sort: columnId === getDefaultOrder(kind) ? null : columnId })}
               >
-                {columns[one].word}
+                {columns[columnId].label}
               </button>
             </th>
           ))}
@@ -109,8 +114,8 @@ export function UsageTable({ kind, rows, sort, q, at, body }: UsageTableProps) {
       </thead>
       <tbody ref={body}>
         {rows.map((row, index) => {
-          const query = queryFor({ kind, value: row.value, q });
-          const failed = queryFor({ kind, value: row.value, q, isFailed: true });
+          const query = buildUsageQuery({ kind, value: row.value, q });
+          const failedQuery = buildUsageQuery({ kind, value: row.value, q, isFailed: true });
           const name =
             row.value === null ? (
               <span class="quiet" title="The spans of these calls do not say it">
@@ -120,7 +125,7 @@ export function UsageTable({ kind, rows, sort, q, at, body }: UsageTableProps) {
               <bdi title={row.value}>{row.value || 'empty'}</bdi>
             );
           return (
-            <tr key={row.value} {...(index === at ? { 'aria-current': 'true' as const } : {})}>
+            <tr key={row.value} {...(index === selectedRow ? { 'aria-current': 'true' as const } : {})}>
               <th scope="row" class="name">
                 {query === null ? name : <a href={buildTracesLink(query)}>{name}</a>}
               </th>
@@ -131,9 +136,9 @@ export function UsageTable({ kind, rows, sort, q, at, body }: UsageTableProps) {
                   <Sparkline values={row.overTime.tokens} />
                 )}
               </td>
-              {shown.map((one) => (
-                <td key={one} class={`number ${one}`}>
-                  {columns[one].cell(row, failed)}
+              {visibleColumns.map((columnId) => (
+                <td key={columnId} class={`number ${columnId}`}>
+                  {columns[columnId].renderCell(row, failedQuery)}
                 </td>
               ))}
             </tr>
@@ -144,9 +149,11 @@ export function UsageTable({ kind, rows, sort, q, at, body }: UsageTableProps) {
   );
 }
 
-const Amount = ({ of }: { readonly of: number }) => <span title={formatCount(of)}>{formatCompact(of)}</span>;
+const Amount = ({ count }: { readonly count: number }) => (
+  <span title={formatCount(count)}>{formatCompact(count)}</span>
+);
 
-function Cost({ row: { cost, unpriced } }: { readonly row: Row }) {
+function Cost({ row: { cost, unpriced } }: { readonly row: UsageRow }) {
   if (cost === null) return unpriced === 0 ? null : <span class="quiet">no price</span>;
   if (unpriced === 0) return <>{dollarText(cost)}</>;
   return <span title={`${pluralize(unpriced, 'call')} without a price`}>&gt;{dollarText(cost)}</span>;

@@ -1,4 +1,4 @@
-/** What AI agents used: calls, failures, tokens and cost, by model, agent, tool or user. */
+/** The usage view: calls, failures, tokens and cost, by model, agent, tool or user. */
 import { useSignal } from '@preact/signals';
 import { useMemo, useRef } from 'preact/hooks';
 import type { UsageAnswer } from '../../../src/common/http-answers.ts';
@@ -11,48 +11,51 @@ import { ErrorMessage } from '../../shared/error-message.tsx';
 import { copyPeriodLink, getPeriod, buildTracesLink } from '../../shared/period.ts';
 import { useRequest } from '../../shared/use-request.ts';
 import { settings } from '../../settings.ts';
-import { Head, useAgentsBox } from './head.tsx';
-import { type Kind, queryFor, rowsOf, totalOf } from './rows.ts';
+import { AgentsHeader, useAgentsSearchBox } from './agents-header.tsx';
+import { type UsageGrouping, buildUsageQuery, buildUsageRows, sumUsage } from './usage-rows.ts';
 import { UsageCharts } from './usage-charts.tsx';
-import { inOrder, UsageTable } from './usage-table.tsx';
-import { Notes, sentenceOf } from './words.tsx';
+import { sortUsageRows, UsageTable } from './usage-table.tsx';
+import { UsageNotes, summarizeUsage } from './usage-summary.tsx';
 import { useRowSelection } from '../../shared/use-row-selection.ts';
 
-export function UsageView({ kind }: { readonly kind: Kind }) {
+export function UsageView({ kind }: { readonly kind: UsageGrouping }) {
   const { q = '', sort } = currentLocation.value.parameters;
   const period = getPeriod(currentLocation.value);
-  const { value, error, retry } = useRequest(JSON.stringify([q, kind, period.key]), async (stop) => ({
+  const { value, error, retry } = useRequest(JSON.stringify([q, kind, period.key]), async (signal) => ({
     q,
     kind,
-    answer: await getJson<UsageAnswer>('/api/v1/usage', { q, by: kind, ...period.getParameters() }, stop),
+    answer: await getJson<UsageAnswer>('/api/v1/usage', { q, by: kind, ...period.getParameters() }, signal),
   }));
   const rows = useMemo(
-    () => (value === null ? [] : inOrder(rowsOf(value.answer.usage), value.kind, sort)),
+    () => (value === null ? [] : sortUsageRows(buildUsageRows(value.answer.usage), value.kind, sort)),
     [value, sort],
   );
   const cursor = useSignal<ChartCursor | null>(null);
   const body = useRef<HTMLTableSectionElement>(null);
-  const [at, select] = useRowSelection(body, rows.length);
-  useAgentsBox('Which calls count, for example agent:support service:shop');
-  useRowShortcuts(at, select, {
+  const [selectedRow, select] = useRowSelection(body, rows.length);
+  useAgentsSearchBox('Which calls count, for example agent:support service:shop');
+  useRowShortcuts(selectedRow, select, {
     open: () => {
-      const row = rows[at];
+      const row = rows[selectedRow];
       const query =
-        value === null || row === undefined ? null : queryFor({ kind: value.kind, value: row.value, q: value.q });
+        value === null || row === undefined
+          ? null
+          : buildUsageQuery({ kind: value.kind, value: row.value, q: value.q });
       if (query !== null) navigate(buildTracesLink(query));
     },
     up: () => (q === '' ? navigate('/ui/') : replaceParameters({ q: null })),
-    ...(value === null ? {} : { copyLink: () => copyPeriodLink(value.answer.fromMs, endOf(value.answer)) }),
+    ...(value === null ? {} : { copyLink: () => copyPeriodLink(value.answer.fromMs, getEndMs(value.answer)) }),
   });
   const searchedTo = value?.answer.searchedTo ?? null;
-  const words = searchedTo === null ? period.label : `since ${formatClock(toMs(searchedTo), settings.value.zone)}`;
+  const periodLabel =
+    searchedTo === null ? period.label : `since ${formatClock(toMs(searchedTo), settings.value.zone)}`;
   return (
     <div class="page">
-      <Head
+      <AgentsHeader
         kind={kind}
-        sentence={
+        headline={
           value !== null
-            ? sentenceOf(value.kind, totalOf(value.answer.usage), words)
+            ? summarizeUsage(value.kind, sumUsage(value.answer.usage), periodLabel)
             : error === null
               ? 'Counting tokens'
               : 'The tokens could not be counted.'
@@ -61,13 +64,13 @@ export function UsageView({ kind }: { readonly kind: Kind }) {
       {error === null ? null : <ErrorMessage error={error} retry={retry} />}
       {value === null || rows.length === 0 ? null : (
         <>
-          <UsageCharts answer={value.answer} cursor={cursor} />
-          <UsageTable kind={value.kind} rows={rows} sort={sort} q={value.q} at={at} body={body} />
-          <Notes kind={value.kind} answer={value.answer} />
+          <UsageCharts response={value.answer} cursor={cursor} />
+          <UsageTable kind={value.kind} rows={rows} sort={sort} q={value.q} selectedRow={selectedRow} body={body} />
+          <UsageNotes kind={value.kind} response={value.answer} />
         </>
       )}
     </div>
   );
 }
 
-const endOf = ({ fromMs, stepMs, overTime }: UsageAnswer): number => fromMs + stepMs * overTime.calls.length;
+const getEndMs = ({ fromMs, stepMs, overTime }: UsageAnswer): number => fromMs + stepMs * overTime.calls.length;

@@ -1,9 +1,13 @@
-/** What the numbers cannot know. */
+/** A footnote on how the numbers were counted, and why they may be incomplete. */
 import { formatClock, formatCount } from '../../format.ts';
 import { settings } from '../../settings.ts';
-import type { Rates } from './rates.ts';
+import type { TrimmedRates } from './rates.ts';
 
-export function Honesty({ rates: { counted = 'all', summarisedFrom, more, series } }: { readonly rates: Rates }) {
+export function AccuracyNote({
+  rates: { counted = 'all', summarisedFrom, more, series },
+}: {
+  readonly rates: TrimmedRates;
+}) {
   if (series.length === 0) return null;
   const { zone } = settings.value;
   return (

@@ -1,8 +1,8 @@
-/** The share of calls that failed. It leads to the traces in which they did. */
+/** Shows an error rate as a link to the failed traces. */
 import { isHighErrorRate } from '../../shared/error-rate.ts';
-import { shareText } from './rates.ts';
+import { formatShare } from './rates.ts';
 
-export function FailedShare(props: { readonly failed: number; readonly total: number; readonly href: string }) {
+export function ErrorRateLink(props: { readonly failed: number; readonly total: number; readonly href: string }) {
   const { failed, total, href } = props;
   return failed === 0 ? null : (
     <a
@@ -10,7 +10,7 @@ export function FailedShare(props: { readonly failed: number; readonly total: nu
       href={href}
       title="Show the failed traces"
     >
-      ✕ {shareText(failed, total)}
+      ✕ {formatShare(failed, total)}
     </a>
   );
 }

@@ -1,0 +1,60 @@
+/** Builds the search for the traces behind a statistic or a chart selection. */
+import { formatUrl } from '../../router.ts';
+import { quote, formatQueryValue } from '../../search-box/query-syntax.ts';
+import type { DurationRange, Histogram } from '../../charts/heatmap-grid.ts';
+import type { Range } from '../../charts/range.ts';
+import { toNs } from '../../format.ts';
+
+export interface CallScope {
+  readonly service: string;
+  /** Whether the service receives any calls. */
+  readonly isCalled: boolean;
+  /** Null selects all incoming calls. */
+  readonly operation: { readonly name: string; readonly kind: string; readonly to?: string } | null;
+  readonly isFailed?: boolean;
+}
+
+/** Longer names are truncated in the statistics, so they must be matched by prefix. */
+const maxFullNameBytes = 124;
+
+const formatOperationValue = (name: string): string =>
+  new TextEncoder().encode(name).length > maxFullNameBytes ? `${quote(name)}*` : formatQueryValue(name);
+
+const incomingCondition = '(kind:server or kind:consumer or root)';
+const spanKinds = ['server', 'client', 'producer', 'consumer', 'internal'];
+
+/** `isExact` restricts the query to incoming calls, excluding the service's other spans. */
+export function buildCallQuery(
+  { service, isCalled, operation, isFailed = false }: CallScope,
+  isExact = isFailed,
+): string {
+  return [
+    `service:${formatQueryValue(service)}`,
+    ...(operation === null && isCalled && isExact ? [incomingCondition] : []),
+    ...(operation === null ? [] : [`operation:${formatOperationValue(operation.name)}`]),
+    ...(operation !== null && spanKinds.includes(operation.kind) ? [`kind:${operation.kind}`] : []),
+    ...(operation?.to === undefined || operation.to === '' ? [] : [`to:${formatQueryValue(operation.to)}`]),
+    ...(isFailed ? ['error'] : []),
+  ].join(' ');
+}
+
+/** Returns a link to the traces in a range of steps. */
+export function buildStepTracesLink(
+  scope: CallScope,
+  axis: Pick<Histogram, 'fromMs' | 'stepMs'>,
+  steps: Range,
+  durations: DurationRange = { over: null, upTo: null },
+): string {
+  const { over, upTo } = durations;
+  const isExact = scope.isFailed === true || over !== null || upTo !== null;
+  return formatUrl({
+    path: '/ui/',
+    parameters: {
+      q: buildCallQuery(scope, isExact),
+      from: toNs(axis.fromMs + steps.from * axis.stepMs),
+      to: toNs(axis.fromMs + steps.to * axis.stepMs),
+      ...(over === null ? {} : { over: String(over) }),
+      ...(upTo === null ? {} : { upTo: String(upTo) }),
+    },
+  });
+}

@@ -1,0 +1,17 @@
+import { getJson, type QueryParameters } from '../../api.ts';
+import { toNs } from '../../format.ts';
+import { type CallRates, findFirstActiveStep } from './rates.ts';
+import { minuteMs } from '../../../src/common/units.ts';
+
+/**
+ * Fetches call rates. If the first half of the period is empty, as on a new cluster, fetches the rest again with finer
+ * steps.
+ */
+export async function fetchRates(path: string, parameters: QueryParameters, signal: AbortSignal): Promise<CallRates> {
+  const rates = await getJson<CallRates>(path, parameters, signal);
+  const { fromMs, stepMs, series } = rates;
+  const first = findFirstActiveStep(rates);
+  const steps = series[0]?.calls.length ?? 0;
+  if (first === null || first < steps / 2 || stepMs === minuteMs) return rates;
+  return getJson<CallRates>(path, { ...parameters, from: toNs(fromMs + first * stepMs) }, signal);
+}

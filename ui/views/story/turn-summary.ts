@@ -1,0 +1,94 @@
+/** Summarizes an agent turn: the user's question, the tool calls, and the answer. */
+import type { TurnsAnswer } from '../../../src/otlp/agents/turn.ts';
+import type { Tokens } from '../../../src/otlp/agents/call.ts';
+import type { Evaluation } from '../../../src/otlp/agents/evaluations.ts';
+import type { TurnStep } from '../../../src/otlp/agents/turn.ts';
+import { pluralize, formatDuration, truncateMiddle } from '../../format.ts';
+import { formatTimes } from '../../trace/agents/run-summary.ts';
+
+export type StoryTrace = TurnsAnswer['turns'][number];
+
+export interface ToolCallSummary {
+  readonly spanId: string;
+  readonly name: string;
+  readonly error: string | null;
+  readonly count: number;
+}
+
+export interface TurnSummary {
+  /** Empty if the SDK does not capture message content. */
+  readonly question: string;
+  /** Consecutive calls of the same tool with the same outcome are merged. */
+  readonly tools: readonly ToolCallSummary[];
+  readonly answer: string;
+  /** The error of the last model call, or null if it succeeded. */
+  readonly modelError: string | null;
+  readonly evaluations: readonly Evaluation[];
+  readonly rewritten: TurnStep['rewritten'];
+}
+
+export function summarizeTurn({ steps }: Pick<StoryTrace, 'steps'>): TurnSummary {
+  const getTexts = ({ said }: TurnStep, role: string): string[] =>
+    said
+      .filter((message) => message.role === role)
+      .map(({ parts }) => parts.flatMap((part) => (part.kind === 'text' ? part.text : [])).join('\n'))
+      .filter((text) => text !== '');
+  const questionStep = steps.find((step) => getTexts(step, 'user').length > 0);
+  const answerStep = steps.findLast((step) => getTexts(step, 'assistant').length > 0);
+  return {
+    // Take the last user message, because a summary of earlier turns can precede it.
+    question: questionStep === undefined ? '' : (getTexts(questionStep, 'user').at(-1) ?? ''),
+    tools: summarizeToolCalls(steps),
+    answer: answerStep === undefined ? '' : (getTexts(answerStep, 'assistant').at(-1) ?? ''),
+    modelError: steps.findLast(({ tool }) => tool === null)?.error ?? null,
+    evaluations: steps.flatMap(({ evaluations }) => evaluations),
+    rewritten: steps.find(({ rewritten }) => rewritten !== null)?.rewritten ?? null,
+  };
+}
+
+function summarizeToolCalls(steps: readonly TurnStep[]): ToolCallSummary[] {
+  const tools: ToolCallSummary[] = [];
+  for (const { spanId, tool, error } of steps) {
+    if (tool === null) continue;
+    const last = tools.at(-1);
+    if (last?.name === tool.name && last.error === error) tools[tools.length - 1] = { ...last, count: last.count + 1 };
+    else tools.push({ spanId, name: tool.name, error, count: 1 });
+  }
+  return tools;
+}
+
+/** Returns the range from the first start to the last end, in ns since the epoch. */
+export function getTimeRange(traces: readonly StoryTrace[]): { readonly from: string; readonly to: string } {
+  const times = traces.map(
+    ({ startNs, durationNs }) => [BigInt(startNs), BigInt(startNs) + BigInt(durationNs)] as const,
+  );
+  const from = times.reduce((min, [start]) => (start < min ? start : min), times[0]?.[0] ?? 0n);
+  const to = times.reduce((max, [, end]) => (end > max ? end : max), from);
+  return { from: `${from}`, to: `${to + 1n}` };
+}
+
+/** Returns `support answered 4 times in 1 min 34 s, and a tool failed once.` */
+export function summarizeStory(traces: readonly StoryTrace[]): string {
+  const turns = traces.filter(({ steps }) => steps.length > 0);
+  const { from, to } = getTimeRange(traces);
+  const durationNs = Number(BigInt(to) - BigInt(from));
+  if (turns.length === 0)
+    return `${pluralize(traces.length, 'trace')} in ${formatDuration(durationNs)}, the oldest first.`;
+  const failed = turns
+    .flatMap(({ steps }) => steps)
+    .filter(({ tool, error }) => tool !== null && error !== null).length;
+  const answers = turns.filter((turn) => summarizeTurn(turn).modelError === null).length;
+  const answered =
+    answers === 0
+      ? 'gave no answer'
+      : `answered ${answers === turns.length ? formatTimes(answers) : `${answers} of ${formatTimes(turns.length)}`}`;
+  const agent = turns.flatMap(({ steps }) => steps[0]?.agents[0] ?? [])[0];
+  const failures = failed === 0 ? '' : `, and a tool failed ${formatTimes(failed)}`;
+  return `${agent === undefined ? 'An agent' : truncateMiddle(agent, 40)} ${answered} in ${formatDuration(durationNs)}${failures}.`;
+}
+
+export const sumTokens = (traces: readonly StoryTrace[]): Tokens => ({
+  read: traces.reduce((sum, { tokens }) => sum + tokens.read, 0),
+  cached: traces.reduce((sum, { tokens }) => sum + tokens.cached, 0),
+  written: traces.reduce((sum, { tokens }) => sum + tokens.written, 0),
+});

@@ -1,0 +1,117 @@
+/** Streams new traces that match a query, and maintains the list that the tail view shows. */
+import { signal } from '@preact/signals';
+import { ApiError, streamEvents } from '../../api.ts';
+import type { FoundTrace } from '../../../src/common/http-answers.ts';
+
+/** A message from `GET /api/v1/tail`. */
+export interface TailMessage {
+  readonly traces: readonly FoundTrace[];
+  readonly skipped: number;
+  /** Whether the node could not keep up. */
+  readonly truncated?: boolean;
+}
+
+/** A notice between traces, such as a lost connection. */
+export interface TailNote {
+  readonly note: string;
+  readonly atMs: number;
+}
+export type TailLine = FoundTrace | TailNote;
+
+export interface TailState {
+  /** Newest first. */
+  readonly lines: readonly TailLine[];
+  /** For each recent message, the number of traces that it included and skipped. */
+  readonly recent: readonly { readonly shown: number; readonly skipped: number }[];
+  /** Whether the node could not keep up in the last message. */
+  readonly isTruncated: boolean;
+}
+
+export const emptyTail: TailState = { lines: [], recent: [], isTruncated: false };
+
+const maxLines = 300;
+const maxRecentMessages = 20;
+
+const compareNewestFirst = (a: FoundTrace, b: FoundTrace): number => Number(BigInt(b.startNs) - BigInt(a.startNs));
+const isNote = (line: TailLine): line is TailNote => 'note' in line;
+
+/**
+ * Merges a message into the list, ordered by start time. Traces below a note stay there, and are updated in place when
+ * more of their spans arrive.
+ */
+export function applyTailMessage(
+  { lines, recent }: TailState,
+  { traces, skipped, truncated = false }: TailMessage,
+): TailState {
+  const byId = new Map(traces.map((trace) => [trace.traceId, trace]));
+  const updated = lines.map((line) => {
+    const newer = isNote(line) ? undefined : byId.get(line.traceId);
+    if (newer !== undefined) byId.delete(newer.traceId);
+    return newer ?? line;
+  });
+  const noteIndex = updated.findIndex(isNote);
+  const top = updated.slice(0, noteIndex === -1 ? undefined : noteIndex) as readonly FoundTrace[];
+  const ordered = [...byId.values()].toReversed().concat(top).toSorted(compareNewestFirst);
+  return {
+    lines: [...ordered, ...updated.slice(top.length)].slice(0, maxLines),
+    recent: [...recent, { shown: traces.length, skipped }].slice(-maxRecentMessages),
+    isTruncated: truncated,
+  };
+}
+
+export const addNote = (tail: TailState, note: string, atMs: number): TailState => ({
+  ...tail,
+  lines: [{ note, atMs }, ...tail.lines].slice(0, maxLines),
+});
+
+/** Returns the number of matching traces per trace shown. */
+export function getSamplingRatio({ recent }: TailState): number {
+  const shown = recent.reduce((sum, message) => sum + message.shown, 0);
+  const skipped = recent.reduce((sum, message) => sum + message.skipped, 0);
+  return shown === 0 ? 1 : (shown + skipped) / shown;
+}
+
+/** The last log position received. Any node can resume the stream from it. */
+export const resumeCursor = signal<string | null>(null);
+
+const retryDelayMs = 1_000;
+/** Errors that a retry cannot fix. */
+const permanentErrorCodes = ['bad-request', 'forbidden', 'unauthenticated', 'no-such-path'];
+
+/**
+ * Calls `onUpdate` until `abortSignal` is aborted, and reconnects if the connection drops. Rejects on a permanent
+ * error.
+ */
+export async function followTail(
+  q: string,
+  onUpdate: (update: (tail: TailState) => TailState) => void,
+  abortSignal: AbortSignal,
+): Promise<void> {
+  let disconnectedAtMs: number | null = null;
+  while (!abortSignal.aborted) {
+    try {
+      for await (const { id, data } of streamEvents(
+        '/api/v1/tail',
+        { q: q || null, after: resumeCursor.peek() },
+        abortSignal,
+      )) {
+        resumeCursor.value = id;
+        if (disconnectedAtMs !== null) {
+          const seconds = Math.max(1, Math.round((Date.now() - disconnectedAtMs) / 1_000));
+          onUpdate((tail) => addNote(tail, `No connection for ${seconds} s. What came meanwhile follows.`, Date.now()));
+          disconnectedAtMs = null;
+        }
+        if (data !== null) onUpdate((tail) => applyTailMessage(tail, JSON.parse(data) as TailMessage));
+      }
+    } catch (error) {
+      const code = error instanceof ApiError ? error.code : '';
+      if (permanentErrorCodes.includes(code)) throw error;
+      if (code === 'expired') {
+        resumeCursor.value = null;
+        onUpdate((tail) => addNote(tail, 'Some traces have expired meanwhile.', Date.now()));
+      }
+    }
+    disconnectedAtMs ??= Date.now();
+    await new Promise((resolve) => setTimeout(resolve, retryDelayMs));
+  }
+}

@@ -1,0 +1,109 @@
+/** Aggregates agent usage into table rows: one per model, agent, user, conversation or tool (docs/agents.md). */
+import type { Usage, Used, UsedOverTime } from '../../../src/common/http-answers.ts';
+import { factNames } from '../../../src/otlp/agents/names.ts';
+import { formatAttributeCondition, formatQueryKey, formatQueryValue } from '../../search-box/query-syntax.ts';
+
+/** The dimensions that calls can be grouped by, with their button labels. */
+export const groupingLabels = {
+  conversation: 'conversations',
+  model: 'models',
+  agent: 'agents',
+  tool: 'tools',
+  user: 'users',
+} as const;
+export type UsageGrouping = keyof typeof groupingLabels;
+
+/** Usage summed over all models. */
+export interface UsageTotal extends Used {
+  readonly errors: number;
+  readonly tookNs: number;
+  /** In US dollars, or null if no call has a price. */
+  readonly cost: number | null;
+  /** Number of calls without a price. */
+  readonly unpriced: number;
+}
+
+export interface UsageRow extends UsageTotal {
+  /** Null for calls that lack the attribute. */
+  readonly value: string | null;
+  /** Null if there are too many rows for the node to return time series. */
+  readonly overTime: Pick<UsedOverTime, 'calls' | 'errors' | 'tokens'> | null;
+}
+
+const zeroTotal: UsageTotal = {
+  calls: 0,
+  errors: 0,
+  tookNs: 0,
+  read: 0,
+  cached: 0,
+  written: 0,
+  cost: null,
+  unpriced: 0,
+};
+
+export const sumUsage = (usage: readonly Usage[]): UsageTotal =>
+  usage.reduce(
+    (sum, entry) => ({
+      calls: sum.calls + entry.calls,
+      errors: sum.errors + entry.errors,
+      tookNs: sum.tookNs + entry.tookNs,
+      read: sum.read + entry.read,
+      cached: sum.cached + entry.cached,
+      written: sum.written + entry.written,
+      cost: entry.cost === null ? sum.cost : (sum.cost ?? 0) + entry.cost,
+      unpriced: sum.unpriced + entry.unpriced.calls,
+    }),
+    zeroTotal,
+  );
+
+/** Merges the per-model entries of each value, since an agent can call several models. */
+export const buildUsageRows = (usage: readonly Usage[]): UsageRow[] =>
+  Array.from(
+    Map.groupBy(usage, ({ value }) => value),
+    ([value, entries]) => ({ value, ...sumUsage(entries), overTime: sumOverTime(entries) }),
+  );
+
+function sumOverTime(usage: readonly Usage[]): UsageRow['overTime'] {
+  const series = usage.flatMap(({ overTime }) => (overTime === null ? [] : [overTime]));
+  if (series.length < usage.length) return null;
+  const sumField = (name: 'calls' | 'errors' | 'tokens'): number[] =>
+    (series[0]?.[name] ?? []).map((_, step) => series.reduce((total, entry) => total + (entry[name][step] ?? 0), 0));
+  return { calls: sumField('calls'), errors: sumField('errors'), tokens: sumField('tokens') };
+}
+
+export const getUnpricedModels = (usage: readonly Usage[]): string[] => [
+  ...new Set(
+    usage.flatMap(({ model, unpriced }) =>
+      unpriced.calls > 0 && unpriced.read + unpriced.written > 0 && model !== null ? [model] : [],
+    ),
+  ),
+];
+
+interface RowQueryOptions {
+  readonly kind: UsageGrouping;
+  readonly value: string | null;
+  /** The filter that selects the counted calls. */
+  readonly q: string;
+  readonly isFailed?: boolean;
+}
+
+/** Returns a query for the traces behind a row, optionally only failed calls. Null if no query can express it. */
+export function buildUsageQuery({ kind, value, q, isFailed = false }: RowQueryOptions): string | null {
+  const extraConditions = [...(q === '' ? [] : [`(${q})`]), ...(isFailed ? ['error'] : [])];
+  const valueCondition = buildValueCondition(kind, value);
+  if (kind === 'model' || kind === 'tool')
+    return value === null ? null : [valueCondition, ...extraConditions].join(' ');
+  // Some SDKs set the attribute only on the calling agent's span, so match it in a separate group.
+  const call = `{${['model:*', ...extraConditions].join(' ')}}`;
+  if (value === null) return `${call} !{${valueCondition}}`;
+  return extraConditions.length === 0 ? valueCondition : `{${valueCondition}} ${call}`;
+}
+
+/** A null `value` matches any value. */
+function buildValueCondition(kind: UsageGrouping, value: string | null): string {
+  if (kind !== 'user') return `${kind}:${value === null ? '*' : formatQueryValue(value)}`;
+  const alternatives = factNames.user.map((key) =>
+    value === null ? `${formatQueryKey(key)}=*` : formatAttributeCondition(key, value, true),
+  );
+  return `(${alternatives.join(' or ')})`;
+}

@@ -1,0 +1,43 @@
+/** The headline and footnotes of the usage views. */
+import type { UsageAnswer } from '../../../src/common/http-answers.ts';
+import { formatCompact, pluralize, formatCount, dollarText } from '../../format.ts';
+import { type UsageGrouping, type UsageTotal, getUnpricedModels } from './usage-rows.ts';
+
+export function summarizeUsage(
+  kind: UsageGrouping,
+  { calls, errors, read, written, cost, unpriced }: UsageTotal,
+  periodLabel: string,
+): string {
+  const subject = kind === 'tool' ? 'tools' : 'models';
+  if (calls === 0) return `No calls of ${subject} ${periodLabel}.`;
+  const failed = errors === 0 ? '' : ` ${formatCount(errors)} failed.`;
+  const costClause = cost === null ? '' : `, for ${unpriced === 0 ? '' : 'over '}${dollarText(cost)}`;
+  const tokens =
+    kind === 'tool' ? '' : ` They read ${formatCompact(read)} tokens and wrote ${formatCompact(written)}${costClause}.`;
+  return `${pluralize(calls, 'call')} of ${subject} ${periodLabel}.${failed}${tokens}`;
+}
+
+/** Maximum number of unpriced models to list by name. */
+const maxListedModels = 5;
+
+export function UsageNotes({ kind, response }: { readonly kind: UsageGrouping; readonly response: UsageAnswer }) {
+  const { usage, searchedTo, more } = response;
+  const models = kind === 'tool' ? [] : getUnpricedModels(usage);
+  const hasCost = kind !== 'tool' && usage.some(({ cost }) => cost !== null);
+  return (
+    <p class="quiet">
+      {kind === 'conversation' ? null : 'Each row leads to its traces.'}
+      {hasCost ? ' Costs are at the prices of today, unless spans say what they cost.' : null}
+      {models.length === 0 ? null : (
+        <>
+          {' '}
+          No price is known for <bdi>{models.slice(0, maxListedModels).join(', ')}</bdi>
+          {models.length > maxListedModels ? ` and ${pluralize(models.length - maxListedModels, 'other model')}` : null}
+          : the file of <code>--prices</code> can have it.
+        </>
+      )}
+      {searchedTo === null ? null : ' Older calls are not counted: choose a shorter time.'}
+      {more === true ? ' There are so many rows that those with the fewest tokens are missing.' : null}
+    </p>
+  );
+}
