@@ -1,20 +1,20 @@
 /** Tests the list of detected changes on the home page, which must not present stale results as current. */
 import { expect, test } from 'vitest';
 import type { Change } from '../../src/common/http-answers.ts';
-import { moreText, readingText } from '../../ui/views/traces/changed-lines.tsx';
+import { describeChangeContext, describeScanProgress } from '../../ui/views/traces/recent-changes.tsx';
 
 const nowMs = Date.UTC(2026, 11, 24, 3, 47, 9);
 const response = { changes: [], share: 1, isReading: true };
 
 test('reports when change detection is lagging', () => {
   const minutesAgo = (minutes: number) => ({ fromMs: 0, toMs: nowMs - 60_000 * minutes });
-  expect(readingText({ ...response, looked: null }, 'utc', nowMs)).toMatch(/the last three hours/);
-  expect(readingText({ ...response, looked: minutesAgo(8) }, 'utc', nowMs)).toMatch(
+  expect(describeScanProgress({ ...response, looked: null }, 'utc', nowMs)).toMatch(/the last three hours/);
+  expect(describeScanProgress({ ...response, looked: minutesAgo(8) }, 'utc', nowMs)).toMatch(
     /reading what came after .*03:39 to/,
   );
   // Each minute is scanned after it ends, so a lag of one minute is normal.
-  expect(readingText({ ...response, looked: minutesAgo(1) }, 'utc', nowMs)).toBeNull();
-  expect(readingText({ ...response, looked: minutesAgo(8), isReading: false }, 'utc', nowMs)).toBeNull();
+  expect(describeScanProgress({ ...response, looked: minutesAgo(1) }, 'utc', nowMs)).toBeNull();
+  expect(describeScanProgress({ ...response, looked: minutesAgo(8), isReading: false }, 'utc', nowMs)).toBeNull();
 });
 
 test('lists the affected operations and alternative causes of a change', () => {
@@ -41,14 +41,14 @@ test('lists the affected operations and alternative causes of a change', () => {
     },
   };
   // Older versions do not send these fields.
-  expect(moreText(change)).toBe('');
+  expect(describeChangeContext(change)).toBe('');
   const affects = ['GET /home', 'GET /cart'].map((operation) => ({ service: 'web', operation }));
   const cards = { attribute: null, caller: 'cards', spans: 213, of: 400, tookMs: 70.1 };
   const pod = { ...cards, attribute: { key: 'pod', value: 'a-1' }, caller: null };
-  expect(moreText({ ...change, affects, alternatives: [cards, pod] })).toBe(
+  expect(describeChangeContext({ ...change, affects, alternatives: [cards, pod] })).toBe(
     'Affects web GET /home, GET /cart. Could also be calls from cards (53 % of 400) or pod=a-1 (53 % of 400).',
   );
-  expect(moreText({ ...change, kind: 'slow', alternatives: [cards] })).toBe(
+  expect(describeChangeContext({ ...change, kind: 'slow', alternatives: [cards] })).toBe(
     'Could also be calls from cards (70.1 ms).',
   );
 });

@@ -1,7 +1,7 @@
 /** Tests the headline of the traces view, which must count traces, like the list below it. */
 import type { RankedTrace } from '../../src/common/http-answers.ts';
 import { expect, test } from 'vitest';
-import { headline, type Known } from '../../ui/views/traces/headline.ts';
+import { buildTraceHeadline, type HeadlineInput } from '../../ui/views/traces/headline.ts';
 
 const hourMs = 3_600_000;
 const createTraceAt = (ms: number, errors = 0): RankedTrace => ({
@@ -17,8 +17,13 @@ const createTraceAt = (ms: number, errors = 0): RankedTrace => ({
 const lastPage = { searchedTo: null, next: null };
 
 /** `spans` is the chart's count, and `search` holds the listed traces. */
-const createInput = (q: string, spans: number, search: Known['search'], sample?: { traces?: number }): Known => ({
-  wanted: { q, from: null, to: null, over: null, upTo: null, order: 'newest', columns: '' },
+const createInput = (
+  q: string,
+  spans: number,
+  search: HeadlineInput['search'],
+  sample?: { traces?: number },
+): HeadlineInput => ({
+  criteria: { q, from: null, to: null, over: null, upTo: null, order: 'newest', columns: '' },
   histogram: {
     fromMs: hourMs,
     stepMs: hourMs,
@@ -36,7 +41,7 @@ const createInput = (q: string, spans: number, search: Known['search'], sample?:
 });
 const traces = [createTraceAt(hourMs + 5, 3), createTraceAt(hourMs + 1), createTraceAt(hourMs - 9)];
 /** Marks the count as an upper bound, as when some exports were resent. */
-const withResentSpans = (input: Known): Known => ({
+const withResentSpans = (input: HeadlineInput): HeadlineInput => ({
   ...input,
   histogram: input.histogram && { ...input.histogram, counted: { atLeast: 2, atMost: 20 } },
 });
@@ -91,18 +96,20 @@ test.each([
   ['the search is still running', createInput('trace>700ms', 0, { traces: [], end: null }), 'Searching for traces'],
   ['nothing matches', createInput('trace>700ms', 0, { traces: [], end: lastPage }), 'No traces in the last hour.'],
 ])('counts traces when %s', (_, input, expected) => {
-  expect(headline(input)).toBe(expected);
+  expect(buildTraceHeadline(input)).toBe(expected);
 });
 
 test("describes a shared link's range relative to its fixed end time", () => {
   const input = createInput('service:a', 2, { traces, end: lastPage });
   const to = `${Date.now() - 600_000}000000`;
-  expect(headline({ ...input, wanted: { ...input.wanted, to } })).toMatch(/^2 traces in the hour before \d\d:\d\d, /);
+  expect(buildTraceHeadline({ ...input, criteria: { ...input.criteria, to } })).toMatch(
+    /^2 traces in the hour before \d\d:\d\d, /,
+  );
 });
 
 test('rounds up an end time that is just before a full minute', () => {
   const input = createInput('service:a', 2, { traces, end: lastPage });
   const startMs = Math.floor(Date.now() / hourMs) * hourMs - hourMs;
-  const query = { ...input.wanted, from: `${startMs}000000`, to: `${startMs + 599_999}999999` };
-  expect(headline({ ...input, wanted: query })).toMatch(/ from \d\d:00 to \d\d:10/);
+  const query = { ...input.criteria, from: `${startMs}000000`, to: `${startMs + 599_999}999999` };
+  expect(buildTraceHeadline({ ...input, criteria: query })).toMatch(/ from \d\d:00 to \d\d:10/);
 });

@@ -1,6 +1,6 @@
 /** Tests the suggestions for a query that finds nothing, such as `version:7.33.0` for `version=7.33.0`. */
 import { expect, test } from 'vitest';
-import { fieldMeant, keyMeant } from '../../ui/views/traces/key-meant.ts';
+import { correctFieldOperator, correctAttributeKey } from '../../ui/views/traces/key-correction.ts';
 
 test.each([
   ['version=7.33.0 error', 'version:7.33.0 error'],
@@ -8,7 +8,9 @@ test.each([
   ['service.version=7.33.0', null],
   ['to:ledger.svc version:7', null],
   ['goto=1 to!=x', null],
-])('suggests a built-in field, if any, for %s', (query, expected) => expect(fieldMeant(query)).toBe(expected));
+])('suggests a built-in field, if any, for %s', (query, expected) =>
+  expect(correctFieldOperator(query)).toBe(expected),
+);
 
 const storedKeys = ['http.response.status_code', 'tenant.id', 'db.statement'];
 test.each([
@@ -20,5 +22,5 @@ test.each([
   ['tenant.id=acme trace>2s', null],
   ['order.id=7', null],
 ])('corrects the attribute key in %s to %s', (query, expected) =>
-  expect(keyMeant(query, storedKeys)?.query ?? null).toBe(expected),
+  expect(correctAttributeKey(query, storedKeys)?.query ?? null).toBe(expected),
 );

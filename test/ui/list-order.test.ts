@@ -1,9 +1,9 @@
 /** Tests the order of the trace list, which must use the same duration for a trace as the chart does. */
 import { expect, test } from 'vitest';
 import type { FoundTrace } from '../../src/common/http-answers.ts';
-import { inOrder } from '../../ui/views/traces/search.ts';
-import type { Order } from '../../ui/views/traces/search.ts';
-import { tookNs } from '../../ui/views/traces/took.ts';
+import { sortTraces } from '../../ui/views/traces/search.ts';
+import type { TraceOrder } from '../../ui/views/traces/search.ts';
+import { getRootDurationNs } from '../../ui/views/traces/trace-duration.ts';
 
 const createFoundTrace = (traceId: string, rootNs: string | undefined, durationNs: string): FoundTrace => ({
   ...{ traceId, startNs: '1', durationNs, spans: 2, errors: 0, services: [] },
@@ -16,14 +16,14 @@ test("uses the root span's duration, ignoring asynchronous work that continues a
     createFoundTrace('slow', '80', '80'),
     createFoundTrace('old node', undefined, '60'),
   ];
-  expect(traces.map(tookNs)).toEqual([50, 80, 60]);
-  expect(tookNs(createFoundTrace('no length', '0', '0'))).toBe(0);
-  expect(inOrder(traces, 'longest').map(({ traceId }) => traceId)).toEqual(['slow', 'old node', 'mailed later']);
+  expect(traces.map(getRootDurationNs)).toEqual([50, 80, 60]);
+  expect(getRootDurationNs(createFoundTrace('no length', '0', '0'))).toBe(0);
+  expect(sortTraces(traces, 'longest').map(({ traceId }) => traceId)).toEqual(['slow', 'old node', 'mailed later']);
 });
 
 test('sorts by newest or oldest first', () => {
   const traces = ['5', '7', '6'].map((startNs) => ({ ...createFoundTrace(startNs, '1', '1'), startNs }));
-  const ids = (order: Order): string[] => inOrder(traces, order).map(({ traceId }) => traceId);
+  const ids = (order: TraceOrder): string[] => sortTraces(traces, order).map(({ traceId }) => traceId);
   expect([ids('newest'), ids('oldest')]).toEqual([
     ['7', '6', '5'],
     ['5', '6', '7'],

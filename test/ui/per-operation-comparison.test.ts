@@ -3,7 +3,11 @@ import { expect, test } from 'vitest';
 import { joinedDurations, singleDuration } from '../../src/common/duration-quantile.ts';
 import type { GroupsAnswer } from '../../src/common/http-answers.ts';
 import type { Difference, Differences } from '../../ui/views/traces/differences.ts';
-import { type CloserLook, lookCloser, type Questions } from '../../ui/views/traces/each-operation.ts';
+import {
+  type PerOperationResult,
+  compareByOperation,
+  type ComparisonApi,
+} from '../../ui/views/traces/per-operation-differences.ts';
 
 const createDifference = (condition: string, inside: number, outside: number): Difference => ({
   ...{ condition, inside, outside, also: [] },
@@ -25,8 +29,8 @@ function createGroup(value: string, slow: readonly number[] = [], errors = 0): G
 /** Creates a fake node that returns `responses` by query, and records the queries that it receives. */
 function createFakeNode(groups: GroupsAnswer['groups'], responses: Readonly<Record<string, Differences>>) {
   const queries: string[] = [];
-  const client: Questions = {
-    operations: async () => ({ groups }),
+  const client: ComparisonApi = {
+    fetchOperations: async () => ({ groups }),
     compare: async (query) => {
       queries.push(query);
       return responses[query] ?? noDifferences;
@@ -48,10 +52,10 @@ test('finds a tenant that is slow in only one operation', async () => {
       createDifference('cache=hit', 9, 40),
     ),
   });
-  const updates: CloserLook[] = [];
-  const result = await lookCloser(noDifferences, 'slow', client, (update) => void updates.push(update));
+  const updates: PerOperationResult[] = [];
+  const result = await compareByOperation(noDifferences, 'slow', client, (update) => void updates.push(update));
   // Duration conditions are not causes, and neither are conditions that are more common in the baseline.
-  expect(result.within).toEqual([
+  expect(result.findings).toEqual([
     {
       ...{ operation: 'Offers', query: 'root operation:Offers', inside: 20, outside: 60 },
       differences: [createDifference('tenant.id=kestrel', 16, 1)],
@@ -59,7 +63,7 @@ test('finds a tenant that is slow in only one operation', async () => {
   ]);
   // The most promising operation is compared first, and partial results are reported immediately.
   expect(queries).toEqual(['root operation:Offers', 'root operation:Home']);
-  expect(updates.map(({ within }) => within.length)).toEqual([1, 1]);
+  expect(updates.map(({ findings }) => findings.length)).toEqual([1, 1]);
 });
 
 test('does not repeat a cause that was already found across all operations', async () => {
@@ -67,17 +71,17 @@ test('does not repeat a cause that was already found across all operations', asy
   const { client } = createFakeNode([createGroup('Home'), createGroup('Offers')], {
     'root operation:Home': createResponse(20, createDifference('tenant.id=kestrel', 16, 1)),
   });
-  expect((await lookCloser(overall, 'slow', client, () => {})).within).toEqual([]);
+  expect((await compareByOperation(overall, 'slow', client, () => {})).findings).toEqual([]);
 });
 
 test('skips the comparison for a sole operation, and for operations with too few failures', async () => {
   const single = createFakeNode([createGroup('Home')], {});
-  await lookCloser(noDifferences, 'slow', single.client, () => {});
+  await compareByOperation(noDifferences, 'slow', single.client, () => {});
   expect(single.queries).toEqual([]);
   const failing = createFakeNode(
     [createGroup('Home', [], 3), createGroup('Offers', [], 4), createGroup('Search', [], 9)],
     {},
   );
-  await lookCloser(noDifferences, 'failed', failing.client, () => {});
+  await compareByOperation(noDifferences, 'failed', failing.client, () => {});
   expect([...new Set(failing.queries)]).toEqual(['root operation:Search', 'root operation:Offers']);
 });

@@ -1,7 +1,7 @@
 /** The chart shows releases only if the query is restricted to a single service. */
 import { expect, test } from 'vitest';
 import { parseQuery } from '../../src/query/language/parse-query.ts';
-import { serviceIn } from '../../ui/views/traces/service-in.ts';
+import { extractSingleService } from '../../ui/views/traces/query-service.ts';
 
 test.each([
   ['service:checkout error >200ms last:1h', 'checkout'],
@@ -25,5 +25,5 @@ test.each([
   ['user="service:cart"', null],
 ])('resolves %j to the service %j', (query, service) => {
   expect(() => parseQuery(query)).not.toThrow();
-  expect(serviceIn(query)).toBe(service);
+  expect(extractSingleService(query)).toBe(service);
 });

@@ -3,7 +3,7 @@ import { expect, test } from 'vitest';
 import type { RankedTrace } from '../../src/common/http-answers.ts';
 import { suggestSavedSearches } from '../../ui/search-box/completion.ts';
 import { type SavedSearch, withSearch } from '../../ui/search-box/saved-searches.ts';
-import { csvOf } from '../../ui/views/traces/list-file.ts';
+import { formatTracesCsv } from '../../ui/views/traces/list-download.ts';
 
 test('keeps the most recent searches, and never evicts named ones', () => {
   let searches: readonly SavedSearch[] = [];
@@ -34,7 +34,7 @@ test('exports one CSV row per trace, and neutralizes spreadsheet formulas', () =
     root: { service: '=HYPERLINK("x")', name: 'GET /a,b', durationNs: '5240000' },
     columns: { 'tenant.id': ['acme', 'kestrel'] },
   };
-  expect(csvOf([trace, { ...trace, root: null, columns: {} }], ['tenant.id']).split('\r\n')).toEqual([
+  expect(formatTracesCsv([trace, { ...trace, root: null, columns: {} }], ['tenant.id']).split('\r\n')).toEqual([
     'start,service,operation,duration_ms,spans,errors,trace_id,tenant.id',
     `2026-12-29T13:52:00.000Z,"'=HYPERLINK(""x"")","GET /a,b",5.24,3,1,a1,acme kestrel`,
     '2026-12-29T13:52:00.000Z,,,0.000009,3,1,a1,',

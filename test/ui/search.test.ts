@@ -3,11 +3,17 @@ import { afterEach, beforeEach, expect, test, vi } from 'vitest';
 import type { Cluster } from '../../ui/cluster-status.ts';
 import { getPeerLinks } from '../../ui/shared/peer-links.tsx';
 import { hasRecovered } from '../../ui/shared/error-message.tsx';
-import { retrySearch, search, searchFurther, startSearch, type Wanted } from '../../ui/views/traces/search.ts';
-import { lookAgainMs } from '../../ui/views/traces/use-search.ts';
+import {
+  retrySearch,
+  currentSearch,
+  loadNextPage,
+  startSearch,
+  type SearchCriteria,
+} from '../../ui/views/traces/search.ts';
+import { getSearchPollMs } from '../../ui/views/traces/use-search.ts';
 import { hangTimeoutMs } from '../support/timeouts.ts';
 
-const baseQuery: Wanted = { q: '', from: null, to: null, over: null, upTo: null, order: 'newest', columns: '' };
+const baseQuery: SearchCriteria = { q: '', from: null, to: null, over: null, upTo: null, order: 'newest', columns: '' };
 /** The mock node's pages, by cursor. Null while the node is down. */
 let pages: Readonly<Record<string, readonly object[]>> | null = {};
 
@@ -20,9 +26,9 @@ beforeEach(() => {
 });
 afterEach(() => vi.unstubAllGlobals());
 
-const getTraceIds = (): readonly string[] | undefined => search.value?.traces.map(({ traceId }) => traceId);
+const getTraceIds = (): readonly string[] | undefined => currentSearch.value?.traces.map(({ traceId }) => traceId);
 const waitForSearch = (): Promise<void> =>
-  vi.waitFor(() => expect(search.value?.isAsking).toBe(false), { timeout: hangTimeoutMs });
+  vi.waitFor(() => expect(currentSearch.value?.isLoading).toBe(false), { timeout: hangTimeoutMs });
 const lastPage = { searchedTo: null, next: null };
 
 test('keeps the list while the node is down, and resumes when it is back', async () => {
@@ -32,33 +38,33 @@ test('keeps the list while the node is down, and resumes when it is back', async
   expect(getTraceIds()).toEqual(['a']);
   const savedPages = pages;
   pages = null;
-  for (const action of [() => startSearch(baseQuery), searchFurther]) {
+  for (const action of [() => startSearch(baseQuery), loadNextPage]) {
     action();
     await waitForSearch();
-    expect([getTraceIds(), search.value?.error]).toMatchObject([['a'], { code: 'no-answer' }]);
+    expect([getTraceIds(), currentSearch.value?.error]).toMatchObject([['a'], { code: 'no-answer' }]);
   }
   pages = savedPages;
   retrySearch();
   await waitForSearch();
-  expect([getTraceIds(), search.value?.error]).toEqual([['a', 'b'], null]);
+  expect([getTraceIds(), currentSearch.value?.error]).toEqual([['a', 'b'], null]);
 });
 
 test('polls an empty result again, less often if the search was slow', async () => {
   pages = { '': [lastPage] };
   startSearch({ ...baseQuery, q: 'service:new' });
-  expect(search.value && lookAgainMs(search.value)).toBeNull();
+  expect(currentSearch.value && getSearchPollMs(currentSearch.value)).toBeNull();
   await waitForSearch();
-  const empty = search.value;
+  const empty = currentSearch.value;
   if (empty === null) throw new Error('there was a search');
-  expect(lookAgainMs(empty)).toBe(2_000);
-  expect(lookAgainMs({ ...empty, tookMs: 4_000 })).toBe(80_000);
+  expect(getSearchPollMs(empty)).toBe(2_000);
+  expect(getSearchPollMs({ ...empty, elapsedMs: 4_000 })).toBe(80_000);
   // A range with a fixed end is not polled.
-  expect(lookAgainMs({ ...empty, wanted: { ...baseQuery, to: '1' } })).toBeNull();
+  expect(getSearchPollMs({ ...empty, criteria: { ...baseQuery, to: '1' } })).toBeNull();
   pages = { '': [{ traceId: 'first' }, lastPage] };
-  startSearch(empty.wanted);
+  startSearch(empty.criteria);
   await waitForSearch();
   expect(getTraceIds()).toEqual(['first']);
-  expect(search.value && lookAgainMs(search.value)).toBeNull();
+  expect(currentSearch.value && getSearchPollMs(currentSearch.value)).toBeNull();
 });
 
 test('considers an error resolved once its cause is gone', () => {

@@ -4,7 +4,7 @@ import { joinedDurations, singleDuration } from '../../src/common/duration-quant
 import { slowerText } from '../../src/common/format.ts';
 import type { FoundTrace, UsualCalls } from '../../src/common/http-answers.ts';
 import { findBaseline } from '../../ui/shared/latency-baseline.ts';
-import { slowTraces } from '../../ui/views/traces/slowness.ts';
+import { findSlowTraces } from '../../ui/views/traces/slow-traces.ts';
 
 const createBaseline = (name: string, overrides: Partial<UsualCalls> = {}): UsualCalls => ({
   ...{ service: 'shop', name, kind: 'server', to: '', calls: 100 },
@@ -18,7 +18,7 @@ const createFoundTrace = (traceId: string, name: string, ms: number, startNs = '
 
 test('marks only the traces whose root span is slow, using the baseline of their hour', async () => {
   const requests: string[][] = [];
-  const labels = await slowTraces(
+  const labels = await findSlowTraces(
     [
       createFoundTrace('slow', 'Order', 300),
       createFoundTrace('usual', 'Order', 60),

@@ -2,11 +2,11 @@
 import { expect, test } from 'vitest';
 import type { RankedTrace } from '../../src/common/http-answers.ts';
 import type { Histogram } from '../../ui/charts/heatmap-grid.ts';
-import { parametersOf, type Order, type Wanted } from '../../ui/views/traces/search.ts';
-import { spansCsvOf } from '../../ui/views/traces/list-file.ts';
-import { cutTraces, spanLink, spansIn } from '../../ui/views/traces/single-spans.ts';
-import { reachText } from '../../ui/views/traces/reach.ts';
-import { spanHeadline } from '../../ui/views/traces/span-headline.ts';
+import { buildSearchParameters, type TraceOrder, type SearchCriteria } from '../../ui/views/traces/search.ts';
+import { formatSpansCsv } from '../../ui/views/traces/list-download.ts';
+import { countTruncatedTraces, buildSpanLink, rankSpans } from '../../ui/views/traces/span-list.ts';
+import { describeSearchCoverage } from '../../ui/views/traces/list-footer.ts';
+import { buildSpanHeadline } from '../../ui/views/traces/span-headline.ts';
 
 /** Creates a trace whose span IDs are `start/duration`. */
 const createRankedTrace = (
@@ -20,12 +20,12 @@ const createRankedTrace = (
     ...{ startNs: String(start), durationNs: String(duration) },
   })),
 });
-const baseQuery: Wanted = {
+const baseQuery: SearchCriteria = {
   ...{ q: '', from: null, to: null, over: null, upTo: null, order: 'longest', columns: 'user.id' },
   isSpans: true,
 };
-const getSpanIds = (traces: readonly RankedTrace[], order: Order, hasMore = false): string[] =>
-  spansIn(traces, order, hasMore).map(({ span }) => span.spanId);
+const getSpanIds = (traces: readonly RankedTrace[], order: TraceOrder, hasMore = false): string[] =>
+  rankSpans(traces, order, hasMore).map(({ span }) => span.spanId);
 
 test('sorts spans across traces', () => {
   const traces = [createRankedTrace('a', [9, 10], [3, 90]), createRankedTrace('b', [7, 60], [5, 20])];
@@ -44,9 +44,9 @@ test('holds back a span that a later page could still precede', () => {
 
 test('states in the footer whether all matching spans are listed', () => {
   const page = { searchedTo: null, next: null };
-  const search = { wanted: { ...baseQuery, order: 'newest' }, end: page, isAsking: false, error: null } as const;
+  const search = { criteria: { ...baseQuery, order: 'newest' }, end: page, isLoading: false, error: null } as const;
   const getFooter = (traces: readonly RankedTrace[], end: object = {}): string =>
-    reachText({ ...search, traces, end: { ...page, ...end }, askedMs: 0, tookMs: 0 }, 1, 'utc');
+    describeSearchCoverage({ ...search, traces, end: { ...page, ...end }, requestedAtMs: 0, elapsedMs: 0 }, 1, 'utc');
   const trace = createRankedTrace('a', [1, 1]);
   expect(getFooter([])).toBe('No span matches.');
   expect(getFooter([trace], { expired: true })).toBe('These are all. Older traces have expired.');
@@ -63,23 +63,29 @@ test('states in the footer whether all matching spans are listed', () => {
 });
 
 test('links a row to its span within the trace', () => {
-  const [listed] = spansIn([createRankedTrace('a1', [9, 10])], 'newest', false);
-  expect(listed && spanLink({ ...listed, span: { ...listed.span, spanId: '00f0' } })).toBe('/ui/trace/a1?span=00f0');
+  const [listed] = rankSpans([createRankedTrace('a1', [9, 10])], 'newest', false);
+  expect(listed && buildSpanLink({ ...listed, span: { ...listed.span, spanId: '00f0' } })).toBe(
+    '/ui/trace/a1?span=00f0',
+  );
 });
 
 test('counts the traces that have more matching spans than are listed', () => {
-  expect(cutTraces([createRankedTrace('a', [1, 1]), { ...createRankedTrace('b', [1, 1]), matches: 101 }])).toBe(1);
+  expect(
+    countTruncatedTraces([createRankedTrace('a', [1, 1]), { ...createRankedTrace('b', [1, 1]), matches: 101 }]),
+  ).toBe(1);
 });
 
 test('lists all spans, not only roots, for an empty query', () => {
-  expect(parametersOf(baseQuery)).toMatchObject({ q: '', matching: 100, columns: 'user.id' });
-  expect(parametersOf({ ...baseQuery, isSpans: false })).toMatchObject({ q: 'root', matching: null });
+  expect(buildSearchParameters(baseQuery)).toMatchObject({ q: '', matching: 100, columns: 'user.id' });
+  expect(buildSearchParameters({ ...baseQuery, isSpans: false })).toMatchObject({ q: 'root', matching: null });
 });
 
 test('exports the selected columns of each span as CSV', () => {
   const trace = createRankedTrace('a1', [1_797_908_928_407_000_000, 60_000_000]);
   const matching = trace.matching?.map((span) => ({ ...span, columns: { 'user.id': ['=7'] } })) ?? [];
-  expect(spansCsvOf(spansIn([{ ...trace, matching }], 'newest', false), ['user.id', 'absent']).split('\r\n')).toEqual([
+  expect(
+    formatSpansCsv(rankSpans([{ ...trace, matching }], 'newest', false), ['user.id', 'absent']).split('\r\n'),
+  ).toEqual([
     'start,service,operation,duration_ms,failed,span_id,trace_id,user.id,absent',
     "2026-12-22T03:08:48.407Z,shop,order,60,true,1797908928407000000/60000000,a1,'=7,",
     '',
@@ -99,5 +105,5 @@ test.each([
     ...{ searchedTo: null, counted: 'all', ...overrides },
   };
   const search = { traces: [createRankedTrace('a', [1, 1], [2, 1])], end: null };
-  expect(spanHeadline({ wanted: baseQuery, histogram, search, firstMs: null, zone: 'utc' })).toBe(expected);
+  expect(buildSpanHeadline({ criteria: baseQuery, histogram, search, firstMs: null, zone: 'utc' })).toBe(expected);
 });

@@ -25,8 +25,8 @@ import { createReadView, type RemoteTraces, type RollupWindow } from '../../../s
 import { minuteMs } from '../../../src/common/units.ts';
 import { computeBaselines, slowForTheirKind } from '../../../src/query/aggregate/usual-durations.ts';
 import { BankRound, roundMinutes, roundStartMs } from '../../service/changes/bank-round.ts';
-import { type Differences, mostTelling } from '../../../ui/views/traces/differences.ts';
-import { type CloserLook, lookCloser } from '../../../ui/views/traces/each-operation.ts';
+import { type Differences, pickBestDifference } from '../../../ui/views/traces/differences.ts';
+import { type PerOperationResult, compareByOperation } from '../../../ui/views/traces/per-operation-differences.ts';
 import { isDeep } from '../../support/depth.ts';
 import { naiveRows } from '../naive-rows.ts';
 import { Visibility } from '../../../src/query/visibility.ts';
@@ -191,16 +191,16 @@ test('the slow requests differ by their tenant, and never by their operation', a
     const all = await differencesOf(traces, 'root');
     // Whoever asks why sees them as they come, and has seen enough when the tenant is there.
     const tenant = `tenant.id=${slow.tenant}`;
-    const isThere = ({ within }: Pick<CloserLook, 'within'>): boolean =>
-      [all, ...within].some(({ differences }) => differences.some(({ condition }) => condition === tenant));
-    const looks: Pick<CloserLook, 'within'>[] = [{ within: [] }];
+    const isThere = ({ findings }: Pick<PerOperationResult, 'findings'>): boolean =>
+      [all, ...findings].some(({ differences }) => differences.some(({ condition }) => condition === tenant));
+    const looks: Pick<PerOperationResult, 'findings'>[] = [{ findings: [] }];
     const questions = {
-      operations: async () => operationsOf(traces),
+      fetchOperations: async () => operationsOf(traces),
       compare: async (query: string) =>
         looks.some(isThere) ? { ...all, differences: [], sampled: false } : differencesOf(traces, query),
     };
-    await lookCloser(all, 'slow', questions, (look) => void looks.push(look));
-    const lines = [mostTelling(alone), mostTelling(all)].map((line) => line?.condition ?? null);
+    await compareByOperation(all, 'slow', questions, (look) => void looks.push(look));
+    const lines = [pickBestDifference(alone), pickBestDifference(all)].map((line) => line?.condition ?? null);
     if (lines[0] === tenant) found.within += 1;
     if (looks.some(isThere)) found.overall += 1;
     for (const line of lines) expect(line ?? '').not.toMatch(/^service:(?:mobile|web)-gateway/);

@@ -11,7 +11,7 @@ import type { SpanDataSource } from '../../trace/trace-state.ts';
 import { getSurroundingHourParameters, getRootOperation } from '../../trace/same-operation.ts';
 import { getServiceName } from '../../trace/trace.ts';
 import { isRootMissing, getTraceDurationNs } from '../../trace/trace-summary.ts';
-import { type Differences, enoughOf } from '../traces/differences.ts';
+import { type Differences, fetchUntilConclusive } from '../traces/differences.ts';
 import { type AttributeDiff, diffAttributes, type Reason, findReasons } from './reasons.ts';
 
 /** A loaded trace, with access to its span data. */
@@ -77,7 +77,9 @@ async function fetchReasons(
     ...getSurroundingHourParameters(getRootOperation(trace, path.root)),
     [isFailure ? 'failed' : 'slow']: 'true',
   };
-  const response = await enoughOf(() => getJson<Differences>('/api/v1/traces/differences', parameters, signal));
+  const response = await fetchUntilConclusive(() =>
+    getJson<Differences>('/api/v1/traces/differences', parameters, signal),
+  );
   const reasons = await findReasons(response, createAttributeLookup(outlier), createAttributeLookup(other));
   return { reasons, inside: response.inside, outside: response.outside };
 }

@@ -2,13 +2,13 @@
 import { formatUrl } from '../../router.ts';
 import { parseTimestampNs, toMs, toNs } from '../../format.ts';
 import { periodPresets, parseLengthMs, defaultPreset } from '../../shared/period.ts';
-import { lastOf, withLast } from '../traces/last.ts';
-import type { Wanted } from '../traces/search.ts';
+import { parseLastCondition, setLastCondition } from '../traces/search-period.ts';
+import type { SearchCriteria } from '../traces/search.ts';
 
 /** Returns a link that groups the searched spans by `by`: a field, or an attribute key in query syntax. */
-export function buildGroupsLink(by: string, { q, from, to, over, upTo }: Wanted, nowMs = Date.now()): string {
+export function buildGroupsLink(by: string, { q, from, to, over, upTo }: SearchCriteria, nowMs = Date.now()): string {
   const parameters = {
-    q: withLast(q, null),
+    q: setLastCondition(q, null),
     by,
     ...toPeriodParameters(q, from, to, nowMs),
     over: over ?? '',
@@ -25,7 +25,7 @@ function toPeriodParameters(
   to: string | null,
   nowMs: number,
 ): Readonly<Record<string, string>> {
-  const last = lastOf(q);
+  const last = parseLastCondition(q);
   if (from === null && to === null && (last === null || Object.hasOwn(periodPresets, last)))
     return last === null ? {} : { last };
   const lengthMs = parseLengthMs(last ?? defaultPreset) ?? periodPresets[defaultPreset].ms;

@@ -18,7 +18,7 @@ import { PeriodButtons } from '../../shared/period-buttons.tsx';
 import { useRequest } from '../../shared/use-request.ts';
 import { settings } from '../../settings.ts';
 import { ErrorRateLink } from '../services/error-rate-link.tsx';
-import { lastOf, withLast, withSpans } from '../traces/last.ts';
+import { parseLastCondition, setLastCondition, ensureSpanCondition } from '../traces/search-period.ts';
 import { useRowSelection } from '../../shared/use-row-selection.ts';
 
 const columnLabels: Readonly<Record<GroupOrder, string>> = {
@@ -48,7 +48,7 @@ export function GroupsView() {
   const { q = '', by = 'service', sort = '', over = null, upTo = null } = currentLocation.value.parameters;
   const period = getPeriod(currentLocation.value);
   const order = Object.hasOwn(groupOrders, sort) ? (sort as GroupOrder) : 'calls';
-  const parameters = { q: withSpans(q), by, over, upTo };
+  const parameters = { q: ensureSpanCondition(q), by, over, upTo };
   const { value, error, retry } = useRequest(
     JSON.stringify([parameters, period.key]),
     async (signal) => ({
@@ -67,8 +67,11 @@ export function GroupsView() {
     text: q,
     isQuery: true,
     onEnter: (text) => {
-      const last = lastOf(text);
-      pushParameters({ q: withLast(text, null) || null, ...(last === null ? {} : { last, from: null, to: null }) });
+      const last = parseLastCondition(text);
+      pushParameters({
+        q: setLastCondition(text, null) || null,
+        ...(last === null ? {} : { last, from: null, to: null }),
+      });
     },
   });
   useRowShortcuts(selectedRow, select, {

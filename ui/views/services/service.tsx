@@ -19,7 +19,7 @@ import { settings } from '../../settings.ts';
 import { AccuracyNote } from './accuracy-note.tsx';
 import { findFailingVersion } from './failing-version.ts';
 import { fetchUntilComplete, type ServiceMap } from '../map/service-map.ts';
-import { ChangedLines, told } from '../traces/changed-lines.tsx';
+import { RecentChanges, reportedChanges } from '../traces/recent-changes.tsx';
 import { Neighbors } from './neighbors.tsx';
 import { fetchServiceRates, toOperationParameters, findSelectedRow, buildOperationRows } from './operations.ts';
 import { RateCharts } from './rate-charts.tsx';
@@ -157,13 +157,13 @@ export function ServiceView({ path }: ViewProps) {
     versions.value === null ? [] : findDeployments(getVersionLifetimes(versions.value), versions.value.stepMs);
   const latestDeployment = marks.at(-1);
   const failing = versions.value === null ? null : findFailingVersion(versions.value.series);
-  const isAlreadyReported = told.value.some(
+  const isAlreadyReported = reportedChanges.value.some(
     ({ service, attribute }) => service === name && attribute?.value === failing?.version,
   );
   const formatMinute = (ms: number): string => formatClock(ms, zone);
   return (
     <div class="page">
-      <ChangedLines service={name} />
+      <RecentChanges service={name} />
       <header class="head">
         <h1 class="sentence">
           <b>

@@ -10,7 +10,7 @@ import { copyPeriodLink, getEffectivePeriod, getPeriod, buildTracesLink } from '
 import { PeriodButtons } from '../../shared/period-buttons.tsx';
 import { useRequest } from '../../shared/use-request.ts';
 import { buildExceptionsLink } from '../exceptions/exceptions-link.ts';
-import { ChangedLines } from '../traces/changed-lines.tsx';
+import { RecentChanges } from '../traces/recent-changes.tsx';
 import { RateTableHead, RateRow } from './rate-row.tsx';
 import {
   formatFailures,
@@ -79,7 +79,7 @@ export function ServicesView() {
   });
   return (
     <div class="page">
-      <ChangedLines />
+      <RecentChanges />
       <header class="head">
         <h1 class="sentence">
           {value === null ? 'Services' : <Headline summaries={summaries} rates={value} periodLabel={periodLabel} />}

@@ -4,7 +4,7 @@ import { formatUrl } from '../../router.ts';
 import { pluralize, formatCount, dollarText, formatDuration } from '../../format.ts';
 import { formatTokenCounts } from '../../trace/agents/run-summary.ts';
 import { TextValue } from '../../trace/values/text-value.tsx';
-import { tookNs } from '../traces/took.ts';
+import { getRootDurationNs } from '../traces/trace-duration.ts';
 import { TurnTime } from '../usage/turn-time.tsx';
 import { summarizeTurn, type StoryTrace } from './turn-summary.ts';
 
@@ -29,7 +29,7 @@ export function TurnRow({ trace, turn, cost, isCurrent }: TurnRowProps) {
   const { question, tools, answer, modelError, evaluations } = summarizeTurn(trace);
   const isTurn = steps.length > 0;
   const stats = [
-    formatDuration(tookNs(trace)),
+    formatDuration(getRootDurationNs(trace)),
     ...(tokens.read + tokens.written === 0 ? [pluralize(spans, 'span')] : formatTokenCounts(tokens)),
     ...(cost === null ? [] : [dollarText(cost)]),
   ];

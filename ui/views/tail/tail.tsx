@@ -11,8 +11,8 @@ import { useShortcuts } from '../../shortcuts.ts';
 import { ErrorMessage } from '../../shared/error-message.tsx';
 import { settings } from '../../settings.ts';
 import { NodeDownBanner } from '../cluster/node-down-banner.tsx';
-import { barWidths } from '../traces/bar-widths.ts';
-import { QueryMistake } from '../traces/query-mistake.tsx';
+import { createBarScale } from '../traces/bar-scale.ts';
+import { QueryErrorMessage } from '../traces/query-error.tsx';
 import { TraceRow } from '../traces/trace-row.tsx';
 import { emptyTail, followTail, type TailLine, resumeCursor, getSamplingRatio, type TailState } from './tail-stream.ts';
 
@@ -74,11 +74,11 @@ export function TailView() {
   if (error instanceof ApiError && error.position !== null)
     return (
       <div class="page">
-        <QueryMistake query={q} error={error} />
+        <QueryErrorMessage query={q} error={error} />
       </div>
     );
   const { lines } = frozen ?? tail;
-  const getBarWidth = barWidths(lines.flatMap((line) => ('note' in line ? [] : [Number(line.durationNs)])));
+  const getBarWidth = createBarScale(lines.flatMap((line) => ('note' in line ? [] : [Number(line.durationNs)])));
   const newCount = frozen === null ? 0 : countNewTraces(tail.lines, frozen.lines);
   return (
     <div class="page tail">
@@ -122,7 +122,7 @@ export function TailView() {
               {formatTime(line.atMs, settings.value.zone, { fraction: false })} {line.note}
             </li>
           ) : (
-            <TraceRow key={line.traceId} trace={line} widthOf={getBarWidth} isCurrent={false} isMarked={false} />
+            <TraceRow key={line.traceId} trace={line} getBarWidth={getBarWidth} isCurrent={false} isMarked={false} />
           ),
         )}
       </ol>

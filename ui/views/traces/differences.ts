@@ -1,88 +1,98 @@
-/** What some traces have in common, and others have not: the answer, and what of it is worth a sentence. */
+/**
+ * Differential analysis: what distinguishes a group of traces (inside) from the rest (outside), and which findings to
+ * report.
+ */
 
-/** How often a median trace calls an operation. */
+/** How often the median trace of each group calls an operation. */
 export interface RepeatedCalls {
   readonly service: string;
   readonly operation: string;
-  /** What the calls went to, if the name of the operation does not say it. */
+  /** The called address, unless the operation name already contains it. */
   readonly to?: string;
   readonly inside: number;
   readonly outside: number;
 }
 
-/** How many traces have a span that meets the condition, or so many calls. */
+/** A condition or a repeated call, with the number of traces in each group that have it. */
 export interface Difference {
   readonly condition: string | null;
   readonly calls?: RepeatedCalls;
   readonly inside: number;
   readonly outside: number;
-  /** These hold for the same traces. */
+  /** Other conditions that match the same traces. */
   readonly also: readonly string[];
-  /** Queries for the traces that have such a span, and for those that have none. */
+  /** Queries for the traces with and without a matching span. */
   readonly only: string | null;
   readonly without: string | null;
 }
 
-/** The answer of `GET /api/v1/traces/differences` (docs/http.md). */
+/** Response of `GET /api/v1/traces/differences` (docs/http.md). */
 export interface Differences {
-  /** Finds the traces inside. */
+  /** A query for the traces inside the group. */
   readonly query: string;
   readonly inside: number;
   readonly outside: number;
   readonly differences: readonly Difference[];
-  /** There are more traces than were compared. */
+  /** Whether only a sample of the traces was compared. */
   readonly sampled: boolean;
 }
 
-/** A node says nothing about fewer on a side. */
-export const comparedMin = 4;
+/** The node reports no differences if either group is smaller. */
+export const minComparedTraces = 4;
 
-/** Under load, the node does not find enough traces of both kinds in time. */
-export const isCompared = ({ inside, outside }: Pick<Differences, 'inside' | 'outside'>): boolean =>
-  Math.min(inside, outside) >= comparedMin;
+/** Under load, the node may not find enough traces for both groups in time. */
+export const hasEnoughToCompare = ({ inside, outside }: Pick<Differences, 'inside' | 'outside'>): boolean =>
+  Math.min(inside, outside) >= minComparedTraces;
 
-/** Fewer traces show no difference. */
-const comparedLeast = 20;
-/** Fewer others were found at one moment, on one thread, and all share what explains nothing. */
-const othersLeast = 10;
-const triesMost = 4;
+/** With fewer traces, finding no difference is inconclusive. */
+const minTracesForNoDifference = 20;
+/** A smaller baseline tends to come from one moment and one thread, so its traces share irrelevant attributes. */
+const minBaselineTraces = 10;
+const maxAttempts = 4;
 
-/** A busy node finds few traces in the time that it takes for an answer, and other ones when it is asked again. */
-export async function enoughOf(ask: () => Promise<Differences>): Promise<Differences> {
-  for (let tries = 1; ; tries += 1) {
-    const answer = await ask();
-    if (!areFew(answer) || tries === triesMost) return answer;
+/**
+ * Retries while the sample is too small. A busy node finds few traces before its deadline, and different ones each
+ * time.
+ */
+export async function fetchUntilConclusive(load: () => Promise<Differences>): Promise<Differences> {
+  for (let attempt = 1; ; attempt += 1) {
+    const response = await load();
+    if (!isSampleTooSmall(response) || attempt === maxAttempts) return response;
   }
 }
 
-/** More traces could say more. */
-export const areFew = ({ sampled, inside, outside, differences }: Differences): boolean =>
-  sampled && (outside < othersLeast || (differences.length === 0 && Math.min(inside, outside) < comparedLeast));
+/** Whether a larger sample could change the result. */
+export const isSampleTooSmall = ({ sampled, inside, outside, differences }: Differences): boolean =>
+  sampled &&
+  (outside < minBaselineTraces || (differences.length === 0 && Math.min(inside, outside) < minTracesForNoDifference));
 
 type Reason = Pick<Difference, 'condition' | 'calls' | 'inside'>;
 
-/** That some call was slow says where, and not why. */
-const isWhy = ({ condition, calls }: Reason): boolean => calls !== undefined || !/ >\d+m?s$/.test(condition ?? '');
+/** A duration condition shows where the time went, but not why. */
+const isCause = ({ condition, calls }: Reason): boolean => calls !== undefined || !/ >\d+m?s$/.test(condition ?? '');
 
-/** Less than this share of the traces would be a weak reason. */
-const leastShare = 1 / 3;
+/** A cause must apply to more than this fraction of the group. */
+const minCauseShare = 1 / 3;
 
-/** Rather say why than where, if it is common to many. */
-export function mostTelling<One extends Reason>({
+/** Prefers a cause that applies to many traces, and falls back to the top difference. */
+export function pickBestDifference<Item extends Reason>({
   inside,
   differences,
 }: {
   readonly inside: number;
-  readonly differences: readonly One[];
-}): One | undefined {
-  return differences.find((one) => isWhy(one) && one.inside > inside * leastShare) ?? differences[0];
+  readonly differences: readonly Item[];
+}): Item | undefined {
+  return (
+    differences.find((difference) => isCause(difference) && difference.inside > inside * minCauseShare) ??
+    differences[0]
+  );
 }
 
-type Sides = Pick<Differences, 'inside' | 'outside'>;
+type GroupCounts = Pick<Differences, 'inside' | 'outside'>;
 
-/** The traces inside have it more often. */
-export const isMore = (one: Sides, { inside, outside }: Sides): boolean => one.inside * outside > one.outside * inside;
+export const isMoreCommonInside = (difference: GroupCounts, { inside, outside }: GroupCounts): boolean =>
+  difference.inside * outside > difference.outside * inside;
 
-/** What these traces have more often than the others, and may be why. */
-export const causesIn = (all: Differences): Difference[] =>
-  all.differences.filter((one) => isWhy(one) && isMore(one, all));
+/** Returns the possible causes that are more common inside the group than outside. */
+export const findCauses = (result: Differences): Difference[] =>
+  result.differences.filter((difference) => isCause(difference) && isMoreCommonInside(difference, result));

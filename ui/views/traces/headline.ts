@@ -1,108 +1,126 @@
-/** What the traces view says first: how many traces there are, and how many of them failed. */
+/** The headline of the traces view: how many traces match, and how many of them failed. */
 import { type DurationRange, formatDurationRange, type Histogram, sumHistogram } from '../../charts/heatmap-grid.ts';
 import { pluralize, formatCount, type TimeZone, formatClock, toMs, toNs } from '../../format.ts';
 import { periodPresets as periods } from '../../shared/period.ts';
-import { isAboutTraces, lastOf } from './last.ts';
-import { isOnlyPage, type Search, type Wanted } from './search.ts';
+import { countsTraces, parseLastCondition } from './search-period.ts';
+import { isCappedList, type SearchState, type SearchCriteria } from './search.ts';
 
-/** What `last:` can be set to by a click. */
-export const lengths = { '15m': '15 min', '1h': '1 hour', '6h': '6 h', '1d': '1 day', '7d': '7 days' } as const;
+/** The values of `last:` that have a button. */
+export const presetLabels = { '15m': '15 min', '1h': '1 hour', '6h': '6 h', '1d': '1 day', '7d': '7 days' } as const;
 
-export interface Known {
-  readonly wanted: Wanted;
-  /** Of this query; null: it is not there yet. */
+export interface HeadlineInput {
+  readonly criteria: SearchCriteria;
+  /** The histogram of this query, or null while it is loading. */
   readonly histogram: Histogram | null;
-  readonly search: Pick<Search, 'traces' | 'end'> | null;
-  /** What is not there does not come any more. */
+  readonly search: Pick<SearchState, 'traces' | 'end'> | null;
+  /** Whether a request failed, so that missing data will not arrive. */
   readonly hasFailed?: boolean;
-  /** Nothing came before this time, in ms; null: the chart begins where the time does. */
+  /** The time of the first data in ms, or null if the chart covers the whole period. */
   readonly firstMs: number | null;
   readonly zone: TimeZone;
 }
 
-export const durationsIn = ({ over, upTo }: Wanted): DurationRange => ({
+export const getDurationRange = ({ over, upTo }: SearchCriteria): DurationRange => ({
   over: over === null ? null : Number(over),
   upTo: upTo === null ? null : Number(upTo),
 });
 
-/** Traces of the list that are in the time of the chart. */
-interface Listed {
+/** Counts of the listed traces that fall within the chart's time range. */
+interface ListCounts {
   readonly count: number;
   readonly failed: number;
-  /** The time has no others. */
-  readonly isAll: boolean;
+  /** Whether the list has all traces in that range. */
+  readonly isComplete: boolean;
 }
 
-function listedIn({ traces, end }: Pick<Search, 'traces' | 'end'>, { order }: Wanted, fromMs: number): Listed {
+function countListed(
+  { traces, end }: Pick<SearchState, 'traces' | 'end'>,
+  { order }: SearchCriteria,
+  fromMs: number,
+): ListCounts {
   const fromNs = BigInt(toNs(fromMs));
-  const inTime = traces.filter(({ rankNs }) => BigInt(rankNs) >= fromNs);
+  const inRange = traces.filter(({ rankNs }) => BigInt(rankNs) >= fromNs);
   return {
-    count: inTime.length,
-    failed: inTime.filter(({ errors }) => errors > 0).length,
-    isAll:
+    count: inRange.length,
+    failed: inRange.filter(({ errors }) => errors > 0).length,
+    isComplete:
       end !== null &&
-      !isOnlyPage(order, traces) &&
+      !isCappedList(order, traces) &&
       (end.skippedFiles ?? []).length === 0 &&
       ((end.next === null && end.truncated !== true) || (end.searchedTo !== null && BigInt(end.searchedTo) < fromNs)),
   };
 }
 
 /**
- * It is about traces, as the list is. The chart counts them only if the query is about roots. Otherwise it counts spans or a
- * sample, and so the traces of the list count.
+ * Counts traces, like the list. The histogram counts traces only if the query selects root spans. If it counts other
+ * spans or a sample, the headline uses the list's count instead.
  */
-export function headline({ wanted, histogram, search, hasFailed = false, firstMs, zone }: Known): string {
+export function buildTraceHeadline({
+  criteria,
+  histogram,
+  search,
+  hasFailed = false,
+  firstMs,
+  zone,
+}: HeadlineInput): string {
   const searching = hasFailed ? 'The traces could not be counted.' : 'Searching for traces';
   if (histogram === null || search === null) return searching;
-  const { q } = wanted;
-  const chosen = durationsIn(wanted);
-  const time = [formatDurationRange(chosen), timeWords(wanted, zone)].filter((text) => text !== '').join(' ');
-  const first = firstMs === null ? '' : `, none before ${formatClock(firstMs, zone)}`;
-  const [count, failed] = sumHistogram(histogram, chosen);
+  const { q } = criteria;
+  const durations = getDurationRange(criteria);
+  const time = [formatDurationRange(durations), describeSearchPeriod(criteria, zone)]
+    .filter((text) => text !== '')
+    .join(' ');
+  const firstSeenClause = firstMs === null ? '' : `, none before ${formatClock(firstMs, zone)}`;
+  const [count, failed] = sumHistogram(histogram, durations);
   const { sample } = histogram;
-  const listed = listedIn(search, wanted, histogram.fromMs);
-  const bound = boundOf(histogram);
-  // The list has each trace once.
-  const isCounted =
-    sample === undefined ? bound !== 'at most ' || !listed.isAll : sample.traces === undefined && !listed.isAll;
-  if (isAboutTraces(q) && count > 0 && isCounted)
+  const listed = countListed(search, criteria, histogram.fromMs);
+  const bound = getCountQualifier(histogram);
+  // Prefer a complete list to an inexact histogram, because the list has no duplicates.
+  const usesHistogram =
+    sample === undefined
+      ? bound !== 'at most ' || !listed.isComplete
+      : sample.traces === undefined && !listed.isComplete;
+  if (countsTraces(q) && count > 0 && usesHistogram)
     return sample === undefined
-      ? `${capital(bound)}${pluralize(count, 'trace')} ${time}, ${failedWords(failed, count)}${first}.`
-      : `About ${pluralize(rounded(count), 'trace')} ${time}, ${failed === 0 || failed === count ? '' : 'about '}${failedWords(rounded(failed), rounded(count))}${first}.`;
+      ? `${capitalize(bound)}${pluralize(count, 'trace')} ${time}, ${describeFailedCount(failed, count)}${firstSeenClause}.`
+      : `About ${pluralize(roundEstimate(count), 'trace')} ${time}, ${failed === 0 || failed === count ? '' : 'about '}${describeFailedCount(roundEstimate(failed), roundEstimate(count))}${firstSeenClause}.`;
   if (listed.count === 0) return search.end === null ? searching : `No traces ${time}.`;
-  const least = listed.isAll ? '' : search.end === null && !hasFailed ? 'So far, ' : 'At least ';
-  const spans =
-    isAboutTraces(q) || count === 0 || sample?.traces !== undefined
+  const qualifier = listed.isComplete ? '' : search.end === null && !hasFailed ? 'So far, ' : 'At least ';
+  const spanClause =
+    countsTraces(q) || count === 0 || sample?.traces !== undefined
       ? ''
-      : `. ${capital(`${sample === undefined ? bound : 'about '}${pluralize(sample === undefined ? count : rounded(count), 'span matches', 'spans match')}`)}`;
-  const errors = listed.isAll ? `, ${errorWords(listed)}${first}` : '';
-  const most = Math.max(listed.count, sample?.traces ?? 0);
-  return `${least}${pluralize(most, 'trace')} ${time}${errors}${spans}.`;
+      : `. ${capitalize(`${sample === undefined ? bound : 'about '}${pluralize(sample === undefined ? count : roundEstimate(count), 'span matches', 'spans match')}`)}`;
+  const errors = listed.isComplete ? `, ${describeErrorCount(listed)}${firstSeenClause}` : '';
+  const traceCount = Math.max(listed.count, sample?.traces ?? 0);
+  return `${qualifier}${pluralize(traceCount, 'trace')} ${time}${errors}${spanClause}.`;
 }
 
-const capital = (text: string): string => text.charAt(0).toUpperCase() + text.slice(1);
+const capitalize = (text: string): string => text.charAt(0).toUpperCase() + text.slice(1);
 
-/** What stands before a count that is not exact: older spans are missing, or some exports came twice. */
-export function boundOf({ counted: how, searchedTo }: Histogram): '' | 'at least ' | 'at most ' | 'about ' {
-  const isRepeated = typeof how === 'object' && 'atMost' in how && how.atLeast < how.atMost;
-  if (searchedTo === null) return isRepeated ? 'at most ' : '';
-  return isRepeated ? 'about ' : 'at least ';
+/** Returns the prefix for an inexact count: older spans may be missing, and resent exports may be counted twice. */
+export function getCountQualifier({
+  counted: accuracy,
+  searchedTo,
+}: Histogram): '' | 'at least ' | 'at most ' | 'about ' {
+  const hasDuplicates = typeof accuracy === 'object' && 'atMost' in accuracy && accuracy.atLeast < accuracy.atMost;
+  if (searchedTo === null) return hasDuplicates ? 'at most ' : '';
+  return hasDuplicates ? 'about ' : 'at least ';
 }
 
-/** More digits of an estimate would say what nobody knows. */
-export const rounded = (count: number): number => Number(count.toPrecision(2));
+/** Rounds to two significant digits, to avoid false precision. */
+export const roundEstimate = (count: number): number => Number(count.toPrecision(2));
 
-export const failedWords = (failed: number, count: number): string =>
+export const describeFailedCount = (failed: number, count: number): string =>
   failed === 0 ? 'none failed' : failed === count ? 'all failed' : `${formatCount(failed)} failed`;
 
-const errorWords = ({ failed, count }: Listed): string =>
+const describeErrorCount = ({ failed, count }: ListCounts): string =>
   failed === 0 ? 'none with errors' : failed === count ? 'all with errors' : `${formatCount(failed)} with errors`;
 
-export function timeWords({ q, from, to }: Wanted, zone: TimeZone): string {
+export function describeSearchPeriod({ q, from, to }: SearchCriteria, zone: TimeZone): string {
   if (from !== null && to !== null && /^\d+$/.test(from + to))
-    // A time that ends just before a minute ends with it.
+    // Display an end just before a minute boundary as that minute.
     return `from ${formatClock(toMs(from), zone)} to ${formatClock(toMs(to) + 1, zone)}`;
-  const last = lastOf(q);
+  const last = parseLastCondition(q);
   if (last === null && to !== null && /^\d+$/.test(to)) return `in the hour before ${formatClock(toMs(to), zone)}`;
   return `in the last ${last === null ? 'hour' : (periods[last as keyof typeof periods]?.words ?? last)}`;
 }

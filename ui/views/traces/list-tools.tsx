@@ -1,4 +1,4 @@
-/** Choices about the list of traces: its columns, its searches, and the list as a file. */
+/** Menus for the trace list: columns, saved searches and downloads. */
 import { useState } from 'preact/hooks';
 import { replaceParameters, navigate, formatUrl } from '../../router.ts';
 import { getJson } from '../../api.ts';
@@ -8,55 +8,55 @@ import { closeMenu, Menu } from '../../shared/menu.tsx';
 import { useRequest } from '../../shared/use-request.ts';
 import { updateSettings } from '../../settings.ts';
 import { showToast } from '../../shell/clipboard.ts';
-import { rowsMax, saveList } from './list-file.ts';
-import { columnsIn, type Wanted } from './search.ts';
+import { maxDownloadRows, downloadList } from './list-download.ts';
+import { parseColumns, type SearchCriteria } from './search.ts';
 
-/** What a list can show besides attributes. */
+/** The built-in fields that can be shown as columns. */
 const fields = ['version', 'to'];
-const columnsMax = 8;
+const maxColumns = 8;
 
-export function ListTools({ wanted }: { readonly wanted: Wanted }) {
+export function ListTools({ criteria }: { readonly criteria: SearchCriteria }) {
   return (
     <>
-      <Columns columns={columnsIn(wanted)} />
-      <Searches q={wanted.q} />
-      {wanted.q === '' ? null : (
+      <ColumnsMenu columns={parseColumns(criteria)} />
+      <SavedSearchesMenu q={criteria.q} />
+      {criteria.q === '' ? null : (
         <button
           title="All of these traces on one page, the oldest first: a conversation, or what happened to an order"
-          onClick={() => navigate(storyLink(wanted))}
+          onClick={() => navigate(buildStoryLink(criteria))}
         >
           as a story
         </button>
       )}
       <Menu label="download">
-        {(['csv', 'json'] as const).map((kind) => (
+        {(['csv', 'json'] as const).map((format) => (
           <button
-            key={kind}
+            key={format}
             onClick={({ currentTarget }) => {
               closeMenu(currentTarget);
-              saveList(wanted, kind).catch((error: unknown) => showToast(String(error)));
+              downloadList(criteria, format).catch((error: unknown) => showToast(String(error)));
             }}
           >
-            as {kind.toUpperCase()}
+            as {format.toUpperCase()}
           </button>
         ))}
         <span class="quiet">
-          Up to {formatCount(rowsMax)} {wanted.isSpans === true ? 'spans' : 'traces'}.
+          Up to {formatCount(maxDownloadRows)} {criteria.isSpans === true ? 'spans' : 'traces'}.
         </span>
       </Menu>
     </>
   );
 }
 
-/** null: the story chooses its time. */
-export const storyLink = ({ q, from, to }: Pick<Wanted, 'q' | 'from' | 'to'>): string =>
+/** Omits null bounds, so that the story view applies its own default. */
+export const buildStoryLink = ({ q, from, to }: Pick<SearchCriteria, 'q' | 'from' | 'to'>): string =>
   formatUrl({
     path: '/ui/story',
     parameters: { q, ...(from === null ? {} : { from }), ...(to === null ? {} : { to }) },
   });
 
-/** The text of the only field of a form, which is then empty. */
-function textIn(event: Event): string {
+/** Returns the value of the form's only input, and resets the form. */
+function consumeFormInput(event: Event): string {
   event.preventDefault();
   const form = event.currentTarget as HTMLFormElement;
   const text = form.querySelector('input')?.value.trim() ?? '';
@@ -64,19 +64,23 @@ function textIn(event: Event): string {
   return text;
 }
 
-function Columns({ columns }: { readonly columns: readonly string[] }) {
-  const [isChoosing, setIsChoosing] = useState(false);
-  const { value } = useRequest(String(isChoosing), async (stop) =>
-    isChoosing ? getJson<{ attributes: readonly { name: string }[] }>('/api/v1/attributes', {}, stop) : null,
+function ColumnsMenu({ columns }: { readonly columns: readonly string[] }) {
+  const [hasFocusedInput, setHasFocusedInput] = useState(false);
+  const { value } = useRequest(String(hasFocusedInput), async (signal) =>
+    hasFocusedInput ? getJson<{ attributes: readonly { name: string }[] }>('/api/v1/attributes', {}, signal) : null,
   );
-  const show = (names: readonly string[]): void => {
-    updateSettings({ columns: [...new Set(names)].slice(-columnsMax).join(',') });
-    // Those of a link are here only until the reader chooses.
+  const setColumns = (names: readonly string[]): void => {
+    updateSettings({ columns: [...new Set(names)].slice(-maxColumns).join(',') });
+    // The user's choice overrides any columns from the link.
     replaceParameters({ columns: null });
   };
   return (
     <Menu label="columns">
-      <form onSubmit={(event) => show([...columns, ...textIn(event).split(/[\s,]+/)].filter((name) => name !== ''))}>
+      <form
+        onSubmit={(event) =>
+          setColumns([...columns, ...consumeFormInput(event).split(/[\s,]+/)].filter((name) => name !== ''))
+        }
+      >
         <label>
           attribute{' '}
           <input
@@ -85,7 +89,7 @@ function Columns({ columns }: { readonly columns: readonly string[] }) {
             list="column-names"
             spellcheck={false}
             autocomplete="off"
-            onFocus={() => setIsChoosing(true)}
+            onFocus={() => setHasFocusedInput(true)}
           />
         </label>
         <datalist id="column-names">
@@ -96,7 +100,7 @@ function Columns({ columns }: { readonly columns: readonly string[] }) {
         <button>show it in each row</button>
       </form>
       {columns.map((name) => (
-        <button key={name} onClick={() => show(columns.filter((one) => one !== name))}>
+        <button key={name} onClick={() => setColumns(columns.filter((column) => column !== name))}>
           hide <bdi>{name}</bdi>
         </button>
       ))}
@@ -104,32 +108,32 @@ function Columns({ columns }: { readonly columns: readonly string[] }) {
   );
 }
 
-function Searches({ q }: { readonly q: string }) {
+function SavedSearchesMenu({ q }: { readonly q: string }) {
   return (
     <Menu label="searches">
       {q === '' ? (
         <span class="quiet">Search for something, and give it a name here.</span>
       ) : (
-        <form onSubmit={(event) => nameSearch(q, textIn(event))}>
+        <form onSubmit={(event) => nameSearch(q, consumeFormInput(event))}>
           <label>
             name <input type="text" required maxLength={60} autocomplete="off" />
           </label>
           <button>keep this search</button>
         </form>
       )}
-      {savedSearches.value.map((one) => (
-        <div key={one.q} class="kept">
+      {savedSearches.value.map((saved) => (
+        <div key={saved.q} class="kept">
           <button
             class="bare"
-            title={one.q}
+            title={saved.q}
             onClick={({ currentTarget }) => {
               closeMenu(currentTarget);
-              navigate(formatUrl({ path: '/ui/', parameters: { q: one.q } }));
+              navigate(formatUrl({ path: '/ui/', parameters: { q: saved.q } }));
             }}
           >
-            {one.name ?? <code>{one.q}</code>}
+            {saved.name ?? <code>{saved.q}</code>}
           </button>
-          <button aria-label={`Forget ${one.name ?? one.q}`} onClick={() => removeSearch(one.q)}>
+          <button aria-label={`Forget ${saved.name ?? saved.q}`} onClick={() => removeSearch(saved.q)}>
             ✕
           </button>
         </div>

@@ -1,4 +1,4 @@
-/** What there is, above the list of traces: a sentence, how far back it looks, and all of it by time and duration. */
+/** The overview above the trace list: the headline, the period selector, and the heatmap of time and duration. */
 import { useMemo } from 'preact/hooks';
 import { replaceParameters, navigate, pushParameters } from '../../router.ts';
 import { formatDurationRange, type Histogram, sumHistogram, trimEmptySteps } from '../../charts/heatmap-grid.ts';
@@ -9,218 +9,228 @@ import { TimeRangePicker } from '../../shared/time-range-picker.tsx';
 import { periodPresets as periods, parseLengthMs, defaultPreset } from '../../shared/period.ts';
 import { settings } from '../../settings.ts';
 import { showToast } from '../../shell/clipboard.ts';
-import { durationsIn, headline, lengths } from './headline.ts';
-import { isAboutTraces, lastOf, listTime, withLast } from './last.ts';
+import { getDurationRange, buildTraceHeadline, presetLabels } from './headline.ts';
+import { countsTraces, parseLastCondition, getListPeriod, setLastCondition } from './search-period.ts';
 import type { RankedTrace } from '../../../src/common/http-answers.ts';
 import { getJson } from '../../api.ts';
-import { countedQuery, type Search, type Wanted } from './search.ts';
-import { spanLink } from './single-spans.ts';
-import { serviceIn } from './service-in.ts';
-import { spanHeadline } from './span-headline.ts';
-import { tookNs } from './took.ts';
-import { type Group, isWhyOpen, useExplanation, WhySentence } from './why.tsx';
+import { getCountQuery, type SearchState, type SearchCriteria } from './search.ts';
+import { buildSpanLink } from './span-list.ts';
+import { extractSingleService } from './query-service.ts';
+import { buildSpanHeadline } from './span-headline.ts';
+import { getRootDurationNs } from './trace-duration.ts';
+import { type TraceGroup, isExplanationOpen, useExplanation, ExplanationSummary } from './explanation.tsx';
 
-const WhyTable = lazy(async () => (await import('./why-table.tsx')).WhyTable);
-const Releases = lazy(async () => (await import('./releases.tsx')).Releases);
+const WhyTable = lazy(async () => (await import('./explanation-table.tsx')).ExplanationTable);
+const Releases = lazy(async () => (await import('./release-markers.tsx')).ReleaseMarkers);
 
-/** Fewer steps would make very wide cells. */
-const stepsMin = 6;
-/** Fewer have something in common by chance. */
-const failedMin = 4;
-/** A twentieth of fewer is too few, too. */
-const slowMin = 80;
+/** Fewer steps would make the cells too wide. */
+const minSteps = 6;
+/** Fewer traces could share attributes by chance. */
+const minFailedTraces = 4;
+/** The slow group is the top 5%, so this gives it at least four traces. */
+const minTracesForSlowGroup = 80;
 
 export interface OverviewProps {
   readonly histogram: Histogram | null;
-  /** The histogram is of the query before. */
-  readonly isOld: boolean;
-  readonly wanted: Wanted;
-  readonly search: Search | null;
-  /** What is not there does not come any more. */
+  /** Whether the histogram belongs to the previous query. */
+  readonly isStale: boolean;
+  readonly criteria: SearchCriteria;
+  readonly search: SearchState | null;
+  /** Whether a request failed, so that missing data will not arrive. */
   readonly hasFailed: boolean;
 }
 
-export function Overview({ histogram, isOld, wanted, search, hasFailed }: OverviewProps) {
-  const { q, from, to, isSpans = false } = wanted;
-  const chosen = durationsIn(wanted);
-  const durations = formatDurationRange(chosen);
-  const last = lastOf(q);
-  const anyTime = { from: null, to: null };
-  const setLast = (length: string | null): void => replaceParameters({ q: withLast(q, length) || null, ...anyTime });
-  // The chart shows the last hour then.
-  const isAnyTime = last === null && from === null && to === null;
-  // A new cluster has nothing to show for most of the hour that nobody asked for.
-  const isUsual = last === null && from === null;
-  // Once for each answer: if a minute began meanwhile, the columns would move under the reader's hands.
-  const shown = useMemo(
+export function Overview({ histogram, isStale, criteria, search, hasFailed }: OverviewProps) {
+  const { q, from, to, isSpans = false } = criteria;
+  const durationRange = getDurationRange(criteria);
+  const durationLabel = formatDurationRange(durationRange);
+  const last = parseLastCondition(q);
+  const clearedRange = { from: null, to: null };
+  const setLast = (length: string | null): void =>
+    replaceParameters({ q: setLastCondition(q, length) || null, ...clearedRange });
+  // Without a period, the chart shows the last hour.
+  const isUnbounded = last === null && from === null && to === null;
+  // Only the default period is trimmed, because a new cluster has no data for most of it.
+  const isDefaultPeriod = last === null && from === null;
+  // Memoized per response, so that the columns do not shift under the pointer when a new minute starts.
+  const displayed = useMemo(
     () =>
-      histogram !== null && isWhole(histogram) && isUsual ? trimEmptySteps(histogram, stepsMin, Date.now()) : histogram,
-    [histogram, isUsual],
+      histogram !== null && isComplete(histogram) && isDefaultPeriod
+        ? trimEmptySteps(histogram, minSteps, Date.now())
+        : histogram,
+    [histogram, isDefaultPeriod],
   );
-  const dots = useMemo(() => (shown === null || search === null ? [] : dotsIn(shown, search)), [shown, search]);
-  const isShort = shown !== null && shown.sample === undefined && shown.fromMs !== histogram?.fromMs;
-  const firstMs = isShort ? shown.fromMs + shown.stepMs * shown.counts.findIndex((count) => count > 0) : null;
+  const dots = useMemo(
+    () => (displayed === null || search === null ? [] : buildDots(displayed, search)),
+    [displayed, search],
+  );
+  const isTrimmed = displayed !== null && displayed.sample === undefined && displayed.fromMs !== histogram?.fromMs;
+  const firstMs = isTrimmed
+    ? displayed.fromMs + displayed.stepMs * displayed.counts.findIndex((count) => count > 0)
+    : null;
   const { zone } = settings.value;
-  const isDone = !isOld && histogram?.isPart !== true;
-  const sentence = (isSpans ? spanHeadline : headline)({
-    wanted,
+  const isDone = !isStale && histogram?.isPart !== true;
+  const headline = (isSpans ? buildSpanHeadline : buildTraceHeadline)({
+    criteria,
     histogram: isDone ? histogram : null,
     search,
     hasFailed,
     firstMs,
     zone,
   });
-  const failedOnly = isDone && histogram !== null ? failedAmong(histogram, wanted) : null;
-  // The list comes first.
+  const failedQuery = isDone && histogram !== null ? buildFailedQuery(histogram, criteria) : null;
+  // Request the explanation only after the list has loaded.
   const isReady = isDone && histogram !== null && search?.end != null && search.traces.length > 0;
-  const why = useExplanation(wanted, isReady ? groupsIn(histogram, wanted) : []);
-  const service = serviceIn(q);
-  const choose = (area: HeatmapArea): void =>
+  const explanation = useExplanation(criteria, isReady ? getComparableGroups(histogram, criteria) : []);
+  const service = extractSingleService(q);
+  const selectArea = (area: HeatmapArea): void =>
     pushParameters({
-      q: withLast(q, null) || null,
-      // The first column can begin before the time that somebody gave.
+      q: setLastCondition(q, null) || null,
+      // The first column can start before the requested range.
       from: toNs(Math.max(area.fromMs, from !== null && /^\d+$/.test(from) ? toMs(from) : 0)),
       to: toNs(area.toMs),
       over: area.over === null ? null : String(area.over),
       upTo: area.upTo === null ? null : String(area.upTo),
     });
-  const open = (cell: HeatmapArea): void =>
-    void newestIn(wanted, cell).then(
-      (address) => (address === null ? showToast('This trace is not there any more.') : navigate(address)),
+  const openCell = (cell: HeatmapArea): void =>
+    void findNewestLink(criteria, cell).then(
+      (url) => (url === null ? showToast('This trace is not there any more.') : navigate(url)),
       (error: unknown) => showToast(String(error)),
     );
   return (
     <>
       <header>
         <div class="said">
-          <h1 class="sentence">{sentence}</h1>
-          {failedOnly === null ? null : (
-            <button class="bare" onClick={() => replaceParameters({ q: failedOnly })}>
+          <h1 class="sentence">{headline}</h1>
+          {failedQuery === null ? null : (
+            <button class="bare" onClick={() => replaceParameters({ q: failedQuery })}>
               Show those that failed
             </button>
           )}
-          {why === null ? null : <WhySentence {...why} />}
+          {explanation === null ? null : <ExplanationSummary {...explanation} />}
         </div>
         <div role="group" aria-label="Which time and durations">
-          {durations === '' ? null : (
+          {durationLabel === '' ? null : (
             <button
               aria-pressed="true"
               title="Show all durations"
               onClick={() => replaceParameters({ over: null, upTo: null })}
             >
-              {durations} <span aria-hidden="true">✕</span>
+              {durationLabel} <span aria-hidden="true">✕</span>
             </button>
           )}
-          {from === null && to === null ? null : <button onClick={() => replaceParameters(anyTime)}>any time</button>}
-          {Object.entries(lengths).map(([length, words]) => (
+          {from === null && to === null ? null : (
+            <button onClick={() => replaceParameters(clearedRange)}>any time</button>
+          )}
+          {Object.entries(presetLabels).map(([length, label]) => (
             <button
               key={length}
-              aria-pressed={(isAnyTime ? defaultPreset : last) === length}
+              aria-pressed={(isUnbounded ? defaultPreset : last) === length}
               onClick={() => setLast(length === defaultPreset ? null : length)}
             >
-              {words}
+              {label}
             </button>
           ))}
           <TimeRangePicker
             displayed={{ from, to, lengthMs: parseLengthMs(last ?? defaultPreset) ?? periods[defaultPreset].ms }}
-            onSelect={(range) => pushParameters({ q: withLast(q, null) || null, ...anyTime, ...range })}
+            onSelect={(range) => pushParameters({ q: setLastCondition(q, null) || null, ...clearedRange, ...range })}
           />
         </div>
       </header>
-      {shown === null || (dots.length === 0 && isWhole(shown) && shown.counts.every((count) => count === 0)) ? (
+      {displayed === null ||
+      (dots.length === 0 && isComplete(displayed) && displayed.counts.every((count) => count === 0)) ? (
         <div class="no-chart" />
       ) : (
-        <div class={isOld ? 'old' : ''} inert={isOld}>
+        <div class={isStale ? 'old' : ''} inert={isStale}>
           <Heatmap
-            histogram={shown}
+            histogram={displayed}
             dots={dots}
-            unit={!isSpans && isAboutTraces(q) ? 'trace' : 'matching span'}
-            label={`${sentence} By time and duration. Enter opens the newest trace of a cell, Shift and arrow keys choose an area.`}
-            selectedRange={chosen}
-            onOpen={open}
-            onSelect={choose}
+            unit={!isSpans && countsTraces(q) ? 'trace' : 'matching span'}
+            label={`${headline} By time and duration. Enter opens the newest trace of a cell, Shift and arrow keys choose an area.`}
+            selectedRange={durationRange}
+            onOpen={openCell}
+            onSelect={selectArea}
           >
             {service === null ? null : (
               <Releases
                 service={service}
-                fromMs={shown.fromMs}
-                toMs={shown.fromMs + shown.stepMs * shown.counts.length}
+                fromMs={displayed.fromMs}
+                toMs={displayed.fromMs + displayed.stepMs * displayed.counts.length}
               />
             )}
           </Heatmap>
         </div>
       )}
-      {!isWhyOpen() ? null : why === null ? (
+      {!isExplanationOpen() ? null : explanation === null ? (
         <p class="quiet appears">Comparing some of these traces with others</p>
       ) : (
-        <WhyTable key={JSON.stringify(why.asked)} {...why} wanted={wanted} />
+        <WhyTable key={JSON.stringify(explanation.parameters)} {...explanation} criteria={criteria} />
       )}
     </>
   );
 }
 
-/** All spans of the chart were looked at. */
-const isWhole = ({ sample, searchedTo }: Histogram): boolean => sample === undefined && searchedTo === null;
+/** Whether the histogram counted every span. */
+const isComplete = ({ sample, searchedTo }: Histogram): boolean => sample === undefined && searchedTo === null;
 
-/** A sample can lack what is rare, and the list has it. */
-function dotsIn(histogram: Histogram, { traces }: Search): HeatmapDot[] {
-  if (isWhole(histogram)) return [];
+/** Plots the listed traces individually, because a sample can miss rare ones. */
+function buildDots(histogram: Histogram, { traces }: SearchState): HeatmapDot[] {
+  if (isComplete(histogram)) return [];
   const { fromMs, stepMs, counts } = histogram;
   return traces
     .map((trace) => {
       const { traceId, rankNs, matching: [span] = [] } = trace;
-      if (span === undefined) return { traceId, atMs: toMs(rankNs), durationNs: Math.max(1, tookNs(trace)) };
+      if (span === undefined) return { traceId, atMs: toMs(rankNs), durationNs: Math.max(1, getRootDurationNs(trace)) };
       return { traceId, atMs: toMs(span.startNs), durationNs: Number(span.durationNs) };
     })
     .filter(({ atMs }) => atMs >= fromMs && atMs < fromMs + stepMs * counts.length);
 }
 
-/** The query for the failed traces that the sentence counts; null: there are none, or no others. */
-function failedAmong(histogram: Histogram, wanted: Wanted): string | null {
-  const [count, failed] = sumHistogram(histogram, durationsIn(wanted));
-  const q = countedQuery(wanted);
-  // Conditions in braces are about one span each, and `error` must be one of the first.
-  const isPlain = (wanted.isSpans === true ? !/\bor\b/.test(q) : isAboutTraces(q)) && !q.includes('{');
-  return failed > 0 && failed < count && isPlain ? `${q} error`.trim() : null;
+/** Returns the query for the failed traces in the headline, or null if none or all of them failed. */
+function buildFailedQuery(histogram: Histogram, criteria: SearchCriteria): string | null {
+  const [count, failed] = sumHistogram(histogram, getDurationRange(criteria));
+  const q = getCountQuery(criteria);
+  // With braces, `error` would have to go inside the first group, so it cannot simply be appended.
+  const canAppendError = (criteria.isSpans === true ? !/\bor\b/.test(q) : countsTraces(q)) && !q.includes('{');
+  return failed > 0 && failed < count && canAppendError ? `${q} error`.trim() : null;
 }
 
-/** The traces that are worth an explanation, the most wanted first. */
-function groupsIn(histogram: Histogram, wanted: Wanted): Group[] {
-  const groups: Group[] = [];
-  const chosen = durationsIn(wanted);
+/** Returns the groups of traces that are worth explaining, most relevant first. */
+function getComparableGroups(histogram: Histogram, criteria: SearchCriteria): TraceGroup[] {
+  const groups: TraceGroup[] = [];
+  const durationRange = getDurationRange(criteria);
   const [count, failed] = sumHistogram(histogram, { over: null, upTo: null });
-  if (formatDurationRange(chosen) !== '')
+  if (formatDurationRange(durationRange) !== '')
     groups.push({
       id: 'chosen',
-      name: `those ${formatDurationRange(chosen)}`,
-      parameters: { ...chosen, alike: 'true' },
+      name: `those ${formatDurationRange(durationRange)}`,
+      parameters: { ...durationRange, alike: 'true' },
     });
-  else if (count >= slowMin) groups.push({ id: 'slow', name: 'slow traces', parameters: { slow: 'true' } });
-  if (failed >= failedMin && failed < count)
+  else if (count >= minTracesForSlowGroup)
+    groups.push({ id: 'slow', name: 'slow traces', parameters: { slow: 'true' } });
+  if (failed >= minFailedTraces && failed < count)
     groups.push({ id: 'failed', name: 'failed traces', hasFailed: true, parameters: { failed: 'true' } });
-  if (withLast(wanted.q, null) !== '') {
-    const hasFailed = /(?:^|[\s{(])error(?=$|[\s})])/.test(wanted.q);
-    const found: Group = {
+  if (setLastCondition(criteria.q, null) !== '') {
+    const hasFailed = /(?:^|[\s{(])error(?=$|[\s})])/.test(criteria.q);
+    const matchingGroup: TraceGroup = {
       id: 'found',
       hasFailed,
-      name: wanted.isSpans === true ? 'the traces of these spans' : 'the traces below',
+      name: criteria.isSpans === true ? 'the traces of these spans' : 'the traces below',
       parameters: { alike: 'true' },
     };
-    // Who asks for slow traces, or for failures, wants to know why they are slow, or fail.
-    if (hasFailed || /(?:^|[\s{(]|trace)[<>]=?\d/.test(wanted.q)) groups.unshift(found);
-    else groups.push(found);
+    // A search for slow or failed traces most likely aims to find out why they are slow or failed.
+    if (hasFailed || /(?:^|[\s{(]|trace)[<>]=?\d/.test(criteria.q)) groups.unshift(matchingGroup);
+    else groups.push(matchingGroup);
   }
   return groups;
 }
 
-// What a click on the chart opens.
-
-/** The address of the newest trace or span in a part of the chart; null: it has none. */
-async function newestIn(wanted: Wanted, area: HeatmapArea): Promise<string | null> {
+/** Returns the URL of the newest trace or span in an area of the chart, or null if there is none. */
+async function findNewestLink(criteria: SearchCriteria, area: HeatmapArea): Promise<string | null> {
   const { over, upTo } = area;
-  const q = countedQuery({ ...wanted, q: withLast(wanted.q, null) });
+  const q = getCountQuery({ ...criteria, q: setLastCondition(criteria.q, null) });
   const parameters = {
-    ...listTime({ q, from: toNs(area.fromMs), to: toNs(area.toMs) }),
+    ...getListPeriod({ q, from: toNs(area.fromMs), to: toNs(area.toMs) }),
     over,
     upTo,
     limit: 1,
@@ -230,5 +240,7 @@ async function newestIn(wanted: Wanted, area: HeatmapArea): Promise<string | nul
   const [trace] = traces;
   if (trace === undefined) return null;
   const [span] = trace.matching ?? [];
-  return wanted.isSpans === true && span !== undefined ? spanLink({ trace, span }) : `/ui/trace/${trace.traceId}`;
+  return criteria.isSpans === true && span !== undefined
+    ? buildSpanLink({ trace, span })
+    : `/ui/trace/${trace.traceId}`;
 }

@@ -1,37 +1,38 @@
-/** A trace in a list: when, what, how long, and which services took part at which time. */
+/** A row of the trace list: start, root operation, duration, and a timeline of the services involved. */
 import type { FoundTrace, RankedTrace } from '../../../src/common/http-answers.ts';
 import { getServiceColor } from '../../colors.ts';
 import { pluralize, formatDuration, formatTime, toMs, type TimeZone } from '../../format.ts';
 import { settings } from '../../settings.ts';
-import { tookNs } from './took.ts';
+import { getRootDurationNs } from './trace-duration.ts';
 
-/** Of each row, whether it is a trace or a single span. A row that reads a signal is only drawn again if one of these changes. */
+/**
+ * Props shared by trace rows and span rows. A row that reads a signal is rendered again only if one of them changes.
+ */
 export interface RowProps {
-  /** The width of a bar, as a share: one measure for all rows, so that slow ones stand out. */
-  readonly widthOf: (ns: number) => number;
+  /** Maps a duration to a fraction of the width. All rows share the scale, so that slow ones stand out. */
+  readonly getBarWidth: (ns: number) => number;
   readonly isCurrent: boolean;
   readonly isMarked: boolean;
-  /** Attributes that the reader wants to see. */
+  /** The attributes to show as columns. */
   readonly columns?: readonly string[];
 }
 
 export interface TraceRowProps extends RowProps {
   readonly trace: FoundTrace & Pick<RankedTrace, 'columns' | 'turn' | 'archived'>;
-  /** `slower than 98 % of 4,987 such calls in that hour`; absent: it is not slow for its kind. */
+  /** For example, `slower than 98 % of 4,987 such calls in that hour`. Absent unless the trace is unusually slow. */
   readonly slowness?: string | undefined;
 }
 
-/** For the list that has these columns. */
-export const columnStyle = (columns: readonly string[]): Readonly<Record<string, string>> => ({
+export const getColumnStyle = (columns: readonly string[]): Readonly<Record<string, string>> => ({
   '--columns': columns.map(() => 'minmax(60px, 150px)').join(' '),
 });
 
-interface BeginTimeProps {
+interface StartTimeProps {
   readonly startNs: string;
   readonly zone: TimeZone;
 }
 
-export function BeginTime({ startNs, zone }: BeginTimeProps) {
+export function StartTime({ startNs, zone }: StartTimeProps) {
   const startMs = toMs(startNs);
   const isOld = Date.now() - startMs > 86_400_000;
   return (
@@ -41,12 +42,12 @@ export function BeginTime({ startNs, zone }: BeginTimeProps) {
   );
 }
 
-interface ColumnTextsProps {
+interface ColumnValuesProps {
   readonly columns: readonly string[] | undefined;
   readonly values: RankedTrace['columns'];
 }
 
-export const ColumnTexts = ({ columns = [], values }: ColumnTextsProps) => (
+export const ColumnValues = ({ columns = [], values }: ColumnValuesProps) => (
   <>
     {columns.map((name) => {
       const text = values?.[name]?.join(', ') ?? '';
@@ -59,12 +60,12 @@ export const ColumnTexts = ({ columns = [], values }: ColumnTextsProps) => (
   </>
 );
 
-/** The names of the columns, above the rows. The time of the first row keeps the place of its column. */
-export function ColumnNames({ columns, startNs }: { readonly columns: readonly string[]; readonly startNs: string }) {
+/** The column headers. An invisible copy of the first row's time keeps them aligned with the rows. */
+export function ColumnHeaders({ columns, startNs }: { readonly columns: readonly string[]; readonly startNs: string }) {
   return (
-    <div class="found names" style={columnStyle(columns)} aria-hidden="true">
+    <div class="found names" style={getColumnStyle(columns)} aria-hidden="true">
       <span>
-        <BeginTime startNs={startNs} zone={settings.value.zone} />
+        <StartTime startNs={startNs} zone={settings.value.zone} />
         <span />
         {columns.map((name) => (
           <bdi key={name} title={name}>
@@ -76,14 +77,14 @@ export function ColumnNames({ columns, startNs }: { readonly columns: readonly s
   );
 }
 
-export function TraceRow({ trace, widthOf, isCurrent, isMarked, slowness, columns }: TraceRowProps) {
+export function TraceRow({ trace, getBarWidth, isCurrent, isMarked, slowness, columns }: TraceRowProps) {
   const { traceId, startNs, durationNs, root, spans, errors, services } = trace;
   const { zone } = settings.value;
-  const length = Math.max(1, Number(durationNs));
+  const totalNs = Math.max(1, Number(durationNs));
   return (
     <li class={isMarked ? 'marked' : ''} {...(isCurrent ? { 'aria-current': 'true' as const } : {})}>
       <a href={`/ui/trace/${traceId}`}>
-        <BeginTime startNs={startNs} zone={zone} />
+        <StartTime startNs={startNs} zone={zone} />
         <span class="what">
           <span class="quiet">
             <bdi>{root?.service || (root === null ? 'root is missing' : 'unknown service')}</bdi>
@@ -101,16 +102,16 @@ export function TraceRow({ trace, widthOf, isCurrent, isMarked, slowness, column
           )}
           {trace.archived === true ? <span class="quiet">, from the archive</span> : null}
         </span>
-        <ColumnTexts columns={columns} values={trace.columns} />
-        <span class="number">{formatDuration(tookNs(trace))}</span>
-        <span class="strip" aria-hidden="true" style={{ width: `${100 * widthOf(length)}%` }}>
-          {services.map(([name, from, took]) => (
+        <ColumnValues columns={columns} values={trace.columns} />
+        <span class="number">{formatDuration(getRootDurationNs(trace))}</span>
+        <span class="strip" aria-hidden="true" style={{ width: `${100 * getBarWidth(totalNs)}%` }}>
+          {services.map(([name, from, serviceDurationNs]) => (
             <i
               key={name}
-              title={`${name}: ${formatDuration(Number(took))}`}
+              title={`${name}: ${formatDuration(Number(serviceDurationNs))}`}
               style={{
-                left: `${(100 * Number(BigInt(from) - BigInt(startNs))) / length}%`,
-                width: `${(100 * Number(took)) / length}%`,
+                left: `${(100 * Number(BigInt(from) - BigInt(startNs))) / totalNs}%`,
+                width: `${(100 * Number(serviceDurationNs)) / totalNs}%`,
                 background: getServiceColor(name),
               }}
             />

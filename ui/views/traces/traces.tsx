@@ -1,4 +1,4 @@
-/** Finding traces: a sentence and a chart about the time that is looked at, and the traces, newest first. */
+/** The traces view: a headline and chart for the selected period, followed by the list of matching traces. */
 import './traces.css';
 import type { FoundTrace, RankedTrace } from '../../../src/common/http-answers.ts';
 import { signal } from '@preact/signals';
@@ -14,47 +14,47 @@ import { getNodeUrl } from '../../proxy-path.ts';
 import { settings } from '../../settings.ts';
 import { copyToClipboard, showToast } from '../../shell/clipboard.ts';
 import { buildGroupsLink } from '../groups/group-link.ts';
-import { barWidths } from './bar-widths.ts';
-import { ChangedLines } from './changed-lines.tsx';
-import { chartTime, lastOf, withLast } from './last.ts';
-import { ListHead, orderNow, orders } from './list-head.tsx';
+import { createBarScale } from './bar-scale.ts';
+import { RecentChanges } from './recent-changes.tsx';
+import { getChartPeriod, parseLastCondition, setLastCondition } from './search-period.ts';
+import { ListHeader, getSelectedOrder, orderLabels } from './list-header.tsx';
 import { Overview } from './overview.tsx';
 import { getServiceColor } from '../../colors.ts';
 import { useTrace } from '../../trace/use-trace.ts';
 import { summarizeFailure } from '../../trace/failure-cause.ts';
 import { summarizeBottleneck } from '../../trace/trace-summary.ts';
-import { tookNs } from './took.ts';
-import { QueryMistake } from './query-mistake.tsx';
-import { reachText } from './reach.ts';
+import { getRootDurationNs } from './trace-duration.ts';
+import { QueryErrorMessage } from './query-error.tsx';
+import { describeSearchCoverage } from './list-footer.ts';
 import {
-  columnsIn,
-  countedQuery,
-  cursor,
-  inOrder,
+  parseColumns,
+  getCountQuery,
+  selectedListRow,
+  sortTraces,
   retrySearch,
-  type Search,
-  searchFurther,
+  type SearchState,
+  loadNextPage,
   startSearch,
-  type Wanted,
+  type SearchCriteria,
 } from './search.ts';
-import { useSlowness } from './slowness.ts';
-import { type ListedSpan, listedSpans, spanLink } from './single-spans.ts';
-import { BeginTime, ColumnNames, columnStyle, ColumnTexts, type RowProps, TraceRow } from './trace-row.tsx';
+import { useSlowTraces } from './slow-traces.ts';
+import { type ListedSpan, getListedSpans, buildSpanLink } from './span-list.ts';
+import { StartTime, ColumnHeaders, getColumnStyle, ColumnValues, type RowProps, TraceRow } from './trace-row.tsx';
 import type { Histogram } from '../../charts/heatmap-grid.ts';
 import { type RequestState, useRequest } from '../../shared/use-request.ts';
 import { useSearch } from './use-search.ts';
 
-/** Most people never see them. */
-const Misspelt = lazy(async () => (await import('./misspelt.tsx')).Misspelt);
-const ArchiveOffer = lazy(async () => (await import('./archive-offer.tsx')).ArchiveOffer);
+/** Loaded lazily, because they are rarely shown. */
+const Misspelt = lazy(async () => (await import('./did-you-mean.tsx')).DidYouMean);
+const ArchiveOffer = lazy(async () => (await import('./archive-search-button.tsx')).ArchiveSearchButton);
 const FirstRun = lazy(async () => (await import('../send/send.tsx')).FirstRun);
 
-/** Ids of traces to compare, at most two. */
-const marked = signal<readonly string[]>([]);
-const hasPreview = signal(false);
+/** Up to two traces, marked for comparison. */
+const markedTraceIds = signal<readonly string[]>([]);
+const isPreviewOpen = signal(false);
 
-/** A link can bring columns of its own. */
-function wantedNow(): Wanted {
+/** Columns in the URL override those in the settings. */
+function getCriteriaFromUrl(): SearchCriteria {
   const {
     q = '',
     from = null,
@@ -65,120 +65,124 @@ function wantedNow(): Wanted {
     as,
     archive,
   } = currentLocation.value.parameters;
-  const shown = { order: orderNow(), columns: columns ?? settings.value.columns, isSpans: as === 'spans' };
-  const isArchive = archive === 'true' && shown.order === 'newest';
-  return { q, from, to, over, upTo, ...shown, ...(isArchive ? { isArchive } : {}) };
+  const display = { order: getSelectedOrder(), columns: columns ?? settings.value.columns, isSpans: as === 'spans' };
+  const isArchive = archive === 'true' && display.order === 'newest';
+  return { q, from, to, over, upTo, ...display, ...(isArchive ? { isArchive } : {}) };
 }
 
-/** A trace, or a single span of it. */
+/** A trace, or one of its spans. */
 interface Row {
   readonly trace: RankedTrace;
   readonly listed: ListedSpan | null;
 }
 
-const linkOf = ({ trace, listed }: Row): string => (listed === null ? `/ui/trace/${trace.traceId}` : spanLink(listed));
+const buildRowLink = ({ trace, listed }: Row): string =>
+  listed === null ? `/ui/trace/${trace.traceId}` : buildSpanLink(listed);
 
 export function TracesView() {
-  const wanted = wantedNow();
-  const { q, from, to, isSpans = false } = wanted;
-  const now = useSearch(wanted);
+  const criteria = getCriteriaFromUrl();
+  const { q, from, to, isSpans = false } = criteria;
+  const search = useSearch(criteria);
   useSearchBox({
     label: 'Search for traces, for example service:checkout error >200ms',
     text: q,
     isQuery: true,
     onEnter: (text) => {
-      if (text === q) startSearch(wanted);
-      // `last:` is about now.
-      else pushParameters({ q: text || null, ...(lastOf(text) === null ? {} : { from: null, to: null }) });
+      if (text === q) startSearch(criteria);
+      // `last:` is relative to now, so it replaces any absolute range.
+      else pushParameters({ q: text || null, ...(parseLastCondition(text) === null ? {} : { from: null, to: null }) });
     },
   });
-  const chart = useChart(wanted, now?.askedMs);
+  const chart = useChart(criteria, search?.requestedAtMs);
   const { histogram } = chart;
-  const order = orderNow();
+  const order = getSelectedOrder();
   const rows = useMemo((): readonly Row[] => {
-    if (now === null) return [];
-    if (isSpans) return listedSpans(now).map((listed) => ({ trace: listed.trace, listed }));
-    return inOrder(now.traces, order).map((trace) => ({ trace, listed: null }));
-  }, [now?.traces, now?.end, order, isSpans]);
-  const slowness = useSlowness(isSpans ? null : now);
-  const columns = useMemo(() => columnsIn(wanted), [wanted.columns]);
-  const widthOf = useMemo(
-    () => barWidths(rows.map(({ trace, listed }) => Number((listed?.span ?? trace).durationNs))),
+    if (search === null) return [];
+    if (isSpans) return getListedSpans(search).map((listed) => ({ trace: listed.trace, listed }));
+    return sortTraces(search.traces, order).map((trace) => ({ trace, listed: null }));
+  }, [search?.traces, search?.end, order, isSpans]);
+  const slowness = useSlowTraces(isSpans ? null : search);
+  const columns = useMemo(() => parseColumns(criteria), [criteria.columns]);
+  const getBarWidth = useMemo(
+    () => createBarScale(rows.map(({ trace, listed }) => Number((listed?.span ?? trace).durationNs))),
     [rows],
   );
-  const last = lastOf(q);
-  const at = Math.min(cursor.value, rows.length - 1);
-  const current = rows[at];
+  const last = parseLastCondition(q);
+  const selectedRow = Math.min(selectedListRow.value, rows.length - 1);
+  const current = rows[selectedRow];
   const list = useRef<HTMLOListElement>(null);
   const select = (row: number): void => {
-    if (row >= rows.length) searchFurther();
-    cursor.value = Math.min(Math.max(row, 0), rows.length - 1);
-    list.current?.children[cursor.value]?.scrollIntoView({ block: 'nearest' });
+    if (row >= rows.length) loadNextPage();
+    selectedListRow.value = Math.min(Math.max(row, 0), rows.length - 1);
+    list.current?.children[selectedListRow.value]?.scrollIntoView({ block: 'nearest' });
   };
-  // Who comes back from a trace sees its row.
+  // Restore the scroll position when the user returns from a trace.
   useEffect(() => {
-    if (cursor.peek() > 0) list.current?.children[cursor.peek()]?.scrollIntoView({ block: 'center' });
+    if (selectedListRow.peek() > 0) list.current?.children[selectedListRow.peek()]?.scrollIntoView({ block: 'center' });
   }, []);
-  const mark = (id: string): void => {
-    const others = marked.peek().filter((one) => one !== id);
-    marked.value = others.length < marked.peek().length ? others : [...others, id].slice(-2);
+  const toggleMark = (id: string): void => {
+    const others = markedTraceIds.peek().filter((markedId) => markedId !== id);
+    markedTraceIds.value = others.length < markedTraceIds.peek().length ? others : [...others, id].slice(-2);
   };
   const compare = (): void => {
-    const [a, b] = marked.peek();
+    const [a, b] = markedTraceIds.peek();
     if (a === undefined || b === undefined) showToast('Mark two traces first: x');
     else navigate(`/ui/compare/${a}/${b}`);
   };
-  useRowShortcuts(at, select, {
+  useRowShortcuts(selectedRow, select, {
     open: () => {
-      if (current !== undefined) navigate(linkOf(current));
+      if (current !== undefined) navigate(buildRowLink(current));
     },
     mark: () => {
-      if (current !== undefined) mark(current.trace.traceId);
+      if (current !== undefined) toggleMark(current.trace.traceId);
     },
     singleSpans: () => replaceParameters({ as: isSpans ? null : 'spans' }),
     compare,
-    preview: () => (hasPreview.value = !hasPreview.peek()),
-    ...(hasPreview.value ? { up: () => (hasPreview.value = false) } : {}),
-    groupBy: () => navigate(buildGroupsLink('service', wanted)),
-    resume: () => startSearch(wanted),
+    preview: () => (isPreviewOpen.value = !isPreviewOpen.peek()),
+    ...(isPreviewOpen.value ? { up: () => (isPreviewOpen.value = false) } : {}),
+    groupBy: () => navigate(buildGroupsLink('service', criteria)),
+    resume: () => startSearch(criteria),
     copyLink: () => {
       const { parameters } = currentLocation.peek();
-      // Whoever opens the link later sees the same time, and not the last hour of then.
+      // Pin the time range, so that the link shows the same traces later.
       const times =
-        histogram === null || now === null || to !== null
+        histogram === null || search === null || to !== null
           ? {}
-          : { ...(last === null ? {} : { q: withLast(q, null), from: toNs(histogram.fromMs) }), to: toNs(now.askedMs) };
-      const shown = wanted.columns === '' ? {} : { columns: wanted.columns };
-      const link = formatUrl({ path: '/ui/', parameters: { ...parameters, ...times, ...shown } });
+          : {
+              ...(last === null ? {} : { q: setLastCondition(q, null), from: toNs(histogram.fromMs) }),
+              to: toNs(search.requestedAtMs),
+            };
+      const columnParameters = criteria.columns === '' ? {} : { columns: criteria.columns };
+      const link = formatUrl({ path: '/ui/', parameters: { ...parameters, ...times, ...columnParameters } });
       void copyToClipboard(getNodeUrl() + link, `the link to these ${isSpans ? 'spans' : 'traces'}`);
     },
   });
-  const error = now?.error ?? null;
+  const error = search?.error ?? null;
   if (error instanceof ApiError && error.position !== null)
     return (
       <div class="page">
-        <QueryMistake query={q} error={error} />
+        <QueryErrorMessage query={q} error={error} />
       </div>
     );
-  const hasExpired = now?.end?.expired === true;
-  const isEverything = [q, from, to, wanted.over, wanted.upTo].every((value) => value === null || value === '');
-  if (isEverything && error === null && now?.traces.length === 0 && now.end?.next === null && !hasExpired)
+  const hasExpired = search?.end?.expired === true;
+  const isUnfiltered = [q, from, to, criteria.over, criteria.upTo].every((value) => value === null || value === '');
+  if (isUnfiltered && error === null && search?.traces.length === 0 && search.end?.next === null && !hasExpired)
     return <FirstRun />;
-  const previewed = hasPreview.value ? current?.trace : undefined;
+  const previewed = isPreviewOpen.value ? current?.trace : undefined;
   return (
     <div class="page traces">
-      {isEverything ? <ChangedLines /> : null}
+      {isUnfiltered ? <RecentChanges /> : null}
       <Overview
         histogram={histogram}
-        isOld={chart.isOld}
-        wanted={wanted}
-        search={now}
+        isStale={chart.isStale}
+        criteria={criteria}
+        search={search}
         hasFailed={chart.error !== null || error !== null}
       />
       {chart.error === null || error !== null ? null : <ErrorMessage error={chart.error} retry={chart.retry} />}
-      {marked.value.length === 0 ? null : (
+      {markedTraceIds.value.length === 0 ? null : (
         <p>
-          {marked.value.length === 1 ? (
+          {markedTraceIds.value.length === 1 ? (
             <>
               One trace is marked. Mark another one to compare them: <kbd>x</kbd>
             </>
@@ -189,33 +193,38 @@ export function TracesView() {
           )}
         </p>
       )}
-      <ListHead wanted={wanted} now={now} order={order} refresh={() => startSearch(wanted)} />
+      <ListHeader criteria={criteria} search={search} order={order} refresh={() => startSearch(criteria)} />
       <div class="listed">
         <div class={isSpans ? 'rows spans' : 'rows'}>
           {columns.length === 0 || rows[0] === undefined ? null : (
-            <ColumnNames columns={columns} startNs={(rows[0].listed?.span ?? rows[0].trace).startNs} />
+            <ColumnHeaders columns={columns} startNs={(rows[0].listed?.span ?? rows[0].trace).startNs} />
           )}
           <ol
             ref={list}
             class="found"
-            style={columnStyle(columns)}
-            aria-label={`${isSpans ? 'Spans' : 'Traces'}, ${orders[order]}`}
+            style={getColumnStyle(columns)}
+            aria-label={`${isSpans ? 'Spans' : 'Traces'}, ${orderLabels[order]}`}
           >
             {rows.map(({ trace, listed }, row) => {
               const { traceId } = trace;
-              const common = { widthOf, isCurrent: row === at, isMarked: marked.value.includes(traceId), columns };
+              const rowProps = {
+                getBarWidth,
+                isCurrent: row === selectedRow,
+                isMarked: markedTraceIds.value.includes(traceId),
+                columns,
+              };
               return listed === null ? (
-                <TraceRow key={traceId} trace={trace} slowness={slowness.get(traceId)} {...common} />
+                <TraceRow key={traceId} trace={trace} slowness={slowness.get(traceId)} {...rowProps} />
               ) : (
-                <SpanRow key={`${traceId} ${listed.span.spanId}`} listed={listed} {...common} />
+                <SpanRow key={`${traceId} ${listed.span.spanId}`} listed={listed} {...rowProps} />
               );
             })}
           </ol>
         </div>
-        {previewed === undefined ? null : <Preview trace={previewed} />}
+        {previewed === undefined ? null : <TracePreview trace={previewed} />}
       </div>
       {error === null ? (
-        <Foot now={now} rows={rows.length} />
+        <ListFooter search={search} rowCount={rows.length} />
       ) : (
         <div class="in-sight">
           <ErrorMessage error={error} retry={retrySearch} />
@@ -225,20 +234,20 @@ export function TracesView() {
   );
 }
 
-function Foot({ now, rows }: { readonly now: Search | null; readonly rows: number }) {
-  if (now === null) return null;
-  const { end, traces, isAsking, wanted } = now;
-  if (end === null || (isAsking && traces.length > 0)) return <p class="quiet appears">Searching</p>;
+function ListFooter({ search, rowCount }: { readonly search: SearchState | null; readonly rowCount: number }) {
+  if (search === null) return null;
+  const { end, traces, isLoading, criteria } = search;
+  if (end === null || (isLoading && traces.length > 0)) return <p class="quiet appears">Searching</p>;
   return (
     <p class="quiet">
-      {reachText(now, rows, settings.value.zone)}{' '}
-      {end.next === null ? null : <button onClick={searchFurther}>search further back</button>}{' '}
-      {end.expired === true && wanted.isArchive !== true && wanted.order === 'newest' ? (
-        <ArchiveOffer wanted={wanted} />
+      {describeSearchCoverage(search, rowCount, settings.value.zone)}{' '}
+      {end.next === null ? null : <button onClick={loadNextPage}>search further back</button>}{' '}
+      {end.expired === true && criteria.isArchive !== true && criteria.order === 'newest' ? (
+        <ArchiveOffer criteria={criteria} />
       ) : null}{' '}
       {traces.length === 0 && end.next === null ? (
         <>
-          <Misspelt query={now.wanted.q} />{' '}
+          <Misspelt query={search.criteria.q} />{' '}
           <button onClick={focusSearchBox}>
             change the query <kbd aria-hidden="true">/</kbd>
           </button>
@@ -248,34 +257,34 @@ function Foot({ now, rows }: { readonly now: Search | null; readonly rows: numbe
   );
 }
 
-/** People who go through the list quickly do not read each trace. */
-const waitMs = 150;
+/** Avoids requests while the user steps quickly through the list. */
+const previewDelayMs = 150;
 
-/** The selected trace beside the list: which services took part at which time, and where the time went. */
-function Preview({ trace }: { readonly trace: FoundTrace }) {
+/** Previews the selected trace next to the list: a timeline of its services, and where the time went. */
+function TracePreview({ trace }: { readonly trace: FoundTrace }) {
   const { traceId, startNs, durationNs, root, spans, errors, services } = trace;
-  const { loaded, error } = useTrace(traceId, { delayMs: waitMs });
-  const length = Math.max(1, Number(durationNs));
+  const { loaded, error } = useTrace(traceId, { delayMs: previewDelayMs });
+  const totalNs = Math.max(1, Number(durationNs));
   return (
     <aside class="preview" aria-label="Preview">
       <h2>
         <bdi>{root === null ? traceId : `${root.service} ${root.name}`}</bdi>
       </h2>
       <p class="quiet">
-        {formatDuration(tookNs(trace))}, {pluralize(spans, 'span')},{' '}
+        {formatDuration(getRootDurationNs(trace))}, {pluralize(spans, 'span')},{' '}
         <span class={errors > 0 ? 'error' : ''}>{errors > 0 ? `✕ ${pluralize(errors, 'error')}` : 'no errors'}</span>
       </p>
       {loaded === null || loaded.failure === null ? null : <p>{summarizeFailure(loaded.trace, loaded.failure)}</p>}
       <p class="where">{loaded === null ? error?.message : summarizeBottleneck(loaded.trace, loaded.path).text}</p>
       <ul>
-        {services.map(([name, from, took]) => (
+        {services.map(([name, from, serviceDurationNs]) => (
           <li key={name}>
             <bdi>{name}</bdi>
-            <span class="number">{formatDuration(Number(took))}</span>
+            <span class="number">{formatDuration(Number(serviceDurationNs))}</span>
             <i
               style={{
-                'margin-left': `${Math.min(99, (100 * Number(BigInt(from) - BigInt(startNs))) / length)}%`,
-                width: `${(100 * Number(took)) / length}%`,
+                'margin-left': `${Math.min(99, (100 * Number(BigInt(from) - BigInt(startNs))) / totalNs)}%`,
+                width: `${(100 * Number(serviceDurationNs)) / totalNs}%`,
                 background: getServiceColor(name),
               }}
             />
@@ -289,26 +298,26 @@ function Preview({ trace }: { readonly trace: FoundTrace }) {
   );
 }
 
-/** A span in a list: when, what, how long, and whether it failed. */
-function SpanRow({ listed, widthOf, isCurrent, isMarked, columns }: RowProps & { readonly listed: ListedSpan }) {
+/** A row of the span list: start, operation, duration and status. */
+function SpanRow({ listed, getBarWidth, isCurrent, isMarked, columns }: RowProps & { readonly listed: ListedSpan }) {
   const { service, name, startNs, durationNs, failed } = listed.span;
-  const took = Number(durationNs);
+  const spanDurationNs = Number(durationNs);
   return (
     <li class={isMarked ? 'marked' : ''} {...(isCurrent ? { 'aria-current': 'true' as const } : {})}>
-      <a href={spanLink(listed)}>
-        <BeginTime startNs={startNs} zone={settings.value.zone} />
+      <a href={buildSpanLink(listed)}>
+        <StartTime startNs={startNs} zone={settings.value.zone} />
         <span class="what">
           <span class="quiet">
             <bdi>{service || 'unknown service'}</bdi>
           </span>{' '}
           <bdi>{name || '(no name)'}</bdi>
         </span>
-        <ColumnTexts columns={columns} values={listed.span.columns} />
-        <span class="number">{formatDuration(took)}</span>
+        <ColumnValues columns={columns} values={listed.span.columns} />
+        <span class="number">{formatDuration(spanDurationNs)}</span>
         <span
           class="strip"
           aria-hidden="true"
-          style={{ width: `${100 * widthOf(took)}%`, background: getServiceColor(service) }}
+          style={{ width: `${100 * getBarWidth(spanDurationNs)}%`, background: getServiceColor(service) }}
         />
         <span class="error">{failed ? '✕ failed' : ''}</span>
         {isMarked ? <span class="spoken">its trace is marked</span> : null}
@@ -317,35 +326,38 @@ function SpanRow({ listed, widthOf, isCurrent, isMarked, columns }: RowProps & {
   );
 }
 
-// The chart of the page Traces: what it counts, and for which query.
+// A histogram, tagged with the query that produced it.
 
-interface Counted {
+interface HistogramResult {
   readonly queryKey: string;
   readonly histogram: Histogram;
 }
 
-interface Chart extends Omit<RequestState<Counted>, 'value'> {
-  /** null: there is none yet. */
+interface ChartState extends Omit<RequestState<HistogramResult>, 'value'> {
+  /** Null until the first result arrives. */
   readonly histogram: Histogram | null;
-  /** The histogram is of the query before. */
-  readonly isOld: boolean;
+  /** Whether the histogram belongs to the previous query. */
+  readonly isStale: boolean;
 }
 
-/** Asked for anew with each list. `askedMs`: when that was. */
-function useChart(wanted: Wanted, askedMs: number | undefined): Chart {
-  const { from, to } = wanted;
-  const q = countedQuery(wanted);
+/** Fetches the histogram again whenever the list is refreshed, as indicated by `requestedAtMs`. */
+function useChart(criteria: SearchCriteria, requestedAtMs: number | undefined): ChartState {
+  const { from, to } = criteria;
+  const q = getCountQuery(criteria);
   const queryKey = JSON.stringify([q, from, to]);
-  const { value, ...answer } = useRequest<Counted>(`${queryKey} ${askedMs}`, async (stop, takePart) => {
-    let found: Histogram | null = null;
-    const asked = { ...chartTime({ q, from, to }) };
-    for await (const line of streamJsonLines('/api/v1/traces/histogram', asked, stop)) {
-      found = line as Histogram;
-      if (found.isPart === true) takePart({ queryKey, histogram: found });
-    }
-    if (found === null || found.isPart === true)
-      throw new ApiError('no-answer', 'The answer of this node broke off: try again.');
-    return { queryKey, histogram: found };
-  });
-  return { ...answer, histogram: value?.histogram ?? null, isOld: value !== null && value.queryKey !== queryKey };
+  const { value, ...state } = useRequest<HistogramResult>(
+    `${queryKey} ${requestedAtMs}`,
+    async (abortSignal, onPartial) => {
+      let latest: Histogram | null = null;
+      const parameters = { ...getChartPeriod({ q, from, to }) };
+      for await (const line of streamJsonLines('/api/v1/traces/histogram', parameters, abortSignal)) {
+        latest = line as Histogram;
+        if (latest.isPart === true) onPartial({ queryKey, histogram: latest });
+      }
+      if (latest === null || latest.isPart === true)
+        throw new ApiError('no-answer', 'The answer of this node broke off: try again.');
+      return { queryKey, histogram: latest };
+    },
+  );
+  return { ...state, histogram: value?.histogram ?? null, isStale: value !== null && value.queryKey !== queryKey };
 }

@@ -1,27 +1,27 @@
-/** The search that the page Traces shows. */
+/** A hook that runs the search of the traces view. */
 import { useEffect } from 'preact/hooks';
 import { getRetryDelayMs } from '../../shared/use-request.ts';
-import { ensureSearch, search, type Search, startSearch, type Wanted } from './search.ts';
+import { ensureSearch, currentSearch, type SearchState, startSearch, type SearchCriteria } from './search.ts';
 
-/** null: it has not begun. */
-export function useSearch(wanted: Wanted): Search | null {
-  const key = JSON.stringify(wanted);
-  useEffect(() => ensureSearch(wanted), [key]);
-  const known = search.value;
-  const now = known !== null && JSON.stringify(known.wanted) === key ? known : null;
-  const againMs = now === null ? null : lookAgainMs(now);
+/** Returns null until the search for these criteria has started. */
+export function useSearch(criteria: SearchCriteria): SearchState | null {
+  const key = JSON.stringify(criteria);
+  useEffect(() => ensureSearch(criteria), [key]);
+  const latest = currentSearch.value;
+  const search = latest !== null && JSON.stringify(latest.criteria) === key ? latest : null;
+  const pollMs = search === null ? null : getSearchPollMs(search);
   useEffect(() => {
-    if (againMs === null) return undefined;
-    const timer = setInterval(() => document.hidden || startSearch(wanted), againMs);
+    if (pollMs === null) return undefined;
+    const timer = setInterval(() => document.hidden || startSearch(criteria), pollMs);
     return () => clearInterval(timer);
-  }, [now]);
-  return now;
+  }, [search]);
+  return search;
 }
 
-/** In how many ms a search should look again, because what nobody has sent yet can still come; null: it should not. */
-export function lookAgainMs({ wanted, traces, end, isAsking, error, tookMs }: Search): number | null {
+/** An empty, open-ended search is repeated, because matching traces may still arrive. Returns the delay, or null. */
+export function getSearchPollMs({ criteria, traces, end, isLoading, error, elapsedMs }: SearchState): number | null {
   const isEmpty = traces.length === 0 && end !== null && end.next === null;
-  return isEmpty && !isAsking && error === null && wanted.to === null && wanted.isArchive !== true
-    ? getRetryDelayMs(tookMs)
+  return isEmpty && !isLoading && error === null && criteria.to === null && criteria.isArchive !== true
+    ? getRetryDelayMs(elapsedMs)
     : null;
 }

@@ -3,7 +3,7 @@ import type { ComponentChildren } from 'preact';
 import { pushParameters, currentLocation } from '../../router.ts';
 import { useSearchBox } from '../../search-box/search-box.tsx';
 import { PeriodButtons } from '../../shared/period-buttons.tsx';
-import { lastOf, withLast } from '../traces/last.ts';
+import { parseLastCondition, setLastCondition } from '../traces/search-period.ts';
 import { interpretSearchText } from './conversation-rows.ts';
 import { type UsageGrouping, groupingLabels } from './usage-rows.ts';
 
@@ -44,8 +44,8 @@ export function useAgentsSearchBox(label: string): void {
     text: currentLocation.value.parameters['q'] ?? '',
     isQuery: true,
     onEnter: (text) => {
-      const last = lastOf(text);
-      const q = interpretSearchText(withLast(text, null));
+      const last = parseLastCondition(text);
+      const q = interpretSearchText(setLastCondition(text, null));
       pushParameters({ q: q || null, ...(last === null ? {} : { last, from: null, to: null }) });
     },
   });

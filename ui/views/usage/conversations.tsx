@@ -12,7 +12,7 @@ import { ErrorMessage } from '../../shared/error-message.tsx';
 import { getPeriod } from '../../shared/period.ts';
 import { useRequest } from '../../shared/use-request.ts';
 import { settings } from '../../settings.ts';
-import { isTrace } from '../traces/search.ts';
+import { isTraceLine } from '../traces/search.ts';
 import {
   buildAgentsQuery,
   type ConversationRow,
@@ -152,7 +152,7 @@ async function fetchConversationTraces(
   const parameters = { ...query, turns: 'true', limit: pageSize, after: previousPage?.next };
   let traces = previousPage?.traces ?? [];
   for await (const line of streamJsonLines('/api/v1/traces', parameters, signal)) {
-    if (!isTrace(line)) return { ...(line as Omit<TracePage, 'traces'>), traces };
+    if (!isTraceLine(line)) return { ...(line as Omit<TracePage, 'traces'>), traces };
     traces = [...traces, line];
     onPartial({ traces, next: null, searchedTo: null });
   }

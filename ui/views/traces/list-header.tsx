@@ -1,58 +1,58 @@
-/** What stands right above the list: its order, and how new it is. */
+/** The toolbar above the list: sort order, list options, and the time of the search. */
 import { replaceParameters, currentLocation } from '../../router.ts';
 import { formatTime } from '../../format.ts';
 import { triggerAction } from '../../shortcuts.ts';
 import { settings } from '../../settings.ts';
 import { lazy } from '../../shared/lazy.tsx';
-import type { Order, Search, Wanted } from './search.ts';
+import type { TraceOrder, SearchState, SearchCriteria } from './search.ts';
 
-export const orders: Readonly<Record<Order, string>> = {
+export const orderLabels: Readonly<Record<TraceOrder, string>> = {
   newest: 'newest first',
   oldest: 'oldest first',
   longest: 'longest first',
 };
 
-export function orderNow(): Order {
+export function getSelectedOrder(): TraceOrder {
   const { order = '' } = currentLocation.value.parameters;
-  return Object.hasOwn(orders, order) ? (order as Order) : 'newest';
+  return Object.hasOwn(orderLabels, order) ? (order as TraceOrder) : 'newest';
 }
 
-/** They are not needed to see the list. */
+/** Loaded lazily, because the list renders without it. */
 const ListTools = lazy(async () => (await import('./list-tools.tsx')).ListTools);
 
-export interface ListHeadProps {
-  readonly wanted: Wanted;
-  readonly now: Search | null;
-  readonly order: Order;
+export interface ListHeaderProps {
+  readonly criteria: SearchCriteria;
+  readonly search: SearchState | null;
+  readonly order: TraceOrder;
   readonly refresh: () => void;
 }
 
-export function ListHead({ wanted, now, order, refresh }: ListHeadProps) {
+export function ListHeader({ criteria, search, order, refresh }: ListHeaderProps) {
   return (
     <div class="list-head">
       <div role="group" aria-label="How the traces are listed">
-        {Object.entries(orders).map(([id, words]) => (
+        {Object.entries(orderLabels).map(([id, label]) => (
           <button
             key={id}
             aria-pressed={id === order}
             onClick={() => replaceParameters({ order: id === 'newest' ? null : id })}
           >
-            {words}
+            {label}
           </button>
         ))}
-        <button aria-pressed={wanted.isSpans} onClick={() => triggerAction('singleSpans')}>
+        <button aria-pressed={criteria.isSpans} onClick={() => triggerAction('singleSpans')}>
           single spans <kbd aria-hidden="true">s</kbd>
         </button>
         <button onClick={() => triggerAction('groupBy')}>
           group by <kbd aria-hidden="true">g</kbd>
         </button>
-        <ListTools wanted={wanted} />
+        <ListTools criteria={criteria} />
       </div>
       <span class="quiet">
         <span class="asked">
-          {now === null || now.traces.length === 0
+          {search === null || search.traces.length === 0
             ? ''
-            : `searched at ${formatTime(now.askedMs, settings.value.zone, { fraction: false })}`}
+            : `searched at ${formatTime(search.requestedAtMs, settings.value.zone, { fraction: false })}`}
         </span>{' '}
         <button onClick={refresh}>
           refresh <kbd aria-hidden="true">r</kbd>

@@ -1,18 +1,21 @@
-/** What the list says at its end: how much of what matches it has. */
+/** The footer of the list, which states how complete the results are. */
 import { formatBytes, pluralize, formatCount, formatTime, toMs, type TimeZone } from '../../format.ts';
-import { isOnlyPage, type Search } from './search.ts';
-import { cutTraces } from './single-spans.ts';
+import { isCappedList, type SearchState } from './search.ts';
+import { countTruncatedTraces } from './span-list.ts';
 
-/** `rows`: as many as the list has. */
-export function reachText({ end, traces, wanted }: Search, rows: number, zone: TimeZone): string {
+export function describeSearchCoverage(
+  { end, traces, criteria }: SearchState,
+  rowCount: number,
+  zone: TimeZone,
+): string {
   if (end === null) return '';
-  const { order, isSpans = false } = wanted;
-  const cut = isSpans ? cutTraces(traces) : 0;
+  const { order, isSpans = false } = criteria;
+  const truncatedCount = isSpans ? countTruncatedTraces(traces) : 0;
   const sentences: string[] = [];
   const skipped = [...new Set(end.skippedFiles?.map(({ name }) => name))];
-  if (isOnlyPage(order, traces))
+  if (isCappedList(order, traces))
     sentences.push(
-      `These are the ${formatCount(rows)} ${order}${end.truncated === true ? ' that were found in time' : ''}.`,
+      `These are the ${formatCount(rowCount)} ${order}${end.truncated === true ? ' that were found in time' : ''}.`,
     );
   else if (end.searchedTo !== null && end.next !== null)
     sentences.push(`Searched back to ${formatTime(toMs(end.searchedTo), zone, { date: true, fraction: false })}.`);
@@ -20,7 +23,7 @@ export function reachText({ end, traces, wanted }: Search, rows: number, zone: T
     sentences.push('There was no time to find all: refresh, or choose a shorter time.');
   else if (skipped.length === 0) {
     if (traces.length === 0) sentences.push(`No ${isSpans ? 'span' : 'trace'} matches.`);
-    else if (cut === 0) sentences.push('These are all.');
+    else if (truncatedCount === 0) sentences.push('These are all.');
     if (end.expired === true) sentences.push('Older traces have expired.');
   }
   if (skipped.length > 0)
@@ -29,7 +32,9 @@ export function reachText({ end, traces, wanted }: Search, rows: number, zone: T
     );
   if (end.patternBytes !== undefined)
     sentences.push(`The pattern saw only the first ${formatBytes(end.patternBytes)} of each value.`);
-  if (cut > 0)
-    sentences.push(`${pluralize(cut, 'trace has', 'traces have')} more matching spans than are listed here.`);
+  if (truncatedCount > 0)
+    sentences.push(
+      `${pluralize(truncatedCount, 'trace has', 'traces have')} more matching spans than are listed here.`,
+    );
   return sentences.join(' ');
 }

@@ -1,0 +1,21 @@
+/** A button that continues the search in the archive, with an estimate of how much data that would read. */
+import type { ArchiveReach } from '../../../src/common/http-answers.ts';
+import { replaceParameters } from '../../router.ts';
+import { getJson } from '../../api.ts';
+import { formatBytes, pluralize } from '../../format.ts';
+import { useRequest } from '../../shared/use-request.ts';
+import { buildSearchParameters, type SearchCriteria } from './search.ts';
+
+export function ArchiveSearchButton({ criteria }: { readonly criteria: SearchCriteria }) {
+  const { q, from, to } = buildSearchParameters(criteria);
+  const { value: estimate } = useRequest(JSON.stringify([q, from, to]), (signal) =>
+    getJson<ArchiveReach>('/api/v1/traces/archived', { q, from, to }, signal),
+  );
+  if (estimate === null || estimate.files === 0) return null;
+  return (
+    <>
+      <button onClick={() => replaceParameters({ archive: 'true' })}>Search the archive</button> It reads at most{' '}
+      {formatBytes(estimate.bytes)} in {pluralize(estimate.files, 'file')}.
+    </>
+  );
+}

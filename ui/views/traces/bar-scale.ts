@@ -1,0 +1,11 @@
+/**
+ * Returns a function that maps a duration to a bar width from 0 to 1. The scale is roughly linear below the median and
+ * logarithmic above it, so that one half-hour job does not make 20 ms requests invisible.
+ */
+export function createBarScale(durationsNs: readonly number[]): (ns: number) => number {
+  const sorted = durationsNs.toSorted((a, b) => a - b);
+  const medianNs = Math.max(1, sorted[Math.floor(sorted.length / 2)] ?? 1);
+  const scale = (ns: number): number => Math.log1p(Math.max(0, ns) / medianNs);
+  const max = Math.max(scale(1), scale(sorted.at(-1) ?? 1));
+  return (ns) => scale(ns) / max;
+}

@@ -1,0 +1,72 @@
+/**
+ * Suggests a correction for a search without results: a misspelled service or attribute, or a field that needs a colon.
+ */
+import { replaceParameters } from '../../router.ts';
+import { getJson } from '../../api.ts';
+import { formatQueryValue } from '../../search-box/query-syntax.ts';
+import { useRequest } from '../../shared/use-request.ts';
+import { correctFieldOperator, correctAttributeKey, extractAttributeKeys } from './key-correction.ts';
+import { nearestName } from '../../../src/common/nearest-name.ts';
+
+const serviceConditionPattern = /(^|[\s({-])service([:=])(?:"([^"\\]+)"|([^\s"(){}*/]+))(?=$|[\s)}])/;
+
+export function DidYouMean({ query }: { readonly query: string }) {
+  const [, before = '', operator = '', quoted, bare = ''] = serviceConditionPattern.exec(query) ?? [];
+  const name = quoted ?? bare;
+  const { value: services } = useRequest(name, async (signal) =>
+    name === ''
+      ? []
+      : (await getJson<{ series: readonly { name: string }[] }>('/api/v1/services', {}, signal)).series.map(
+          (entry) => entry.name,
+        ),
+  );
+  const keys = extractAttributeKeys(query);
+  const { value: storedKeys } = useRequest(keys.join(' '), async (signal) =>
+    keys.length === 0
+      ? []
+      : (await getJson<{ attributes: readonly { name: string }[] }>('/api/v1/attributes', {}, signal)).attributes.map(
+          (entry) => entry.name,
+        ),
+  );
+  const correctedQuery = correctFieldOperator(query);
+  if (correctedQuery !== null)
+    return (
+      <>
+        With <code>=</code>, this is about an attribute.{' '}
+        <button onClick={() => replaceParameters({ q: correctedQuery })}>
+          search for <code>{correctedQuery}</code>
+        </button>
+      </>
+    );
+  const keyCorrection = correctAttributeKey(query, storedKeys ?? []);
+  if (keyCorrection !== null)
+    return (
+      <>
+        Spans of the last hour have <code>{keyCorrection.suggestion}</code>, and not <code>{keyCorrection.key}</code>.{' '}
+        <button onClick={() => replaceParameters({ q: keyCorrection.query })}>
+          search for <code>{keyCorrection.query}</code>
+        </button>
+      </>
+    );
+  if (services === null || name === '' || services.includes(name)) return null;
+  const closest = services.find((entry) => entry.toLowerCase() === name.toLowerCase()) ?? nearestName(name, services);
+  return (
+    <>
+      In the last hour, no service was called <bdi>{name}</bdi>.{' '}
+      {closest === undefined ? null : (
+        <button
+          onClick={() =>
+            replaceParameters({
+              q: query.replace(
+                serviceConditionPattern,
+                () => `${before}service${operator}${formatQueryValue(closest)}`,
+              ),
+            })
+          }
+        >
+          search for <code>service:{formatQueryValue(closest)}</code>
+        </button>
+      )}
+    </>
+  );
+}

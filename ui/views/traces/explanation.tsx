@@ -1,0 +1,141 @@
+/**
+ * Explains why a group of traces is slow, fails or otherwise differs, by what they have in common that other traces
+ * lack.
+ */
+import { replaceParameters, currentLocation } from '../../router.ts';
+import { getJson, type QueryParameters } from '../../api.ts';
+import type { DurationRange } from '../../charts/heatmap-grid.ts';
+import { pluralize, formatCount } from '../../format.ts';
+import { useShortcuts } from '../../shortcuts.ts';
+import { useRequest } from '../../shared/use-request.ts';
+import {
+  isSampleTooSmall,
+  minComparedTraces,
+  type Differences,
+  fetchUntilConclusive,
+  hasEnoughToCompare,
+  isMoreCommonInside,
+  pickBestDifference,
+  type RepeatedCalls,
+} from './differences.ts';
+import type { TraceGroupId } from './per-operation-differences.ts';
+import { ensureSpanCondition } from './search-period.ts';
+import type { SearchCriteria } from './search.ts';
+
+/** A group of traces that can be compared with the rest. */
+export interface TraceGroup {
+  /** The value of the `why` URL parameter. */
+  readonly id: TraceGroupId;
+  /** For example, `slow traces`. */
+  readonly name: string;
+  /**
+   * Whether all of its traces failed. They lack the calls that would have followed, so absences are not reported as
+   * causes.
+   */
+  readonly hasFailed?: boolean;
+  readonly parameters: Partial<DurationRange> & Partial<Readonly<Record<'slow' | 'failed' | 'alike', 'true'>>>;
+}
+
+/** The comparison result for one group. */
+export interface Explanation {
+  readonly comparison: Differences;
+  /** The parameters of the comparison request. */
+  readonly parameters: QueryParameters;
+  readonly group: TraceGroup;
+  readonly groups: readonly TraceGroup[];
+}
+
+/** Whether the user has expanded the explanation. */
+export const isExplanationOpen = (): boolean => getOpenGroupId() !== undefined;
+const getOpenGroupId = (): string | undefined => currentLocation.value.parameters['why'];
+
+/** Explains the selected group, or else the first. Returns null if there is no group, or while loading. */
+export function useExplanation({ q, from, to }: SearchCriteria, groups: readonly TraceGroup[]): Explanation | null {
+  const group = groups.find(({ id }) => id === getOpenGroupId()) ?? groups[0];
+  useShortcuts(group === undefined ? {} : { why: () => toggleExplanation(group) });
+  const parameters = { q: ensureSpanCondition(q), from, to, ...group?.parameters };
+  const key = group === undefined ? '' : JSON.stringify(parameters);
+  const { value } = useRequest(
+    key,
+    async (signal) => {
+      if (group === undefined) return null;
+      const comparison = await fetchUntilConclusive(async () => {
+        const response = await getJson<Differences>('/api/v1/traces/differences', parameters, signal);
+        const differences = response.differences.filter(
+          (difference) => group.hasFailed !== true || isMoreCommonInside(difference, response),
+        );
+        return { ...response, differences };
+      });
+      return { key, found: comparison };
+    },
+    // Retry, because a busy node may return a larger sample later.
+    { isIncomplete: (result) => result !== null && isSampleTooSmall(result.found) },
+  );
+  return group === undefined || value?.key !== key ? null : { comparison: value.found, parameters, group, groups };
+}
+
+const toggleExplanation = ({ id }: TraceGroup): void =>
+  replaceParameters({ why: getOpenGroupId() === undefined ? id : null });
+
+/** Renders `55 calls of fleet GET → seats.example instead of 2`. */
+export function RepeatedCallsText({ service, operation, to, inside, outside }: RepeatedCalls) {
+  return (
+    <>
+      {pluralize(inside, 'call')} of{' '}
+      <bdi>
+        {service} {operation}
+        {to === undefined ? '' : ` → ${to}`}
+      </bdi>{' '}
+      instead of {outside === 0 ? 'none' : formatCount(outside)}
+    </>
+  );
+}
+
+/** This happens, for example, if every call of one customer is slow. */
+export const noBaselineMessage = 'Nearly all such calls are like these: there are no others to compare them with.';
+
+export function ExplanationSummary({ comparison, group }: Explanation) {
+  const best = pickBestDifference(comparison);
+  const text = group.name.charAt(0).toUpperCase() + group.name.slice(1);
+  const name =
+    group.id !== 'slow' ? (
+      text
+    ) : (
+      <button
+        class="bare"
+        title="Show the slowest 5 % of each operation"
+        onClick={() => replaceParameters({ q: comparison.query, order: 'longest' })}
+      >
+        {text}
+      </button>
+    );
+  const renderToggle = (label: string) => (
+    <button aria-expanded={isExplanationOpen()} onClick={() => toggleExplanation(group)}>
+      {label} <kbd aria-hidden="true">w</kbd>
+    </button>
+  );
+  if (isSampleTooSmall(comparison))
+    return (
+      <p class="sentence quiet">
+        {name} could not be compared yet. {renderToggle('look at each operation')}
+      </p>
+    );
+  // Too few traces in the group to say anything.
+  if (!hasEnoughToCompare(comparison))
+    return comparison.inside < minComparedTraces ? null : <p class="sentence quiet">{noBaselineMessage}</p>;
+  if (best === undefined)
+    return (
+      <p class="sentence quiet">
+        {name} have nothing in common that others lack. {renderToggle('look at each operation')}
+      </p>
+    );
+  return (
+    <p class="sentence">
+      {name} {isMoreCommonInside(best, comparison) ? 'more' : 'less'} often have{' '}
+      {best.calls === undefined ? null : <RepeatedCallsText {...best.calls} />}
+      {best.calls === undefined || best.condition === null ? null : ', and '}
+      {best.condition === null ? null : <code>{best.condition}</code>}: {best.inside} of {comparison.inside}, and{' '}
+      {best.outside} of {comparison.outside} others. {renderToggle('why')}
+    </p>
+  );
+}

@@ -1,0 +1,106 @@
+/** Downloads the search results as CSV or JSON. */
+import type { RankedTrace } from '../../../src/common/http-answers.ts';
+import { streamJsonLines } from '../../api.ts';
+import { toMs } from '../../format.ts';
+import { saveFile } from '../../shared/save-file.ts';
+import { parseColumns, sortTraces, isTraceLine, buildSearchParameters, type SearchCriteria } from './search.ts';
+import { type ListedSpan, rankSpans } from './span-list.ts';
+import { getRootDurationNs } from './trace-duration.ts';
+
+/** The node's maximum page size, also used as the limit on spans. */
+export const maxDownloadRows = 1_000;
+
+type FileFormat = 'csv' | 'json';
+
+export async function downloadList(criteria: SearchCriteria, format: FileFormat): Promise<void> {
+  const { isSpans = false } = criteria;
+  const text = isSpans
+    ? serializeSpans(await fetchSpans(criteria), format, criteria)
+    : serializeTraces(await fetchTraces(criteria), format, criteria);
+  const type = format === 'csv' ? 'text/csv' : 'application/json';
+  saveFile(`${isSpans ? 'spans' : 'traces'} ${new Date().toISOString().slice(0, 19)}.${format}`, type, [text]);
+}
+
+async function fetchTraces(criteria: SearchCriteria): Promise<readonly RankedTrace[]> {
+  const traces: RankedTrace[] = [];
+  const parameters = { ...buildSearchParameters(criteria), limit: maxDownloadRows };
+  for await (const line of streamJsonLines('/api/v1/traces', parameters, new AbortController().signal))
+    if (isTraceLine(line)) traces.push(line);
+  return sortTraces(traces, criteria.order);
+}
+
+/** Returns the top matching spans across all traces. */
+async function fetchSpans(criteria: SearchCriteria): Promise<readonly ListedSpan[]> {
+  const traces: RankedTrace[] = [];
+  const parameters = { ...buildSearchParameters(criteria), limit: maxDownloadRows, matching: maxDownloadRows };
+  const controller = new AbortController();
+  let spanCount = 0;
+  for await (const line of streamJsonLines('/api/v1/traces', parameters, controller.signal)) {
+    if (!isTraceLine(line)) break;
+    traces.push(line);
+    spanCount += line.matching?.length ?? 0;
+    if (spanCount < maxDownloadRows) continue;
+    const ranked = rankSpans(traces, criteria.order, true);
+    if (ranked.length < maxDownloadRows) continue;
+    controller.abort();
+    return ranked.slice(0, maxDownloadRows);
+  }
+  return rankSpans(traces, criteria.order, traces.length >= maxDownloadRows).slice(0, maxDownloadRows);
+}
+
+const serializeTraces = (traces: readonly RankedTrace[], format: FileFormat, criteria: SearchCriteria): string =>
+  format === 'csv' ? formatTracesCsv(traces, parseColumns(criteria)) : JSON.stringify(traces, null, 2);
+
+const serializeSpans = (spans: readonly ListedSpan[], format: FileFormat, criteria: SearchCriteria): string =>
+  format === 'csv'
+    ? formatSpansCsv(spans, parseColumns(criteria))
+    : JSON.stringify(
+        spans.map(({ trace: { traceId }, span }) => ({ traceId, ...span })),
+        null,
+        2,
+      );
+
+export function formatTracesCsv(traces: readonly RankedTrace[], columns: readonly string[]): string {
+  const header = ['start', 'service', 'operation', 'duration_ms', 'spans', 'errors', 'trace_id', ...columns];
+  const rows = traces.map((trace) => [
+    formatStartTime(trace),
+    trace.root?.service ?? '',
+    trace.root?.name ?? '',
+    getRootDurationNs(trace) / 1e6,
+    trace.spans,
+    trace.errors,
+    trace.traceId,
+    ...getColumnValues(trace, columns),
+  ]);
+  return formatCsv([header, ...rows]);
+}
+
+export function formatSpansCsv(spans: readonly ListedSpan[], columns: readonly string[]): string {
+  const header = ['start', 'service', 'operation', 'duration_ms', 'failed', 'span_id', 'trace_id', ...columns];
+  const rows = spans.map(({ trace: { traceId }, span }) => [
+    formatStartTime(span),
+    span.service,
+    span.name,
+    Number(span.durationNs) / 1e6,
+    String(span.failed),
+    span.spanId,
+    traceId,
+    ...getColumnValues(span, columns),
+  ]);
+  return formatCsv([header, ...rows]);
+}
+
+const formatStartTime = ({ startNs }: Pick<RankedTrace, 'startNs'>): string => new Date(toMs(startNs)).toISOString();
+
+const getColumnValues = ({ columns: values }: Pick<RankedTrace, 'columns'>, columns: readonly string[]): string[] =>
+  columns.map((name) => values?.[name]?.join(' ') ?? '');
+
+const formatCsv = (rows: readonly (readonly (string | number)[])[]): string =>
+  rows.map((row) => `${row.map(escapeCsvCell).join(',')}\r\n`).join('');
+
+/** Prevents CSV injection: spreadsheets would evaluate text that starts like a formula. */
+function escapeCsvCell(value: string | number): string {
+  if (typeof value === 'number') return String(value);
+  const text = /^[=+\-@\t\r]/.test(value) ? `'${value}` : value;
+  return /[",\r\n]/.test(text) ? `"${text.replaceAll('"', '""')}"` : text;
+}

@@ -1,0 +1,87 @@
+/**
+ * Compares traces within each operation, to find what an overall comparison misses. A customer who is slow on one
+ * operation accounts for few of all slow traces, which could be chance, but for many of that operation's slow traces.
+ */
+import { withinNs } from '../../../src/common/duration-quantile.ts';
+import { callsOf, errorsOf } from '../../../src/common/group-orders.ts';
+import type { CountedGroup, GroupsAnswer } from '../../../src/common/http-answers.ts';
+import {
+  findCauses,
+  minComparedTraces,
+  type Difference,
+  type Differences,
+  fetchUntilConclusive,
+} from './differences.ts';
+
+/** Differences within one operation that the overall comparison did not find. */
+export interface OperationDifferences extends Pick<Differences, 'inside' | 'outside'> {
+  readonly operation: string;
+  /** A query for the operation's spans. */
+  readonly query: string;
+  readonly differences: readonly Difference[];
+}
+
+export interface PerOperationResult {
+  readonly findings: readonly OperationDifferences[];
+  /** Number of operations compared so far. */
+  readonly comparedCount: number;
+}
+
+/** The requests to the node, which tests replace. */
+export interface ComparisonApi {
+  /** `query` selects one operation. */
+  readonly compare: (query: string) => Promise<Differences>;
+  readonly fetchOperations: () => Promise<Pick<GroupsAnswer, 'groups'>>;
+}
+
+/** The group of traces that is compared with the rest. */
+export type TraceGroupId = 'slow' | 'failed' | 'chosen' | 'found';
+
+/** Each operation needs a request that can take up to a second. */
+const maxOperations = 8;
+const maxCauses = 3;
+const slowShare = 1 / 20;
+
+/** Estimates how likely an operation is to yield a finding. Returns 0 if too few of its traces are in the group. */
+function scoreOperation(group: CountedGroup, groupId: TraceGroupId): number {
+  const groupSize = groupId === 'failed' ? errorsOf(group) : callsOf(group) * (groupId === 'slow' ? slowShare : 1);
+  if (groupSize < minComparedTraces) return 0;
+  // If only a few customers are slow, p99 is many times the median.
+  return groupId === 'slow' ? (withinNs(group.fineDurations, 0.99) ?? 0) / Math.max(1, group.p50Ns ?? 1) : groupSize;
+}
+
+/** `overall` is the comparison across all operations. `onProgress` is called after each operation. */
+export async function compareByOperation(
+  overall: Differences,
+  groupId: TraceGroupId,
+  { compare, fetchOperations }: ComparisonApi,
+  onProgress: (result: PerOperationResult) => void,
+): Promise<PerOperationResult> {
+  let result: PerOperationResult = { findings: [], comparedCount: 0 };
+  const { groups } = await fetchOperations();
+  // With a single operation, the overall comparison already covered it.
+  if (groups.length < 2) return result;
+  const reported = new Set(overall.differences.map(getDifferenceKey));
+  const candidates = groups
+    .filter((group) => scoreOperation(group, groupId) > 0)
+    .toSorted((a, b) => scoreOperation(b, groupId) - scoreOperation(a, groupId));
+  for (const { value: operation, query } of candidates.slice(0, maxOperations)) {
+    if (query === null) continue;
+    const { inside, outside, ...response } = await fetchUntilConclusive(() => compare(query));
+    const causes = findCauses({ inside, outside, ...response }).filter(
+      (cause) => !reported.has(getDifferenceKey(cause)),
+    );
+    const finding = { operation, query, inside, outside, differences: causes.slice(0, maxCauses) };
+    result = {
+      ...result,
+      findings: causes.length === 0 ? result.findings : [...result.findings, finding],
+      comparedCount: result.comparedCount + 1,
+    };
+    onProgress(result);
+  }
+  return result;
+}
+
+/** Identifies a difference regardless of its counts. */
+const getDifferenceKey = ({ condition, calls }: Difference): string =>
+  JSON.stringify([condition, calls?.service, calls?.operation, calls?.to]);

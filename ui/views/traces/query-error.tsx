@@ -1,0 +1,62 @@
+/** Shows a query syntax error: its position, the message, and suggested corrections. */
+import { useEffect, useRef } from 'preact/hooks';
+import { replaceParameters } from '../../router.ts';
+import type { ApiError } from '../../api.ts';
+import { suggestQueries } from '../../search-box/query-correction.ts';
+import { useShortcuts } from '../../shortcuts.ts';
+import { useRequest } from '../../shared/use-request.ts';
+import { InlineCodeText } from '../../shared/inline-code-text.tsx';
+
+export function QueryErrorMessage({ query, error }: { readonly query: string; readonly error: ApiError }) {
+  const { position, length, suggestion, message } = error;
+  const offset = position ?? 0;
+  const invalidText = query.slice(offset, offset + Math.max(1, length));
+  const { value: storedSuggestions, isLoading } = useRequest(query, () => suggestQueries(query));
+  // The node's suggestion is purely syntactic: it has not checked whether such a service or attribute exists.
+  const isBareWord = !/[:=]$/.test(query.slice(0, offset));
+  const isUnverified =
+    isBareWord && [`service:${invalidText}`, `*=${invalidText}`].some((guess) => suggestion?.includes(guess));
+  const isGuess = suggestion === null || isUnverified || suggestion.includes(`${invalidText}=`);
+  const corrected = isUnverified
+    ? (suggestion?.replace(`service:${invalidText}`, `*=${invalidText}`) ?? null)
+    : suggestion;
+  const verified = isGuess ? (storedSuggestions ?? []).filter((candidate) => candidate !== query) : [];
+  // The word could also be part of a longer text.
+  const guesses =
+    corrected === null
+      ? []
+      : [corrected, ...(isUnverified ? [corrected.replace(`*=${invalidText}`, `text:${invalidText}`)] : [])];
+  const corrections = verified.length > 0 ? verified : isGuess && isLoading ? [] : guesses;
+  const isEnterPending = useRef(false);
+  const acceptFirst = (): void => {
+    const [first] = corrections;
+    if (first !== undefined) replaceParameters({ q: first });
+    else isEnterPending.current = isLoading;
+  };
+  useEffect(() => {
+    if (isEnterPending.current) acceptFirst();
+  }, [isLoading]);
+  useShortcuts({ open: acceptFirst });
+  return (
+    <div class="mistake" role="alert">
+      <p class="query">
+        {query.slice(0, offset)}
+        <mark>{invalidText || ' '}</mark>
+        {query.slice(offset + Math.max(1, length))}
+      </p>
+      <p class="sentence">
+        <InlineCodeText text={message} />
+      </p>
+      {isUnverified && !isLoading && verified.length === 0 ? (
+        <p>In the last hour, no service or operation had this name. Its value in an attribute takes longer to find:</p>
+      ) : null}
+      {corrections.map((candidate, index) => (
+        <p key={candidate}>
+          <button onClick={() => replaceParameters({ q: candidate })}>
+            search for <code>{candidate}</code> {index === 0 ? <kbd aria-hidden="true">Enter</kbd> : null}
+          </button>
+        </p>
+      ))}
+    </div>
+  );
+}

@@ -1,0 +1,21 @@
+/** Determines whether a query is restricted to a single service. */
+
+const quotedPattern = /"(?:\\.|[^"\\])*"|'(?:\\.|[^'\\])*'/g;
+/** Matches only positive conditions, not `-service:cart`. Negated groups are removed beforehand. */
+const serviceConditionPattern = /(?<![^\s{(])service[:=](?<value>[^\s(){}]+)/g;
+
+/** Returns null if the query names no service or several, or only excludes services. */
+export function extractSingleService(query: string): string | null {
+  // Mask quoted strings, so that their content is not parsed as conditions.
+  const literals: string[] = [];
+  const masked = query.replaceAll(quotedPattern, (text) => `"${literals.push(text) - 1}"`);
+  // Ignore alternatives such as `(kind:server or root)`, which do not change the service.
+  const rest = masked.replaceAll(/\((?![^()]*service[:=])[^()]*\)/g, ' ').replaceAll(/!\{[^}]*\}/g, ' ');
+  if (/(?:^|\s)or\s|-\(/.test(rest)) return null;
+  const values = new Set(Array.from(rest.matchAll(serviceConditionPattern), ({ groups }) => groups?.['value'] ?? ''));
+  const [value = '', ...others] = values;
+  if (others.length > 0 || value === '' || /^\/|\*$/.test(value)) return null;
+  const [, literalIndex] = /^"(\d+)"$/.exec(value) ?? [];
+  if (literalIndex === undefined) return value;
+  return (literals[Number(literalIndex)] ?? '').slice(1, -1).replaceAll(/\\(["'\\])/g, '$1');
+}

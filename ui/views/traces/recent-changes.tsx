@@ -1,0 +1,96 @@
+/** Lists the changes detected in the last few hours, for all services or for one. Each links to the affected traces. */
+import { signal } from '@preact/signals';
+import { useEffect, useState } from 'preact/hooks';
+import { alternativeText, changeText } from '../../../src/common/change-text.ts';
+import type { Change, ChangesAnswer } from '../../../src/common/http-answers.ts';
+import { formatUrl } from '../../router.ts';
+import { getJson } from '../../api.ts';
+import { formatClock, toMs, type TimeZone } from '../../format.ts';
+import { useRequest } from '../../shared/use-request.ts';
+import { settings } from '../../settings.ts';
+
+/** The poll interval while the node is still scanning recent data. */
+const catchUpPollMs = 5_000;
+const idlePollMs = 60_000;
+/** A start time that is less certain than this is prefixed with "about". */
+const exactToleranceMs = 3 * 60_000;
+
+/** The changes most recently shown, so that the rest of the page can avoid repeating them. */
+export const reportedChanges = signal<readonly Change[]>([]);
+
+export function RecentChanges({ service = null }: { readonly service?: string | null }) {
+  const [pollIntervalMs, setPollIntervalMs] = useState(catchUpPollMs);
+  const fetchChanges = (abortSignal: AbortSignal): Promise<ChangesAnswer> =>
+    getJson<ChangesAnswer>('/api/v1/changes', {}, abortSignal);
+  const { value } = useRequest('changes', fetchChanges, { pollIntervalMs });
+  useEffect(() => {
+    setPollIntervalMs(value?.isReading === false ? idlePollMs : catchUpPollMs);
+    if (value !== null) reportedChanges.value = value.changes;
+  }, [value]);
+  if (value === null) return null;
+  const { zone } = settings.value;
+  const changes = value.changes.filter((change) => service === null || change.service === service);
+  const progress = service === null ? describeScanProgress(value, zone) : null;
+  if (changes.length === 0) return progress === null ? null : <p class="quiet appears">{progress}</p>;
+  return (
+    <>
+      <ul class="changed" aria-label="What changed in the last three hours">
+        {changes.map((change) => (
+          <li key={`${change.q} ${change.time.from}`} class={change.untilMs === null ? 'goes-on' : ''}>
+            <span>{formatChangePeriod(change, zone)}</span>
+            <span>
+              <a class="plain" href={formatUrl({ path: '/ui/', parameters: { q: change.q, ...change.time } })}>
+                <b>{change.service}</b>
+                {changeText(change).slice(change.service.length)}
+              </a>
+              <span class="more">{describeChangeContext(change)}</span>
+            </span>
+          </li>
+        ))}
+      </ul>
+      {value.share === 1 ? null : (
+        <p class="quiet">
+          This node looked for changes in {Number((100 * value.share).toPrecision(2))} % of the spans, and can have
+          missed some.
+        </p>
+      )}
+      {progress === null ? null : <p class="quiet appears">{progress}</p>}
+    </>
+  );
+}
+
+/** Returns `Affects shop GET /home, GET /cart. Could also be calls from cards (53 % of 400).` */
+export function describeChangeContext({ kind, service, operation, affects = [], alternatives = [] }: Change): string {
+  const affected = affects.filter((item) => item.service !== service || item.operation !== operation);
+  const roots = Array.from(
+    Map.groupBy(affected, (item) => item.service),
+    ([root, operations]) => `${root} ${operations.map((item) => item.operation).join(', ')}`,
+  );
+  const others = alternatives.map((item) => alternativeText(item, kind));
+  return [
+    roots.length === 0 ? '' : `Affects ${roots.join(' and ')}. `,
+    others.length === 0 ? '' : `Could also be ${others.join(' or ')}.`,
+  ].join('');
+}
+
+/**
+ * Returns a notice if the scan is behind, or null if it is current. A node scans only while it is polled, so stale
+ * results could otherwise be mistaken for current ones.
+ */
+export function describeScanProgress(
+  { isReading, looked }: ChangesAnswer,
+  zone: TimeZone,
+  nowMs = Date.now(),
+): string | null {
+  if (looked === null) return 'This node is reading the last three hours to see what changed.';
+  return isReading && nowMs - looked.toMs > exactToleranceMs
+    ? `This node is reading what came after ${formatClock(looked.toMs, zone)} to see what changed.`
+    : null;
+}
+
+/** Returns `since 12:57`, `since about 12:57` or `13:04 to 13:16, over`. */
+function formatChangePeriod({ sinceMs: [firstMs, lastMs], untilMs, time }: Change, zone: TimeZone): string {
+  // Use the same start as the linked search.
+  const start = `${lastMs - firstMs > exactToleranceMs ? 'about ' : ''}${formatClock(toMs(time.from), zone)}`;
+  return untilMs === null ? `since ${start}` : `${start} to ${formatClock(untilMs, zone)}, over`;
+}

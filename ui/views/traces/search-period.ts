@@ -1,0 +1,65 @@
+/** The period of a search: either a `last:1h` condition in its query (docs/search.md), or `from` and `to`. */
+import { toAlignedRelativeTime, defaultPreset } from '../../shared/period.ts';
+
+/** Matches a quoted string, a word or whitespace. */
+const tokenPattern = /"(?:\\.|[^"\\])*"|'(?:\\.|[^'\\])*'|[^\s"']+|\s+/g;
+
+/** Returns the value of the query's `last:` condition, such as `1h`, or null if it has none. */
+export function parseLastCondition(query: string): string | null {
+  const condition = (query.match(tokenPattern) ?? []).find((token) => /^last:\S/.test(token));
+  return condition === undefined ? null : condition.slice('last:'.length);
+}
+
+/** Replaces the query's `last:` condition, or removes it if `last` is null. */
+export function setLastCondition(query: string, last: string | null): string {
+  const tokens = query.match(tokenPattern) ?? [];
+  const isLast = (token: string | undefined): boolean => token?.startsWith('last:') === true;
+  // Also remove the whitespace that follows it.
+  const rest = tokens.filter((token, index) => !isLast(token) && !(isLast(tokens[index - 1]) && token.trim() === ''));
+  return `${rest.join('').trim()}${last === null ? '' : ` last:${last}`}`.trim();
+}
+
+const lacksSpanConditions = (query: string): boolean =>
+  (query.match(tokenPattern) ?? []).every((token) => /^(?:\s+|last:.*|trace[<>=].*)$/.test(token));
+
+/**
+ * Adds `root` to a query without span conditions, so that counting its spans counts traces. `root` can be combined with
+ * `last:` and `trace>2s`.
+ */
+export const ensureSpanCondition = (query: string): string =>
+  lacksSpanConditions(query) ? `root ${query}`.trim() : query;
+
+/** Whether the query counts at most one span per trace, because its first group requires the root. */
+export function countsTraces(query: string): boolean {
+  const [group = ''] = ensureSpanCondition(query).replace(/^\{/, '').split('}');
+  const tokens: readonly string[] = group.match(tokenPattern) ?? [];
+  return tokens.includes('root') && !tokens.includes('or');
+}
+
+interface QueryAndPeriod {
+  readonly q: string;
+  readonly from: string | null;
+  readonly to: string | null;
+}
+
+/** Lengths that the node also accepts in `from`. */
+const relativeLengthPattern = /^[1-9]\d{0,5}[smhdw]$/;
+
+/** The node's `to` is inclusive, so a span on the boundary of two ranges would otherwise be counted in both. */
+const toInclusiveEnd = (to: string | null): string | null =>
+  to !== null && /^[1-9]\d*$/.test(to) ? String(BigInt(to) - 1n) : to;
+
+/** Returns the parameters for the list. `last:6h` starts on a whole minute: see `toAlignedRelativeTime`. */
+export function getListPeriod({ q, from, to }: QueryAndPeriod): QueryAndPeriod {
+  const last = parseLastCondition(q);
+  if (last === null || !relativeLengthPattern.test(last) || from !== null || to !== null)
+    return { q, from, to: toInclusiveEnd(to) };
+  return { q: setLastCondition(q, null), from: toAlignedRelativeTime(last), to };
+}
+
+/** Returns the parameters for the chart, which defaults to the last hour. */
+export function getChartPeriod(parameters: QueryAndPeriod): QueryAndPeriod {
+  const { q, from, to } = parameters;
+  const isUnbounded = from === null && to === null && parseLastCondition(q) === null;
+  return isUnbounded ? { ...parameters, from: toAlignedRelativeTime(defaultPreset) } : getListPeriod(parameters);
+}

@@ -1,0 +1,59 @@
+/**
+ * Flags the listed traces that are slow for their operation. Other traces get no annotation, so that these stand out.
+ */
+import { shorterThan } from '../../../src/common/duration-quantile.ts';
+import type { FoundTrace } from '../../../src/common/http-answers.ts';
+import { toMs, toNs } from '../../format.ts';
+import { formatSlowness, fetchBaselines } from '../../shared/latency-baseline.ts';
+import { useRequest } from '../../shared/use-request.ts';
+import type { SearchState } from './search.ts';
+
+const slowQuantile = 0.95;
+const halfHourMs = 1_800_000;
+/** A list of rare traces can span many hours, and each half hour needs a request. */
+const maxBaselineRequests = 12;
+/** Keeps the query within the length limit. */
+const maxOperations = 20;
+
+/** Maps trace IDs to descriptions such as `slower than 98 % of 4,987 such calls in that hour`. */
+export function useSlowTraces(search: SearchState | null): ReadonlyMap<string, string> {
+  // Wait for each page of the list to complete, and then request the baselines once.
+  const { traces = [], end = null, requestedAtMs = 0 } = search ?? {};
+  const { value } = useRequest(end === null ? '' : `${requestedAtMs} ${end.next}`, (signal) =>
+    findSlowTraces(end === null ? [] : traces, signal),
+  );
+  return value ?? new Map<string, string>();
+}
+
+export async function findSlowTraces(
+  traces: readonly FoundTrace[],
+  signal: AbortSignal,
+  loadBaselines = fetchBaselines,
+): Promise<ReadonlyMap<string, string>> {
+  const descriptions = new Map<string, string>();
+  const byHalfHour = Map.groupBy(traces, ({ startNs }) => Math.round(toMs(startNs) / halfHourMs));
+  for (const [halfHour, bucket] of [...byHalfHour].slice(0, maxBaselineRequests)) {
+    const roots = new Map(
+      bucket.flatMap(({ root }) => (root === null ? [] : [[getOperationKey(root), root] as const])),
+    );
+    if (roots.size === 0) continue;
+    const baselines = await loadBaselines(
+      [...roots.values()].slice(0, maxOperations),
+      BigInt(toNs(halfHour * halfHourMs)),
+      signal,
+    );
+    const byOperation = Map.groupBy(baselines, getOperationKey);
+    for (const { traceId, root } of bucket) {
+      const [baseline, ...others] = root === null ? [] : (byOperation.get(getOperationKey(root)) ?? []);
+      // The list lacks the root's kind and address, so skip operations with several baselines.
+      if (baseline === undefined || others.length > 0 || root?.durationNs === undefined) continue;
+      const durationNs = Number(root.durationNs);
+      if (shorterThan(baseline.fineDurations, durationNs) >= slowQuantile * baseline.calls)
+        descriptions.set(traceId, formatSlowness(baseline, durationNs));
+    }
+  }
+  return descriptions;
+}
+
+const getOperationKey = ({ service, name }: { readonly service: string; readonly name: string }): string =>
+  `${service}\0${name}`;

@@ -1,0 +1,43 @@
+/** Lists the matching spans of a search individually, instead of their traces. */
+import type { MatchingSpan, RankedTrace } from '../../../src/common/http-answers.ts';
+import { formatUrl } from '../../router.ts';
+import { isCappedList, type TraceOrder, type SearchState } from './search.ts';
+
+export interface ListedSpan {
+  readonly trace: RankedTrace;
+  readonly span: MatchingSpan;
+}
+
+/** Spans with a higher rank come first. */
+const rankByOrder: Readonly<Record<TraceOrder, (span: MatchingSpan) => bigint>> = {
+  newest: ({ startNs }) => BigInt(startNs),
+  oldest: ({ startNs }) => -BigInt(startNs),
+  longest: ({ durationNs }) => BigInt(durationNs),
+};
+
+/**
+ * Traces arrive ordered by their top span. If more can follow, spans that rank below the last trace's top span are held
+ * back, because spans of later traces could precede them.
+ */
+export function rankSpans(traces: readonly RankedTrace[], order: TraceOrder, hasMore: boolean): ListedSpan[] {
+  const spansByTrace = traces.map((trace) =>
+    (trace.matching ?? []).map((span) => ({ trace, span, rank: rankByOrder[order](span) })),
+  );
+  const topRanks = spansByTrace.flatMap(([first]) => (first === undefined ? [] : [first.rank]));
+  const cutoff = topRanks.reduce<bigint | null>((low, rank) => (low === null || rank < low ? rank : low), null);
+  return spansByTrace
+    .flat()
+    .filter(({ rank }) => !hasMore || cutoff === null || rank >= cutoff)
+    .sort((a, b) => (a.rank > b.rank ? -1 : a.rank < b.rank ? 1 : 0));
+}
+
+export const getListedSpans = ({ traces, end, criteria: { order } }: SearchState): ListedSpan[] =>
+  rankSpans(traces, order, order === 'newest' ? end?.next !== null : isCappedList(order, traces));
+
+/** Returns a link to the trace, with the span selected. */
+export const buildSpanLink = ({ trace: { traceId }, span: { spanId } }: ListedSpan): string =>
+  formatUrl({ path: `/ui/trace/${traceId}`, parameters: { span: spanId } });
+
+/** Counts the traces that have more matching spans than were returned. */
+export const countTruncatedTraces = (traces: readonly RankedTrace[]): number =>
+  traces.filter(({ matches = 0, matching = [] }) => matches > matching.length).length;
