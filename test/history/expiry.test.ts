@@ -1,12 +1,12 @@
-/** What retention by age excuses, and what it does not. */
+/** Tests which missing spans the history checker accepts as expired by retention. */
 import { expect, test } from 'vitest';
 import { giveBackExpired } from '../support/expiry.ts';
 import { checkHistory, HistoryRecorder } from '../support/history.ts';
 
-const ageMs = 10_000;
+const retentionMs = 10_000;
 
-/** `old` is sent at 0 s and `young` at 5 s; read at 12 s. */
-function verdict(elements: readonly string[], expired: boolean): ReturnType<typeof checkHistory> {
+/** Adds `old` at 0 s and `young` at 5 s, and checks a read at 12 s that returns `elements`. */
+function checkRead(elements: readonly string[], expired: boolean): ReturnType<typeof checkHistory> {
   let nowMs = 0;
   const recorder = new HistoryRecorder(() => nowMs);
   for (const [element, sentMs] of [
@@ -18,30 +18,30 @@ function verdict(elements: readonly string[], expired: boolean): ReturnType<type
   }
   nowMs = 12_000;
   recorder.read('reader', 't', 'linearizable').returned(elements, expired);
-  return checkHistory(giveBackExpired(recorder.history(), ageMs));
+  return checkHistory(giveBackExpired(recorder.history(), retentionMs));
 }
 
-test('an answer that says so may lack what is too old', () => {
-  expect(verdict(['young'], true)).toMatchObject({ ok: true });
-  expect(verdict(['old', 'young'], true)).toMatchObject({ ok: true });
+test('accepts a read that is marked as expired and omits only spans older than the retention period', () => {
+  expect(checkRead(['young'], true)).toMatchObject({ ok: true });
+  expect(checkRead(['old', 'young'], true)).toMatchObject({ ok: true });
 });
 
-test('an answer that says nothing may lack nothing, and none may lack what is young', () => {
-  expect(verdict(['young'], false)).toMatchObject({ ok: false, fault: 'lost ack' });
-  expect(verdict(['old'], true)).toMatchObject({ ok: false, fault: 'lost ack' });
-  expect(verdict([], false)).toMatchObject({ ok: false, fault: 'lost ack' });
+test('reports a lost ack if an unmarked read omits an old span, or any read omits a recent span', () => {
+  expect(checkRead(['young'], false)).toMatchObject({ ok: false, fault: 'lost ack' });
+  expect(checkRead(['old'], true)).toMatchObject({ ok: false, fault: 'lost ack' });
+  expect(checkRead([], false)).toMatchObject({ ok: false, fault: 'lost ack' });
 });
 
-test('a trace of which all is too old may be unknown', () => {
+test('accepts an empty read if every span of the trace has expired', () => {
   let nowMs = 0;
   const recorder = new HistoryRecorder(() => nowMs);
   recorder.add('writer', 't', 'old').end('ok');
-  nowMs = ageMs + 1;
+  nowMs = retentionMs + 1;
   recorder.read('reader', 't', 'linearizable').returned([]);
-  expect(checkHistory(giveBackExpired(recorder.history(), ageMs))).toMatchObject({ ok: true });
+  expect(checkHistory(giveBackExpired(recorder.history(), retentionMs))).toMatchObject({ ok: true });
 });
 
-test('of a span that was sent twice the export that was acknowledged last counts', () => {
+test('measures the age of a resent span from its last acknowledged export', () => {
   let nowMs = 0;
   const recorder = new HistoryRecorder(() => nowMs);
   recorder.add('writer', 't', 'twice').end('unknown');
@@ -49,5 +49,8 @@ test('of a span that was sent twice the export that was acknowledged last counts
   recorder.add('writer', 't', 'twice').end('ok');
   nowMs = 12_000;
   recorder.read('reader', 't', 'linearizable').returned([], true);
-  expect(checkHistory(giveBackExpired(recorder.history(), ageMs))).toMatchObject({ ok: false, fault: 'lost ack' });
+  expect(checkHistory(giveBackExpired(recorder.history(), retentionMs))).toMatchObject({
+    ok: false,
+    fault: 'lost ack',
+  });
 });

@@ -2,7 +2,7 @@ import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { assertLinearizable, checkHistory, HistoryRecorder } from '../support/history.ts';
 import type { AddOutcome, History, HistoryOperation, ReadConsistency } from '../support/history.ts';
-import { linearizableByBruteForce } from './brute-force.ts';
+import { isLinearizableByBruteForce } from './brute-force.ts';
 
 const add = (element: string, start: number, end: number, outcome: AddOutcome = 'ok'): HistoryOperation => ({
   kind: 'add',
@@ -31,34 +31,38 @@ const read = (
   startMs: start,
   endMs: end,
 });
-const fault = (...history: HistoryOperation[]): string => {
+const findAnomaly = (...history: HistoryOperation[]): string => {
   const verdict = checkHistory(history);
   return verdict.ok ? 'none' : verdict.fault;
 };
 
-describe('linearizability check: histories a correct store can show', () => {
-  it('an ack, then reads that hold it', () => {
-    expect(fault(add('a', 1, 2), read('a', 3, 4), add('b', 3, 6), read('a', 5, 7), read('ab', 8, 9))).toBe('none');
+describe('linearizability checker: valid histories', () => {
+  it('accepts reads that return an acknowledged add', () => {
+    expect(findAnomaly(add('a', 1, 2), read('a', 3, 4), add('b', 3, 6), read('a', 5, 7), read('ab', 8, 9))).toBe(
+      'none',
+    );
   });
-  it('a read that overlaps an add returns it or does not, and later ones go on from there', () => {
-    expect(fault(add('a', 1, 10), read('', 2, 3), read('a', 4, 5), read('a', 6, 7))).toBe('none');
+  it('accepts either result from a read that overlaps an add, if later reads are consistent with it', () => {
+    expect(findAnomaly(add('a', 1, 10), read('', 2, 3), read('a', 4, 5), read('a', 6, 7))).toBe('none');
   });
-  it('an unknown add is seen long after its client gave up', () => {
-    expect(fault(add('a', 1, 2, 'unknown'), read('', 5, 6), read('a', 7, 8), read('a', 9, 10))).toBe('none');
+  it('accepts an add with an unknown outcome that becomes visible after its client gave up', () => {
+    expect(findAnomaly(add('a', 1, 2, 'unknown'), read('', 5, 6), read('a', 7, 8), read('a', 9, 10))).toBe('none');
   });
-  it('an unknown add is never seen', () => {
-    expect(fault(add('a', 1, 2, 'unknown'), add('b', 3, 4), read('b', 5, 6))).toBe('none');
+  it('accepts an add with an unknown outcome that never becomes visible', () => {
+    expect(findAnomaly(add('a', 1, 2, 'unknown'), add('b', 3, 4), read('b', 5, 6))).toBe('none');
   });
-  it('an unknown add that was sent again and acked may have happened at the first try', () => {
-    expect(fault(add('a', 1, 2, 'unknown'), read('a', 3, 4), add('a', 5, 6), read('a', 7, 8))).toBe('none');
+  it('accepts a retried add that took effect on the first attempt', () => {
+    expect(findAnomaly(add('a', 1, 2, 'unknown'), read('a', 3, 4), add('a', 5, 6), read('a', 7, 8))).toBe('none');
   });
-  it('a stale read lacks what was acked before it, and even what an earlier read showed', () => {
-    expect(fault(add('a', 1, 2), read('a', 3, 4), read('', 5, 6, 'stale'), read('a', 7, 8, 'stale'))).toBe('none');
+  it('accepts a stale read that omits an acknowledged add, even one that an earlier read returned', () => {
+    expect(findAnomaly(add('a', 1, 2), read('a', 3, 4), read('', 5, 6, 'stale'), read('a', 7, 8, 'stale'))).toBe(
+      'none',
+    );
   });
 });
 
-describe('linearizability check: histories it must refuse', () => {
-  it('stale read: a linearizable read after the ack does not hold it, another does', () => {
+describe('linearizability checker: anomalies', () => {
+  it('stale read: a linearizable read omits an acknowledged add that a later read returns', () => {
     const verdict = checkHistory([add('a', 1, 2), read('', 3, 4), read('a', 5, 6)]);
     if (verdict.ok) throw new Error('the stale read passed');
     expect(verdict.fault).toBe('stale read');
@@ -67,84 +71,88 @@ describe('linearizability check: histories it must refuse', () => {
     expect(verdict.explanation).toContain('lacks a, acked to writer of a [1.0 to 2.0 ms]');
     expect(verdict.operations).toHaveLength(3);
   });
-  it('lost ack: no read after the ack ever holds it', () => {
-    expect(fault(add('a', 1, 2), read('', 3, 4))).toBe('lost ack');
-    expect(fault(add('a', 1, 2), add('b', 1, 2), read('b', 3, 4))).toBe('lost ack');
+  it('lost ack: no read returns an acknowledged add', () => {
+    expect(findAnomaly(add('a', 1, 2), read('', 3, 4))).toBe('lost ack');
+    expect(findAnomaly(add('a', 1, 2), add('b', 1, 2), read('b', 3, 4))).toBe('lost ack');
   });
-  it('read went backwards: a span of unknown outcome was shown and then was gone', () => {
-    expect(fault(add('a', 1, 2, 'unknown'), read('a', 3, 4), read('', 5, 6))).toBe('read went backwards');
-    expect(fault(add('a', 1, 9, 'unknown'), read('a', 3, 4, 'stale'), read('', 5, 6))).toBe('read went backwards');
+  it('read went backwards: a span with an unknown outcome is returned and then disappears', () => {
+    expect(findAnomaly(add('a', 1, 2, 'unknown'), read('a', 3, 4), read('', 5, 6))).toBe('read went backwards');
+    expect(findAnomaly(add('a', 1, 9, 'unknown'), read('a', 3, 4, 'stale'), read('', 5, 6))).toBe(
+      'read went backwards',
+    );
   });
-  it('long fork: two readers saw two concurrent adds in opposite orders', () => {
-    expect(fault(add('a', 1, 9), add('b', 1, 9), read('a', 2, 8), read('b', 2, 8))).toBe('long fork');
-    expect(fault(add('a', 1, 9), add('b', 1, 9), read('a', 2, 8, 'stale'), read('b', 2, 8))).toBe('long fork');
+  it('long fork: two readers observe two concurrent adds in opposite orders', () => {
+    expect(findAnomaly(add('a', 1, 9), add('b', 1, 9), read('a', 2, 8), read('b', 2, 8))).toBe('long fork');
+    expect(findAnomaly(add('a', 1, 9), add('b', 1, 9), read('a', 2, 8, 'stale'), read('b', 2, 8))).toBe('long fork');
   });
-  it('phantom: a read holds what nobody sent', () => {
-    expect(fault(add('a', 1, 2), read('ax', 3, 4))).toBe('phantom');
+  it('phantom: a read returns a span that was never sent', () => {
+    expect(findAnomaly(add('a', 1, 2), read('ax', 3, 4))).toBe('phantom');
   });
-  it('refused yet visible: a span whose every sender was told it is certainly not stored', () => {
-    expect(fault(add('a', 1, 2, 'fail'), read('a', 3, 4))).toBe('refused yet visible');
-    expect(fault(add('a', 1, 2, 'fail'), read('', 3, 4), add('a', 5, 6), read('a', 7, 8))).toBe('none');
+  it('refused yet visible: a read returns a span whose every export definitely failed', () => {
+    expect(findAnomaly(add('a', 1, 2, 'fail'), read('a', 3, 4))).toBe('refused yet visible');
+    expect(findAnomaly(add('a', 1, 2, 'fail'), read('', 3, 4), add('a', 5, 6), read('a', 7, 8))).toBe('none');
   });
-  it('read from the future: even a stale read cannot hold what is sent later', () => {
-    expect(fault(read('a', 1, 2), add('a', 3, 4))).toBe('read from the future');
-    expect(fault(read('a', 1, 2, 'stale'), add('a', 3, 4))).toBe('read from the future');
+  it('read from the future: a read, even a stale one, returns a span that is sent later', () => {
+    expect(findAnomaly(read('a', 1, 2), add('a', 3, 4))).toBe('read from the future');
+    expect(findAnomaly(read('a', 1, 2, 'stale'), add('a', 3, 4))).toBe('read from the future');
   });
-  it('acks out of order: a state, even a stale one, holds the later ack without the earlier', () => {
-    expect(fault(add('a', 1, 2), add('b', 3, 4), read('b', 3, 9, 'stale'), read('ab', 5, 9))).toBe('acks out of order');
+  it('acks out of order: a read, even a stale one, returns a later acknowledged add without the earlier one', () => {
+    expect(findAnomaly(add('a', 1, 2), add('b', 3, 4), read('b', 3, 9, 'stale'), read('ab', 5, 9))).toBe(
+      'acks out of order',
+    );
   });
-  it('duplicate: one read returns one span twice', () => {
-    expect(fault(add('a', 1, 2), read('aa', 3, 4))).toBe('duplicate');
+  it('duplicate: a read returns the same span twice', () => {
+    expect(findAnomaly(add('a', 1, 2), read('aa', 3, 4))).toBe('duplicate');
   });
-  it('one bad trace among many is found and named', () => {
-    const elsewhere = [add('a', 1, 2), read('a', 3, 4)].map((operation) => ({ ...operation, trace: 'other' }));
-    expect(() => assertLinearizable([...elsewhere, add('a', 1, 2), read('', 3, 4)])).toThrow(/^trace t: lost ack: /);
+  it('names the trace that has the anomaly', () => {
+    const otherTrace = [add('a', 1, 2), read('a', 3, 4)].map((operation) => ({ ...operation, trace: 'other' }));
+    expect(() => assertLinearizable([...otherTrace, add('a', 1, 2), read('', 3, 4)])).toThrow(/^trace t: lost ack: /);
   });
 });
 
-/** Small random histories of one trace; `noise` lets reads return anything at all. */
-const smallHistory: fc.Arbitrary<History> = fc.boolean().chain((noise) => {
-  const when = fc.tuple(fc.integer({ min: 0, max: 12 }), fc.integer({ min: 1, max: 8 }));
+/** Small random histories of one trace. If `hasRandomReads` is set, reads return arbitrary elements. */
+const smallHistory: fc.Arbitrary<History> = fc.boolean().chain((hasRandomReads) => {
+  const interval = fc.tuple(fc.integer({ min: 0, max: 12 }), fc.integer({ min: 1, max: 8 }));
   const element = fc.constantFrom('a', 'b', 'c');
   const outcome = fc.constantFrom<AddOutcome>('ok', 'ok', 'ok', 'unknown', 'fail');
-  const adds = fc.array(fc.tuple(element, when, outcome), { minLength: 1, maxLength: 4 });
+  const adds = fc.array(fc.tuple(element, interval, outcome), { minLength: 1, maxLength: 4 });
   const consistency = fc.constantFrom<ReadConsistency>('linearizable', 'linearizable', 'stale');
   const reads = fc.array(
-    fc.tuple(when, consistency, fc.double({ min: 0, max: 1, noNaN: true }), fc.subarray(['a', 'b', 'c'])),
+    fc.tuple(interval, consistency, fc.double({ min: 0, max: 1, noNaN: true }), fc.subarray(['a', 'b', 'c'])),
     { maxLength: 4 },
   );
-  return fc.tuple(adds, reads).map(([added, readings]) => {
-    const operations = added.map(([name, [start, length], result]) => add(name, start, start + length, result));
-    // The honest answer: every add takes effect at its start, every read at a random instant of its own.
-    for (const [[start, length], kind, instant, anything] of readings) {
-      const at = start + instant * length;
-      const honest = new Set(
-        operations.flatMap((o) => (o.kind === 'add' && o.outcome !== 'fail' && o.start <= at ? [o.element] : [])),
+  return fc.tuple(adds, reads).map(([addSpecs, readSpecs]) => {
+    const operations = addSpecs.map(([name, [start, length], result]) => add(name, start, start + length, result));
+    // The correct result if every add takes effect at its start, and every read at a random instant in its interval.
+    for (const [[start, length], kind, instant, randomElements] of readSpecs) {
+      const readTime = start + instant * length;
+      const visible = new Set(
+        operations.flatMap((o) => (o.kind === 'add' && o.outcome !== 'fail' && o.start <= readTime ? [o.element] : [])),
       );
-      operations.push(read((noise ? anything : [...honest]).join(''), start, start + length, kind));
+      operations.push(read((hasRandomReads ? randomElements : [...visible]).join(''), start, start + length, kind));
     }
     return operations;
   });
 });
 
-describe('linearizability check against brute force', () => {
-  it('agrees on random small histories, of which a good share is legal and a good share is not', () => {
-    const seen = { legal: 0, illegal: 0 };
+describe('linearizability checker compared with brute force', () => {
+  it('agrees on small random histories, both valid and invalid', () => {
+    const verdictCounts = { legal: 0, illegal: 0 };
     fc.assert(
       fc.property(smallHistory, (history) => {
-        const expected = linearizableByBruteForce(history);
-        seen[expected ? 'legal' : 'illegal'] += 1;
+        const expected = isLinearizableByBruteForce(history);
+        verdictCounts[expected ? 'legal' : 'illegal'] += 1;
         expect(checkHistory(history).ok).toBe(expected);
       }),
       { numRuns: 5_000 },
     );
-    expect(seen.legal).toBeGreaterThan(1_000);
-    expect(seen.illegal).toBeGreaterThan(1_000);
+    expect(verdictCounts.legal).toBeGreaterThan(1_000);
+    expect(verdictCounts.illegal).toBeGreaterThan(1_000);
   });
 });
 
-describe('recorder', () => {
-  it('orders events that share one instant of the clock, and leaves open what was never answered', () => {
+describe('history recorder', () => {
+  it('orders events that have the same timestamp, and treats an add without a response as unknown', () => {
     const recorder = new HistoryRecorder(() => 7);
     const acked = recorder.add('w', 't', 'a');
     acked.end('ok');
@@ -159,7 +167,7 @@ describe('recorder', () => {
     recorder.read('r', 't', 'linearizable').returned(['c']);
     expect(() => assertLinearizable(recorder.history())).toThrow(/lacks a/);
   });
-  it('keeps 200,000 operations over 20,000 traces and checks them', () => {
+  it('records and checks 200,000 operations on 20,000 traces', () => {
     const recorder = new HistoryRecorder(() => 0);
     for (let round = 0; round < 5; round += 1) {
       for (let trace = 0; trace < 20_000; trace += 1) {

@@ -3,38 +3,40 @@ import { beforeAll, describe, expect, it } from 'vitest';
 import { OtlpWorkload, smallExport } from '../support/otlp-workload.ts';
 import { SeededRandom } from '../support/seeded-random.ts';
 
-/** Fields of one protobuf message in order, read independently of the writer under test. */
+/** A field of a protobuf message, decoded independently of the writer under test. */
 interface Field {
   readonly number: number;
   readonly value: Buffer | bigint;
 }
-function fields(message: Buffer): Field[] {
-  const out: Field[] = [];
-  let at = 0;
-  const varint = (): bigint => {
+function parseFields(message: Buffer): Field[] {
+  const fields: Field[] = [];
+  let offset = 0;
+  const readVarint = (): bigint => {
     for (let value = 0n, shift = 0n; ; shift += 7n) {
-      const byte = message.readUInt8(at);
-      at += 1;
+      const byte = message.readUInt8(offset);
+      offset += 1;
       value |= BigInt(byte & 127) << shift;
       if (byte < 128) return value;
     }
   };
-  const take = (length: number): Buffer => {
-    if (at + length > message.length) throw new Error('a field is cut off');
-    at += length;
-    return message.subarray(at - length, at);
+  const readBytes = (length: number): Buffer => {
+    if (offset + length > message.length) throw new Error('a field is cut off');
+    offset += length;
+    return message.subarray(offset - length, offset);
   };
-  while (at < message.length) {
-    const tag = Number(varint());
+  while (offset < message.length) {
+    const tag = Number(readVarint());
     const type = tag % 8;
     if (type !== 0 && type !== 1 && type !== 2 && type !== 5) throw new Error(`wire type ${type}`);
-    const value = type === 0 ? varint() : take(type === 1 ? 8 : type === 5 ? 4 : Number(varint()));
-    out.push({ number: Math.floor(tag / 8), value });
+    const value = type === 0 ? readVarint() : readBytes(type === 1 ? 8 : type === 5 ? 4 : Number(readVarint()));
+    fields.push({ number: Math.floor(tag / 8), value });
   }
-  return out;
+  return fields;
 }
-const children = (message: Buffer, number: number): Buffer[] =>
-  fields(message).flatMap((field) => (field.number === number && Buffer.isBuffer(field.value) ? [field.value] : []));
+const getChildren = (message: Buffer, number: number): Buffer[] =>
+  parseFields(message).flatMap((field) =>
+    field.number === number && Buffer.isBuffer(field.value) ? [field.value] : [],
+  );
 
 interface Span {
   readonly traceId: string;
@@ -45,25 +47,25 @@ interface Span {
   readonly attributes: number;
   readonly service: string;
 }
-function spansOf(body: Buffer): Span[] {
-  return children(body, 1).flatMap((resourceSpans) => {
-    const resource = children(resourceSpans, 1).at(0) ?? Buffer.alloc(0);
-    const name = children(resource, 1).find((pair) => pair.includes('service.name'));
+function parseSpans(body: Buffer): Span[] {
+  return getChildren(body, 1).flatMap((resourceSpans) => {
+    const resource = getChildren(resourceSpans, 1).at(0) ?? Buffer.alloc(0);
+    const name = getChildren(resource, 1).find((pair) => pair.includes('service.name'));
     const service =
-      children(children(name ?? Buffer.alloc(0), 2).at(0) ?? Buffer.alloc(0), 1)
+      getChildren(getChildren(name ?? Buffer.alloc(0), 2).at(0) ?? Buffer.alloc(0), 1)
         .at(0)
         ?.toString() ?? '';
-    const spans = children(resourceSpans, 2).flatMap((scopeSpans) => children(scopeSpans, 2));
+    const spans = getChildren(resourceSpans, 2).flatMap((scopeSpans) => getChildren(scopeSpans, 2));
     return spans.map((span) => {
-      const hex = (number: number): string | undefined => children(span, number).at(0)?.toString('hex');
-      const time = (number: number): bigint => children(span, number).at(0)?.readBigUInt64LE() ?? 0n;
+      const readHex = (number: number): string | undefined => getChildren(span, number).at(0)?.toString('hex');
+      const readTime = (number: number): bigint => getChildren(span, number).at(0)?.readBigUInt64LE() ?? 0n;
       return {
-        traceId: hex(1) ?? '',
-        id: hex(2) ?? '',
-        parent: hex(4),
-        startNs: time(7),
-        endNs: time(8),
-        attributes: children(span, 9).length,
+        traceId: readHex(1) ?? '',
+        id: readHex(2) ?? '',
+        parent: readHex(4),
+        startNs: readTime(7),
+        endNs: readTime(8),
+        attributes: getChildren(span, 9).length,
         service,
       };
     });
@@ -76,10 +78,10 @@ describe('OTLP workload', () => {
   let spans: Span[];
   beforeAll(() => {
     workload = new OtlpWorkload(options);
-    spans = Array.from({ length: options.batches }, (_, batch) => spansOf(workload.body(batch))).flat();
+    spans = Array.from({ length: options.batches }, (_, batch) => parseSpans(workload.body(batch))).flat();
   });
 
-  it('batches of 512 well-formed spans of about 283 bytes with 7 to 12 attributes, of 10 services', () => {
+  it('generates batches of 512 well-formed spans from 10 services, each about 283 bytes with 7 to 12 attributes', () => {
     expect(spans).toHaveLength(24 * 512);
     expect(new Set(spans.map((span) => span.id)).size).toBe(24 * 512);
     expect(Math.min(...spans.map((span) => span.attributes))).toBe(7);
@@ -90,7 +92,7 @@ describe('OTLP workload', () => {
     expect(workload.averageBytes / 512).toBeLessThan(296);
   });
 
-  it('traces of 5 to 50 spans, whole, with their parents, scattered over several batches', () => {
+  it('generates complete traces of 5 to 50 spans, spread over several batches', () => {
     const traces = Map.groupBy(spans, (span) => span.traceId);
     const sizes = [...traces.values()].map((trace) => trace.length);
     expect(Math.min(...sizes)).toBeGreaterThanOrEqual(5);
@@ -102,14 +104,14 @@ describe('OTLP workload', () => {
     }
     const perBatch = Array.from(
       { length: 12 },
-      (_, batch) => new Set(spansOf(workload.body(batch)).map((span) => span.traceId)).size,
+      (_, batch) => new Set(parseSpans(workload.body(batch)).map((span) => span.traceId)).size,
     );
     const average = perBatch.reduce((sum, n) => sum + n, 0) / perBatch.length;
     expect(average).toBeGreaterThan(70);
     expect(average).toBeLessThan(150);
   });
 
-  it('compresses as real spans do: between four and five and a half times', () => {
+  it('compresses by a factor of 4 to 5.5, like real spans', () => {
     const level = { params: { [constants.ZSTD_c_compressionLevel]: 1 } };
     const body = workload.body(5);
     const ratio = body.length / zstdCompressSync(body, level).length;
@@ -117,47 +119,47 @@ describe('OTLP workload', () => {
     expect(ratio).toBeLessThan(5.5);
   });
 
-  it('the same seed gives the same bytes', () => {
-    const again = new OtlpWorkload(options);
-    expect(again.body(3).equals(workload.body(3))).toBe(true);
-    expect(again.body(77).equals(workload.body(77))).toBe(true);
+  it('generates the same bytes from the same seed', () => {
+    const secondWorkload = new OtlpWorkload(options);
+    expect(secondWorkload.body(3).equals(workload.body(3))).toBe(true);
+    expect(secondWorkload.body(77).equals(workload.body(77))).toBe(true);
   });
 
-  it('a later round has the same shape with other ids and later times, links and parents moved along', () => {
-    const first = spansOf(workload.body(2));
-    const later = spansOf(workload.body(2 + 24 * 3));
+  it('repeats the same structure in later rounds, with new IDs and later timestamps', () => {
+    const first = parseSpans(workload.body(2));
+    const later = parseSpans(workload.body(2 + 24 * 3));
     const ids = new Set(spans.map((span) => span.id));
     const traceIds = new Set(spans.map((span) => span.traceId));
     expect(later).toHaveLength(512);
     later.forEach((span, n) => {
-      const before = first[n];
+      const original = first[n];
       expect(ids.has(span.id) || traceIds.has(span.traceId)).toBe(false);
-      expect(span.parent === undefined).toBe(before?.parent === undefined);
-      expect(span.startNs - (before?.startNs ?? 0n)).toBe(BigInt(Math.round(((24 * 512) / 20) * 3)) * 1_000_000n);
+      expect(span.parent === undefined).toBe(original?.parent === undefined);
+      expect(span.startNs - (original?.startNs ?? 0n)).toBe(BigInt(Math.round(((24 * 512) / 20) * 3)) * 1_000_000n);
       expect(workload.ids(2 + 24 * 3, 0).traceId).not.toBe(workload.ids(2, 0).traceId);
     });
-    // Nothing of the first round is left in the bytes, wherever an id may stand.
+    // No ID from the first round remains anywhere in the body, including parent IDs and links.
     const body = workload.body(2 + 24 * 3);
     expect(first.some((span) => body.includes(Buffer.from(span.traceId, 'hex')))).toBe(false);
     expect(first.some((span) => body.includes(Buffer.from(span.id, 'hex')))).toBe(false);
   });
 
-  it('names the spans of an export as they stand in it', () => {
-    const bySpan = new Map(spansOf(workload.body(2 + 24)).map((span) => [span.id, span.traceId]));
+  it('reports the trace ID and span ID of each span in an export', () => {
+    const traceIdBySpanId = new Map(parseSpans(workload.body(2 + 24)).map((span) => [span.id, span.traceId]));
     for (const n of [0, 100, 511]) {
       const { traceId, spanId } = workload.ids(2 + 24, n);
-      expect(bySpan.get(spanId.toString('hex'))).toBe(traceId);
+      expect(traceIdBySpanId.get(spanId.toString('hex'))).toBe(traceId);
     }
   });
 });
 
 describe('small exports', () => {
-  it('one trace, spans with ids of their own, also for a trace that exists', () => {
+  it('generates spans with unique IDs for a new or an existing trace', () => {
     const random = new SeededRandom(1);
     const first = smallExport(random, { spans: 3 });
     const second = smallExport(random, { spans: 2, traceId: first.traceId });
-    expect(spansOf(first.body).map((span) => span.id)).toEqual(first.spanIds);
-    expect(spansOf(second.body).every((span) => span.traceId === first.traceId)).toBe(true);
+    expect(parseSpans(first.body).map((span) => span.id)).toEqual(first.spanIds);
+    expect(parseSpans(second.body).every((span) => span.traceId === first.traceId)).toBe(true);
     expect(new Set([...first.spanIds, ...second.spanIds]).size).toBe(5);
   });
 });

@@ -42,15 +42,15 @@ export class ArchiveDirectory {
     for (const { epoch } of await this.list()) this.inheritedEpochs.add(epoch);
   }
 
-  /** Returns those of the traces that the holds or deletions in `state/` include. */
+  /** Returns the given traces that appear in the holds or deletions published under `state/`. */
   filterPublished(kind: 'holds' | 'deletions', traceIds: Iterable<string>): Set<string> {
     const objects = globSync(`state/*-${kind}-${'?'.repeat(32)}`, { cwd: this.path });
     const content = Buffer.concat(objects.flatMap((name) => readIfExists(join(this.path, name)) ?? []));
     return new Set([...traceIds].filter((id) => content.includes(id) || content.includes(id, 0, 'hex')));
   }
 
-  /** Returns a text that changes whenever any file is added, removed or written. */
-  listAllFiles(): string {
+  /** Returns a string that changes whenever any file is added, removed or modified. */
+  snapshotListing(): string {
     const names = globSync('**', { cwd: this.path }).toSorted();
     return names.map((name) => `${name} ${statSync(join(this.path, name), { throwIfNoEntry: false })?.mtimeMs}`).join();
   }
@@ -75,7 +75,7 @@ export class ArchiveDirectory {
 }
 
 /** Returns a copy with one bit inverted. */
-export function flipBitAt(bytes: Buffer, bit: number): Buffer {
+export function flipBit(bytes: Buffer, bit: number): Buffer {
   const copy = Buffer.from(bytes);
   copy.writeUInt8(copy.readUInt8(bit >> 3) ^ (1 << (bit % 8)), bit >> 3);
   return copy;
@@ -89,11 +89,12 @@ export async function findSilentFlip(bytes: Buffer, random: SeededRandom): Promi
   const values = parquetMetadata(new Uint8Array(bytes).buffer).row_groups[0]?.columns.find(
     ({ meta_data: column }) => column?.path_in_schema.join() === 'SpanAttributes,entries,value',
   )?.meta_data;
-  // The dictionary page has the values. Its header is skipped, because a wrong count there could make the reader loop.
+  // The dictionary page holds the values. Skip its header, because a wrong count there could make the reader loop
+  // forever.
   const [start, end] = [Number(values?.dictionary_page_offset) + 32, Number(values?.data_page_offset)];
   for (let attempt = 0; attempt < 20 && start < end; attempt += 1) {
     const bit = random.between(8 * start, 8 * end - 1);
-    if ((await readAttributes(flipBitAt(bytes, bit)).catch(() => original)) !== original) return bit;
+    if ((await readAttributes(flipBit(bytes, bit)).catch(() => original)) !== original) return bit;
   }
   return null;
 }

@@ -1,6 +1,7 @@
 /**
- * Compares the deployment with the model. A safety violation (wrong, lost or deleted data in a successful response) throws at
- * once. A difference that background work may still resolve is returned as pending, and fails only if it persists.
+ * Compares the deployment with the model. A safety violation (wrong, lost or deleted data in a successful response)
+ * throws immediately. A difference that background work may still resolve is returned as pending, and fails the test
+ * only if it persists.
  */
 import { existsSync } from 'node:fs';
 import { basename } from 'node:path';
@@ -42,7 +43,7 @@ function checkAttributes({ configuration }: Context, span: ModelSpan, { attribut
   }
 }
 
-/** With a `service`, reads as a client that is limited to it. */
+/** If `service` is not null, reads as a client that is restricted to that service. */
 async function compareTrace(context: Context, traceId: string, service: 'payment' | null): Promise<string | null> {
   const { configuration, corruption, deployment, model } = context;
   const client = service === null ? 'admin' : 'payment-admin';
@@ -50,11 +51,11 @@ async function compareTrace(context: Context, traceId: string, service: 'payment
   const lookup = `the lookup of ${formatTrace(traceId)} at ${deployment.url}`;
   const isAffected = corruption?.affects(traceId) === true;
   if (response.status !== 200 && response.status !== 404) {
-    // A limited client does not get the trace ID in the name of a held copy.
+    // For a restricted client, the trace ID is masked in the file name of a held copy.
     const masked = service === null ? /\.\w+$/ : /(?:[\da-f]{32})?\.\w+$/;
-    const namesFile = isAffected && response.text.includes(basename(corruption.path).replace(masked, ''));
-    if (namesFile) context.cover('lookup names a corrupt file');
-    return namesFile ? null : `${lookup} fails with ${formatResponse(response)}`;
+    const mentionsCorruptFile = isAffected && response.text.includes(basename(corruption.path).replace(masked, ''));
+    if (mentionsCorruptFile) context.cover('lookup names a corrupt file');
+    return mentionsCorruptFile ? null : `${lookup} fails with ${formatResponse(response)}`;
   }
 
   const { resourceSpans = [] } = JSON.parse(response.text) as OtlpTrace;
@@ -84,37 +85,39 @@ async function compareTrace(context: Context, traceId: string, service: 'payment
 }
 
 /** Compares a search for all traces, with or without the archive. */
-export async function compareSearch(context: Context, hasArchive: boolean): Promise<string | null> {
+export async function compareSearch(context: Context, includesArchive: boolean): Promise<string | null> {
   const { configuration, deployment, model } = context;
-  const found = new Set<string>();
-  const search = `a search ${hasArchive ? 'of the archive' : 'of the log'} at ${deployment.url}`;
+  const returnedIds = new Set<string>();
+  const search = `a search ${includesArchive ? 'of the archive' : 'of the log'} at ${deployment.url}`;
   for (let after: string | null = ''; after !== null;) {
-    const query = `limit=1000${hasArchive ? '&archive=true' : ''}${after && `&after=${encodeURIComponent(after)}`}`;
+    const query = `limit=1000${includesArchive ? '&archive=true' : ''}${after && `&after=${encodeURIComponent(after)}`}`;
     const response = await deployment.request(`/api/v1/traces?${query}`);
     if (response.status !== 200) return `${search} fails with ${formatResponse(response)}`;
     const page = JSON.parse(response.text) as { traces: { traceId: string }[]; next: string | null };
-    for (const { traceId } of page.traces) found.add(traceId);
+    for (const { traceId } of page.traces) returnedIds.add(traceId);
     after = page.next;
   }
-  for (const traceId of found)
+  for (const traceId of returnedIds)
     check(!model.deleted.has(traceId), `${search} returns the deleted trace ${formatTrace(traceId)}`);
   const isAffected = (traceId: string): boolean => context.corruption?.affects(traceId) === true;
   const missing = model
-    .listTraces((span) => span.state === 'stored' && (hasArchive || span.isInLog))
-    .find((traceId) => !found.has(traceId) && !(hasArchive && isAffected(traceId)));
+    .listTraces((span) => span.state === 'stored' && (includesArchive || span.isInLog))
+    .find((traceId) => !returnedIds.has(traceId) && !(includesArchive && isAffected(traceId)));
   if (missing !== undefined) {
     const pending = `${search} does not return ${formatTrace(missing)}`;
     check(configuration.mode === 'ap', pending);
     return pending;
   }
-  const allowed = model.listTraces((span) => span.state !== 'expired' && (hasArchive || model.isWithinRetention(span)));
-  const extra = [...found].find((traceId) => !allowed.includes(traceId) && !isAffected(traceId));
+  const allowed = model.listTraces(
+    (span) => span.state !== 'expired' && (includesArchive || model.isWithinRetention(span)),
+  );
+  const extra = [...returnedIds].find((traceId) => !allowed.includes(traceId) && !isAffected(traceId));
   return extra === undefined ? null : `${search} returns the expired trace ${formatTrace(extra)}`;
 }
 
-/** Returns the IDs of the held traces in the cell, or null if it cannot list them now. */
+/** Returns the IDs of the held traces in the cell, or null if the request fails. */
 export async function listHolds({ deployment }: Context, cell: Cell): Promise<Set<string> | null> {
-  const { status, text } = await deployment.request('/api/v1/cluster/holds', { url: deployment.urlOf(cell) });
+  const { status, text } = await deployment.request('/api/v1/cluster/holds', { url: deployment.getCellUrl(cell) });
   if (status !== 200) return null;
   return new Set((JSON.parse(text) as { holds: { traceId: string }[] }).holds.map(({ traceId }) => traceId));
 }
@@ -155,10 +158,10 @@ export async function waitForReplication(context: Context): Promise<void> {
       const statuses = await Promise.all(nodes.map(({ http }) => readStatus(context, http)));
       const lastIndex = Math.max(...statuses.map((status) => status?.lastIndex ?? 0));
       const isReplicated = statuses.every(
-        (status, at) =>
+        (status, index) =>
           status?.appliedIndex === lastIndex &&
           nodes.some(({ id }) => id === status.leader) &&
-          !status.members.some(({ id, uncopied }) => id === nodes[at]?.id && (uncopied?.spans ?? 0) > 0),
+          !status.members.some(({ id, uncopied }) => id === nodes[index]?.id && (uncopied?.spans ?? 0) > 0),
       );
       return isReplicated ? null : `the nodes of cell ${cell.name} have not applied the same log`;
     });
@@ -170,7 +173,7 @@ export async function compareArchiveFiles(context: Context): Promise<string | nu
   if (!configuration.hasArchive) return null;
   const [written, recorded] = [new Set<string>(), new Set<string>()];
   for (const cell of deployment.cells) {
-    const archivedTo = (await readStatus(context, deployment.urlOf(cell)))?.archive?.archivedTo ?? 0;
+    const archivedTo = (await readStatus(context, deployment.getCellUrl(cell)))?.archive?.archivedTo ?? 0;
     for (const { spanIds, epoch, lastIndex } of await cell.archive.list())
       for (const spanId of spanIds) {
         written.add(spanId);
@@ -180,7 +183,7 @@ export async function compareArchiveFiles(context: Context): Promise<string | nu
   for (const span of model.spans) {
     const { archive, spanId, state, traceId } = span;
     // The log can outlive the archive, and a hold can be placed after the file has expired.
-    const isDue = state === 'stored' && archive !== null && model.hour < archive.keptUntil;
+    const isDue = state === 'stored' && archive !== null && model.hour < archive.keptUntilHour;
     if (isDue && !recorded.has(spanId)) return `${formatSpan(span)} is not in the archive`;
     const mustBeGone = (state === 'deleted' || state === 'expired') && corruption?.affects(traceId) !== true;
     if (mustBeGone && written.has(spanId)) return `the ${state} ${formatSpan(span)} is in the archive`;
@@ -196,8 +199,8 @@ export async function checkDirectory({ configuration, model }: Context, director
     if (span.state === 'deleted') forbidden.set(span.marker, `the deleted ${formatSpan(span)}`);
     for (const secret of listSecrets(span, configuration)) forbidden.set(secret, `the redacted value ${secret}`);
   }
-  const [found] = await wordsStored(directory, [...forbidden.keys()]);
-  check(found === undefined, `${directory} contains ${forbidden.get(found ?? '')}`);
+  const [leaked] = await wordsStored(directory, [...forbidden.keys()]);
+  check(leaked === undefined, `${directory} contains ${forbidden.get(leaked ?? '')}`);
 }
 
 /** Waits until the gateway, if there is one, reaches every cell again. */

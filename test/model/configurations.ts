@@ -21,7 +21,7 @@ export interface Configuration {
 interface Option {
   readonly weight: number;
   readonly set: Partial<Configuration>;
-  /** Receives the result of the earlier dimensions. */
+  /** Whether the option can be drawn, given the options chosen for the earlier dimensions. */
   readonly requires?: (configuration: Configuration) => boolean;
 }
 
@@ -39,7 +39,9 @@ const defaults: Configuration = {
 
 const hasArchive = (configuration: Configuration): boolean => configuration.hasArchive;
 
-/** The clock moves in whole hours, and no age that it can produce is close to a retention period (see `stepsHours`). */
+/**
+ * The clock advances in whole hours, so the age of a span is never close to a retention period (see `clockStepsHours`).
+ */
 export const dimensions: Readonly<Record<string, Readonly<Record<string, Option>>>> = {
   topology: {
     'one-node': { weight: 10, set: {} },
@@ -82,10 +84,10 @@ export function drawConfiguration(random: SeededRandom): { configuration: Config
   let configuration = defaults;
   const labels: string[] = [];
   for (const [dimension, options] of Object.entries(dimensions)) {
-    const [name, { set }] = pickWeighted(random, options, ({ weight, requires }) =>
+    const [name, { set: overrides }] = pickWeighted(random, options, ({ weight, requires }) =>
       requires?.(configuration) === false ? 0 : weight,
     );
-    configuration = { ...configuration, ...set };
+    configuration = { ...configuration, ...overrides };
     labels.push(`${dimension}=${name}`);
   }
   return { configuration, labels };

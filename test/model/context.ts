@@ -1,4 +1,4 @@
-/** What operations and checks share during one sequence. */
+/** The state that operations and checks share during one sequence, and their assertion helpers. */
 import { setTimeout as delay } from 'node:timers/promises';
 import type { SeededRandom } from '../support/seeded-random.ts';
 import { hangTimeoutMs } from '../support/timeouts.ts';
@@ -30,11 +30,11 @@ export interface Context {
   backup: Backup | null;
   /** Adds a detail to the description of the current step. */
   describe(detail: string): void;
-  /** Counts a situation for the summary, which shows what the sequences really covered. */
+  /** Records that the sequence reached a situation, for the coverage summary. */
   cover(situation: string): void;
 }
 
-/** The deployment broke a promise. */
+/** The deployment violated a documented guarantee. */
 export class Violation extends Error {}
 
 export function check(condition: boolean, message: string): asserts condition {
@@ -43,12 +43,12 @@ export function check(condition: boolean, message: string): asserts condition {
 
 export const formatResponse = ({ status, text }: HttpResponse): string => `${status} ${text.slice(0, 600)}`;
 
-export function checkStatus(response: HttpResponse, expected: number, what: string): void {
-  check(response.status === expected, `${what}: expected status ${expected}, got ${formatResponse(response)}`);
+export function checkStatus(response: HttpResponse, expected: number, operation: string): void {
+  check(response.status === expected, `${operation}: expected status ${expected}, got ${formatResponse(response)}`);
 }
 
-export function checkSuccess({ code, output }: CommandResult, what: string): void {
-  check(code === 0, `${what} exited with ${code}: ${output}`);
+export function checkSuccess({ code, output }: CommandResult, operation: string): void {
+  check(code === 0, `${operation} exited with ${code}: ${output}`);
 }
 
 /** Polls until `findPending` returns null. Any other result describes what has not happened yet. */

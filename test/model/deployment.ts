@@ -64,7 +64,7 @@ export const isRunning = ({ process }: LocalProcess): boolean => process !== nul
 export class Deployment {
   readonly directory: string;
   readonly cells: Cell[] = [];
-  /** Describes each process that ended although the test did not stop it. */
+  /** One description for each process that exited without being stopped by the test. */
   readonly crashes: string[] = [];
   readonly #configuration: Configuration;
   readonly #programs: Programs;
@@ -72,7 +72,7 @@ export class Deployment {
   readonly #clients = new Map<string, HttpClient>();
   #offsetMs = this.#startMs - Date.now();
   #gateway: LocalGateway | null = null;
-  #turn = 0;
+  #rotation = 0;
 
   constructor(directory: string, configuration: Configuration, programs: Programs) {
     this.directory = directory;
@@ -86,7 +86,7 @@ export class Deployment {
 
   /** The address that clients use now: the gateway, or a running node. */
   get url(): string {
-    return this.#gateway?.http ?? this.#pick(this.nodes);
+    return this.#gateway?.http ?? this.#pickUrl(this.nodes);
   }
 
   get nowMs(): number {
@@ -98,18 +98,18 @@ export class Deployment {
   }
 
   /** Returns the address of a running node of the cell. */
-  urlOf(cell: Cell): string {
-    return this.#pick(cell.nodes);
+  getCellUrl(cell: Cell): string {
+    return this.#pickUrl(cell.nodes);
   }
 
-  #pick(nodes: readonly LocalNode[]): string {
+  #pickUrl(nodes: readonly LocalNode[]): string {
     const running = nodes.filter(isRunning);
-    return running[this.#turn % running.length]?.http ?? '';
+    return running[this.#rotation % running.length]?.http ?? '';
   }
 
-  /** Sends the following requests to the next node of each cell. */
+  /** Directs subsequent requests to the next node of each cell. */
   rotate(): void {
-    this.#turn += 1;
+    this.#rotation += 1;
   }
 
   log(line: string): void {
@@ -127,13 +127,13 @@ export class Deployment {
       const paths = { duckdb: this.#programs.duckdb, hashKey: path('hash.key'), auth: path('auth.json') };
       const environment = toEnvironment(this.#configuration, { ...paths, archive: archive.path });
       const ports = await freePorts(size);
-      const cluster = ports.map(({ peer }, at) => `n${at + 1}=${host}:${peer}`).join(',');
+      const cluster = ports.map(({ peer }, nodeIndex) => `n${nodeIndex + 1}=${host}:${peer}`).join(',');
       const nodes = ports.map(
-        ({ grpc, http, peer }, at) =>
+        ({ grpc, http, peer }, nodeIndex) =>
           new LocalNode({
-            ...this.#observe(`${name}/n${at + 1}`),
-            id: `n${at + 1}`,
-            data: path(`${name}-n${at + 1}`),
+            ...this.#createListeners(`${name}/n${nodeIndex + 1}`),
+            id: `n${nodeIndex + 1}`,
+            data: path(`${name}-n${nodeIndex + 1}`),
             grpc: `${host}:${grpc}`,
             http: `${host}:${http}`,
             peer: `${host}:${peer}`,
@@ -150,7 +150,7 @@ export class Deployment {
     writeFileSync(path('cells.json'), JSON.stringify({ cells }));
     const auth = ['--auth', path('auth.json'), '--token-file', path('gateway.token')];
     this.#gateway = new LocalGateway({
-      ...this.#observe('gateway'),
+      ...this.#createListeners('gateway'),
       id: 'gateway',
       behind: ['--cells', path('cells.json'), ...(this.#configuration.hasAuth ? auth : [])],
       http: `${host}:${await freePort()}`,
@@ -159,7 +159,7 @@ export class Deployment {
     await this.launch([this.#gateway]);
   }
 
-  #observe(name: string): {
+  #createListeners(name: string): {
     onLine: (id: string, line: string) => void;
     onDeath: (process: LocalProcess, end: string) => void;
   } {
@@ -184,7 +184,7 @@ export class Deployment {
   }
 
   /** Replaces the stopped nodes of a cell with one node that has the ID and addresses of `node`, and the given directory. */
-  async continueAlone(cell: Cell, node: LocalNode, data: string): Promise<void> {
+  async replaceWithSingleNode(cell: Cell, node: LocalNode, data: string): Promise<void> {
     cell.nodes = [new LocalNode({ ...node.options, data, members: { cluster: `${node.id}=${node.peer}` } })];
     await this.launch(cell.nodes);
   }
@@ -194,7 +194,7 @@ export class Deployment {
     await Promise.all(this.#processes.map((process) => process.kill()));
   }
 
-  /** Moves every clock forward to this many minutes after the start of the given hour, unless it is later already. */
+  /** Advances every clock to `minutes` past the given hour. Does nothing if the clocks are already later. */
   async setClock(hour: number, minutes = 0): Promise<void> {
     const offsetMs = this.#startMs + hour * hourMs + minutes * 60_000 - Date.now();
     if (offsetMs <= this.#offsetMs) return;

@@ -34,7 +34,9 @@ function printCounts(title: string, names: readonly string[], expected: readonly
 }
 
 function printCoverage(results: readonly SequenceResult[]): void {
-  const options = Object.entries(dimensions).flatMap(([name, of]) => Object.keys(of).map((one) => `${name}=${one}`));
+  const options = Object.entries(dimensions).flatMap(([name, choices]) =>
+    Object.keys(choices).map((choice) => `${name}=${choice}`),
+  );
   const collect = (select: (result: SequenceResult) => Iterable<string>): string[] =>
     results.flatMap((result) => [...select(result)]);
   printCounts(
@@ -54,24 +56,24 @@ function printCoverage(results: readonly SequenceResult[]): void {
   );
 }
 
-const replayed = parseCount('seed');
-const first = replayed ?? parseCount('from') ?? randomInt(1, 100_000_000);
-const count = replayed === undefined ? (parseCount('seeds') ?? 10) : 1;
+const replaySeed = parseCount('seed');
+const firstSeed = replaySeed ?? parseCount('from') ?? randomInt(1, 100_000_000);
+const count = replaySeed === undefined ? (parseCount('seeds') ?? 10) : 1;
 const without = values.without?.split(',') ?? [];
 for (const name of without)
   if (!(name in operations)) throw new Error(`unknown operation "${name}": use ${Object.keys(operations).join(', ')}`);
 const programs = { quorate: process.env['PROGRAM'] || packageBuild(), duckdb: await installDuckDb() };
 const results: SequenceResult[] = [];
 const failed: number[] = [];
-let next = first;
+let nextSeed = firstSeed;
 
-async function work(): Promise<void> {
-  while (next < first + count && (failed.length === 0 || values['keep-going'])) {
-    const seed = next++;
+async function runWorker(): Promise<void> {
+  while (nextSeed < firstSeed + count && (failed.length === 0 || values['keep-going'])) {
+    const seed = nextSeed++;
     const result = await runSequence(seed, {
       programs,
       without,
-      ...(replayed !== undefined && { onStep: console.log }),
+      ...(replaySeed !== undefined && { onStep: console.log }),
     });
     results.push(result);
     if (result.failure !== null) failed.push(seed);
@@ -79,11 +81,11 @@ async function work(): Promise<void> {
   }
 }
 
-await Promise.all(Array.from({ length: parseCount('jobs') ?? availableParallelism() }, work));
-if (replayed === undefined) {
+await Promise.all(Array.from({ length: parseCount('jobs') ?? availableParallelism() }, runWorker));
+if (replaySeed === undefined) {
   printCoverage(results);
   console.log(
-    `\n${results.length - failed.length} of ${results.length} sequences passed (seeds ${first} to ${next - 1})`,
+    `\n${results.length - failed.length} of ${results.length} sequences passed (seeds ${firstSeed} to ${nextSeed - 1})`,
   );
   if (failed.length > 0) console.log(`failed seeds: ${failed.join(' ')}`);
 }

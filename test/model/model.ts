@@ -1,6 +1,6 @@
 /**
- * What a deployment must contain, according to the manual. The model knows nothing about nodes, cells or files: every
- * configuration makes the same promises. Time is counted in whole hours.
+ * The reference model: what a deployment must contain, according to the manual. It has no notion of nodes, cells or
+ * files, because every configuration gives the same guarantees. Time is counted in whole hours.
  */
 import type { Configuration } from './configurations.ts';
 import type { Span } from './workload.ts';
@@ -19,7 +19,7 @@ export interface ModelSpan extends Span {
   /** Whether a search without the archive must find the span. */
   isInLog: boolean;
   /** The earliest and the latest hour at which the archive drops the span. Null until it is archived. */
-  archive: { keptUntil: number; goneFrom: number } | null;
+  archive: { keptUntilHour: number; goneFromHour: number } | null;
 }
 
 /** The part of the model that a backup captures. */
@@ -77,8 +77,8 @@ export class Model {
     if (this.#configuration.hasArchive)
       for (const span of this.spans.filter(({ archive }) => archive === null))
         span.archive = {
-          keptUntil: this.#computeExpiry(span, ({ state }) => state === 'stored'),
-          goneFrom: span.state === 'unknown' ? Infinity : this.#computeExpiry(span, () => true),
+          keptUntilHour: this.#computeExpiry(span, ({ state }) => state === 'stored'),
+          goneFromHour: span.state === 'unknown' ? Infinity : this.#computeExpiry(span, () => true),
         };
     this.#expire();
   }
@@ -91,12 +91,14 @@ export class Model {
   restore(backup: Snapshot, holds: ReadonlySet<string>): void {
     for (const span of this.spans.filter(({ state }) => state !== 'deleted')) {
       if (span.archive === null && !backup.spans.has(span)) span.state = 'unknown';
-      // A hold that was released after the backup can return, and so can the spans of a file that is newer than the backup.
+      // A restore can bring back a hold that was released after the backup, and the spans of an archive file that is
+      // newer than the backup.
       const isHeldAgain = holds.has(span.traceId) && !this.holds.has(span.traceId);
       const isInNewerFile = span.archive !== null && span.storedHour >= backup.hour;
       if (span.state === 'expired' && (isHeldAgain || isInNewerFile)) span.state = 'unknown';
-      // Without a published record, an adopted file's age counts from the end of the day in its name.
-      if (span.archive !== null && isInNewerFile) span.archive.goneFrom += 25;
+      // If the archive has no published record of an inherited file, its age counts from the end of the day in its
+      // name.
+      if (span.archive !== null && isInNewerFile) span.archive.goneFromHour += 25;
       if (!backup.spans.has(span)) span.isInLog = false;
     }
     this.holds = new Set(holds);
@@ -104,10 +106,10 @@ export class Model {
   }
 
   /** The spans of a trace that arrive in the same hour are kept for the longest period of any of their services. */
-  #computeExpiry(span: ModelSpan, counts: (other: ModelSpan) => boolean): number {
+  #computeExpiry(span: ModelSpan, isIncluded: (other: ModelSpan) => boolean): number {
     const { keepDays } = this.#configuration;
     const days = this.spans
-      .filter((other) => other.traceId === span.traceId && other.storedHour === span.storedHour && counts(other))
+      .filter((other) => other.traceId === span.traceId && other.storedHour === span.storedHour && isIncluded(other))
       .map(({ service }) => keepDays[service] ?? keepDays['*'] ?? Infinity);
     return span.storedHour + 24 * Math.max(0, ...days);
   }
@@ -116,8 +118,8 @@ export class Model {
     for (const span of this.spans) {
       span.isInLog &&= this.isWithinRetention(span);
       if (span.state === 'deleted' || this.holds.has(span.traceId) || span.isInLog) continue;
-      if (this.hour >= (span.archive?.goneFrom ?? 0) && !this.isWithinRetention(span)) span.state = 'expired';
-      else if (span.state === 'stored' && this.hour >= (span.archive?.keptUntil ?? 0)) span.state = 'unknown';
+      if (this.hour >= (span.archive?.goneFromHour ?? 0) && !this.isWithinRetention(span)) span.state = 'expired';
+      else if (span.state === 'stored' && this.hour >= (span.archive?.keptUntilHour ?? 0)) span.state = 'unknown';
     }
   }
 }

@@ -9,9 +9,9 @@ import {
   deleteUnreplicated,
 } from './operations/deletion.ts';
 import { backUp, recover, restore } from './operations/disaster.ts';
-import { crash, flipBit, killNode, repairFile, restartNode } from './operations/faults.ts';
+import { crash, corruptArchiveFile, killNode, repairFile, restartNode } from './operations/faults.ts';
 import {
-  attemptWithoutRights,
+  attemptUnauthorized,
   expire,
   exportSpans,
   hold,
@@ -24,7 +24,7 @@ import {
 
 export interface Operation {
   readonly weight: number;
-  /** The operation is drawn only while all of these hold. */
+  /** Preconditions. The operation is drawn only while all of them hold. */
   readonly requires?: readonly ((context: Context) => boolean)[];
   /** Acts on the deployment, checks the immediate result, and updates the model. */
   readonly run: (context: Context) => Promise<void>;
@@ -56,7 +56,7 @@ export const operations = {
   release: { weight: 6, requires: [hasHolds], run: release },
   'search-archive': { weight: 3, requires: [hasArchived], run: searchArchive },
   prove: { weight: 6, requires: [canProve, not(isCorrupt)], run: prove },
-  'attempt-without-rights': { weight: 3, requires: [hasAuth], run: attemptWithoutRights },
+  'attempt-without-rights': { weight: 3, requires: [hasAuth], run: attemptUnauthorized },
 
   'delete-by-id': { weight: 6, run: deleteById },
   'delete-by-condition': { weight: 8, run: deleteByCondition },
@@ -71,6 +71,6 @@ export const operations = {
   crash: { weight: 2.5, run: crash },
   'kill-node': { weight: 6, requires: [hasReplicas, isAllUp], run: killNode },
   'restart-node': { weight: 10, requires: [not(isAllUp)], run: restartNode },
-  'flip-bit': { weight: 6, requires: [hasArchived, not(isCorrupt)], run: flipBit },
+  'flip-bit': { weight: 6, requires: [hasArchived, not(isCorrupt)], run: corruptArchiveFile },
   'repair-file': { weight: 10, requires: [isCorrupt], run: repairFile },
 } satisfies Record<string, Operation>;

@@ -1,21 +1,23 @@
 /**
- * Loaded with `--import` into every Quorate process of the model-based test, so that a sequence can cover years. It works for
- * sources and for packages of any version.
+ * Loaded with `--import` into every Quorate process of the model-based test, so that a sequence can cover years. It
+ * works for sources and for packages of any version.
  *
- * - The wall clock is ahead by CLOCK_OFFSET_MS. The parent sends a new offset over the IPC channel, and receives it back once it applies.
- * - Limits that only pace or delay work are changed. Nothing here affects what is stored, served, deleted or expired at a given time.
+ * - The wall clock is ahead by CLOCK_OFFSET_MS. The parent sends a new offset over the IPC channel, and the process
+ *   echoes it once it applies.
+ * - Only limits that throttle or delay work are overridden. Nothing here affects what is stored, served, deleted or
+ *   expired at a given time.
  */
 import { flushCompileCache, registerHooks } from 'node:module';
 import type { Limits } from '../../src/common/limits.ts';
 
 const overrides: Partial<Record<keyof Limits, number>> = {
-  // The clock guard would take a jump for a faulty clock, and spread the expiry of one day over hours (rule E3).
+  // The clock guard would treat a jump as a faulty clock, and spread the expiry of one day over hours (rule E3).
   clockToleranceMs: 1e12,
   expiryPaceMax: 1e12,
   trimEveryMs: 200,
   archiveExpireEveryMs: 200,
   archiveRetryMsMax: 2_000,
-  // A busy machine must not cause a timeout or a failover, which would leave the outcome of a request open.
+  // A busy machine must not cause a timeout or a failover, which would leave the outcome of a request unknown.
   writeDeadlineMs: 30_000,
   readDeadlineMs: 30_000,
   archiveReadMs: 60_000,
@@ -27,7 +29,7 @@ const overrides: Partial<Record<keyof Limits, number>> = {
 registerHooks({
   load(url, context, nextLoad) {
     const loaded = nextLoad(url, context);
-    if (!/\/(src\/limits\.ts|lib\/limits-[\w-]+\.js)$/.test(url)) return loaded;
+    if (!/\/(src\/(common\/)?limits\.ts|lib\/limits-[\w-]+\.js)$/.test(url)) return loaded;
     const { source } = loaded;
     const text = typeof source === 'string' ? source : new TextDecoder().decode(source ?? new Uint8Array(0));
     return { ...loaded, source: `${text}\nObject.assign(limits, ${JSON.stringify(overrides)});\n` };
@@ -45,5 +47,6 @@ process.on('message', (message) => {
 // Node.js saves compiled code at exit, which a killed process never reaches.
 setInterval(flushCompileCache, 2_000).unref();
 
-// The worker processes of a node use their IPC channels themselves, and compare the clock only with file times.
+// Do not preload this file into a node's worker processes: they need their IPC channels, and compare the clock only
+// with file times.
 delete process.env['NODE_OPTIONS'];

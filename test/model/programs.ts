@@ -13,8 +13,8 @@ export const installDuckDb = (): Promise<string> =>
   });
 
 /**
- * Copies the output of `make build` into a temporary package, and returns its command. It starts much faster than the sources,
- * and changes to the checkout do not affect a run in progress.
+ * Copies the output of `make build` into a temporary package, and returns the path of its executable. The package
+ * starts much faster than the sources, and changes to the checkout do not affect a run in progress.
  */
 export function packageBuild(): string {
   const directory = mkdtempSync(join(tmpdir(), 'quorate-model-build-'));

@@ -15,7 +15,7 @@ import { Deployment, type Programs } from './deployment.ts';
 import { Model } from './model.ts';
 import { type Operation, operations } from './operations.ts';
 import { repairFile, restartNode } from './operations/faults.ts';
-import { settle, skipTime } from './operations/traces.ts';
+import { waitForArchivingAndExpiry, skipTime } from './operations/traces.ts';
 import { pickWeighted } from './weighted.ts';
 
 export interface SequenceOptions {
@@ -38,13 +38,16 @@ export interface SequenceResult {
 
 const stepsPerSequence = 16;
 
-/** Ends all faults, and checks that deleted and redacted data is in no file once the deployment reports that it is clean. */
+/**
+ * Clears all faults, waits until every deletion is reported as purged, and checks that no file contains deleted or
+ * redacted data.
+ */
 async function finish(context: Context): Promise<void> {
   const { deployment } = context;
   await restartNode(context);
   await repairFile(context);
   await skipTime(context, 3);
-  await settle(context);
+  await waitForArchivingAndExpiry(context);
   await waitUntil(context, async () => {
     const response = await deployment.request('/api/v1/deletions');
     if (response.status !== 200) return `listing the deletions fails with ${formatResponse(response)}`;
@@ -88,7 +91,7 @@ export async function runSequence(
     describe: (detail) => void steps.at(-1)?.push(detail),
     cover: (situation) => void situations.add(situation),
   };
-  const beginStep = (name: string): void => {
+  const startStep = (name: string): void => {
     steps.push([`${String(steps.length + 1).padStart(4)}.`, name]);
     deployment.log(`step ${steps.length}: ${name}`);
   };
@@ -99,15 +102,15 @@ export async function runSequence(
     while (steps.length < stepsPerSequence) {
       context.random = new SeededRandom(random.uint32());
       const [name, { run }] = drawOperation(context, without);
-      beginStep(name);
+      startStep(name);
       await run(context);
-      // The result must be visible at another node than the one that received the request.
+      // The result must also be visible on a node other than the one that received the request.
       deployment.rotate();
       await waitUntil(context, () => compareReads(context));
       completed.push(name);
       onStep?.(steps.at(-1)?.join(' ') ?? '');
     }
-    beginStep('finish');
+    startStep('finish');
     await finish(context);
   } catch (error) {
     await deployment.stop();

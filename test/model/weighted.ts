@@ -5,11 +5,11 @@ import type { SeededRandom } from '../support/seeded-random.ts';
 export function pickWeighted<Row>(
   random: SeededRandom,
   table: Readonly<Record<string, Row>>,
-  weigh: (row: Row) => number,
+  getWeight: (row: Row) => number,
 ): [string, Row] {
   const rows = Object.entries(table);
-  let remaining = random.fraction() * rows.reduce((sum, [, row]) => sum + weigh(row), 0);
-  const picked = rows.find(([, row]) => (remaining -= weigh(row)) < 0);
+  let remaining = random.fraction() * rows.reduce((sum, [, row]) => sum + getWeight(row), 0);
+  const picked = rows.find(([, row]) => (remaining -= getWeight(row)) < 0);
   if (picked === undefined) throw new RangeError('no row has a positive weight');
   return picked;
 }

@@ -13,15 +13,15 @@ export interface Span {
 
 const services = ['payment', 'cart', 'search'];
 const users = ['user-ada', 'user-bob', 'user-eve'];
-/** `gen_ai.task.input` is written by OpenLLMetry. No SDK uses the last name. */
+/** `gen_ai.task.input` is written by OpenLLMetry. The last key is made up: no SDK uses it. */
 const promptKeys = ['gen_ai.input.messages', 'gen_ai.task.input', 'agent.scratchpad'];
 
 const drawHex = (random: SeededRandom, bytes: number): string => random.bytes(bytes).toString('hex');
-/** Uses letters only, so that no redaction rule takes it for a number. */
+/** Uses only letters, so that no redaction rule mistakes the word for a number. */
 const drawWord = (random: SeededRandom): string =>
   Array.from({ length: 16 }, () => String.fromCodePoint(random.pick([65, 97]) + random.below(26))).join('');
 
-/** Trace IDs start with their number, which is how reports refer to them. */
+/** A trace ID starts with a sequence number, by which reports refer to the trace. */
 export const drawTraceId = (random: SeededRandom, number: number): string =>
   String(number).padStart(3, '0') + drawHex(random, 15).slice(1);
 export const formatTrace = (traceId: string): string => `t${Number(traceId.slice(0, 3))}`;

@@ -6,25 +6,28 @@ import { checkDirectory, compareReads, listHolds, waitForGateway, waitForReplica
 import { check, checkSuccess, type Context, waitUntil } from '../context.ts';
 import { type Cell, isRunning } from '../deployment.ts';
 import { formatTrace } from '../workload.ts';
-import { settle } from './traces.ts';
+import { waitForArchivingAndExpiry } from './traces.ts';
 
 const createDirectory = ({ deployment }: Context, prefix: string): string =>
   mkdtempSync(join(deployment.directory, `${prefix}-`));
 
-/** Backs up every cell. Each backup must lose its deleted traces, even if it has a gap and cannot be continued. */
+/**
+ * Backs up every cell. Deleted traces must be purged from each backup, even from one that has a gap and cannot be
+ * continued.
+ */
 export async function backUp(context: Context): Promise<void> {
   const { backup, deployment, model } = context;
   await waitForReplication(context);
   const directories: string[] = [];
   for (const [index, cell] of deployment.cells.entries()) {
     let directory = backup?.directories[index] ?? createDirectory(context, 'backup');
-    let result = await deployment.run('backup', '--url', deployment.urlOf(cell), '--to', directory);
+    let result = await deployment.run('backup', '--url', deployment.getCellUrl(cell), '--to', directory);
     const mayHaveGap = backup !== null && model.hour - backup.snapshot.hour > context.configuration.retentionHours;
     if (result.code !== 0 && mayHaveGap) {
       context.cover('backup has a gap');
       await checkDirectory(context, directory);
       directory = createDirectory(context, 'backup');
-      result = await deployment.run('backup', '--url', deployment.urlOf(cell), '--to', directory);
+      result = await deployment.run('backup', '--url', deployment.getCellUrl(cell), '--to', directory);
     }
     checkSuccess(result, 'backup');
     await checkDirectory(context, directory);
@@ -33,7 +36,7 @@ export async function backUp(context: Context): Promise<void> {
   context.backup = { directories, snapshot: model.snapshot() };
 }
 
-/** Checks that the holds are in force in the cell, and returns all of its holds. */
+/** Checks that the required holds are in force in the cell, and returns all of the cell's holds. */
 async function checkHoldsKept(context: Context, cell: Cell, required: ReadonlySet<string>): Promise<Set<string>> {
   if (!context.configuration.hasArchive) return new Set();
   const holds = await listHolds(context, cell);
@@ -61,24 +64,27 @@ async function waitForPublishedState(
   });
 }
 
-/** Replaces the cluster of a cell with one stopped node, and takes over the archive. Until then, the archive must not change. */
-async function continueAlone(
+/**
+ * Replaces the cluster of a cell with a single node, and takes over the archive. The archive must not change before the
+ * take-over.
+ */
+async function restartAsSingleNode(
   context: Context,
   cell: Cell,
   { node, data, beforeTakeover }: { node: LocalNode; data: string; beforeTakeover: () => Promise<unknown> },
 ): Promise<void> {
   const { configuration, deployment } = context;
-  const listing = cell.archive.listAllFiles();
-  await deployment.continueAlone(cell, node, data);
+  const listing = cell.archive.snapshotListing();
+  await deployment.replaceWithSingleNode(cell, node, data);
   if (!configuration.hasArchive) return;
   await beforeTakeover();
-  check(cell.archive.listAllFiles() === listing, `cell ${cell.name} changed the archive before it took it over`);
+  check(cell.archive.snapshotListing() === listing, `cell ${cell.name} changed the archive before it took it over`);
   await cell.archive.markInherited();
-  const result = await deployment.run('archive', 'take-over', '--yes', '--url', deployment.urlOf(cell));
+  const result = await deployment.run('archive', 'take-over', '--yes', '--url', deployment.getCellUrl(cell));
   checkSuccess(result, 'archive take-over');
 }
 
-/** Loses every disk, and restores the last backup of each cell. */
+/** Simulates the loss of every disk, and restores the last backup of each cell. */
 export async function restore(context: Context): Promise<void> {
   const { backup, configuration, deployment, model, random } = context;
   check(backup !== null, 'there is no backup');
@@ -98,22 +104,32 @@ export async function restore(context: Context): Promise<void> {
     const list = `${data}.deletions`;
     await waitForPublishedState(context, cell, { holds: laterHolds, deletions: usesList ? new Set() : laterDeletions });
     if (usesList)
-      checkSuccess(await deployment.run('deletions', '--export', list, '--url', deployment.urlOf(cell)), 'deletions');
+      checkSuccess(
+        await deployment.run('deletions', '--export', list, '--url', deployment.getCellUrl(cell)),
+        'deletions',
+      );
     await Promise.all(cell.nodes.map((node) => node.kill()));
     const [node] = cell.nodes;
     check(node !== undefined, 'a cell has a node');
     const args = ['--from', directories[index] ?? '', '--data', data, '--id', node.id];
     checkSuccess(await deployment.run('restore', ...args, ...(usesList ? ['--deletions', list] : [])), 'restore');
     const required = snapshot.holds.intersection(model.holds);
-    await continueAlone(context, cell, { node, data, beforeTakeover: () => checkHoldsKept(context, cell, required) });
+    await restartAsSingleNode(context, cell, {
+      node,
+      data,
+      beforeTakeover: () => checkHoldsKept(context, cell, required),
+    });
     for (const traceId of await checkHoldsKept(context, cell, model.holds)) holds.add(traceId);
   }
   model.restore(snapshot, holds);
   await waitForGateway(context);
-  await settle(context);
+  await waitForArchivingAndExpiry(context);
 }
 
-/** Loses two disks of three, and continues with the third. Nothing may be lost, because it has the whole log. */
+/**
+ * Simulates the loss of two of three disks, and recovers from the third. It holds the whole log, so no data may be
+ * lost.
+ */
 export async function recover(context: Context): Promise<void> {
   const { deployment, model, random } = context;
   const cell = random.pick(deployment.cells.filter(({ nodes }) => nodes.length > 1));
@@ -127,5 +143,5 @@ export async function recover(context: Context): Promise<void> {
     await checkHoldsKept(context, cell, model.holds);
     await waitUntil(context, () => compareReads(context));
   };
-  await continueAlone(context, cell, { node: survivor, data: survivor.data, beforeTakeover });
+  await restartAsSingleNode(context, cell, { node: survivor, data: survivor.data, beforeTakeover });
 }

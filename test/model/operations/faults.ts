@@ -2,13 +2,13 @@
 import { writeFileSync } from 'node:fs';
 import { basename } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
-import { findSilentFlip, flipBitAt, readIfExists } from '../archive-files.ts';
+import { findSilentFlip, flipBit, readIfExists } from '../archive-files.ts';
 import { compareArchiveFiles, compareReads, waitForGateway, waitForReplication } from '../checks.ts';
 import { check, checkSuccess, type Context, waitUntil } from '../context.ts';
 import { isRunning } from '../deployment.ts';
 import type { ModelSpan } from '../model.ts';
 import { deleteById } from './deletion.ts';
-import { settle, skipTime } from './traces.ts';
+import { waitForArchivingAndExpiry, skipTime } from './traces.ts';
 
 /** Kills every node of a cell while it archives, expires or deletes. A crash must not look like corruption. */
 export async function crash(context: Context): Promise<void> {
@@ -25,7 +25,7 @@ export async function crash(context: Context): Promise<void> {
   await deployment.launch(nodes);
   await waitForReplication(context);
   await waitForGateway(context);
-  if (!isDeleting) await settle(context);
+  if (!isDeleting) await waitForArchivingAndExpiry(context);
 }
 
 /** Kills one node of three. It stays down during the following operations. */
@@ -44,7 +44,7 @@ export async function restartNode(context: Context): Promise<void> {
 }
 
 /** Flips one bit in a Parquet file or its filter. The file stays corrupt during the following operations. */
-export async function flipBit(context: Context): Promise<void> {
+export async function corruptArchiveFile(context: Context): Promise<void> {
   const { deployment, model, random } = context;
   // Files that are about to be rewritten or removed would make the outcome a race.
   await waitUntil(context, () => compareArchiveFiles(context));
@@ -54,7 +54,7 @@ export async function flipBit(context: Context): Promise<void> {
   const candidates = lists.flat().flatMap(({ cell, file }) => {
     const spans = model.spans.filter(({ spanId, state }) => state === 'stored' && file.spanIds.includes(spanId));
     const isKept = ({ archive, traceId }: ModelSpan): boolean =>
-      file.path.includes('/keep=hold/') ? model.holds.has(traceId) : model.hour < (archive?.keptUntil ?? 0);
+      file.path.includes('/keep=hold/') ? model.holds.has(traceId) : model.hour < (archive?.keptUntilHour ?? 0);
     return spans.filter(isKept).map((span) => ({ cell, file, span }));
   });
   if (candidates.length === 0) return context.describe('(no file)');
@@ -67,18 +67,18 @@ export async function flipBit(context: Context): Promise<void> {
 
   const silentBit = target === 'value' ? await findSilentFlip(original, random) : null;
   const bit = silentBit ?? random.below(8 * original.length);
-  writeFileSync(path, flipBitAt(original, bit));
+  writeFileSync(path, flipBit(original, bit));
   context.describe(`bit ${bit} of ${basename(path)} in cell ${cell.name}`);
   context.cover(
     `flipped bit in ${silentBit !== null ? 'a value' : target === 'filter' ? 'a filter' : 'a Parquet file'}`,
   );
-  // Without its filter, a node cannot rule out that the file has any given trace.
+  // Without the file's filter, a node cannot rule out that the file contains any given trace.
   const traceIds = model.listTraces(({ spanId }) => file.spanIds.includes(spanId));
   context.corruption = { path, original, affects: (traceId) => target === 'filter' || traceIds.includes(traceId) };
 
   await waitUntil(context, () => compareReads(context));
   if (!cell.nodes.every(isRunning)) return;
-  const { code, output } = await deployment.run('verify', '--url', deployment.urlOf(cell));
+  const { code, output } = await deployment.run('verify', '--url', deployment.getCellUrl(cell));
   const isReported = code === 1 && output.includes(basename(path).replace(/\.\w+$/, ''));
   check(isReported, `verify does not report the corrupt file, and exits with ${code}: ${output}`);
 }

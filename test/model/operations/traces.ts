@@ -7,8 +7,11 @@ import { drawSpan, drawTraceId, formatTrace, type Span, toExportRequest } from '
 
 export const holdsPath = '/api/v1/cluster/holds';
 
-/** One archive period, more than `--retention`, and more than the short and the long `--archive-keep` rule. */
-const stepsHours = [1, 1, 3, 3, 3, 3, 12 * 24, 12 * 24, 12 * 24, 500 * 24];
+/**
+ * Clock jumps: one archive period, longer than `--retention`, and longer than the short and the long `--archive-keep`
+ * rule.
+ */
+const clockStepsHours = [1, 1, 3, 3, 3, 3, 12 * 24, 12 * 24, 12 * 24, 500 * 24];
 
 export const drawNewTrace = ({ model, random }: Context, offset = 0): string =>
   drawTraceId(random, model.listTraces().length + offset + 1);
@@ -34,10 +37,11 @@ export async function send(context: Context, spans: readonly Span[], url: string
 /** Sends spans of new and existing traces in two requests, so that a trace can be split across cells. */
 export async function exportSpans(context: Context): Promise<void> {
   const { configuration, deployment, model, random } = context;
-  const known = model.listTraces();
+  const existingIds = model.listTraces();
   const traceIds = Array.from({ length: random.between(2, 3) }, (_, index) => drawNewTrace(context, index));
-  if (known.length > 0) traceIds.push(random.pick(known));
-  // With per-service rules, only the gateway can keep a trace whole. Otherwise the test picks the cells, to be repeatable.
+  if (existingIds.length > 0) traceIds.push(random.pick(existingIds));
+  // With per-service retention rules, only the gateway can keep a trace in one cell. Otherwise the test picks the
+  // cells, so that runs are reproducible.
   const isRouted = deployment.cells.length === 1 || Object.keys(configuration.keepDays).length > 1;
   for (const isFirst of [true, false]) {
     const spans = traceIds.filter(() => isFirst || random.below(3) > 0).map((traceId) => drawSpan(random, traceId));
@@ -45,13 +49,13 @@ export async function exportSpans(context: Context): Promise<void> {
     if (spans.length === 0) continue;
     const names = spans.map(({ traceId, service }) => `${formatTrace(traceId)}:${service}`);
     context.describe(`[${names.join(' ')}]${cell === null ? '' : ` to cell ${cell.name}`}`);
-    await send(context, spans, cell === null ? deployment.url : deployment.urlOf(cell));
+    await send(context, spans, cell === null ? deployment.url : deployment.getCellUrl(cell));
   }
   if (configuration.mode === 'ap') await waitForReplication(context);
 }
 
 /** Moves the clock of the model and the deployment, without waiting for the work that becomes due. */
-export async function skipTime(context: Context, hours = context.random.pick(stepsHours)): Promise<void> {
+export async function skipTime(context: Context, hours = context.random.pick(clockStepsHours)): Promise<void> {
   const { deployment, model } = context;
   context.describe(`+${hours}h`);
   await waitForReplication(context);
@@ -60,9 +64,10 @@ export async function skipTime(context: Context, hours = context.random.pick(ste
 }
 
 /** Waits until archiving and expiry have caught up with the clock. */
-export async function settle(context: Context): Promise<void> {
+export async function waitForArchivingAndExpiry(context: Context): Promise<void> {
   const { deployment, model } = context;
-  // Both wait for one more minute of the log. Small steps provide it, and keep every age far from `--retention`.
+  // Archiving and expiry each need the log's time to advance by another minute. Small steps keep the age of every span
+  // far from `--retention`.
   let minutes = 0;
   await waitUntil(context, async () => {
     minutes = Math.min(minutes + 1.1, 20);
@@ -74,13 +79,13 @@ export async function settle(context: Context): Promise<void> {
   for (const span of model.spans) {
     if (span.state === 'expired') context.cover('span expired');
     if (span.state !== 'stored' || span.archive === null || span.isInLog) continue;
-    context.cover(model.hour < span.archive.keptUntil ? 'span only in the archive' : 'span kept only by a hold');
+    context.cover(model.hour < span.archive.keptUntilHour ? 'span only in the archive' : 'span kept only by a hold');
   }
 }
 
 export async function expire(context: Context): Promise<void> {
   await skipTime(context);
-  await settle(context);
+  await waitForArchivingAndExpiry(context);
 }
 
 export async function searchArchive(context: Context): Promise<void> {
@@ -94,7 +99,7 @@ export const listHoldable = ({ corruption, model }: Context): string[] =>
     .filter((traceId) => !model.holds.has(traceId) && corruption?.affects(traceId) !== true);
 
 export async function hold(context: Context): Promise<void> {
-  // The oldest traces are the first to need their hold.
+  // Prefer the oldest traces, which are the first to expire without a hold.
   const traceId = context.random.pickSkewed(listHoldable(context));
   context.describe(formatTrace(traceId));
   checkStatus(await context.deployment.request(holdsPath, { body: { traceId, ticket: 'case 1' } }), 200, 'hold');
@@ -110,10 +115,10 @@ export async function release(context: Context): Promise<void> {
 
 /** Returns the traces whose spans are all stored in archive files that have not expired. */
 export function listProvable({ model }: Context): string[] {
-  const others = model.listTraces(
-    ({ state, archive }) => state !== 'stored' || model.hour >= (archive?.keptUntil ?? 0),
+  const unprovable = model.listTraces(
+    ({ state, archive }) => state !== 'stored' || model.hour >= (archive?.keptUntilHour ?? 0),
   );
-  return model.listTraces().filter((traceId) => !others.includes(traceId));
+  return model.listTraces().filter((traceId) => !unprovable.includes(traceId));
 }
 
 /** A proof must verify, and must contain every span of the trace, whichever cell has it. */
@@ -132,12 +137,12 @@ export async function prove(context: Context): Promise<void> {
   const result = await deployment.run('proof', 'verify', proof, '--checkpoint', checkpoint);
   checkSuccess(result, 'proof verify');
   const spans = model.spans.filter((span) => span.traceId === traceId).length;
-  const shown = result.stdout.match(/\bwork\b/g)?.length;
-  check(shown === spans, `the proof shows ${shown} of ${spans} spans: ${result.stdout}`);
+  const spansInProof = result.stdout.match(/\bwork\b/g)?.length;
+  check(spansInProof === spans, `the proof shows ${spansInProof} of ${spans} spans: ${result.stdout}`);
 }
 
 /** Clients without full administrator rights cannot delete, hold or release. The model does not change. */
-export async function attemptWithoutRights(context: Context): Promise<void> {
+export async function attemptUnauthorized(context: Context): Promise<void> {
   const { deployment, model, random } = context;
   const client = random.pick(['anonymous', 'reader', 'writer', 'payment-admin'] as const);
   const traceId = random.pick(model.holds.size > 0 ? [...model.holds] : model.listTraces());
