@@ -1,16 +1,18 @@
-/** A buffer to write generated protobuf into, used again for every input: the generator runs by the million. */
-const capacity = 1 << 20;
+/**
+ * An output buffer for generated protobuf. It is reused for every input, because the generator runs millions of times.
+ */
+const capacityBytes = 1 << 20;
 
 export class ByteSink {
-  readonly #bytes = Buffer.alloc(capacity);
+  readonly #bytes = Buffer.alloc(capacityBytes);
   #length = 0;
 
   get length(): number {
     return this.#length;
   }
 
-  /** Empties the sink and returns a copy of what was in it. */
-  take(): Uint8Array {
+  /** Returns a copy of the contents, and empties the sink. */
+  flush(): Uint8Array {
     const bytes = this.#bytes.subarray(0, this.#length);
     this.#length = 0;
     return new Uint8Array(bytes);
@@ -36,29 +38,32 @@ export class ByteSink {
     this.#length += 8;
   }
 
-  /** An integer from 0 to 2^53, in as few bytes as it takes and then `padding` more (an overlong varint). */
+  /**
+   * Writes an integer from 0 to 2^53 as a varint. A nonzero `padding` adds that many bytes, which makes the varint
+   * overlong.
+   */
   varint(value: number, padding = 0): void {
-    let rest = value;
-    for (; rest >= 0x80; rest = Math.floor(rest / 0x80)) this.byte((rest % 0x80) | 0x80);
-    if (padding === 0) return this.byte(rest);
-    this.byte(rest | 0x80);
-    for (let left = padding; left > 1; left -= 1) this.byte(0x80);
+    let remaining = value;
+    for (; remaining >= 0x80; remaining = Math.floor(remaining / 0x80)) this.byte((remaining % 0x80) | 0x80);
+    if (padding === 0) return this.byte(remaining);
+    this.byte(remaining | 0x80);
+    for (let paddingLeft = padding; paddingLeft > 1; paddingLeft -= 1) this.byte(0x80);
     this.byte(0);
   }
 
-  /** Begins a length-delimited field; what is written until `close` is its value. Returns what `close` wants. */
-  open(tag: number): number {
+  /** Starts a length-delimited field, and returns the offset to pass to `closeField` after writing the value. */
+  openField(tag: number): number {
     this.varint(tag);
     this.byte(0);
     return this.#length;
   }
 
-  close(mark: number, padding = 0): void {
-    const length = this.#length - mark;
-    if (length < 0x80 && padding === 0) this.#bytes[mark - 1] = length;
+  closeField(valueStart: number, padding = 0): void {
+    const length = this.#length - valueStart;
+    if (length < 0x80 && padding === 0) this.#bytes[valueStart - 1] = length;
     else {
-      const value = Buffer.from(this.#bytes.subarray(mark, this.#length));
-      this.#length = mark - 1;
+      const value = Buffer.from(this.#bytes.subarray(valueStart, this.#length));
+      this.#length = valueStart - 1;
       this.varint(length, padding);
       this.bytes(value);
     }

@@ -1,99 +1,102 @@
 /**
- * One target's run: inputs one after the other until it is told to stop. One seed and one number of inputs are one run, to
- * the last byte; time only decides where it ends.
+ * A fuzzing campaign against one target. The seed fully determines the sequence of inputs; elapsed time affects only
+ * where the campaign stops.
  */
 import { SeededRandom } from '../support/seeded-random.ts';
-import { Pool } from './pool.ts';
+import { MutationPool } from './mutation-pool.ts';
 import { shrink } from './shrink.ts';
 import type { Finding, Target, Verdict } from './target.ts';
 
-export interface FoundInput extends Finding {
+export interface ReproducibleFinding extends Finding {
   readonly input: Uint8Array;
-  /** Inputs before it. */
-  readonly after: number;
+  /** The number of inputs that were checked before this one. */
+  readonly inputsBefore: number;
 }
 
 export interface CampaignOptions {
   readonly seed: number;
-  /** Inputs to begin with. */
+  /** The initial contents of the mutation pool. */
   readonly corpus: readonly Uint8Array[];
-  /** Findings of so many kinds end the campaign. */
-  readonly kindsMax: number;
+  /** The campaign stops after this number of distinct kinds of finding. */
+  readonly maxFindings: number;
 }
 
-/** Of this many inputs one is made from nothing; the others are changed copies. */
-const generatedOneIn = 4;
+/** On average, one input in this many is generated from scratch. The others are mutations of pooled inputs. */
+const generateOneIn = 4;
 
 export class Campaign {
   readonly target: Target;
-  /** Inputs judged so far. */
-  inputs = 0;
-  /** How many inputs came out how. */
+  inputCount = 0;
+  /** The number of inputs by outcome. */
   readonly outcomes = new Map<string, number>();
-  /** The first input of each kind of finding, made small. */
-  readonly findings: FoundInput[] = [];
+  /** The first input for each kind of finding, after shrinking. */
+  readonly findings: ReproducibleFinding[] = [];
   readonly #random: SeededRandom;
-  readonly #pool: Pool;
-  readonly #kindsMax: number;
+  readonly #pool: MutationPool;
+  readonly #maxFindings: number;
 
-  constructor(target: Target, { seed, corpus, kindsMax }: CampaignOptions) {
+  constructor(target: Target, { seed, corpus, maxFindings }: CampaignOptions) {
     this.target = target;
-    this.#kindsMax = kindsMax;
+    this.#maxFindings = maxFindings;
     this.#random = new SeededRandom(seed);
-    this.#pool = new Pool(corpus);
+    this.#pool = new MutationPool(corpus);
   }
 
-  /** Inputs that are kept to be changed, as each showed something new. */
   get poolSize(): number {
     return this.#pool.size;
   }
 
-  get isOver(): boolean {
-    return this.findings.length >= this.#kindsMax;
+  get isDone(): boolean {
+    return this.findings.length >= this.#maxFindings;
   }
 
-  /** Judges `count` more inputs, or fewer when the campaign is over. */
+  /** Checks `count` more inputs, or fewer if the campaign finishes first. */
   run(count: number): void {
     const { stackTraceLimit } = Error;
-    // Half of all inputs end in an error, and its stack is most of what that costs.
+    // Half of all inputs throw, and capturing the stack trace is most of the cost.
     Error.stackTraceLimit = 0;
-    for (let left = count; left > 0 && !this.isOver; left -= 1) this.judge(this.#nextInput());
+    for (let remaining = count; remaining > 0 && !this.isDone; remaining -= 1) this.checkInput(this.#nextInput());
     Error.stackTraceLimit = stackTraceLimit;
   }
 
-  /** Judges one input and notes what came of it. */
-  judge(input: Uint8Array): void {
-    const { outcome, shape, finding } = judged(this.target, input);
+  /** Checks one input and records its outcome. */
+  checkInput(input: Uint8Array): void {
+    const { outcome, signature, finding } = checkSafely(this.target, input);
     this.outcomes.set(outcome, (this.outcomes.get(outcome) ?? 0) + 1);
     if (finding === null) {
-      // A change of what is refused is mostly refused again.
-      if (outcome === 'accepted') this.#pool.offer(input, shape);
+      // Pool only accepted inputs: most mutations of a rejected input are rejected too.
+      if (outcome === 'accepted') this.#pool.offer(input, signature);
     } else if (!this.findings.some(({ kind }) => kind === finding.kind)) {
-      const small = shrink(
+      const shrunk = shrink(
         this.target,
         input,
-        (candidate) => judged(this.target, candidate).finding?.kind === finding.kind,
+        (candidate) => checkSafely(this.target, candidate).finding?.kind === finding.kind,
       );
-      this.findings.push({ ...finding, ...judged(this.target, small).finding, input: small, after: this.inputs });
+      this.findings.push({
+        ...finding,
+        ...checkSafely(this.target, shrunk).finding,
+        input: shrunk,
+        inputsBefore: this.inputCount,
+      });
     }
-    this.inputs += 1;
+    this.inputCount += 1;
   }
 
   #nextInput(): Uint8Array {
     const random = this.#random;
-    if (this.#pool.size === 0 || random.below(generatedOneIn) === 0) return this.target.generate(random);
+    if (this.#pool.size === 0 || random.below(generateOneIn) === 0) return this.target.generate(random);
     return this.target.mutate(this.#pool.pick(random), this.#pool.pick(random), random);
   }
 }
 
-/** The target's verdict; what it throws is a finding. */
-function judged(target: Target, input: Uint8Array): Verdict {
+/** Returns the target's verdict, and converts an exception into a finding. */
+function checkSafely(target: Target, input: Uint8Array): Verdict {
   try {
-    return target.judge(input);
+    return target.check(input);
   } catch (error) {
     const message = error instanceof Error ? `${error.name}: ${error.message}` : String(error);
     const detail = error instanceof Error ? (error.stack ?? message) : message;
     const kind = `threw ${message.replaceAll(/\d+/g, 'n')}`;
-    return { outcome: 'finding', shape: kind, finding: { kind, detail } };
+    return { outcome: 'finding', signature: kind, finding: { kind, detail } };
   }
 }

@@ -1,9 +1,12 @@
-/** The corpus, a fixed stretch of random inputs and a fresh one, at every test run: no finding, and every known difference is met. */
+/**
+ * Runs every target on its corpus and on random inputs from a fixed and a fresh seed. There must be no findings, and
+ * the corpus must cover every known difference.
+ */
 import { describe, expect, test } from 'vitest';
 import { isDeep } from '../support/depth.ts';
 import { freshSeed } from '../support/seeded-random.ts';
 import { Campaign } from './campaign.ts';
-import { corpusOf } from './corpus.ts';
+import { loadCorpus } from './corpus.ts';
 import type { Target } from './target.ts';
 import { framesTarget } from './targets/frames.ts';
 import { jsonTarget } from './targets/json.ts';
@@ -13,36 +16,36 @@ import { knownDifferences, wireTarget } from './targets/wire.ts';
 const targets: readonly Target[] = [wireTarget, jsonTarget, mergeTarget, framesTarget];
 const generatedInputs = isDeep ? 100_000 : 2_000;
 
-function campaignOf(target: Target, corpus: readonly Uint8Array[], seed = 1): Campaign {
-  return new Campaign(target, { seed, corpus, kindsMax: 1 });
+function createCampaign(target: Target, corpus: readonly Uint8Array[], seed = 1): Campaign {
+  return new Campaign(target, { seed, corpus, maxFindings: 1 });
 }
 
 describe.each(targets)('$name', (target) => {
-  const files = corpusOf(target.name);
+  const files = loadCorpus(target.name);
 
   test.each(files)('$name', ({ input }) => {
-    // Also what belongs to another target must not do worse than be refused.
-    for (const each of targets) {
-      const campaign = campaignOf(each, []);
-      campaign.judge(input);
-      expect(campaign.findings, each.name).toEqual([]);
+    // Every target must accept or cleanly reject the input, even if it was written for another target.
+    for (const anyTarget of targets) {
+      const campaign = createCampaign(anyTarget, []);
+      campaign.checkInput(input);
+      expect(campaign.findings, anyTarget.name).toEqual([]);
     }
   });
 
-  // A failure is named by the command that shows it again.
-  const again = `make fuzz TARGET=${target.name} INPUTS=${generatedInputs} SEED=%i`;
-  test.each([...new Set([1, freshSeed])])(again, (seed) => {
+  // The test title is the command that reproduces a failure.
+  const replayCommand = `make fuzz TARGET=${target.name} INPUTS=${generatedInputs} SEED=%i`;
+  test.each([...new Set([1, freshSeed])])(replayCommand, (seed) => {
     const corpus = files.map(({ input }) => input);
-    const campaign = campaignOf(target, corpus, seed);
+    const campaign = createCampaign(target, corpus, seed);
     campaign.run(generatedInputs);
     expect(campaign.findings).toEqual([]);
     expect(campaign.outcomes.get('accepted')).toBeGreaterThan(generatedInputs / 10);
-    expect(campaign.outcomes.get('refused')).toBeGreaterThan(generatedInputs / 10);
+    expect(campaign.outcomes.get('rejected')).toBeGreaterThan(generatedInputs / 10);
   });
 
-  test('one seed is one run', () => {
+  test('produces the same results from the same seed', () => {
     const run = (): unknown => {
-      const campaign = campaignOf(target, []);
+      const campaign = createCampaign(target, []);
       campaign.run(500);
       return [campaign.poolSize, [...campaign.outcomes]];
     };
@@ -50,8 +53,8 @@ describe.each(targets)('$name', (target) => {
   });
 });
 
-test('a file of the corpus shows each known difference', () => {
-  const campaign = campaignOf(wireTarget, []);
-  for (const { input } of corpusOf('wire')) campaign.judge(input);
-  expect([...campaign.outcomes.keys()].sort()).toEqual(['accepted', 'refused', ...knownDifferences].sort());
+test('covers every known difference with a corpus file', () => {
+  const campaign = createCampaign(wireTarget, []);
+  for (const { input } of loadCorpus('wire')) campaign.checkInput(input);
+  expect([...campaign.outcomes.keys()].sort()).toEqual(['accepted', 'rejected', ...knownDifferences].sort());
 });

@@ -1,6 +1,6 @@
 /**
- * Inputs kept as files, each named for what it shows: `.hex` is hex digits with comments from # to the end of the line,
- * `.txt` is the text itself.
+ * The regression corpus: one input per file, named after the case that it covers. A `.hex` file contains hex digits and
+ * `#` comments. A `.txt` file contains the input verbatim.
  */
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -11,15 +11,15 @@ export interface CorpusFile {
   readonly input: Uint8Array;
 }
 
-/** The corpus of a target, by name, so that it is the same everywhere. */
-export function corpusOf(target: TargetName): readonly CorpusFile[] {
-  const folder = join(import.meta.dirname, 'corpus', target);
-  return readdirSync(folder)
+/** Returns a target's corpus, sorted by name so that runs are reproducible. */
+export function loadCorpus(target: TargetName): readonly CorpusFile[] {
+  const directory = join(import.meta.dirname, 'corpus', target);
+  return readdirSync(directory)
     .sort()
-    .map((name) => ({ name, input: readInput(join(folder, name)) }));
+    .map((name) => ({ name, input: readInput(join(directory, name)) }));
 }
 
-/** The input in a file of the corpus or of the findings. */
+/** Reads the input from a corpus file or a saved finding. */
 export function readInput(path: string): Uint8Array {
   if (!path.endsWith('.hex')) return new Uint8Array(readFileSync(path));
   const digits = readFileSync(path, 'utf8').replaceAll(/#.*$/gm, '').replaceAll(/\s/g, '');

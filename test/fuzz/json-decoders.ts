@@ -1,11 +1,11 @@
-/** The decoders of OTLP JSON that must agree. */
+/** The two OTLP JSON decoders that must agree. */
 import { exportFromJson, JsonError } from '../../src/otlp/json/json-decode.ts';
 import { referenceFromJson } from '../otlp/json/json-reference.ts';
 
-/** The bytes of the export in OTLP JSON text, or why it is refused. Throws what no text may cause. */
+/** Converts OTLP JSON to protobuf, or returns the error that rejects it. Any exception is a bug. */
 export type JsonDecoder = (text: Uint8Array) => Uint8Array | JsonError;
 
-const refusing =
+const catchJsonError =
   (decode: (text: Uint8Array) => Uint8Array): JsonDecoder =>
   (text) => {
     try {
@@ -16,7 +16,7 @@ const refusing =
     }
   };
 
-export const productDecoder = refusing((text) => exportFromJson(text).request);
+export const productDecoder = catchJsonError((text) => exportFromJson(text).request);
 
-/** Must refuse what the product refuses and give the same bytes for all else. */
-export const referenceDecoder = refusing(referenceFromJson);
+/** Must reject the same inputs as `productDecoder`, and return the same bytes for all others. */
+export const referenceDecoder = catchJsonError(referenceFromJson);

@@ -1,12 +1,14 @@
-/** Changes that know JSON's tokens: a value of another kind, a member twice or missing, the same text written otherwise. */
+/**
+ * Token-level JSON mutations: a value of another type, a duplicate or missing member, or another spelling of the same
+ * value.
+ */
 import type { SeededRandom } from '../support/seeded-random.ts';
 import { mutateBytes, reduceBytes } from './mutate-bytes.ts';
 
-/** Larger inputs find nothing that smaller ones do not, more slowly. */
-const inputBytesMax = 2_048;
+/** Larger inputs are slower and find no additional bugs. */
+const maxInputBytes = 2_048;
 
-/** What takes the place of a value. */
-const values: readonly string[] = [
+const replacementValues: readonly string[] = [
   ...['null', 'true', 'false', '{}', '[]', '[null]', '[[]]', '""', '"x"'],
   ...['0', '-0', '1', '-1', '1.0', '1e0', '1.5', '10e-1', '1e400', '-1e400', '1e-400', '0.1e1', '01', '.5', '+1', '1.'],
   ...['2147483647', '2147483648', '-2147483648', '-2147483649', '4294967295', '4294967296'],
@@ -50,7 +52,7 @@ const values: readonly string[] = [
     '{"stringValue":null,"intValue":1}',
   ],
 ];
-const names: readonly string[] = [
+const replacementKeys: readonly string[] = [
   ...['resourceSpans', 'scopeSpans', 'spans', 'resource', 'scope', 'attributes', 'key', 'value', 'traceId', 'spanId'],
   ...[
     'parentSpanId',
@@ -67,85 +69,94 @@ const names: readonly string[] = [
   ...['arrayValue', 'kvlistValue', 'bytesValue', 'values', 'entityRefs', 'idKeys', 'timeUnixNano', 'schemaUrl'],
   ...['__proto__', 'constructor', 'toString', 'trace_id', 'resource_spans', 'unknown', ''],
 ].map((name) => JSON.stringify(name));
-const spaces: readonly string[] = [' ', '\n', '\t', '\r\n', '\u00a0', '\ufeff', '/**/', ','];
+const separators: readonly string[] = [' ', '\n', '\t', '\r\n', '\u00a0', '\ufeff', '/**/', ','];
 
 interface Token {
   readonly start: number;
   readonly end: number;
 }
 
-/** A changed copy of JSON text. */
-export function mutateJson(input: Uint8Array, other: Uint8Array, random: SeededRandom): Uint8Array {
-  let changed = input;
-  for (let left = random.pick([1, 1, 1, 2, 3]); left > 0; left -= 1)
-    changed = random.below(5) === 0 ? mutateBytes(changed, other, random) : mutateTokens(changed, random);
-  return changed.length > inputBytesMax ? changed.slice(0, inputBytesMax) : changed;
+/** Returns a copy of the JSON input with one to three mutations. */
+export function mutateJson(input: Uint8Array, donor: Uint8Array, random: SeededRandom): Uint8Array {
+  let mutated = input;
+  for (let remaining = random.pick([1, 1, 1, 2, 3]); remaining > 0; remaining -= 1)
+    mutated = random.below(5) === 0 ? mutateBytes(mutated, donor, random) : mutateTokens(mutated, random);
+  return mutated.length > maxInputBytes ? mutated.slice(0, maxInputBytes) : mutated;
 }
 
-/** A smaller copy: without a member or item, or just without some bytes. */
+/** Returns a smaller copy of the input, with a member, an array element or some bytes removed. */
 export function reduceJson(input: Uint8Array, random: SeededRandom): Uint8Array {
   if (random.below(2) === 0) return reduceBytes(input, random);
-  const text = textOf(input);
-  const tokens = tokensOf(text);
+  const text = decodeLatin1(input);
+  const tokens = tokenize(text);
   if (tokens.length === 0) return input;
-  const at = random.below(tokens.length);
-  const { start, end } = spanOfValue(text, tokens, at);
-  // With the comma behind it, or the one in front.
+  const tokenIndex = random.below(tokens.length);
+  const { start, end } = findValueRange(text, tokens, tokenIndex);
+  // Also remove the following comma, or else the preceding one.
   const tail = text[end] === ',' ? end + 1 : end;
   const head = tail === end && text[start - 1] === ',' ? start - 1 : start;
-  return bytesOf(text.slice(0, head) + text.slice(tail));
+  return encodeLatin1(text.slice(0, head) + text.slice(tail));
 }
 
 function mutateTokens(input: Uint8Array, random: SeededRandom): Uint8Array {
-  const text = textOf(input);
-  const tokens = tokensOf(text);
+  const text = decodeLatin1(input);
+  const tokens = tokenize(text);
   if (tokens.length === 0) return input;
-  const at = random.below(tokens.length);
-  const token = tokens[at] as Token;
+  const tokenIndex = random.below(tokens.length);
+  const token = tokens[tokenIndex] as Token;
   const first = text[token.start];
-  const isName = first === '"' && text[token.end] === ':';
-  const replace = ({ start, end }: Token, by: string): Uint8Array =>
-    bytesOf(text.slice(0, start) + by + text.slice(end));
+  const isKey = first === '"' && text[token.end] === ':';
+  const replace = ({ start, end }: Token, replacement: string): Uint8Array =>
+    encodeLatin1(text.slice(0, start) + replacement + text.slice(end));
   switch (random.below(8)) {
     case 0:
-      return replace({ start: token.start, end: token.start }, random.pick(spaces));
+      return replace({ start: token.start, end: token.start }, random.pick(separators));
     case 1:
       return replace(token, '');
     case 2: {
-      // The value, member or item once more, or the member's name with another value: the later one counts.
-      const value = spanOfValue(text, tokens, at);
-      const isOther = isName && random.below(2) === 0;
-      const again = isOther
-        ? `${text.slice(token.start, token.end)}:${random.below(2) === 0 ? 'null' : random.pick(values)}`
+      // Duplicate the value, member or element, or repeat the key with a different value. The last occurrence wins.
+      const value = findValueRange(text, tokens, tokenIndex);
+      const hasDifferentValue = isKey && random.below(2) === 0;
+      const duplicate = hasDifferentValue
+        ? `${text.slice(token.start, token.end)}:${random.below(2) === 0 ? 'null' : random.pick(replacementValues)}`
         : text.slice(value.start, value.end);
-      return replace({ start: value.end, end: value.end }, `,${again}`);
+      return replace({ start: value.end, end: value.end }, `,${duplicate}`);
     }
     case 3: {
-      const value = spanOfValue(text, tokens, at);
-      return replace(value, isName ? `${random.pick(names)}:${random.pick(values)}` : random.pick(values));
+      const value = findValueRange(text, tokens, tokenIndex);
+      return replace(
+        value,
+        isKey ? `${random.pick(replacementKeys)}:${random.pick(replacementValues)}` : random.pick(replacementValues),
+      );
     }
     case 4:
-      if (first !== '"') return replace(token, random.pick(values));
-      return replace(token, escaped(text.slice(token.start, token.end), random));
+      if (first !== '"') return replace(token, random.pick(replacementValues));
+      return replace(token, escapeOneCharacter(text.slice(token.start, token.end), random));
     case 5:
-      if (first !== '{') return replace(token, isName ? random.pick(names) : random.pick(values));
-      return replace({ start: token.end, end: token.end }, `${random.pick(names)}:${random.pick(values)},`);
+      if (first !== '{') return replace(token, isKey ? random.pick(replacementKeys) : random.pick(replacementValues));
+      return replace(
+        { start: token.end, end: token.end },
+        `${random.pick(replacementKeys)}:${random.pick(replacementValues)},`,
+      );
     case 6:
-      // One level more.
-      return replace(spanOfValue(text, tokens, at), wrapped(text, spanOfValue(text, tokens, at), random));
+      // Add levels of nesting.
+      return replace(
+        findValueRange(text, tokens, tokenIndex),
+        nestValue(text, findValueRange(text, tokens, tokenIndex), random),
+      );
     default:
-      return replace(token, isName ? random.pick(names) : bytesOrValue(text, token, random));
+      return replace(token, isKey ? random.pick(replacementKeys) : toggleQuotesOrReplace(text, token, random));
   }
 }
 
-function bytesOrValue(text: string, { start, end }: Token, random: SeededRandom): string {
+function toggleQuotesOrReplace(text: string, { start, end }: Token, random: SeededRandom): string {
   const token = text.slice(start, end);
-  // Numbers as strings and strings as numbers: both stand for 64-bit integers.
+  // A 64-bit integer may be written as a number or as a string.
   if (/^-?\d/.test(token)) return `"${token}"`;
-  return /^"-?\d+"$/.test(token) ? token.slice(1, -1) : random.pick(values);
+  return /^"-?\d+"$/.test(token) ? token.slice(1, -1) : random.pick(replacementValues);
 }
 
-function wrapped(text: string, { start, end }: Token, random: SeededRandom): string {
+function nestValue(text: string, { start, end }: Token, random: SeededRandom): string {
   const value = text.slice(start, end);
   const levels = random.pick([1, 1, 2, 31, 33]);
   const [head, tail] = random.pick([
@@ -157,20 +168,20 @@ function wrapped(text: string, { start, end }: Token, random: SeededRandom): str
   return head.repeat(levels) + value + tail.repeat(levels);
 }
 
-/** The string with one of its characters as \u and four digits. */
-function escaped(string: string, random: SeededRandom): string {
+/** Replaces one character of a JSON string with its \uXXXX escape. */
+function escapeOneCharacter(string: string, random: SeededRandom): string {
   if (string.length < 3) return string;
-  const at = 1 + random.below(string.length - 2);
-  if (string[at] === '\\' || string[at - 1] === '\\') return string;
-  return `${string.slice(0, at)}\\u00${string.charCodeAt(at).toString(16).padStart(2, '0')}${string.slice(at + 1)}`;
+  const offset = 1 + random.below(string.length - 2);
+  if (string[offset] === '\\' || string[offset - 1] === '\\') return string;
+  return `${string.slice(0, offset)}\\u00${string.charCodeAt(offset).toString(16).padStart(2, '0')}${string.slice(offset + 1)}`;
 }
 
-/** From the token to the end of the value, member or item that begins with it. */
-function spanOfValue(text: string, tokens: readonly Token[], from: number): Token {
+/** Returns the range of the value, member or element that starts at the given token. */
+function findValueRange(text: string, tokens: readonly Token[], from: number): Token {
   const { start } = tokens[from] as Token;
   let depth = 0;
-  for (let at = from; at < tokens.length; at += 1) {
-    const token = tokens[at] as Token;
+  for (let tokenIndex = from; tokenIndex < tokens.length; tokenIndex += 1) {
+    const token = tokens[tokenIndex] as Token;
     const first = text[token.start];
     if (first === '{' || first === '[') depth += 1;
     else if (first === '}' || first === ']') depth -= 1;
@@ -180,13 +191,13 @@ function spanOfValue(text: string, tokens: readonly Token[], from: number): Toke
   return { start, end: text.length };
 }
 
-/** Strings, punctuation, and whatever else stands together, in damaged JSON as well. */
-function tokensOf(text: string): Token[] {
+/** Splits the text into strings, punctuation and runs of other characters. Tolerates malformed JSON. */
+function tokenize(text: string): Token[] {
   const tokens: Token[] = [];
-  for (let at = 0; at < text.length;) {
-    const end = tokenEnd(text, at);
-    if (text.charCodeAt(at) > 0x20) tokens.push({ start: at, end });
-    at = end;
+  for (let offset = 0; offset < text.length;) {
+    const end = findTokenEnd(text, offset);
+    if (text.charCodeAt(offset) > 0x20) tokens.push({ start: offset, end });
+    offset = end;
   }
   return tokens;
 }
@@ -195,35 +206,35 @@ const quote = 0x22;
 const backslash = 0x5c;
 const punctuation = new Set('{}[],:'.split('').map((character) => character.charCodeAt(0)));
 
-function tokenEnd(text: string, start: number): number {
+function findTokenEnd(text: string, start: number): number {
   const first = text.charCodeAt(start);
-  let at = start + 1;
+  let offset = start + 1;
   if (first === quote) {
-    for (; at < text.length; at += 1) {
-      const code = text.charCodeAt(at);
-      if (code === quote) return at + 1;
-      if (code === backslash) at += 1;
+    for (; offset < text.length; offset += 1) {
+      const code = text.charCodeAt(offset);
+      if (code === quote) return offset + 1;
+      if (code === backslash) offset += 1;
     }
     return text.length;
   }
-  if (first <= 0x20 || punctuation.has(first)) return at;
-  for (; at < text.length; at += 1) {
-    const code = text.charCodeAt(at);
+  if (first <= 0x20 || punctuation.has(first)) return offset;
+  for (; offset < text.length; offset += 1) {
+    const code = text.charCodeAt(offset);
     if (code <= 0x20 || code === quote || punctuation.has(code)) break;
   }
-  return at;
+  return offset;
 }
 
-/** One character for each byte: changes must be able to leave UTF-8. */
-function textOf(input: Uint8Array): string {
+/** Maps each byte to one character, so that mutations can produce invalid UTF-8. */
+function decodeLatin1(input: Uint8Array): string {
   return Buffer.from(input.buffer, input.byteOffset, input.length).toString('latin1');
 }
 
-/** The inverse of `textOf`; characters above one byte stand for their UTF-8. */
-function bytesOf(text: string): Uint8Array {
-  let isLatin = true;
-  for (let at = 0; at < text.length && isLatin; at += 1) isLatin = text.charCodeAt(at) < 256;
-  if (isLatin) return Buffer.from(text, 'latin1');
+/** The inverse of `decodeLatin1`. Characters above U+00FF are encoded as UTF-8. */
+function encodeLatin1(text: string): Uint8Array {
+  let isLatin1 = true;
+  for (let offset = 0; offset < text.length && isLatin1; offset += 1) isLatin1 = text.charCodeAt(offset) < 256;
+  if (isLatin1) return Buffer.from(text, 'latin1');
   return Buffer.concat(
     Array.from(text, (character) => Buffer.from(character, character.charCodeAt(0) < 256 ? 'latin1' : 'utf8')),
   );

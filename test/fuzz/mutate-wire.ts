@@ -1,143 +1,152 @@
-/** Changes that know protobuf's wire format, but no schema. */
+/** Mutations that follow the protobuf wire format, without a schema. */
 import type { SeededRandom } from '../support/seeded-random.ts';
 import { ByteSink } from './byte-sink.ts';
-import { interestingInteger, writeUnknownField } from './interesting.ts';
-import { mutateBytes, reduceBytes, replaced } from './mutate-bytes.ts';
-import { pickSpot, withField, type Spot } from './wire-spot.ts';
+import { pickEdgeInteger, writeUnknownField } from './edge-cases.ts';
+import { mutateBytes, reduceBytes, replaceRange } from './mutate-bytes.ts';
+import { pickFieldLocation, replaceField, type FieldLocation } from './field-location.ts';
 
-/** Larger inputs find nothing that smaller ones do not, more slowly. */
-const inputBytesMax = 1_536;
+/** Larger inputs are slower and find no additional bugs. */
+const maxInputBytes = 1_536;
 const sink = new ByteSink();
 const noBytes = new Uint8Array(0);
 
-type FieldChange = (bytes: Uint8Array, spot: Spot, other: Uint8Array, random: SeededRandom) => Uint8Array;
+type FieldMutation = (
+  bytes: Uint8Array,
+  location: FieldLocation,
+  donor: Uint8Array,
+  random: SeededRandom,
+) => Uint8Array;
 
-const fieldOf = (bytes: Uint8Array, { start, end }: Spot): Uint8Array => bytes.subarray(start, end);
-const valueOf = (bytes: Uint8Array, { valueStart, end }: Spot): Uint8Array => bytes.subarray(valueStart, end);
+const getFieldBytes = (bytes: Uint8Array, { start, end }: FieldLocation): Uint8Array => bytes.subarray(start, end);
+const getValueBytes = (bytes: Uint8Array, { valueStart, end }: FieldLocation): Uint8Array =>
+  bytes.subarray(valueStart, end);
 
-/** What takes the place of a field. */
-const changes: readonly FieldChange[] = [
+/** Each mutation returns the bytes that replace a field. */
+const fieldMutations: readonly FieldMutation[] = [
   function remove() {
     return noBytes;
   },
-  function duplicate(bytes, spot) {
-    return Buffer.concat([fieldOf(bytes, spot), fieldOf(bytes, spot)]);
+  function duplicate(bytes, location) {
+    return Buffer.concat([getFieldBytes(bytes, location), getFieldBytes(bytes, location)]);
   },
-  function otherWireType(bytes, spot, _other, random) {
-    sink.varint((spot.tag & ~7) + random.below(8));
-    sink.bytes(bytes.subarray(afterTag(bytes, spot), spot.end));
-    return sink.take();
+  function changeWireType(bytes, location, _donor, random) {
+    sink.varint((location.tag & ~7) + random.below(8));
+    sink.bytes(bytes.subarray(findTagEnd(bytes, location), location.end));
+    return sink.flush();
   },
-  function otherNumber(bytes, spot, _other, random) {
+  function changeFieldNumber(bytes, location, _donor, random) {
     const number = random.pick([0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 15, 16, 31, 32, 536_870_911, 536_870_912]);
-    sink.varint(number * 8 + (spot.tag & 7));
-    sink.bytes(bytes.subarray(afterTag(bytes, spot), spot.end));
-    return sink.take();
+    sink.varint(number * 8 + (location.tag & 7));
+    sink.bytes(bytes.subarray(findTagEnd(bytes, location), location.end));
+    return sink.flush();
   },
-  function otherValue(bytes, spot, _other, random) {
-    sink.varint(spot.tag);
-    switch (spot.tag & 7) {
+  function changeValue(bytes, location, _donor, random) {
+    sink.varint(location.tag);
+    switch (location.tag & 7) {
       case 0:
-        sink.varint(interestingInteger(random), random.pick([0, 0, 1, 2, 3, 8, 9]));
+        sink.varint(pickEdgeInteger(random), random.pick([0, 0, 1, 2, 3, 8, 9]));
         break;
       case 2:
-        writeLengthDelimited(valueOf(bytes, spot), random);
+        writeLengthDelimited(getValueBytes(bytes, location), random);
         break;
       default:
-        sink.bytes(random.bytes(spot.end - spot.valueStart));
+        sink.bytes(random.bytes(location.end - location.valueStart));
     }
-    return sink.take();
+    return sink.flush();
   },
-  function longVarint(_bytes, spot, _other, random) {
-    sink.varint(spot.tag & ~7);
-    for (let left = random.pick([3, 4, 8, 9, 10]); left > 0; left -= 1) sink.byte(random.pick([0x80, 0xff]));
+  function useLongVarint(_bytes, location, _donor, random) {
+    sink.varint(location.tag & ~7);
+    for (let remaining = random.pick([3, 4, 8, 9, 10]); remaining > 0; remaining -= 1)
+      sink.byte(random.pick([0x80, 0xff]));
     sink.byte(random.pick([0, 1, 2, 0x7f]));
-    return sink.take();
+    return sink.flush();
   },
-  function overlongTag(bytes, spot, _other, random) {
-    sink.varint(spot.tag, random.pick([1, 2, 3, 4, 5]));
-    sink.bytes(bytes.subarray(afterTag(bytes, spot), spot.end));
-    return sink.take();
+  function padTag(bytes, location, _donor, random) {
+    sink.varint(location.tag, random.pick([1, 2, 3, 4, 5]));
+    sink.bytes(bytes.subarray(findTagEnd(bytes, location), location.end));
+    return sink.flush();
   },
-  function overlongLength(bytes, spot, _other, random) {
-    if ((spot.tag & 7) !== 2) return fieldOf(bytes, spot);
-    sink.varint(spot.tag);
-    sink.varint(spot.end - spot.valueStart, random.pick([1, 2, 3, 4, 5]));
-    sink.bytes(valueOf(bytes, spot));
-    return sink.take();
+  function padLength(bytes, location, _donor, random) {
+    if ((location.tag & 7) !== 2) return getFieldBytes(bytes, location);
+    sink.varint(location.tag);
+    sink.varint(location.end - location.valueStart, random.pick([1, 2, 3, 4, 5]));
+    sink.bytes(getValueBytes(bytes, location));
+    return sink.flush();
   },
-  function wrongLength(bytes, spot, _other, random) {
-    if ((spot.tag & 7) !== 2) return fieldOf(bytes, spot);
-    sink.varint(spot.tag);
-    sink.varint(Math.max(0, spot.end - spot.valueStart + random.pick([-3, -2, -1, -1, 1, 1, 2, 3])));
-    sink.bytes(valueOf(bytes, spot));
-    return sink.take();
+  function corruptLength(bytes, location, _donor, random) {
+    if ((location.tag & 7) !== 2) return getFieldBytes(bytes, location);
+    sink.varint(location.tag);
+    sink.varint(Math.max(0, location.end - location.valueStart + random.pick([-3, -2, -1, -1, 1, 1, 2, 3])));
+    sink.bytes(getValueBytes(bytes, location));
+    return sink.flush();
   },
-  function inGroup(bytes, spot, _other, random) {
+  function wrapInGroup(bytes, location, _donor, random) {
     const number = random.pick([1, 2, 17, 100]);
     sink.varint(number * 8 + 3);
-    sink.bytes(fieldOf(bytes, spot));
+    sink.bytes(getFieldBytes(bytes, location));
     if (random.below(6) > 0) sink.varint(number * 8 + 4);
-    return sink.take();
+    return sink.flush();
   },
-  function asOldScope(bytes, spot, _other, random) {
-    // What only ResourceSpans had, where scope_spans is now.
-    if (random.below(2) === 0) sink.bytes(fieldOf(bytes, spot));
-    const mark = sink.open(1000 * 8 + 2);
-    sink.bytes(valueOf(bytes, spot));
-    sink.close(mark);
-    return sink.take();
+  function useLegacyScopeField(bytes, location, _donor, random) {
+    // Field 1000 of ResourceSpans is the deprecated predecessor of scope_spans.
+    if (random.below(2) === 0) sink.bytes(getFieldBytes(bytes, location));
+    const mark = sink.openField(1000 * 8 + 2);
+    sink.bytes(getValueBytes(bytes, location));
+    sink.closeField(mark);
+    return sink.flush();
   },
-  function withUnknown(bytes, spot, _other, random) {
-    if (random.below(2) === 0) sink.bytes(fieldOf(bytes, spot));
+  function insertUnknownField(bytes, location, _donor, random) {
+    if (random.below(2) === 0) sink.bytes(getFieldBytes(bytes, location));
     writeUnknownField(sink, random, random.pick([17, 31, 32, 1_000, 536_870_911]));
-    return sink.take();
+    return sink.flush();
   },
-  function fromOther(bytes, spot, other, random) {
-    const theirs = pickSpot(other, random);
-    if (theirs === null) return noBytes;
-    if (random.below(2) === 0) sink.bytes(fieldOf(bytes, spot));
-    sink.bytes(fieldOf(other, theirs));
-    return sink.take();
+  function spliceFromDonor(bytes, location, donor, random) {
+    const donorLocation = pickFieldLocation(donor, random);
+    if (donorLocation === null) return noBytes;
+    if (random.below(2) === 0) sink.bytes(getFieldBytes(bytes, location));
+    sink.bytes(getFieldBytes(donor, donorLocation));
+    return sink.flush();
   },
-  function valueInside(bytes, spot, _other, random) {
-    // One level more: the field as the value of a field like it.
-    const number = random.below(3) === 0 ? random.pick([1, 2, 5, 6, 9]) : spot.tag >>> 3;
-    const mark = sink.open(number * 8 + 2);
-    sink.bytes(fieldOf(bytes, spot));
-    sink.close(mark);
-    return sink.take();
+  function wrapInMessage(bytes, location, _donor, random) {
+    // Add a level of nesting, usually under the same field number.
+    const number = random.below(3) === 0 ? random.pick([1, 2, 5, 6, 9]) : location.tag >>> 3;
+    const mark = sink.openField(number * 8 + 2);
+    sink.bytes(getFieldBytes(bytes, location));
+    sink.closeField(mark);
+    return sink.flush();
   },
 ];
 
-/** A changed copy of encoded protobuf: one to three changes, most of which leave the rest of it well-formed. */
-export function mutateWire(input: Uint8Array, other: Uint8Array, random: SeededRandom): Uint8Array {
-  let changed = input;
-  for (let left = random.pick([1, 1, 1, 2, 3]); left > 0; left -= 1) {
-    const spot = random.below(4) === 0 ? null : pickSpot(changed, random);
-    if (spot === null) changed = mutateBytes(changed, other, random);
+/** Returns a copy of the message with one to three mutations, most of which leave the rest of it well-formed. */
+export function mutateWire(input: Uint8Array, donor: Uint8Array, random: SeededRandom): Uint8Array {
+  let mutated = input;
+  for (let remaining = random.pick([1, 1, 1, 2, 3]); remaining > 0; remaining -= 1) {
+    const location = random.below(4) === 0 ? null : pickFieldLocation(mutated, random);
+    if (location === null) mutated = mutateBytes(mutated, donor, random);
     else {
-      const field = random.pick(changes)(changed, spot, other, random);
-      changed =
-        random.below(12) === 0 ? replaced(changed, spot.start, spot.end, field) : withField(changed, spot, field);
+      const field = random.pick(fieldMutations)(mutated, location, donor, random);
+      mutated =
+        random.below(12) === 0
+          ? replaceRange(mutated, location.start, location.end, field)
+          : replaceField(mutated, location, field);
     }
   }
-  return changed.length > inputBytesMax ? changed.slice(0, inputBytesMax) : changed;
+  return mutated.length > maxInputBytes ? mutated.slice(0, maxInputBytes) : mutated;
 }
 
-/** A smaller copy: a field less, with right lengths around it, or just bytes. */
+/** Returns a smaller copy of the message, with either a field or some bytes removed. */
 export function reduceWire(input: Uint8Array, random: SeededRandom): Uint8Array {
-  const spot = random.below(3) === 0 ? null : pickSpot(input, random);
-  if (spot === null) return reduceBytes(input, random);
-  if (random.below(2) === 0) return withField(input, spot, noBytes);
-  // The value alone takes the place of the field: one level less.
-  return withField(input, spot, valueOf(input, spot));
+  const location = random.below(3) === 0 ? null : pickFieldLocation(input, random);
+  if (location === null) return reduceBytes(input, random);
+  if (random.below(2) === 0) return replaceField(input, location, noBytes);
+  // Remove a level of nesting by replacing the field with its value.
+  return replaceField(input, location, getValueBytes(input, location));
 }
 
-function afterTag(bytes: Uint8Array, { start }: Spot): number {
-  let at = start;
-  while ((bytes[at] ?? 0) >= 0x80) at += 1;
-  return at + 1;
+function findTagEnd(bytes: Uint8Array, { start }: FieldLocation): number {
+  let offset = start;
+  while ((bytes[offset] ?? 0) >= 0x80) offset += 1;
+  return offset + 1;
 }
 
 function writeLengthDelimited(value: Uint8Array, random: SeededRandom): void {
@@ -150,14 +159,14 @@ function writeLengthDelimited(value: Uint8Array, random: SeededRandom): void {
       sink.bytes(value.subarray(0, value.length >>> 1));
       break;
     case 2: {
-      // Ids are compared with their length and with zero.
+      // IDs are checked for their length and for being all zeros.
       const zeros = Buffer.alloc(random.pick([7, 8, 9, 15, 16, 17, 127, 128]));
       sink.varint(zeros.length);
       sink.bytes(zeros);
       break;
     }
     default:
-      sink.varint(random.below(3) === 0 ? interestingInteger(random) : value.length + random.below(3));
+      sink.varint(random.below(3) === 0 ? pickEdgeInteger(random) : value.length + random.below(3));
       sink.bytes(value);
   }
 }

@@ -1,29 +1,29 @@
 /**
- * An export as protobufjs sees it: its spans in order, with where they lie, what they say, and what stands around them.
- * Ranges and parts come from decoders of one level each, so they are found without the product's own reading.
+ * An export request as decoded by protobufjs: its spans in order, each with its byte range, content, resource and
+ * scope. Byte ranges come from shallow decoders that parse one level each, so they are independent of Quorate's parser.
  */
-import { decodeReference, groupDepthOf, referenceType, type ReferenceMessage } from './reference-schema.ts';
+import { decodeReference, measureGroupDepth, lookupReferenceType, type ReferenceMessage } from './reference-schema.ts';
 
 export interface ReferenceSpan {
-  /** The span message is request[start, end). */
+  /** The span message occupies request[start, end). */
   readonly start: number;
   readonly end: number;
   readonly content: SpanContent;
   readonly scope: ReferenceScope;
 }
 
-/** What all spans of one ScopeSpans share. */
+/** The data shared by all spans of one ScopeSpans. */
 export interface ReferenceScope {
   readonly resourceBytes: Uint8Array;
   readonly scopeBytes: Uint8Array;
-  readonly shared: Measures;
+  readonly shared: SizeMetrics;
 }
 
-/** What limits are about. */
-export interface Measures {
-  /** AnyValues inside one another, and the scopes in unknown fields inside them. */
+/** The quantities that the span limits restrict. */
+export interface SizeMetrics {
+  /** The maximum nesting depth of AnyValues, including groups in their unknown fields. */
   readonly depth: number;
-  /** Attributes of one message at most. */
+  /** The largest number of attributes in one message. */
   readonly attributes: number;
   readonly keyBytes: number;
 }
@@ -40,40 +40,40 @@ interface KeyValue extends ReferenceMessage {
   readonly key: Uint8Array;
   readonly value?: AnyValue;
 }
-interface Attributed extends ReferenceMessage {
+interface MessageWithAttributes extends ReferenceMessage {
   readonly attributes: readonly KeyValue[];
 }
-export interface SpanContent extends Attributed {
+export interface SpanContent extends MessageWithAttributes {
   readonly traceId: Uint8Array;
   readonly spanId: Uint8Array;
   readonly startTimeUnixNano: Integer64;
   readonly endTimeUnixNano: Integer64;
-  readonly events: readonly Attributed[];
-  readonly links: readonly Attributed[];
+  readonly events: readonly MessageWithAttributes[];
+  readonly links: readonly MessageWithAttributes[];
   readonly status?: ReferenceMessage;
 }
 interface ScopeSpans extends ReferenceMessage {
-  readonly scope?: Attributed;
+  readonly scope?: MessageWithAttributes;
   readonly spans: readonly SpanContent[];
 }
 interface ResourceSpans extends ReferenceMessage {
-  readonly resource?: Attributed & { readonly entityRefs: readonly ReferenceMessage[] };
-  /** Those of `oldScopeSpans` when a request has no others. */
+  readonly resource?: MessageWithAttributes & { readonly entityRefs: readonly ReferenceMessage[] };
+  /** Decoded from `oldScopeSpans` if the message has no scope_spans field. */
   scopeSpans: readonly ScopeSpans[];
-  /** Spans as they were sent before OTLP 0.15, encoded. */
+  /** The encoded scopes in the field that was used before OTLP 0.15. */
   readonly oldScopeSpans: readonly Uint8Array[];
 }
 export interface TracesData extends ReferenceMessage {
   readonly resourceSpans: readonly ResourceSpans[];
 }
 
-export const tracesType = referenceType('TracesData');
-const scopeSpansType = referenceType('ScopeSpans');
-const requestOutline = referenceType('RequestOutline');
-const resourceOutline = referenceType('ResourceOutline');
-const scopeOutline = referenceType('ScopeOutline');
+export const tracesType = lookupReferenceType('TracesData');
+const scopeSpansType = lookupReferenceType('ScopeSpans');
+const requestOutline = lookupReferenceType('RequestOutline');
+const resourceOutline = lookupReferenceType('ResourceOutline');
+const scopeOutline = lookupReferenceType('ScopeOutline');
 
-/** The request decoded, or null when protobufjs refuses it. */
+/** Returns the decoded request, or null if protobufjs rejects it. */
 export function decodeTraces(request: Uint8Array): TracesData | null {
   try {
     const traces = decodeReference(tracesType, request) as TracesData;
@@ -86,81 +86,85 @@ export function decodeTraces(request: Uint8Array): TracesData | null {
   }
 }
 
-/** The spans of `request`, which `traces` was decoded from. */
-export function spansOf(request: Uint8Array, traces: TracesData): ReferenceSpan[] {
+/** Returns the spans of `request`. `traces` must be the decoded form of the same request. */
+export function listReferenceSpans(request: Uint8Array, traces: TracesData): ReferenceSpan[] {
   const spans: ReferenceSpan[] = [];
-  const requestChildren = childrenOf(requestOutline, request, 'resourceSpans').children;
-  traces.resourceSpans.forEach((resource, resourceAt) => {
-    const resourceBytes = requestChildren[resourceAt];
-    const named = childrenOf(resourceOutline, resourceBytes, 'scopeSpans');
-    const outer = named.children.length > 0 ? named : childrenOf(resourceOutline, resourceBytes, 'oldScopeSpans');
-    resource.scopeSpans.forEach((scope, scopeAt) => {
+  const requestChildren = splitChildren(requestOutline, request, 'resourceSpans').children;
+  traces.resourceSpans.forEach((resource, resourceIndex) => {
+    const resourceBytes = requestChildren[resourceIndex];
+    const current = splitChildren(resourceOutline, resourceBytes, 'scopeSpans');
+    const outer =
+      current.children.length > 0 ? current : splitChildren(resourceOutline, resourceBytes, 'oldScopeSpans');
+    resource.scopeSpans.forEach((scope, scopeIndex) => {
       if (scope.spans.length === 0) return;
-      const inner = childrenOf(scopeOutline, outer.children[scopeAt], 'spans');
-      const shared = new Measure();
+      const inner = splitChildren(scopeOutline, outer.children[scopeIndex], 'spans');
+      const shared = new SizeMetricsCollector();
       shared.message(resource, 0);
       shared.message(scope, 0);
-      if (resource.resource) shared.attributed(resource.resource);
+      if (resource.resource) shared.visitWithAttributes(resource.resource);
       for (const entity of resource.resource?.entityRefs ?? []) shared.message(entity, 0);
-      if (scope.scope) shared.attributed(scope.scope);
-      const ofSpans = { resourceBytes: outer.rest, scopeBytes: inner.rest, shared };
-      scope.spans.forEach((content, at) => {
-        const bytes = inner.children[at] ?? new Uint8Array(0);
+      if (scope.scope) shared.visitWithAttributes(scope.scope);
+      const referenceScope = { resourceBytes: outer.rest, scopeBytes: inner.rest, shared };
+      scope.spans.forEach((content, spanIndex) => {
+        const bytes = inner.children[spanIndex] ?? new Uint8Array(0);
         const start = bytes.byteOffset - request.byteOffset;
-        spans.push({ start, end: start + bytes.length, content, scope: ofSpans });
+        spans.push({ start, end: start + bytes.length, content, scope: referenceScope });
       });
     });
   });
   return spans;
 }
 
-/** What limits are about, of a span without what it shares. */
-export function measuresOf(span: SpanContent): Measures {
-  const measure = new Measure();
-  measure.attributed(span);
-  for (const event of span.events) measure.attributed(event);
-  for (const link of span.links) measure.attributed(link);
-  if (span.status) measure.message(span.status, 0);
-  return measure;
+/** Measures a span, excluding its resource and scope. */
+export function measureSpan(span: SpanContent): SizeMetrics {
+  const collector = new SizeMetricsCollector();
+  collector.visitWithAttributes(span);
+  for (const event of span.events) collector.visitWithAttributes(event);
+  for (const link of span.links) collector.visitWithAttributes(link);
+  if (span.status) collector.message(span.status, 0);
+  return collector;
 }
 
-class Measure implements Measures {
+class SizeMetricsCollector implements SizeMetrics {
   depth = 0;
   attributes = 0;
   keyBytes = 0;
 
-  attributed(message: Attributed): void {
-    this.message(message, 0);
-    this.attributes = Math.max(this.attributes, message.attributes.length);
-    for (const attribute of message.attributes) this.#keyValue(attribute, 0);
+  visitWithAttributes(visitUnknownFields: MessageWithAttributes): void {
+    this.message(visitUnknownFields, 0);
+    this.attributes = Math.max(this.attributes, visitUnknownFields.attributes.length);
+    for (const attribute of visitUnknownFields.attributes) this.#visitKeyValue(attribute, 0);
   }
 
   message({ $unknowns }: ReferenceMessage, depth: number): void {
-    for (const unknown of $unknowns ?? []) this.depth = Math.max(this.depth, depth + groupDepthOf(unknown));
+    for (const unknown of $unknowns ?? []) this.depth = Math.max(this.depth, depth + measureGroupDepth(unknown));
   }
 
-  #keyValue(keyValue: KeyValue, depth: number): void {
+  #visitKeyValue(keyValue: KeyValue, depth: number): void {
     this.message(keyValue, depth);
     this.keyBytes = Math.max(this.keyBytes, keyValue.key.length);
-    if (keyValue.value) this.#value(keyValue.value, depth + 1);
+    if (keyValue.value) this.#visitValue(keyValue.value, depth + 1);
   }
 
-  #value(value: AnyValue, depth: number): void {
+  #visitValue(value: AnyValue, depth: number): void {
     this.depth = Math.max(this.depth, depth);
     this.message(value, depth);
     if (value.arrayValue) {
       this.message(value.arrayValue, depth);
-      for (const item of value.arrayValue.values) this.#value(item, depth + 1);
+      for (const item of value.arrayValue.values) this.#visitValue(item, depth + 1);
     }
     if (value.kvlistValue) {
       this.message(value.kvlistValue, depth);
-      for (const item of value.kvlistValue.values) this.#keyValue(item, depth);
+      for (const item of value.kvlistValue.values) this.#visitKeyValue(item, depth);
     }
   }
 }
 
-/** The children in `bytes`, by the only field that `outline` knows, and the bytes of all other fields in order. */
-function childrenOf(
+/**
+ * Splits a message into the values of its repeated `field` and the concatenated bytes of all fields that `outline` does
+ * not declare.
+ */
+function splitChildren(
   outline: typeof requestOutline,
   bytes: Uint8Array = new Uint8Array(0),
   field: string,

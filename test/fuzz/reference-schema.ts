@@ -1,82 +1,87 @@
 /**
- * protobufjs's decoders for exports, generated at start from the text of the .proto files: the second opinion.
+ * The reference decoder: protobufjs types for export requests, generated at startup from the .proto source.
  *
- * Three changes for the sake of comparison. Old scopes are bytes, because they are read only where there are no new ones. Strings are bytes, because the walk does not check UTF-8. AnyValue is no
- * oneof, because a value that is replaced by a later one must still be well-formed, and counts for the depth.
+ * The schema has three changes that make the results comparable:
+ * - Legacy scopes are bytes, because they are decoded only if there are no current ones.
+ * - Strings are bytes, because the walker does not validate UTF-8.
+ * - AnyValue is not a oneof, because a value that a later one overrides must still be well-formed, and counts toward
+ *   the depth.
  */
 import protobuf from 'protobufjs';
 import { referenceSchema } from '../otlp/reference-schema.ts';
 
-const changed = referenceSchema
+const modifiedSchema = referenceSchema
   .replaceAll(/\bstring (?=\w+ = )/g, 'bytes ')
   .replace(/oneof value \{([^}]*)\}/, (_oneof, fields: string) => fields)
   .replace('message ResourceSpans {', (opening) => `${opening} repeated bytes old_scope_spans = 1000;`);
-const outline = `
+const outlineSchema = `
   message RequestOutline { repeated bytes resource_spans = 1; }
   message ResourceOutline { repeated bytes scope_spans = 2; repeated bytes old_scope_spans = 1000; }
   message ScopeOutline { repeated bytes spans = 2; }
 `;
-const { root } = protobuf.parse(changed + outline);
+const { root } = protobuf.parse(modifiedSchema + outlineSchema);
 root.resolveAll();
 
-// Its own bound would hide what lies below; inputs are small enough for the stack.
+// The default recursion limit would hide errors in deeply nested messages. Inputs are too small to overflow the stack.
 protobuf.Reader.recursionLimit = 5_000;
 
-export function referenceType(name: string): protobuf.Type {
+export function lookupReferenceType(name: string): protobuf.Type {
   return root.lookupType(name);
 }
 
-/** A decoded message with the bytes of each field that protobufjs did not know, or knew with another wire type. */
+/**
+ * A decoded message. `$unknowns` holds the bytes of each field that has an unknown number or an unexpected wire type.
+ */
 export type ReferenceMessage = protobuf.Message & { readonly $unknowns?: readonly Uint8Array[] };
 
-/** Decodes `bytes` and keeps unknown fields. Throws what protobufjs throws. */
+/** Decodes `bytes`, preserving unknown fields. Throws if protobufjs rejects the input. */
 export function decodeReference(type: protobuf.Type, bytes: Uint8Array): ReferenceMessage {
   const reader = protobuf.Reader.create(bytes);
   reader.discardUnknown = false;
   return type.decode(reader);
 }
 
-/** Groups inside one another in one unknown field; 0 when it is none. */
-export function groupDepthOf(field: Uint8Array): number {
+/** Returns the nesting depth of groups in an unknown field, or 0 if the field is not a group. */
+export function measureGroupDepth(field: Uint8Array): number {
   const reader = protobuf.Reader.create(field);
   let depth = 0;
-  let deepest = 0;
+  let maxDepth = 0;
   do {
     const tag = reader.uint32();
     const type = tag & 7;
     if (type === 3) {
       depth += 1;
-      deepest = Math.max(deepest, depth);
+      maxDepth = Math.max(maxDepth, depth);
     } else if (type === 4) depth -= 1;
     else reader.skipType(type);
   } while (depth > 0);
-  return deepest;
+  return maxDepth;
 }
 
-/** Whether any message in `message` has a known field with a wire type that is not the field's. */
+/** Returns whether a known field, at any depth, has the wrong wire type. */
 export function hasWrongWireType(type: protobuf.Type, message: ReferenceMessage): boolean {
   for (const unknown of message.$unknowns ?? [])
     if (type.fieldsById[protobuf.Reader.create(unknown).uint32() >>> 3] !== undefined) return true;
   return someChild(type, message, hasWrongWireType);
 }
 
-/** Whether any unknown field holds groups nested deeper than `depth`. */
+/** Returns whether any unknown field contains groups nested deeper than `depth`. */
 export function hasDeepGroup(type: protobuf.Type, message: ReferenceMessage, depth: number): boolean {
-  for (const unknown of message.$unknowns ?? []) if (groupDepthOf(unknown) > depth) return true;
+  for (const unknown of message.$unknowns ?? []) if (measureGroupDepth(unknown) > depth) return true;
   return someChild(type, message, (child, value) => hasDeepGroup(child, value, depth));
 }
 
 function someChild(
   type: protobuf.Type,
   message: ReferenceMessage,
-  holds: (type: protobuf.Type, message: ReferenceMessage) => boolean,
+  predicate: (type: protobuf.Type, message: ReferenceMessage) => boolean,
 ): boolean {
   const fields = message as unknown as Readonly<Record<string, unknown>>;
   for (const { name, resolvedType, repeated } of type.fieldsArray) {
     if (!(resolvedType instanceof protobuf.Type)) continue;
     const value = fields[name];
     const children = (repeated ? value : value ? [value] : []) as readonly ReferenceMessage[];
-    for (const child of children) if (holds(resolvedType, child)) return true;
+    for (const child of children) if (predicate(resolvedType, child)) return true;
   }
   return false;
 }

@@ -1,32 +1,38 @@
-/** What the fuzzer runs: a target makes inputs and judges them. All of it is a function of the input and the random numbers. */
+/**
+ * A fuzz target generates, mutates and checks inputs. Every method is deterministic, given its input and the random
+ * generator.
+ */
 import type { SeededRandom } from '../support/seeded-random.ts';
 
 export const targetNames = ['wire', 'json', 'merge', 'frames'] as const;
 export type TargetName = (typeof targetNames)[number];
 
-/** Two decoders disagree, or one does what it must not. Findings of one kind have one cause, most likely. */
+/**
+ * A disagreement between two decoders, or a violated property. Findings of the same kind most likely have the same
+ * cause.
+ */
 export interface Finding {
-  /** A short name, the same for the same cause, whatever the input. */
+  /** A short name that identifies the cause and does not depend on the input. */
   readonly kind: string;
   readonly detail: string;
 }
 
 export interface Verdict {
-  /** Counted and printed: `accepted`, `refused`, or the name of a known difference. */
+  /** `accepted`, `rejected`, `finding` or the name of a known difference. The report counts inputs by outcome. */
   readonly outcome: string;
-  /** Equal for inputs that took the same way, as far as is cheap to know: an input with a new one enters the pool. */
-  readonly shape: string;
+  /** A cheap approximation of code coverage: inputs that take the same path have the same signature. */
+  readonly signature: string;
   readonly finding: Finding | null;
 }
 
 export interface Target {
   readonly name: TargetName;
-  /** A new input, made by the rules of its format. */
+  /** Generates a new input according to the format. */
   generate(random: SeededRandom): Uint8Array;
-  /** A changed copy of `input`; `other` is there to take pieces from. */
-  mutate(input: Uint8Array, other: Uint8Array, random: SeededRandom): Uint8Array;
-  /** A smaller copy of `input`, if there is one, for a finding to be shown with. */
+  /** Returns a mutated copy of `input`, which may include fragments of `donor`. */
+  mutate(input: Uint8Array, donor: Uint8Array, random: SeededRandom): Uint8Array;
+  /** Returns a smaller copy of `input` if possible. Used to shrink findings. */
   reduce(input: Uint8Array, random: SeededRandom): Uint8Array;
-  /** Judges `input`. What it throws is a finding too: nothing from outside may have that effect. */
-  judge(input: Uint8Array): Verdict;
+  /** An exception also counts as a finding, because external input must never cause one. */
+  check(input: Uint8Array): Verdict;
 }

@@ -10,7 +10,7 @@ import { limits } from '../../src/common/limits.ts';
 import { asHash, asIndex, asTerm, type Entry, type EntryHash } from '../../src/raft/types.ts';
 import { BlockBuilder } from '../../src/store/blocks/block-builder.ts';
 import { generateExport } from '../fuzz/generate-export.ts';
-import { storedSpans } from '../fuzz/stored-spans.ts';
+import { encodeStoredSpans } from '../fuzz/stored-spans.ts';
 import { simCodec } from '../sim/platform/codec.ts';
 import { bytesField, type Encoded, fixed64Field, messageField, varintField } from '../support/protobuf-writer.ts';
 import type { SeededRandom } from '../support/seeded-random.ts';
@@ -95,7 +95,7 @@ export class RandomLog {
       this.exports.push(request);
       const walked = walkExport(request, limits);
       builder.add(request, walked);
-      spans.push(storedSpans(request, walked));
+      spans.push(encodeStoredSpans(request, walked));
     }
     // Searches see no difference.
     const format = this.entries.length % 2 === 0 ? 1 : 2;

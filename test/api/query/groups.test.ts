@@ -7,7 +7,7 @@ import { walkExport } from '../../../src/otlp/walk.ts';
 import { formatQuery } from '../../../src/query/language/format-query.ts';
 import { parseQuery } from '../../../src/query/language/parse-query.ts';
 import type { SpanCondition } from '../../../src/query/language/query.ts';
-import { storedSpans } from '../../fuzz/stored-spans.ts';
+import { encodeStoredSpans } from '../../fuzz/stored-spans.ts';
 import {
   type AnyValue,
   naiveAttributes,
@@ -34,7 +34,7 @@ const startOf = ({ startTimeUnixNano = '0' }: NaiveSpan): bigint => BigInt(start
 const starts = spans.map(startOf).filter((ns) => ns > 1_749_990_000_000_000_000n && ns < 1_750_500_000_000_000_000n);
 
 const exportIdentities = [...new Set(log.exports)].map((request) => {
-  const ids = naiveSpans(tracesToJson(storedSpans(request, walkExport(request, limits)))).map(
+  const ids = naiveSpans(tracesToJson(encodeStoredSpans(request, walkExport(request, limits)))).map(
     ({ traceId, spanId }) => `${traceId}/${spanId}`,
   );
   return `${ids.length} ${ids[0]} ${ids.at(-1)}`;

@@ -1,6 +1,6 @@
 /**
- * Frames between nodes: whatever the stream, however it is cut, it is messages or a FrameError; and a message that was
- * read is the same after it was written and read again.
+ * Fuzzes the peer framing. Any stream must yield messages or a FrameError, regardless of how it is split into chunks. A
+ * decoded message must survive an encoding round trip.
  */
 import { isDeepStrictEqual } from 'node:util';
 import { crc32 } from 'node:zlib';
@@ -14,11 +14,11 @@ import { mutateBytes, reduceBytes } from '../mutate-bytes.ts';
 import type { Finding, Target } from '../target.ts';
 import { FrameError } from '../../../src/replication/transport/fields.ts';
 
-/** Far less than nodes take: a length in a damaged frame costs no memory here. */
-const frameBytesMax = 1 << 16;
+/** Far below the production limit, so that a corrupt length cannot cause a large allocation. */
+const maxFrameBytes = 1 << 16;
 const prefixBytes = 12;
 
-/** Messages are made once: fast-check is too slow to be asked for each input. */
+/** Sampled once, because fast-check is too slow to call for each input. */
 const samples: readonly Uint8Array[] = fc
   .sample(anyMessage, { numRuns: 400, seed: 1 })
   .map((message) => new Uint8Array(Buffer.concat(encodeMessage(message))));
@@ -26,85 +26,95 @@ const samples: readonly Uint8Array[] = fc
 export const framesTarget: Target = {
   name: 'frames',
   generate: (random) => random.pick(samples),
-  mutate(input, other, random) {
-    let changed = input;
-    for (let left = random.pick([1, 1, 2, 3]); left > 0; left -= 1)
-      changed = random.below(4) === 0 ? mutateBytes(changed, other, random) : mutateFrame(changed, other, random);
-    return changed;
+  mutate(input, donor, random) {
+    let mutated = input;
+    for (let remaining = random.pick([1, 1, 2, 3]); remaining > 0; remaining -= 1)
+      mutated = random.below(4) === 0 ? mutateBytes(mutated, donor, random) : mutateFrame(mutated, donor, random);
+    return mutated;
   },
   reduce(input, random) {
-    const frame = partsOf(input);
+    const frame = splitFrame(input);
     if (frame === null || random.below(2) === 0) return reduceBytes(input, random);
-    return frameOf(reduceBytes(frame.header, random), frame.body);
+    return buildFrame(reduceBytes(frame.header, random), frame.body);
   },
-  judge(stream) {
-    const whole = read([stream]);
+  check(stream) {
+    const unsplit = readFrames([stream]);
     const middle = stream.length >>> 1;
-    const cut = read([stream.subarray(0, middle), stream.subarray(middle)]);
-    const kinds = whole.messages.map((message) => (message.kind === 'raft' ? message.message.type : message.kind));
-    const reason = whole.refusal?.replaceAll(/\d+/g, 'n') ?? '';
-    const shape = `${kinds.slice(0, 3).join(' ')} ${32 - Math.clz32(stream.length)} ${reason}`;
-    const finding = isDeepStrictEqual(whole, cut)
-      ? differenceOf(whole.messages)
-      : { kind: 'another reading of a stream in two pieces', detail: `${whole.refusal} | ${cut.refusal}` };
-    if (finding !== null) return { outcome: 'finding', shape, finding };
-    const isWaiting = whole.refusal === null && whole.messages.length === 0;
-    return { outcome: isWaiting ? 'no whole frame' : whole.refusal === null ? 'accepted' : 'refused', shape, finding };
+    const split = readFrames([stream.subarray(0, middle), stream.subarray(middle)]);
+    const kinds = unsplit.messages.map((message) => (message.kind === 'raft' ? message.message.type : message.kind));
+    const reason = unsplit.error?.replaceAll(/\d+/g, 'n') ?? '';
+    const signature = `${kinds.slice(0, 3).join(' ')} ${32 - Math.clz32(stream.length)} ${reason}`;
+    const finding = isDeepStrictEqual(unsplit, split)
+      ? checkRoundTrip(unsplit.messages)
+      : { kind: 'mismatch when the stream is split in two', detail: `${unsplit.error} | ${split.error}` };
+    if (finding !== null) return { outcome: 'finding', signature, finding };
+    const isIncomplete = unsplit.error === null && unsplit.messages.length === 0;
+    return {
+      outcome: isIncomplete ? 'incomplete frame' : unsplit.error === null ? 'accepted' : 'rejected',
+      signature,
+      finding,
+    };
   },
 };
 
-interface Read {
+interface ReadResult {
   readonly messages: readonly PeerMessage[];
-  /** Why the stream is not read any further; null when it may go on. */
-  readonly refusal: string | null;
+  /** The error that ended the stream, or null if there was none. */
+  readonly error: string | null;
 }
 
-function read(pieces: readonly Uint8Array[]): Read {
+function readFrames(chunks: readonly Uint8Array[]): ReadResult {
   const messages: PeerMessage[] = [];
-  const reader = new FrameReader({ frameBytesMax, onFrame: (frame) => messages.push(decodeMessage(frame)) });
+  const reader = new FrameReader({
+    frameBytesMax: maxFrameBytes,
+    onFrame: (frame) => messages.push(decodeMessage(frame)),
+  });
   try {
-    for (const piece of pieces) reader.push(piece);
-    return { messages, refusal: null };
+    for (const chunk of chunks) reader.push(chunk);
+    return { messages, error: null };
   } catch (error) {
-    if (error instanceof FrameError) return { messages, refusal: error.message };
+    if (error instanceof FrameError) return { messages, error: error.message };
     throw error;
   }
 }
 
-function differenceOf(messages: readonly PeerMessage[]): Finding | null {
+function checkRoundTrip(messages: readonly PeerMessage[]): Finding | null {
   for (const message of messages) {
-    const again = read(encodeMessage(message));
-    if (!isDeepStrictEqual(again, { messages: [message], refusal: null }))
-      return { kind: 'another message after it was written', detail: JSON.stringify([message, again]) };
+    const reread = readFrames(encodeMessage(message));
+    if (!isDeepStrictEqual(reread, { messages: [message], refusal: null }))
+      return { kind: 'message mismatch after a round trip', detail: JSON.stringify([message, reread]) };
   }
   return null;
 }
 
-/** A change of the header or the body, with lengths and checksum that fit: what is behind them must be tried as well. */
-function mutateFrame(stream: Uint8Array, other: Uint8Array, random: SeededRandom): Uint8Array {
-  const frame = partsOf(stream);
-  if (frame === null) return mutateBytes(stream, other, random);
+/**
+ * Mutates the header or the body, and fixes the lengths and the checksum so that the mutation reaches the message
+ * decoder.
+ */
+function mutateFrame(stream: Uint8Array, donor: Uint8Array, random: SeededRandom): Uint8Array {
+  const frame = splitFrame(stream);
+  if (frame === null) return mutateBytes(stream, donor, random);
   const { header, body } = frame;
-  const theirs = partsOf(other)?.header ?? other;
-  if (body.length > 0 && random.below(4) === 0) return frameOf(header, mutateBytes(body, other, random));
-  return frameOf(mutateBytes(header, theirs, random), body);
+  const donorHeader = splitFrame(donor)?.header ?? donor;
+  if (body.length > 0 && random.below(4) === 0) return buildFrame(header, mutateBytes(body, donor, random));
+  return buildFrame(mutateBytes(header, donorHeader, random), body);
 }
 
-interface Parts {
+interface FrameParts {
   readonly header: Uint8Array;
-  /** All that is behind the header. */
+  /** All bytes after the header. */
   readonly body: Uint8Array;
 }
 
-/** The stream as one frame, or null when not even its header is whole. */
-function partsOf(stream: Uint8Array): Parts | null {
+/** Interprets the stream as a single frame. Returns null if the header is incomplete. */
+function splitFrame(stream: Uint8Array): FrameParts | null {
   if (stream.length <= prefixBytes) return null;
   const headerEnd = prefixBytes + new DataView(stream.buffer, stream.byteOffset).getUint32(4);
   if (headerEnd > stream.length) return null;
   return { header: stream.subarray(prefixBytes, headerEnd), body: stream.subarray(headerEnd) };
 }
 
-function frameOf(header: Uint8Array, body: Uint8Array): Uint8Array {
+function buildFrame(header: Uint8Array, body: Uint8Array): Uint8Array {
   const frame = new Uint8Array(prefixBytes + header.length + body.length);
   const view = new DataView(frame.buffer);
   view.setUint32(0, body.length);

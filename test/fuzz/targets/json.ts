@@ -1,7 +1,9 @@
 /**
- * OTLP JSON. An input is text, or protobuf when the walk finds spans in it. Text is decoded or refused with a JsonError,
- * by every decoder alike; what was decoded is walked without damage and is canonical: to JSON and back gives the same
- * bytes. Spans as the store keeps them give JSON that is decoded, and the same JSON again.
+ * Fuzzes OTLP JSON. An input is treated as protobuf if the walker finds spans in it, and as JSON otherwise.
+ *
+ * - Both decoders must return the same bytes for JSON input, or both must reject it with a JsonError.
+ * - The decoded protobuf must be well-formed and canonical: converting it to JSON and back gives the same bytes.
+ * - Stored spans must encode to JSON that decodes, and then encodes to the same JSON.
  */
 import { isDeepStrictEqual } from 'node:util';
 import { limits } from '../../../src/common/limits.ts';
@@ -12,85 +14,88 @@ import { generateExport } from '../generate-export.ts';
 import { productDecoder, referenceDecoder } from '../json-decoders.ts';
 import { mutateJson, reduceJson } from '../mutate-json.ts';
 import { mutateWire, reduceWire } from '../mutate-wire.ts';
-import { storedSpans } from '../stored-spans.ts';
+import { encodeStoredSpans } from '../stored-spans.ts';
 import type { Finding, Target } from '../target.ts';
 
 export const jsonTarget: Target = {
   name: 'json',
   generate(random) {
     const request = generateExport(random);
-    const stored = random.below(3) === 0 ? null : storedOf(request);
+    const stored = random.below(3) === 0 ? null : extractStoredSpans(request);
     return stored === null ? request : Buffer.from(tracesToJson(stored));
   },
-  mutate: (input, other, random) =>
-    isText(input) ? mutateJson(input, other, random) : mutateWire(input, other, random),
-  reduce: (input, random) => (isText(input) ? reduceJson(input, random) : reduceWire(input, random)),
-  judge(input) {
-    const size = 32 - Math.clz32(input.length);
-    const stored = isText(input) ? null : storedOf(input);
+  mutate: (input, donor, random) =>
+    isJson(input) ? mutateJson(input, donor, random) : mutateWire(input, donor, random),
+  reduce: (input, random) => (isJson(input) ? reduceJson(input, random) : reduceWire(input, random)),
+  check(input) {
+    const sizeClass = 32 - Math.clz32(input.length);
+    const stored = isJson(input) ? null : extractStoredSpans(input);
     if (stored !== null) {
-      const finding = roundTripDifference(stored);
-      return { outcome: finding === null ? 'accepted' : 'finding', shape: `protobuf ${size}`, finding };
+      const finding = checkStoredRoundTrip(stored);
+      return { outcome: finding === null ? 'accepted' : 'finding', signature: `protobuf ${sizeClass}`, finding };
     }
     const decoded = productDecoder(input);
-    const difference = disagreement(decoded, referenceDecoder(input));
-    if (difference !== null) return { outcome: 'finding', shape: '', finding: difference };
+    const difference = compareDecoders(decoded, referenceDecoder(input));
+    if (difference !== null) return { outcome: 'finding', signature: '', finding: difference };
     if (decoded instanceof Error) {
-      const shape = isText(input)
-        ? `${decoded.message.replaceAll(/\d+|at position.*|"[^"]*"|'[^']*'|\.\.\..*/g, '')} ${size}`
+      const signature = isJson(input)
+        ? `${decoded.message.replaceAll(/\d+|at position.*|"[^"]*"|'[^']*'|\.\.\..*/g, '')} ${sizeClass}`
         : '';
-      return { outcome: 'refused', shape, finding: null };
+      return { outcome: 'rejected', signature, finding: null };
     }
     const { spanCount, rejected } = walkExport(decoded, limits);
-    const shape = `${Math.min(spanCount, 4)} ${rejected.firstReason?.replaceAll(/\d+/g, '')} ${size} ${decoded.length >>> 4}`;
-    const finding = canonicalDifference(decoded);
-    return { outcome: finding === null ? 'accepted' : 'finding', shape, finding };
+    const signature = `${Math.min(spanCount, 4)} ${rejected.firstReason?.replaceAll(/\d+/g, '')} ${sizeClass} ${decoded.length >>> 4}`;
+    const finding = checkCanonicalRoundTrip(decoded);
+    return { outcome: finding === null ? 'accepted' : 'finding', signature, finding };
   },
 };
 
-/** Texts here begin with a brace. As a tag that would begin a group, so no export made here begins like that. */
-function isText(input: Uint8Array): boolean {
+/** JSON inputs start with a brace. As a protobuf tag, that byte would start a group, which no generated export does. */
+function isJson(input: Uint8Array): boolean {
   return input[0] === 0x7b;
 }
 
-/** The accepted spans of `request`, or null when the walk finds none: such bytes are what JSON is made of. */
-function storedOf(request: Uint8Array): Uint8Array | null {
+/** Returns the accepted spans of `request` in stored form, or null if there are none. */
+function extractStoredSpans(request: Uint8Array): Uint8Array | null {
   try {
     const walked = walkExport(request, limits);
-    return walked.spanCount === 0 ? null : storedSpans(request, walked);
+    return walked.spanCount === 0 ? null : encodeStoredSpans(request, walked);
   } catch (error) {
     if (error instanceof WireError) return null;
     throw error;
   }
 }
 
-function roundTripDifference(stored: Uint8Array): Finding | null {
+function checkStoredRoundTrip(stored: Uint8Array): Finding | null {
   const json = tracesToJson(stored);
   const canonical = productDecoder(Buffer.from(json));
   if (canonical instanceof Error)
-    return { kind: 'JSON of stored spans is refused', detail: `${canonical.message}: ${json}` };
-  const again = tracesToJson(canonical);
-  // Fields of a message may stand in any order on the wire, and do in the first text.
-  return json === again || isDeepStrictEqual(JSON.parse(json), JSON.parse(again))
-    ? canonicalDifference(canonical)
-    : { kind: 'another JSON after a round trip', detail: `${json}\n  ${again}` };
+    return { kind: 'JSON of stored spans is rejected', detail: `${canonical.message}: ${json}` };
+  const secondJson = tracesToJson(canonical);
+  // The first JSON keeps the field order of the wire encoding, which is arbitrary.
+  return json === secondJson || isDeepStrictEqual(JSON.parse(json), JSON.parse(secondJson))
+    ? checkCanonicalRoundTrip(canonical)
+    : { kind: 'JSON mismatch after a round trip', detail: `${json}\n  ${secondJson}` };
 }
 
-function canonicalDifference(canonical: Uint8Array): Finding | null {
+function checkCanonicalRoundTrip(canonical: Uint8Array): Finding | null {
   const json = tracesToJson(canonical);
-  const again = productDecoder(Buffer.from(json));
-  if (again instanceof Error) return { kind: 'JSON of decoded JSON is refused', detail: `${again.message}: ${json}` };
-  return Buffer.compare(canonical, again) === 0
+  const reencoded = productDecoder(Buffer.from(json));
+  if (reencoded instanceof Error)
+    return { kind: 're-encoded JSON is rejected', detail: `${reencoded.message}: ${json}` };
+  return Buffer.compare(canonical, reencoded) === 0
     ? null
     : {
-        kind: 'other bytes after a round trip',
-        detail: [canonical, again].map((bytes) => Buffer.from(bytes).toString('hex')).join(' | '),
+        kind: 'bytes differ after a round trip',
+        detail: [canonical, reencoded].map((bytes) => Buffer.from(bytes).toString('hex')).join(' | '),
       };
 }
 
-function disagreement(ours: Uint8Array | Error, theirs: Uint8Array | Error): Finding | null {
-  if (ours instanceof Error && theirs instanceof Error) return null;
-  if (ours instanceof Error) return { kind: 'refused by the product alone', detail: ours.message };
-  if (theirs instanceof Error) return { kind: 'accepted by the product alone', detail: theirs.message };
-  return Buffer.compare(ours, theirs) === 0 ? null : { kind: 'two decoders, other bytes', detail: '' };
+function compareDecoders(product: Uint8Array | Error, reference: Uint8Array | Error): Finding | null {
+  if (product instanceof Error && reference instanceof Error) return null;
+  if (product instanceof Error) return { kind: 'rejected only by the product', detail: product.message };
+  if (reference instanceof Error) return { kind: 'accepted only by the product', detail: reference.message };
+  return Buffer.compare(product, reference) === 0
+    ? null
+    : { kind: 'the two decoders return different bytes', detail: '' };
 }

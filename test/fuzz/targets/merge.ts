@@ -1,4 +1,7 @@
-/** A trace out of many slices: however its spans are spread, repeated and ordered, the answer is the same bytes. */
+/**
+ * Fuzzes trace merging. The merged bytes must not depend on how the spans are distributed over slices, duplicated or
+ * ordered.
+ */
 import { limits } from '../../../src/common/limits.ts';
 import { withSortedAttributes } from '../../../src/otlp/attribute-order.ts';
 import { tracesData } from '../../../src/otlp/schema.ts';
@@ -8,23 +11,23 @@ import { WireError } from '../../../src/otlp/wire.ts';
 import { SeededRandom } from '../../support/seeded-random.ts';
 import { generateExport } from '../generate-export.ts';
 import { mutateWire, reduceWire } from '../mutate-wire.ts';
-import { storedSpan, storedSpans } from '../stored-spans.ts';
+import { encodeStoredSpan, encodeStoredSpans } from '../stored-spans.ts';
 import type { Finding, Target } from '../target.ts';
 
-const slicesMax = 4;
+const maxSlices = 4;
 
 export const mergeTarget: Target = {
   name: 'merge',
   generate: generateExport,
   mutate: mutateWire,
   reduce: reduceWire,
-  judge(request) {
+  check(request) {
     const walked = walkOrNull(request);
-    if (walked === null || walked.spanCount === 0) return { outcome: 'refused', shape: '', finding: null };
+    if (walked === null || walked.spanCount === 0) return { outcome: 'rejected', signature: '', finding: null };
     const { spanCount, scopes } = walked;
-    const found = differenceOf(request, walked);
-    const shape = `${Math.min(spanCount, 9)} ${Math.min(scopes.length, 6)} ${found.kept}`;
-    return { outcome: found.finding === null ? 'accepted' : 'finding', shape, finding: found.finding };
+    const result = checkMerge(request, walked);
+    const signature = `${Math.min(spanCount, 9)} ${Math.min(scopes.length, 6)} ${result.distinctSpans}`;
+    return { outcome: result.finding === null ? 'accepted' : 'finding', signature, finding: result.finding };
   },
 };
 
@@ -37,50 +40,53 @@ function walkOrNull(request: Uint8Array): WalkedExport | null {
   }
 }
 
-function differenceOf(
+function checkMerge(
   request: Uint8Array,
   walked: WalkedExport,
-): { readonly kept: number; readonly finding: Finding | null } {
-  const traceId = traceIdOf(request, walked, 0);
+): { readonly distinctSpans: number; readonly finding: Finding | null } {
+  const traceId = readTraceId(request, walked, 0);
   const rows = Array.from({ length: walked.spanCount }, (_, row) => row);
   const distinct = new Set(
     rows
-      .filter((row) => traceIdOf(request, walked, row).equals(traceId))
-      .map((row) => latin1(withSortedAttributes(tracesData, storedSpan(request, walked, row)))),
+      .filter((row) => readTraceId(request, walked, row).equals(traceId))
+      .map((row) => decodeLatin1(withSortedAttributes(tracesData, encodeStoredSpan(request, walked, row)))),
   );
-  const merged = mergeTrace([storedSpans(request, walked)], traceId);
-  const found = (kind: string, bytes: Uint8Array): { kept: number; finding: Finding } => {
+  const merged = mergeTrace([encodeStoredSpans(request, walked)], traceId);
+  const toFinding = (kind: string, bytes: Uint8Array): { distinctSpans: number; finding: Finding } => {
     const hex = [merged, bytes].map((trace) => Buffer.from(trace).toString('hex'));
-    return { kept: distinct.size, finding: { kind, detail: hex.join(' | ') } };
+    return { distinctSpans: distinct.size, finding: { kind, detail: hex.join(' | ') } };
   };
-  if (walkExport(merged, limits).spanCount !== distinct.size) return found(`another number of spans`, merged);
-  const again = mergeTrace([merged], traceId);
-  if (!merged.every((byte, at) => byte === again[at]) || merged.length !== again.length)
-    return found('another trace when merged again', again);
-  const spread = mergeTrace(spreadOut(request, walked), traceId);
-  if (Buffer.compare(spread, merged) !== 0) return found('another trace from other slices', spread);
-  return { kept: distinct.size, finding: null };
+  if (walkExport(merged, limits).spanCount !== distinct.size) return toFinding('span count mismatch', merged);
+  const remerged = mergeTrace([merged], traceId);
+  if (!merged.every((byte, index) => byte === remerged[index]) || merged.length !== remerged.length)
+    return toFinding('trace mismatch when merged again', remerged);
+  const redistributed = mergeTrace(redistributeSpans(request, walked), traceId);
+  if (Buffer.compare(redistributed, merged) !== 0)
+    return toFinding('trace mismatch when sliced differently', redistributed);
+  return { distinctSpans: distinct.size, finding: null };
 }
 
-/** Each span under a resource and scope of its own, some of them twice, in any order, in a few slices. */
-function spreadOut(request: Uint8Array, walked: WalkedExport): readonly Uint8Array[] {
-  // The same for the same request, so that a finding is found again.
+/**
+ * Distributes the spans over a few slices in random order, each with its own resource and scope, and duplicates some.
+ */
+function redistributeSpans(request: Uint8Array, walked: WalkedExport): readonly Uint8Array[] {
+  // Seeded by the request, so that a finding is reproducible from its input.
   const random = new SeededRandom(request.reduce((sum, byte) => Math.imul(sum, 31) + byte, request.length));
-  const slices: Uint8Array[][] = Array.from({ length: 1 + random.below(slicesMax) }, () => []);
+  const slices: Uint8Array[][] = Array.from({ length: 1 + random.below(maxSlices) }, () => []);
   for (let row = 0; row < walked.spanCount; row += 1) {
     for (let copies = random.pick([1, 1, 2, 3]); copies > 0; copies -= 1) {
       const slice = random.pick(slices);
-      slice.splice(random.below(slice.length + 1), 0, storedSpan(request, walked, row));
+      slice.splice(random.below(slice.length + 1), 0, encodeStoredSpan(request, walked, row));
     }
   }
   return slices.map((pieces) => Buffer.concat(pieces));
 }
 
-function traceIdOf(request: Uint8Array, { spans }: WalkedExport, row: number): Buffer {
-  const at = spans.traceIdAt[row] ?? 0;
-  return Buffer.from(request.subarray(at, at + 16));
+function readTraceId(request: Uint8Array, { spans }: WalkedExport, row: number): Buffer {
+  const offset = spans.traceIdAt[row] ?? 0;
+  return Buffer.from(request.subarray(offset, offset + 16));
 }
 
-function latin1(bytes: Uint8Array): string {
+function decodeLatin1(bytes: Uint8Array): string {
   return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).toString('latin1');
 }

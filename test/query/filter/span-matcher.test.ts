@@ -12,7 +12,7 @@ import { compileSpanCondition } from '../../../src/query/filter/span-matcher.ts'
 import { parseTraceql } from '../../../src/query/traceql/parse.ts';
 import { traceCondition } from '../../../src/query/traceql/translate.ts';
 import { generateExport } from '../../fuzz/generate-export.ts';
-import { storedSpan } from '../../fuzz/stored-spans.ts';
+import { encodeStoredSpan } from '../../fuzz/stored-spans.ts';
 import { exportOf, spanFields } from '../../otlp/bytes.ts';
 import { isDeep } from '../../support/depth.ts';
 import { OtlpWorkload } from '../../support/otlp-workload.ts';
@@ -277,7 +277,7 @@ test('random conditions find what a naive reading finds, in spans of every form'
       fc.pre(isAccepted(request));
       const walked = walkExport(request, limits);
       const spans = Array.from({ length: walked.spanCount }, (_, row) =>
-        naiveSpans(tracesToJson(storedSpan(request, walked, row))),
+        naiveSpans(tracesToJson(encodeStoredSpan(request, walked, row))),
       ).flat();
       const condition = spanConditionOf(random, random.pick(spans), 3);
       const expected = spans.map((span) => naiveMatches(span, condition));

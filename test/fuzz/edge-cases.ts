@@ -1,8 +1,8 @@
-/** Values that decoders tend to get wrong: the ends of ranges, and fields that nobody expects. */
+/** Values that decoders tend to get wrong: boundary integers and unknown fields. */
 import type { SeededRandom } from '../support/seeded-random.ts';
 import type { ByteSink } from './byte-sink.ts';
 
-const integers: readonly number[] = [
+const boundaryIntegers: readonly number[] = [
   0,
   1,
   2,
@@ -23,18 +23,18 @@ const integers: readonly number[] = [
   Number.MAX_SAFE_INTEGER,
 ];
 
-/** A natural number up to 2^53, mostly small or at the end of some range. */
-export function interestingInteger(random: SeededRandom): number {
-  return random.below(2) === 0 ? random.below(10) : random.pick(integers);
+/** Returns a nonnegative integer below 2^53 that is either small or at a range boundary. */
+export function pickEdgeInteger(random: SeededRandom): number {
+  return random.below(2) === 0 ? random.below(10) : random.pick(boundaryIntegers);
 }
 
-/** A field of any wire type, groups among them, all well-formed. */
-export function writeUnknownField(sink: ByteSink, random: SeededRandom, number: number): void {
+/** Writes a well-formed field of a random wire type, including groups. */
+export function writeUnknownField(sink: ByteSink, random: SeededRandom, fieldNumber: number): void {
   const type = random.pick([0, 1, 2, 3, 5]);
-  sink.varint(number * 8 + type);
+  sink.varint(fieldNumber * 8 + type);
   switch (type) {
     case 0:
-      return sink.varint(interestingInteger(random), random.below(4) === 0 ? 1 : 0);
+      return sink.varint(pickEdgeInteger(random), random.below(4) === 0 ? 1 : 0);
     case 1:
       return sink.double(random.below(1_000));
     case 2:
@@ -46,7 +46,7 @@ export function writeUnknownField(sink: ByteSink, random: SeededRandom, number: 
       for (let level = 0; level < depth; level += 1) sink.byte(0x0b);
       if (random.below(2) === 0) sink.bytes(Buffer.from('1203616263', 'hex'));
       for (let level = 0; level < depth; level += 1) sink.byte(0x0c);
-      return sink.varint(number * 8 + 4);
+      return sink.varint(fieldNumber * 8 + 4);
     }
     default:
       return sink.uint32(random.uint32());

@@ -1,8 +1,11 @@
-/** Why a span may be rejected, by what protobufjs says of it: each reason of the walk, found out another way. */
+/**
+ * Derives from the protobufjs decoding why a span may be rejected, as an independent check of the walker's rejection
+ * reasons.
+ */
 import type { SpanFault, SpanLimits } from '../../src/otlp/span-fault.ts';
-import { measuresOf, type ReferenceSpan } from './reference-export.ts';
+import { measureSpan, type ReferenceSpan } from './reference-export.ts';
 
-const sentences: Readonly<Record<SpanFault, RegExp>> = {
+const messagePatterns: Readonly<Record<SpanFault, RegExp>> = {
   'trace-id': /trace id must/,
   'span-id': /span id must/,
   'span-bytes': /a span must have at most \d+ bytes/,
@@ -16,52 +19,52 @@ const sentences: Readonly<Record<SpanFault, RegExp>> = {
   'key-bytes': /the key of an attribute must have/,
   'value-bytes': /the value of an attribute must have/,
   'spans-per-request': /a request must have at most \d+ spans/,
-  // Nothing is deleted there.
+  // The fuzzer never deletes traces.
   deleted: /^never$/,
 };
 
-export interface SpanFaults {
-  /** A span with one of these must be rejected. */
+export interface SpanViolations {
+  /** Violations that require the span to be rejected. */
   readonly certain: readonly SpanFault[];
-  /** These may be why a span is rejected: what protobufjs has merged does not tell. */
+  /** Violations that cannot be confirmed or ruled out, because protobufjs merges repeated fields. */
   readonly possible: readonly SpanFault[];
 }
 
-/** What is wrong with `span` under `limits` when `before` spans of its request stand before it. */
-export function faultsOf(span: ReferenceSpan, limits: SpanLimits, before: number): SpanFaults {
+/** Returns the violations of the span at position `spanIndex` in its request. */
+export function findViolations(span: ReferenceSpan, limits: SpanLimits, spanIndex: number): SpanViolations {
   const certain: SpanFault[] = [];
   const possible: SpanFault[] = [];
   const { content, scope } = span;
   const { shared } = scope;
   const bytes = span.end - span.start;
   const sharedBytes = scope.resourceBytes.length + scope.scopeBytes.length;
-  const own = measuresOf(content);
-  if (!isId(content.traceId, 16)) certain.push('trace-id');
-  if (!isId(content.spanId, 8)) certain.push('span-id');
+  const metrics = measureSpan(content);
+  if (!isValidId(content.traceId, 16)) certain.push('trace-id');
+  if (!isValidId(content.spanId, 8)) certain.push('span-id');
   if (bytes > limits.spanBytesMax) certain.push('span-bytes');
   if (sharedBytes > limits.spanBytesMax) certain.push('shared-bytes');
-  if (Math.max(own.depth, shared.depth) > limits.anyValueDepthMax) certain.push('depth');
-  if (own.attributes > limits.attributesMax) certain.push('attributes');
+  if (Math.max(metrics.depth, shared.depth) > limits.anyValueDepthMax) certain.push('depth');
+  if (metrics.attributes > limits.attributesMax) certain.push('attributes');
   if (content.events.length > limits.eventsMax) certain.push('events');
   if (content.links.length > limits.linksMax) certain.push('links');
-  if (Math.max(own.keyBytes, shared.keyBytes) > limits.keyBytesMax) certain.push('key-bytes');
-  if (before >= limits.spansPerRequestMax) certain.push('spans-per-request');
-  // Two resources were merged into one, and so may have been their attributes.
+  if (Math.max(metrics.keyBytes, shared.keyBytes) > limits.keyBytesMax) certain.push('key-bytes');
+  if (spanIndex >= limits.spansPerRequestMax) certain.push('spans-per-request');
+  // protobufjs may have merged two resources, and their attributes with them.
   if (shared.attributes > limits.attributesMax) possible.push('attributes');
-  // An earlier key or value may have been longer than the last one, which counts.
+  // An overridden key or value may have been longer than the last one, which is all that protobufjs keeps.
   if (Math.max(bytes, sharedBytes) > limits.keyBytesMax) possible.push('key-bytes');
   if (Math.max(bytes, sharedBytes) > limits.valueBytesMax) possible.push('value-bytes');
-  // protobufjs does not say how many fields it read; each takes a byte at least.
+  // protobufjs does not report the number of fields, but each field takes at least one byte.
   if (Math.max(bytes, sharedBytes) > limits.fieldsMax) possible.push('fields');
   return { certain, possible };
 }
 
-/** Whether `reason` names one of `found`. */
-export function isReasonTrue(reason: string, found: SpanFaults): boolean {
-  return [...found.certain, ...found.possible].some((fault) => sentences[fault].test(reason));
+/** Returns whether the rejection message matches one of the violations. */
+export function isReasonJustified(reason: string, violations: SpanViolations): boolean {
+  return [...violations.certain, ...violations.possible].some((violation) => messagePatterns[violation].test(reason));
 }
 
-function isId(id: Uint8Array, length: number): boolean {
+function isValidId(id: Uint8Array, length: number): boolean {
   if (id.length !== length) return false;
   for (const byte of id) if (byte !== 0) return true;
   return false;
