@@ -101,7 +101,7 @@ export class EventMeans {
     const { erasedTo } = this.#shown;
     const { whole, facts } = this.#shared();
     const isRecent = this.#log.cached(first, last) !== null;
-    const entries = await (isRecent ? read() : this.#reads.until(untilMs)(read));
+    const entries = await (isRecent ? read() : this.#reads.limiter(untilMs)(read));
     const pace = isRecent ? executor : this.#pace;
     const isAll = !filter.visibility.isRestricted && !filter.onlyErrors;
     const events = entries

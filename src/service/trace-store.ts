@@ -17,7 +17,7 @@ import { ClusterAdmin } from '../replication/cluster-admin.ts';
 import type { LogGroup } from '../replication/log-group.ts';
 import { RaftNode, type RaftNodeOptions } from '../replication/raft-node.ts';
 import type { ExportOrigin } from '../store/blocks/export-list.ts';
-import type { InTurn } from '../store/log/disk-reads.ts';
+import type { Limiter } from '../platform/semaphore.ts';
 import { isInArchive, withArchive } from './archived-trace.ts';
 import { Changes } from './changes/service.ts';
 import { ToldChanges } from './changes/told-changes.ts';
@@ -247,7 +247,7 @@ export class TraceStore {
       if (upTo !== null && upTo > group.index.applied) throw isBehind();
       const entries = shown.for(traceId);
       if (entries === null) return deletedTrace;
-      const inTurn = this.#resources.lookupReads.until(untilMs);
+      const inTurn = this.#resources.lookupReads.limiter(untilMs);
       return lookUpTrace(
         { traceId, after: isInArchive(after) ? null : after, visibility, upTo, untilMs },
         {
@@ -288,7 +288,7 @@ const deletedTrace: TracePage = {
   release: () => undefined,
 };
 
-function ownShelf({ ownWrites }: LogGroup, inTurn: InTurn): OwnShelf | null {
+function ownShelf({ ownWrites }: LogGroup, inTurn: Limiter): OwnShelf | null {
   const { shelf } = ownWrites;
   if (shelf === null) return null;
   const { own, copied, origin } = shelf;

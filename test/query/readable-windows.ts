@@ -1,6 +1,6 @@
 /** The index windows of a node, as statistics see them. */
 import type { HourRollups, RollupWindow } from '../../src/query/read-view.ts';
-import { now } from '../../src/store/log/disk-reads.ts';
+import { unlimited } from '../../src/platform/semaphore.ts';
 import type { CountedNode } from '../store/index/counted-node.ts';
 import type { SearchableHour } from '../../src/store/index/searchable-window.ts';
 
@@ -12,7 +12,7 @@ export function readable(node: CountedNode, read: { hours: number; blocks: numbe
     const hour = hours.get(sum) ?? {
       rows: () => {
         read.hours += 1;
-        return rows(now);
+        return rows(unlimited);
       },
     };
     hours.set(sum, hour);
@@ -22,9 +22,9 @@ export function readable(node: CountedNode, read: { hours: number; blocks: numbe
     log: '',
     ...window,
     ...window.weight,
-    rows: () => window.rows(now),
-    summary: () => window.summary(now),
-    filterShard: (shard) => window.filterShard(shard, now),
+    rows: () => window.rows(unlimited),
+    summary: () => window.summary(unlimited),
+    filterShard: (shard) => window.filterShard(shard, unlimited),
     read: (index) => {
       read.blocks += 1;
       return node.log.read(index);

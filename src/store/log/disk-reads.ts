@@ -3,16 +3,10 @@
  * need threads too.
  */
 import type { Clock } from '../../platform/clock.ts';
-import { type Limiter, Semaphore } from '../../platform/semaphore.ts';
-
-export { type Limiter as InTurn, unlimited as now } from '../../platform/semaphore.ts';
+import { Semaphore } from '../../platform/semaphore.ts';
 
 export class DiskReads extends Semaphore {
   constructor(clock: Clock, permits: number) {
     super({ clock, permits, timeoutMessage: 'the disk of this node did not answer in time: ask another node' });
-  }
-
-  until(deadlineMs: number): Limiter {
-    return this.limiter(deadlineMs);
   }
 }

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { highestStart } from '../../../src/query/time-range.ts';
 import { timesKey } from '../../../src/store/index/index-records.ts';
-import { now } from '../../../src/store/log/disk-reads.ts';
+import { unlimited } from '../../../src/platform/semaphore.ts';
 import { keyOf } from '../../sim/platform/ordered-bytes.ts';
 import { CountedNode, nowMs } from './counted-node.ts';
 
@@ -14,7 +14,7 @@ test('a window that lost its time record still matches spans from a clock that i
   await node.crash();
 
   const [window] = node.indexer.searchableAbove(node.base);
-  const summary = await node.machine.wait(window?.summary(now) ?? Promise.resolve(null));
+  const summary = await node.machine.wait(window?.summary(unlimited) ?? Promise.resolve(null));
   expect(summary?.isWhole).toBe(false);
   const fromNs = BigInt(nowMs + 3_600_000) * 1_000_000n;
   const inAnHour = { fromNs, toNs: fromNs + 1n };

@@ -15,7 +15,7 @@ class Stage {
   }
 
   begin(name: string, failure?: Error): Promise<string> {
-    return this.reads.until(deadlineMs)(async () => {
+    return this.reads.limiter(deadlineMs)(async () => {
       this.begun.push(name);
       await new Promise<void>((resolve) => this.#ends.set(name, resolve));
       if (failure !== undefined) throw failure;
