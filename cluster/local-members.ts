@@ -7,9 +7,9 @@ import { existsSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { storedState } from '../src/cli/offline/stored-state.ts';
 import { openRealPlatform } from '../src/platform/real/platform.ts';
-import { halvesOf, replicasOf } from '../src/raft/configuration.ts';
+import { getVoterSets, listReplicas } from '../src/raft/configuration.ts';
 import { majority } from '../src/raft/quorum.ts';
-import { asNodeId, type ConfigurationAt, nodeIdOf, type ReplicaId, replicaIdOf } from '../src/raft/types.ts';
+import { asNodeId, type ConfigurationAt, toNodeId, type ReplicaId, toReplicaId } from '../src/raft/types.ts';
 import { decodeBaseRecord } from '../src/store/log/base-record.ts';
 import { baseKey } from '../src/store/log/log-keys.ts';
 
@@ -39,15 +39,15 @@ export function membersIn(found: readonly LocalData[]): LocalMembers | null {
   if (newest === undefined) return null;
   const { configuration } = newest;
   const here = new Set(found.map(({ replica }) => replica));
-  const replicas = replicasOf(configuration);
-  const idsOf = (some: readonly ReplicaId[]): string[] => [...new Set(some.map(nodeIdOf))].toSorted();
+  const replicas = listReplicas(configuration);
+  const idsOf = (some: readonly ReplicaId[]): string[] => [...new Set(some.map(toNodeId))].toSorted();
   const kept = idsOf(replicas.filter((replica) => here.has(replica)));
   const ids = idsOf(replicas);
   return {
     ids,
     kept,
     lost: ids.filter((id) => !kept.includes(id)),
-    hasMajority: halvesOf(configuration).every(
+    hasMajority: getVoterSets(configuration).every(
       (half) => half.filter((voter) => here.has(voter)).length >= majority(half.length),
     ),
   };
@@ -72,7 +72,7 @@ async function readData(id: string, dataDir: string): Promise<LocalData> {
     const changed = state?.configuration ?? null;
     return {
       id,
-      replica: state && replicaIdOf(asNodeId(id), state.incarnation),
+      replica: state && toReplicaId(asNodeId(id), state.incarnation),
       newest: changed !== null && changed.index > (founding?.index ?? 0) ? changed : founding,
     };
   } finally {

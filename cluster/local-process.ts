@@ -213,9 +213,9 @@ export abstract class LocalProcess<Options extends LocalProcessOptions = LocalPr
     this.options.onLine?.(this.id, line);
   }
 
-  #describe(sentence: string): string {
-    if (this.#lastLines.length === 0) return `${sentence}; it wrote nothing.`;
-    return `${sentence}; its last lines:\n${this.#lastLines.map((line) => `  ${line}`).join('\n')}`;
+  #describe(message: string): string {
+    if (this.#lastLines.length === 0) return `${message}; it wrote nothing.`;
+    return `${message}; its last lines:\n${this.#lastLines.map((line) => `  ${line}`).join('\n')}`;
   }
 }
 

@@ -1,7 +1,7 @@
 /** Assembles one node from the platform, the peer transport, the trace store and the API, and stops them in order. */
 import { portTaken } from './api/http/port-taken.ts';
 import { ServiceGraph } from './api/metrics/service-graph.ts';
-import { ownStores } from './replication/ap/own-log.ts';
+import { localStores } from './replication/ap/own-log.ts';
 import type { NodeConfig } from './config/node-flags.ts';
 import type { Logger } from './common/logger.ts';
 import { Redactor } from './otlp/redaction/redactor.ts';
@@ -69,7 +69,7 @@ async function checkTables(
     { ends: record.earlier },
     'this node crashed several times in the last ten minutes, so it checks all its files before it opens them',
   );
-  for (const index of ['index', ownStores.index] as const) {
+  for (const index of ['index', localStores.index] as const) {
     const [inIndex] = await record.damagedTables(index);
     if (inIndex === undefined) continue;
     logger.warn(
@@ -84,11 +84,11 @@ async function checkTables(
       `the log in ${config.data} is damaged (${inLog.what} in file ${inLog.file}), and this node crashes when it reads it. ` +
         'If the other nodes run, start this node with an empty --data: they send it all spans. `quorate verify --data DIR` shows the damage.',
     );
-  const [inOwnLog] = await record.damagedTables(ownStores.log);
+  const [inOwnLog] = await record.damagedTables(localStores.log);
   if (inOwnLog !== undefined)
     throw new Error(
       `the log of spans that only this node may have is damaged (${inOwnLog.what} in file ${inOwnLog.file}), and this node crashes when it reads it. ` +
-        `Move ${config.data}/${ownStores.log} elsewhere and start the node: it goes on without the spans that had not been copied.`,
+        `Move ${config.data}/${localStores.log} elsewhere and start the node: it goes on without the spans that had not been copied.`,
     );
 }
 

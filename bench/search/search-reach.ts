@@ -4,7 +4,7 @@
  * shifted timestamps until they cover that count. Every copy refers to the original blocks.
  */
 import { nsPerMs } from '../../src/common/units.ts';
-import type { KeyValue } from '../../src/platform/key-value.ts';
+import type { KeyValueStore } from '../../src/platform/key-value.ts';
 import type { Platform } from '../../src/platform/platform.ts';
 import { openRealPlatform } from '../../src/platform/real/platform.ts';
 import { compilePruner } from '../../src/query/filter/pruning.ts';
@@ -158,7 +158,7 @@ async function measureHoursSearched(spans: SpanCondition, log: PinnedLog, platfo
   return Number((nowNs - oldestSearchedNs) / nsPerMs) / 3_600_000;
 }
 
-async function readWindows(index: KeyValue): Promise<SourceWindow[]> {
+async function readWindows(index: KeyValueStore): Promise<SourceWindow[]> {
   const [[key, flush] = []] = await index.range({ gte: firstKey, lt: keysEnd, reverse: true, limit: 1 });
   const last = key === undefined ? null : windowOfFlushKey(key);
   if (key === undefined || flush === undefined || last === null) throw new Error('the index of the store is not whole');
@@ -195,7 +195,10 @@ interface CopiedWindows {
   readonly toSourceIndex: (index: LogIndex) => LogIndex;
 }
 
-async function copyWindows(store: KeyValue, { source, copies, platform, spans }: CopyOptions): Promise<CopiedWindows> {
+async function copyWindows(
+  store: KeyValueStore,
+  { source, copies, platform, spans }: CopyOptions,
+): Promise<CopiedWindows> {
   const first = source[0]?.stored.first ?? 1;
   const entries = (source.at(-1)?.stored.last ?? 0) - first + 1;
   const count = copies * source.length;
@@ -214,8 +217,8 @@ async function copyWindows(store: KeyValue, { source, copies, platform, spans }:
       last: asIndex(original.stored.last + indexOffset),
       weight: original.stored.weight,
       times: { near: shift(original.times.near), far: shift(original.times.far) },
-      summary: async (inTurn) => {
-        const summary = await reader.summary({ number }, inTurn);
+      summary: async (limiter) => {
+        const summary = await reader.summary({ number }, limiter);
         if (!shifted.has(summary))
           for (const [position, block] of summary.blocks.entries())
             summary.blocks[position] = {
@@ -227,7 +230,7 @@ async function copyWindows(store: KeyValue, { source, copies, platform, spans }:
         shifted.add(summary);
         return summary;
       },
-      filterShard: (shardNumber, inTurn) => reader.filterShard({ number }, shardNumber, inTurn),
+      filterShard: (shardNumber, limiter) => reader.filterShard({ number }, shardNumber, limiter),
       // Searches do not use rollups.
       rows: async () => null,
       repeated: [],

@@ -9,7 +9,7 @@ import type { Executor } from '../platform/executor.ts';
 import type { QueryService, TraceService } from '../service/trace-store.ts';
 import type { Audit } from './auth/audit.ts';
 import type { ClientWarnings } from './http/client-warnings.ts';
-import type { Door } from './auth/door.ts';
+import type { Authorizer } from './auth/door.ts';
 import type { ClientTls } from './http/tls.ts';
 import type { Intake } from './otlp/intake.ts';
 import type { JsonWork } from './json/json-work.ts';
@@ -21,7 +21,7 @@ import type { SignInPlugin } from './auth/sign-in/sign-in-plugin.ts';
 
 /** What the servers need, of a node and of a gateway alike. */
 export interface ServerOptions {
-  readonly door: Door;
+  readonly door: Authorizer;
   readonly audit: Audit;
   /** null: clients connect without TLS. */
   readonly tls: ClientTls | null;

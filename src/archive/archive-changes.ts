@@ -3,9 +3,9 @@ import { hourMs } from '../common/units.ts';
 import type { RaftNode } from '../replication/raft-node.ts';
 import { formatLevelOfTakeOver } from '../raft/format-level.ts';
 import { asIndex } from '../raft/types.ts';
-import { archiveOf } from '../store/log/log-facts.ts';
+import { getArchiveState } from '../store/log/log-facts.ts';
 import type { ArchiveChange, ArchiveChangeResult } from '../replication/transport/transport.ts';
-import type { Archivist, ArchiveStep } from './archivist.ts';
+import type { Archiver, ArchiveStep } from './archivist.ts';
 import { heldIn, heldSentence, holdsAfter, isNotHeld, refused } from './held-traces.ts';
 
 const notKnown = 'look at `quorate archive`, then retry if needed';
@@ -21,13 +21,13 @@ export const isLate = `this takes longer than usual: ${notKnown}`;
 /** Begins a change, if this node leads. `archivist`: null without --archive. */
 export async function beginChange(
   node: RaftNode,
-  archivist: Archivist | null,
+  archivist: Archiver | null,
   change: ArchiveChange,
 ): Promise<ArchiveChangeResult> {
   const { group, parts } = node;
   const { journal, log, logger } = parts;
   if (group?.replica.status.role !== 'leader') return noLeader;
-  const archive = archiveOf(group.facts.now, log.clusterId);
+  const archive = getArchiveState(group.facts.now, log.clusterId);
   const isTakeOver = change.what === 'take-over';
   if (isTakeOver && archivist === null)
     return refused('conflict', 'the leader runs without --archive: start all nodes with the same --archive');
@@ -86,7 +86,7 @@ export async function beginChange(
 
 type GivenUp = Extract<ArchiveStep, { readonly what: 'skip' }> | { readonly what: 'stop' };
 
-function givenUp(what: 'skip' | 'stop', archivist: Archivist | null): GivenUp | ReturnType<typeof refused> {
+function givenUp(what: 'skip' | 'stop', archivist: Archiver | null): GivenUp | ReturnType<typeof refused> {
   if (what === 'stop' && archivist !== null)
     return refused(
       'conflict',

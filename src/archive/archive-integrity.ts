@@ -92,7 +92,7 @@ export class ArchiveIntegrity {
   async verify(after: string | null): Promise<VerificationPage> {
     const reader = this.#requireReader();
     const { clock } = this.#node.parts.platform;
-    const untilMs = clock.monotonicMs() + pageMs;
+    const deadlineMs = clock.monotonicMs() + pageMs;
     // In the order of their hashes, a position stays valid while files are added and removed.
     const byHash = Map.groupBy(await this.#options.archive.whole(), ({ sha256 }) => sha256);
     const page = { files: 0, bytes: 0, faults: [] as FileFault[], next: null };
@@ -106,7 +106,7 @@ export class ArchiveIntegrity {
         page.files += 1;
         page.bytes += file.bytes + file.filterBytes;
       }
-      if (clock.monotonicMs() >= untilMs) return { ...page, next: hash };
+      if (clock.monotonicMs() >= deadlineMs) return { ...page, next: hash };
     }
     return page;
   }

@@ -4,7 +4,7 @@
  */
 import { QuorateError } from '../common/errors.ts';
 import type { ArchivedFile } from '../store/log/archive-record.ts';
-import { type ArchiveListener, type FileFault, skippedFilesOf } from '../common/archive-faults.ts';
+import { type ArchiveListener, type FileFault, listSkippedFiles } from '../common/archive-faults.ts';
 import { spansKey } from './file-name.ts';
 
 /** A file that may have spans of a trace, and its row groups that may. */
@@ -26,7 +26,7 @@ export class UnknownFilesError extends QuorateError {
     super('unavailable', reason.message);
     this.places = places;
     this.unknown = unknown;
-    this.faults = skippedFilesOf(reason);
+    this.faults = listSkippedFiles(reason);
   }
 }
 

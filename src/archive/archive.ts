@@ -1,20 +1,20 @@
 /** The archive of the cluster, as each node knows it from its log. A node with --archive also sees to it (archivist.ts). */
-import { errorOf, QuorateError } from '../common/errors.ts';
+import { toError, QuorateError } from '../common/errors.ts';
 import type { LogGroup } from '../replication/log-group.ts';
 import type { RaftNode } from '../replication/raft-node.ts';
 import { limits } from '../common/limits.ts';
 import { Pause, within } from '../platform/pause.ts';
-import { type ArchiveFact, emptyLog, type LogIndex } from '../raft/types.ts';
+import { type ArchiveState, emptyLog, type LogIndex } from '../raft/types.ts';
 import type { ArchivedFile, ArchiveSettings, Hold } from '../store/log/archive-record.ts';
 import type { JournalEntry } from '../store/log/journal.ts';
-import { archiveOf } from '../store/log/log-facts.ts';
+import { getArchiveState } from '../store/log/log-facts.ts';
 import type { ArchiveChange, ArchiveChangeResult } from '../replication/transport/transport.ts';
 import { beginChange, isLate, noAnswer, noLeader } from './archive-changes.ts';
 import { ArchiveIntegrity } from './archive-integrity.ts';
 import { abandonedWork, alarmOf, type ArchiveStatus, type ArchiveWork, fullInMs, noWork } from './archive-status.ts';
 import { type CleanedArchive, cleanedFor, keptFiles } from './kept-files.ts';
 import { encodeFiles } from './writing-followers.ts';
-import { type ArchiveOptions, Archivist } from './archivist.ts';
+import { type ArchiveOptions, Archiver } from './archivist.ts';
 import { type Ownership, ownershipOf } from './ownership.ts';
 import { Prover } from './prover.ts';
 import { Succession } from './succession.ts';
@@ -36,7 +36,7 @@ export class Archive {
   readonly proofs: Prover;
   readonly succession: Succession;
   readonly #node: RaftNode;
-  readonly #archivist: Archivist | null;
+  readonly #archivist: Archiver | null;
   readonly #place: string | null;
   readonly #settings: ArchiveSettings | null;
   readonly #rest: Pause;
@@ -55,7 +55,7 @@ export class Archive {
     this.proofs = new Prover(node, () => this.whole(), options?.reader ?? null);
     const { reader = null, worker = null } = options ?? {};
     this.integrity = new ArchiveIntegrity(node, { archive: this, reader, worker });
-    this.#archivist = options && new Archivist(node, { ...options, acceptance: this.integrity.acceptance });
+    this.#archivist = options && new Archiver(node, { ...options, acceptance: this.integrity.acceptance });
     this.succession = new Succession(node, options?.worker.control ?? null, (change) => this.change(change));
     const { link } = node.parts;
     link.answer({
@@ -66,7 +66,7 @@ export class Archive {
       'change-archive': ({ requestId, change }, from) =>
         void beginChange(node, this.#archivist, change).then(
           (result) => link.send(from.node, { kind: 'archive-changed', requestId, result }),
-          (error: unknown) => node.parts.logger.warn({ error: errorOf(error).message }, 'the archive was not changed'),
+          (error: unknown) => node.parts.logger.warn({ error: toError(error).message }, 'the archive was not changed'),
         ),
     });
   }
@@ -81,7 +81,7 @@ export class Archive {
   /** All files that the log names. Rejects with `unavailable` if a part of the list is missing here, and no other node sends it. */
   async whole(): Promise<readonly ArchivedFile[]> {
     const { journal, log } = this.#node.parts;
-    const archive = archiveOf(this.#node.requireGroup().facts.now, log.clusterId);
+    const archive = getArchiveState(this.#node.requireGroup().facts.now, log.clusterId);
     if (archive !== null) await journal.upTo(archive);
     return archive === null ? [] : this.files;
   }
@@ -94,13 +94,13 @@ export class Archive {
   /** The newest entry about the archive that this node has applied. */
   get newest(): LogIndex {
     const { group, parts } = this.#node;
-    return (group && archiveOf(group.facts.now, parts.log.clusterId)?.newest.index) ?? emptyLog.index;
+    return (group && getArchiveState(group.facts.now, parts.log.clusterId)?.newest.index) ?? emptyLog.index;
   }
 
   /** null: there never was an archive, and this node runs without --archive. Cheap. */
   get status(): (ArchiveStatus & OwnershipStatus) | null {
     const { group, parts } = this.#node;
-    const archive = group === null ? null : archiveOf(group.facts.now, parts.log.clusterId);
+    const archive = group === null ? null : getArchiveState(group.facts.now, parts.log.clusterId);
     if (group === null || (archive === null && this.#place === null)) return null;
     const { files } = this;
     const work = this.#workOf(group, archive);
@@ -138,7 +138,7 @@ export class Archive {
     return cleaned && { ...cleaned, failure: cleaned.sinceMs === null ? failure : null };
   }
 
-  #workOf({ expiry, index, replica }: LogGroup, archive: ArchiveFact | null): ArchiveWork {
+  #workOf({ expiry, index, replica }: LogGroup, archive: ArchiveState | null): ArchiveWork {
     if (this.#archivist !== null) return this.#archivist.work;
     if (archive?.holdsBack !== true || replica.status.role !== 'leader') return noWork;
     const waitsSinceMs = index.windows.find(({ last }) => last > archive.to)?.timeMs;

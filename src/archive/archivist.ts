@@ -15,7 +15,7 @@
  *
  * Writes and reads never wait for the place of the archive: while it is away, the log grows.
  */
-import { errorOf } from '../common/errors.ts';
+import { toError } from '../common/errors.ts';
 import { hourMs } from '../common/units.ts';
 import { Backoff } from '../platform/backoff.ts';
 import type { LogGroup } from '../replication/log-group.ts';
@@ -23,25 +23,25 @@ import type { RaftNode } from '../replication/raft-node.ts';
 import { limits } from '../common/limits.ts';
 import { Pause } from '../platform/pause.ts';
 import {
-  type ArchiveFact,
+  type ArchiveState,
   asIndex,
   emptyLog,
   type Entry,
   type LogIndex,
   type NodeId,
-  nodeIdOf,
+  toNodeId,
 } from '../raft/types.ts';
 import { isRecovered, isSameLineage } from '../raft/cluster-epoch.ts';
 import { formatLevelOfProofs, formatLevelOfTakeOver } from '../raft/format-level.ts';
 import { BlockReader } from '../store/blocks/block-reader.ts';
 import { takingTracesOut } from '../store/blocks/without-traces.ts';
 import { epochOf } from '../store/epoch.ts';
-import type { ErasedTraces } from '../store/erased-traces.ts';
+import type { TombstoneSet } from '../store/erased-traces.ts';
 import type { ArchivedFile, ArchiveRecord, ArchiveSettings, Hold } from '../store/log/archive-record.ts';
 import { NotInLogError } from '../store/log/block-log.ts';
 import type { HoldChange } from '../store/log/hold-list.ts';
 import { settingsAt } from '../store/log/journal.ts';
-import { archiveOf } from '../store/log/log-facts.ts';
+import { getArchiveState } from '../store/log/log-facts.ts';
 import { type ArchiveWork, noWork } from './archive-status.ts';
 import type { ArchiveReader } from './archive-reader.ts';
 import type { ArchiveWorker } from './archive-worker.ts';
@@ -90,7 +90,7 @@ export type ArchiveStep =
       readonly files: readonly ArchivedFile[];
     };
 
-export class Archivist {
+export class Archiver {
   readonly #node: RaftNode;
   readonly #options: ArchiveOptions;
   readonly #rest: Pause;
@@ -147,7 +147,7 @@ export class Archivist {
   /** The oldest file that could be written; null: none, or this node does not lead. */
   get due(): FileRange | null {
     const { group, parts } = this.#node;
-    const archivedTo = (group && archiveOf(group.facts.now, parts.log.clusterId)?.to) ?? emptyLog.index;
+    const archivedTo = (group && getArchiveState(group.facts.now, parts.log.clusterId)?.to) ?? emptyLog.index;
     // The log may have gone on since the last look.
     return this.#next?.ended.find(({ first }) => first > archivedTo) ?? null;
   }
@@ -193,7 +193,7 @@ export class Archivist {
   get #spansPerHour(): number | null {
     const { peers, self } = this.#node.parts;
     const paces = [...this.#paces].flatMap(([node, { spans, tookMs }]) =>
-      node === nodeIdOf(self) || peers.get(node)?.connected === true ? [(spans * hourMs) / tookMs] : [],
+      node === toNodeId(self) || peers.get(node)?.connected === true ? [(spans * hourMs) / tookMs] : [],
     );
     return paces.length === 0 ? null : Math.round(paces.reduce((sum, pace) => sum + pace));
   }
@@ -207,7 +207,7 @@ export class Archivist {
           this.#backoff.reset();
           return this.#node.parts.limits.archiveLookMs;
         },
-        (error: unknown) => this.#failed(errorOf(error)),
+        (error: unknown) => this.#failed(toError(error)),
       );
       // A node that stops does not wait.
       if (!this.#stopped) await this.#rest.for(restMs);
@@ -248,7 +248,7 @@ export class Archivist {
       this.#publisher = null;
       return;
     }
-    const archive = archiveOf(group.facts.now, this.#node.parts.log.clusterId);
+    const archive = getArchiveState(group.facts.now, this.#node.parts.log.clusterId);
     if (archive?.holdsBack !== true) {
       if (archive !== null) await this.#node.parts.journal.upTo(archive);
       this.#begin(group, archive);
@@ -286,7 +286,7 @@ export class Archivist {
    * A recovered cluster has no `inherit` entry if 0.6.0 or older recovered it, or if its log ends before the archive began. If the location
    * is its predecessor's, this appends the entry, so that all nodes report the files that they do not know. Returns true in that case.
    */
-  async #inheritIfForeign(group: LogGroup, archive: ArchiveFact): Promise<boolean> {
+  async #inheritIfForeign(group: LogGroup, archive: ArchiveState): Promise<boolean> {
     const { control } = this.#options.worker;
     const cluster = this.#node.parts.log.clusterId ?? '';
     const isPossible = isRecovered(cluster) && group.replica.status.formatLevel >= formatLevelOfTakeOver;
@@ -326,7 +326,7 @@ export class Archivist {
   }
 
   /** Returns whether the log says something new now. */
-  async #clean(group: LogGroup, archive: ArchiveFact, dueTo: LogIndex): Promise<boolean> {
+  async #clean(group: LogGroup, archive: ArchiveState, dueTo: LogIndex): Promise<boolean> {
     this.#cleaner ??= new Cleaner({ node: this.#node, ...this.#options });
     const step = await this.#cleaner.work(group, archive, dueTo);
     if (step !== null) this.#propose(group, archive, step);
@@ -335,9 +335,9 @@ export class Archivist {
 
   /** Writes the first file that nobody else writes, while followers write the next ones. */
   async #writeSome(due: readonly FileRange[]): Promise<void> {
-    const patienceMs = Math.max(patienceMsMin, 2 * this.#tookMs);
+    const timeoutMs = Math.max(patienceMsMin, 2 * this.#tookMs);
     const [own, ...others] = due.filter(
-      (range) => !this.#written.has(range.first) && !this.#followers.writes(range, patienceMs),
+      (range) => !this.#written.has(range.first) && !this.#followers.writes(range, timeoutMs),
     );
     // The first file of all shows that the place is right, and a place that is away is tried by one node only.
     if (!this.#isNew && this.#failure === null) this.#followers.ask(others);
@@ -349,7 +349,7 @@ export class Archivist {
     const beganMs = platform.clock.monotonicMs();
     const files = await this.#write(own, due.length > 1);
     this.#tookMs = Math.max(1, platform.clock.monotonicMs() - beganMs);
-    this.#keep(own, files, nodeIdOf(self), this.#tookMs);
+    this.#keep(own, files, toNodeId(self), this.#tookMs);
   }
 
   #keep({ first }: FileRange, files: readonly ArchivedFile[], by: NodeId, tookMs: number): void {
@@ -366,7 +366,7 @@ export class Archivist {
     seenTo,
   }: Pick<FileRange, 'first' | 'last' | 'seenTo'>): Promise<readonly ArchivedFile[] | null> {
     const { group, parts } = this.#node;
-    const archive = group && archiveOf(group.facts.now, parts.log.clusterId);
+    const archive = group && getArchiveState(group.facts.now, parts.log.clusterId);
     // What is not applied may still change, and what is archived is not written again.
     if (archive === null || group === null || group.replica.status.applied < seenTo || archive.to >= first) return null;
     const settings = settingsAt(await parts.journal.upTo(archive).catch(() => []), first);
@@ -380,12 +380,12 @@ export class Archivist {
   }
 
   /** From then on nothing expires before it is archived. What has expired by now is not archived. */
-  #begin(group: LogGroup, archive: ArchiveFact | null): void {
+  #begin(group: LogGroup, archive: ArchiveState | null): void {
     const base = group.replica.base.position.index;
     this.#propose(group, archive, { what: 'begin', to: asIndex(Math.max(base, archive?.to ?? 0)) });
   }
 
-  #propose({ replica }: LogGroup, archive: ArchiveFact | null, step: ArchiveStep): boolean {
+  #propose({ replica }: LogGroup, archive: ArchiveState | null, step: ArchiveStep): boolean {
     const { links } = this.#node.parts.journal;
     const { proofs = false, ...settings } = this.#options.settings;
     // Nodes of older versions would write the same files without a hash tree.
@@ -400,7 +400,7 @@ export class Archivist {
   }
 
   /** Reads what was applied since the last look, and finds the ends of files in it. */
-  async #findNext({ replica }: LogGroup, archive: ArchiveFact): Promise<NextFiles> {
+  async #findNext({ replica }: LogGroup, archive: ArchiveState): Promise<NextFiles> {
     const { journal, limits: own, platform } = this.#node.parts;
     // The journal has the settings for files that begin up to here, and not for later ones.
     const { applied } = replica.status;
@@ -431,7 +431,7 @@ export class Archivist {
   }
 
   /** Whole files expire: first the log says so, then they are deleted. The next leader deletes them again, in case this one dies. */
-  async #expire(group: LogGroup, archive: ArchiveFact): Promise<void> {
+  async #expire(group: LogGroup, archive: ArchiveState): Promise<void> {
     const { journal, limits: own, platform } = this.#node.parts;
     const { entries } = journal;
     if (this.#expiredTo !== archive.newest.index) {
@@ -468,7 +468,7 @@ export class Archivist {
           held.push(...(await this.#options.worker.copyTraces(file, traceIds)));
         names.push(file.name);
       } catch (error) {
-        const { message } = errorOf(error);
+        const { message } = toError(error);
         this.#node.parts.logger.warn(
           { error: message, file: file.name },
           'a file of the archive does not expire, because held traces cannot be copied out of it',
@@ -517,12 +517,12 @@ export class Archivist {
     return files;
   }
 
-  #around(range: Omit<FileRange, 'dueMs'>, erased: ErasedTraces): AsyncIterable<readonly Entry[]> {
+  #around(range: Omit<FileRange, 'dueMs'>, erased: TombstoneSet): AsyncIterable<readonly Entry[]> {
     const { journal, limits: own, log } = this.#node.parts;
     const { facts, index, replica } = this.#node.requireGroup();
     // This writer is late. The minute before the file may have expired, and without it traces would get into other files. The base can be
     // newer than what this node has applied.
-    const known = [facts.now, replica.base.facts].map((of) => (of && archiveOf(of, log.clusterId)?.to) ?? 0);
+    const known = [facts.now, replica.base.facts].map((of) => (of && getArchiveState(of, log.clusterId)?.to) ?? 0);
     if (Math.max(...known) >= range.first)
       throw new NotInLogError(
         `another node has archived the entries from ${range.first} on, or an operator gave them up`,
@@ -540,8 +540,8 @@ export class Archivist {
   /** Waits for the repair of a damaged entry, but not for ever: maybe no node has a copy. */
   async #read(first: LogIndex, last: LogIndex): Promise<readonly Entry[]> {
     const { entries, platform } = this.#node.parts;
-    const untilMs = platform.clock.monotonicMs() + limits.readDeadlineMs;
-    return entries.readRange(first, last, limits.appendBytesMax, untilMs).catch((error: unknown) => {
+    const deadlineMs = platform.clock.monotonicMs() + limits.readDeadlineMs;
+    return entries.readRange(first, last, limits.appendBytesMax, deadlineMs).catch((error: unknown) => {
       if (entries.waitingFor(first) === null) throw error;
       throw new Error(
         `log entry ${first} is damaged, and no node has sent a copy: start all nodes, or give up what is not archived up to there with \`quorate archive skip\``,
@@ -550,7 +550,7 @@ export class Archivist {
   }
 
   /** Entries with spans, without those of deleted traces. */
-  async *#blocks(first: LogIndex, last: LogIndex, erased: ErasedTraces): AsyncGenerator<readonly Entry[]> {
+  async *#blocks(first: LogIndex, last: LogIndex, erased: TombstoneSet): AsyncGenerator<readonly Entry[]> {
     const { codec, executor } = this.#node.parts.platform;
     for (let next = first; next <= last;) {
       const some = await this.#read(next, last);

@@ -7,19 +7,19 @@
  * - What the log does not name is deleted before that, an hour later and every day, because an upload may end late (sweep.ts).
  * - A file with a fault is never rewritten unless an operator accepts it. It keeps the deletion unfinished, but all other files are cleaned.
  */
-import { errorOf } from '../common/errors.ts';
+import { toError } from '../common/errors.ts';
 import { traceIdBytes } from '../otlp/constants.ts';
 import { Backoff } from '../platform/backoff.ts';
 import type { LogGroup } from '../replication/log-group.ts';
 import type { RaftNode } from '../replication/raft-node.ts';
 import { limits } from '../common/limits.ts';
-import { type ArchiveFact, emptyLog, type LogIndex } from '../raft/types.ts';
+import { type ArchiveState, emptyLog, type LogIndex } from '../raft/types.ts';
 import type { ArchivedFile } from '../store/log/archive-record.ts';
 import { type ErasePart, idsDeleted } from '../store/log/erase-record.ts';
 import { type ArchiveReader, UnknownFilesError } from './archive-reader.ts';
 import type { ArchiveWorker } from './archive-worker.ts';
 import type { FileAcceptance } from './file-acceptance.ts';
-import { ArchiveFileError, type FileFault, skippedFilesOf } from '../common/archive-faults.ts';
+import { ArchiveFileError, type FileFault, listSkippedFiles } from '../common/archive-faults.ts';
 import { cleanToOf, keptFiles, type UncleanFile, uncleanFiles } from './kept-files.ts';
 import { findAdoptedFiles } from './ownership.ts';
 
@@ -83,7 +83,7 @@ export class Cleaner {
    * Works for a while. Returns what the log is to say then; null: nothing. New files do not wait for a deletion that fails. `dueTo`: the
    * next new file ends with this entry, or later.
    */
-  async work(group: LogGroup, archive: ArchiveFact, dueTo: LogIndex): Promise<CleanStep | null> {
+  async work(group: LogGroup, archive: ArchiveState, dueTo: LogIndex): Promise<CleanStep | null> {
     if (group.erasures.rebuilding) return null;
     const accepted = await this.#accept(group, archive);
     if (accepted !== null || group.erased.isEmpty) return accepted;
@@ -96,7 +96,7 @@ export class Cleaner {
       this.#backoff.reset();
       return step;
     } catch (error) {
-      const { message } = errorOf(error);
+      const { message } = toError(error);
       if (error instanceof ArchiveFileError) await this.#sweepDespiteFaults(group, archive);
       if (message !== this.#failure)
         this.#options.node.parts.logger.warn(
@@ -110,7 +110,7 @@ export class Cleaner {
   }
 
   /** Rewrites the file that an operator has accepted, if there is one. */
-  async #accept(group: LogGroup, archive: ArchiveFact): Promise<CleanStep | null> {
+  async #accept(group: LogGroup, archive: ArchiveState): Promise<CleanStep | null> {
     const { acceptance, node, worker } = this.#options;
     const pending = acceptance?.pending ?? null;
     if (pending === null) return null;
@@ -125,13 +125,13 @@ export class Cleaner {
       const atMs = node.parts.platform.clock.nowMs();
       return { what: 'clean', to: archive.to, names: [file.name], files, cleanTo: emptyLog.index, atMs };
     } catch (error) {
-      pending.fail(errorOf(error));
+      pending.fail(toError(error));
       return null;
     }
   }
 
   /** Unnamed files and old versions can have deleted traces too, and need not wait for a file that cannot be cleaned. */
-  async #sweepDespiteFaults(group: LogGroup, archive: ArchiveFact): Promise<void> {
+  async #sweepDespiteFaults(group: LogGroup, archive: ArchiveState): Promise<void> {
     const state = `${group.erased.newest} ${archive.newest.index}`;
     if (this.#sweptDespiteFaults === state) return;
     try {
@@ -142,7 +142,7 @@ export class Cleaner {
     }
   }
 
-  async #next(group: LogGroup, archive: ArchiveFact, dueTo: LogIndex): Promise<CleanStep | null> {
+  async #next(group: LogGroup, archive: ArchiveState, dueTo: LogIndex): Promise<CleanStep | null> {
     const { journal, platform } = this.#options.node.parts;
     const { entries } = journal;
     const erasedTo = group.erased.newest;
@@ -193,8 +193,8 @@ export class Cleaner {
         files.push(...written);
       } catch (error) {
         // One file does not keep the others from being cleaned.
-        if (error instanceof ArchiveFileError) this.#faulty.set(file.name, skippedFilesOf(error));
-        else failure = errorOf(error);
+        if (error instanceof ArchiveFileError) this.#faulty.set(file.name, listSkippedFiles(error));
+        else failure = toError(error);
       }
       if (names.length === filesAtOnce) break;
     }
@@ -249,7 +249,7 @@ export class Cleaner {
     return erased === undefined ? [] : this.#options.node.parts.eraseJournal.upTo(erased);
   }
 
-  async #sweep({ epoch, to, newest }: ArchiveFact, endsDeletion: boolean): Promise<void> {
+  async #sweep({ epoch, to, newest }: ArchiveState, endsDeletion: boolean): Promise<void> {
     const { entries } = this.#options.node.parts.journal;
     const files = keptFiles(entries);
     const adopted = findAdoptedFiles(entries, epoch);

@@ -1,6 +1,6 @@
 /** Decides which holds and deletions a take-over must add, because the previous cluster made them after the restored log ends. Pure. */
 import { traceIdBytes } from '../otlp/constants.ts';
-import { type ErasedTraces, traceSetOf } from '../store/erased-traces.ts';
+import { type TombstoneSet, toTraceSet } from '../store/erased-traces.ts';
 import type { Hold } from '../store/log/archive-record.ts';
 import { decodeDeletions } from '../store/log/deletion-list.ts';
 import type { EraseRecord } from '../store/log/erase-record.ts';
@@ -27,7 +27,7 @@ export interface ComplianceInput {
   readonly otherHolds: readonly Hold[];
   /** The names of the files that are new to the journal. */
   readonly newNames: readonly string[];
-  readonly erased: Pick<ErasedTraces, 'has'>;
+  readonly erased: Pick<TombstoneSet, 'has'>;
   /** The last entries of the previous clusters' logs whose holds this cluster inherited in full. */
   readonly inheritedLogs: readonly LogVersion[];
   /** Holds up to this time came from the previous cluster. */
@@ -52,10 +52,10 @@ export function planCompliance(input: ComplianceInput): CompliancePlan {
   const parts = published.flatMap((state) =>
     state.kind === 'deletions' ? decodeDeletions(state.list, 'the published list of deletions').parts : [],
   );
-  const deleted = traceSetOf(Buffer.concat(parts.map(({ traceIds }) => traceIds)));
+  const deleted = toTraceSet(Buffer.concat(parts.map(({ traceIds }) => traceIds)));
   const affected = holds.filter(({ traceId }) => deleted.has(idBytes(traceId)));
   const conflicts = affected.filter(({ sinceMs }) => sinceMs > inheritedAtMs);
-  const spared = traceSetOf(Buffer.concat(conflicts.map(({ traceId }) => idBytes(traceId))));
+  const spared = toTraceSet(Buffer.concat(conflicts.map(({ traceId }) => idBytes(traceId))));
 
   const deletions = parts.flatMap(({ traceIds, isLast, spans, ticket, by, atMs }) => {
     const ids: Uint8Array[] = [];

@@ -6,18 +6,18 @@
  * The checksum covers all but the parts. Nodes copy that beginning into their tables (trace-filters.ts). A part has a checksum, and a
  * shard of each row group (value-filter.ts). So a search for an attribute reads one part.
  */
-import { DamagedError } from '../store/damaged.ts';
+import { CorruptionError } from '../store/damaged.ts';
 import {
   type Fingerprint,
   fingerprintBytes,
-  fingerprintOf,
+  computeFingerprint,
   FingerprintTable,
   mixed,
   readFingerprint,
   writeFingerprint,
 } from '../store/blocks/fingerprint.ts';
 import { filterShardBytes, filterShardOf, filterShards, ValueFilter } from '../store/blocks/value-filter.ts';
-import { checkedBody, checksumBytes, viewOf, writeChecksum } from '../store/record.ts';
+import { checkedBody, checksumBytes, toDataView, writeChecksum } from '../store/record.ts';
 
 /** In the header, one for each row group. */
 interface GroupHead {
@@ -54,9 +54,9 @@ export class FilterBuilder {
   /** Ends a row group with these spans. */
   endGroup(rows: readonly { readonly raw: Uint8Array; readonly traceIdAt: number }[]): void {
     const fingerprints = new FingerprintTable();
-    for (const { raw, traceIdAt } of rows) fingerprints.add(fingerprintOf(raw, traceIdAt));
+    for (const { raw, traceIdAt } of rows) fingerprints.add(computeFingerprint(raw, traceIdAt));
     const traces = new Uint8Array(fingerprintBytes * fingerprints.size);
-    const view = viewOf(traces);
+    const view = toDataView(traces);
     for (let number = 0; number < fingerprints.size; number += 1)
       writeFingerprint(view, fingerprintBytes * number, fingerprints.at(number));
 
@@ -100,16 +100,16 @@ export class FilterReader {
   /** Throws `DamagedError`. */
   constructor(file: Uint8Array, where: string) {
     this.#where = where;
-    const headerEnd = file.length < headerAt ? Infinity : headerAt + viewOf(file).getUint32(checksumBytes);
-    if (headerEnd > file.length) throw new DamagedError(where, 'it is cut');
+    const headerEnd = file.length < headerAt ? Infinity : headerAt + toDataView(file).getUint32(checksumBytes);
+    if (headerEnd > file.length) throw new CorruptionError(where, 'it is cut');
     this.#groups = headOf(file.subarray(headerAt, headerEnd), where);
     this.bytes = this.#groups.reduce((sum, { traceBytes }) => sum + traceBytes, headerEnd);
-    if (this.bytes > file.length) throw new DamagedError(where, 'it is cut');
+    if (this.bytes > file.length) throw new CorruptionError(where, 'it is cut');
     checkedBody(file.subarray(0, this.bytes), where);
     let at = headerEnd;
     this.#traces = this.#groups.map(({ traceBytes }) => {
       at += traceBytes;
-      return viewOf(file.subarray(at - traceBytes, at));
+      return toDataView(file.subarray(at - traceBytes, at));
     });
   }
 
@@ -148,12 +148,12 @@ function headOf(header: Uint8Array, where: string): readonly GroupHead[] {
   try {
     found = JSON.parse(Buffer.from(header).toString()) as typeof found;
   } catch {
-    throw new DamagedError(where, 'its header cannot be read');
+    throw new CorruptionError(where, 'its header cannot be read');
   }
   if (found.format === formatVersion) return found.groups;
   const reason =
     found.format < formatVersion
       ? 'a development version of Quorate wrote it, so this archive needs a new place'
       : 'a newer version of Quorate wrote it';
-  throw new DamagedError(where, reason);
+  throw new CorruptionError(where, reason);
 }

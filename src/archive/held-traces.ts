@@ -1,7 +1,7 @@
 /** Legal holds: what `quorate trace hold` and `release` change, and what a held trace would lose. */
 import type { LogIndex } from '../raft/types.ts';
 import { limits } from '../common/limits.ts';
-import { fingerprintOf } from '../store/blocks/fingerprint.ts';
+import { computeFingerprint } from '../store/blocks/fingerprint.ts';
 import type { TraceIndexer } from '../store/index/trace-indexer.ts';
 import type { Hold } from '../store/log/archive-record.ts';
 import { nextHolds } from '../store/log/hold-list.ts';
@@ -11,7 +11,11 @@ import type { ArchiveChange, ArchiveChangeResult } from '../replication/transpor
 type HoldChange = Extract<ArchiveChange, { readonly what: 'hold' | 'release' }>;
 type Refused = Extract<ArchiveChangeResult, { readonly outcome: 'refused' }>;
 
-export const refused = (code: Refused['code'], sentence: string): Refused => ({ outcome: 'refused', code, sentence });
+export const refused = (code: Refused['code'], message: string): Refused => ({
+  outcome: 'refused',
+  code,
+  sentence: message,
+});
 export const isNotHeld = ({ traceId }: Pick<HoldChange, 'traceId'>): Refused =>
   refused('not-found', `trace ${traceId} is not held`);
 
@@ -58,7 +62,7 @@ export async function heldIn(
   for (let at = 0; at < holds.length; at += atOnce) {
     const some = holds.slice(at, at + atOnce);
     const blocks = await Promise.all(
-      some.map(({ traceId }) => index.lookup(fingerprintOf(Buffer.from(traceId, 'hex')))),
+      some.map(({ traceId }) => index.lookup(computeFingerprint(Buffer.from(traceId, 'hex')))),
     );
     found.push(...some.filter((_, number) => blocks[number]?.some((block) => block >= first && block <= last)));
   }

@@ -6,7 +6,7 @@ import { asIndex } from '../raft/types.ts';
 import { epochOf } from '../store/epoch.ts';
 import type { ArchivedFile } from '../store/log/archive-record.ts';
 import { settingsAt } from '../store/log/journal.ts';
-import { archiveOf } from '../store/log/log-facts.ts';
+import { getArchiveState } from '../store/log/log-facts.ts';
 import { chainBegin, chainHash, checkpointLine } from './proofs/checkpoint.ts';
 import { makeProof, type MadeProof, type ProofReader } from './proofs/make-proof.ts';
 import { hasTree } from './proofs/trees-in.ts';
@@ -55,7 +55,7 @@ export class Prover {
   /** What is stored now can be proven from then on: when the file ends that is open, if it gets a hash tree. Otherwise null. */
   get #provableFromMs(): number | null {
     const { journal, log, platform } = this.#node.parts;
-    const archive = archiveOf(this.#node.requireGroup().facts.now, log.clusterId);
+    const archive = getArchiveState(this.#node.requireGroup().facts.now, log.clusterId);
     const settings = archive?.holdsBack === true ? settingsAt(journal.entries, asIndex(archive.to + 1)) : null;
     if (settings?.proofs !== true) return null;
     return (Math.floor(platform.clock.nowMs() / settings.everyMs) + 1) * settings.everyMs;

@@ -2,7 +2,7 @@
  * Mirrors the holds, the deletions and the file records into the archive's location whenever they change. A cluster that is restored from
  * an older backup learns them there when it takes over the archive. A failure delays no other work.
  */
-import { errorOf } from '../common/errors.ts';
+import { toError } from '../common/errors.ts';
 import { Backoff } from '../platform/backoff.ts';
 import type { LogGroup } from '../replication/log-group.ts';
 import type { RaftNode } from '../replication/raft-node.ts';
@@ -46,7 +46,7 @@ export class StatePublisher {
       this.#failure = null;
       this.#backoff.reset();
     } catch (error) {
-      const { message } = errorOf(error);
+      const { message } = toError(error);
       if (message !== this.#failure) logger.warn({ error: message }, 'failed to publish state to the archive');
       this.#failure = message;
       this.#retryAtMs = platform.clock.monotonicMs() + this.#backoff.next();

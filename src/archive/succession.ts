@@ -1,9 +1,9 @@
 /** The requests through which an archive passes to a restored or recovered cluster: a copy of the journal for backups, and the take-over. */
-import { errorOf, QuorateError } from '../common/errors.ts';
+import { toError, QuorateError } from '../common/errors.ts';
 import type { RaftNode } from '../replication/raft-node.ts';
 import { epochOf } from '../store/epoch.ts';
 import { encodeJournal } from '../store/log/journal-chain.ts';
-import { archiveOf } from '../store/log/log-facts.ts';
+import { getArchiveState } from '../store/log/log-facts.ts';
 import type { ArchiveChange } from '../replication/transport/transport.ts';
 import type { LocationControl } from './location-control.ts';
 import { previewTakeOver, type TakeOverOptions, type TakeOverPreview } from './take-over-plan.ts';
@@ -23,7 +23,7 @@ export class Succession {
   /** Returns the journal and the holds in the format of journal-chain.ts. It is empty if there never was an archive. */
   async copyJournal(): Promise<Uint8Array> {
     const { journal, log } = this.#node.parts;
-    const archive = archiveOf(this.#node.requireGroup().facts.now, log.clusterId);
+    const archive = getArchiveState(this.#node.requireGroup().facts.now, log.clusterId);
     return encodeJournal(archive && (await journal.chain(archive)));
   }
 
@@ -38,7 +38,7 @@ export class Succession {
     const survey = await this.#control
       .survey({ epoch: epochOf(this.#node.parts.log.clusterId ?? '') })
       .catch((error: unknown) => {
-        throw new QuorateError('unavailable', errorOf(error).message);
+        throw new QuorateError('unavailable', toError(error).message);
       });
     return previewTakeOver(this.#node, survey, options);
   }

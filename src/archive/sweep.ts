@@ -9,7 +9,7 @@
  * Files of other clusters are swept only if they are obsolete revisions or copies of a file that this cluster has adopted.
  */
 import type { LogIndex } from '../raft/types.ts';
-import { fingerprintOf } from '../store/blocks/fingerprint.ts';
+import { computeFingerprint } from '../store/blocks/fingerprint.ts';
 import {
   filterKey,
   isRenamed,
@@ -117,7 +117,7 @@ async function isAdoptedOrphan(
 /** A file without a filter may have the trace: a later leader has expired that file and named the copy. */
 async function mayHaveTrace(store: SweepStore, name: string, traceId: string): Promise<boolean> {
   const filter = await store.read(filterKey(name), 0, filterBytesMax);
-  const trace = fingerprintOf(Buffer.from(traceId, 'hex'));
+  const trace = computeFingerprint(Buffer.from(traceId, 'hex'));
   return filter === null || new FilterReader(filter, `the filter ${name}`).groupsWithTrace(trace).length > 0;
 }
 

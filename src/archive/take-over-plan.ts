@@ -6,7 +6,7 @@ import { isSameLineage } from '../raft/cluster-epoch.ts';
 import { formatLevelOfTakeOver, formatReleases } from '../raft/format-level.ts';
 import { epochOf } from '../store/epoch.ts';
 import { decodeArchive, type Hold, type SkippedFile } from '../store/log/archive-record.ts';
-import { archiveOf } from '../store/log/log-facts.ts';
+import { getArchiveState } from '../store/log/log-facts.ts';
 import { type AdoptionPlan, planAdoption } from './adoption-plan.ts';
 import { type CompliancePlan, planCompliance } from './compliance-plan.ts';
 import { revisionOf } from './file-name.ts';
@@ -27,7 +27,7 @@ export async function planTakeOver(
   const { journal, log, platform } = node.parts;
   const group = node.requireGroup();
   const cluster = log.clusterId ?? '';
-  const archive = archiveOf(group.facts.now, cluster);
+  const archive = getArchiveState(group.facts.now, cluster);
   if (archive !== null) await journal.upTo(archive);
   const abandoned = await journal.abandoned();
   if (group.erasures.rebuilding)

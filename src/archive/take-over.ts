@@ -7,19 +7,19 @@
  *
  * Every step is derived from the journal and the location, so after a failure or a change of leader the take-over simply runs again.
  */
-import { errorOf } from '../common/errors.ts';
+import { toError } from '../common/errors.ts';
 import type { LogGroup } from '../replication/log-group.ts';
 import type { RaftNode } from '../replication/raft-node.ts';
 import { limits } from '../common/limits.ts';
 import { waitUntil } from '../platform/pause.ts';
-import { type ArchiveFact, asIndex, emptyLog, type LogIndex } from '../raft/types.ts';
+import { type ArchiveState, asIndex, emptyLog, type LogIndex } from '../raft/types.ts';
 import { epochOf } from '../store/epoch.ts';
-import { traceSetOf } from '../store/erased-traces.ts';
+import { toTraceSet } from '../store/erased-traces.ts';
 import type { ArchivedFile, ArchiveRecord, ArchiveSettings, SkippedFile } from '../store/log/archive-record.ts';
 import { encodeErase } from '../store/log/erase-record.ts';
 import { nextHolds } from '../store/log/hold-list.ts';
 import type { JournalEntry } from '../store/log/journal.ts';
-import { archiveOf } from '../store/log/log-facts.ts';
+import { getArchiveState } from '../store/log/log-facts.ts';
 import { type Adoption, buildAdoptedFile } from './adoption-plan.ts';
 import type { CarriedDeletion } from './compliance-plan.ts';
 import { traceInName } from './file-name.ts';
@@ -102,7 +102,7 @@ export class TakeOver {
   async #erase(deletion: CarriedDeletion): Promise<void> {
     const { eraseJournal, journal } = this.#parts.node.parts;
     const { facts, replica } = this.#group;
-    const traces = traceSetOf(deletion.traceIds);
+    const traces = toTraceSet(deletion.traceIds);
     await this.#append(async () => {
       const { erased } = facts.now;
       const newest = erased === undefined ? undefined : (await eraseJournal.upTo(erased)).at(-1);
@@ -139,7 +139,7 @@ export class TakeOver {
     const contents =
       record ??
       (await control.inspect({ name }).catch((error: unknown) => {
-        this.#skipped.push({ name, reason: errorOf(error).message });
+        this.#skipped.push({ name, reason: toError(error).message });
         return null;
       }));
     if (contents === null) return null;
@@ -151,7 +151,7 @@ export class TakeOver {
         // If only the removal failed, the Parquet file may no longer have its old name.
         if ((await control.survey({ epoch: this.#epoch })).names.includes(renameTo)) name = renameTo;
         this.#warnings.push(
-          `renaming ${adoption.name} failed, so the previous cluster may still be able to change it: ${errorOf(error).message}`,
+          `renaming ${adoption.name} failed, so the previous cluster may still be able to change it: ${toError(error).message}`,
         );
       }
     const everyMs = Math.max(settings.everyMs, node.parts.journal.entries.at(-1)?.settings.everyMs ?? 0);
@@ -186,7 +186,7 @@ export class TakeOver {
   }
 
   /** Appends an `archive` entry, which `build` derives from the current journal (rule J2). */
-  #commit(build: (archive: ArchiveFact) => Step): Promise<void> {
+  #commit(build: (archive: ArchiveState) => Step): Promise<void> {
     const { journal } = this.#parts.node.parts;
     return this.#append(async () => {
       const archive = await this.#readJournal();
@@ -202,23 +202,23 @@ export class TakeOver {
   async #append(propose: () => Promise<boolean>): Promise<void> {
     const { clock } = this.#parts.node.parts.platform;
     const { replica } = this.#group;
-    const untilMs = clock.monotonicMs() + limits.writeDeadlineMs;
+    const deadlineMs = clock.monotonicMs() + limits.writeDeadlineMs;
     for (let isAppended = false; !isAppended;) {
       this.#assertLeading();
       isAppended = await propose();
       const { last } = replica.status;
       const notBeforeMs = isAppended ? 0 : clock.monotonicMs() + pollMs;
       const isSettled = (): boolean => replica.status.applied >= last && clock.monotonicMs() >= notBeforeMs;
-      if (!(await waitUntil(clock, isSettled, { untilMs, everyMs: pollMs })))
+      if (!(await waitUntil(clock, isSettled, { untilMs: deadlineMs, everyMs: pollMs })))
         throw new Error('a step of the take-over was not committed in time');
     }
     this.#assertLeading();
   }
 
-  async #readJournal(): Promise<ArchiveFact> {
+  async #readJournal(): Promise<ArchiveState> {
     const { journal, log } = this.#parts.node.parts;
     for (;;) {
-      const archive = archiveOf(this.#group.facts.now, log.clusterId);
+      const archive = getArchiveState(this.#group.facts.now, log.clusterId);
       if (archive === null) throw new Error('the log has no archive');
       if (journal.has(archive)) return archive;
       await journal.upTo(archive);

@@ -51,10 +51,10 @@ export class WritingFollowers {
   }
 
   /** Whether a follower writes this file. One that takes longer than `patienceMs` is not waited for. */
-  writes({ first }: FileRange, patienceMs: number): boolean {
+  writes({ first }: FileRange, timeoutMs: number): boolean {
     const { peers } = this.#options.node.parts;
     for (const [node, { atMs, range }] of this.#asked)
-      if (peers.get(node)?.connected !== true || this.#nowMs - atMs > patienceMs) this.#giveUp(node);
+      if (peers.get(node)?.connected !== true || this.#nowMs - atMs > timeoutMs) this.#giveUp(node);
       else if (range.first === first) return true;
     return false;
   }

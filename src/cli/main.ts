@@ -48,7 +48,7 @@ declare module 'yargs' {
   }
 }
 
-const inBothNumbers = (sentence: string) => ({ one: sentence, other: sentence });
+const inBothNumbers = (message: string) => ({ one: message, other: message });
 
 const traceCommands = [traceSearch, traceTail, traceGet, traceDelete, traceHold, traceRelease, traceHolds, traceProve];
 const clusterCommands = [

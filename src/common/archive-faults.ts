@@ -64,7 +64,7 @@ export class ArchiveFileError extends QuorateError {
 }
 
 /** Returns the files that caused an error, also if it came from another process or node. Empty for any other error. */
-export function skippedFilesOf(error: unknown): readonly FileFault[] {
+export function listSkippedFiles(error: unknown): readonly FileFault[] {
   const listed = error instanceof QuorateError ? error.details['skippedFiles'] : undefined;
   return Array.isArray(listed) ? (listed as readonly FileFault[]) : [];
 }

@@ -72,10 +72,10 @@ export class QuorateError extends Error {
 
   constructor(
     code: ErrorCode,
-    sentence: string,
+    message: string,
     { limit = null, field = null, details = {}, retryAfterSeconds = null, client = null }: ErrorFacts = {},
   ) {
-    super(sentence);
+    super(message);
     this.code = code;
     this.limit = limit;
     this.field = field;
@@ -86,14 +86,14 @@ export class QuorateError extends Error {
 }
 
 /** The error for a request that its client has to correct. */
-export const badRequest = (sentence: string, facts: ErrorFacts = {}): QuorateError =>
-  new QuorateError('bad-request', sentence, facts);
+export const badRequest = (message: string, facts: ErrorFacts = {}): QuorateError =>
+  new QuorateError('bad-request', message, facts);
 
 /** An error for a state that only a bug in Quorate can cause. The operator can do nothing but report it. */
 export function bug(what: string): Error {
   return new Error(`${what}. This is a bug in Quorate: please report it, with the log of this node.`);
 }
 
-export function errorOf(thrown: unknown): Error {
+export function toError(thrown: unknown): Error {
   return thrown instanceof Error ? thrown : new Error(String(thrown));
 }

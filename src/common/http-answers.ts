@@ -1,6 +1,6 @@
 /** Answers of the HTTP API that the command line and the web UI both read (docs/http.md). Times are ns as decimal digits. */
 
-import type { CountedDurations } from './duration-quantile.ts';
+import type { DurationHistogram } from './duration-quantile.ts';
 
 /** What a list says of a trace. */
 export interface FoundTrace {
@@ -142,7 +142,7 @@ export interface UsualCalls {
   /** What they went to, or where the messages came from; empty: nowhere, or no attribute says it. */
   readonly to: string;
   readonly calls: number;
-  readonly fineDurations: CountedDurations;
+  readonly fineDurations: DurationHistogram;
 }
 
 /** A service, or what it calls, in `GET /api/v1/map`. */
@@ -168,7 +168,7 @@ export interface MapEdge {
   /** `[k]` counts durations in (2^(k-1), 2^k] ns, and `[0]` those up to 1 ns. */
   readonly durations: readonly number[];
   /** The same, more finely, with the longest one. */
-  readonly fineDurations: CountedDurations;
+  readonly fineDurations: DurationHistogram;
 }
 
 /** How an answer was counted: every span that is wanted, between two numbers of them, or a share of the spans. */
@@ -184,7 +184,7 @@ export interface CountedGroup {
   readonly longestNs: number;
   readonly p50Ns: number | null;
   readonly p95Ns: number | null;
-  readonly fineDurations: CountedDurations;
+  readonly fineDurations: DurationHistogram;
 }
 
 /** The answer of `GET /api/v1/groups`. */

@@ -576,10 +576,10 @@ export interface FreeSpaceMin {
 }
 export const defaultFreeSpaceMin: FreeSpaceMin = { percent: limits.spaceLowPercent, bytes: limits.spaceLowBytesMax };
 
-function assertOrdered(ok: boolean, sentence: string): void {
+function assertOrdered(ok: boolean, message: string): void {
   if (ok) return;
   throw new Error(
-    `Quorate cannot start: two limits in src/common/limits.ts contradict each other: ${sentence}. Correct them.`,
+    `Quorate cannot start: two limits in src/common/limits.ts contradict each other: ${message}. Correct them.`,
   );
 }
 assertOrdered(

@@ -26,8 +26,8 @@ export interface Setting<Value> {
 
 export class Refusal {
   readonly sentence: string;
-  constructor(sentence: string) {
-    this.sentence = sentence;
+  constructor(message: string) {
+    this.sentence = message;
   }
 }
 

@@ -3,12 +3,12 @@
  * what it sends. They cannot see the certificate of a client. If the door of the gateway lets such a client in, the gateway
  * speaks for it, with its own token.
  */
-import { type Door, gatewayHeader, type Principal } from '../api/auth/door.ts';
+import { type Authorizer, gatewayHeader, type Principal } from '../api/auth/door.ts';
 import type { PeopleReader } from '../api/auth/people.ts';
 import { badRequest, QuorateError } from '../common/errors.ts';
 
 /** Keeps the token or session of each client, and refuses other gateways. */
-export function gatewayDoor(door: Door, people: PeopleReader | null = null): Door {
+export function gatewayDoor(door: Authorizer, people: PeopleReader | null = null): Authorizer {
   return {
     enter: (request, role) => {
       const { [gatewayHeader]: fromGateway } = request.headers;

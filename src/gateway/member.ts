@@ -12,7 +12,7 @@ import { Pool } from 'undici';
 import { Backoff } from '../platform/backoff.ts';
 import { busyHeader } from '../api/http/error-responses.ts';
 import { gatewayHeader } from '../api/auth/door.ts';
-import { errorOf, QuorateError } from '../common/errors.ts';
+import { toError, QuorateError } from '../common/errors.ts';
 import { limits } from '../common/limits.ts';
 import type { Logger } from '../common/logger.ts';
 import type { Clock } from '../platform/clock.ts';
@@ -254,8 +254,8 @@ export class Member {
       return limits.memberLookMs;
     } catch (error) {
       // Requests that wait for the member fail now, and go to another one. The only one may just be busy, and gets a second chance.
-      if (this.#isOut || this.#options.hasOther(this)) this.#disconnect(errorOf(error));
-      if (!this.#isOut) this.#takeOut(errorOf(error));
+      if (this.#isOut || this.#options.hasOther(this)) this.#disconnect(toError(error));
+      if (!this.#isOut) this.#takeOut(toError(error));
       return this.#probeBackoff.next();
     } finally {
       cancel();

@@ -10,7 +10,7 @@ const uuid = /^([0-9a-f]{8})-([0-9a-f]{4})-([0-9a-f]{4})-([0-9a-f]{4})-([0-9a-f]
 const digits = /^(?:0x)?([0-9a-f]{1,32})$/;
 
 /** Returns the trace id in `text` as 32 hex digits in lower case; null if `text` is none, or is all zeros. */
-export function traceIdIn(text: string): string | null {
+export function extractTraceId(text: string): string | null {
   const given = text.trim().toLowerCase();
   const found = traceparent.exec(given) ?? uuid.exec(given) ?? digits.exec(given);
   const id = found?.slice(1).join('').padStart(32, '0');

@@ -320,8 +320,8 @@ class ExportWalker {
         return `trace ${traceId} was deleted, so its spans are not stored any more`;
       }
       default: {
-        const sentence = limitSentences[fault](this.#limits);
-        return isShared && fault !== 'shared-bytes' ? `in its resource or scope ${sentence}` : sentence;
+        const message = limitSentences[fault](this.#limits);
+        return isShared && fault !== 'shared-bytes' ? `in its resource or scope ${message}` : message;
       }
     }
   }

@@ -21,8 +21,8 @@ export type DiskErrorCode =
 export class DiskError extends Error {
   readonly code: DiskErrorCode;
 
-  constructor(code: DiskErrorCode, sentence: string, cause?: unknown) {
-    super(sentence, cause === undefined ? undefined : { cause });
+  constructor(code: DiskErrorCode, message: string, cause?: unknown) {
+    super(message, cause === undefined ? undefined : { cause });
     this.name = 'DiskError';
     this.code = code;
   }

@@ -12,7 +12,7 @@
  * the process, so no caller can catch that. Callers sync what they promise and verify what they read.
  * test/platform/damage/possible.ts lists the faults by file.
  */
-export interface KeyValue {
+export interface KeyValueStore {
   /** The value under `key`, or undefined. */
   get(key: Uint8Array): Promise<Uint8Array | undefined>;
   /** The values under `keys`, in their order. */

@@ -4,11 +4,11 @@ import type { Clock } from './clock.ts';
 export async function waitUntil(
   clock: Pick<Clock, 'after' | 'monotonicMs'>,
   isDone: () => boolean,
-  { untilMs, everyMs }: { readonly untilMs: number; readonly everyMs: number },
+  { untilMs: deadlineMs, everyMs }: { readonly untilMs: number; readonly everyMs: number },
 ): Promise<boolean> {
   const pause = new Pause(clock);
   while (!isDone()) {
-    if (clock.monotonicMs() >= untilMs) return false;
+    if (clock.monotonicMs() >= deadlineMs) return false;
     await pause.for(everyMs);
   }
   return true;

@@ -2,7 +2,7 @@ import type { Clock } from './clock.ts';
 import type { Codec } from './codec.ts';
 import type { DiskSpace } from './disk-space.ts';
 import type { Executor } from './executor.ts';
-import type { KeyValue } from './key-value.ts';
+import type { KeyValueStore } from './key-value.ts';
 import type { Random } from './random.ts';
 import type { SlotFile } from './slot-file.ts';
 
@@ -22,7 +22,7 @@ export interface Platform {
 export interface Disk {
   readonly space: DiskSpace;
   /** Opens the store `name`, and creates it when it is absent. One handle at a time. */
-  openKeyValue(name: string): Promise<KeyValue>;
+  openKeyValue(name: string): Promise<KeyValueStore>;
   /** Removes the store `name` and all it holds. It must not be open. */
   destroyKeyValue(name: string): Promise<void>;
   /** Opens the slot file `name`. When it is absent, creates it with zeros, and syncs it and its directory. */

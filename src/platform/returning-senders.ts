@@ -44,7 +44,7 @@ export class ReturningSenders {
   }
 
   /** How long senders have to return: twice as long as they lately took, and 0 if that was too long. */
-  get patienceMs(): number {
+  get timeoutMs(): number {
     const longestMs = Math.max(...this.#returnsMs);
     if (longestMs > limits.returnMsMax) return 0;
     return Math.min(Math.max(2 * longestMs, limits.returnMsMin), limits.returnMsMax);
@@ -52,6 +52,6 @@ export class ReturningSenders {
 
   /** How long to wait for the rest, in ms; 0: not at all. */
   get waitMs(): number {
-    return this.#away > 0 ? Math.max(0, this.patienceMs - this.#sinceMs) : 0;
+    return this.#away > 0 ? Math.max(0, this.timeoutMs - this.#sinceMs) : 0;
   }
 }

@@ -15,15 +15,15 @@ import type { Codec } from '../platform/codec.ts';
 import type { Executor } from '../platform/executor.ts';
 import { type Limiter, unlimited } from '../platform/semaphore.ts';
 import { asIndex, type Entry, type LogIndex } from '../raft/types.ts';
-import { type Fingerprint, fingerprintOf } from '../store/blocks/fingerprint.ts';
-import type { SpanRows } from '../store/blocks/span-rows.ts';
-import { Summariser } from '../store/blocks/summariser.ts';
+import { type Fingerprint, computeFingerprint } from '../store/blocks/fingerprint.ts';
+import type { Rollups } from '../store/blocks/rollups.ts';
+import { Summarizer } from '../store/blocks/summariser.ts';
 import { countedBlock } from '../store/index/counted-blocks.ts';
 import type { SpanTimes } from '../store/index/index-records.ts';
 import type { RepeatedSpans } from '../store/index/recent-exports.ts';
-import { RowSums } from '../store/index/row-sums.ts';
+import { RollupAccumulator } from '../store/index/row-sums.ts';
 import type { SearchableWindow } from '../store/index/searchable-window.ts';
-import type { WindowRows } from '../store/index/window-rows.ts';
+import type { WindowRollups } from '../store/index/window-rows.ts';
 import { WindowSummary } from '../store/index/window-summary.ts';
 import type { SpanCondition } from './language/query.ts';
 import { highestStart, type TimeRangeNs } from './time-range.ts';
@@ -110,7 +110,7 @@ export interface RollupWindow extends ViewWindow {
   /** The time of its last entry. */
   readonly timeMs: number;
   /** Reads the rollups per minute. Also null if they have not been computed yet. */
-  readonly rows: () => Promise<SpanRows | null>;
+  readonly rows: () => Promise<Rollups | null>;
   /** The hourly rollups that include this window, if there are any. */
   readonly hour: HourRollups | null;
 }
@@ -118,7 +118,7 @@ export interface RollupWindow extends ViewWindow {
 /** Shared by all windows that it includes. */
 export interface HourRollups {
   /** Each row has the first minute of its hour. Null if some of the windows have expired. */
-  readonly rows: () => Promise<SpanRows | null>;
+  readonly rows: () => Promise<Rollups | null>;
 }
 
 /** A log and its index, protected from retention while a view is open. */
@@ -145,13 +145,13 @@ export interface ReadViewOptions extends Pick<ReadView, 'clock' | 'codec' | 'exe
 }
 
 export function createReadView(options: ReadViewOptions): ReadView {
-  const { clock, codec, executor, untilMs, visibility, remote, logs } = options;
+  const { clock, codec, executor, untilMs: deadlineMs, visibility, remote, logs } = options;
   const { limiter = unlimited, isDeleted = () => false } = options;
   return {
     clock,
     codec,
     executor,
-    untilMs,
+    untilMs: deadlineMs,
     visibility,
     ...(remote && { remote }),
     isDeleted,
@@ -166,7 +166,7 @@ export function createReadView(options: ReadViewOptions): ReadView {
     },
     rollupWindows: async (time) => (await Promise.all(logs.map((log) => listRollupWindows(log, time, options)))).flat(),
     async findBlocks(traceId) {
-      const fingerprint = fingerprintOf(traceId);
+      const fingerprint = computeFingerprint(traceId);
       const blocks: BlockAddress[] = [];
       for (const { name, read, lookup, above, upTo } of logs) {
         const source = { log: name, read };
@@ -227,11 +227,11 @@ class PruningWindow implements ScanWindow {
 }
 
 async function listRollupWindows(log: PinnedLog, time: TimeRangeNs, options: ReadViewOptions): Promise<RollupWindow[]> {
-  const { clock, untilMs, limiter = unlimited, recounted = new RecountedWindows(options) } = options;
+  const { clock, untilMs: deadlineMs, limiter = unlimited, recounted = new RecountedWindows(options) } = options;
   const unpurged = (await log.unpurged?.()) ?? [];
   // After the deadline the client has its error, and further reads would only keep the node busy.
   const beforeDeadline = async <Result>(read: () => Promise<Result>): Promise<Result> => {
-    if (clock.monotonicMs() < untilMs) return read();
+    if (clock.monotonicMs() < deadlineMs) return read();
     throw new QuorateError('unavailable', 'this node could not count so many spans in time: ask for a shorter time');
   };
   const hours = new Map<object, HourRollups | null>();
@@ -270,7 +270,7 @@ async function listRollupWindows(log: PinnedLog, time: TimeRangeNs, options: Rea
 
 interface Recounted {
   readonly summary: WindowSummary;
-  readonly rows: WindowRows;
+  readonly rows: WindowRollups;
 }
 
 /** A window has about 8,000 traces. */
@@ -307,7 +307,7 @@ export class RecountedWindows {
   }
 
   async #recount({ first, last, read }: RollupWindow): Promise<Recounted> {
-    const [summary, rows, summariser] = [new WindowSummary(), new RowSums(), new Summariser()];
+    const [summary, rows, summariser] = [new WindowSummary(), new RollupAccumulator(), new Summarizer()];
     for (let index = first; index <= last; index = asIndex(index + 1)) {
       const entry = await read(index);
       if (entry?.kind !== 'block') continue;

@@ -9,7 +9,7 @@ import { nsPerMinute } from '../common/units.ts';
 import type { Services } from '../otlp/services.ts';
 import { serviceName } from '../otlp/span-fields.ts';
 import type { Labels } from '../store/blocks/series-labels.ts';
-import type { SpanRow, SpanRows } from '../store/blocks/span-rows.ts';
+import type { Rollup, Rollups } from '../store/blocks/rollups.ts';
 import { isLongService } from './language/long-service.ts';
 import type { SpanCondition, TraceCondition } from './language/query.ts';
 
@@ -85,7 +85,7 @@ export class Visibility {
    * Removes hidden rows and their labels. Unlabeled rows remain if they can include visible spans. They then show where
    * a scan is needed, but may be counted only if `allowsLabels(null)`.
    */
-  filterRollups(rollups: SpanRows): SpanRows {
+  filterRollups(rollups: Rollups): Rollups {
     if (this.#services === null) return rollups;
     const { includesUnlabeled } = this;
     const isKept = rollups.labels.map((labels) => (labels === null ? includesUnlabeled : this.allowsLabels(labels)));
@@ -107,7 +107,7 @@ export class Visibility {
 }
 
 /** Filters lazily, because a row is valid only until the next one is read. The result can be iterated repeatedly. */
-export const filterRows = (rows: Iterable<SpanRow>, predicate: (row: SpanRow) => boolean): Iterable<SpanRow> => ({
+export const filterRows = (rows: Iterable<Rollup>, predicate: (row: Rollup) => boolean): Iterable<Rollup> => ({
   *[Symbol.iterator]() {
     for (const row of rows) if (predicate(row)) yield row;
   },

@@ -8,7 +8,7 @@
  * A new replica begins as a learner and becomes a voter once it has caught up, so a change never leaves the majority
  * without copies of the log.
  */
-import { type Configuration, type Learner, type NodeId, nodeIdOf, type ReplicaId } from './types.ts';
+import { type Configuration, type Learner, type NodeId, toNodeId, type ReplicaId } from './types.ts';
 
 /**
  * `add`: adds a learner. It becomes a voter once it has caught up, in the place of the voter `replaces`, if that is
@@ -34,7 +34,7 @@ export const votersOnly = (voters: readonly ReplicaId[]): Configuration => ({
 export const isJoint = ({ outgoing }: Configuration): boolean => outgoing.length > 0;
 
 /** The sets of voters. Every decision needs a majority in each set. */
-export const halvesOf = ({ voters, outgoing }: Configuration): readonly (readonly ReplicaId[])[] =>
+export const getVoterSets = ({ voters, outgoing }: Configuration): readonly (readonly ReplicaId[])[] =>
   outgoing.length === 0 ? [voters] : [voters, outgoing];
 
 export const votes = ({ voters, outgoing }: Configuration, replica: ReplicaId): boolean =>
@@ -44,7 +44,7 @@ export const votes = ({ voters, outgoing }: Configuration, replica: ReplicaId): 
 export const decidersOf = ({ voters, outgoing }: Configuration): ReplicaId[] => [...new Set([...voters, ...outgoing])];
 
 /** All replicas that get the log, voters and learners; each one once. */
-export const replicasOf = (configuration: Configuration): ReplicaId[] => [
+export const listReplicas = (configuration: Configuration): ReplicaId[] => [
   ...new Set([...decidersOf(configuration), ...configuration.learners.map(({ replica }) => replica)]),
 ];
 
@@ -61,18 +61,18 @@ export function configurationAfter(
 ): Configuration | string {
   const { voters, learners, addresses } = active;
   if (change.kind === 'move') return prunedTo({ ...active, addresses: { ...addresses, ...change.addresses } });
-  const node = nodeIdOf(change.replica);
+  const node = toNodeId(change.replica);
   if (change.kind === 'add') {
     const { replica, replaces } = change;
     if (belongs(active, replica)) return `${node} is a member already: no action is needed`;
     if (replaces !== null && !voters.includes(replaces))
-      return `${nodeIdOf(replaces)} is not a voter, so no node can take its place: \`quorate cluster status\` lists the voters`;
-    const namesake = voters.find((voter) => nodeIdOf(voter) === node);
+      return `${toNodeId(replaces)} is not a voter, so no node can take its place: \`quorate cluster status\` lists the voters`;
+    const namesake = voters.find((voter) => toNodeId(voter) === node);
     if (namesake !== undefined && namesake !== replaces)
       return `${node} is a voter already, with the data directory that it lost: wait until the leader has replaced that by itself`;
     // Drop a learner that waited for the same place: its disk was replaced again.
     const others = learners.filter(
-      (learner) => nodeIdOf(learner.replica) !== node && (replaces === null || learner.replaces !== replaces),
+      (learner) => toNodeId(learner.replica) !== node && (replaces === null || learner.replaces !== replaces),
     );
     const newcomers = others.filter((learner) => learner.replaces === null);
     if (replaces === null && voters.length + newcomers.length >= membersMax)
@@ -110,7 +110,7 @@ export const leaveJoint = (joint: Configuration): Configuration => prunedTo({ ..
 
 /** Removes the addresses of nodes that are no longer members. */
 function prunedTo(configuration: Configuration): Configuration {
-  const nodes = new Set<string>(replicasOf(configuration).map(nodeIdOf));
+  const nodes = new Set<string>(listReplicas(configuration).map(toNodeId));
   const addresses = Object.fromEntries(Object.entries(configuration.addresses).filter(([node]) => nodes.has(node)));
   return { ...configuration, addresses };
 }

@@ -36,7 +36,7 @@ export const formatLevelOfModes: number = entryKinds.mode.formatLevel;
 /** From this level on, an entry may hold the blocks of several nodes, joined to one. */
 export const formatLevelOfJoinedBlocks = 2;
 
-/** From this level on, blocks say how many of their spans started in each minute (span-rows.ts). */
+/** From this level on, blocks say how many of their spans started in each minute (rollups.ts). */
 export const formatLevelOfRows = 3;
 
 /** From this level on, traces can be deleted. */

@@ -3,6 +3,6 @@ export class InvariantError extends Error {
   override readonly name = 'InvariantError';
 }
 
-export function invariant(holds: boolean, sentence: string): asserts holds {
-  if (!holds) throw new InvariantError(sentence);
+export function invariant(holds: boolean, message: string): asserts holds {
+  if (!holds) throw new InvariantError(message);
 }

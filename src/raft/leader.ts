@@ -2,7 +2,7 @@
  * What a replica does while it leads: replication, commits, heartbeats and read rounds (thesis 3.5, 6.4). Each term of
  * leadership has its own `Leader`, so no state of an earlier term can leak into it.
  */
-import { belongs, halvesOf, isJoint, leaveJoint, promoted, replicasOf } from './configuration.ts';
+import { belongs, getVoterSets, isJoint, leaveJoint, promoted, listReplicas } from './configuration.ts';
 import { invariant } from './invariant.ts';
 import type { RaftLog } from './log.ts';
 import type { AppendReply, HeartbeatReply, OutgoingMessage } from './message.ts';
@@ -64,7 +64,7 @@ export class Leader {
   /** A new configuration is in force. Its members get the log; replicas that left get it for a moment longer. */
   configurationChanged(): void {
     const { configuration } = this.#context.log.configuration;
-    for (const replica of replicasOf(configuration)) {
+    for (const replica of listReplicas(configuration)) {
       this.#departing.delete(replica);
       if (replica !== this.#context.self && !this.#progress.has(replica))
         this.#progress.set(replica, this.#startSession(asIndex(this.#context.log.last.index + 1)));
@@ -285,7 +285,7 @@ export class Leader {
   }
 
   get #halves(): readonly (readonly ReplicaId[])[] {
-    return halvesOf(this.#context.log.configuration.configuration);
+    return getVoterSets(this.#context.log.configuration.configuration);
   }
 
   /**

@@ -35,7 +35,7 @@ export interface RaftOptions {
   /** The most members that a cluster may have. A learner that is to replace a voter does not count. */
   readonly membersMax: number;
   /** The promised end of the log, if the disk lost it; otherwise null. A replica without it is recovering (rule A2). */
-  readonly lostPromise: LogPosition | null;
+  readonly lostTail: LogPosition | null;
   /** Election timeouts are drawn from [min, max] ticks; a heartbeat goes out every tick. */
   readonly electionTicksMin: number;
   readonly electionTicksMax: number;

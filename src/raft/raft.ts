@@ -10,7 +10,14 @@
  * - A message of term T leaves only after T and the vote in T are durable. The driver sees to this.
  * - A voter that lost entries judges candidates by the log that it promised, not by what is left of it (rule A2).
  */
-import { configurationAfter, type ConfigurationChange, decidersOf, halvesOf, isJoint, votes } from './configuration.ts';
+import {
+  configurationAfter,
+  type ConfigurationChange,
+  decidersOf,
+  getVoterSets,
+  isJoint,
+  votes,
+} from './configuration.ts';
 import { encodeFormatLevel, levelOfEntry } from './format-level.ts';
 import { InvariantError, invariant } from './invariant.ts';
 import { Leader } from './leader.ts';
@@ -99,7 +106,7 @@ export class Raft {
     this.#log = new RaftLog({ ...options.log, configurationIn: options.decodeConfiguration });
     this.#term = options.ballot.term;
     this.#vote = options.ballot.vote;
-    this.#lostPromise = options.lostPromise;
+    this.#lostPromise = options.lostTail;
     if (this.#log.last.term > this.#term) {
       this.#setBallot(this.#log.last.term, null);
     }
@@ -152,7 +159,7 @@ export class Raft {
     return this.#log.formatLevels.written;
   }
   /** The promised end of the log that this replica has lost and not got back yet; otherwise null (rule A2). */
-  get lostPromise(): LogPosition | null {
+  get lostTail(): LogPosition | null {
     return this.#lostPromise;
   }
   get progress(): Leader['progress'] | null {
@@ -512,7 +519,7 @@ export class Raft {
 
   #countVotes(): void {
     if (this.#role.name !== 'pre-candidate' && this.#role.name !== 'candidate') return;
-    switch (countHalves(halvesOf(this.configuration.configuration), this.#role.votes)) {
+    switch (countHalves(getVoterSets(this.configuration.configuration), this.#role.votes)) {
       case 'pending':
         return;
       case 'lost':

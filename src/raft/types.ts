@@ -28,8 +28,8 @@ export const asHash = (value: string): EntryHash => value as EntryHash;
 export const isNodeId = (text: string): boolean => /^[A-Za-z0-9][A-Za-z0-9._-]{0,62}$/.test(text);
 export const asReplicaId = (value: string): ReplicaId => value as ReplicaId;
 
-export const replicaIdOf = (node: NodeId, incarnation: string): ReplicaId => `${node}#${incarnation}` as ReplicaId;
-export function nodeIdOf(replica: ReplicaId): NodeId {
+export const toReplicaId = (node: NodeId, incarnation: string): ReplicaId => `${node}#${incarnation}` as ReplicaId;
+export function toNodeId(replica: ReplicaId): NodeId {
   const separator = replica.indexOf('#');
   return asNodeId(separator < 0 ? replica : replica.slice(0, separator));
 }
@@ -138,7 +138,7 @@ export interface ConfigurationAt {
  * The place of an own block in the own log of the node that took it. `start` grows with every start of that node,
  * `number` with every block (rules H2, H4).
  */
-export interface OwnPlace {
+export interface LocalPosition {
   readonly start: number;
   readonly number: number;
 }
@@ -157,7 +157,7 @@ export interface NamedEntry {
 }
 
 /** What the newest `archive` entry says. */
-export interface ArchiveFact {
+export interface ArchiveState {
   /** The epoch of the cluster that wrote it, as in ids of events. After a restore, it is another one, and the fact no longer counts. */
   readonly epoch: string;
   /** The entry itself. It names the one before it by its hash, so its own hash covers all of them. */
@@ -177,13 +177,13 @@ export interface ErasedFact {
  * What the log has decided for ever, up to some entry. Facts only grow, so the facts of a later entry are right for an
  * earlier one, too (rules H3, H9).
  */
-export interface LogFacts {
+export interface LogMetadata {
   /** The epoch of the mode: even is CP, odd is AP. */
   readonly modeEpoch: number;
   /** The newest own block of each origin, and its index in the log. */
-  readonly early: Readonly<Record<string, OwnPlace & { readonly index: LogIndex }>>;
+  readonly early: Readonly<Record<string, LocalPosition & { readonly index: LogIndex }>>;
   /** Absent: there never was an archive. */
-  readonly archive?: ArchiveFact | undefined;
+  readonly archive?: ArchiveState | undefined;
   /** Absent: no trace was ever deleted. */
   readonly erased?: ErasedFact | undefined;
 }
@@ -203,7 +203,7 @@ export interface LogBase {
   /** The format level in force (rule B4). */
   readonly formatLevel: number;
   /** Absent: there are none yet. They may be newer than `position`. */
-  readonly facts?: LogFacts | undefined;
+  readonly facts?: LogMetadata | undefined;
 }
 
 /** Entries [first, next run's first) were made in `term`. */

@@ -113,7 +113,7 @@ export class ClusterAdmin {
 
   /** Acknowledged spans that are on the disk of this node alone. Cheap. */
   get uncopied(): Uncopied {
-    return this.#node.group?.ownWrites.uncopied ?? nothingUncopied;
+    return this.#node.group?.localWrites.uncopied ?? nothingUncopied;
   }
 
   get status(): StoreStatus {
@@ -121,7 +121,7 @@ export class ClusterAdmin {
     const { platform, log, addresses, peers, retention } = parts;
     const ready = waiting === null;
     const status = this.replicaStatus;
-    const recovering = status !== null && status.lostPromise !== null;
+    const recovering = status !== null && status.lostTail !== null;
     const { mode, uncopied } = this;
     const applied = status?.applied ?? asIndex(0);
     const report = { ...lastReport, applied, ready, recovering, modeEpoch: mode.epoch, uncopied };
@@ -212,8 +212,8 @@ export class ClusterAdmin {
     try {
       const { platform, log, entries } = this.#node.parts;
       const base = log.base?.position ?? emptyLog;
-      const untilMs = platform.clock.monotonicMs() + limits.readDeadlineMs;
-      const logHash = index <= base.index ? base.hash : (await entries.read(index, untilMs)).hash;
+      const deadlineMs = platform.clock.monotonicMs() + limits.readDeadlineMs;
+      const logHash = index <= base.index ? base.hash : (await entries.read(index, deadlineMs)).hash;
       const digest = await indexer.digest(base.index, index);
       const { count: references, rows: rowsDigest } = digest;
       return { index, begins: base.index, logHash, indexDigest: digest.toString(), rowsDigest, references };

@@ -5,8 +5,8 @@
 import type { Logger } from '../common/logger.ts';
 import type { Platform } from '../platform/platform.ts';
 import { formatRange } from '../raft/format-level.ts';
-import { replicasOf } from '../raft/configuration.ts';
-import { emptyLog, type NodeId, nodeIdOf } from '../raft/types.ts';
+import { listReplicas } from '../raft/configuration.ts';
+import { emptyLog, type NodeId, toNodeId } from '../raft/types.ts';
 import { BlockLog } from '../store/log/block-log.ts';
 import { decodeConfiguration } from '../store/log/configuration-record.ts';
 import { HardStateFile, hardStateSlots } from '../store/log/hard-state.ts';
@@ -55,10 +55,10 @@ export async function openDataDirectory(options: DataDirectoryOptions): Promise<
     );
   }
   const configurations = [log.configuration, hardState.state?.configuration?.configuration ?? null];
-  const replicas = configurations.flatMap((known) => (known === null ? [] : replicasOf(known)));
+  const replicas = configurations.flatMap((known) => (known === null ? [] : listReplicas(known)));
   const owner = replicas.find((replica) => replica.endsWith(`#${hardState.state?.incarnation}`));
-  if (owner !== undefined && nodeIdOf(owner) !== node) {
-    throw new Error(`--data is the data directory of ${nodeIdOf(owner)}, not of ${node}: correct --id or --data`);
+  if (owner !== undefined && toNodeId(owner) !== node) {
+    throw new Error(`--data is the data directory of ${toNodeId(owner)}, not of ${node}: correct --id or --data`);
   }
   if (hardState.state === null) {
     if (hardState.problem === 'unreadable' || log.base !== null) {

@@ -2,18 +2,18 @@
  * What this node knows of the deleted traces. It follows the log, and reads the entries that the log has trimmed from the journal, or from
  * other nodes. Until it has all of them, the node is not ready.
  */
-import { errorOf } from '../common/errors.ts';
+import { toError } from '../common/errors.ts';
 import type { Logger } from '../common/logger.ts';
 import { emptyLog, type Entry, type LogIndex } from '../raft/types.ts';
 import type { LogConsumer } from './replica/log-consumer.ts';
-import { type ErasedTraces, ErasedTraceTable } from '../store/erased-traces.ts';
+import { type TombstoneSet, ErasedTraceTable } from '../store/erased-traces.ts';
 import { decodeErase } from '../store/log/erase-record.ts';
 import type { EraseJournal } from '../store/log/erase-journal.ts';
-import type { FactsOfLog } from '../store/log/log-facts.ts';
+import type { LogMetadataTracker } from '../store/log/log-facts.ts';
 
 export interface ErasuresOptions {
   readonly eraseJournal: EraseJournal;
-  readonly facts: Pick<FactsOfLog, 'now'>;
+  readonly facts: Pick<LogMetadataTracker, 'now'>;
   readonly logger: Logger;
 }
 
@@ -28,7 +28,7 @@ export class Erasures implements LogConsumer {
     this.#options = options;
   }
 
-  get traces(): ErasedTraces {
+  get traces(): TombstoneSet {
     return this.#table;
   }
 
@@ -54,7 +54,7 @@ export class Erasures implements LogConsumer {
     const { erased } = facts.now;
     if (erased === undefined || eraseJournal.has(erased)) return Promise.resolve();
     this.#loading ??= this.#load()
-      .catch((error: unknown) => this.#options.logger.debug({}, errorOf(error).message))
+      .catch((error: unknown) => this.#options.logger.debug({}, toError(error).message))
       .finally(() => (this.#loading = null));
     return this.#loading;
   }

@@ -2,15 +2,15 @@
  * How a node comes to its log (rules A4, B1, B2). A node that belongs to a cluster starts its `LogGroup` at once, or after
  * a damaged entry was repaired. Any other node founds a cluster with the nodes of `--cluster`, or waits to be added to one.
  */
-import { errorOf } from '../common/errors.ts';
+import { toError } from '../common/errors.ts';
 import { Founder } from './membership/founding.ts';
 import { votersOnly } from '../raft/configuration.ts';
 import type { LogBase, Mode, NodeId, TermRun } from '../raft/types.ts';
 import type { LogConsumer } from './replica/log-consumer.ts';
-import { DamagedEntryError } from '../store/damaged.ts';
+import { CorruptEntryError } from '../store/damaged.ts';
 import type { HardState } from '../store/log/hard-state.ts';
 import type { Founding, Hello } from './transport/transport.ts';
-import { LogGroup, type LogGroupOptions, type NodeParts } from './log-group.ts';
+import { LogGroup, type LogGroupOptions, type NodeContext } from './log-group.ts';
 import type { Logger } from '../common/logger.ts';
 import type { BlockLog } from '../store/log/block-log.ts';
 
@@ -24,7 +24,7 @@ export interface GroupStartOptions {
 }
 
 export class GroupStart {
-  readonly #parts: NodeParts;
+  readonly #parts: NodeContext;
   readonly #options: GroupStartOptions;
   readonly #tellPeers: () => void;
   #exports: LogGroupOptions['exports'] = { isBehind: false };
@@ -34,7 +34,7 @@ export class GroupStart {
   #background: Promise<void> | null = null;
   #stopped = false;
 
-  constructor(parts: NodeParts, options: GroupStartOptions, tellPeers: () => void) {
+  constructor(parts: NodeContext, options: GroupStartOptions, tellPeers: () => void) {
     this.#parts = parts;
     this.#options = options;
     this.#tellPeers = tellPeers;
@@ -72,7 +72,7 @@ export class GroupStart {
   }
 
   /** Called before this node connects to others. Resolves with a damaged entry if that must be repaired first. */
-  async begin(exports: LogGroupOptions['exports']): Promise<DamagedEntryError | null> {
+  async begin(exports: LogGroupOptions['exports']): Promise<CorruptEntryError | null> {
     this.#exports = exports;
     await this.#finishFounding();
     const { base } = this.#parts.log;
@@ -82,18 +82,18 @@ export class GroupStart {
       return null;
     }
     const terms = await this.#findTerms();
-    if (terms instanceof DamagedEntryError) return terms;
+    if (terms instanceof CorruptEntryError) return terms;
     await this.#startGroup(terms);
     return null;
   }
 
   /** Gets a damaged entry from another node, then starts the group. */
-  repair(damage: DamagedEntryError): void {
+  repair(damage: CorruptEntryError): void {
     void this.#inBackground(this.#startRepaired(damage));
   }
 
   #inBackground(work: Promise<void>): Promise<void> {
-    this.#background = work.catch((error: unknown) => this.#parts.fatal(errorOf(error)));
+    this.#background = work.catch((error: unknown) => this.#parts.fatal(toError(error)));
     return this.#background;
   }
 
@@ -143,7 +143,7 @@ export class GroupStart {
     // A log that lost its base record may be damaged elsewhere, too.
     const terms = await this.#findTerms();
     this.#founder = null;
-    await (terms instanceof DamagedEntryError ? this.#startRepaired(terms) : this.#startGroup(terms));
+    await (terms instanceof CorruptEntryError ? this.#startRepaired(terms) : this.#startGroup(terms));
   }
 
   /**
@@ -160,7 +160,7 @@ export class GroupStart {
     });
   }
 
-  #findTerms(): Promise<readonly TermRun[] | DamagedEntryError> {
+  #findTerms(): Promise<readonly TermRun[] | CorruptEntryError> {
     const { log, logger } = this.#parts;
     return findTermsOrCut(log, this.#state, logger);
   }
@@ -169,12 +169,12 @@ export class GroupStart {
    * A damaged entry hides where a term begins. Gets that entry from a peer, then starts the replica. A peer can send
    * the entry even if its own replica does not run.
    */
-  async #startRepaired(damage: DamagedEntryError): Promise<void> {
+  async #startRepaired(damage: CorruptEntryError): Promise<void> {
     const { log, entries, link } = this.#parts;
     const { commit } = this.#state;
     entries.judgeBy({ committed: () => commit, termAt: () => undefined });
-    let terms: readonly TermRun[] | DamagedEntryError = damage;
-    while (terms instanceof DamagedEntryError) {
+    let terms: readonly TermRun[] | CorruptEntryError = damage;
+    while (terms instanceof CorruptEntryError) {
       const offered = new Promise<LogBase>((resolve) => link.answer({ trimmed: ({ base }) => resolve(base) }));
       const got = await Promise.race([entries.read(terms.index), offered]);
       // If the entry has expired in the meantime, this node does not need it any more.
@@ -196,12 +196,12 @@ export class GroupStart {
   }
 
   /** A `--mode` that is out of date is no reason to stay away: after a power cut all nodes must come back (rule H13). */
-  #compareMode({ ownWrites }: LogGroup): void {
+  #compareMode({ localWrites }: LogGroup): void {
     const { mode = null } = this.#options;
-    if (mode === null || mode === ownWrites.modeApplied) return;
+    if (mode === null || mode === localWrites.modeApplied) return;
     this.#parts.logger.warn(
-      { mode: ownWrites.modeApplied },
-      `the cluster is in mode ${ownWrites.modeApplied}, so --mode ${mode} of this node has no effect. Correct --mode, or switch the cluster with \`quorate cluster mode ${mode}\``,
+      { mode: localWrites.modeApplied },
+      `the cluster is in mode ${localWrites.modeApplied}, so --mode ${mode} of this node has no effect. Correct --mode, or switch the cluster with \`quorate cluster mode ${mode}\``,
     );
   }
 
@@ -218,11 +218,11 @@ export class GroupStart {
 }
 
 /** Returns the term runs of the log, which Raft needs to start, or the damaged entry that hides a term boundary. */
-async function findTerms(log: BlockLog): Promise<readonly TermRun[] | DamagedEntryError> {
+async function findTerms(log: BlockLog): Promise<readonly TermRun[] | CorruptEntryError> {
   try {
     return await log.termRuns();
   } catch (error) {
-    if (error instanceof DamagedEntryError) return error;
+    if (error instanceof CorruptEntryError) return error;
     throw error;
   }
 }
@@ -236,10 +236,10 @@ async function findTermsOrCut(
   log: BlockLog,
   { promised, commit }: Pick<HardState, 'promised' | 'commit'>,
   logger: Logger,
-): Promise<readonly TermRun[] | DamagedEntryError> {
+): Promise<readonly TermRun[] | CorruptEntryError> {
   for (;;) {
     const terms = await findTerms(log);
-    if (!(terms instanceof DamagedEntryError)) return terms;
+    if (!(terms instanceof CorruptEntryError)) return terms;
     if (terms.index <= commit && (await log.holds(promised))) return terms;
     logger.warn(
       { end: terms.index - 1 },

@@ -2,8 +2,8 @@
  * The log of a cluster on one node, and everything that works on that log: the replica, the consumers, the hand-over of
  * the lead, and the upkeep. A node has no `LogGroup` until it belongs to a cluster.
  */
-import { OwnWrites } from './ap/own-writes.ts';
-import { errorOf } from '../common/errors.ts';
+import { LocalWrites } from './ap/own-writes.ts';
+import { toError } from '../common/errors.ts';
 import type { Limits, RetentionLimits } from '../common/limits.ts';
 import type { Logger } from '../common/logger.ts';
 import { raiseFormatLevel } from './membership/format-upgrade.ts';
@@ -27,20 +27,20 @@ import {
   emptyLog,
   type LogIndex,
   type NodeId,
-  nodeIdOf,
+  toNodeId,
   type ReplicaId,
   type TermRun,
 } from '../raft/types.ts';
 import type { LogConsumer } from './replica/log-consumer.ts';
 import { Replica } from './replica/replica.ts';
 import { BlockReader } from '../store/blocks/block-reader.ts';
-import type { ErasedTraces } from '../store/erased-traces.ts';
+import type { TombstoneSet } from '../store/erased-traces.ts';
 import { TraceIndexer } from '../store/index/trace-indexer.ts';
 import type { BlockLog } from '../store/log/block-log.ts';
 import { cleanToOf } from '../store/log/cleaning-record.ts';
 import { unlimited } from '../platform/semaphore.ts';
 import type { HardStateFile } from '../store/log/hard-state.ts';
-import { archiveOf, FactsOfLog, isAp } from '../store/log/log-facts.ts';
+import { getArchiveState, LogMetadataTracker, isAp } from '../store/log/log-facts.ts';
 import { type EraseJournal, newestErased } from '../store/log/erase-journal.ts';
 import type { Journal } from '../store/log/journal.ts';
 import type { LogReader } from '../store/log/log-reader.ts';
@@ -53,11 +53,11 @@ import type { SpaceWatch } from './maintenance/space-watch.ts';
 import { TraceCleaner } from './maintenance/trace-cleaner.ts';
 import { version } from '../common/version.ts';
 import { Erasures } from './erasures.ts';
-import type { ShownLog } from './shown-log.ts';
+import type { FilteredLog } from './shown-log.ts';
 import { UncleanBlocks } from './unclean-blocks.ts';
 
 /** What a node has from its start on, even if it belongs to no cluster yet. */
-export interface NodeParts {
+export interface NodeContext {
   readonly platform: Platform;
   readonly logger: Logger;
   readonly limits: Limits;
@@ -70,7 +70,7 @@ export interface NodeParts {
   readonly hardState: HardStateFile;
   /** The log as it is stored. What answers clients reads `shown` instead. */
   readonly entries: LogReader;
-  readonly shown: ShownLog;
+  readonly shown: FilteredLog;
   readonly journal: Journal;
   readonly eraseJournal: EraseJournal;
   readonly transport: Transport;
@@ -91,7 +91,7 @@ export interface LogGroupOptions {
   readonly tellPeers: () => void;
 }
 
-const lookEveryMs = 5;
+const pollIntervalMs = 5;
 
 export class LogGroup {
   readonly replica: Replica;
@@ -101,8 +101,8 @@ export class LogGroup {
   readonly health: LeaderHealth;
   readonly expiry: Expiry;
   readonly scrub: Scrub;
-  readonly ownWrites: OwnWrites;
-  readonly facts: FactsOfLog;
+  readonly localWrites: LocalWrites;
+  readonly facts: LogMetadataTracker;
   readonly erasures: Erasures;
   /** Of the log, and of this node's own log in mode ap. */
   readonly unclean: UncleanBlocks;
@@ -112,7 +112,7 @@ export class LogGroup {
   readonly modes: ModeSwitch;
   readonly stops: StopPermits;
   readonly history: ClusterHistory;
-  readonly #node: NodeParts;
+  readonly #node: NodeContext;
   readonly requests: LeaderRequests;
   readonly #consumers: readonly LogConsumer[];
   /** The commit index of the hard state when this group was started. */
@@ -120,24 +120,24 @@ export class LogGroup {
   #leaving = false;
 
   private constructor(
-    node: NodeParts,
+    node: NodeContext,
     { exports, tellPeers }: LogGroupOptions,
     started: Pick<
       LogGroup,
-      'replica' | 'index' | 'expiry' | 'ownWrites' | 'facts' | 'erasures' | 'unclean' | 'uncleanOwn' | 'history'
+      'replica' | 'index' | 'expiry' | 'localWrites' | 'facts' | 'erasures' | 'unclean' | 'uncleanOwn' | 'history'
     > & {
       readonly consumers: readonly LogConsumer[];
     },
   ) {
     const { platform, limits, self, space, log, link } = node;
-    const { replica, index, expiry, ownWrites, facts, erasures, history, consumers } = started;
+    const { replica, index, expiry, localWrites, facts, erasures, history, consumers } = started;
     this.unclean = started.unclean;
     this.uncleanOwn = started.uncleanOwn;
     this.#node = node;
     this.replica = replica;
     this.index = index;
     this.expiry = expiry;
-    this.ownWrites = ownWrites;
+    this.localWrites = localWrites;
     this.facts = facts;
     this.erasures = erasures;
     this.history = history;
@@ -146,7 +146,7 @@ export class LogGroup {
     const common = { ...node, ...platform, replica };
     const requests = new LeaderRequests(common);
     this.requests = requests;
-    this.membership = new Membership({ ...common, ownWrites, requests });
+    this.membership = new Membership({ ...common, localWrites, requests });
     this.modes = new ModeSwitch({ ...common, facts, requests });
     this.leadership = new Leadership({ ...common, requests });
     const { leadership } = this;
@@ -160,10 +160,10 @@ export class LogGroup {
       bytesPerSecond: limits.scrubBytesPerSecond,
       restMs: limits.scrubRestMs,
     });
-    this.cleaner = new TraceCleaner({ ...node, index, erased: this.erased, own: ownWrites, unclean: this.unclean });
+    this.cleaner = new TraceCleaner({ ...node, index, erased: this.erased, own: localWrites, unclean: this.unclean });
     node.addresses.begin(replica);
     expiry.begin(replica);
-    ownWrites.begin(replica);
+    localWrites.begin(replica);
     link.answer({
       raft: ({ message }, from) => {
         if (message.from !== from.replica || message.to !== self) return;
@@ -176,14 +176,14 @@ export class LogGroup {
       early: ({ term, payload, after }, from) => {
         if (this.#isWholeBlock(from, payload)) replica.receiveBlock({ term, payload, after, sender: from.replica });
       },
-      settle: () => ownWrites.pause(),
+      settle: () => localWrites.pause(),
       trimmed: ({ base }) => replica.learnBase(base),
     });
   }
 
-  static async start(node: NodeParts, options: LogGroupOptions): Promise<LogGroup> {
+  static async start(node: NodeContext, options: LogGroupOptions): Promise<LogGroup> {
     const { platform, logger, limits, retention, log, hardState, entries, space } = node;
-    const facts = new FactsOfLog();
+    const facts = new LogMetadataTracker();
     facts.merge(log.base?.facts);
     facts.merge({ modeEpoch: hardState.state?.modeEpoch ?? 0, early: {} });
     const erased = await newestErased(log, hardState.state);
@@ -198,8 +198,8 @@ export class LogGroup {
       facts,
       ...windowBounds(retention, limits.retentionWindowBytesMin),
     });
-    const ownWrites = new OwnWrites({ ...node, facts, isUrgent: () => space.level !== 'ample' });
-    await ownWrites.open();
+    const localWrites = new LocalWrites({ ...node, facts, isUrgent: () => space.level !== 'ample' });
+    await localWrites.open();
     const history = new ClusterHistory({ ...node, clock: platform.clock });
     // First: no other consumer sees what is deleted.
     const erasures = new Erasures({ ...node, facts });
@@ -215,10 +215,10 @@ export class LogGroup {
     const uncleanOwn = new UncleanBlocks({
       ...common,
       cleanTo: async () => emptyLog.index,
-      indexedFrom: () => asIndex(1 + (ownWrites.shelf?.copied ?? 0)),
-      lookup: async (trace) => ownWrites.shelf?.own.lookup(trace, unlimited) ?? [],
+      indexedFrom: () => asIndex(1 + (localWrites.shelf?.copied ?? 0)),
+      lookup: async (trace) => localWrites.shelf?.own.lookup(trace, unlimited) ?? [],
     });
-    const consumers: readonly LogConsumer[] = [erasures, index, unclean, ownWrites, history, ...options.consumers];
+    const consumers: readonly LogConsumer[] = [erasures, index, unclean, localWrites, history, ...options.consumers];
     const expiry = new Expiry({ ...node, clock: platform.clock, index, facts });
     // The replica calls `membersChanged` once before `group` is set, so `GroupStart` calls it, too.
     let group: LogGroup | null = null;
@@ -228,7 +228,7 @@ export class LogGroup {
       ...options,
       consumers,
       facts,
-      ownEnd: () => ownWrites.end,
+      ownEnd: () => localWrites.end,
       membersChanged: () => group?.membersChanged(),
       leaderChanged: history.led,
       // From now on, peers that cannot read the new level are refused, even if they were connected before.
@@ -237,13 +237,13 @@ export class LogGroup {
       takesBlocks: () => group?.health.takesBlocks ?? false,
     });
     for (const { index: hole, reason } of log.opened.holes) entries.meet(hole, reason);
-    const followers = { index, ownWrites, erasures, unclean, uncleanOwn, history, consumers };
+    const followers = { index, localWrites, erasures, unclean, uncleanOwn, history, consumers };
     group = new LogGroup(node, options, { replica, expiry, facts, ...followers });
     return group;
   }
 
   /** The deleted traces, as this node has applied the log. No read may show them. */
-  get erased(): ErasedTraces {
+  get erased(): TombstoneSet {
     return this.erasures.traces;
   }
 
@@ -257,14 +257,14 @@ export class LogGroup {
     if (modeEpoch === 0 || isAp({ modeEpoch })) return [];
     const { voters } = this.replica.configuration.configuration;
     const isUnsettled = (voter: ReplicaId): boolean =>
-      voter === self ? this.ownWrites.isUnsettled : peers.settledIn(voter) < modeEpoch;
-    return voters.filter(isUnsettled).map(nodeIdOf);
+      voter === self ? this.localWrites.isUnsettled : peers.settledIn(voter) < modeEpoch;
+    return voters.filter(isUnsettled).map(toNodeId);
   }
 
   /** Resolves with true once this node has applied all that its disk knew to be committed at its start. */
-  whenReplayed(untilMs: number): Promise<boolean> {
+  whenReplayed(deadlineMs: number): Promise<boolean> {
     const { clock } = this.#node.platform;
-    return waitUntil(clock, () => this.#isReplayed, { untilMs, everyMs: lookEveryMs });
+    return waitUntil(clock, () => this.#isReplayed, { untilMs: deadlineMs, everyMs: pollIntervalMs });
   }
 
   get #isReplayed(): boolean {
@@ -289,14 +289,14 @@ export class LogGroup {
     const rebuilt = this.#consumers.find((consumer) => consumer.rebuilding);
     const rebuilding = rebuilt === undefined ? null : `this node is rebuilding its ${rebuilt.name}`;
     // In AP a node needs no other node, only what its own disk holds.
-    if (this.ownWrites.acksAlone) return rebuilding ?? (this.#isReplayed ? null : behind);
+    if (this.localWrites.acksAlone) return rebuilding ?? (this.#isReplayed ? null : behind);
     if (status.leader === null) return whyNoLeader(status, peers.recovering);
     if (!this.#reaches(status.leader))
-      return `this node cannot reach the leader ${nodeIdOf(status.leader)}: check the network between them`;
+      return `this node cannot reach the leader ${toNodeId(status.leader)}: check the network between them`;
     if (rebuilding !== null) return rebuilding;
     if (!caughtUp) return behind;
-    return this.ownWrites.isUnsettled && this.ownWrites.mode === 'cp'
-      ? `this node is copying spans that it took in mode ap to the other nodes: ${this.ownWrites.uncopied.spans} are left`
+    return this.localWrites.isUnsettled && this.localWrites.mode === 'cp'
+      ? `this node is copying spans that it took in mode ap to the other nodes: ${this.localWrites.uncopied.spans} are left`
       : null;
   }
 
@@ -306,7 +306,7 @@ export class LogGroup {
    */
   #reaches(leader: ReplicaId): boolean {
     const { self, peers } = this.#node;
-    return leader === self || peers.get(nodeIdOf(leader))?.connected === true;
+    return leader === self || peers.get(toNodeId(leader))?.connected === true;
   }
 
   /** Checks a block from a peer. A damaged block must not get into the log, where every node would fail at it. */
@@ -317,7 +317,7 @@ export class LogGroup {
       return true;
     } catch (error) {
       logger.error(
-        { peer: from.node, error: errorOf(error).message },
+        { peer: from.node, error: toError(error).message },
         'a block of spans from another node is damaged and was not stored. Its clients get no acknowledgement and send the spans again',
       );
       return false;
@@ -348,7 +348,7 @@ export class LogGroup {
   /** As leader: a node need not have heard that it was removed. It must not go on to acknowledge alone (rule H11). */
   #tellRemoved({ node, replica, founded }: Hello): void {
     const { role, configuration, commit } = this.replica.status;
-    if (role !== 'leader' || !founded || this.ownWrites.modeEpoch === 0) return;
+    if (role !== 'leader' || !founded || this.localWrites.modeEpoch === 0) return;
     const isRemoved = configuration.index <= commit && !belongs(configuration.configuration, replica);
     if (isRemoved) this.#node.link.send(node, { kind: 'settle' });
   }
@@ -369,7 +369,7 @@ export class LogGroup {
       for (const consumer of this.#consumers) void consumer.maybeFlush?.();
       if (!this.erasures.rebuilding) this.cleaner.look();
     }
-    this.ownWrites.look();
+    this.localWrites.look();
     this.health.look();
     this.expiry.look();
     this.history.look(this.#seen, this.leadership.lastHandOver);
@@ -380,7 +380,7 @@ export class LogGroup {
   /** This node lacks what was trimmed before it came. It has copied it before the others are gone. */
   #copyJournal(): void {
     const { journal, log } = this.#node;
-    const archive = archiveOf(this.facts.now, log.clusterId);
+    const archive = getArchiveState(this.facts.now, log.clusterId);
     // Without an answer, it asks again.
     if (archive !== null && !journal.has(archive)) void journal.upTo(archive).catch(() => undefined);
   }
@@ -391,8 +391,8 @@ export class LogGroup {
     const { configuration } = this.replica.configuration;
     const ofMembers = [...addresses.best.keys()].flatMap((node): Fact[] => {
       const peer = peers.get(node);
-      const isSelf = node === nodeIdOf(self);
-      const votesNow = configuration.voters.some((voter) => nodeIdOf(voter) === node);
+      const isSelf = node === toNodeId(self);
+      const votesNow = configuration.voters.some((voter) => toNodeId(voter) === node);
       const level = isSelf ? space.level : peer?.report?.space;
       return [
         { about: 'member', node, is: votesNow ? 'voter' : 'learner' },
@@ -400,11 +400,11 @@ export class LogGroup {
         ...(level === undefined ? [] : [{ about: 'space', node, is: level } as const]),
       ];
     });
-    const node = nodeIdOf(self);
+    const node = toNodeId(self);
     return [
       ...ofMembers,
       { about: 'clock', node, is: this.expiry.clockAlarm ?? 'right' },
-      { about: 'mode', node, is: this.ownWrites.mode },
+      { about: 'mode', node, is: this.localWrites.mode },
     ];
   }
 
@@ -422,7 +422,7 @@ export class LogGroup {
     this.#leaving = true;
     const { peers, limits } = this.#node;
     const isAlone = this.replica.status.leader === null && peers.connected.length === 0;
-    await this.ownWrites.leave(isAlone ? 0 : limits.drainPatienceMs);
+    await this.localWrites.leave(isAlone ? 0 : limits.drainPatienceMs);
     await this.leadership.leave();
   }
 

@@ -10,11 +10,11 @@ import { MemberAddresses } from './membership/member-addresses.ts';
 import { Peers, type Report } from './membership/peers.ts';
 import type { Platform } from '../platform/platform.ts';
 import { type FormatRange, formatRange } from '../raft/format-level.ts';
-import { asBootId, asIndex, type Entry, type NamedEntry, type NodeId, replicaIdOf } from '../raft/types.ts';
+import { asBootId, asIndex, type Entry, type NamedEntry, type NodeId, toReplicaId } from '../raft/types.ts';
 import { rewrittenEntry } from '../store/log/entry.ts';
 import { EraseJournal } from '../store/log/erase-journal.ts';
 import { Journal } from '../store/log/journal.ts';
-import type { ErasedTraces } from '../store/erased-traces.ts';
+import type { TombstoneSet } from '../store/erased-traces.ts';
 import { LogReader } from '../store/log/log-reader.ts';
 import { PeerLink } from './transport/peer-link.ts';
 import {
@@ -30,8 +30,8 @@ import { SpaceWatch } from './maintenance/space-watch.ts';
 import { version } from '../common/version.ts';
 import { type DataDirectory, openDataDirectory } from './data-directory.ts';
 import { GroupStart, type GroupStartOptions } from './group-start.ts';
-import type { LogGroup, LogGroupOptions, NodeParts } from './log-group.ts';
-import { ShownLog } from './shown-log.ts';
+import type { LogGroup, LogGroupOptions, NodeContext } from './log-group.ts';
+import { FilteredLog } from './shown-log.ts';
 
 export interface RaftNodeOptions extends GroupStartOptions {
   readonly platform: Platform;
@@ -61,7 +61,7 @@ export interface RaftNodeOptions extends GroupStartOptions {
 const reportEveryMs = 250;
 
 export class RaftNode {
-  readonly parts: NodeParts;
+  readonly parts: NodeContext;
   readonly acks: AckTimes;
   readonly #options: RaftNodeOptions;
   readonly #start: GroupStart;
@@ -103,13 +103,13 @@ export class RaftNode {
       limits: { ...limits, ...options.limits, ...options.tuning },
       retention: options.retention ?? { ageMs: null, bytes: null },
       formats: options.formats ?? formatRange,
-      self: replicaIdOf(node, incarnation),
+      self: toReplicaId(node, incarnation),
       boot: asBootId(Buffer.from(random.bytes(16)).toString('hex')),
       space,
       log,
       hardState,
       entries,
-      shown: new ShownLog({ platform, entries, erased: () => this.#erased }),
+      shown: new FilteredLog({ platform, entries, erased: () => this.#erased }),
       journal,
       eraseJournal,
       transport,
@@ -166,7 +166,7 @@ export class RaftNode {
   }
 
   /** null: this node has no log yet. Throws `not-ready` while this node does not know all deletions: then it must not show anything. */
-  get #erased(): ErasedTraces | null {
+  get #erased(): TombstoneSet | null {
     const { erased = null, erasures } = this.group ?? {};
     if (erasures?.rebuilding !== true) return erased;
     throw new QuorateError(
@@ -306,14 +306,14 @@ export class RaftNode {
       kind: 'report',
       applied: replica?.applied ?? asIndex(0),
       ready: this.waiting === null,
-      recovering: (replica?.lostPromise ?? null) !== null,
+      recovering: (replica?.lostTail ?? null) !== null,
       hardStateCounter: hardState.counter,
       ...(this.group?.health.report ?? { writeMicros: null, space: space.level, handOver: null }),
       clockMs: Math.max(0, Math.round(platform.clock.nowMs())),
       // With a later epoch and nothing to copy, peers would take this node for settled (rule H7).
-      modeEpoch: this.group?.ownWrites.isCounted === true ? (hardState.state?.modeEpoch ?? 0) : 0,
-      acksEarly: this.group?.ownWrites.acksAlone ?? false,
-      uncopied: this.group?.ownWrites.uncopied ?? nothingUncopied,
+      modeEpoch: this.group?.localWrites.isCounted === true ? (hardState.state?.modeEpoch ?? 0) : 0,
+      acksEarly: this.group?.localWrites.acksAlone ?? false,
+      uncopied: this.group?.localWrites.uncopied ?? nothingUncopied,
       mayStop: this.group?.stops.isPermitted ?? false,
       vitals: this.#vitals,
       committed: hardState.state?.commit ?? asIndex(0),

@@ -6,7 +6,7 @@
  */
 import { emptyLog, type Entry, type LogIndex } from '../raft/types.ts';
 import { mayHaveTraces, takingTracesOut } from '../store/blocks/without-traces.ts';
-import type { ErasedTraces } from '../store/erased-traces.ts';
+import type { TombstoneSet } from '../store/erased-traces.ts';
 import type { Limiter } from '../platform/semaphore.ts';
 import { rewrittenEntry } from '../store/log/entry.ts';
 import type { LogReader } from '../store/log/log-reader.ts';
@@ -16,10 +16,10 @@ export interface ShownLogOptions {
   readonly platform: Pick<Platform, 'codec' | 'executor'>;
   readonly entries: Pick<LogReader, 'read' | 'readRange'>;
   /** null: this node has no log yet. */
-  readonly erased: () => ErasedTraces | null;
+  readonly erased: () => TombstoneSet | null;
 }
 
-export class ShownLog {
+export class FilteredLog {
   readonly #options: ShownLogOptions;
 
   constructor(options: ShownLogOptions) {
@@ -27,13 +27,13 @@ export class ShownLog {
   }
 
   /** See `LogReader.read`. */
-  async read(index: LogIndex, untilMs?: number, inTurn?: Limiter): Promise<Entry> {
-    return this.shown(await this.#options.entries.read(index, untilMs, inTurn));
+  async read(index: LogIndex, deadlineMs?: number, limiter?: Limiter): Promise<Entry> {
+    return this.shown(await this.#options.entries.read(index, deadlineMs, limiter));
   }
 
   /** See `LogReader.readRange`. */
-  async readRange(first: LogIndex, last: LogIndex, bytesMax: number, untilMs?: number): Promise<Entry[]> {
-    const entries = await this.#options.entries.readRange(first, last, bytesMax, untilMs);
+  async readRange(first: LogIndex, last: LogIndex, bytesMax: number, deadlineMs?: number): Promise<Entry[]> {
+    const entries = await this.#options.entries.readRange(first, last, bytesMax, deadlineMs);
     if (this.erased === null) return entries;
     const shown: Entry[] = [];
     for (const entry of entries) shown.push(await this.shown(entry));
@@ -59,7 +59,7 @@ export class ShownLog {
   }
 
   /** null: no trace was ever deleted. */
-  get erased(): ErasedTraces | null {
+  get erased(): TombstoneSet | null {
     const traces = this.#options.erased();
     return traces === null || traces.isEmpty ? null : traces;
   }

@@ -11,11 +11,11 @@ import type { Platform } from '../platform/platform.ts';
 import type { LogConsumer } from './replica/log-consumer.ts';
 import type { Fingerprint } from '../store/blocks/fingerprint.ts';
 import { mayHaveTraces } from '../store/blocks/without-traces.ts';
-import type { ErasedTraces } from '../store/erased-traces.ts';
+import type { TombstoneSet } from '../store/erased-traces.ts';
 import type { TraceIndexer } from '../store/index/trace-indexer.ts';
 
 export interface UncleanBlocksOptions {
-  readonly erased: ErasedTraces;
+  readonly erased: TombstoneSet;
   readonly platform: Pick<Platform, 'codec' | 'executor'>;
   /** The last deletion whose traces this node had removed from its disk before it started. */
   readonly cleanTo: () => Promise<LogIndex>;
@@ -97,7 +97,7 @@ export class UncleanBlocks implements LogConsumer {
   }
 
   /** Looks for those of these traces that were deleted after an entry. */
-  async #lookFor(erased: ErasedTraces, after: LogIndex): Promise<void> {
+  async #lookFor(erased: TombstoneSet, after: LogIndex): Promise<void> {
     const { index } = this.#options;
     const traces = erased.size - erased.asOf(after).size;
     if (index === undefined || traces <= lookupsPerWindow * Math.max(1, index.windows.length))

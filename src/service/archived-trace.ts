@@ -13,8 +13,8 @@ import {
   UnknownFilesError,
 } from '../archive/archive-reader.ts';
 import { spansKey } from '../archive/file-name.ts';
-import { ArchiveFileError, type FileFault, skippedFilesOf, uniqueFaults } from '../common/archive-faults.ts';
-import { errorOf, QuorateError } from '../common/errors.ts';
+import { ArchiveFileError, type FileFault, listSkippedFiles, uniqueFaults } from '../common/archive-faults.ts';
+import { toError, QuorateError } from '../common/errors.ts';
 import { limits } from '../common/limits.ts';
 import { readTrace } from '../otlp/read-trace.ts';
 import { mergingTrace } from '../otlp/trace-merge.ts';
@@ -114,12 +114,12 @@ export async function withArchive<Page extends TracePage>(
     page.release();
     if (error instanceof ArchiveFileError)
       throw new ArchiveFileError(
-        visibility.maskFaults(skippedFilesOf(error)),
+        visibility.maskFaults(listSkippedFiles(error)),
         'this trace may be in a part of the archive that cannot be read: ',
       );
     throw new QuorateError(
       'unavailable',
-      `the log no longer has this trace, but the archive may, and it cannot be read now: retry later (${errorOf(error).message})`,
+      `the log no longer has this trace, but the archive may, and it cannot be read now: retry later (${toError(error).message})`,
     );
   }
 }
@@ -190,7 +190,7 @@ async function readPage(
   { archive: { reader }, clock, executor }: Omit<ArchivedMeans, 'large'>,
 ): Promise<ArchivePage> {
   // A trace in many files takes longer than one answer may.
-  const untilMs = clock.monotonicMs() + limits.archiveReadMs / 2;
+  const deadlineMs = clock.monotonicMs() + limits.archiveReadMs / 2;
   const groups = places.flatMap(({ file, groups: all }) =>
     all.map((group) => ({ file, group, at: numberOf(file, group) })),
   );
@@ -216,7 +216,7 @@ async function readPage(
     slices.push(...seen.filter(({ length }) => length > 0));
     bytes += seen.reduce((sum, { length }) => sum + length, 0);
     read += some.length;
-    const isFull = bytes >= limits.lookupBytesMax || (bytes > 0 && clock.monotonicMs() >= untilMs);
+    const isFull = bytes >= limits.lookupBytesMax || (bytes > 0 && clock.monotonicMs() >= deadlineMs);
     if (isFull && read < left.length) return { slices, next: { origin, index: last }, skipped };
   }
   return { slices, next: null, skipped };
@@ -234,7 +234,9 @@ async function readIntact(
   try {
     return await reader.readTrace(traceId, intact);
   } catch (error) {
-    const faults = skippedFilesOf(error).filter(({ name }) => intact.some(({ file }) => spansKey(file.name) === name));
+    const faults = listSkippedFiles(error).filter(({ name }) =>
+      intact.some(({ file }) => spansKey(file.name) === name),
+    );
     if (faults.length === 0) throw error;
     skipped.push(...faults);
     return readIntact(reader, traceId, intact, skipped);

@@ -2,13 +2,13 @@
  * What all reads have in common: how fresh their answers are, when they give up, and which errors clients get. Data that
  * cannot be read causes an error that says what to do, never a smaller answer.
  */
-import { errorOf, QuorateError } from '../common/errors.ts';
+import { toError, QuorateError } from '../common/errors.ts';
 import type { RaftNode } from '../replication/raft-node.ts';
 import type { LogGroup } from '../replication/log-group.ts';
 import type { Clock } from '../platform/clock.ts';
 import { DiskError } from '../platform/disk-error.ts';
 import type { LogIndex, Mode, NodeId } from '../raft/types.ts';
-import { DamagedError } from '../store/damaged.ts';
+import { CorruptionError } from '../store/damaged.ts';
 
 export type Consistency = 'linearizable' | 'stale';
 
@@ -53,19 +53,24 @@ export async function readFresh<Result extends object>(
   dropped: (result: Result) => void = () => undefined,
 ): Promise<Result & Freshness> {
   const group = node.requireGroup();
-  const { ownWrites } = group;
+  const { localWrites } = group;
   const { platform, logger, limits } = node.parts;
-  const untilMs = platform.clock.monotonicMs() + limits.readDeadlineMs;
-  const consistency = asked ?? (ownWrites.modeApplied === 'ap' ? 'stale' : 'linearizable');
+  const deadlineMs = platform.clock.monotonicMs() + limits.readDeadlineMs;
+  const consistency = asked ?? (localWrites.modeApplied === 'ap' ? 'stale' : 'linearizable');
   const { applied, unsettled } =
-    consistency === 'linearizable' ? await linearize(group, untilMs) : await appliedHere(group, untilMs);
+    consistency === 'linearizable' ? await linearize(group, deadlineMs) : await appliedHere(group, deadlineMs);
   try {
-    const result = await inTime(look({ group, consistency, applied, untilMs }), untilMs, platform.clock, dropped);
-    return { ...result, applied, mode: ownWrites.mode, consistency, unsettled };
+    const result = await inTime(
+      look({ group, consistency, applied, untilMs: deadlineMs }),
+      deadlineMs,
+      platform.clock,
+      dropped,
+    );
+    return { ...result, applied, mode: localWrites.mode, consistency, unsettled };
   } catch (error) {
     if (error instanceof QuorateError) throw error;
     if (node.stopping !== null) throw node.stopping;
-    if (!(error instanceof DamagedError || error instanceof DiskError)) throw error;
+    if (!(error instanceof CorruptionError || error instanceof DiskError)) throw error;
     logger.error(
       { error: error.message },
       'a lookup failed, because data on the disk of this node is damaged: run `quorate verify` if this repeats',
@@ -80,13 +85,13 @@ export async function readFresh<Result extends object>(
  */
 function inTime<Result>(
   found: Promise<Result>,
-  untilMs: number,
+  deadlineMs: number,
   clock: Clock,
   dropped: (result: Result) => void,
 ): Promise<Result> {
   return new Promise((resolve, reject) => {
     let over = false;
-    const cancel = clock.after(Math.max(0, untilMs - clock.monotonicMs()) + graceMs, () => {
+    const cancel = clock.after(Math.max(0, deadlineMs - clock.monotonicMs()) + graceMs, () => {
       over = true;
       reject(new QuorateError('unavailable', 'the disk of this node did not answer in time: ask another node'));
     });
@@ -98,7 +103,7 @@ function inTime<Result>(
       },
       (error: unknown) => {
         cancel();
-        reject(errorOf(error));
+        reject(toError(error));
       },
     );
   });
@@ -108,11 +113,11 @@ function inTime<Result>(
  * Waits until a linearizable read may be answered, from the log alone. The mode counts as of the read index, so it is
  * looked at after the wait. Spans that this node acknowledged in AP must be in the log by then (rule H7).
  */
-async function linearize(group: LogGroup, untilMs: number): Promise<Pick<Freshness, 'applied' | 'unsettled'>> {
-  const { replica, ownWrites } = group;
+async function linearize(group: LogGroup, deadlineMs: number): Promise<Pick<Freshness, 'applied' | 'unsettled'>> {
+  const { replica, localWrites } = group;
   for (;;) {
-    const { modeEpoch } = ownWrites;
-    if (ownWrites.modeApplied === 'ap')
+    const { modeEpoch } = localWrites;
+    if (localWrites.modeApplied === 'ap')
       throw new QuorateError(
         'conflict',
         'the cluster is in mode ap, where no read is linearizable: ask without consistency, or switch with `quorate cluster mode cp`',
@@ -120,8 +125,8 @@ async function linearize(group: LogGroup, untilMs: number): Promise<Pick<Freshne
     // Before the read index: what a member copied later may be missing.
     const { unsettled } = group;
     await replica.linearize();
-    await ownWrites.whenSettled(untilMs);
-    if (ownWrites.modeEpoch === modeEpoch) return { applied: replica.status.applied, unsettled };
+    await localWrites.whenSettled(deadlineMs);
+    if (localWrites.modeEpoch === modeEpoch) return { applied: replica.status.applied, unsettled };
   }
 }
 
@@ -129,12 +134,12 @@ async function linearize(group: LogGroup, untilMs: number): Promise<Pick<Freshne
  * Waits until this node has applied what it had before its start: in AP it shows all that it has acknowledged. A node whose
  * disk lost entries shows what is left.
  */
-async function appliedHere(group: LogGroup, untilMs: number): Promise<Pick<Freshness, 'applied' | 'unsettled'>> {
-  const { ownWrites, replica } = group;
-  const isWhole = replica.status.lostPromise === null;
-  if (ownWrites.modeEpoch > 0 && isWhole && !(await group.whenReplayed(untilMs)))
+async function appliedHere(group: LogGroup, deadlineMs: number): Promise<Pick<Freshness, 'applied' | 'unsettled'>> {
+  const { localWrites, replica } = group;
+  const isWhole = replica.status.lostTail === null;
+  if (localWrites.modeEpoch > 0 && isWhole && !(await group.whenReplayed(deadlineMs)))
     throw new QuorateError('not-ready', 'this node still reads its log after its start: ask another node, or retry');
   // Otherwise, blocks that are in both logs would count twice.
-  await ownWrites.whenExact(untilMs);
+  await localWrites.whenExact(deadlineMs);
   return { applied: replica.status.applied, unsettled: [] };
 }

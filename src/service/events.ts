@@ -8,10 +8,10 @@
  */
 import { QuorateError } from '../common/errors.ts';
 import { limits } from '../common/limits.ts';
-import type { SearchPace } from '../query/scan/pace.ts';
+import type { QueryThrottle } from '../query/scan/pace.ts';
 import type { Visibility } from '../query/visibility.ts';
 import { asIndex, type Entry, type LogIndex } from '../raft/types.ts';
-import type { NodeParts } from '../replication/log-group.ts';
+import type { NodeContext } from '../replication/log-group.ts';
 import type { RaftNode } from '../replication/raft-node.ts';
 import { BlockReader } from '../store/blocks/block-reader.ts';
 import { epochOf } from '../store/epoch.ts';
@@ -68,17 +68,17 @@ class Shared<Read> {
 
 /** What all listeners of a node share. */
 export class EventMeans {
-  readonly #log: NodeParts['log'];
-  readonly #shown: NodeParts['shown'];
+  readonly #log: NodeContext['log'];
+  readonly #shown: NodeContext['shown'];
   /** Reads of listeners that are far behind. Lookups and writes do not wait for them. */
   readonly #reads: DiskReads;
-  readonly #pace: SearchPace;
-  readonly #platform: NodeParts['platform'];
+  readonly #pace: QueryThrottle;
+  readonly #platform: NodeContext['platform'];
   /** `whole`: most listeners want events about all spans of a block. */
   readonly #shared: () => { readonly whole: Shared<BlockEvent | null>; readonly facts: Shared<BlockFacts> };
 
   /** A listener that is far behind works at this pace. */
-  constructor({ parts }: RaftNode, pace: SearchPace) {
+  constructor({ parts }: RaftNode, pace: QueryThrottle) {
     const { platform, log, shown } = parts;
     this.#platform = platform;
     this.#log = log;
@@ -96,12 +96,12 @@ export class EventMeans {
     nameOf: (index: LogIndex) => EventName,
   ): Promise<EventPage> {
     const { clock, executor, codec } = this.#platform;
-    const untilMs = clock.monotonicMs() + limits.readDeadlineMs;
-    const read = (): Promise<Entry[]> => this.#shown.readRange(first, last, limits.appendBytesMax, untilMs);
+    const deadlineMs = clock.monotonicMs() + limits.readDeadlineMs;
+    const read = (): Promise<Entry[]> => this.#shown.readRange(first, last, limits.appendBytesMax, deadlineMs);
     const { erasedTo } = this.#shown;
     const { whole, facts } = this.#shared();
     const isRecent = this.#log.cached(first, last) !== null;
-    const entries = await (isRecent ? read() : this.#reads.limiter(untilMs)(read));
+    const entries = await (isRecent ? read() : this.#reads.limiter(deadlineMs)(read));
     const pace = isRecent ? executor : this.#pace;
     const isAll = !filter.visibility.isRestricted && !filter.onlyErrors;
     const events = entries
@@ -176,11 +176,11 @@ export class Events {
    */
   async ancestors(): Promise<ReadonlyMap<string, LogIndex>> {
     const { shown, platform } = this.#node.parts;
-    const untilMs = platform.clock.monotonicMs() + limits.readDeadlineMs;
+    const deadlineMs = platform.clock.monotonicMs() + limits.readDeadlineMs;
     const shared = new Map<string, LogIndex>();
     let index = this.#node.requireGroup().replica.status.configuration.index;
     while (index > this.oldest) {
-      const { previous, recovery } = decodeConfiguration((await shown.read(index, untilMs)).payload);
+      const { previous, recovery } = decodeConfiguration((await shown.read(index, deadlineMs)).payload);
       if (recovery !== null) shared.set(epochOf(recovery.clusterId), asIndex(index - 1));
       index = previous;
     }
@@ -190,12 +190,12 @@ export class Events {
   /** A place before all entries from this time on. Rejects as `read` does. */
   async placeBefore(timeMs: number): Promise<LogIndex> {
     const { shown, platform } = this.#node.parts;
-    const untilMs = platform.clock.monotonicMs() + limits.readDeadlineMs;
+    const deadlineMs = platform.clock.monotonicMs() + limits.readDeadlineMs;
     let [low, high] = [this.oldest, this.now];
     // Entry times never fall (rule E3).
     while (low < high) {
       const middle = asIndex(Math.ceil((low + high) / 2));
-      const entry = await shown.read(middle, untilMs);
+      const entry = await shown.read(middle, deadlineMs);
       if (entry.timeMs < timeMs) low = middle;
       else high = asIndex(middle - 1);
     }

@@ -19,7 +19,7 @@ import { ReturningSenders } from '../platform/returning-senders.ts';
 import { BlockBuilder } from '../store/blocks/block-builder.ts';
 import { summaryFormatAt } from '../store/blocks/block-summary.ts';
 import type { ExportOrigin } from '../store/blocks/export-list.ts';
-import type { ErasedTraces } from '../store/erased-traces.ts';
+import type { TombstoneSet } from '../store/erased-traces.ts';
 import type { LogIndex, Mode } from '../raft/types.ts';
 
 export interface IngestOptions {
@@ -31,13 +31,13 @@ export interface IngestOptions {
   readonly propose: (blockId: string, payload: Uint8Array) => Promise<ProposalOutcome>;
   /** The format level in force (rule B4). Blocks must not say more than all members can read. */
   readonly formatLevel: () => number;
-  /** What an export comes to whose blocks are on this disk alone; see `OwnWrites.confirm`. */
+  /** What an export comes to whose blocks are on this disk alone; see `LocalWrites.confirm`. */
   readonly confirmAlone: () => ProposalOutcome | Promise<ProposalOutcome>;
   readonly limits: SpanLimits & Pick<Limits, 'blockRawBytesTarget'>;
   /** null: spans are stored as they came. */
   readonly redactor: Redactor | null;
   /** null: no trace was ever deleted. */
-  readonly deleted: () => Pick<ErasedTraces, 'has' | 'newest'> | null;
+  readonly deleted: () => Pick<TombstoneSet, 'has' | 'newest'> | null;
   /** Whether this node has applied deletions whose trace IDs it still has to fetch from another node. */
   readonly lacksTombstones: () => boolean;
   /** The error for a write whose outcome is unknown. */

@@ -27,8 +27,8 @@ import { walkingTrace } from '../query/scan/block-spans.ts';
 import type { Visibility } from '../query/visibility.ts';
 import { emptyLog, type Entry, type LogIndex } from '../raft/types.ts';
 import { BlockReader } from '../store/blocks/block-reader.ts';
-import { type Fingerprint, fingerprintOf } from '../store/blocks/fingerprint.ts';
-import { DamagedEntryError, DamagedError } from '../store/damaged.ts';
+import { type Fingerprint, computeFingerprint } from '../store/blocks/fingerprint.ts';
+import { CorruptEntryError, CorruptionError } from '../store/damaged.ts';
 import { type BlockLog, NotInLogError } from '../store/log/block-log.ts';
 
 /** The most that one answer covers; it always covers at least one block. */
@@ -140,12 +140,12 @@ export async function lookUpTrace(request: LookupRequest, options: LookupOptions
 
 /** True if a block cannot be read because the log, which began at `before`, now begins at `base`, after that block. */
 function isTrimmed(error: unknown, before: LogIndex, base: LogIndex): boolean {
-  if (error instanceof DamagedEntryError) return error.index > before && error.index <= base;
+  if (error instanceof CorruptEntryError) return error.index > before && error.index <= base;
   return error instanceof NotInLogError && base > before;
 }
 
 async function lookUpAbove(base: LogIndex, request: LookupRequest, options: LookupOptions): Promise<TracePage> {
-  const fingerprint = fingerprintOf(request.traceId);
+  const fingerprint = computeFingerprint(request.traceId);
   const { after } = request;
   const own = after === null || after.origin !== null ? options.own() : null;
   const pin = own?.log.pin();
@@ -212,7 +212,7 @@ class Lookup {
       return { trace: isUnknown ? null : trace, next, release: () => this.#leave?.() };
     } catch (error) {
       this.#leave?.();
-      if (error instanceof WireError) throw new DamagedError('a stored span', error.message, { cause: error });
+      if (error instanceof WireError) throw new CorruptionError('a stored span', error.message, { cause: error });
       throw error;
     }
   }

@@ -5,12 +5,12 @@ import { type Limiter, Semaphore } from '../platform/semaphore.ts';
 import { CalledNames } from '../query/analysis/called-names.ts';
 import { CallSamples } from '../query/analysis/joined-calls.ts';
 import { createReadView, type PinnedLog, type ReadView, RecountedWindows } from '../query/read-view.ts';
-import { SearchPace } from '../query/scan/pace.ts';
+import { QueryThrottle } from '../query/scan/pace.ts';
 import type { Visibility } from '../query/visibility.ts';
 import { emptyLog, type LogIndex } from '../raft/types.ts';
-import type { LogGroup, NodeParts } from '../replication/log-group.ts';
+import type { LogGroup, NodeContext } from '../replication/log-group.ts';
 import type { RaftNode } from '../replication/raft-node.ts';
-import { DamagedEntryError } from '../store/damaged.ts';
+import { CorruptEntryError } from '../store/damaged.ts';
 import { NotInLogError } from '../store/log/block-log.ts';
 import { DiskReads } from '../store/log/disk-reads.ts';
 import { type Consistency, type Freshness, type FreshNode, readFresh } from './consistency.ts';
@@ -23,7 +23,7 @@ export class ReadResources {
   readonly searches: Semaphore;
   /** Each archive search runs DuckDB. */
   readonly archiveSearches: Semaphore;
-  readonly pace: SearchPace;
+  readonly pace: QueryThrottle;
   /** Each deletion discards these caches. */
   readonly caches: () => {
     readonly names: CalledNames;
@@ -47,7 +47,7 @@ export class ReadResources {
       permits: 1,
       timeoutMessage: 'another search of the archive is running on this node: retry later, or ask another node',
     });
-    this.pace = new SearchPace({
+    this.pace = new QueryThrottle({
       ...platform,
       otherWork: () => (node.group?.replica.status.applied ?? 0) + countLookups(),
     });
@@ -171,7 +171,7 @@ interface PinOptions {
  * so the local log is read first (rule H8). Both are pinned synchronously, so that a moving block counts exactly once.
  */
 function pinLogs(
-  parts: NodeParts,
+  parts: NodeContext,
   fresh: FreshNode,
   options: PinOptions,
 ): { readonly local: readonly PinnedLog[]; readonly raftLog: PinnedLog } {
@@ -180,8 +180,8 @@ function pinLogs(
 }
 
 function pinRaftLog(
-  { log, shown }: NodeParts,
-  { group, untilMs }: FreshNode,
+  { log, shown }: NodeContext,
+  { group, untilMs: deadlineMs }: FreshNode,
   { limiter, unpurged, releases }: PinOptions,
 ): PinnedLog {
   const pin = log.pin();
@@ -193,11 +193,11 @@ function pinRaftLog(
     upTo: group.index.applied,
     read: async (index) => {
       try {
-        return await shown.read(index, untilMs, limiter);
+        return await shown.read(index, deadlineMs, limiter);
       } catch (error) {
         // Only a base that another node sent can remove a pinned entry.
         const hasExpired = index <= (log.base?.position.index ?? emptyLog.index);
-        if (hasExpired && (error instanceof NotInLogError || error instanceof DamagedEntryError)) return null;
+        if (hasExpired && (error instanceof NotInLogError || error instanceof CorruptEntryError)) return null;
         throw error;
       }
     },
@@ -207,11 +207,11 @@ function pinRaftLog(
 }
 
 function pinLocalLog(
-  { shown }: NodeParts,
+  { shown }: NodeContext,
   { group }: FreshNode,
   { limiter, unpurged, releases }: PinOptions,
 ): PinnedLog[] {
-  const { shelf } = group.ownWrites;
+  const { shelf } = group.localWrites;
   if (shelf === null) return [];
   const { own, copied, origin } = shelf;
   const pin = own.pin();

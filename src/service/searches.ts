@@ -209,8 +209,8 @@ export class Searches {
     if (archive === undefined) return readFresh(this.#views.node, asked, look, dropped);
     if (this.#archived.archive === null) throw withoutArchive();
     const { fresh, ...freshness } = await readFresh(this.#views.node, asked, async (now) => ({ fresh: now }));
-    const untilMs = this.#views.node.parts.platform.clock.monotonicMs() + limits.archiveSearchMs;
-    return { ...(await look({ ...fresh, untilMs })), ...freshness };
+    const deadlineMs = this.#views.node.parts.platform.clock.monotonicMs() + limits.archiveSearchMs;
+    return { ...(await look({ ...fresh, untilMs: deadlineMs })), ...freshness };
   }
 
   /** The archive as a search sees it. */
@@ -240,7 +240,7 @@ export class Searches {
       upTo: after?.upTo,
     });
     try {
-      const { untilMs } = fresh;
+      const { untilMs: deadlineMs } = fresh;
       const { upTo } = covered;
       const time = after?.time ?? request.time;
       const beginMs = view.clock.monotonicMs();
@@ -252,7 +252,8 @@ export class Searches {
           ...view,
           ...(request.visit === undefined ? {} : { visit: request.visit }),
           ...this.#remoteFor(request, files, findings, upTo),
-          emptyUntilMs: request.archive === undefined ? Math.min(beginMs + limits.searchStreamMs, untilMs) : untilMs,
+          emptyUntilMs:
+            request.archive === undefined ? Math.min(beginMs + limits.searchStreamMs, deadlineMs) : deadlineMs,
         },
       );
       const { next, ...end } = yield* marking(results, findings.archived);

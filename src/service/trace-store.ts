@@ -5,14 +5,14 @@
 import type { ArchiveReader, ReadableArchive } from '../archive/archive-reader.ts';
 import { Archive } from '../archive/archive.ts';
 import type { ArchiveOptions } from '../archive/archivist.ts';
-import { type FileFault, skippedFilesOf } from '../common/archive-faults.ts';
+import { type FileFault, listSkippedFiles } from '../common/archive-faults.ts';
 import { QuorateError } from '../common/errors.ts';
 import type { Redactor } from '../otlp/redaction/redactor.ts';
 import type { Services } from '../otlp/services.ts';
 import type { Semaphore } from '../platform/semaphore.ts';
 import { Visibility } from '../query/visibility.ts';
 import { formatRange } from '../raft/format-level.ts';
-import { emptyLog, type LogIndex, type NodeId, nodeIdOf } from '../raft/types.ts';
+import { emptyLog, type LogIndex, type NodeId, toNodeId } from '../raft/types.ts';
 import { ClusterAdmin } from '../replication/cluster-admin.ts';
 import type { LogGroup } from '../replication/log-group.ts';
 import { RaftNode, type RaftNodeOptions } from '../replication/raft-node.ts';
@@ -96,7 +96,7 @@ export class TraceStore {
 
   private constructor(node: RaftNode, { redactor = null, archive = null, archiveReader = null }: TraceStoreOptions) {
     const { platform, self, boot, limits } = node.parts;
-    this.id = nodeIdOf(self);
+    this.id = toNodeId(self);
     this.#node = node;
     this.#ingest = new Ingest({
       ...platform,
@@ -108,10 +108,10 @@ export class TraceStore {
       propose: (id, payload) => {
         const { group } = node;
         if (group === null) return Promise.resolve('unknown');
-        return group.ownWrites.acksAlone ? group.ownWrites.write(payload) : group.replica.propose(id, payload);
+        return group.localWrites.acksAlone ? group.localWrites.write(payload) : group.replica.propose(id, payload);
       },
       formatLevel: () => node.group?.replica.status.formatLevel ?? formatRange.oldest,
-      confirmAlone: () => node.group?.ownWrites.confirm() ?? 'unknown',
+      confirmAlone: () => node.group?.localWrites.confirm() ?? 'unknown',
       unavailable: () => this.unconfirmed,
       acknowledged: node.acks.add,
     });
@@ -166,7 +166,7 @@ export class TraceStore {
     const { group, parts } = this.#node;
     if (parts.space.refusal !== null) return parts.space.refusal;
     if (group === null) return null;
-    if (group.replica.isLeaderless && !group.ownWrites.acksAlone) return group.replica.unavailable();
+    if (group.replica.isLeaderless && !group.localWrites.acksAlone) return group.replica.unavailable();
     if (!this.#ingest.isBehind) return null;
     if (!this.ready) return group.replica.unavailable();
     return new QuorateError('overloaded', 'too many exports wait on this node: send this one again later', {
@@ -209,8 +209,8 @@ export class TraceStore {
     do {
       const page: TraceRead | null = await this.read(traceId, 'stale', { after, visibility, upTo }).catch(
         (error: unknown) => {
-          if (skippedFilesOf(error).length === 0) throw error;
-          skippedFiles.push(...skippedFilesOf(error));
+          if (listSkippedFiles(error).length === 0) throw error;
+          skippedFiles.push(...listSkippedFiles(error));
           return null;
         },
       );
@@ -243,18 +243,18 @@ export class TraceStore {
   ): Promise<TraceRead> {
     const { platform, limits, log, shown } = this.#node.parts;
     this.#lookups += 1;
-    const look = async ({ group, consistency, untilMs }: FreshNode): Promise<TracePage> => {
+    const look = async ({ group, consistency, untilMs: deadlineMs }: FreshNode): Promise<TracePage> => {
       if (upTo !== null && upTo > group.index.applied) throw isBehind();
       const entries = shown.for(traceId);
       if (entries === null) return deletedTrace;
-      const inTurn = this.#resources.lookupReads.limiter(untilMs);
+      const limiter = this.#resources.lookupReads.limiter(deadlineMs);
       return lookUpTrace(
-        { traceId, after: isInArchive(after) ? null : after, visibility, upTo, untilMs },
+        { traceId, after: isInArchive(after) ? null : after, visibility, upTo, untilMs: deadlineMs },
         {
           ...platform,
-          log: { read: (block) => entries.read(block, untilMs, inTurn), pin: () => log.pin() },
-          index: { lookup: (fingerprint) => group.index.lookup(fingerprint, inTurn) },
-          own: () => (consistency === 'linearizable' ? null : ownShelf(group, inTurn)),
+          log: { read: (block) => entries.read(block, deadlineMs, limiter), pin: () => log.pin() },
+          index: { lookup: (fingerprint) => group.index.lookup(fingerprint, limiter) },
+          own: () => (consistency === 'linearizable' ? null : ownShelf(group, limiter)),
           large: this.#large,
           budget: { blocksMax: limits.lookupBlocksMax, bytesMax: limits.lookupBytesMax },
         },
@@ -288,14 +288,14 @@ const deletedTrace: TracePage = {
   release: () => undefined,
 };
 
-function ownShelf({ ownWrites }: LogGroup, inTurn: Limiter): OwnShelf | null {
-  const { shelf } = ownWrites;
+function ownShelf({ localWrites }: LogGroup, limiter: Limiter): OwnShelf | null {
+  const { shelf } = localWrites;
   if (shelf === null) return null;
   const { own, copied, origin } = shelf;
   return {
     origin,
     copied,
-    log: { read: (number) => inTurn(() => own.readBlock(number)), pin: () => own.pin() },
-    index: { lookup: (fingerprint) => own.lookup(fingerprint, inTurn) },
+    log: { read: (number) => limiter(() => own.readBlock(number)), pin: () => own.pin() },
+    index: { lookup: (fingerprint) => own.lookup(fingerprint, limiter) },
   };
 }

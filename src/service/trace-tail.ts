@@ -51,9 +51,9 @@ export class TraceTail {
     const { parts } = this.#views.node;
     const { clock } = parts.platform;
     const group = this.#views.node.requireGroup();
-    const untilMs = clock.monotonicMs() + limits.readDeadlineMs;
+    const deadlineMs = clock.monotonicMs() + limits.readDeadlineMs;
     // In mode ap, blocks that only this node has are news once they are in the log that all nodes share.
-    const fresh = { group, consistency: 'linearizable', applied: group.index.applied, untilMs } as const;
+    const fresh = { group, consistency: 'linearizable', applied: group.index.applied, untilMs: deadlineMs } as const;
     const { view, covered, limiter, release } = await this.#views.open(fresh, { kind: 'search' });
     try {
       const workUntilMs = clock.monotonicMs() + limits.tailWorkMs;
@@ -61,7 +61,9 @@ export class TraceTail {
       let place = after;
       while (place < covered.upTo && clock.monotonicMs() < workUntilMs) {
         const first = asIndex(place + 1);
-        const entries = await limiter(() => parts.shown.readRange(first, covered.upTo, limits.appendBytesMax, untilMs));
+        const entries = await limiter(() =>
+          parts.shown.readRange(first, covered.upTo, limits.appendBytesMax, deadlineMs),
+        );
         for (const { kind, payload, index } of entries) {
           if (kind === 'block')
             await view.executor.run(this.#finding(new BlockReader(payload, parts.platform.codec), ids));

@@ -2,7 +2,7 @@
 import type { LogIndex } from '../raft/types.ts';
 
 /** Bytes that are not what was written: a checksum, a length, a hash or a whole record does not fit. */
-export class DamagedError extends Error {
+export class CorruptionError extends Error {
   override readonly name = 'DamagedError';
   /** The record: `entry 17 of the log`. */
   readonly where: string;
@@ -17,7 +17,7 @@ export class DamagedError extends Error {
 }
 
 /** A damaged entry inside the log, by its index: another node may have an intact copy (rule A4). */
-export class DamagedEntryError extends DamagedError {
+export class CorruptEntryError extends CorruptionError {
   readonly index: LogIndex;
 
   constructor(index: LogIndex, what: string, options?: ErrorOptions) {

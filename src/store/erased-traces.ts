@@ -4,11 +4,11 @@
  */
 import { traceIdBytes } from '../otlp/constants.ts';
 import { asIndex, type LogIndex } from '../raft/types.ts';
-import { type Fingerprint, fingerprintAt, fingerprintOf, FingerprintTable } from './blocks/fingerprint.ts';
+import { type Fingerprint, fingerprintAt, computeFingerprint, FingerprintTable } from './blocks/fingerprint.ts';
 import type { ErasePart } from './log/erase-record.ts';
-import { viewOf } from './record.ts';
+import { toDataView } from './record.ts';
 
-export interface ErasedTraces {
+export interface TombstoneSet {
   readonly isEmpty: boolean;
   /** How many fingerprints the traces have. */
   readonly size: number;
@@ -19,7 +19,7 @@ export interface ErasedTraces {
   /** False: no trace with this fingerprint is deleted. So a reader finds out cheaply whether a block has any. */
   hasFingerprint(fingerprint: Fingerprint): boolean;
   /** The traces that were deleted up to this entry, the same on every node that has applied it. Later deletions do not change it. */
-  asOf(index: LogIndex): ErasedTraces;
+  asOf(index: LogIndex): TombstoneSet;
   /** The traces whose deletion took effect after this entry. */
   fingerprintsAfter(index: LogIndex): Iterable<Fingerprint>;
 }
@@ -34,7 +34,7 @@ const noEffect: Effect = { index: asIndex(0), size: 0 };
 
 type TracePart = Pick<ErasePart, 'index' | 'deletion' | 'isLast' | 'traceIds'>;
 
-export class ErasedTraceTable implements ErasedTraces {
+export class ErasedTraceTable implements TombstoneSet {
   /** They number the ids, in the order of their deletion. */
   readonly #fingerprints = new FingerprintTable();
   readonly #marks = new IdMarks();
@@ -74,7 +74,7 @@ export class ErasedTraceTable implements ErasedTraces {
       this.#open = { deletion, twins: [] };
     }
     const { twins } = this.#open;
-    const view = viewOf(traceIds);
+    const view = toDataView(traceIds);
     for (let at = 0; at < traceIds.length; at += traceIdBytes)
       if (!this.#add(fingerprintAt(view, at), traceIds, at)) twins.push(hexAt(traceIds, at));
     if (!isLast) return;
@@ -121,7 +121,7 @@ export class ErasedTraceTable implements ErasedTraces {
 
   #hasUpTo({ index, size }: Effect, traceId: Uint8Array, at: number): boolean {
     if (!this.#marks.mayHave(traceId, at)) return false;
-    const number = this.#fingerprints.find(fingerprintOf(traceId, at));
+    const number = this.#fingerprints.find(computeFingerprint(traceId, at));
     if (number < 0 || number >= size) return false;
     if (this.#isAt(number, traceId, at)) return true;
     return this.#twins.size > 0 && (this.#twins.get(hexAt(traceId, at)) ?? Infinity) <= index;
@@ -132,7 +132,7 @@ export class ErasedTraceTable implements ErasedTraces {
     for (let number = first; number < upTo.size; number += 1) yield this.#fingerprints.at(number);
   }
 
-  asOf(index: LogIndex): ErasedTraces {
+  asOf(index: LogIndex): TombstoneSet {
     const effect = this.#effects.findLast((one) => one.index <= index) ?? noEffect;
     return {
       isEmpty: effect.size === 0,
@@ -190,7 +190,7 @@ const endOf = (bytes: Uint8Array, at: number): number =>
   (bytes[at + 15] as number);
 
 /** These traces alone, 16 bytes each. */
-export function traceSetOf(traceIds: Uint8Array): Pick<ErasedTraces, 'has' | 'hasFingerprint'> {
+export function toTraceSet(traceIds: Uint8Array): Pick<TombstoneSet, 'has' | 'hasFingerprint'> {
   const table = new ErasedTraceTable();
   table.take({ index: asIndex(1), deletion: 1, isLast: true, traceIds });
   return table;

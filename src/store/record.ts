@@ -3,12 +3,12 @@
  * The checksum's place never changes between formats, so damage and a newer format can be told apart.
  */
 import { crc32 } from '../platform/digest.ts';
-import { DamagedError } from './damaged.ts';
+import { CorruptionError } from './damaged.ts';
 import { type Reader, ShapeError } from './shape.ts';
 
 export const checksumBytes = 4;
 
-export function viewOf(bytes: Uint8Array): DataView {
+export function toDataView(bytes: Uint8Array): DataView {
   return new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
 }
 
@@ -34,9 +34,9 @@ export function writeChecksum(record: Uint8Array, seed = 0): void {
 
 /** The bytes after the checksum, as a view. Throws `DamagedError` when the checksum does not match. */
 export function checkedBody(record: Uint8Array, where: string, seed = 0): Uint8Array {
-  if (record.length <= checksumBytes) throw new DamagedError(where, `it has only ${record.length} bytes`);
+  if (record.length <= checksumBytes) throw new CorruptionError(where, `it has only ${record.length} bytes`);
   const body = record.subarray(checksumBytes);
-  if (getUint32(record, 0) !== crc32(body, seed)) throw new DamagedError(where, 'its checksum does not match');
+  if (getUint32(record, 0) !== crc32(body, seed)) throw new CorruptionError(where, 'its checksum does not match');
   return body;
 }
 
@@ -52,7 +52,7 @@ export function encodeJsonRecord(fields: object, seed = 0): Uint8Array {
 /** The fields of a record made by `encodeJsonRecord`, still to be checked. Throws `DamagedError`. */
 export function decodeJsonRecord(record: Uint8Array, where: string, seed = 0): Record<string, unknown> {
   const fields = parseJson(checkedBody(record, where, seed), where);
-  if (typeof fields !== 'object' || fields === null) throw new DamagedError(where, 'it has no fields');
+  if (typeof fields !== 'object' || fields === null) throw new CorruptionError(where, 'it has no fields');
   return fields as Record<string, unknown>;
 }
 
@@ -61,7 +61,7 @@ export function parseJson(bytes: Uint8Array, where: string): unknown {
   try {
     return JSON.parse(Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).toString('utf8'));
   } catch (error) {
-    throw new DamagedError(where, 'it is not JSON', { cause: error });
+    throw new CorruptionError(where, 'it is not JSON', { cause: error });
   }
 }
 
@@ -70,7 +70,7 @@ export function readFields<T>(read: Reader<T>, fields: unknown, where: string): 
   try {
     return read(fields);
   } catch (error) {
-    throw error instanceof ShapeError ? new DamagedError(where, error.message, { cause: error }) : error;
+    throw error instanceof ShapeError ? new CorruptionError(where, error.message, { cause: error }) : error;
   }
 }
 

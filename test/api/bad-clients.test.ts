@@ -120,12 +120,12 @@ describe('a fault of one span: 200, that span is named and rejected, the others 
     ['a value of 3.8 MiB', () => span(attributeOf(bytesField(1, 'v'.repeat(3.8 * 2 ** 20)))), 'at most 3670016 bytes'],
     ['a name of 5 MiB', () => span(bytesField(5, 'n'.repeat(5 << 20))), 'at most 4194304 bytes'],
   ];
-  test.each(rows)('%s', async (_, bad, sentence) => {
+  test.each(rows)('%s', async (_, bad, message) => {
     const [before, after] = [newId(), newId()];
     const answer = await post(protobuf, exportOf(goodSpan(before), bad(), goodSpan(after)));
     expect(answer.status).toBe(200);
     expect(referenceObject('ExportTraceServiceResponse', Buffer.from(await answer.arrayBuffer()))).toEqual({
-      partialSuccess: { rejectedSpans: '1', errorMessage: expect.stringMatching(`^span 1: .*${sentence}`) },
+      partialSuccess: { rejectedSpans: '1', errorMessage: expect.stringMatching(`^span 1: .*${message}`) },
     });
     expect([await isStored(before), await isStored(after)]).toEqual([true, true]);
   });
@@ -236,12 +236,9 @@ describe('whole requests that are refused', () => {
     ['/v1/metrics', 'traces only'],
     ['/v1/logs', 'traces only'],
     ['/v1/trace', '/v1/trace'],
-  ])('%s is 404 with a Status', async (path, sentence) => {
+  ])('%s is 404 with a Status', async (path, message) => {
     const answer = await fetch(node.url + path, { method: 'POST', headers: json, body: '{}' });
-    expect([answer.status, await answer.json()]).toEqual([
-      404,
-      { code: 5, message: expect.stringContaining(sentence) },
-    ]);
+    expect([answer.status, await answer.json()]).toEqual([404, { code: 5, message: expect.stringContaining(message) }]);
   });
 
   test('an answer is gzipped when that is asked for and worth it', async () => {

@@ -19,7 +19,7 @@ let url: string;
 const warnings: string[] = [];
 
 beforeAll(async () => {
-  const logger = { ...silentLogger, warn: (_fields: object, sentence: string) => warnings.push(sentence) };
+  const logger = { ...silentLogger, warn: (_fields: object, message: string) => warnings.push(message) };
   node = await OneNode.start({}, undefined, logger);
   ({ url } = node);
 });
@@ -142,15 +142,15 @@ describe('POST /v1/traces', () => {
     ['/v1/metrics', 'this node stores traces only: set OTEL_METRICS_EXPORTER=none OTEL_LOGS_EXPORTER=none'],
     ['/v1/logs', 'this node stores traces only'],
   ])('an export to %s hears the right endpoint, in its own encoding', async (path, expected) => {
-    const sentence = expected.replace('GRPC', String(node.node.grpc.port));
+    const message = expected.replace('GRPC', String(node.node.grpc.port));
     const logged = warnings.length;
     for (const headers of [protobuf, json, { 'content-type': 'text/plain' }]) {
       const answer = await fetch(url + path, { method: 'POST', headers, body: 'x' });
       const text = await answer.text();
-      expect([answer.status, text]).toEqual([404, expect.stringContaining(sentence)]);
+      expect([answer.status, text]).toEqual([404, expect.stringContaining(message)]);
       expect(text.startsWith('{')).toBe(headers !== protobuf);
     }
-    expect(warnings.slice(logged)).toEqual(sentence.includes('traces only') ? [] : [expect.stringContaining(sentence)]);
+    expect(warnings.slice(logged)).toEqual(message.includes('traces only') ? [] : [expect.stringContaining(message)]);
   });
 
   test.each([

@@ -7,7 +7,7 @@ import { filesToDelete, keptFiles } from '../../src/archive/kept-files.ts';
 import { findAdoptedFiles } from '../../src/archive/ownership.ts';
 import { sweep } from '../../src/archive/sweep.ts';
 import { asIndex, emptyLog } from '../../src/raft/types.ts';
-import { traceSetOf } from '../../src/store/erased-traces.ts';
+import { toTraceSet } from '../../src/store/erased-traces.ts';
 import type { ArchivedFile } from '../../src/store/log/archive-record.ts';
 import { encodeDeletions } from '../../src/store/log/deletion-list.ts';
 import type { JournalEntry } from '../../src/store/log/journal.ts';
@@ -167,7 +167,7 @@ test.each([
     ...{
       otherHolds: [],
       newNames: [],
-      erased: traceSetOf(new Uint8Array(0)),
+      erased: toTraceSet(new Uint8Array(0)),
       inheritedLogs: [],
       inheritedAtMs: 10,
       nowMs: 30,
@@ -187,7 +187,7 @@ test.for([
   const { addedHolds } = planCompliance({
     published: [{ kind: 'holds', holds: [hold], asOf: { epoch: 'aaaaaaaa', term: 3, index: 40 } }],
     inheritedLogs: [end],
-    ...{ holds: [], otherHolds: [], newNames: [], erased: traceSetOf(new Uint8Array(0)), inheritedAtMs: 10, nowMs: 30 },
+    ...{ holds: [], otherHolds: [], newNames: [], erased: toTraceSet(new Uint8Array(0)), inheritedAtMs: 10, nowMs: 30 },
   });
   expect(addedHolds).toEqual(isAdded ? [hold] : []);
 });

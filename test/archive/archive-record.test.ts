@@ -1,14 +1,14 @@
 import { expect, test } from 'vitest';
 import { asIndex, asTerm, type Entry, zeroHash } from '../../src/raft/types.ts';
-import { DamagedError } from '../../src/store/damaged.ts';
+import { CorruptionError } from '../../src/store/damaged.ts';
 import { type ArchiveRecord, decodeArchive, encodeArchive } from '../../src/store/log/archive-record.ts';
-import { payloadHashOf, sealEntry } from '../../src/store/log/entry.ts';
+import { hashPayload, sealEntry } from '../../src/store/log/entry.ts';
 import { MemoryWorker } from './memory-worker.ts';
 
 function block(index: number): Entry {
   const payload = Uint8Array.of(index);
   const head = { index: asIndex(index), term: asTerm(1), timeMs: 1_000 * index, previousHash: zeroHash };
-  return sealEntry({ ...head, kind: 'block', payload, payloadHash: payloadHashOf(payload) });
+  return sealEntry({ ...head, kind: 'block', payload, payloadHash: hashPayload(payload) });
 }
 
 test('an archive entry names the files of a range, and comes back as it was', async () => {
@@ -36,5 +36,5 @@ test('an archive entry names the files of a range, and comes back as it was', as
     ...{ first: asIndex(2), to: asIndex(4), settings: { everyMs: 3_600_000, keep: [] }, files },
   };
   expect(decodeArchive(encodeArchive(record))).toEqual(record);
-  expect(() => decodeArchive(Buffer.from('{"what":"files"}'))).toThrow(DamagedError);
+  expect(() => decodeArchive(Buffer.from('{"what":"files"}'))).toThrow(CorruptionError);
 });

@@ -3,7 +3,7 @@ import { expect, test } from 'vitest';
 import type { Archive } from '../../src/archive/archive.ts';
 import type { ArchiveStatus } from '../../src/archive/archive-status.ts';
 import type { ArchiveOptions } from '../../src/archive/archivist.ts';
-import { errorOf } from '../../src/common/errors.ts';
+import { toError } from '../../src/common/errors.ts';
 import { finish } from '../../src/platform/executor.ts';
 import { asIndex, type Entry } from '../../src/raft/types.ts';
 import { walkingSpans } from '../../src/query/scan/block-spans.ts';
@@ -325,7 +325,7 @@ test('followers write the next files, and one that is late, or writes something 
     write: async (task) => {
       await new Promise<void>((resolve) => void cluster.scheduler.after(40_000, resolve));
       return place.write(task).catch((error: unknown) => {
-        refused.push(errorOf(error).message);
+        refused.push(toError(error).message);
         throw error;
       });
     },

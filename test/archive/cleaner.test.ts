@@ -11,7 +11,7 @@ import type { LogGroup } from '../../src/replication/log-group.ts';
 import type { RaftNode } from '../../src/replication/raft-node.ts';
 import { limits } from '../../src/common/limits.ts';
 import { silentLogger } from '../../src/common/logger.ts';
-import { type ArchiveFact, asIndex } from '../../src/raft/types.ts';
+import { type ArchiveState, asIndex } from '../../src/raft/types.ts';
 import type { ArchivedFile } from '../../src/store/log/archive-record.ts';
 import type { JournalEntry } from '../../src/store/log/journal.ts';
 import { MemoryWorker } from './memory-worker.ts';
@@ -53,7 +53,7 @@ function createCleaner(
     replica: { status: { applied: asIndex(20) } },
     facts: { now: { erased: {} } },
   };
-  const archive = { epoch: '687f40c2', to: asIndex(9), newest: { index: asIndex(12) } } as ArchiveFact;
+  const archive = { epoch: '687f40c2', to: asIndex(9), newest: { index: asIndex(12) } } as ArchiveState;
   const cleaner = new Cleaner({ node: node as unknown as RaftNode, ...options });
   return { cleaner, work: () => cleaner.work(group as unknown as LogGroup, archive, asIndex(20)) };
 }

@@ -1,11 +1,11 @@
 /** A held trace stays in the archive, whatever the rules say, until it is released. */
 import { expect, test } from 'vitest';
 import { traceInName } from '../../src/archive/file-name.ts';
-import { errorOf } from '../../src/common/errors.ts';
+import { toError } from '../../src/common/errors.ts';
 import { asIndex } from '../../src/raft/types.ts';
 import type { Hold } from '../../src/store/log/archive-record.ts';
 import { changesMax } from '../../src/store/log/hold-list.ts';
-import { indexOfKey, journalKey } from '../../src/store/log/log-keys.ts';
+import { parseEntryKey, journalKey } from '../../src/store/log/log-keys.ts';
 import { traceIdOf } from '../store/exports.ts';
 import { type ClusterNode, StoreCluster, type StoreClusterOptions } from '../service/store-cluster.ts';
 import { hasTrace, MemoryWorker } from './memory-worker.ts';
@@ -71,7 +71,7 @@ class Held extends StoreCluster {
   }
 }
 
-const messageOf = (error: unknown): string => errorOf(error).message;
+const messageOf = (error: unknown): string => toError(error).message;
 const ticketsOf = (holds: readonly Hold[]): string[] => holds.map(({ ticket }) => ticket);
 
 test('a held trace outlives its files, also with spans that come later, and expires once it is released', async () => {
@@ -192,7 +192,7 @@ test('the journal forgets old holds, and a new node learns of all that are left'
     // Those before the newest list of all holds are gone.
     const copies = disk
       .entries('log')
-      .filter(([key]) => indexOfKey(key) === null && key.length === journalKey(asIndex(1)).length);
+      .filter(([key]) => parseEntryKey(key) === null && key.length === journalKey(asIndex(1)).length);
     expect(copies.length).toBeLessThan(5);
   }
 });

@@ -4,16 +4,16 @@ import { nameOfClean, nameOfFile, nameOfHeld, type RangeInName } from '../../src
 import { removeRanges, sweep, type SweepTask } from '../../src/archive/sweep.ts';
 import type { Entry } from '../../src/raft/types.ts';
 import { BlockReader } from '../../src/store/blocks/block-reader.ts';
-import { fingerprintOf } from '../../src/store/blocks/fingerprint.ts';
+import { computeFingerprint } from '../../src/store/blocks/fingerprint.ts';
 import { withoutTraces } from '../../src/store/blocks/without-traces.ts';
-import { traceSetOf } from '../../src/store/erased-traces.ts';
+import { toTraceSet } from '../../src/store/erased-traces.ts';
 import type { ArchivedFile } from '../../src/store/log/archive-record.ts';
 import { simCodec } from '../sim/platform/codec.ts';
 import { createMemoryStore } from './memory-store.ts';
 
 /** Whether a block has spans of this trace. */
 export function hasTrace(payload: Uint8Array, traceId: string): boolean {
-  const trace = fingerprintOf(Buffer.from(traceId, 'hex'));
+  const trace = computeFingerprint(Buffer.from(traceId, 'hex'));
   return [...new BlockReader(payload, simCodec).slices()].some(({ fingerprint }) => fingerprint === trace);
 }
 
@@ -65,7 +65,7 @@ export class MemoryWorker implements ArchiveWorker {
     const before = this.files.get(file.name) ?? [];
     const entries = before.map((entry) => ({
       ...entry,
-      payload: withoutTraces(entry.payload, traceSetOf(traceIds), simCodec),
+      payload: withoutTraces(entry.payload, toTraceSet(traceIds), simCodec),
     }));
     if (entries.every(({ payload }, at) => payload === before[at]?.payload)) return [file];
     const left = entries.filter(({ payload }) => !new BlockReader(payload, simCodec).slices().next().done);

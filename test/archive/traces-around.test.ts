@@ -5,7 +5,7 @@ import { blocksAround } from '../../src/archive/traces-around.ts';
 import { votersOnly } from '../../src/raft/configuration.ts';
 import { asIndex, emptyLog, type Entry, type LogBase, type LogIndex } from '../../src/raft/types.ts';
 import { NotInLogError } from '../../src/store/log/block-log.ts';
-import { positionOf, weightOf } from '../../src/store/log/entry.ts';
+import { getPosition, weightOf } from '../../src/store/log/entry.ts';
 import type { WindowSeen } from '../../src/store/index/window-list.ts';
 import { Retention } from '../../src/replication/maintenance/retention.ts';
 import { entryAfter } from '../store/support.ts';
@@ -20,7 +20,7 @@ function logOf(gaps: readonly number[]): Entry[] {
     const before = log.at(-1);
     const timeMs = (before?.timeMs ?? 1_000) + Math.abs(gap);
     const payload = new Uint8Array(gap < 0 ? 0 : 10);
-    log.push(entryAfter(before === undefined ? emptyLog : positionOf(before), { timeMs, payload }));
+    log.push(entryAfter(before === undefined ? emptyLog : getPosition(before), { timeMs, payload }));
   }
   return log;
 }

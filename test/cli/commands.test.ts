@@ -118,19 +118,19 @@ describe('quorate trace get', () => {
       page([2], `${path}9`, partial[1]),
       page([3], undefined, partial[2]),
     ];
-    const sentence = 'A part of this trace has expired. These are the spans that are left.\n';
+    const message = 'A part of this trace has expired. These are the spans that are left.\n';
     const json = await nodeAnswering(...answers);
     expect(await run(['trace', 'get', traceId, '--url', json.url, '--json'])).toEqual({
       code: 0,
       stdout: `${JSON.stringify(traceOf(1, 2, 3))}\n`,
-      stderr: sentence,
+      stderr: message,
     });
     server?.close();
     const tree = await nodeAnswering(...answers);
     const { code, stdout, stderr } = await run(['trace', 'get', traceId, '--url', tree.url]);
     expect({ code, stderr }).toEqual({ code: 0, stderr: '' });
     expect(stdout).toContain('GET /3');
-    expect(stdout.endsWith(`\n\n${sentence}`)).toBe(true);
+    expect(stdout.endsWith(`\n\n${message}`)).toBe(true);
   });
 
   deepTest('a trace that has expired but for empty pages is unknown', async () => {
@@ -665,10 +665,10 @@ describe('a mistake on the command line is one sentence, and exit code 1, or 78 
         /^--format is not a setting of this command\. The settings are --url, --token-file, --ca-file, --certificate\.\n$/,
       ],
     ]),
-  )('%j', async (args, sentence) => {
+  )('%j', async (args, message) => {
     const { code, stdout, stderr } = await run(args);
     expect({ code, stdout }).toEqual({ code: args[0] === 'start' ? 78 : 1, stdout: '' });
-    expect(stderr).toMatch(sentence);
+    expect(stderr).toMatch(message);
   });
 
   deepTest('a gateway without members cannot start either', async () => {

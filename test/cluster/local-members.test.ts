@@ -6,7 +6,7 @@ import { describe, expect, it, test } from 'vitest';
 import { portsAbove } from '../../cluster/local-cluster.ts';
 import { type LocalData, membersIn, readLocalData } from '../../cluster/local-members.ts';
 import { votersOnly } from '../../src/raft/configuration.ts';
-import { asIndex, asReplicaId, type Configuration, nodeIdOf } from '../../src/raft/types.ts';
+import { asIndex, asReplicaId, type Configuration, toNodeId } from '../../src/raft/types.ts';
 import { OneNode } from '../api/one-node.ts';
 
 const voters = (...replicas: string[]): Configuration => votersOnly(replicas.map(asReplicaId));
@@ -14,7 +14,7 @@ const three = voters('n1#a', 'n2#b', 'n3#c');
 
 function data(replica: string, configuration: Configuration | null = three, index = 0): LocalData {
   const newest = configuration && { index: asIndex(index), configuration };
-  return { id: nodeIdOf(asReplicaId(replica)), replica: asReplicaId(replica), newest };
+  return { id: toNodeId(asReplicaId(replica)), replica: asReplicaId(replica), newest };
 }
 
 describe('the members come from the data that is left', () => {

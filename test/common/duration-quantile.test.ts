@@ -3,13 +3,13 @@ import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { fineBucketEnd, fineBucketOf } from '../../src/common/duration-buckets.ts';
 import {
-  type CountedDurations,
+  type DurationHistogram,
   fromDoublingBuckets,
   joinedDurations,
   withinNs,
 } from '../../src/common/duration-quantile.ts';
 
-const counted = (ns: readonly number[]): CountedDurations =>
+const counted = (ns: readonly number[]): DurationHistogram =>
   joinedDurations(ns.map((one) => ({ longestNs: one, buckets: [fineBucketOf(one)], counts: [1] })));
 
 test('a single call is what all of them stayed within', () => {
@@ -47,6 +47,6 @@ test('a duration is in the bucket that ends with it or later, and not in the one
 
 test('buckets that double still give limits that hold', () => {
   const durations = fromDoublingBuckets([0, 0, 3, 1]);
-  expect([0.5, 0.75, 0.95].map((share) => withinNs(durations as CountedDurations, share))).toEqual([4, 4, 8]);
+  expect([0.5, 0.75, 0.95].map((share) => withinNs(durations as DurationHistogram, share))).toEqual([4, 4, 8]);
   expect(fromDoublingBuckets([0, 0])).toBeNull();
 });

@@ -29,6 +29,6 @@ test.each([
   [{ members: 'http://n1:4318/v1/traces' }, 'Use HTTP addresses of nodes'],
   [{ members: 'http://n1:4318', http: 'localhost:4317' }, 'both listen at port 4317'],
   [{ members: 'http://n1:4318', 'client-certificates': 'required' }, '--tls is missing'],
-])('%j: %s', (flags, sentence) => {
-  expect(() => read(flags)).toThrow(sentence);
+])('%j: %s', (flags, message) => {
+  expect(() => read(flags)).toThrow(message);
 });

@@ -19,8 +19,8 @@ test.each([
   ['{"a": 1', 'line 1: the file ends too early: write "}" at its end'],
   ['{"a": 1}}', 'line 1: remove what follows the last bracket'],
   ['{"a": }', 'line 1: a value is missing'],
-])('%j', (text, sentence) => {
-  expect(() => readJson(text)).toThrow(new SyntaxError(sentence));
+])('%j', (text, message) => {
+  expect(() => readJson(text)).toThrow(new SyntaxError(message));
 });
 
 test('comments and a last comma are fine', () => {

@@ -104,8 +104,8 @@ describe('where a node listens for the others, and what it says of itself', () =
     [{ cluster: 'n1=0.0.0.0:5,n2=m2:5' }, 'gives n1 the host 0.0.0.0, where no other node reaches it'],
     [{ http: '127.0.0.1:4319' }, '--http and --peer both listen at port 4319; give each a port of its own.'],
     [{ grpc: '127.0.0.1:4318' }, '--http and --grpc both listen at port 4318; give each a port of its own.'],
-  ])('refused: %o', (flags, sentence) => {
-    expect(mistake({ flags: { ...complete, ...flags } })).toContain(sentence);
+  ])('refused: %o', (flags, message) => {
+    expect(mistake({ flags: { ...complete, ...flags } })).toContain(message);
   });
 });
 
@@ -136,8 +136,8 @@ describe('a node that joins', () => {
       '--peer is missing. With --join, give --peer HOST:PORT',
     ],
     ['no address of a member', { ...joining, join: 'n1' }, '--join: "n1" is not an address. Use HOST:PORT'],
-  ])('%s', (_title, flags, sentence) => {
-    expect(mistake({ flags })).toContain(sentence);
+  ])('%s', (_title, flags, message) => {
+    expect(mistake({ flags })).toContain(message);
   });
 });
 
@@ -166,8 +166,8 @@ describe('limits', () => {
     ['span-bytes-max', '5MiB', 'to 4MiB'],
     ['attributes-max', '-1', 'is not allowed. Use a whole number from 1 to 1000000.'],
     ['headers-timeout-ms', '40000', 'more than --request-timeout-ms 30000'],
-  ])('--%s %s', (name, value, sentence) => {
-    expect(mistake({ flags: { ...complete, [name]: value } })).toContain(sentence);
+  ])('--%s %s', (name, value, message) => {
+    expect(mistake({ flags: { ...complete, [name]: value } })).toContain(message);
     expect(mistake({ flags: { ...complete, [name]: value } })).toContain(`--${name}: `);
   });
 
@@ -320,7 +320,7 @@ describe('a wrong value names itself and what is allowed', () => {
       '--config: /q.json is invalid (the file must be a JSON object, such as {"id": "n1", "data": "./data/n1"}). Correct it, and start again.',
     ],
   ];
-  it.each(cases)('%s', (_title, given, sentence) => expect(mistake(given)).toBe(sentence));
+  it.each(cases)('%s', (_title, given, message) => expect(mistake(given)).toBe(message));
 
   it('a file that is not JSON', () => {
     expect(mistake({ flags: { config: '/q.json' }, file: '{id' })).toMatch(

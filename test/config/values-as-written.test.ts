@@ -93,8 +93,8 @@ describe('in the file of --config', () => {
       '{\r\n"retention": 7d\r\n}',
       '/q.json is invalid (the file is not JSON at line 2: put the value in double quotes).',
     ],
-  ])('%j is refused with its line', (text, sentence) => {
-    expect(() => withFile(text, complete)).toThrow(sentence);
+  ])('%j is refused with its line', (text, message) => {
+    expect(() => withFile(text, complete)).toThrow(message);
   });
 });
 

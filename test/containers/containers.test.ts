@@ -151,9 +151,9 @@ describe.skipIf(!canRun)('containers', () => {
     const workload = new OtlpWorkload({ seed: 4, batches: 64, spansPerBatch: 512, startMs: Date.now() });
     const acked: number[] = [];
     let next = 0;
-    let untilMs = 0;
+    let deadlineMs = 0;
     const send = async (): Promise<void> => {
-      while (performance.now() < untilMs && next < exportsMax) {
+      while (performance.now() < deadlineMs && next < exportsMax) {
         const index = next++;
         const { outcome } = await cluster.client(cluster.ids[index % 3] ?? '').export(workload.body(index));
         if (outcome === 'ok') acked.push(index);
@@ -170,12 +170,12 @@ describe.skipIf(!canRun)('containers', () => {
     }
     // A busy node may refuse this, so the reader goes on until it has the trace once at least.
     const read = async (): Promise<void> => {
-      for (let hasTrace = false; performance.now() < untilMs || !hasTrace;) {
+      for (let hasTrace = false; performance.now() < deadlineMs || !hasTrace;) {
         const answer = await fetch(`${cluster.client('n2').url}/api/v1/traces/${large}`);
         hasTrace ||= (await answer.arrayBuffer()).byteLength > 20_000_000;
       }
     };
-    untilMs = performance.now() + loadMs;
+    deadlineMs = performance.now() + loadMs;
     await Promise.all([read(), ...Array.from({ length: 24 }, send)]);
     expect(acked.length).toBeGreaterThan(100);
 

@@ -21,7 +21,7 @@ let gateway: OneGateway;
 const errors: string[] = [];
 beforeAll(async () => {
   node = await OneNode.start();
-  const logger = { ...silentLogger, error: (_fields: object, sentence: string) => void errors.push(sentence) };
+  const logger = { ...silentLogger, error: (_fields: object, message: string) => void errors.push(message) };
   gateway = await OneGateway.start({ members: [node.url] }, logger);
 });
 afterAll(async () => {

@@ -9,7 +9,7 @@ import { TraceRouter } from '../../src/gateway/trace-router.ts';
 import { limits } from '../../src/common/limits.ts';
 import { walkExport } from '../../src/otlp/walk.ts';
 import { finish } from '../../src/platform/executor.ts';
-import { fingerprintOf } from '../../src/store/blocks/fingerprint.ts';
+import { computeFingerprint } from '../../src/store/blocks/fingerprint.ts';
 import { ManualClock } from '../support/manual-clock.ts';
 import { bytesField, messageField } from '../support/protobuf-writer.ts';
 
@@ -21,7 +21,7 @@ const createNumbers = (count: number): number[] => Array.from({ length: count },
 
 function assign(weights: Readonly<Record<string, number>>, traces: readonly number[]): string[] {
   const select = createCellSelector<WeightedCell>(Object.entries(weights).map(([name, weight]) => ({ name, weight })));
-  return traces.map((trace) => select(fingerprintOf(toTraceId(trace))).name);
+  return traces.map((trace) => select(computeFingerprint(toTraceId(trace))).name);
 }
 
 /** Two resources with two scopes each, and a span of every trace in each scope. Trace 0 is invalid. */

@@ -48,10 +48,10 @@ export async function install(
       .trim()
       .split('\n')
       .slice(-1);
-    const sentence = `${name} could not be installed, so its test is skipped: ${reason.slice(0, 300)}`;
+    const message = `${name} could not be installed, so its test is skipped: ${reason.slice(0, 300)}`;
     // The report does not show why a test was skipped.
-    process.stderr.write(`${sentence}\n`);
-    skip(sentence);
+    process.stderr.write(`${message}\n`);
+    skip(message);
   }
   writeFileSync(mark, '');
   return directory;

@@ -1,6 +1,6 @@
 /** Trace ids as other tools write them. */
 import { expect, test } from 'vitest';
-import { traceIdIn } from '../../src/otlp/trace-id.ts';
+import { extractTraceId } from '../../src/otlp/trace-id.ts';
 
 const id = '4bf92f3577b34da6a3ce929d0e0e4736';
 const short = '0000000000000000a3ce929d0e0e4736';
@@ -23,5 +23,5 @@ test.each([
   ['a traceparent without its flags', `00-${id}-00f067aa0ba902b7`, null],
   ['two ids', `${id} ${id}`, null],
 ])('%s', (_, text, expected) => {
-  expect(traceIdIn(text)).toBe(expected);
+  expect(extractTraceId(text)).toBe(expected);
 });

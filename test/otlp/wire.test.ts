@@ -40,9 +40,9 @@ describe('varints', () => {
     ['ff', 'a varint is cut off (at byte 0)'],
     ['ffffffffffffffffff02', 'a varint is longer than 64 bits (at byte 0)'],
     ['ffffffffffffffffff80', 'a varint is longer than 64 bits (at byte 0)'],
-  ])('%s is refused: %s', (text, sentence) => {
-    expect(() => readerOf(text).readVarint64()).toThrow(new WireError(sentence.replace(' (at byte 0)', ''), 0));
-    expect(() => readerOf(text).skipVarint()).toThrow(sentence);
+  ])('%s is refused: %s', (text, message) => {
+    expect(() => readerOf(text).readVarint64()).toThrow(new WireError(message.replace(' (at byte 0)', ''), 0));
+    expect(() => readerOf(text).skipVarint()).toThrow(message);
   });
 });
 
@@ -61,8 +61,8 @@ describe('tags and lengths', () => {
     ['8a', 'a varint is cut off'],
     ['8a8080808000', 'a tag or length is longer than 32 bits'],
     ['ffffffff1f', 'a tag or length is longer than 32 bits'],
-  ])('the tag %s is refused: %s', (text, sentence) => {
-    expect(() => readerOf(text).readTag()).toThrow(sentence);
+  ])('the tag %s is refused: %s', (text, message) => {
+    expect(() => readerOf(text).readTag()).toThrow(message);
   });
 
   test('a length may not reach past the message, not even into bytes that exist', () => {
@@ -106,8 +106,8 @@ describe('skipping', () => {
     ['a group ended by another number', '0b14', 'group 2 ends without having begun'],
     ['an end without a group', '0c', 'group 1 ends without having begun'],
     ['groups nested 101 deep', `${'0b'.repeat(102)}${'0c'.repeat(102)}`, 'groups are nested deeper than 100'],
-  ])('%s is refused', (_name, text, sentence) => {
-    expect(() => skip(text)).toThrow(sentence);
+  ])('%s is refused', (_name, text, message) => {
+    expect(() => skip(text)).toThrow(message);
   });
 
   test('groups nested 100 deep are still skipped', () => {

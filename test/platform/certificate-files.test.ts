@@ -11,7 +11,7 @@ const directory = directoryForTest('files', afterAll);
 const [authority, other] = [await TestAuthority.create(), await TestAuthority.create()];
 
 const lines: string[] = [];
-const note = (_fields: object, sentence: string): void => void lines.push(sentence);
+const note = (_fields: object, message: string): void => void lines.push(message);
 const logger: Logger = { debug: note, info: note, warn: note, error: note };
 /** Timers wait until the test runs them. */
 const timers: (() => void)[] = [];
@@ -59,9 +59,9 @@ test.each([
       writeCertificates(directory, await authority.node('n1', { purposes: ['server'] }), authority.certificate),
     /tls\.crt is not for servers and clients/,
   ],
-])('a node does not start if %s', async (_, spoil, sentence) => {
+])('a node does not start if %s', async (_, spoil, message) => {
   await spoil();
-  await expect(open()).rejects.toThrow(sentence);
+  await expect(open()).rejects.toThrow(message);
 });
 
 test('new files that have expired do not replace good ones', async () => {

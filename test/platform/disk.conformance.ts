@@ -1,6 +1,6 @@
 /** What every Disk, KeyValue and SlotFile must do. Faults are another matter: see test/sim/platform. */
 import { describe, expect, it } from 'vitest';
-import type { KeyValue, KeyValueOperation, KeyValueRange } from '../../src/platform/key-value.ts';
+import type { KeyValueStore, KeyValueOperation, KeyValueRange } from '../../src/platform/key-value.ts';
 import type { Disk } from '../../src/platform/platform.ts';
 import { bytes, expectRejection, text, type Drive } from './harness.ts';
 
@@ -15,13 +15,13 @@ const everything: KeyValueRange = { gte: bytes([]), lt: bytes([255, 255]) };
 const put = (key: string, value: string): KeyValueOperation => ({ type: 'put', key: bytes(key), value: bytes(value) });
 const del = (key: string): KeyValueOperation => ({ type: 'del', key: bytes(key) });
 
-async function contents(store: KeyValue, range = everything): Promise<string[]> {
+async function contents(store: KeyValueStore, range = everything): Promise<string[]> {
   return (await store.range(range)).map(([key, value]) => `${text(key)}=${text(value)}`);
 }
 
 export function keyValueConformance(name: string, open: () => Promise<DiskSubject>): void {
   describe(`KeyValue: ${name}`, () => {
-    const story = (title: string, tell: (store: KeyValue, subject: DiskSubject) => Promise<void>): void =>
+    const story = (title: string, tell: (store: KeyValueStore, subject: DiskSubject) => Promise<void>): void =>
       it(title, async () => {
         const subject = await open();
         await subject.drive(async () => {

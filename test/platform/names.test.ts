@@ -1,7 +1,7 @@
 /** Peers that are called by host names, while the name server is well, silent or wrong. */
 import type { LookupAddress } from 'node:dns';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { errorOf } from '../../src/common/errors.ts';
+import { toError } from '../../src/common/errors.ts';
 import type { PipeListener } from '../../src/platform/pipe.ts';
 import { Names } from '../../src/platform/real/names.ts';
 import { RealPipeNetwork } from '../../src/platform/real/pipe.ts';
@@ -30,7 +30,7 @@ function networkWith(...answers: readonly (() => Promise<LookupAddress[]>)[]) {
       (await connecting).close();
       return 'connected';
     } catch (error) {
-      return errorOf(error).message;
+      return toError(error).message;
     }
   };
   return { asked, connect };

@@ -15,7 +15,7 @@ import { openLevel } from '../../src/platform/real/key-value.ts';
 import { RealPipeNetwork } from '../../src/platform/real/pipe.ts';
 import { openRealPlatform } from '../../src/platform/real/platform.ts';
 import { realRandom } from '../../src/platform/real/random.ts';
-import { diskErrorOf } from '../../src/platform/real/system-error.ts';
+import { toDiskError } from '../../src/platform/real/system-error.ts';
 import { freshSeed, SeededRandom } from '../support/seeded-random.ts';
 import { hangTimeoutMs } from '../support/timeouts.ts';
 import { clockConformance, executorConformance } from './clock.conformance.ts';
@@ -211,8 +211,8 @@ describe('sentences for system errors', () => {
       'this process may not open more files (DIR): raise the limit with `ulimit -n 65536`, then start again',
     ],
     ['EIO', 'io', 'the disk that holds DIR failed (EIO): check the disk, then start again, or use an empty --data'],
-  ])('%s is %s', (code, expected, sentence) => {
-    expect(diskErrorOf(failing(code), 'DIR')).toMatchObject({ code: expected, message: sentence });
+  ])('%s is %s', (code, expected, message) => {
+    expect(toDiskError(failing(code), 'DIR')).toMatchObject({ code: expected, message });
   });
 
   it('finds the errno in the words of LevelDB, however deep', () => {
@@ -220,7 +220,7 @@ describe('sentences for system errors', () => {
     const outer = Object.assign(new Error('Database failed to open', { cause: level }), {
       code: 'LEVEL_DATABASE_NOT_OPEN',
     });
-    expect(diskErrorOf(outer, 'DIR')).toMatchObject({ code: 'full' });
+    expect(toDiskError(outer, 'DIR')).toMatchObject({ code: 'full' });
   });
 });
 

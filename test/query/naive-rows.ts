@@ -1,5 +1,5 @@
 /** Rows of spans as a plain count: nothing is in common with the code that makes them. */
-import type { RowLabels, SpanRow, SpanRows } from '../../src/store/blocks/span-rows.ts';
+import type { RollupLabels, Rollup, Rollups } from '../../src/store/blocks/rollups.ts';
 import { naiveAddress, naiveDuration, naiveService, type NaiveSpan, naiveVersion } from './naive-search.ts';
 
 /** 16 for each doubling: the length of the number in binary, and the four digits after its first one. */
@@ -12,9 +12,9 @@ function naiveBucket(durationNs: bigint): number {
 const naiveMinute = ({ startTimeUnixNano = '0' }: NaiveSpan): number =>
   Number(BigInt(startTimeUnixNano) / 60_000_000_000n);
 
-export function naiveRows(spans: readonly NaiveSpan[]): SpanRows {
-  const labels: RowLabels[] = [];
-  const rows: SpanRow[] = [];
+export function naiveRows(spans: readonly NaiveSpan[]): Rollups {
+  const labels: RollupLabels[] = [];
+  const rows: Rollup[] = [];
   for (const alike of Map.groupBy(spans, (span) => JSON.stringify(labelsOf(span))).values()) {
     const series = labels.push(labelsOf(alike[0] as NaiveSpan)) - 1;
     for (const [minute, inMinute] of Map.groupBy(alike, naiveMinute)) {
@@ -33,7 +33,7 @@ export function naiveRows(spans: readonly NaiveSpan[]): SpanRows {
   return { labels, rows };
 }
 
-const labelsOf = (span: NaiveSpan): RowLabels => ({
+const labelsOf = (span: NaiveSpan): RollupLabels => ({
   service: naiveService(span),
   operation: span.name ?? '',
   isCut: false,

@@ -8,7 +8,7 @@ import { emptyLog, type Entry } from '../../src/raft/types.ts';
 import { createReadView, type ReadView, type RollupWindow } from '../../src/query/read-view.ts';
 import { BlockBuilder } from '../../src/store/blocks/block-builder.ts';
 import { BlockReader } from '../../src/store/blocks/block-reader.ts';
-import { Summariser } from '../../src/store/blocks/summariser.ts';
+import { Summarizer } from '../../src/store/blocks/summariser.ts';
 import { WindowSummary } from '../../src/store/index/window-summary.ts';
 import { entryAfter } from '../store/support.ts';
 import { OtlpWorkload } from '../support/otlp-workload.ts';
@@ -90,7 +90,7 @@ function windowOf(entries: readonly Entry[], spans: readonly NaiveSpan[]): Rollu
   const [first, last] = [entries[0], entries.at(-1)];
   if (first === undefined || last === undefined) throw new Error('a window has entries');
   const summary = new WindowSummary();
-  const summariser = new Summariser();
+  const summariser = new Summarizer();
   for (const { index, payload, timeMs } of entries)
     summary.add(index, new BlockReader(payload, realCodec).summary(summariser, timeMs));
   return {

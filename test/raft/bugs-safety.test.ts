@@ -215,16 +215,16 @@ describe('elections and persistence', () => {
   test('bug e15, rule A2: a shortened log keeps its promise: no campaign, no vote for less, until it is whole again', () => {
     const promise = logOfTerms([1, 1, 1]).at(-1);
     const replica = replicaWith(diskOf({ terms: [1], ...(promise && { promise }) }));
-    expect(replica.raft.lostPromise).toMatchObject({ index: 3, term: 1 });
+    expect(replica.raft.lostTail).toMatchObject({ index: 3, term: 1 });
     replica.campaign();
     expect(replica.raft.role).toBe('follower');
     replica.step(vote({ from: '2', term: 2, last: [2, 1] }));
     replica.step(vote({ from: '3', term: 2, last: [3, 1] }));
     expect(sentOf(replica, 'vote-reply').map((reply) => reply.granted)).toEqual([false, true]);
     replica.step(append({ from: '3', term: 2, after: [1, 1], entries: logOfTerms([1, 1, 1]).slice(1) }));
-    expect(replica.raft.lostPromise).not.toBeNull();
+    expect(replica.raft.lostTail).not.toBeNull();
     persist(replica);
-    expect(replica.raft.lostPromise).toBeNull();
+    expect(replica.raft.lostTail).toBeNull();
   });
 
   test('bug e16: an append is acknowledged when its entries are durable, as far as they are', () => {

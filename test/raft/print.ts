@@ -71,7 +71,7 @@ export function summary(replica: Replica): Map<string, string> {
   fields.set('commit', `${raft.commit}`);
   if (raft.configuration.index > 0) fields.set('members', membersText(raft.configuration.configuration));
   if (raft.transferTarget !== null) fields.set('transfer', raft.transferTarget);
-  if (raft.lostPromise !== null) fields.set('recovering', position(raft.lostPromise));
+  if (raft.lostTail !== null) fields.set('recovering', position(raft.lostTail));
   return fields;
 }
 

@@ -177,7 +177,7 @@ export class Promises implements Watcher {
       role: raft.role,
       term: raft.term,
       commit: raft.commit,
-      recovering: raft.lostPromise !== null,
+      recovering: raft.lostTail !== null,
       transferTarget: raft.transferTarget,
       last: raft.last.index,
     };

@@ -1,7 +1,7 @@
 /** What a replica's hard state says while a base is on its way to a slow disk (rules A1, G4). */
 import { expect, test } from 'vitest';
 import { silentLogger } from '../../src/common/logger.ts';
-import type { KeyValue } from '../../src/platform/key-value.ts';
+import type { KeyValueStore } from '../../src/platform/key-value.ts';
 import { votersOnly } from '../../src/raft/configuration.ts';
 import type { Message } from '../../src/raft/message.ts';
 import {
@@ -15,12 +15,12 @@ import {
   type EntryKind,
   type LogPosition,
 } from '../../src/raft/types.ts';
-import { FactsOfLog } from '../../src/store/log/log-facts.ts';
+import { LogMetadataTracker } from '../../src/store/log/log-facts.ts';
 import { LogReader } from '../../src/store/log/log-reader.ts';
 import { Replica } from '../../src/replication/replica/replica.ts';
 import { BlockLog } from '../../src/store/log/block-log.ts';
 import { encodeConfiguration } from '../../src/store/log/configuration-record.ts';
-import { payloadHashOf, positionOf, sealEntry } from '../../src/store/log/entry.ts';
+import { hashPayload, getPosition, sealEntry } from '../../src/store/log/entry.ts';
 import { HardStateFile, hardStateSlots } from '../../src/store/log/hard-state.ts';
 import { encodeTrim } from '../../src/store/log/trim-record.ts';
 import { logFollower } from '../support/log-follower.ts';
@@ -40,7 +40,7 @@ const entryAfter = (before: LogPosition, kind: EntryKind, payload: Uint8Array): 
     kind,
     timeMs: 1_000 + before.index,
     previousHash: before.hash,
-    payloadHash: payloadHashOf(payload),
+    payloadHash: hashPayload(payload),
     payload,
   });
 
@@ -63,7 +63,7 @@ class Follower {
 
   async #openLog(): Promise<BlockLog> {
     const keyValue = await this.machine.platform.disk.openKeyValue('log');
-    const gated: KeyValue = {
+    const gated: KeyValueStore = {
       get: (key) => keyValue.get(key),
       getMany: (keys) => keyValue.getMany(keys),
       batch: async (operations, options) => {
@@ -111,7 +111,7 @@ class Follower {
         terms: await log.termRuns(),
         entryTimeMs: () => 0,
         consumers: [{ ...logFollower(() => undefined), applied: log.base?.position.index ?? emptyLog.index }],
-        facts: new FactsOfLog(),
+        facts: new LogMetadataTracker(),
         ownEnd: () => null,
         membersChanged: () => undefined,
         leaderChanged: () => undefined,
@@ -147,17 +147,17 @@ test('a trim that is applied before its own disk has it takes no configuration o
   const follower = new Follower();
   await follower.start();
   const noop = entryAfter(emptyLog, 'noop', new Uint8Array(0));
-  const change = entryAfter(positionOf(noop), 'configuration', encodeConfiguration(withLearner, emptyLog.index));
+  const change = entryAfter(getPosition(noop), 'configuration', encodeConfiguration(withLearner, emptyLog.index));
   // The last entry for a long time: when its own hard state was written it was not known to be committed.
   await follower.hears(emptyLog, [noop, change], 0);
-  await follower.hears(positionOf(change), [], 2);
+  await follower.hears(getPosition(change), [], 2);
   expect(follower.hardState?.state).toMatchObject({ commit: 0, configuration: null });
-  const base = { position: positionOf(change), timeMs: 1_001, configuration: withLearner, formatLevel: 1 };
-  const trim = entryAfter(positionOf(change), 'trim', encodeTrim({ ...base, configurationIndex: change.index }));
+  const base = { position: getPosition(change), timeMs: 1_001, configuration: withLearner, formatLevel: 1 };
+  const trim = entryAfter(getPosition(change), 'trim', encodeTrim({ ...base, configurationIndex: change.index }));
   // The others commit the trim while it waits for this disk.
   const letOne = follower.hold();
-  await follower.hears(positionOf(change), [trim], 2);
-  await follower.hears(positionOf(trim), [], 3);
+  await follower.hears(getPosition(change), [trim], 2);
+  await follower.hears(getPosition(trim), [], 3);
   expect(follower.replica?.base.position.index).toBe(2);
   letOne();
   await follower.runFor(100);

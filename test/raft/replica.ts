@@ -318,7 +318,7 @@ export class Replica {
     this.#ballot = null;
     this.#ballotsDurable = this.#ballotsAsked;
     const tail = tailOf(entries);
-    const lost = this.raft.lostPromise;
+    const lost = this.raft.lostTail;
     // A promise is never overwritten with a shorter log (rule A2), yet a longer one is promised before it is acked.
     this.disk.promise = lost !== null && !RaftLog.upToDate(tail, lost) ? lost : tail;
     // Not the end of the disk: while a truncation is pending, the disk still holds what the leader has replaced.
@@ -368,7 +368,7 @@ export class Replica {
         formatLevel: formatLevelIn(entries, this.disk.formatLevel ?? formatRange.newest),
       },
       membersMax: 7,
-      lostPromise: kept ? null : promise,
+      lostTail: kept ? null : promise,
       nowMs: () => 0,
       lastEntryTimeMs: 0,
       seal,

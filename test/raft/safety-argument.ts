@@ -49,7 +49,7 @@ export class UpToDateIsComplete implements Property {
 
   check(replica: Replica): void {
     this.#committed.look(replica);
-    for (const one of this.#replicas) if (one.running && one.raft.lostPromise === null) this.#checkCandidate(one);
+    for (const one of this.#replicas) if (one.running && one.raft.lostTail === null) this.#checkCandidate(one);
   }
 
   #checkCandidate(candidate: Replica): void {

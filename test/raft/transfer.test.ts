@@ -190,7 +190,7 @@ describe('the target', () => {
 
   test('does nothing while it is recovering (rule A2)', () => {
     const replica = follower(2, diskOf({ terms: [1], promise: tailOf(logOfTerms([1, 1, 1])) }));
-    expect(replica.raft.lostPromise).not.toBeNull();
+    expect(replica.raft.lostTail).not.toBeNull();
     replica.step(timeoutNow({ from: '2', term: 1, last: 2 }));
     expect(replica.raft).toMatchObject({ role: 'follower', term: 1 });
   });

@@ -21,6 +21,6 @@ export interface Watcher {
 
 export class Violation extends Error {}
 
-export function demand(holds: boolean, sentence: () => string): void {
-  if (!holds) throw new Violation(sentence());
+export function demand(holds: boolean, message: () => string): void {
+  if (!holds) throw new Violation(message());
 }

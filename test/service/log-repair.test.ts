@@ -57,12 +57,12 @@ describe.each(damages)('an old entry %s', (_, logVerifyBytes, damage) => {
     victim.crash();
     damage(victim, old);
     await cluster.start(victim);
-    expect(victim.store?.cluster.replicaStatus?.lostPromise).toBeNull();
+    expect(victim.store?.cluster.replicaStatus?.lostTail).toBeNull();
     await cluster.caughtUp();
     expect(await cluster.textsOf(victim, 4)).toEqual(['span of 4']);
     expectRepaired(victim, followers[1], old);
     expect(victim.store?.cluster.logRepairs.repaired).toBe(1);
-    expect(victim.store?.cluster.replicaStatus?.lostPromise).toBeNull();
+    expect(victim.store?.cluster.replicaStatus?.lostTail).toBeNull();
   });
 
   test('on the one node that can lead: it does, and brings the others up once somebody has the entry', async () => {
@@ -153,7 +153,7 @@ describe('damage in many places', () => {
       code: 'unavailable',
       message: expect.stringContaining(`log entry ${old} is damaged on this node`),
     });
-    expect(victim.store?.cluster.replicaStatus).toMatchObject({ applied: old - 1, lostPromise: null });
+    expect(victim.store?.cluster.replicaStatus).toMatchObject({ applied: old - 1, lostTail: null });
     await cluster.write(leader, [13]);
     expect(await cluster.textsOf(leader, 13)).toEqual(['span of 13']);
     expect(cluster.nodes.map(({ failure }) => failure)).toEqual([null, null, null]);
@@ -214,7 +214,7 @@ describe('damage where a term begins, below the verified tail', () => {
     expect(victim.store?.cluster.status).toMatchObject({ ready: false, replica: null });
     await cluster.caughtUp();
     for (const index of [1, 2]) expectRepaired(victim, whole, index);
-    expect(victim.store?.cluster.replicaStatus).toMatchObject({ lostPromise: null, applied: old + 8 });
+    expect(victim.store?.cluster.replicaStatus).toMatchObject({ lostTail: null, applied: old + 8 });
     leader.crash();
     await cluster.until(() => cluster.leader !== null);
     await cluster.write(victim, [13]);
@@ -281,13 +281,13 @@ describe('damage in the verified tail', () => {
     // The batch that held the newest entry is gone, and with it the promise: the hole is none, and the log ends below it.
     for (const index of [old, end]) victim.loseEntry(index);
     await cluster.start(victim);
-    expect(victim.store?.cluster.replicaStatus).toMatchObject({ last: old - 1, lostPromise: { index: end } });
+    expect(victim.store?.cluster.replicaStatus).toMatchObject({ last: old - 1, lostTail: { index: end } });
     await cluster.caughtUp();
     // What the others hold is applied before this disk has it.
-    await cluster.until(() => victim.store?.cluster.replicaStatus?.lostPromise === null);
+    await cluster.until(() => victim.store?.cluster.replicaStatus?.lostTail === null);
     expect(victim.entryOnDisk(old)).toBe(whole.entryOnDisk(old));
     expect(victim.store?.cluster.logRepairs).toEqual({ damaged: 0, repaired: 0 });
-    expect(victim.store?.cluster.replicaStatus?.lostPromise).toBeNull();
+    expect(victim.store?.cluster.replicaStatus?.lostTail).toBeNull();
   });
 
   test('where the index was flushed: it is not made again for that', async () => {

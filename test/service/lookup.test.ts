@@ -13,7 +13,7 @@ import { asIndex, emptyLog, type Entry, type LogIndex } from '../../src/raft/typ
 import { BlockBuilder } from '../../src/store/blocks/block-builder.ts';
 import { encodeBaseRecord } from '../../src/store/log/base-record.ts';
 import { NotInLogError, type Pin } from '../../src/store/log/block-log.ts';
-import { DamagedEntryError, DamagedError } from '../../src/store/damaged.ts';
+import { CorruptEntryError, CorruptionError } from '../../src/store/damaged.ts';
 import { baseKey, entryKey } from '../../src/store/log/log-keys.ts';
 import type { Semaphore } from '../../src/platform/semaphore.ts';
 import {
@@ -107,7 +107,7 @@ function storeOf({ blocks, budget, executor = openRealExecutor(), large, damaged
         if (!beginning.reads(index)) throw new NotInLogError(`entry ${index} is not in the log`);
         const entry = entries.get(index);
         if (entry === undefined || damaged?.has(index) === true)
-          throw new DamagedError(`entry ${index}`, 'it is missing');
+          throw new CorruptionError(`entry ${index}`, 'it is missing');
         return entry;
       },
     },
@@ -289,7 +289,7 @@ describe('a log whose beginning has expired', () => {
   test('is let go by a lookup that fails, also before it has read anything', async () => {
     const beginning = new Beginning();
     const { options } = storeOf({ blocks, budget, damaged: new Set([20]), beginning });
-    await expect(pageOf(options)).rejects.toBeInstanceOf(DamagedError);
+    await expect(pageOf(options)).rejects.toBeInstanceOf(CorruptionError);
     const lookup = async (): Promise<never> => Promise.reject(new Error('no index'));
     await expect(pageOf({ ...options, index: { lookup } })).rejects.toThrow('no index');
     expect(beginning.held).toEqual([]);
@@ -313,7 +313,7 @@ describe('a log whose beginning has expired', () => {
     return { options: { ...options, log: { ...log, read } }, beginning };
   }
   const missing = (index: LogIndex): Error => new NotInLogError(`entry ${index} is not in the log`);
-  const damaged = (index: LogIndex): Error => new DamagedEntryError(index, 'it is missing');
+  const damaged = (index: LogIndex): Error => new CorruptEntryError(index, 'it is missing');
 
   test.each([
     ['not in the log', missing],
@@ -385,7 +385,7 @@ test('a block that cannot be read fails the page it is on, and no other', async 
     damaged: new Set([40]),
   });
   expect(textsIn(await pageOf(options))).toEqual(['1', '2']);
-  await expect(pageOf(options, 20)).rejects.toBeInstanceOf(DamagedError);
+  await expect(pageOf(options, 20)).rejects.toBeInstanceOf(CorruptionError);
 });
 
 test('a hot trace is opened a frame at a time and merged in short steps', async () => {
@@ -435,7 +435,7 @@ describe('large lookups', () => {
   test('one that does not get its turn is unavailable at its deadline; one that fails lets others in', async () => {
     const gate = large(1);
     const { options } = storeOf({ blocks: manySpans, budget, large: gate, damaged: new Set([30]) });
-    await expect(pageOf(options)).rejects.toBeInstanceOf(DamagedError);
+    await expect(pageOf(options)).rejects.toBeInstanceOf(CorruptionError);
     const { options: whole } = storeOf({ blocks: manySpans, budget, large: gate });
     const held = await pageOf(whole);
     const request = { traceId: wanted, after: null, visibility: Visibility.all, untilMs: realClock.monotonicMs() + 50 };

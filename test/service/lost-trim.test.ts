@@ -3,7 +3,7 @@ import { expect, test } from 'vitest';
 import { votersOnly } from '../../src/raft/configuration.ts';
 import { asIndex, emptyLog, type Entry } from '../../src/raft/types.ts';
 import { BlockLog } from '../../src/store/log/block-log.ts';
-import { positionOf } from '../../src/store/log/entry.ts';
+import { getPosition } from '../../src/store/log/entry.ts';
 import { baseKey, entryKey } from '../../src/store/log/log-keys.ts';
 import { keyOf } from '../sim/platform/ordered-bytes.ts';
 import { Machine } from '../store/machine.ts';
@@ -39,9 +39,9 @@ test.each([
   for (let index = 1; index <= 10; index += 1) {
     const last = entries.at(-1);
     const fields = { kind: index === 2 ? 'trim' : 'block', payload: new Uint8Array(100) } as const;
-    entries.push(entryAfter(last === undefined ? emptyLog : positionOf(last), fields));
+    entries.push(entryAfter(last === undefined ? emptyLog : getPosition(last), fields));
   }
-  const promise = { tail: positionOf(entries.at(-1) as Entry), commit: asIndex(9) };
+  const promise = { tail: getPosition(entries.at(-1) as Entry), commit: asIndex(9) };
   const trims = await machine.tell(async () => {
     const keyValue = await machine.platform.disk.openKeyValue('log');
     const log = await BlockLog.open({ keyValue });

@@ -1,7 +1,7 @@
 /** Which windows an answer reads: those whose spans start in its time, and nothing twice in mode ap. */
 import { describe, expect, test } from 'vitest';
-import type { NodeParts } from '../../src/replication/log-group.ts';
-import { ShownLog } from '../../src/replication/shown-log.ts';
+import type { NodeContext } from '../../src/replication/log-group.ts';
+import { FilteredLog } from '../../src/replication/shown-log.ts';
 import { asIndex, type LogIndex } from '../../src/raft/types.ts';
 import type { FreshNode } from '../../src/service/consistency.ts';
 import { bytesField, fixed64Field, messageField } from '../support/protobuf-writer.ts';
@@ -52,10 +52,10 @@ async function counted({ common, own }: Logs, wanted: TimeRangeNs): Promise<Coun
           },
         };
   const { platform } = machine;
-  const shown = new ShownLog({ platform, entries: log, erased: () => null });
-  const parts = { log, shown, platform, limits } as unknown as NodeParts;
+  const shown = new FilteredLog({ platform, entries: log, erased: () => null });
+  const parts = { log, shown, platform, limits } as unknown as NodeContext;
   const clean = { known: async () => [] };
-  const group = { index: indexer, ownWrites: { shelf }, unclean: clean, uncleanOwn: clean };
+  const group = { index: indexer, localWrites: { shelf }, unclean: clean, uncleanOwn: clean };
   const fresh = { group, consistency: 'stale', applied: indexer.applied, untilMs: Infinity } as unknown as FreshNode;
   const node = { parts } as RaftNode;
   const views = new ReadViews(node, new ReadResources(node, () => 0), Visibility.all);

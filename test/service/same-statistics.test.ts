@@ -4,7 +4,7 @@ import { asNodeId } from '../../src/raft/types.ts';
 import { byOperation, byService } from '../../src/query/aggregate/call-rates.ts';
 import { minuteMs } from '../../src/common/units.ts';
 import { stepsBetween } from '../../src/query/scan/time-steps.ts';
-import type { RowLabels, SpanRow } from '../../src/store/blocks/span-rows.ts';
+import type { RollupLabels, Rollup } from '../../src/store/blocks/rollups.ts';
 import { epochMs } from '../sim/platform/clock.ts';
 import { randomExport } from '../store/blocks/random-spans.ts';
 import { scannedRows } from '../store/blocks/scanned-rows.ts';
@@ -43,13 +43,13 @@ class Stage {
 
   /** Every row that a node counts; null while it says that some spans are not counted yet. */
   async counted({ opened }: ClusterNode): Promise<Counted | null> {
-    const [labels, rows]: [(RowLabels | null)[], SpanRow[]] = [[], []];
-    const take = (one: RowLabels | null, { minute, longestUs, buckets, counts }: SpanRow): boolean =>
+    const [labels, rows]: [(RollupLabels | null)[], Rollup[]] = [[], []];
+    const take = (one: RollupLabels | null, { minute, longestUs, buckets, counts }: Rollup): boolean =>
       rows.push({ minute, longestUs, buckets, counts, series: labels.push(one) - 1 }) > 0;
     const aggregator = {
       spans: 0,
       addRollup: take,
-      addUnlabeled: (row: SpanRow) => take(null, row),
+      addUnlabeled: (row: Rollup) => take(null, row),
       result: () => null,
     };
     const { summarisedFrom } = await this.cluster.scheduler.complete(

@@ -69,7 +69,7 @@ export class ClusterNode {
       random.fork(`${this.id}.${this.boots}`),
     );
     this.#platform = platform;
-    const note = (level: string) => (_: object, sentence: string) => this.log.push(`${level}: ${sentence}`);
+    const note = (level: string) => (_: object, message: string) => this.log.push(`${level}: ${message}`);
     this.store = await TraceStore.open({
       platform,
       transport: new WatchedTransport(connect(this, platform), platform.process, {
@@ -205,8 +205,8 @@ export class StoreCluster {
 
   /** Runs until `reached`; an error when that takes longer than any of these stories should. */
   async until(reached: () => boolean): Promise<void> {
-    const untilMs = this.scheduler.nowMs + 10_000;
-    await this.scheduler.run({ untilMs, atRest: reached });
+    const deadlineMs = this.scheduler.nowMs + 10_000;
+    await this.scheduler.run({ untilMs: deadlineMs, atRest: reached });
     if (!reached()) throw new Error(`within 10 s it did not come true: ${reached.toString()}`);
   }
 

@@ -37,7 +37,7 @@ describe('start', () => {
     await node.disk({ ...freshState, term: asTerm(2), promised, commit: asIndex(3) }, { voters, entries: three() });
     const store = await node.open(['n1', 'n2', 'n3']);
     await node.runFor(1_000);
-    expect(store.cluster.replicaStatus).toMatchObject({ lostPromise: promised, last: 3, commit: 0, applied: 0 });
+    expect(store.cluster.replicaStatus).toMatchObject({ lostTail: promised, last: 3, commit: 0, applied: 0 });
     expect(node.committed).toEqual([]);
   });
 
@@ -49,7 +49,7 @@ describe('start', () => {
     await node.disk({ ...freshState, term: asTerm(1), promised, commit: asIndex(2) }, { voters, entries });
     const store = await node.open(['n1', 'n2', 'n3']);
     await node.runFor(100);
-    expect(store.cluster.replicaStatus).toMatchObject({ lostPromise: null, commit: 2, applied: 2 });
+    expect(store.cluster.replicaStatus).toMatchObject({ lostTail: null, commit: 2, applied: 2 });
   });
 
   test('each consumer of the log gets the entries that it has not taken in yet', async () => {
@@ -219,9 +219,9 @@ test('a node that must stop while it founds a cluster is never ready after that'
     const store = await node.open(['n1']);
     await node.machine.events(events);
     founded = store.cluster.replicaStatus !== null;
-    const sentence = 'the cluster was recovered without n1';
-    node.transport.handlers?.onRefused(asNodeId('n1'), { code: 'recovered-without-you', sentence });
-    expect(node.failure?.message).toContain(sentence);
+    const message = 'the cluster was recovered without n1';
+    node.transport.handlers?.onRefused(asNodeId('n1'), { code: 'recovered-without-you', sentence: message });
+    expect(node.failure?.message).toContain(message);
     await node.runFor(2_000);
     expect(store.ready).toBe(false);
     await node.machine.wait(store.close());

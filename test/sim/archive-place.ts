@@ -8,7 +8,7 @@ import { nameOfClean, nameOfFile, nameOfHeld, traceInName } from '../../src/arch
 import { removeRanges, sweep } from '../../src/archive/sweep.ts';
 import type { Entry, LogIndex } from '../../src/raft/types.ts';
 import { BlockReader } from '../../src/store/blocks/block-reader.ts';
-import { traceSetOf } from '../../src/store/erased-traces.ts';
+import { toTraceSet } from '../../src/store/erased-traces.ts';
 import { withoutTraces } from '../../src/store/blocks/without-traces.ts';
 import { type ArchivedFile, type ArchiveRecord, decodeArchive, type Hold } from '../../src/store/log/archive-record.ts';
 import { holdsOf } from '../../src/store/log/hold-list.ts';
@@ -139,7 +139,7 @@ export class ArchivePlace {
         clean: async (task) => {
           const held = traceInName(task.file.name);
           // A copy of a held trace has nothing else.
-          if (held !== null) return traceSetOf(task.traceIds).has(Buffer.from(held, 'hex')) ? [] : [task.file];
+          if (held !== null) return toTraceSet(task.traceIds).has(Buffer.from(held, 'hex')) ? [] : [task.file];
           const stored = this.#files.get(task.file.name);
           if (stored === undefined) throw new Error(`${task.file.name} is missing`);
           if (!isCalm() && scheduler.nowMs < (this.#busyUntilMs.get(task.file.name) ?? 0))
@@ -300,7 +300,7 @@ interface Written {
 
 /** null: the file has none of these traces. */
 function cleaned({ file, traceIds, cleanTo }: CleanTask, stored: StoredFile): readonly Written[] | null {
-  const deleted = traceSetOf(traceIds);
+  const deleted = toTraceSet(traceIds);
   const payloads = stored.payloads.map((payload) => withoutTraces(payload, deleted, simCodec));
   if (payloads.every((payload, at) => payload === stored.payloads[at])) return null;
   if (payloads.every((payload) => new BlockReader(payload, simCodec).slices().next().done)) return [];

@@ -5,12 +5,12 @@
 import {
   configurationAfter,
   type ConfigurationChange,
-  halvesOf,
+  getVoterSets,
   isJoint,
   leaveJoint,
   promoted,
 } from '../../src/raft/configuration.ts';
-import { type Configuration, type ConfigurationAt, type Entry, type NodeId, nodeIdOf } from '../../src/raft/types.ts';
+import { type Configuration, type ConfigurationAt, type Entry, type NodeId, toNodeId } from '../../src/raft/types.ts';
 import { limits } from '../../src/common/limits.ts';
 import { decodeConfiguration } from '../../src/store/log/configuration-record.ts';
 import type { EntryOnDisk } from './disk-view.ts';
@@ -63,7 +63,7 @@ export class Configurations {
     for (const { replica, replaces } of before.learners) {
       if (!configuration.voters.includes(replica)) continue;
       this.sawPromotion = true;
-      if (replaces !== null && nodeIdOf(replaces) === nodeIdOf(replica)) this.sawReplacement = true;
+      if (replaces !== null && toNodeId(replaces) === toNodeId(replica)) this.sawReplacement = true;
     }
   }
 
@@ -120,7 +120,7 @@ export class Configurations {
     // A change asked for, its promotion, and the same once more: as far as anything gets while it is looked at.
     for (let depth = 0; depth < 2; depth += 1) {
       const reached = configurations.flatMap(consequencesOf);
-      halves.push(...reached.flatMap(halvesOf).map((half) => half.map(nodeIdOf)));
+      halves.push(...reached.flatMap(getVoterSets).map((half) => half.map(toNodeId)));
       configurations = reached.flatMap((configuration) =>
         isJoint(configuration) ? [] : asked.flatMap((change) => changed(configuration, change(configuration))),
       );

@@ -2,7 +2,7 @@
  * Clients of a simulated cluster that delete traces, send them again, and look for them (invariant Y1). The traces are their own, so what others
  * see only grows.
  */
-import { errorOf, QuorateError } from '../../src/common/errors.ts';
+import { toError, QuorateError } from '../../src/common/errors.ts';
 import type { LogIndex } from '../../src/raft/types.ts';
 import { smallExport } from '../support/otlp-workload.ts';
 import { SeededRandom } from '../support/seeded-random.ts';
@@ -104,7 +104,7 @@ export class DeletionClients {
     if (target === undefined) return;
     for (const trace of this.#named(traceIds))
       this.#write('a queue', target, trace).catch((error: unknown) =>
-        broken(`L6: a client was answered with ${errorOf(error).stack}`),
+        broken(`L6: a client was answered with ${toError(error).stack}`),
       );
   }
 

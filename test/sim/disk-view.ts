@@ -1,13 +1,13 @@
 /** What would be left on one simulated disk if its machine lost power now: read from the platter, not from the code under test. */
-import { ownStores } from '../../src/replication/ap/own-log.ts';
+import { localStores } from '../../src/replication/ap/own-log.ts';
 import { formatLevelOfRows, levelOfEntry } from '../../src/raft/format-level.ts';
 import { asIndex, type Configuration, type Entry, type EntryKind, type LogIndex } from '../../src/raft/types.ts';
 import { BlockReader } from '../../src/store/blocks/block-reader.ts';
 import { type BaseRecord, decodeBaseRecord } from '../../src/store/log/base-record.ts';
-import { decodeEntry, payloadHashOf } from '../../src/store/log/entry.ts';
+import { decodeEntry, hashPayload } from '../../src/store/log/entry.ts';
 import { decodeConfiguration } from '../../src/store/log/configuration-record.ts';
 import { type HardState, hardStateSlots, readHardState } from '../../src/store/log/hard-state.ts';
-import { baseKey, entriesEnd, entryKey, indexOfKey } from '../../src/store/log/log-keys.ts';
+import { baseKey, entriesEnd, entryKey, parseEntryKey } from '../../src/store/log/log-keys.ts';
 import { simCodec } from './platform/codec.ts';
 import type { SimDiskState } from './platform/disk-state.ts';
 import type { Batch, KeyValueState } from './platform/key-value-state.ts';
@@ -141,7 +141,7 @@ export class DiskView {
 
   /** Whether a synced record of the own log holds these bytes (rule H1). */
   ownLogHolds(bytes: Buffer): boolean {
-    const own = this.#disk.keyValues.get(ownStores.log);
+    const own = this.#disk.keyValues.get(localStores.log);
     if (own === undefined) return false;
     const pending = new Set(
       own.history.filter(({ durable }) => !durable).flatMap(({ writes }) => writes.map(({ key }) => key)),
@@ -219,7 +219,7 @@ function baseIn(record: Uint8Array | undefined): BaseRecord | null {
 }
 
 function indexOf(key: ByteKey): LogIndex | null {
-  const index = indexOfKey(bytesOf(key));
+  const index = parseEntryKey(bytesOf(key));
   return index === null ? null : asIndex(index);
 }
 
@@ -233,7 +233,7 @@ function decoded(index: LogIndex, record: Uint8Array): EntryOnDisk | null {
   try {
     const { hash, previousHash, term, kind, payload, rewritten } = decodeEntry(record, index);
     const isRewritten = rewritten !== undefined;
-    if (isRewritten && payloadHashOf(payload) !== rewritten.payloadHash) return null;
+    if (isRewritten && hashPayload(payload) !== rewritten.payloadHash) return null;
     const logged = kind === 'configuration' ? decodeConfiguration(payload) : null;
     const { configuration = null, previous: previousConfiguration = null } = logged ?? {};
     const [level, bytes] = [levelOf({ kind, payload }), record.length];

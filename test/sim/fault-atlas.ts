@@ -3,7 +3,7 @@
  * every violation is a bug and none is bad luck. Disks that lost something, and replaced ones, together stay a minority.
  */
 import type { ConfigurationChange } from '../../src/raft/configuration.ts';
-import { asIndex, type Configuration, type NodeId, nodeIdOf, replicaIdOf } from '../../src/raft/types.ts';
+import { asIndex, type Configuration, type NodeId, toNodeId, toReplicaId } from '../../src/raft/types.ts';
 import type { Configurations } from './configurations.ts';
 import type { SimNode } from './sim-node.ts';
 
@@ -65,7 +65,7 @@ export class FaultAtlas {
 
   /** May `node` lose its copy of a committed entry from long ago? Two others must have theirs. */
   mayLoseEntry(node: SimNode, index: number): boolean {
-    const voters = new Set<string>(this.#configurations.newest?.voters.map(nodeIdOf));
+    const voters = new Set<string>(this.#configurations.newest?.voters.map(toNodeId));
     const others = this.#nodes.filter(
       ({ id, view }) =>
         id !== node.id &&
@@ -90,7 +90,7 @@ export class FaultAtlas {
   }
 
   #votesAgain({ id, view }: SimNode): boolean {
-    const replica = replicaIdOf(id, view.hardState()?.incarnation ?? '');
+    const replica = toReplicaId(id, view.hardState()?.incarnation ?? '');
     return this.#configurations.newest?.voters.includes(replica) === true;
   }
 }

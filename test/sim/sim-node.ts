@@ -1,6 +1,6 @@
 /** One machine of a simulation: its disk and clock outlive its processes; each boot is a TraceStore of its own. */
 import type { ArchiveOptions } from '../../src/archive/archivist.ts';
-import { errorOf } from '../../src/common/errors.ts';
+import { toError } from '../../src/common/errors.ts';
 import { limits } from '../../src/common/limits.ts';
 import { silentLogger, type Logger } from '../../src/common/logger.ts';
 import { type FormatRange, formatRange } from '../../src/raft/format-level.ts';
@@ -205,7 +205,7 @@ export class SimNode {
     try {
       await boot.store.close();
     } catch (error) {
-      if (boot.process.alive) this.#options.watch.failed(this, errorOf(error));
+      if (boot.process.alive) this.#options.watch.failed(this, toError(error));
     }
     if (this.#boot === boot) this.crash('process');
   }

@@ -5,8 +5,8 @@
  */
 import { limits } from '../../src/common/limits.ts';
 import type { Logger } from '../../src/common/logger.ts';
-import { asIndex, asNodeId, type Mode, modes, type NodeId, nodeIdOf, replicaIdOf } from '../../src/raft/types.ts';
-import { indexOfKey } from '../../src/store/log/log-keys.ts';
+import { asIndex, asNodeId, type Mode, modes, type NodeId, toNodeId, toReplicaId } from '../../src/raft/types.ts';
+import { parseEntryKey } from '../../src/store/log/log-keys.ts';
 import type { PeerMessage } from '../../src/replication/transport/transport.ts';
 import { checkHistory, HistoryRecorder } from '../support/history.ts';
 import { Configurations } from './configurations.ts';
@@ -296,7 +296,7 @@ class Simulation {
         const isHurt = [damaged, damagedOutside, lost].some((hurt) => hurt.has(node.id));
         return isHurt || state === null
           ? null
-          : { replica: replicaIdOf(node.id, state.incarnation), commit: state.commit };
+          : { replica: toReplicaId(node.id, state.incarnation), commit: state.commit };
       },
     });
   }
@@ -319,7 +319,7 @@ class Simulation {
   get #voters(): readonly SimNode[] {
     const { newest } = this.#configurations;
     if (newest === null) return this.#nodes.filter((node) => this.#atlas.counts(node));
-    return this.#nodes.filter(({ id }) => newest.voters.some((voter) => nodeIdOf(voter) === id));
+    return this.#nodes.filter(({ id }) => newest.voters.some((voter) => toNodeId(voter) === id));
   }
 
   /** Who is, or becomes by itself, a voter. */
@@ -327,7 +327,7 @@ class Simulation {
     const { newest } = this.#configurations;
     const learners = new Set(newest?.learners.map(({ replica }) => replica));
     const isLearner = ({ id, view }: SimNode): boolean =>
-      learners.has(replicaIdOf(id, view.hardState()?.incarnation ?? ''));
+      learners.has(toReplicaId(id, view.hardState()?.incarnation ?? ''));
     return this.#nodes.filter((node) => this.#voters.includes(node) || isLearner(node));
   }
 
@@ -553,7 +553,7 @@ class Simulation {
       if ([damaged, damagedOutside, lost].some((hurt) => hurt.has(id))) continue;
       for (const [name, { contents }] of disk.keyValues)
         for (const key of contents.all()) {
-          if (name === 'log' && this.#cleanWitness.hasCleaned(id, indexOfKey(bytesOf(key)))) continue;
+          if (name === 'log' && this.#cleanWitness.hasCleaned(id, parseEntryKey(bytesOf(key)))) continue;
           const value = Buffer.from(contents.get(key) ?? []);
           // A span begins with the tag and the length of its trace id. The list of deleted traces has the ids alone.
           const found = ids.find((traceId) => value.includes(Buffer.concat([Buffer.of(0x0a, 16), traceId])));
@@ -624,11 +624,11 @@ class Simulation {
     this.#checkGuards();
   }
 
-  async #until(patienceMs: number, what: string, reached: () => boolean, broken: InvariantName = 'L1'): Promise<void> {
+  async #until(timeoutMs: number, what: string, reached: () => boolean, broken: InvariantName = 'L1'): Promise<void> {
     let done = false;
-    const untilMs = this.#scheduler.nowMs + patienceMs;
+    const deadlineMs = this.#scheduler.nowMs + timeoutMs;
     await this.#scheduler.run({
-      untilMs,
+      untilMs: deadlineMs,
       atRest: () => {
         if (this.#atRest()) return true;
         return (done = reached());
@@ -636,7 +636,7 @@ class Simulation {
     });
     this.#checkGuards();
     if (!done)
-      throw violation(`${broken}: within ${patienceMs} ms it did not come true that ${what}${this.#describeNodes()}`);
+      throw violation(`${broken}: within ${timeoutMs} ms it did not come true that ${what}${this.#describeNodes()}`);
   }
 
   #describeNodes(): string {
@@ -679,7 +679,7 @@ class Simulation {
     // In AP a node needs no leader.
     const isReady = boot.store?.ready === true && mode?.mode === 'cp';
     this.#witness.ready(id, boot.name, status, isReady);
-    if (status.lostPromise !== null) this.#marks.add('recovering voter');
+    if (status.lostTail !== null) this.#marks.add('recovering voter');
     else if (status.applied >= this.#witness.highestCommitted)
       this.#atlas.caughtUp(node, this.#witness.highestCommitted);
     if (status.last < (this.#lastIndex.get(boot.name) ?? 0)) {
@@ -721,14 +721,14 @@ class Simulation {
   }
 
   #logger(id: NodeId): Logger {
-    const note = (level: string) => (fields: object, sentence: string) => {
-      if (sentence.startsWith('the index is rebuilt')) this.#marks.add('index rebuild');
-      if (sentence === 'this node handed over to a new leader') this.#handedOver(id, fields);
-      if (sentence === 'a damaged log entry was repaired') this.#marks.add('repaired entry');
-      if (sentence === 'traces are deleted') this.#archive.deletionBegun();
-      if (sentence.startsWith('the scrub found damage')) this.#marks.add('damage met by the scrub');
-      if (/founded the cluster|of the new cluster/.test(sentence)) this.#nemesis.founding(this.#node(id));
-      if (this.#options.trace !== undefined) this.#journal.say(`${id} ${level}: ${sentence} ${JSON.stringify(fields)}`);
+    const note = (level: string) => (fields: object, message: string) => {
+      if (message.startsWith('the index is rebuilt')) this.#marks.add('index rebuild');
+      if (message === 'this node handed over to a new leader') this.#handedOver(id, fields);
+      if (message === 'a damaged log entry was repaired') this.#marks.add('repaired entry');
+      if (message === 'traces are deleted') this.#archive.deletionBegun();
+      if (message.startsWith('the scrub found damage')) this.#marks.add('damage met by the scrub');
+      if (/founded the cluster|of the new cluster/.test(message)) this.#nemesis.founding(this.#node(id));
+      if (this.#options.trace !== undefined) this.#journal.say(`${id} ${level}: ${message} ${JSON.stringify(fields)}`);
     };
     return { debug: note('debug'), info: note('info'), warn: note('warn'), error: note('error') };
   }

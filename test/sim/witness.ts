@@ -3,7 +3,7 @@
  * leaves, every entry as it is applied and every node's status, and looks at the disks themselves: it believes nothing that
  * the code under test says about durability.
  */
-import { halvesOf } from '../../src/raft/configuration.ts';
+import { getVoterSets } from '../../src/raft/configuration.ts';
 import {
   asIndex,
   type Configuration,
@@ -11,7 +11,7 @@ import {
   type LogBase,
   type LogIndex,
   type NodeId,
-  nodeIdOf,
+  toNodeId,
   type ReplicaId,
 } from '../../src/raft/types.ts';
 import { limits } from '../../src/common/limits.ts';
@@ -147,7 +147,7 @@ export class Witness {
   #promotion({ index, previousConfiguration }: EntryOnDisk, { voters, outgoing }: Configuration): void {
     if (outgoing.length === 0 || previousConfiguration === null || previousConfiguration === 0) return;
     for (const voter of voters.filter((replica) => !outgoing.includes(replica))) {
-      const node = nodeIdOf(voter);
+      const node = toNodeId(voter);
       demand(
         this.#damaged.has(node) || this.#reaches(node, previousConfiguration),
         () => `M2: entry ${index} makes ${voter} a voter, which does not even hold entry ${previousConfiguration}`,
@@ -266,7 +266,7 @@ export class Witness {
   /** A leader tells a replica to campaign only when that has on disk all that the leader has in its log. */
   #handsOver(who: string, { to, term, lastIndex }: { to: ReplicaId; term: number; lastIndex: LogIndex }): void {
     this.#told.add(`${to} ${term} ${lastIndex}`);
-    const target = nodeIdOf(to);
+    const target = toNodeId(to);
     demand(
       this.#damaged.has(target) ||
         this.#disks.get(target)?.base === lastIndex ||
@@ -364,14 +364,14 @@ export class Witness {
     return this.#configurations
       .forEntry(index)
       .some((configuration) =>
-        halvesOf(configuration).every(
+        getVoterSets(configuration).every(
           (voters) => voters.filter((voter) => this.#holds(voter, index, hash)).length > voters.length / 2,
         ),
       );
   }
 
   #holds(voter: ReplicaId, index: LogIndex, hash: string): boolean {
-    const node = nodeIdOf(voter);
+    const node = toNodeId(voter);
     if (this.#damaged.has(node)) return true;
     const disk = this.#disks.get(node);
     if (disk === undefined || !voter.endsWith(`#${disk.hardState()?.incarnation}`)) return false;
@@ -389,7 +389,7 @@ export class Witness {
     demand(term >= (this.#terms.get(boot) ?? 0), () => `O1: the term of ${id} went back to ${term}`);
     this.#terms.set(boot, term);
     demand(
-      replica.lostPromise === null || role === 'follower',
+      replica.lostTail === null || role === 'follower',
       () => `P4: ${id} is a ${role} while it lacks what it promised`,
     );
     this.#configurationInForce(id, replica);
@@ -500,16 +500,16 @@ export class Witness {
   }
 
   /** A recovering replica keeps its promise until it holds that much again (rule A2). */
-  #promise(id: NodeId, { lostPromise }: ReplicaStatus): void {
-    if (lostPromise === null) return;
+  #promise(id: NodeId, { lostTail }: ReplicaStatus): void {
+    if (lostTail === null) return;
     const kept = this.#disks.get(id)?.hardState()?.promised;
     const still =
       kept !== undefined &&
-      (kept.term > lostPromise.term || (kept.term === lostPromise.term && kept.index >= lostPromise.index));
+      (kept.term > lostTail.term || (kept.term === lostTail.term && kept.index >= lostTail.index));
     demand(
       still,
       () =>
-        `P3: ${id} is recovering entry ${lostPromise.index} of term ${lostPromise.term}, but its hard state promises only ${kept?.index}`,
+        `P3: ${id} is recovering entry ${lostTail.index} of term ${lostTail.term}, but its hard state promises only ${kept?.index}`,
     );
   }
 

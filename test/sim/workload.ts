@@ -3,7 +3,7 @@
  * collide. They come in bursts, and always when something has just broken. What they see goes into one history. A client waits
  * no longer than its patience; what it did not hear is unknown.
  */
-import { errorOf, QuorateError } from '../../src/common/errors.ts';
+import { toError, QuorateError } from '../../src/common/errors.ts';
 import { mergeTrace } from '../../src/otlp/trace-merge.ts';
 import { walkExport } from '../../src/otlp/walk.ts';
 import { limits } from '../../src/common/limits.ts';
@@ -49,7 +49,7 @@ interface Answer {
 }
 
 /** The deadlines of a write and of a read, and a little: an answer that is not there by then will not come. */
-const patienceMs = Math.max(limits.writeDeadlineMs, limits.readDeadlineMs) + 2_000;
+const timeoutMs = Math.max(limits.writeDeadlineMs, limits.readDeadlineMs) + 2_000;
 
 /** Exports after which a trace gets no more, and another one begins. */
 const exportsPerTrace = 30;
@@ -143,7 +143,7 @@ export class SimWorkload {
     const clients = 2 + this.#options.random.below(4);
     for (let client = 1; client <= clients; client += 1) {
       this.#serve(`client ${client}`).catch((error: unknown) =>
-        this.#options.broken(`L6: a client was answered with ${errorOf(error).stack}`),
+        this.#options.broken(`L6: a client was answered with ${toError(error).stack}`),
       );
     }
   }
@@ -170,7 +170,7 @@ export class SimWorkload {
   #look(): void {
     this.notices
       .lookSome()
-      .catch((error: unknown) => this.#options.broken(`L6: a look failed with ${errorOf(error).stack}`));
+      .catch((error: unknown) => this.#options.broken(`L6: a look failed with ${toError(error).stack}`));
   }
 
   #rest(longestMs: number): Promise<void> {
@@ -352,9 +352,9 @@ export class SimWorkload {
     const { scheduler, broken } = this.#options;
     const startMs = scheduler.nowMs;
     return new Promise((resolve, reject) => {
-      const cancel = scheduler.after(patienceMs, () => {
+      const cancel = scheduler.after(timeoutMs, () => {
         if (target.process.ranSince(startMs))
-          broken(`L2: ${target.id} ran all the time and did not answer within ${patienceMs} ms`);
+          broken(`L2: ${target.id} ran all the time and did not answer within ${timeoutMs} ms`);
         resolve(gaveUp);
       });
       operation.then(
@@ -365,7 +365,7 @@ export class SimWorkload {
           resolve(result);
         },
         (error: unknown) => {
-          if (target.process.alive) reject(errorOf(error));
+          if (target.process.alive) reject(toError(error));
         },
       );
     });

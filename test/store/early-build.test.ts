@@ -5,14 +5,14 @@
 import { expect, test } from 'vitest';
 import { votersOnly } from '../../src/raft/configuration.ts';
 import { asHash, asIndex, asReplicaId, emptyLog } from '../../src/raft/types.ts';
-import { fingerprintOf } from '../../src/store/blocks/fingerprint.ts';
+import { computeFingerprint } from '../../src/store/blocks/fingerprint.ts';
 import { earlierTimesKey, sealRecord, timesKey, windowKey } from '../../src/store/index/index-records.ts';
-import { RowSums } from '../../src/store/index/row-sums.ts';
+import { RollupAccumulator } from '../../src/store/index/row-sums.ts';
 import { TraceIndex } from '../../src/store/index/trace-index.ts';
 import { WindowSummary } from '../../src/store/index/window-summary.ts';
 import { decodeBaseRecord } from '../../src/store/log/base-record.ts';
 import { HardStateFile, hardStateSlots } from '../../src/store/log/hard-state.ts';
-import { encodeJsonRecord, viewOf } from '../../src/store/record.ts';
+import { encodeJsonRecord, toDataView } from '../../src/store/record.ts';
 import { traceIdOf } from './exports.ts';
 import { Machine } from './machine.ts';
 
@@ -50,7 +50,7 @@ test('a hard state keeps all that was promised, and from then on 0.2.0-dev refus
     });
   }
   for (const slot of await machine.wait(slots.read())) {
-    const record = slot.subarray(8, 4 + viewOf(slot).getUint32(0));
+    const record = slot.subarray(8, 4 + toDataView(slot).getUint32(0));
     expect(JSON.parse(Buffer.from(record).toString())).toMatchObject({ format: 3, release: '0.3.0' });
   }
 });
@@ -78,7 +78,7 @@ test('the windows of an index are found, weighed and summarised, and opened agai
       }),
     );
   const written = await open();
-  const traces = Array.from({ length: 20 }, (_, at) => fingerprintOf(traceIdOf(at)));
+  const traces = Array.from({ length: 20 }, (_, at) => computeFingerprint(traceIdOf(at)));
   for (const [at, trace] of traces.entries()) {
     const index = asIndex(at + 1);
     const weight = { bytes: 1_000 + at, timeMs: 60_000 * at };
@@ -114,7 +114,8 @@ test('the windows of an index are found, weighed and summarised, and opened agai
     for (const [at, trace] of traces.entries()) expect(await machine.wait(index.lookup(trace))).toEqual([at + 1]);
     const next = index.updater.unsummarised;
     expect(next).toEqual(windows.at(-1 - summarised) ?? null);
-    if (next !== null) await machine.wait(index.updater.addSummary(next, new WindowSummary(), new RowSums().note()()));
+    if (next !== null)
+      await machine.wait(index.updater.addSummary(next, new WindowSummary(), new RollupAccumulator().note()()));
     await machine.wait(index.close());
   }
 });

@@ -1,15 +1,15 @@
 /** What a node knows as deleted. */
 import { expect, test } from 'vitest';
 import { asHash, asIndex, zeroHash } from '../../src/raft/types.ts';
-import { fingerprintOf } from '../../src/store/blocks/fingerprint.ts';
+import { computeFingerprint } from '../../src/store/blocks/fingerprint.ts';
 import { ErasedTraceTable } from '../../src/store/erased-traces.ts';
 import type { ErasePart } from '../../src/store/log/erase-record.ts';
-import { viewOf } from '../../src/store/record.ts';
+import { toDataView } from '../../src/store/record.ts';
 import { SimRandom } from '../sim/platform/random.ts';
 
 const idOf = (...words: readonly number[]): Uint8Array => {
   const id = new Uint8Array(16);
-  words.forEach((word, at) => viewOf(id).setInt32(4 * at, word));
+  words.forEach((word, at) => toDataView(id).setInt32(4 * at, word));
   return id;
 };
 const part = (index: number, deletion: number, isLast: boolean, ids: readonly Uint8Array[]): ErasePart => ({
@@ -22,7 +22,7 @@ const part = (index: number, deletion: number, isLast: boolean, ids: readonly Ui
 
 test('an empty table has no trace', () => {
   const table = new ErasedTraceTable();
-  expect([table.isEmpty, table.newest, table.has(idOf(1)), table.hasFingerprint(fingerprintOf(idOf(1)))]).toEqual([
+  expect([table.isEmpty, table.newest, table.has(idOf(1)), table.hasFingerprint(computeFingerprint(idOf(1)))]).toEqual([
     ...[true, 0, false, false],
   ]);
 });
@@ -54,14 +54,14 @@ test('thousands of traces of an open deletion are shown, also after it was given
   const hidden = (): number[] =>
     [earlier, open, later].flatMap((ids) => [
       ids.filter((id) => table.has(id)).length,
-      ids.filter((id) => table.hasFingerprint(fingerprintOf(id))).length,
+      ids.filter((id) => table.hasFingerprint(computeFingerprint(id))).length,
     ]);
   table.take(part(1, 1, true, earlier));
   table.take(part(2, 2, false, [...open, ...earlier]));
   expect([table.size, ...hidden()]).toEqual([3_000, 3_000, 3_000, 0, 0, 0, 0]);
   table.take(part(3, 3, true, later));
   expect([table.size, ...hidden()]).toEqual([6_000, 3_000, 3_000, 0, 0, 3_000, 3_000]);
-  expect([...table.fingerprintsAfter(asIndex(1))]).toEqual(later.map((id) => fingerprintOf(id)));
+  expect([...table.fingerprintsAfter(asIndex(1))]).toEqual(later.map((id) => computeFingerprint(id)));
 });
 
 test('an earlier entry is asked for as it was', () => {
@@ -70,7 +70,7 @@ test('an earlier entry is asked for as it was', () => {
   table.take(part(9, 2, true, [idOf(2), idOf(1)]));
   const before = table.asOf(asIndex(8));
   expect([before.newest, before.has(idOf(1)), before.has(idOf(2))]).toEqual([5, true, false]);
-  expect(before.hasFingerprint(fingerprintOf(idOf(2)))).toBe(false);
+  expect(before.hasFingerprint(computeFingerprint(idOf(2)))).toBe(false);
   expect(before.asOf(asIndex(9)).newest).toBe(5);
   expect([table.asOf(asIndex(4)).isEmpty, table.asOf(asIndex(9)).has(idOf(2))]).toEqual([true, true]);
 });
@@ -90,7 +90,7 @@ test('among 20,000 random ids, each is found at any place of a buffer, and no ot
 
 test('two traces with the same fingerprint are told apart', () => {
   const [one, other] = [idOf(1, 2, 3, 4), twinOf(1, 2, 3, 4)];
-  expect(fingerprintOf(other)).toBe(fingerprintOf(one));
+  expect(computeFingerprint(other)).toBe(computeFingerprint(one));
   const table = new ErasedTraceTable();
   table.take(part(1, 1, true, [one]));
   expect([table.has(one), table.has(other)]).toEqual([true, false]);
@@ -105,7 +105,7 @@ test('two traces with the same fingerprint are told apart', () => {
 /** Another id with the same fingerprint: the last word gives the low half its value, and the third is tried until the high half agrees. */
 function twinOf(...words: readonly [number, number, number, number]): Uint8Array {
   const [first, second, third, last] = words;
-  const wanted = fingerprintOf(idOf(...words));
+  const wanted = computeFingerprint(idOf(...words));
   const low = lowAfter([first, second, third, last]);
   for (let word = third + 1; ; word += 1) {
     const before = lowAfter([first, second, word]);
@@ -116,7 +116,7 @@ function twinOf(...words: readonly [number, number, number, number]): Uint8Array
       word,
       Math.imul(before ^ Math.imul(mixed, inverse(0x1b873593)), inverse(0xcc9e2d51)),
     );
-    if (fingerprintOf(id) === wanted) return id;
+    if (computeFingerprint(id) === wanted) return id;
   }
 }
 

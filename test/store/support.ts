@@ -2,7 +2,7 @@
 import fc from 'fast-check';
 import type { Entry, LogPosition } from '../../src/raft/types.ts';
 import { asIndex, asTerm, emptyLog } from '../../src/raft/types.ts';
-import { payloadHashOf, sealEntry } from '../../src/store/log/entry.ts';
+import { hashPayload, sealEntry } from '../../src/store/log/entry.ts';
 
 export const bytesOf = (text: string): Uint8Array => new Uint8Array(Buffer.from(text));
 
@@ -18,7 +18,7 @@ export function entryAfter(
     kind: draft.kind ?? (payload.length === 0 ? 'noop' : 'block'),
     timeMs: draft.timeMs ?? 1_000 + before.index,
     previousHash: before.hash,
-    payloadHash: payloadHashOf(payload),
+    payloadHash: hashPayload(payload),
     payload,
   });
 }

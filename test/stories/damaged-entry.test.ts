@@ -22,7 +22,7 @@ test('a damaged entry is repaired from another node', async () => {
   if (bitInLog === undefined) throw new Error('the corruption table has no such row');
   bitInLog.inflict(damaged.data, { itself: '', other: '' });
   await damaged.start({ ready: false });
-  for (const sentence of bitInLog.says) await damaged.waitForLine(sentence);
+  for (const message of bitInLog.says) await damaged.waitForLine(message);
   await damaged.waitUntilReady();
 
   for (const { traceId, spanIds } of written) expect(await cluster.client('n3').spanIds(traceId)).toEqual(spanIds);

@@ -104,10 +104,10 @@ describe('cluster/bootstrap', () => {
       'No Docker engine answers. Start Docker (`docker info` says what is wrong), or leave out --docker to run the nodes as processes.\n',
     ],
     [['--docker', '--nodes', '3'], '--docker takes no other options. Change the settings in cluster/compose.yaml.\n'],
-  ])('refuses %j', async (args, sentence) => {
+  ])('refuses %j', async (args, message) => {
     const running = start(args, { DOCKER_HOST: 'unix:///nowhere' });
     expect(await running.ended).toBe(1);
-    expect(running.text).toBe(sentence);
+    expect(running.text).toBe(message);
   });
 });
 

@@ -11,7 +11,7 @@ import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { LocalCluster } from '../../cluster/local-cluster.ts';
 import type { LocalNode } from '../../cluster/local-node.ts';
 import { limits } from '../../src/common/limits.ts';
-import { fingerprintOf } from '../../src/store/blocks/fingerprint.ts';
+import { computeFingerprint } from '../../src/store/blocks/fingerprint.ts';
 import { bucketCount, bucketOf } from '../../src/store/index/postings.ts';
 import { smallExport, type SmallExport } from '../support/otlp-workload.ts';
 import { eventually, QuorateClient } from '../support/quorate-client.ts';
@@ -97,7 +97,7 @@ function exportOfStored(random: SeededRandom): SmallExport {
 }
 
 function idOfNewBucket(random: SeededRandom): string {
-  const bucket = (id: string): number => bucketOf(fingerprintOf(Buffer.from(id, 'hex')));
+  const bucket = (id: string): number => bucketOf(computeFingerprint(Buffer.from(id, 'hex')));
   const taken = new Set([...stored.keys()].map(bucket));
   for (;;) {
     const { traceId } = smallExport(random, { spans: 1 });
@@ -231,7 +231,7 @@ async function damaged(row: CorruptionRow): Promise<void> {
   await traffic.finish(serving);
   expect(reader.faults).toEqual([]);
   expect(outcomesOf(stage, end), stage.lines.join('\n')).toEqual(row.outcomes);
-  for (const sentence of row.says) expect(stage.lines.join('\n')).toContain(sentence);
+  for (const message of row.says) expect(stage.lines.join('\n')).toContain(message);
 }
 
 test.each(corruptionRows)('$part: $damage: $outcomes', damaged);

@@ -47,11 +47,11 @@ beforeAll(async () => {
     const before = cluster.nodes.map(onDisk);
     const otlpBytes = (await send()).reduce((sum, bytes) => sum + bytes, 0);
     const after = cluster.nodes.map(onDisk);
-    const untilMs = Date.now();
+    const deadlineMs = Date.now();
     // The traces are whole only after the nodes have ended.
     return () =>
       cluster.nodes.map(({ id, data }, n) => {
-        const syncs = kernelSyncs(traceOf(id)).filter(({ endedMs }) => endedMs >= sinceMs && endedMs < untilMs);
+        const syncs = kernelSyncs(traceOf(id)).filter(({ endedMs }) => endedMs >= sinceMs && endedMs < deadlineMs);
         const of = (part: string): number => syncs.filter(({ path }) => path.startsWith(join(data, part))).length;
         const bytes = (kind: 'stored' | 'written'): number =>
           ((after[n]?.[kind] ?? 0) - (before[n]?.[kind] ?? 0)) / otlpBytes;

@@ -142,12 +142,12 @@ test('0.2.0-dev and this version do not form one cluster, and say so; nothing is
   };
   await send(n1);
 
-  const sentence =
+  const message =
     /runs Quorate 0\.2\.0-dev, which cannot be in one cluster with Quorate \S+: stop all nodes, then start/;
   await n3.stop();
   n3.program = thisVersion;
   await n3.start({ ready: false });
-  expect(await n3.waitForLine('0.2.0-dev')).toMatch(sentence);
+  expect(await n3.waitForLine('0.2.0-dev')).toMatch(message);
   await send(n1);
   await send(n2);
 
@@ -156,7 +156,7 @@ test('0.2.0-dev and this version do not form one cluster, and say so; nothing is
   await n2.start();
   await n3.waitUntilReady();
   expect(await n1.ended).toBe('exit code 1');
-  expect(n1.lastLines.at(-1)).toMatch(sentence);
+  expect(n1.lastLines.at(-1)).toMatch(message);
   await send(n3);
   n1.program = thisVersion;
   await n1.start();

@@ -27,10 +27,10 @@ async function startBoth(
 
 /** Kills one member or gateway after the other, and starts each again. A majority of both is always up. */
 async function killAtRandom(groups: readonly (readonly LocalProcess[])[], seconds: number): Promise<number> {
-  const untilMs = performance.now() + seconds * 1_000;
+  const deadlineMs = performance.now() + seconds * 1_000;
   const kills = groups.map(async (group) => {
     let count = 0;
-    while (performance.now() < untilMs) {
+    while (performance.now() < deadlineMs) {
       await delay(random.between(200, 3_000));
       const victim = random.pick(group);
       await victim.kill(random.between(0, 3) === 0 ? 'SIGTERM' : 'SIGKILL');

@@ -34,9 +34,9 @@ async function scene(more = '', login: { readonly user?: string; readonly pass?:
   const broker = await NatsServer.start(directory, more);
   const connection = await connect({ servers: broker.address, ...login });
   const warnings: string[] = [];
-  const warn = ({ why }: { readonly why?: string }, sentence: string): void => {
+  const warn = ({ why }: { readonly why?: string }, message: string): void => {
     // A cluster of one is warned of its disk.
-    if (!sentence.startsWith('A cluster of one')) warnings.push(why ?? sentence);
+    if (!message.startsWith('A cluster of one')) warnings.push(why ?? message);
   };
   const logger = { info: () => undefined, warn, error: warn } as unknown as Logger;
   const config = { servers: [broker.address], isTls: false, credentials: null, subject, ingest: null };

@@ -65,7 +65,7 @@ test('a rolling restart of all nodes, the leader among them: no write fails twic
   await clients.moreAcks(50);
   let handedOver = 0;
   // The leader first: whoever takes over is stopped as leader, too.
-  for (const id of await inTurn(cluster)) {
+  for (const id of await limiter(cluster)) {
     expect(await cluster.node(id).stop()).toBe('exit code 0');
     if (cluster.node(id).lastLines.some((line) => line.includes('handed over to a new leader'))) handedOver += 1;
     await clients.moreAcks(30);
@@ -83,7 +83,7 @@ test('a rolling restart of all nodes, the leader among them: no write fails twic
 });
 
 /** The leader, then the others. */
-async function inTurn(cluster: TestCluster): Promise<readonly string[]> {
+async function limiter(cluster: TestCluster): Promise<readonly string[]> {
   const leader = await cluster.leader();
   return [leader.id, ...cluster.others(leader.id).map(({ id }) => id)];
 }

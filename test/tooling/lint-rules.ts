@@ -4,7 +4,7 @@
  * - `import-direction` enforces the layering in layering.ts.
  * - `no-dynamic-cycle` complements `import/no-cycle`, which does not follow `import()`.
  * - `pure-core` keeps the Raft core synchronous, so that each test of it is a list of inputs.
- * - `no-raw-log` makes code that serves clients read the log through `ShownLog`, because the stored log still contains the spans of
+ * - `no-raw-log` makes code that serves clients read the log through `FilteredLog`, because the stored log still contains the spans of
  *   recently deleted traces.
  */
 import { existsSync, readFileSync } from 'node:fs';

@@ -27,7 +27,7 @@ const screens = [
 const spansOfLarge = 20_000;
 const tracesOfMany = 150;
 /** For what comes and moves after the text that says that the page is there. Some views ask for news without end. */
-const [patienceMs, settleMs] = [8_000, 500];
+const [timeoutMs, settleMs] = [8_000, 500];
 
 const { only } = parseArgs({ options: { only: { type: 'string', default: ',odd' } } }).values;
 const wanted = only.split(',');
@@ -45,7 +45,7 @@ async function take(name: string, address: string, text: RegExp, ...keys: readon
     // On a machine that is too busy, a picture shows what has come by then.
     await ready.waitFor().catch(() => console.log(`${name}: ${text} has not come at ${screen.width} px`));
     for (const key of keys) await page.keyboard.press(key);
-    await page.waitForLoadState('networkidle', { timeout: patienceMs }).catch(() => undefined);
+    await page.waitForLoadState('networkidle', { timeout: timeoutMs }).catch(() => undefined);
     await sleep(settleMs);
     for (const colorScheme of ['light', 'dark'] as const) {
       await page.emulateMedia({ colorScheme });

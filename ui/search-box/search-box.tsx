@@ -5,7 +5,7 @@
 import './search-box.css';
 import { signal } from '@preact/signals';
 import { useEffect, useLayoutEffect, useRef } from 'preact/hooks';
-import { traceIdIn } from '../../src/otlp/trace-id.ts';
+import { extractTraceId } from '../../src/otlp/trace-id.ts';
 import { navigate, formatUrl } from '../router.ts';
 import { recordTypedQuery } from './saved-searches.ts';
 import { SuggestionList, useSuggestions } from './suggestions.tsx';
@@ -55,7 +55,7 @@ export function focusSearchBox(): void {
 
 /** Returns null unless `text` contains a trace ID. Short numbers and words are treated as search terms. */
 function parsePastedTraceId(text: string): string | null {
-  return /^[^\s:=]{16,}$/.test(text.trim()) ? traceIdIn(text) : null;
+  return /^[^\s:=]{16,}$/.test(text.trim()) ? extractTraceId(text) : null;
 }
 
 export function SearchBox() {

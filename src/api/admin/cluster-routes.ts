@@ -5,8 +5,8 @@
 import type { FastifyInstance } from 'fastify';
 import { QuorateError } from '../../common/errors.ts';
 import { limits } from '../../common/limits.ts';
-import { halvesOf, isJoint } from '../../raft/configuration.ts';
-import { type ConfigurationAt, nodeIdOf } from '../../raft/types.ts';
+import { getVoterSets, isJoint } from '../../raft/configuration.ts';
+import { type ConfigurationAt, toNodeId } from '../../raft/types.ts';
 import type { StatusOptions } from '../api-options.ts';
 import { createRouter, type ResponseBody } from '../v1/route.ts';
 import { routes } from '../v1/routes.ts';
@@ -33,16 +33,16 @@ export async function clusterRoutes(
       ready,
       waiting,
       role: replica?.role ?? ('none' as const),
-      leader: replica?.leader == null ? null : nodeIdOf(replica.leader),
+      leader: replica?.leader == null ? null : toNodeId(replica.leader),
       leaderSinceMs,
       term: replica?.term ?? 0,
       commitIndex: replica?.commit ?? 0,
       appliedIndex: replica?.applied ?? 0,
       lastIndex: replica?.last ?? 0,
-      promisedIndex: replica?.lostPromise?.index ?? null,
+      promisedIndex: replica?.lostTail?.index ?? null,
       configurationIndex: at?.index ?? null,
       joint: at !== undefined && isJoint(at.configuration),
-      voterSets: at === undefined ? [] : halvesOf(at.configuration).map((half) => half.map(nodeIdOf)),
+      voterSets: at === undefined ? [] : getVoterSets(at.configuration).map((half) => half.map(toNodeId)),
       stalledMs,
       acks,
       lastWrite,
@@ -98,7 +98,7 @@ function formatMembership({ index, configuration }: ConfigurationAt): ResponseBo
   const { voters, learners } = configuration;
   return {
     configurationIndex: index,
-    voters: voters.map(nodeIdOf),
-    learners: learners.map(({ replica }) => nodeIdOf(replica)),
+    voters: voters.map(toNodeId),
+    learners: learners.map(({ replica }) => toNodeId(replica)),
   };
 }

@@ -7,7 +7,7 @@ import type { ByteLimit } from '../../config/auth-file.ts';
 import { QuorateError } from '../../common/errors.ts';
 import type { Clock } from '../../platform/clock.ts';
 
-export class Allowance {
+export class TokenBucket {
   readonly #name: string;
   readonly #clock: Clock;
   #limit: ByteLimit | null = null;

@@ -7,7 +7,7 @@ import type { FastifyReply, FastifyRequest } from 'fastify';
 import { errorCodes, QuorateError } from '../../common/errors.ts';
 import { limits } from '../../common/limits.ts';
 import type { Logger } from '../../common/logger.ts';
-import { traceIdIn } from '../../otlp/trace-id.ts';
+import { extractTraceId } from '../../otlp/trace-id.ts';
 import type { Clock } from '../../platform/clock.ts';
 import { logFieldsOf } from '../self-traces/request-span.ts';
 import type { Principal } from './door.ts';
@@ -150,7 +150,7 @@ export function askedBy({ method, routeOptions, params, query, body, socket }: F
   // Agents say what they want in the arguments of a tool (/mcp).
   const given = { ...(query as object), ...(params as object), ...inBody, ...inBody?.params?.arguments };
   const { traceId, ...others } = given as Record<string, unknown>;
-  const id = typeof traceId === 'string' ? traceIdIn(traceId) : null;
+  const id = typeof traceId === 'string' ? extractTraceId(traceId) : null;
   const names = routeOptions.url?.startsWith('/api/v1/deletions') === true ? namedInDeletions : named;
   const asked = Object.entries(others)
     .filter(([name, value]) => names.includes(name) && value !== null && typeof value !== 'object')

@@ -4,7 +4,7 @@ import { TLSSocket } from 'node:tls';
 import { QuorateError } from '../../common/errors.ts';
 import { faultOf, namesIn, namesShown } from '../../platform/certificates.ts';
 import type { ApiOptions } from '../api-options.ts';
-import type { Door } from './door.ts';
+import type { Authorizer } from './door.ts';
 
 interface Proven {
   /** Whether the client showed a certificate. */
@@ -46,7 +46,7 @@ export interface ProofOptions extends Pick<ApiOptions, 'warnings'> {
 }
 
 /** Puts the check of certificates in front of `door`. Everybody still gets the `open` routes, for example a probe. */
-export function clientsMustProve(door: Door, { asks, warnings }: ProofOptions): Door {
+export function clientsMustProve(door: Authorizer, { asks, warnings }: ProofOptions): Authorizer {
   if (asks === 'none') return door;
   return {
     enter: (request, role) => {
@@ -54,9 +54,9 @@ export function clientsMustProve(door: Door, { asks, warnings }: ProofOptions): 
       const { isShown, fault } = provenBy(request.socket);
       const isMissing = asks === 'required' && !isShown;
       if (fault === null && !isMissing) return door.enter(request, role);
-      const sentence = fault ?? 'this node takes only clients with a certificate: give this client one, and its key';
+      const message = fault ?? 'this node takes only clients with a certificate: give this client one, and its key';
       warnings.warn(request.socket?.remoteAddress ?? '', `a client was refused: ${fault ?? 'it has no certificate'}`);
-      throw new QuorateError('unauthenticated', sentence);
+      throw new QuorateError('unauthenticated', message);
     },
   };
 }

@@ -4,7 +4,7 @@ import type { Socket } from 'node:net';
 import type { RouteOptions } from 'fastify';
 import { anybody } from '../../config/auth-file.ts';
 import type { GivenRole } from '../../config/client-roles.ts';
-import type { Allowance } from './allowance.ts';
+import type { TokenBucket } from './allowance.ts';
 
 /** What a client must be allowed to do before it can use a route. An `open` route serves everybody. */
 export type Role = GivenRole | 'open';
@@ -15,7 +15,7 @@ export interface Principal {
   /** The services whose spans the client may read; null: all. */
   readonly services: ReadonlySet<string> | null;
   /** How much it may send; null: nobody counts. */
-  readonly allowance: Allowance | null;
+  readonly allowance: TokenBucket | null;
   /** The identity provider that vouches for the name. Absent: the file of `--auth` has it. */
   readonly issuer?: string;
   /** Its Authorization header, which only a gateway keeps, to show it to the nodes. */
@@ -36,7 +36,7 @@ export const gatewayHeader = 'quorate-gateway';
 /** Marks an export that a gateway has sent to another cell before, which may have stored it. */
 export const secondTryHeader = 'quorate-second-try';
 
-export interface Door {
+export interface Authorizer {
   /**
    * Returns the client, or throws the `QuorateError` to answer it with. It never refuses the role `open`. Only what an identity
    * provider has signed takes time at its first use, and then the promise rejects in place of a throw.
@@ -47,7 +47,7 @@ export interface Door {
 const everybody: Principal = { name: anybody, services: null, allowance: null };
 
 /** Lets everybody in. */
-export const unguardedDoor = { enter: (_request: RequestHead, _role: Role) => everybody } satisfies Door;
+export const unguardedDoor = { enter: (_request: RequestHead, _role: Role) => everybody } satisfies Authorizer;
 
 declare module 'fastify' {
   interface FastifyContextConfig {

@@ -9,10 +9,10 @@ import type { GivenRole } from '../../config/client-roles.ts';
 import { errorCodes, QuorateError } from '../../common/errors.ts';
 import type { Clock } from '../../platform/clock.ts';
 import type { Meters } from '../metrics/meters.ts';
-import { Allowance } from './allowance.ts';
+import { TokenBucket } from './allowance.ts';
 import { provenNames } from './client-certificate.ts';
 import type { ClientWarnings } from '../http/client-warnings.ts';
-import { type Door, gatewayHeader, type Principal, type RequestHead, type Role } from './door.ts';
+import { type Authorizer, gatewayHeader, type Principal, type RequestHead, type Role } from './door.ts';
 import { type PeopleReader, type Person, rightsOf, shortened, whyNoRole } from './people.ts';
 import { RememberedPeople } from './remembered-people.ts';
 
@@ -47,13 +47,13 @@ interface Clients {
   readonly byProvenName: ReadonlyMap<string, Known>;
   readonly anybody: Known;
   /** By name. */
-  readonly allowances: ReadonlyMap<string, Allowance>;
+  readonly allowances: ReadonlyMap<string, TokenBucket>;
 }
 
 /** Headers whose client is remembered, because a hash takes as long as the rest of the door. */
 const rememberedMax = 1_000;
 
-export class GuardedDoor implements Door {
+export class GuardedDoor implements Authorizer {
   readonly #options: GuardedDoorOptions;
   #clients: Clients;
   /** By the whole text of the Authorization header. */
@@ -163,15 +163,15 @@ export class GuardedDoor implements Door {
     return known;
   }
 
-  #figures(read: (allowance: Allowance) => number): Record<string, number> {
+  #figures(read: (allowance: TokenBucket) => number): Record<string, number> {
     return Object.fromEntries([...this.#clients.allowances].map(([name, allowance]) => [name, read(allowance)]));
   }
 }
 
 function clientsIn(file: AuthFile, clock: Clock, before: Clients['allowances'] = new Map()): Clients {
-  const allowances = new Map<string, Allowance>();
+  const allowances = new Map<string, TokenBucket>();
   const knownAs = ({ name, services, roles }: Identity): Known => {
-    const allowance = allowances.get(name) ?? before.get(name) ?? new Allowance(name, clock);
+    const allowance = allowances.get(name) ?? before.get(name) ?? new TokenBucket(name, clock);
     allowance.limit = file.byteLimits.get(name) ?? null;
     allowances.set(name, allowance);
     // Nobody may do less because of a token.
@@ -188,7 +188,7 @@ function clientsIn(file: AuthFile, clock: Clock, before: Clients['allowances'] =
   };
 }
 
-const refusal = (sentence: string): QuorateError => new QuorateError('unauthenticated', sentence);
+const refusal = (message: string): QuorateError => new QuorateError('unauthenticated', message);
 
 /** The token of `Bearer TOKEN`, or of `Basic`, where it is the password. Throws `unauthenticated`. */
 function tokenIn(authorization: string): string {

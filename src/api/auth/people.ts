@@ -15,7 +15,7 @@ export interface Person {
   readonly groups: readonly string[] | null;
   readonly claims: Claims;
   /** When their token ends, by the wall clock. */
-  readonly untilMs: number;
+  readonly expiresAtMs: number;
 }
 
 export type Claims = Readonly<Record<string, unknown>>;

@@ -5,7 +5,7 @@
 import type { Rights } from '../../config/client-roles.ts';
 import type { PeopleEntry } from '../../config/people-list.ts';
 import type { Clock } from '../../platform/clock.ts';
-import { Allowance } from './allowance.ts';
+import { TokenBucket } from './allowance.ts';
 import type { Principal } from './door.ts';
 import { type PeopleReader, rightsOf, whyNoRole } from './people.ts';
 
@@ -19,7 +19,7 @@ export interface KnownPerson {
 interface Remembered {
   readonly known: KnownPerson;
   /** By the wall clock. */
-  readonly untilMs: number;
+  readonly expiresAtMs: number;
 }
 
 const rememberedMax = 1_000;
@@ -33,7 +33,7 @@ export class RememberedPeople {
   /** By the whole text of the Authorization header, or by the session in a cookie. */
   readonly #byText = new Map<string, Remembered>();
   /** By name, so that one of them cannot take all memory for exports. Nobody limits or counts their bytes. */
-  readonly #allowances = new Map<string, Allowance>();
+  readonly #allowances = new Map<string, TokenBucket>();
 
   constructor(reader: PeopleReader, clock: Clock) {
     this.#reader = reader;
@@ -54,7 +54,7 @@ export class RememberedPeople {
   /** Who came with this text in the last minute; undefined: nobody. */
   known(text: string): KnownPerson | undefined {
     const remembered = this.#byText.get(text);
-    return remembered !== undefined && remembered.untilMs > this.#clock.nowMs() ? remembered.known : undefined;
+    return remembered !== undefined && remembered.expiresAtMs > this.#clock.nowMs() ? remembered.known : undefined;
   }
 
   /** null: the token is nothing that an issuer or a session made. `text`: where it stood, which is remembered. */
@@ -63,22 +63,22 @@ export class RememberedPeople {
     return (
       this.#reader.personOf(token)?.then((person) => {
         const rights = rightsOf(person, people);
-        const { name, issuer, untilMs } = person;
+        const { name, issuer, expiresAtMs } = person;
         const principal = { name, issuer, services: rights.services, allowance: this.#allowanceOf(name, issuer) };
         const why = rights.roles.size === 0 ? whyNoRole(person, people) : null;
         const known = { identity: { name, ...rights }, principal, why };
         if (this.#byText.size >= rememberedMax) this.#byText.clear();
         // The file of --auth may have changed meanwhile.
         if (people === this.entries)
-          this.#byText.set(text, { known, untilMs: Math.min(untilMs, this.#clock.nowMs() + rememberedMs) });
+          this.#byText.set(text, { known, expiresAtMs: Math.min(expiresAtMs, this.#clock.nowMs() + rememberedMs) });
         return known;
       }) ?? null
     );
   }
 
-  #allowanceOf(name: string, issuer: string): Allowance {
+  #allowanceOf(name: string, issuer: string): TokenBucket {
     const key = `${issuer} ${name}`;
-    const allowance = this.#allowances.get(key) ?? new Allowance(name, this.#clock);
+    const allowance = this.#allowances.get(key) ?? new TokenBucket(name, this.#clock);
     if (this.#allowances.size >= rememberedMax) this.#allowances.clear();
     this.#allowances.set(key, allowance);
     return allowance;

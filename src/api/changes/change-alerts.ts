@@ -2,7 +2,7 @@
  * `--watch-changes`: looks once a minute for what changed, and tells each new line: as an event, as a metric, and to a webhook. All
  * nodes look, so that the next leader can go on at once. Only the leader tells.
  */
-import { errorOf } from '../../common/errors.ts';
+import { toError } from '../../common/errors.ts';
 import type { Change } from '../../common/http-answers.ts';
 import type { Logger } from '../../common/logger.ts';
 import type { Clock } from '../../platform/clock.ts';
@@ -67,7 +67,7 @@ export class ChangeAlerts {
       }
     } catch (error) {
       // The node has no log yet, or stops, or reaches no majority.
-      logger.debug({ error: errorOf(error).message }, 'this node could not look for changes, or tell them');
+      logger.debug({ error: toError(error).message }, 'this node could not look for changes, or tell them');
     }
     if (!this.#isClosed) this.#cancel = clock.after(nextMs, () => void this.#look());
   }

@@ -2,7 +2,7 @@
  * Calls a webhook for each change. Its URL and headers may be secrets, so they are in a file that the node follows, and never in the
  * log. Nothing waits for the receiver.
  */
-import { errorOf } from '../../common/errors.ts';
+import { toError } from '../../common/errors.ts';
 import type { Logger } from '../../common/logger.ts';
 import type { Clock } from '../../platform/clock.ts';
 import { Pause } from '../../platform/pause.ts';
@@ -21,7 +21,7 @@ export interface WebhookOptions {
   readonly logger: Logger;
 }
 
-const patienceMs = 10_000;
+const timeoutMs = 10_000;
 /** Before each further attempt. */
 const pausesMs = [1_000, 5_000, 30_000, 120_000];
 const waitingMax = 100;
@@ -86,7 +86,7 @@ export class Webhook {
         body,
         // Another address must not get the secrets.
         redirect: 'manual',
-        signal: AbortSignal.any([this.#closing.signal, AbortSignal.timeout(patienceMs)]),
+        signal: AbortSignal.any([this.#closing.signal, AbortSignal.timeout(timeoutMs)]),
       });
       await answer.body?.cancel();
       if (answer.ok) return null;
@@ -95,7 +95,7 @@ export class Webhook {
       return `it answered ${status}${isElsewhere ? ': write the address to which it redirects into the file' : ''}`;
     } catch (thrown) {
       // Messages of errors can quote the address.
-      const { cause, name } = errorOf(thrown);
+      const { cause, name } = toError(thrown);
       const { code = name } = (cause ?? thrown) as { readonly code?: string };
       return `it cannot be reached (${code})`;
     }

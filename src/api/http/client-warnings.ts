@@ -19,20 +19,20 @@ export class ClientWarnings {
   }
 
   /** Logs `sentence`, unless it was logged for the same client in this minute, or a limit is reached. */
-  warn(client: string, sentence: string, fields: object = {}): void {
+  warn(client: string, message: string, fields: object = {}): void {
     const nowMs = this.#clock.monotonicMs();
     if (nowMs - this.#sinceMs >= limits.clientWarningsMs) {
       this.#logged.clear();
       this.#countByClient.clear();
       this.#sinceMs = nowMs;
     }
-    const line = `${client} ${sentence}`;
+    const line = `${client} ${message}`;
     const count = this.#countByClient.get(client) ?? 0;
     const isFull = count >= limits.clientWarningsPerSourceMax || this.#logged.size >= limits.clientWarningsMax;
     if (isFull || this.#logged.has(line)) return;
     this.#logged.add(line);
     this.#countByClient.set(client, count + 1);
-    this.#logger.warn({ client, ...fields }, sentence);
+    this.#logger.warn({ client, ...fields }, message);
     if (this.#logged.size === limits.clientWarningsMax)
       this.#logger.warn({}, 'many clients make mistakes: until a minute has passed, the log leaves out the others');
   }

@@ -32,7 +32,7 @@ export interface Connections {
    * `patienceMs`, all connections that are left are closed: Node.js does not apply its request timeout while a server closes, so a
    * body that never ends would block the stop for ever.
    */
-  readonly close: (end: () => Promise<unknown>, patienceMs?: number) => Promise<void>;
+  readonly close: (end: () => Promise<unknown>, timeoutMs?: number) => Promise<void>;
 }
 
 /** Limits the connections of `server`. A connection above the limit is closed at once. */
@@ -99,8 +99,8 @@ export function boundConnections(
       await addIpv6(real);
       return real;
     },
-    close: async (end, patienceMs = limits.stopPatienceMs) => {
-      const cancel = clock.after(patienceMs, () => {
+    close: async (end, timeoutMs = limits.stopPatienceMs) => {
+      const cancel = clock.after(timeoutMs, () => {
         for (const socket of sockets) socket.destroy();
       });
       // A client that has sent nothing waits for no answer.

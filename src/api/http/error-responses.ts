@@ -1,6 +1,6 @@
 /** Turns failures into answers, so that every route answers the same error code with the same words. */
 import type { FastifyReply, FastifyRequest } from 'fastify';
-import { badRequest, errorCodes, errorOf, QuorateError, statusesForExport } from '../../common/errors.ts';
+import { badRequest, errorCodes, toError, QuorateError, statusesForExport } from '../../common/errors.ts';
 import type { Logger } from '../../common/logger.ts';
 import type { RpcStatus } from '../../otlp/responses.ts';
 import type { SpanIds } from '../self-traces/request-span.ts';
@@ -12,7 +12,7 @@ export const tracesOnly =
 /** Turns anything thrown into a QuorateError. Logs an unexpected error with its stack, and answers `internal`. */
 export function asQuorateError(thrown: unknown, logger: Logger): QuorateError {
   if (thrown instanceof QuorateError) return thrown;
-  const error = errorOf(thrown);
+  const error = toError(thrown);
   const status = 'statusCode' in error ? error.statusCode : undefined;
   if (status === 413) return new QuorateError('too-large', error.message);
   if (status === 415) return new QuorateError('unsupported-media-type', error.message);

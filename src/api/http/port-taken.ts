@@ -1,10 +1,10 @@
 /** Says what to do when a node or a gateway cannot listen at its address. */
-import { errorOf } from '../../common/errors.ts';
+import { toError } from '../../common/errors.ts';
 import { type Address, formatAddress } from '../../platform/pipe.ts';
 
 /** The error for an address at which this process cannot listen; null for any other error. */
 export function portTaken(error: unknown, flag: string, address: Address): Error | null {
-  const { code } = errorOf(error) as NodeJS.ErrnoException;
+  const { code } = toError(error) as NodeJS.ErrnoException;
   const where = formatAddress(address);
   switch (code) {
     case 'EADDRINUSE':

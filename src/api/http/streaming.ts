@@ -1,7 +1,7 @@
 /** Answers that are sent while they are made. */
 import { PassThrough, Readable } from 'node:stream';
 import type { FastifyReply } from 'fastify';
-import { errorOf } from '../../common/errors.ts';
+import { toError } from '../../common/errors.ts';
 import { limits } from '../../common/limits.ts';
 
 /**
@@ -52,7 +52,7 @@ export async function sendParts(
   });
   answering.then(
     (answer) => lines.end(`${JSON.stringify(answer)}\n`),
-    (error: unknown) => lines.destroy(errorOf(error)),
+    (error: unknown) => lines.destroy(toError(error)),
   );
   await Promise.race([begun.promise, answering]);
   whenGone(reply, () => lines.destroy());

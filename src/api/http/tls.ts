@@ -44,8 +44,8 @@ export function requireTls(server: Server, tls: ClientTls, options: TlsDoorOptio
   layer.on('tlsClientError', (error: NodeJS.ErrnoException, socket) => {
     // Node.js leaves this to its caller, also after a timeout.
     socket.destroy();
-    const sentence = mistakeIn(error.code ?? '', protocol);
-    if (sentence !== null) warnings.warn(clients.getStore() ?? '', `the ${port} refused a client: ${sentence}`);
+    const message = mistakeIn(error.code ?? '', protocol);
+    if (message !== null) warnings.warn(clients.getStore() ?? '', `the ${port} refused a client: ${message}`);
   });
   lookFirst(server, {
     clock,

@@ -101,9 +101,9 @@ export class WebPages {
             'open it from a web server, not from a file, and start the nodes with --cors-origins and the address of that server',
           ]
         : [`of ${origin}`, `start the nodes with --cors-origins ${origin}`];
-    const sentence = `a web page ${page} tried to ${what}, which does not allow it. If you trust the page, ${advice}`;
-    this.#warnings.warn(socket.remoteAddress ?? '', sentence.slice(0, 500));
-    return new QuorateError('foreign-page', sentence.slice(0, 500));
+    const message = `a web page ${page} tried to ${what}, which does not allow it. If you trust the page, ${advice}`;
+    this.#warnings.warn(socket.remoteAddress ?? '', message.slice(0, 500));
+    return new QuorateError('foreign-page', message.slice(0, 500));
   }
 }
 

@@ -23,12 +23,12 @@ export function noSuchPath({ method, url, ip }: FastifyRequest, { warnings, port
   const path = url.replace(/\?.*/s, '').slice(0, 200);
   // By default every SDK sends these once a minute and logs the answer itself, so the node does not log them.
   if (/\/(metrics|logs|profiles)\/?$/.test(path)) return new QuorateError('no-such-path', tracesOnly);
-  const sentence = `there is nothing at ${method} ${path}`;
-  if (method !== 'POST') return new QuorateError('no-such-path', `${sentence}: traces are at /api/v1/traces/TRACE_ID`);
+  const message = `there is nothing at ${method} ${path}`;
+  if (method !== 'POST') return new QuorateError('no-such-path', `${message}: traces are at /api/v1/traces/TRACE_ID`);
   if (path.startsWith('/api/'))
-    return new QuorateError('no-such-path', `${sentence}: ${manualPage('http')} lists the paths`);
+    return new QuorateError('no-such-path', `${message}: ${manualPage('http')} lists the paths`);
   const isGrpc = path.includes('/opentelemetry.proto.');
-  const advice = `${sentence}: send traces to /v1/traces${isGrpc ? `, or gRPC to port ${ports.grpc}` : ''}`;
+  const advice = `${message}: send traces to /v1/traces${isGrpc ? `, or gRPC to port ${ports.grpc}` : ''}`;
   warnings.warn(ip, advice);
   return new QuorateError('no-such-path', advice);
 }
@@ -52,8 +52,8 @@ export function refuseOtherProtocol(socket: Socket, first: Uint8Array, { warning
 }
 
 /** Sends an HTTP/1 answer on a socket for which the framework has no request, and closes it. */
-export function endWith(socket: Socket, status: number, sentence: string): void {
-  const body = `${sentence}\n`;
+export function endWith(socket: Socket, status: number, message: string): void {
+  const body = `${message}\n`;
   socket.end(
     `HTTP/1.1 ${status} ${STATUS_CODES[status]}\r\nconnection: close\r\ncontent-type: text/plain\r\ncontent-length: ${body.length}\r\n\r\n${body}`,
   );

@@ -3,7 +3,7 @@
  * metric families, as Jaeger gets them from Prometheus.
  */
 import type { FastifyInstance } from 'fastify';
-import { type CountedDurations, joinedDurations, withinNs } from '../../common/duration-quantile.ts';
+import { type DurationHistogram, joinedDurations, withinNs } from '../../common/duration-quantile.ts';
 import { badRequest } from '../../common/errors.ts';
 import { hourMs, minuteMs, nsPerMs } from '../../common/units.ts';
 import { spanKinds } from '../../query/language/query-words.ts';
@@ -25,7 +25,7 @@ const read = { config: { role: 'read' } } as const;
 interface Calls {
   readonly calls: number;
   readonly errors: number;
-  readonly durations: CountedDurations;
+  readonly durations: DurationHistogram;
   readonly seconds: number;
 }
 

@@ -1,5 +1,5 @@
 /** Trace ids as Jaeger's clients write them: in hex, and from version 2.20 on also in base64, as protobuf's JSON has bytes. */
-import { traceIdIn } from '../../otlp/trace-id.ts';
+import { extractTraceId } from '../../otlp/trace-id.ts';
 import { parseTraceId as parsePlainId } from '../query/parameters.ts';
 
 /** 8 or 16 bytes in either alphabet. 8 bytes need their padding, because they could be a word. */
@@ -10,5 +10,5 @@ export function parseTraceId(text: string): string {
   // A plus sign that a client did not escape arrives as a space.
   const encoded = text.replaceAll(' ', '+');
   const hex = base64.test(encoded) ? Buffer.from(encoded, 'base64').toString('hex') : '';
-  return traceIdIn(text) ?? traceIdIn(hex) ?? parsePlainId(text);
+  return extractTraceId(text) ?? extractTraceId(hex) ?? parsePlainId(text);
 }

@@ -41,13 +41,13 @@ const cutWarning = 'the search took too long, so there can be more traces: choos
 
 export async function jaegerV1Routes(server: FastifyInstance, { store, clock, json, logger }: Options): Promise<void> {
   server.setErrorHandler(answeringErrors(logger, (message, http) => v1Body(null, [{ code: http, msg: message }])));
-  for (const [route, sentence] of Object.entries(notServed)) {
+  for (const [route, message] of Object.entries(notServed)) {
     const [method = '', url = ''] = route.split(' ');
     server.route({
       method,
       url,
       config: { role: 'open' },
-      handler: (_, reply) => reply.code(501).send(v1Body(null, [{ code: 501, msg: sentence }])),
+      handler: (_, reply) => reply.code(501).send(v1Body(null, [{ code: 501, msg: message }])),
     });
   }
 

@@ -3,7 +3,7 @@
  * question gets an error.
  */
 import { Worker } from 'node:worker_threads';
-import { bug, errorOf, QuorateError } from '../../common/errors.ts';
+import { bug, toError, QuorateError } from '../../common/errors.ts';
 import { type DecodedExport, JsonError } from '../../otlp/json/json-decode.ts';
 import { jsonWorker } from '../../common/own-files.ts';
 import { PendingRequests } from '../../platform/pending-requests.ts';
@@ -46,7 +46,7 @@ export class JsonThread {
       failed(error);
     };
     this.#worker.on('message', (message: FromWorker) => this.#receive(message));
-    this.#worker.on('error', (error) => fail(errorOf(error)));
+    this.#worker.on('error', (error) => fail(toError(error)));
     this.#worker.on('messageerror', fail);
     this.#worker.on('exit', (code) => fail(new Error(`the thread that converts JSON ended with exit code ${code}`)));
   }

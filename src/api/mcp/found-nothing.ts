@@ -26,8 +26,8 @@ export const timeOf = ({ lastMs }: Pick<Query, 'lastMs'>): string =>
 export async function whyNothing(reads: TraceReads, query: Query, nowMs: number): Promise<string[]> {
   const unknown: string[] = [];
   for (const name of namesIn(query.traces).slice(0, namesMax)) {
-    const sentence = await unknownName(reads, name, { lastMs: query.lastMs ?? hourMs, nowMs });
-    if (sentence !== null) unknown.push(sentence);
+    const message = await unknownName(reads, name, { lastMs: query.lastMs ?? hourMs, nowMs });
+    if (message !== null) unknown.push(message);
   }
   if (unknown.length > 0) return unknown;
   const apart = onDifferentSpans(query);

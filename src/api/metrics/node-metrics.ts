@@ -167,7 +167,7 @@ export function registerNodeMetrics({ archive, clock, cluster, loopDelay, meters
     ],
     quorate_recovering: [
       '1 while the node gets back log entries that its disk lost. It cannot become the leader until it has them.',
-      () => (cluster.status.replica?.lostPromise == null ? 0 : 1),
+      () => (cluster.status.replica?.lostTail == null ? 0 : 1),
     ],
     quorate_log_entries_damaged: [
       'Damaged log entries that this node has found and not yet repaired. It repairs them from the other nodes by itself.',

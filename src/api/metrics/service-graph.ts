@@ -216,8 +216,8 @@ export class ServiceGraph implements LogConsumer {
 
   /** Counts the calls that have no span of the other side. */
   #settle(): void {
-    const untilMs = this.#options.clock.nowMs() - answeredMs;
-    const waiting = this.#open.findIndex(({ sinceMs }) => sinceMs > untilMs);
+    const deadlineMs = this.#options.clock.nowMs() - answeredMs;
+    const waiting = this.#open.findIndex(({ sinceMs }) => sinceMs > deadlineMs);
     const due = this.#open.splice(
       0,
       Math.max(waiting < 0 ? this.#open.length : waiting, this.#open.length - keptSpans),

@@ -2,7 +2,7 @@
 import { readFile } from 'node:fs/promises';
 import { JetStreamApiCodes, JetStreamApiError, type JetStreamManager } from '@nats-io/jetstream';
 import { type Authenticator, AuthorizationError, connect, type NatsConnection } from 'nats';
-import { errorOf } from '../../common/errors.ts';
+import { toError } from '../../common/errors.ts';
 import type { Logger } from '../../common/logger.ts';
 import type { Clock } from '../../platform/clock.ts';
 import { textOf } from '../../platform/file-text.ts';
@@ -47,7 +47,7 @@ export class Broker {
       try {
         await round();
       } catch (error) {
-        this.#failed(what, errorOf(error).message);
+        this.#failed(what, toError(error).message);
       }
       if (!this.isClosed) await this.#pause.for(retryMs);
     }
@@ -60,8 +60,8 @@ export class Broker {
   }
 
   /** Ends the trouble that was logged before, if there was any. */
-  works(sentence: string): void {
-    if (this.#failure !== null) this.#options.logger.info({}, sentence);
+  works(message: string): void {
+    if (this.#failure !== null) this.#options.logger.info({}, message);
     this.#failure = null;
   }
 
@@ -107,7 +107,7 @@ async function readCredentials(file: string): Promise<Authenticator> {
   try {
     return authenticatorOf(textOf(await readFile(file)));
   } catch (error) {
-    throw new Error(`the file of --nats-credentials cannot be used (${file}): ${errorOf(error).message}`, {
+    throw new Error(`the file of --nats-credentials cannot be used (${file}): ${toError(error).message}`, {
       cause: error,
     });
   }

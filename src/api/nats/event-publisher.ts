@@ -27,10 +27,10 @@ export interface PublisherOptions extends BrokerOptions {
 }
 
 const everything = { services: null, onlyErrors: false } as const;
-const lookEveryMs = 20;
+const pollIntervalMs = 20;
 const ackTimeoutMs = 5_000;
 /** How long this node tries to be faster than others who publish to the subject. Each of them leaves a gap within a turn. */
-const patienceMs = 2 * turnMs;
+const timeoutMs = 2 * turnMs;
 /** Of a change that is too long. */
 const textLengthMax = 200;
 /** Room for the headers of a message, without `othersHeader`. */
@@ -67,14 +67,14 @@ export class EventPublisher {
       return;
     }
     this.#place ??= events.now;
-    for (const beganMs = clock.monotonicMs(); ; await this.#broker.rest(lookEveryMs))
+    for (const beganMs = clock.monotonicMs(); ; await this.#broker.rest(pollIntervalMs))
       try {
         return await this.#publish();
       } catch (error) {
         // Another message was faster, or events were deleted: look at the stream again.
         const isChanged =
           error instanceof JetStreamApiError && error.code === JetStreamApiCodes.StreamWrongLastSequence;
-        if (!isChanged || clock.monotonicMs() - Math.max(beganMs, this.#turns.tookMs) >= patienceMs) throw error;
+        if (!isChanged || clock.monotonicMs() - Math.max(beganMs, this.#turns.tookMs) >= timeoutMs) throw error;
       }
   }
 
@@ -108,7 +108,7 @@ export class EventPublisher {
       }
       // Not before: a message that the stream refuses would be reported again in each round.
       this.#broker.works('events are published to NATS again');
-      if (upTo === place) await this.#broker.rest(lookEveryMs);
+      if (upTo === place) await this.#broker.rest(pollIntervalMs);
       place = upTo;
     }
   }

@@ -17,7 +17,7 @@ const takenCodes = [10_099, 10_100];
 /** Nodes ask for messages all the time. A request stays in the stream for a second, also if its node was killed. */
 const requestMs = 1_250;
 const idleMs = 3_000;
-const lookEveryMs = 250;
+const pollIntervalMs = 250;
 
 interface AddOptions {
   readonly events: Pick<Events, 'ancestors'>;
@@ -80,7 +80,7 @@ async function isIdle(manager: JetStreamManager, stream: string, name: string, c
   const beganMs = clock.monotonicMs();
   const { delivered } = await manager.consumers.info(stream, name);
   for (let passedMs = 0; passedMs < idleMs; passedMs = clock.monotonicMs() - beganMs) {
-    await new Pause(clock).for(lookEveryMs);
+    await new Pause(clock).for(pollIntervalMs);
     const now = await manager.consumers.info(stream, name);
     const isAsked = now.num_waiting > 0 && clock.monotonicMs() - beganMs > requestMs;
     if (isAsked || now.delivered.consumer_seq !== delivered.consumer_seq) return false;

@@ -171,8 +171,8 @@ export class Intake {
     );
   }
 
-  #warn({ address = '', userAgent = '' }: Client, sentence: string, fields: object): void {
-    this.#options.warnings.warn(address, sentence, { userAgent: userAgent.slice(0, userAgentLengthMax), ...fields });
+  #warn({ address = '', userAgent = '' }: Client, message: string, fields: object): void {
+    this.#options.warnings.warn(address, message, { userAgent: userAgent.slice(0, userAgentLengthMax), ...fields });
   }
 
   #read(body: Body, reservation: Reservation): Promise<ReadBody> {

@@ -3,7 +3,7 @@ import type { Readable, Transform } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { constants, createGunzip, createInflate, createZstdDecompress } from 'node:zlib';
-import { badRequest, errorOf, QuorateError } from '../../common/errors.ts';
+import { badRequest, toError, QuorateError } from '../../common/errors.ts';
 import { openSnappy } from './snappy-body.ts';
 
 export interface Body {
@@ -107,7 +107,7 @@ export async function readBody(body: Body, limits: BodyLimits, reserve: Reserve)
   } catch (error) {
     if (error instanceof QuorateError) throw error;
     throw badRequest(
-      `the body is not valid ${body.coding}: ${errorOf(error).message}. Make the client send the Content-Encoding that it really uses`,
+      `the body is not valid ${body.coding}: ${toError(error).message}. Make the client send the Content-Encoding that it really uses`,
     );
   }
   // Node.js stops without an error after the first compressed stream, or for gzip at padding. The data behind that

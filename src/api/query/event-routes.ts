@@ -84,15 +84,15 @@ export async function eventRoutes(
 async function gather(
   listener: Listener,
   filter: EventFilter,
-  untilMs: number,
+  deadlineMs: number,
   clock: ApiOptions['clock'],
 ): Promise<EventPage> {
   for (let place = listener.after; ;) {
     await listener.checkAllowed();
     const page = await listener.events.read(place, filter);
-    const isLate = clock.monotonicMs() >= untilMs;
+    const isLate = clock.monotonicMs() >= deadlineMs;
     if (page.events.length > 0 || isLate || listener.isOver()) return page;
-    if (page.upTo === place) await newsAfter(place, listener, clock, untilMs);
+    if (page.upTo === place) await newsAfter(place, listener, clock, deadlineMs);
     place = page.upTo;
   }
 }

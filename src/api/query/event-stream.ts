@@ -3,7 +3,7 @@
  * that does not read costs no memory: the node reads the log no further for it.
  */
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify';
-import { badRequest, errorOf } from '../../common/errors.ts';
+import { badRequest, toError } from '../../common/errors.ts';
 import { limits } from '../../common/limits.ts';
 import { waitUntil } from '../../platform/pause.ts';
 import type { LogIndex } from '../../raft/types.ts';
@@ -50,7 +50,7 @@ export const eventStream = 'text/event-stream';
 /** A client whose connection breaks comes back after this time. */
 export const retryMs = 1_000;
 /** How often a node looks for news. What came meanwhile is sent together. */
-const lookEveryMs = 50;
+const pollIntervalMs = 50;
 /** A server that stops waits until its connections are closed. */
 export const lastAnswer = { connection: 'close' } as const;
 
@@ -130,7 +130,7 @@ export async function sendToSocket(
     }
     socket.close(closeCodes.goingAway, 'this node stops: go on at another one');
   } catch (error) {
-    socket.close(closeCodes.error, closeReason(errorOf(error).message));
+    socket.close(closeCodes.error, closeReason(toError(error).message));
   }
 }
 
@@ -164,7 +164,7 @@ async function* following(
     }
     if (upTo === place) await newsAfter(place, { events, isOver }, clock, toldMs + limits.eventSilenceMs);
     place = upTo;
-    if (!isBehind) await waitUntil(clock, isOver, { untilMs: beganMs + everyMs, everyMs: lookEveryMs });
+    if (!isBehind) await waitUntil(clock, isOver, { untilMs: beganMs + everyMs, everyMs: pollIntervalMs });
   }
 }
 
@@ -173,7 +173,7 @@ export async function newsAfter(
   place: LogIndex,
   { events, isOver }: Pick<Listener, 'events' | 'isOver'>,
   clock: ApiOptions['clock'],
-  untilMs: number,
+  deadlineMs: number,
 ): Promise<void> {
-  await waitUntil(clock, () => isOver() || events.now > place, { untilMs, everyMs: lookEveryMs });
+  await waitUntil(clock, () => isOver() || events.now > place, { untilMs: deadlineMs, everyMs: pollIntervalMs });
 }

@@ -12,17 +12,17 @@ interface Options {
 }
 
 /** The leader before needs a moment to report that it handed over. */
-const lookEveryMs = 1_000;
+const pollIntervalMs = 1_000;
 
 /** Returns a function that ends this. */
 export function traceLeaders({ id, clock, cluster, traces }: Options): () => void {
   let seenTerm = 0;
   let cancel = (): void => undefined;
   const look = (): void => {
-    cancel = clock.after(lookEveryMs, look);
+    cancel = clock.after(pollIntervalMs, look);
     if ((cluster.replicaStatus?.term ?? 0) <= seenTerm) return;
     for (const { atMs, term, leader, before, gapMs, why } of cluster.past?.leaders ?? []) {
-      if (term <= seenTerm || atMs > clock.nowMs() - lookEveryMs) continue;
+      if (term <= seenTerm || atMs > clock.nowMs() - pollIntervalMs) continue;
       seenTerm = term;
       // Without a gap, the cluster has just been founded, or this node has just started.
       if (leader !== id || gapMs === null) continue;

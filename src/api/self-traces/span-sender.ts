@@ -1,8 +1,8 @@
 /** Sends the spans of `--self-traces URL` to a receiver of OTLP/HTTP. What it does not take is lost, and the log says so once. */
-import { errorOf } from '../../common/errors.ts';
+import { toError } from '../../common/errors.ts';
 import type { Logger } from '../../common/logger.ts';
 
-const patienceMs = 5_000;
+const timeoutMs = 5_000;
 /**
  * The last two digits say that nobody records this request. Otherwise a receiver that is a node, too, could make spans about
  * spans without end.
@@ -29,12 +29,12 @@ async function send(url: string, request: Uint8Array): Promise<string> {
       method: 'POST',
       headers: { 'content-type': 'application/x-protobuf', traceparent: unrecorded },
       body: Buffer.from(request),
-      signal: AbortSignal.timeout(patienceMs),
+      signal: AbortSignal.timeout(timeoutMs),
     });
     await answer.body?.cancel();
     return answer.ok ? '' : `status ${answer.status}`;
   } catch (error) {
-    const { cause, message } = errorOf(error);
+    const { cause, message } = toError(error);
     return cause instanceof Error && cause.message !== '' ? cause.message : message;
   }
 }

@@ -122,10 +122,10 @@ const isOfV1 = (span: unknown): boolean =>
 /** Why this span cannot be stored; null if it can. All else that is odd costs only the field. */
 function mistakeIn(span: unknown): readonly [fault: SpanFault, reason: string] | null {
   if (!isObject(span)) return ['trace-id', 'this is not a span: send {"traceId": ..., "id": ...}'];
-  const sentence = (name: string, digits: number): string =>
+  const message = (name: string, digits: number): string =>
     `${name} must have up to ${digits} hex digits, and not all zeros`;
-  if (idOf(span, 'traceId', 32) === '') return ['trace-id', sentence('traceId', 32)];
-  if (idOf(span, 'id', 16) === '') return ['span-id', sentence('id', 16)];
+  if (idOf(span, 'traceId', 32) === '') return ['trace-id', message('traceId', 32)];
+  if (idOf(span, 'id', 16) === '') return ['span-id', message('id', 16)];
   // Zeros mean that there is no parent.
   if (idOf(span, 'parentId', 16) === '' && !/^0*$/.test(textOf(span, 'parentId')))
     return ['span-id', 'parentId must have up to 16 hex digits'];

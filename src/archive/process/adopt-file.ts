@@ -9,21 +9,21 @@ import { filterKey, spansKey } from '../file-name.ts';
 import { FilterReader } from '../filter-file.ts';
 import type { FileContents } from '../location-control.ts';
 import { hashBytes, treeOf } from '../proofs/hash-tree.ts';
-import { type ArchivePlace, PlaceError } from './object-store/place.ts';
+import { type ObjectStore, ObjectStoreError } from './object-store/place.ts';
 
 const chunkBytes = 4 * MiB;
 
-async function* readChunks(place: ArchivePlace, key: string): AsyncGenerator<Uint8Array, void, undefined> {
+async function* readChunks(place: ObjectStore, key: string): AsyncGenerator<Uint8Array, void, undefined> {
   for (let at = 0; ; at += chunkBytes) {
     const chunk = await place.read(key, at, at + chunkBytes);
-    if (chunk === null) throw new PlaceError(`${key} in ${place.name} is missing`);
+    if (chunk === null) throw new ObjectStoreError(`${key} in ${place.name} is missing`);
     yield chunk;
     if (chunk.length < chunkBytes) return;
   }
 }
 
 /** Derives the record of a file from its bytes. Damage that leaves the file parseable cannot be detected. */
-export async function inspectFile(place: ArchivePlace, name: string): Promise<FileContents> {
+export async function inspectFile(place: ObjectStore, name: string): Promise<FileContents> {
   const chunks: Uint8Array[] = [];
   for await (const chunk of readChunks(place, filterKey(name))) chunks.push(chunk);
   const filter = Buffer.concat(chunks);
@@ -46,7 +46,7 @@ export async function inspectFile(place: ArchivePlace, name: string): Promise<Fi
 }
 
 async function readStartTimes(
-  place: ArchivePlace,
+  place: ObjectStore,
   key: string,
   byteLength: number,
 ): Promise<Pick<FileContents, 'spans' | 'earliestNanos' | 'latestNanos'>> {
@@ -76,14 +76,14 @@ async function readStartTimes(
 }
 
 /** At every moment, one of the two names has both the Parquet file and the filter. */
-export async function renameFile(place: ArchivePlace, from: string, to: string): Promise<void> {
+export async function renameFile(place: ObjectStore, from: string, to: string): Promise<void> {
   for (const keyOf of [filterKey, spansKey]) await copyObject(place, keyOf(from), keyOf(to));
   for (const keyOf of [spansKey, filterKey]) await place.remove(keyOf(from));
   // Otherwise the old versions would outlive the file's expiry.
   for (const keyOf of [spansKey, filterKey]) await place.removeVersionsOf?.(keyOf(from));
 }
 
-async function copyObject(place: ArchivePlace, from: string, to: string): Promise<void> {
+async function copyObject(place: ObjectStore, from: string, to: string): Promise<void> {
   const path = await place.draft();
   const [sha256, md5] = [createHash('sha256'), createHash('md5')];
   let bytes = 0;

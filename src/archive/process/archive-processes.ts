@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import type { ArchiveOptions } from '../archivist.ts';
 import { ReadingProcess, searchesFolder } from './reading-process.ts';
 import { archiveProcess } from './writing-process.ts';
-import { errorOf } from '../../common/errors.ts';
+import { toError } from '../../common/errors.ts';
 import type { Logger } from '../../common/logger.ts';
 import { ignoreAbsent } from '../../platform/real/system-error.ts';
 
@@ -45,6 +45,6 @@ export async function removeTemporaryArchiveFiles(dataDir: string, logger: Logge
       for (const name of (await readdir(path).catch(ignoreAbsent)) ?? [])
         await rm(join(path, name), { recursive: true, force: true });
     } catch (error) {
-      logger.warn({ error: errorOf(error).message }, `${path} could not be emptied, and may have spans: empty it`);
+      logger.warn({ error: toError(error).message }, `${path} could not be emptied, and may have spans: empty it`);
     }
 }

@@ -6,12 +6,12 @@
  */
 import { openAsBlob } from 'node:fs';
 import { open, rm } from 'node:fs/promises';
-import { errorOf } from '../../common/errors.ts';
-import { fingerprintOf } from '../../store/blocks/fingerprint.ts';
-import { traceSetOf } from '../../store/erased-traces.ts';
+import { toError } from '../../common/errors.ts';
+import { computeFingerprint } from '../../store/blocks/fingerprint.ts';
+import { toTraceSet } from '../../store/erased-traces.ts';
 import type { ArchivedFile } from '../../store/log/archive-record.ts';
 import type { AcceptedContents, CleanTask } from '../archive-worker.ts';
-import { skippedFilesOf } from '../../common/archive-faults.ts';
+import { listSkippedFiles } from '../../common/archive-faults.ts';
 import { nameOfClean, spansKey, traceInName } from '../file-name.ts';
 import { FilterReader } from '../filter-file.ts';
 import { leavesOf } from './file-leaves.ts';
@@ -29,8 +29,8 @@ export async function cleanFile(files: VerifiedFiles, task: CleanTask): Promise<
     const exists = await downloadSource(files, task, source);
     const written = !exists
       ? null
-      : await writeFile(path, storedSpans(await openAsBlob(source), traceSetOf(traceIds))).catch((error: unknown) => {
-          throw new Error(`archive file ${spansKey(file.name)} could not be rewritten: ${errorOf(error).message}`);
+      : await writeFile(path, storedSpans(await openAsBlob(source), toTraceSet(traceIds))).catch((error: unknown) => {
+          throw new Error(`archive file ${spansKey(file.name)} could not be rewritten: ${toError(error).message}`);
         });
     if (accepted !== undefined) await requireHeldTraces(files, file, accepted, written);
     if (written === null) return [];
@@ -73,7 +73,7 @@ function nextName({ file: { name }, cleanTo }: CleanTask): string {
 
 /** A filter that is lost for good does not stop a deletion. One that is in cold storage or unreadable can come back. */
 function nullIfLost(error: unknown): null {
-  const [fault] = skippedFilesOf(error);
+  const [fault] = listSkippedFiles(error);
   if (fault === undefined || fault.problem === 'cold' || fault.problem === 'unreadable') throw error;
   return null;
 }
@@ -91,7 +91,7 @@ async function requireHeldTraces(
   const before = tracesIn(await files.readWhole(filterObject(file)).catch(nullIfLost));
   const after = tracesIn(written?.filter);
   const lost = heldTraceIds.find((traceId) => {
-    const trace = fingerprintOf(Buffer.from(traceId, 'hex'));
+    const trace = computeFingerprint(Buffer.from(traceId, 'hex'));
     return (before.has(trace) || traceInName(file.name) === traceId) && !after.has(trace);
   });
   if (lost !== undefined)

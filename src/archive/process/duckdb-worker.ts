@@ -7,7 +7,7 @@ import { createRequire } from 'node:module';
 import { text } from 'node:stream/consumers';
 import { fileURLToPath } from 'node:url';
 import type * as DuckDb from '@duckdb/node-bindings';
-import { errorOf } from '../../common/errors.ts';
+import { toError } from '../../common/errors.ts';
 import { duckDbBinding } from '../../common/own-files.ts';
 
 try {
@@ -18,6 +18,6 @@ try {
   await duckdb.query(connection, await text(process.stdin));
   process.stdout.write(await readFile(process.argv[2] ?? ''));
 } catch (error) {
-  process.stderr.write(errorOf(error).message);
+  process.stderr.write(toError(error).message);
   process.exitCode = 1;
 }

@@ -6,7 +6,7 @@ import { MiB, nsPerUs } from '../../common/units.ts';
 import { BoundedCache } from '../../platform/bounded-cache.ts';
 import type { ArchivedFile } from '../../store/log/archive-record.ts';
 import type { ArchiveReader, Proposal, ProposalTask, StoredContents, TracePlace } from '../archive-reader.ts';
-import { ArchiveFileError, type FileFault, skippedFilesOf } from '../../common/archive-faults.ts';
+import { ArchiveFileError, type FileFault, listSkippedFiles } from '../../common/archive-faults.ts';
 import { FilterReader } from '../filter-file.ts';
 import { leavesOf } from './file-leaves.ts';
 import { askDuckDb, findDuckDb } from './duckdb.ts';
@@ -91,7 +91,7 @@ export class FileReader implements Pick<ArchiveReader, 'readTrace' | 'leavesOf' 
           paths.push(path);
         } catch (error) {
           if (!(error instanceof ArchiveFileError)) throw error;
-          skipped.push(...skippedFilesOf(error));
+          skipped.push(...listSkippedFiles(error));
         }
       }
       if (paths.length === 0) return { traces: [], skipped };

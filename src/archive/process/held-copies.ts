@@ -4,7 +4,7 @@ import { noSpanLimits } from '../../otlp/span-fault.ts';
 import { walkExport } from '../../otlp/walk.ts';
 import type { Codec } from '../../platform/codec.ts';
 import { BlockBuilder } from '../../store/blocks/block-builder.ts';
-import { type Fingerprint, fingerprintOf } from '../../store/blocks/fingerprint.ts';
+import { type Fingerprint, computeFingerprint } from '../../store/blocks/fingerprint.ts';
 import type { ArchivedFile } from '../../store/log/archive-record.ts';
 import { filterKey, nameOfHeld, spansKey, traceInName } from '../file-name.ts';
 import { FilterReader } from '../filter-file.ts';
@@ -24,13 +24,13 @@ export async function copyTraces(
   const { place } = files;
   const reader = readerOf(files);
   const groups = new Map<Fingerprint, number[]>(
-    traceIds.map((traceId) => [fingerprintOf(Buffer.from(traceId, 'hex')), []]),
+    traceIds.map((traceId) => [computeFingerprint(Buffer.from(traceId, 'hex')), []]),
   );
   for (const [trace, group] of await tracesIn(reader, file)) groups.get(trace)?.push(group);
   const copies: ArchivedFile[] = [];
   for (const traceId of traceIds) {
     const id = Buffer.from(traceId, 'hex');
-    const some = groups.get(fingerprintOf(id)) ?? [];
+    const some = groups.get(computeFingerprint(id)) ?? [];
     if (some.length === 0) continue;
     const path = await place.draft();
     const blocks = blocksOf(reader, codec, { file, id, groups: some });
@@ -64,7 +64,7 @@ export async function removeStrays(
   const own = new Set<Fingerprint>();
   for (const [trace] of await tracesIn(readerOf(files), file).catch(() => [])) own.add(trace);
   const keys = strays
-    .filter((name) => own.has(fingerprintOf(Buffer.from(traceInName(name) ?? '', 'hex'))))
+    .filter((name) => own.has(computeFingerprint(Buffer.from(traceInName(name) ?? '', 'hex'))))
     .flatMap((name) => [spansKey(name), filterKey(name)]);
   for (const key of keys) await place.remove(key);
   return keys;

@@ -3,13 +3,13 @@
  * `EPOCH-KIND-CHECKSUM`, so it is written only when its content changes, and is verified when it is read. New objects are written before
  * old ones are removed. File records are split by day, so a new file rewrites only one small object.
  */
-import { errorOf } from '../../common/errors.ts';
+import { toError } from '../../common/errors.ts';
 import { dayMs } from '../../common/units.ts';
 import { sha256Hex } from '../../platform/digest.ts';
 import { archivedFile, type SkippedFile, storedHold } from '../../store/log/archive-record.ts';
 import { list, shape, text, wholeNumber } from '../../store/shape.ts';
 import type { LocationSurvey, PublishedState } from '../location-control.ts';
-import type { ArchivePlace } from './object-store/place.ts';
+import type { ObjectStore } from './object-store/place.ts';
 
 const folder = 'state/';
 const keyPattern = /^state\/([\da-f]{8})-(holds|files|deletions)-([\da-f]{32})$/;
@@ -33,7 +33,7 @@ function decodeState(kind: string, bytes: Uint8Array): PublishedState {
   return kind === 'holds' ? { kind, ...publishedHolds(value) } : { kind: 'files', files: list(archivedFile)(value) };
 }
 
-export async function publishState(place: ArchivePlace, epoch: string, state: PublishedState): Promise<void> {
+export async function publishState(place: ObjectStore, epoch: string, state: PublishedState): Promise<void> {
   const obsolete = new Set<string>();
   for await (const { key } of place.list(folder)) if (keyPattern.exec(key)?.[2] === state.kind) obsolete.add(key);
   for (const bytes of encodeState(state)) {
@@ -45,7 +45,7 @@ export async function publishState(place: ArchivePlace, epoch: string, state: Pu
 
 /** Reads the state of all clusters but the one with this epoch. Rejects if the location cannot be read. */
 export async function readPublishedState(
-  place: ArchivePlace,
+  place: ObjectStore,
   ownEpoch: string,
 ): Promise<Pick<LocationSurvey, 'hasState' | 'published' | 'unreadableState'>> {
   const published: PublishedState[] = [];
@@ -62,7 +62,7 @@ export async function readPublishedState(
       if (sha256Hex(content) !== checksum) throw new Error('its checksum does not match');
       published.push(decodeState(kind, content));
     } catch (error) {
-      unreadableState.push({ name: key, reason: errorOf(error).message });
+      unreadableState.push({ name: key, reason: toError(error).message });
     }
   }
   return { hasState, published, unreadableState };

@@ -8,7 +8,7 @@ import { filterKey, nameOfFile, spansKey } from '../file-name.ts';
 import { treeOf } from '../proofs/hash-tree.ts';
 import { writeFile, type WrittenFile } from './parquet/file-writer.ts';
 import { keepName, KeptTraces } from './kept-traces.ts';
-import type { ArchivePlace } from './object-store/place.ts';
+import type { ObjectStore } from './object-store/place.ts';
 import { spansOfBlocks } from './parquet/row-groups.ts';
 
 /** What the writer needs of an entry. */
@@ -31,7 +31,7 @@ export interface LogRange {
 }
 
 /** Returns no files if the range has no spans. */
-export async function writeFiles(place: ArchivePlace, codec: Codec, range: LogRange): Promise<readonly ArchivedFile[]> {
+export async function writeFiles(place: ObjectStore, codec: Codec, range: LogRange): Promise<readonly ArchivedFile[]> {
   const traces = new KeptTraces(range.keep);
   if (range.keep.length > 0) {
     for await (const { kind, payload } of range.entries()) if (kind === 'block') traces.add(payload, codec);
@@ -53,7 +53,7 @@ interface One {
   readonly takes: ((trace: Fingerprint) => boolean) | null;
 }
 
-async function writeOne(place: ArchivePlace, { keep, ...options }: One, range: LogRange): Promise<ArchivedFile | null> {
+async function writeOne(place: ObjectStore, { keep, ...options }: One, range: LogRange): Promise<ArchivedFile | null> {
   const path = await place.draft();
   let [first, last, times]: [LogIndex | null, LogIndex | null, number[]] = [range.first, range.last, []];
   async function* blocks(): AsyncGenerator<Uint8Array, void, undefined> {
@@ -75,7 +75,7 @@ async function writeOne(place: ArchivePlace, { keep, ...options }: One, range: L
 
 /** Brings a file that was written to `path` into the archive. */
 export async function storeFile(
-  place: ArchivePlace,
+  place: ObjectStore,
   {
     name,
     first,

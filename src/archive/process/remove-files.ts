@@ -1,9 +1,9 @@
 /** Deletes archive files that have expired or were replaced, including their old versions in a versioned bucket. */
-import { errorOf } from '../../common/errors.ts';
+import { toError } from '../../common/errors.ts';
 import type { ArchivedFile } from '../../store/log/archive-record.ts';
 import { filterKey, spansKey, traceInName } from '../file-name.ts';
 import { removeStrays } from './held-copies.ts';
-import { PlaceError, UnreachableError } from './object-store/place.ts';
+import { ObjectStoreError, UnreachableError } from './object-store/place.ts';
 import type { VerifiedFiles } from './object-store/verified-files.ts';
 
 /**
@@ -26,12 +26,12 @@ export async function removeFiles(
       for (const key of keys) await place.remove(key);
       for (const key of [...keys, ...strays])
         await place.removeVersionsOf?.(key).catch((error: unknown) => {
-          if (!(error instanceof PlaceError) || error instanceof UnreachableError) throw error;
+          if (!(error instanceof ObjectStoreError) || error instanceof UnreachableError) throw error;
           warning = error.message;
         });
     } catch (error) {
       if (error instanceof UnreachableError) throw error;
-      failure ??= new Error(`archive file ${spansKey(file.name)} could not be deleted: ${errorOf(error).message}`);
+      failure ??= new Error(`archive file ${spansKey(file.name)} could not be deleted: ${toError(error).message}`);
     }
   if (failure !== null) throw failure;
   return warning;

@@ -13,14 +13,14 @@
 import { mkdir, readdir, readFile, rename, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { performance } from 'node:perf_hooks';
-import { errorOf, QuorateError } from '../../common/errors.ts';
+import { toError, QuorateError } from '../../common/errors.ts';
 import { MiB } from '../../common/units.ts';
-import { fingerprintOf } from '../../store/blocks/fingerprint.ts';
-import { DamagedError } from '../../store/damaged.ts';
+import { computeFingerprint } from '../../store/blocks/fingerprint.ts';
+import { CorruptionError } from '../../store/damaged.ts';
 import type { ArchivedFile } from '../../store/log/archive-record.ts';
 import { decodeJsonRecord, encodeJsonRecord } from '../../store/record.ts';
 import { type TracePlace, UnknownFilesError } from '../archive-reader.ts';
-import { ArchiveFileError, type FileFault, skippedFilesOf } from '../../common/archive-faults.ts';
+import { ArchiveFileError, type FileFault, listSkippedFiles } from '../../common/archive-faults.ts';
 import { FilterReader } from '../filter-file.ts';
 import { entriesOf, groupsIn, lengthOf, openRun, type Run, writeRun } from './trace-run.ts';
 
@@ -31,7 +31,7 @@ const fetchesAtOnce = 4;
 /** While the archive is away, not every lookup waits for it. */
 const retryMs = 15_000;
 /** A new node can take minutes for its table. Lookups that begin later than this do not wait for it. */
-const patienceMs = 2_000;
+const timeoutMs = 2_000;
 /** Files that have expired stay in the table until they are more than the others, and than this. */
 const expiredMin = 1_000;
 
@@ -81,11 +81,11 @@ export class TraceFilters {
     for (let isAgain = false; ; isAgain = true) {
       const { names, numbers, runs, faulty, failure } = await this.#complete(files).then(
         (table) => ({ ...table, failure: null }),
-        (error: unknown) => ({ ...this.#table, faulty: this.#faulty, failure: errorOf(error) }),
+        (error: unknown) => ({ ...this.#table, faulty: this.#faulty, failure: toError(error) }),
       );
       this.#ending.signal.throwIfAborted();
       try {
-        const found = await groupsIn(runs, fingerprintOf(traceId));
+        const found = await groupsIn(runs, computeFingerprint(traceId));
         const places = [...found].flatMap(([number, groups]) => {
           const file = files.find(({ name }) => name === names[number]);
           return file === undefined ? [] : [{ file, groups }];
@@ -100,7 +100,7 @@ export class TraceFilters {
       } catch (error) {
         if (error instanceof UnknownFilesError) throw error;
         const isReplaced = this.#table.runs !== runs;
-        if (isAgain || !(isReplaced || error instanceof DamagedError)) throw error;
+        if (isAgain || !(isReplaced || error instanceof CorruptionError)) throw error;
         // Another lookup can have found the damage before.
         await this.#change(async () => (this.#table.runs === runs ? this.#reset() : undefined));
       }
@@ -124,7 +124,7 @@ export class TraceFilters {
     for (const file of due.slice(0, fetchesAtOnce))
       await this.#fetch(file).then(
         () => this.retry(file),
-        (error: unknown) => this.#noteFault(file, skippedFilesOf(error)[0] ?? this.#faulty.get(file.name)?.fault),
+        (error: unknown) => this.#noteFault(file, listSkippedFiles(error)[0] ?? this.#faulty.get(file.name)?.fault),
       );
     this.#isRetrying = false;
   }
@@ -144,7 +144,7 @@ export class TraceFilters {
       const nowMs = this.#nowMs();
       if (this.#failure !== null && nowMs < this.#failure.untilMs) throw this.#failure.error;
       const { sinceMs, done } = (this.#adding ??= { sinceMs: nowMs, done: this.#addAll(files) });
-      if (nowMs - sinceMs > patienceMs) {
+      if (nowMs - sinceMs > timeoutMs) {
         const some = `${this.#table.names.length} of ${files.length}`;
         throw new QuorateError('unavailable', `this node still reads which traces the archive has: ${some} files`);
       }
@@ -188,7 +188,7 @@ export class TraceFilters {
       const read = async (file: ArchivedFile): Promise<void> => {
         const fetched = await this.#fetch(file).catch((error: unknown) => {
           if (!(error instanceof ArchiveFileError)) throw error;
-          this.#noteFault(file, skippedFilesOf(error)[0]);
+          this.#noteFault(file, listSkippedFiles(error)[0]);
           return null;
         });
         if (fetched === null) return;
@@ -198,7 +198,7 @@ export class TraceFilters {
       };
       const failed = (await Promise.allSettled(some.map(read))).find((one) => one.status === 'rejected');
       // Otherwise each file would be tried while the archive is away.
-      if (failed !== undefined && filters.size === 0) throw errorOf(failed.reason);
+      if (failed !== undefined && filters.size === 0) throw toError(failed.reason);
     }
     if (filters.size === 0) return;
     const { names, runs } = this.#table;
@@ -223,7 +223,7 @@ export class TraceFilters {
     try {
       await this.#replace(left, [...runs.slice(0, from), await this.#write(runs.slice(from), numbers)]);
     } catch (error) {
-      if (error instanceof DamagedError) await this.#reset();
+      if (error instanceof CorruptionError) await this.#reset();
       throw error;
     }
   }

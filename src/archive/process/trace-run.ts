@@ -10,9 +10,9 @@ import { type FileHandle, open } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { KiB } from '../../common/units.ts';
-import { DamagedError } from '../../store/damaged.ts';
+import { CorruptionError } from '../../store/damaged.ts';
 import type { Fingerprint } from '../../store/blocks/fingerprint.ts';
-import { checkedBody, checksumBytes, viewOf, writeChecksum } from '../../store/record.ts';
+import { checkedBody, checksumBytes, toDataView, writeChecksum } from '../../store/record.ts';
 import type { FilterReader } from '../filter-file.ts';
 
 const bucketCount = 65_536;
@@ -52,7 +52,7 @@ export async function groupsIn(
   const groups = new Map<number, number[]>();
   // All reads begin at once, because a run can be replaced meanwhile. Its file is closed after them.
   for (const [entries] of await Promise.all(runs.map(({ read }) => read(bucket, bucket + 1)))) {
-    const view = viewOf(entries as Uint8Array);
+    const view = toDataView(entries as Uint8Array);
     for (let at = 0; at < view.byteLength; at += entryBytes) {
       if (view.getUint32(at) !== rest) continue;
       const place = view.getUint32(at + 4);
@@ -76,7 +76,7 @@ export async function entriesOf(filters: readonly FilterReader[], first: number)
   const next = new Uint32Array(bucketCount);
   next.set(ends.subarray(0, -1), 1);
   const bytes = new Uint8Array(entryBytes * (ends[bucketCount - 1] as number));
-  const view = viewOf(bytes);
+  const view = toDataView(bytes);
   for (const [at, filter] of filters.entries()) {
     for (const [fingerprint, group] of filter.traces()) {
       const entry = next[bucketOf(fingerprint)] as number;
@@ -108,7 +108,7 @@ export async function writeRun(
   const bucketBytes = checksumBytes + (entryBytes * parts.reduce((sum, part) => sum + lengthOf(part), 0)) / bucketCount;
   const step = Math.min(stepBucketsMax, 2 ** Math.max(0, Math.floor(Math.log2(stepBytes / bucketBytes))));
   const head = new Uint8Array(headBytes);
-  const ends = viewOf(head);
+  const ends = toDataView(head);
   let end = 0;
   const file = await open(path, 'w');
   try {
@@ -144,7 +144,7 @@ export async function writeRun(
 
 function renumbered(entries: Uint8Array, numbers: ReadonlyMap<number, number>): Uint8Array {
   const kept = Uint8Array.from(entries);
-  const view = viewOf(kept);
+  const view = toDataView(kept);
   let end = 0;
   for (let at = 0; at < kept.length; at += entryBytes) {
     const place = view.getUint32(at + 4);
@@ -163,11 +163,11 @@ export async function openRun(directory: string, name: string): Promise<Run> {
   const where = `the table of archived traces (${name})`;
   const bytesAt = async (start: number, length: number): Promise<Uint8Array> => {
     const { buffer, bytesRead } = await file.read(Buffer.allocUnsafe(length), 0, length, start);
-    if (bytesRead < length) throw new DamagedError(where, 'it is cut');
+    if (bytesRead < length) throw new CorruptionError(where, 'it is cut');
     return buffer;
   };
   try {
-    const head = viewOf(checkedBody(await bytesAt(0, headBytes), where));
+    const head = toDataView(checkedBody(await bytesAt(0, headBytes), where));
     const ends = new Uint32Array(bucketCount);
     for (let bucket = 0; bucket < bucketCount; bucket += 1) ends[bucket] = head.getUint32(4 * bucket);
     const placeOf = (bucket: number): number => headBytes + checksumBytes * bucket + entryBytes * startOf(ends, bucket);

@@ -8,9 +8,9 @@ import {
   ArchiveFileError,
   type ArchiveListener,
   type FileFault,
-  skippedFilesOf,
+  listSkippedFiles,
 } from '../../common/archive-faults.ts';
-import { type ErrorCode, errorOf, QuorateError } from '../../common/errors.ts';
+import { type ErrorCode, toError, QuorateError } from '../../common/errors.ts';
 import { PendingRequests } from '../../platform/pending-requests.ts';
 
 type ToWorker<Request> =
@@ -124,7 +124,7 @@ export class WorkerClient<Request, Source = never> {
       const input = await this.#pending.get(id)?.context.readInput?.(source);
       if (this.#pending.get(id) !== undefined) this.#send(child, { kind: 'input', id, input });
     } catch (error) {
-      this.#pending.take(id)?.reject(errorOf(error));
+      this.#pending.take(id)?.reject(toError(error));
       // The worker would wait for its input forever.
       if (child === this.#child) void this.stop('the log could not be read');
     }
@@ -167,7 +167,7 @@ export function serveRequests<Request, Source = never>(
       sendToNode({ kind: 'result', id, result: await handle(request, { signal: controller.signal, pull }) });
     } catch (error) {
       const code = error instanceof QuorateError ? error.code : 'unavailable';
-      sendToNode({ kind: 'error', id, code, message: errorOf(error).message, faults: skippedFilesOf(error) });
+      sendToNode({ kind: 'error', id, code, message: toError(error).message, faults: listSkippedFiles(error) });
     }
     running.delete(id);
     inputWaiters.delete(id);

@@ -12,7 +12,7 @@ import { cleanFile } from './clean-file.ts';
 import { FileReader } from './file-reader.ts';
 import { copyTraces } from './held-copies.ts';
 import { claimPlace, fencePlace, guardPlace, listNames, markerOf, placeAt } from './object-store/open-place.ts';
-import type { ArchivePlace } from './object-store/place.ts';
+import type { ObjectStore } from './object-store/place.ts';
 import { publishState, readPublishedState } from './published-state.ts';
 import { type BlockEntry, writeFiles } from './range-writer.ts';
 import { removeFiles } from './remove-files.ts';
@@ -44,16 +44,16 @@ async function* pullBlocks({ pull }: Context, stream: BlockSource): AsyncGenerat
 }
 
 /** One for each task, so that a task never relies on what an earlier one found. */
-const verifiedFiles = (place: ArchivePlace): VerifiedFiles => new VerifiedFiles(place, { listener: emitEvent });
+const verifiedFiles = (place: ObjectStore): VerifiedFiles => new VerifiedFiles(place, { listener: emitEvent });
 
-async function find(place: ArchivePlace, files: readonly ArchivedFile[]): Promise<readonly ArchivedFile[]> {
+async function find(place: ObjectStore, files: readonly ArchivedFile[]): Promise<readonly ArchivedFile[]> {
   const found: ArchivedFile[] = [];
   for (const file of files) if ((await verifiedFiles(place).verify(file)).length === 0) found.push(file);
   return found;
 }
 
 /** The store as a sweep sees it. A filter that can be neither verified nor derived counts as absent, so the sweep keeps what depends on it. */
-function sweepStore(place: ArchivePlace, files: readonly ArchivedFile[]): SweepStore {
+function sweepStore(place: ObjectStore, files: readonly ArchivedFile[]): SweepStore {
   return {
     list: (prefix) => place.list(prefix),
     remove: (key) => place.remove(key),
@@ -113,7 +113,7 @@ serveRequests(handleRequest, () => {
 });
 
 /** `place` is not guarded: a take-over has to write the marker before this cluster owns the location. */
-function controlLocation(place: ArchivePlace, claim: OwnerClaim | null, request: LocationRequest): Promise<unknown> {
+function controlLocation(place: ObjectStore, claim: OwnerClaim | null, request: LocationRequest): Promise<unknown> {
   if (request.operation === 'survey') return surveyLocation(place, request.epoch);
   if (request.operation === 'fence') return fencePlace(place, request);
   if (request.operation === 'inspect') return inspectFile(place, request.name);
@@ -121,7 +121,7 @@ function controlLocation(place: ArchivePlace, claim: OwnerClaim | null, request:
   return publishState(guardPlace(place, claim), request.epoch, request.state);
 }
 
-async function surveyLocation(place: ArchivePlace, epoch: string): Promise<LocationSurvey> {
+async function surveyLocation(place: ObjectStore, epoch: string): Promise<LocationSurvey> {
   const owner = await markerOf(place);
   // A filter is written before its Parquet file, so list it afterward.
   const names = await listNames(place, 'spans/');

@@ -33,7 +33,7 @@ export interface ClusterStatus extends Partial<Pick<HealthStatus, 'disk' | 'logW
 }
 
 /** Throws CommandError. */
-export const askCluster = async (url: string): Promise<ClusterStatus> =>
+export const requestCluster = async (url: string): Promise<ClusterStatus> =>
   (await fetchJson(url, '/api/v1/cluster')) as ClusterStatus;
 
 /** Another node answers at the address of a member. */
@@ -48,7 +48,7 @@ export async function askMember(
   { id, http }: { readonly id: string; readonly http: string },
   clusterId: string | null,
 ): Promise<ClusterStatus> {
-  const status = await askCluster(http);
+  const status = await requestCluster(http);
   const isOther = status.id !== id;
   const isElsewhere = clusterId !== null && status.clusterId !== null && status.clusterId !== clusterId;
   if (!isOther && !isElsewhere) return status;

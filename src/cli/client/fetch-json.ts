@@ -1,24 +1,24 @@
 /** Asks a node over HTTP. Every failure becomes an error of one sentence. */
 import { limits } from '../../common/limits.ts';
-import { errorOf } from '../../common/errors.ts';
+import { toError } from '../../common/errors.ts';
 import { faultOf } from '../../platform/certificates.ts';
 import { authorization } from './node-access.ts';
 import { CommandError, isForOperator } from '../command.ts';
 import { clean } from '../output/terminal-text.ts';
 
 /** Longer than a node takes to give up, so that the node's own error message arrives. */
-export const patienceMs = limits.readDeadlineMs + 5_000;
+export const timeoutMs = limits.readDeadlineMs + 5_000;
 
 /** What to do about archive files that failed verification. */
 export const repairAdvice =
   'Restore each such file from a copy or from cold storage. If it was rewritten on purpose, run `quorate archive accept FILE`.';
 
 /** A node answered, but not with 200. */
-export class RefusalError extends CommandError {
+export class ApiRequestError extends CommandError {
   /** The `error` of the answer's body, as far as it has one. */
   readonly said: ErrorBody;
-  constructor(sentence: string, said: ErrorBody) {
-    super(sentence);
+  constructor(message: string, said: ErrorBody) {
+    super(message);
     this.said = said;
   }
 }
@@ -59,7 +59,7 @@ export async function fetchAnswer(url: string, path: string, options: FetchOptio
 
 /** The same, as soon as it begins: its body is still to be read. Throws CommandError. */
 export async function openAnswer(url: string, path: string, options: FetchOptions): Promise<Response> {
-  const { method, body, accept = 'application/json', silenceMs = patienceMs } = options;
+  const { method, body, accept = 'application/json', silenceMs = timeoutMs } = options;
   const { signal = AbortSignal.timeout(silenceMs) } = options;
   const isBytes = body instanceof Uint8Array;
   const contentType = isBytes ? 'application/octet-stream' : 'application/json';
@@ -96,7 +96,7 @@ export async function* fetchPieces(
   path: string,
   accept: string,
   begun: (headers: Headers) => void,
-  { silenceMs = patienceMs, ...options }: Pick<FetchOptions, 'body' | 'silenceMs'> = {},
+  { silenceMs = timeoutMs, ...options }: Pick<FetchOptions, 'body' | 'silenceMs'> = {},
 ): AsyncGenerator<Uint8Array, void, undefined> {
   const request = new AbortController();
   const waitForNode = (): NodeJS.Timeout =>
@@ -127,8 +127,8 @@ export const brokenOff = (url: string): CommandError =>
   );
 
 /** Why there is no answer, from what `fetch` threw. */
-export function noAnswer(url: string, error: unknown, silenceMs = patienceMs): CommandError {
-  const { code = '', message } = errorOf(error instanceof Error ? error.cause : error) as NodeJS.ErrnoException;
+export function noAnswer(url: string, error: unknown, silenceMs = timeoutMs): CommandError {
+  const { code = '', message } = toError(error instanceof Error ? error.cause : error) as NodeJS.ErrnoException;
   if (code === 'ERR_TLS_CERT_ALTNAME_INVALID')
     return new CommandError(
       `The certificate of the node at ${url} does not have that name (${message}). Use one of its names in --url URL.`,
@@ -152,12 +152,12 @@ interface Refused {
   readonly notFound: string | undefined;
 }
 
-function refusalOf(url: string, path: string, { response, body, notFound }: Refused): RefusalError {
+function refusalOf(url: string, path: string, { response, body, notFound }: Refused): ApiRequestError {
   const said = errorIn(body);
   const { code, message = 'no reason given' } = said;
   if (response.status === 404) {
     // Any web server may answer 404. Only a node adds an error code, which says what was not found.
-    return new RefusalError(
+    return new ApiRequestError(
       code === 'not-found' && notFound !== undefined
         ? notFound
         : `The server at ${url} does not know ${path.replace(/\?.*/, '')}. Give --url the HTTP address of a Quorate node, without a path.`,
@@ -166,17 +166,17 @@ function refusalOf(url: string, path: string, { response, body, notFound }: Refu
   }
   // Retrying does not repair a file.
   if (said.skippedFiles !== undefined)
-    return new RefusalError(`The request to ${url} failed (${response.status}): ${message}. ${repairAdvice}`, said);
+    return new ApiRequestError(`The request to ${url} failed (${response.status}): ${message}. ${repairAdvice}`, said);
   if (response.status === 503) {
     const after = response.headers.get('retry-after');
     const when = after === null ? 'later' : `in ${after} s`;
-    return new RefusalError(`The node at ${url} cannot answer now (503: ${message}). Try again ${when}.`, said);
+    return new ApiRequestError(`The node at ${url} cannot answer now (503: ${message}). Try again ${when}.`, said);
   }
   const advice =
     code === 'unauthenticated' || code === 'forbidden'
       ? ' Commands send the token of --token-file. With --oidc, `quorate login` signs people in.'
       : '';
-  return new RefusalError(`The node at ${url} refused this (${response.status}): ${message}.${advice}`, said);
+  return new ApiRequestError(`The node at ${url} refused this (${response.status}): ${message}.${advice}`, said);
 }
 
 /** The same, parsed as JSON. */
@@ -251,4 +251,4 @@ function textOf(bytes: Uint8Array): string {
 
 /** Returns the fields that `error` carries: when a gateway cannot reach every cell, it includes the results of the others. */
 export const getPartialResult = <Response>(error: unknown): Partial<Response> =>
-  error instanceof RefusalError ? (error.said as Partial<Response>) : {};
+  error instanceof ApiRequestError ? (error.said as Partial<Response>) : {};

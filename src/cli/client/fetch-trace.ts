@@ -8,11 +8,11 @@ import { mergeTrace } from '../../otlp/trace-merge.ts';
 import { WireError } from '../../otlp/wire.ts';
 import { CommandError } from '../command.ts';
 import { limits } from '../../common/limits.ts';
-import { fetchAnswer, notANode, patienceMs } from './fetch-json.ts';
+import { fetchAnswer, notANode, timeoutMs } from './fetch-json.ts';
 
 const protobuf = 'application/x-protobuf';
 /** The node may look into the archive. */
-const silenceMs = patienceMs + limits.archiveReadMs;
+const silenceMs = timeoutMs + limits.archiveReadMs;
 
 export interface FetchedTrace {
   /** TracesData bytes. */

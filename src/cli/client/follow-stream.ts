@@ -1,9 +1,9 @@
 /** Reads a stream of server-sent events, from one node after the other: any of them goes on where the one before ended. */
 import { limits } from '../../common/limits.ts';
 import { sentEvents } from '../../common/sent-events.ts';
-import { askCluster } from './ask-cluster.ts';
+import { requestCluster } from './ask-cluster.ts';
 import { CommandError } from '../command.ts';
-import { openAnswer, RefusalError } from './fetch-json.ts';
+import { openAnswer, ApiRequestError } from './fetch-json.ts';
 import { queryString, type SearchParameters } from './trace-pages.ts';
 
 /** A node that is silent for longer is gone: it sends something at least every `eventSilenceMs`. */
@@ -18,7 +18,7 @@ export async function* followStream(
   url: string,
   path: string,
   parameters: SearchParameters,
-  told: (sentence: string) => void,
+  told: (message: string) => void,
 ): AsyncGenerator<unknown, void, void> {
   const nodes = await nodesFrom(url);
   let after: string | null = null;
@@ -39,11 +39,11 @@ export async function* followStream(
           if (data !== null) yield JSON.parse(data) as unknown;
         }
     } catch (error) {
-      const code = error instanceof RefusalError ? error.said.code : null;
+      const code = error instanceof ApiRequestError ? error.said.code : null;
       if (code === 'expired') {
         told('Some traces have expired meanwhile and are left out.');
         after = null;
-      } else if (after === null || (error instanceof RefusalError && !isPassing(code))) throw error;
+      } else if (after === null || (error instanceof ApiRequestError && !isPassing(code))) throw error;
     } finally {
       clearTimeout(silence);
       request.abort();
@@ -59,7 +59,7 @@ const isPassing = (code: unknown): boolean => code === 'not-ready' || code === '
 /** This node first, and then all others. */
 async function nodesFrom(url: string): Promise<string[]> {
   try {
-    const { id, members } = await askCluster(url);
+    const { id, members } = await requestCluster(url);
     return [url, ...members.flatMap((member) => (member.id === id || member.http === null ? [] : [member.http]))];
   } catch (error) {
     if (error instanceof CommandError) return [url];

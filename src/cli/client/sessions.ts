@@ -5,7 +5,7 @@
 import { mkdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs';
 import { homedir } from 'node:os';
 import { join } from 'node:path';
-import { errorOf } from '../../common/errors.ts';
+import { toError } from '../../common/errors.ts';
 import { CommandError } from '../command.ts';
 
 export interface Session {
@@ -52,7 +52,7 @@ export function keepSession(url: string, session: Session | null): void {
     renameSync(`${file}.${process.pid}`, file);
   } catch (error) {
     throw new CommandError(
-      `The session cannot be written to ${file} (${errorOf(error).message}). Set XDG_STATE_HOME to a directory of yours.`,
+      `The session cannot be written to ${file} (${toError(error).message}). Set XDG_STATE_HOME to a directory of yours.`,
     );
   }
 }

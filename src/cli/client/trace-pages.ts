@@ -7,7 +7,7 @@ import { nsPerMs } from '../../common/units.ts';
 import { CommandError } from '../command.ts';
 import type { ArchiveReach, FoundTrace } from '../../common/http-answers.ts';
 import { limits } from '../../common/limits.ts';
-import { brokenOff, fetchJson, fetchLines, patienceMs } from './fetch-json.ts';
+import { brokenOff, fetchJson, fetchLines, timeoutMs } from './fetch-json.ts';
 
 /** The last line. */
 interface PageEnd {
@@ -44,7 +44,7 @@ export class TracePages {
 
   /** While a node reads the archive, it has nothing to say. */
   get #silenceMs(): number {
-    return patienceMs + (this.#parameters['archive'] === 'true' ? limits.archiveSearchMs : 0);
+    return timeoutMs + (this.#parameters['archive'] === 'true' ? limits.archiveSearchMs : 0);
   }
 
   get hasMore(): boolean {

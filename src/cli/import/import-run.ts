@@ -279,9 +279,9 @@ export class ImportRun {
     return told;
   }
 
-  #tell(sentence: string): void {
+  #tell(message: string): void {
     this.#bar.clear();
-    process.stderr.write(`${clean(sentence)}\n`);
+    process.stderr.write(`${clean(message)}\n`);
   }
 
   #tellWait(why: string): void {

@@ -18,7 +18,7 @@ const requestBytes = MiB;
 /** Nodes take far more, but proxies in front of them may not. */
 const requestBytesMax = 4 * requestBytes;
 const atOnce = 4;
-const patienceMs = 30_000;
+const timeoutMs = 30_000;
 const waitMsMin = 250;
 const waitMsMax = 5_000;
 /** The trace ids that are counted. */
@@ -125,7 +125,7 @@ export class SpanSender {
         method: 'POST',
         headers: { ...(await authorization(url)), 'content-type': protobuf },
         body: Buffer.from(request),
-        signal: AbortSignal.timeout(patienceMs),
+        signal: AbortSignal.timeout(timeoutMs),
       })
         .then(async (response) => ({ response, body: new Uint8Array(await response.arrayBuffer()) }))
         .catch((error: unknown) => noAnswer(url, error));

@@ -6,7 +6,7 @@ import { ConfigError } from '../../config/settings.ts';
 import { textOf } from '../../platform/file-text.ts';
 import { CommandError } from '../command.ts';
 
-const patienceMs = 60_000;
+const timeoutMs = 60_000;
 const waitMs = 2_000;
 
 interface StoreAnswer {
@@ -47,7 +47,7 @@ export class StoreClient {
       try {
         const answer = await fetch(this.url + path, {
           headers: { ...this.#headers, accept },
-          signal: AbortSignal.timeout(patienceMs),
+          signal: AbortSignal.timeout(timeoutMs),
         });
         const { status, headers, redirected } = answer;
         const body = Buffer.from(await answer.arrayBuffer());

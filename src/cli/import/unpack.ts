@@ -4,7 +4,7 @@
  */
 import { PassThrough, Readable, type Transform } from 'node:stream';
 import { createGunzip, createZstdDecompress } from 'node:zlib';
-import { errorOf } from '../../common/errors.ts';
+import { toError } from '../../common/errors.ts';
 
 /** Why a source cannot be read further. It continues a sentence that begins with the name of the source. */
 export class SourceError extends Error {
@@ -75,7 +75,7 @@ export async function peek(chunks: Chunks): Promise<{ readonly head: Buffer; rea
   let failure: Error | null = null;
   for (let bytes = 0; bytes < headBytes;) {
     const step = await rest.next().catch((error: unknown) => {
-      failure = errorOf(error);
+      failure = toError(error);
       return { done: true, value: undefined } as const;
     });
     if (step.done === true) break;

@@ -1,6 +1,6 @@
 /** Builds the entries that a recovery appends to the log of the previous cluster. */
 import { asIndex, emptyLog, type Entry, type EntryKind, type LogPosition, type NamedEntry } from '../../raft/types.ts';
-import { payloadHashOf, sealEntry } from '../../store/log/entry.ts';
+import { hashPayload, sealEntry } from '../../store/log/entry.ts';
 import { encodeErase, type EraseRecord } from '../../store/log/erase-record.ts';
 
 export class AppendedEntries {
@@ -25,7 +25,7 @@ export class AppendedEntries {
   append(kind: EntryKind, payload: Uint8Array): Entry {
     const { index, hash } = this.#entries.at(-1) ?? this.#end;
     const position = { index: asIndex(index + 1), previousHash: hash };
-    const entry = sealEntry({ ...this.#header, ...position, kind, payload, payloadHash: payloadHashOf(payload) });
+    const entry = sealEntry({ ...this.#header, ...position, kind, payload, payloadHash: hashPayload(payload) });
     this.#entries.push(entry);
     return entry;
   }

@@ -4,7 +4,7 @@
  * missing, and where the next one begins.
  */
 import { asHash, asIndex, type Entry, type EntryHash, type LogIndex } from '../../raft/types.ts';
-import { DamagedError } from '../../store/damaged.ts';
+import { CorruptionError } from '../../store/damaged.ts';
 import type { BaseRecord } from '../../store/log/base-record.ts';
 import { entryHeadBytes } from '../../store/log/entry.ts';
 import { readPiece } from '../../store/log/log-piece.ts';
@@ -56,11 +56,11 @@ export interface OpenedFile {
 /** Opens a file and checks it while it is read. Throws `DamagedError` with the name of the file and the entry. */
 export async function openFile(file: BackupFile, before: FileRange | null): Promise<OpenedFile> {
   const { base, entries } = await readPiece(file.read()).catch((error: unknown) => {
-    throw error instanceof DamagedError ? new DamagedError(`the beginning of ${file.name}`, error.what) : error;
+    throw error instanceof CorruptionError ? new CorruptionError(`the beginning of ${file.name}`, error.what) : error;
   });
   const { index, hash } = base.position;
   if (index + 1 !== file.first || (before !== null && hash !== before.hash))
-    throw new DamagedError(`the beginning of ${file.name}`, 'it does not follow the file before it');
+    throw new CorruptionError(`the beginning of ${file.name}`, 'it does not follow the file before it');
   return { base, entries: namingFile(file, entries) };
 }
 
@@ -75,15 +75,15 @@ async function* namingFile(file: BackupFile, entries: OpenedFile['entries']): Op
     throw inFile(file, error);
   }
   if (end?.index !== file.last || end.hash !== file.hash)
-    throw new DamagedError(
+    throw new CorruptionError(
       `entry ${file.last} of ${file.name}`,
       end !== null && end.index >= file.last ? 'it is not the one in the name of the file' : 'it is missing',
     );
 }
 
 function inFile({ name }: BackupFile, error: unknown): unknown {
-  return error instanceof DamagedError
-    ? new DamagedError(`${error.where} of ${name}`, error.what, { cause: error })
+  return error instanceof CorruptionError
+    ? new CorruptionError(`${error.where} of ${name}`, error.what, { cause: error })
     : error;
 }
 

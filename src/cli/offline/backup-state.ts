@@ -4,7 +4,7 @@
  * suffice, as in a backup by Quorate 0.6.0 or older.
  */
 import type { Entry, LogIndex } from '../../raft/types.ts';
-import { DamagedError } from '../../store/damaged.ts';
+import { CorruptionError } from '../../store/damaged.ts';
 import { archiveFactOf } from '../../store/log/archive-record.ts';
 import type { BaseRecord } from '../../store/log/base-record.ts';
 import { type DeletionList, withLaterDeletions } from '../../store/log/deletion-list.ts';
@@ -73,7 +73,7 @@ export class BackupState {
       try {
         for await (const entry of (await openFile(file, null)).entries) this.take(entry);
       } catch (error) {
-        if (!(error instanceof DamagedError)) throw error;
+        if (!(error instanceof CorruptionError)) throw error;
         this.#losses.push(`deletions and holds that only ${file.name} records: ${error.message}`);
       }
   }

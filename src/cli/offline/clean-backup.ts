@@ -2,7 +2,7 @@
 import type { Codec } from '../../platform/codec.ts';
 import { asIndex, type Entry } from '../../raft/types.ts';
 import { type TraceSet, withoutTraces } from '../../store/blocks/without-traces.ts';
-import { traceSetOf } from '../../store/erased-traces.ts';
+import { toTraceSet } from '../../store/erased-traces.ts';
 import type { DeletionList } from '../../store/log/deletion-list.ts';
 import { encodeEntry, rewrittenEntry } from '../../store/log/entry.ts';
 import { encodePieceStart } from '../../store/log/log-piece.ts';
@@ -14,7 +14,7 @@ export class BackupCleaner {
   readonly #codec: Codec;
 
   constructor({ parts }: DeletionList, codec: Codec) {
-    this.#traces = traceSetOf(Buffer.concat(parts.map(({ traceIds }) => traceIds)));
+    this.#traces = toTraceSet(Buffer.concat(parts.map(({ traceIds }) => traceIds)));
     this.#cleanTo = parts.at(-1)?.index ?? asIndex(0);
     this.#codec = codec;
   }

@@ -1,7 +1,7 @@
 /** The deletions, the legal holds and the archive in the directories of stopped nodes, and what a recovery carries over from them. */
-import type { KeyValue } from '../../platform/key-value.ts';
+import type { KeyValueStore } from '../../platform/key-value.ts';
 import { RaftLog } from '../../raft/log.ts';
-import { type ArchiveFact, asIndex, type LogIndex, type LogPosition } from '../../raft/types.ts';
+import { type ArchiveState, asIndex, type LogIndex, type LogPosition } from '../../raft/types.ts';
 import { archiveFactOf } from '../../store/log/archive-record.ts';
 import type { BaseRecord } from '../../store/log/base-record.ts';
 import { joinDeletions } from '../../store/log/deletion-list.ts';
@@ -27,7 +27,11 @@ export interface CarriedState {
 }
 
 /** `end` is the last entry of the log. The base can name an `archive` entry after it, if it came from the leader. */
-export async function readComplianceState(log: KeyValue, base: BaseRecord, end: LogIndex): Promise<ComplianceState> {
+export async function readComplianceState(
+  log: KeyValueStore,
+  base: BaseRecord,
+  end: LogIndex,
+): Promise<ComplianceState> {
   const find: FindEntry = async ({ index, hash }) => {
     const copy = await readStoredEntry(log, journalKey(index));
     return copy?.hash === hash ? copy : readStoredEntry(log, entryKey(index));
@@ -42,7 +46,7 @@ export async function readComplianceState(log: KeyValue, base: BaseRecord, end: 
 }
 
 /** The keys of the journal's copies show where the log has had `archive` entries. Some of those were truncated. */
-async function findNewestArchiveFact(log: KeyValue, base: BaseRecord): Promise<ArchiveFact | null> {
+async function findNewestArchiveFact(log: KeyValueStore, base: BaseRecord): Promise<ArchiveState | null> {
   const range = { gte: journalKey(asIndex(base.position.index + 1)), lt: journalKey(asIndex(Number.MAX_SAFE_INTEGER)) };
   for (const key of await log.keys({ ...range, reverse: true })) {
     const entry = await readStoredEntry(log, entryKey(indexOfJournalKey(key)));

@@ -2,14 +2,14 @@
  * Sends the spans that a stopped node acknowledged in mode ap and had not copied yet, as OTLP requests (rule H10). Sending
  * them again does no harm: equal spans appear once. Opening the log changes its files, so pass a copy.
  */
-import { ownStores, openOwnLog } from '../../replication/ap/own-log.ts';
+import { localStores, openOwnLog } from '../../replication/ap/own-log.ts';
 import { resourceSpansWith } from '../../otlp/regroup-spans.ts';
 import type { Platform } from '../../platform/platform.ts';
 import { asIndex, type LogIndex } from '../../raft/types.ts';
 import { BlockReader } from '../../store/blocks/block-reader.ts';
 import { scopeAt } from '../../store/blocks/scope-table.ts';
 import { SpanCursor } from '../../store/blocks/span-cursor.ts';
-import { DamagedError } from '../../store/damaged.ts';
+import { CorruptionError } from '../../store/damaged.ts';
 
 export interface ExportOptions {
   readonly platform: Pick<Platform, 'disk' | 'codec'>;
@@ -27,7 +27,7 @@ export interface ExportedLog {
 }
 
 export async function exportOwnLog({ platform, send, progress }: ExportOptions): Promise<ExportedLog> {
-  const log = await openOwnLog(await platform.disk.openKeyValue(ownStores.log));
+  const log = await openOwnLog(await platform.disk.openKeyValue(localStores.log));
   const damaged: string[] = [];
   let [spans, blocks] = [0, 0];
   try {
@@ -39,7 +39,7 @@ export async function exportOwnLog({ platform, send, progress }: ExportOptions):
         spans += reader.header.spanCount;
         blocks += 1;
       } catch (error) {
-        if (!(error instanceof DamagedError)) throw error;
+        if (!(error instanceof CorruptionError)) throw error;
         damaged.push(error.message);
       }
       progress(asIndex(at), last.index);

@@ -4,9 +4,9 @@
  * take-over adopts the rest.
  */
 import { keptFiles } from '../../archive/kept-files.ts';
-import { type ArchiveFact, emptyLog, type LogIndex, type NamedEntry } from '../../raft/types.ts';
+import { type ArchiveState, emptyLog, type LogIndex, type NamedEntry } from '../../raft/types.ts';
 import { epochOf } from '../../store/epoch.ts';
-import { traceSetOf } from '../../store/erased-traces.ts';
+import { toTraceSet } from '../../store/erased-traces.ts';
 import {
   type ArchivedFile,
   archiveFactOf,
@@ -20,7 +20,7 @@ import { holdsMissingFrom } from '../../store/log/hold-list.ts';
 import { type FindEntry, type JournalChain, readJournalChain } from '../../store/log/journal-chain.ts';
 import type { AppendedEntries } from './appended-entries.ts';
 
-export interface InheritedArchive extends Pick<ArchiveFact, 'to' | 'holdsBack'> {
+export interface InheritedArchive extends Pick<ArchiveState, 'to' | 'holdsBack'> {
   /** The journal as of the end of the log, or null if not even its newest entry is available. */
   readonly chain: JournalChain | null;
   readonly settings: ArchiveSettings;
@@ -37,7 +37,7 @@ const filesPerEntry = 500;
  * order. Returns null if there are none.
  */
 export async function readInheritedArchive(
-  facts: readonly ArchiveFact[],
+  facts: readonly ArchiveState[],
   { base, end }: { readonly base: LogIndex; readonly end: LogIndex },
   find: FindEntry,
 ): Promise<InheritedArchive | null> {
@@ -53,7 +53,7 @@ export async function readInheritedArchive(
   return { ...restored, holds, hasAllHolds: latest.hasAllHolds };
 }
 
-async function readArchiveAt(fact: ArchiveFact, find: FindEntry): Promise<InheritedArchive> {
+async function readArchiveAt(fact: ArchiveState, find: FindEntry): Promise<InheritedArchive> {
   const newest = await find(fact.newest);
   if (newest?.hash !== fact.newest.hash) {
     const { to, holdsBack } = fact;
@@ -70,7 +70,7 @@ async function readArchiveAt(fact: ArchiveFact, find: FindEntry): Promise<Inheri
  * releasing it again is easy, while an expired trace is gone.
  */
 export function filterHolds(holds: readonly Hold[], deletions: readonly EraseRecord[]): readonly Hold[] {
-  const deleted = traceSetOf(Buffer.concat(deletions.map(({ traceIds }) => traceIds)));
+  const deleted = toTraceSet(Buffer.concat(deletions.map(({ traceIds }) => traceIds)));
   return holdsMissingFrom([], holds).filter(({ traceId }) => !deleted.has(Buffer.from(traceId, 'hex')));
 }
 

@@ -5,9 +5,9 @@
  * Each state is accepted only with the evidence that its write leaves behind, so that `verify` still reports lost data.
  */
 import { DiskError } from '../../platform/disk-error.ts';
-import type { KeyValue } from '../../platform/key-value.ts';
+import type { KeyValueStore } from '../../platform/key-value.ts';
 import type { Entry, LogIndex, NamedEntry } from '../../raft/types.ts';
-import { DamagedError } from '../../store/damaged.ts';
+import { CorruptionError } from '../../store/damaged.ts';
 import type { FlushRecord } from '../../store/index/index-records.ts';
 import { cleanToOf, decodeCleaning } from '../../store/log/cleaning-record.ts';
 import type { HardState } from '../../store/log/hard-state.ts';
@@ -18,7 +18,7 @@ import { readStoredEntry } from './stored-deletions.ts';
 
 export interface StoredNode {
   /** The store of the log. */
-  readonly keyValue: KeyValue;
+  readonly keyValue: KeyValueStore;
   readonly log: Pick<LogCheck, 'base' | 'last'>;
   readonly state: HardState | null;
 }
@@ -91,11 +91,11 @@ async function holds({ keyValue, log }: StoredNode, { index, hash }: NamedEntry)
   return (index === position.index ? position : await readEntry(keyValue, index))?.hash === hash;
 }
 
-const readEntry = (keyValue: KeyValue, index: LogIndex): Promise<Entry | null> =>
+const readEntry = (keyValue: KeyValueStore, index: LogIndex): Promise<Entry | null> =>
   readStoredEntry(keyValue, entryKey(index)).catch(ignoreDamage);
 
 /** Damage is no evidence of a crash. The other checks report it. */
 function ignoreDamage(error: unknown): null {
-  if (error instanceof DiskError || error instanceof DamagedError) return null;
+  if (error instanceof DiskError || error instanceof CorruptionError) return null;
   throw error;
 }

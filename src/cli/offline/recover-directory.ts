@@ -28,15 +28,15 @@ import {
   asTerm,
   type Configuration,
   type Entry,
-  type LogFacts,
+  type LogMetadata,
   type LogPosition,
-  nodeIdOf,
+  toNodeId,
   type ReplicaId,
-  replicaIdOf,
+  toReplicaId,
 } from '../../raft/types.ts';
 import { type BaseRecord, encodeBaseRecord } from '../../store/log/base-record.ts';
 import { decodeConfiguration, encodeConfiguration } from '../../store/log/configuration-record.ts';
-import { encodeEntry, positionOf } from '../../store/log/entry.ts';
+import { encodeEntry, getPosition } from '../../store/log/entry.ts';
 import { HardStateFile, hardStateSlots } from '../../store/log/hard-state.ts';
 import { factsToStore } from '../../store/log/log-facts.ts';
 import { baseKey, entryKey, journalKey, journalKindOf } from '../../store/log/log-keys.ts';
@@ -125,7 +125,7 @@ export async function recoverDirectory(
  * Without the facts that appended entries replace. The base of a backup may name a later entry than the log has, which would hide those of
  * the new cluster.
  */
-function factsForNewCluster({ facts }: BaseRecord, { deletions }: CarriedState): LogFacts | undefined {
+function factsForNewCluster({ facts }: BaseRecord, { deletions }: CarriedState): LogMetadata | undefined {
   if (facts === undefined) return undefined;
   const { archive: _, erased, ...others } = facts;
   return factsToStore(deletions === null && erased !== undefined ? { ...others, erased } : others);
@@ -150,10 +150,10 @@ const configurationIn = (entry: Entry): Configuration => decodeConfiguration(ent
 function encodeRecovery(source: RecoverySource, incarnation: string): Uint8Array {
   const { replica, state, configuration } = source;
   if (replica === null || state === null) throw new Error(`${source.where} does not say which node it belongs to`);
-  const node = nodeIdOf(replica);
+  const node = toNodeId(replica);
   const address = configuration.configuration.addresses[node];
   const addresses: Configuration['addresses'] = address === undefined ? {} : { [node]: address };
-  return encodeConfiguration({ ...votersOnly([replicaIdOf(node, incarnation)]), addresses }, configuration.index, {
+  return encodeConfiguration({ ...votersOnly([toReplicaId(node, incarnation)]), addresses }, configuration.index, {
     clusterId: source.clusterId,
     replica,
   });
@@ -172,7 +172,7 @@ async function finishRecovery(
     incarnation: replica.slice(replica.indexOf('#') + 1),
     term: entry.term,
     vote: null,
-    promised: positionOf(entry),
+    promised: getPosition(entry),
     commit: entry.index,
     modeEpoch: hardState.state?.modeEpoch ?? 0,
     own: hardState.state?.own ?? null,

@@ -2,10 +2,10 @@
  * Decides what `quorate recover` can do with some directories of a cluster that lost its quorum: which log is the
  * longest, what may be missing, and why a recovery is refused. Pure; it judges by rule A2.
  */
-import { decidersOf, halvesOf } from '../../raft/configuration.ts';
+import { decidersOf, getVoterSets } from '../../raft/configuration.ts';
 import { RaftLog } from '../../raft/log.ts';
 import { countHalves, majority } from '../../raft/quorum.ts';
-import { type LogPosition, type NodeId, nodeIdOf, type ReplicaId } from '../../raft/types.ts';
+import { type LogPosition, type NodeId, toNodeId, type ReplicaId } from '../../raft/types.ts';
 import type { RecoverySource } from './recovery-source.ts';
 
 export interface RecoveryPlan<Source extends RecoverySource = RecoverySource> {
@@ -30,7 +30,7 @@ export interface RecoveryWish {
   readonly acceptLoss: boolean;
 }
 
-const nameOf = ({ replica, where }: RecoverySource): string => (replica === null ? where : nodeIdOf(replica));
+const nameOf = ({ replica, where }: RecoverySource): string => (replica === null ? where : toNodeId(replica));
 const entryText = ({ index, term }: LogPosition): string => `entry ${index} of term ${term}`;
 
 /** Throws a sentence when the directories belong to different clusters, or when `keep` is none of them. */
@@ -50,7 +50,7 @@ export function planRecovery<Source extends RecoverySource>(
     );
   const longest = sources.reduce((best, source) => (RaftLog.upToDate(best.end, source.end) ? best : source));
   const chosen =
-    keep === null ? longest : sources.find(({ replica }) => replica !== null && nodeIdOf(replica) === keep);
+    keep === null ? longest : sources.find(({ replica }) => replica !== null && toNodeId(replica) === keep);
   if (chosen === undefined)
     throw new Error(`none of the given directories belongs to ${keep}: correct --keep or --data`);
   const voters = [...new Set(sources.flatMap(({ configuration }) => decidersOf(configuration.configuration)))];
@@ -104,7 +104,7 @@ function canLead(candidate: RecoverySource, sources: readonly RecoverySource[]):
     votes.set(replica, holes.length === 0 && RaftLog.upToDate(candidate.end, tail));
   }
   if (candidate.replica === null || votes.get(candidate.replica) !== true) return false;
-  return countHalves(halvesOf(candidate.configuration.configuration), votes) === 'won';
+  return countHalves(getVoterSets(candidate.configuration.configuration), votes) === 'won';
 }
 
 function lossesOf(sources: readonly RecoverySource[], chosen: RecoverySource): string[] {
@@ -133,12 +133,12 @@ function lossesOf(sources: readonly RecoverySource[], chosen: RecoverySource): s
       );
   }
   const given = new Set(sources.map(({ replica }) => replica));
-  const away = halvesOf(configuration.configuration)
+  const away = getVoterSets(configuration.configuration)
     .map((voters) => voters.filter((voter) => !given.has(voter)))
-    .filter((absent, half) => absent.length >= majority(halvesOf(configuration.configuration)[half]?.length ?? 0));
+    .filter((absent, half) => absent.length >= majority(getVoterSets(configuration.configuration)[half]?.length ?? 0));
   for (const absent of away)
     losses.push(
-      `${absent.map(nodeIdOf).join(' and ')} could acknowledge spans without the given nodes: ` +
+      `${absent.map(toNodeId).join(' and ')} could acknowledge spans without the given nodes: ` +
         `those after ${entryText(end)} are lost, and no given directory shows how many`,
     );
   return losses;

@@ -3,9 +3,9 @@
  * holds. Opening a log cuts off its damaged end, and LevelDB rewrites files, so pass a copy
  * (src/platform/real/directory-copy.ts).
  */
-import { openOwnLog, ownStores } from '../../replication/ap/own-log.ts';
+import { openOwnLog, localStores } from '../../replication/ap/own-log.ts';
 import type { Disk } from '../../platform/platform.ts';
-import { replicasOf } from '../../raft/configuration.ts';
+import { listReplicas } from '../../raft/configuration.ts';
 import type { Configuration, ConfigurationAt, LogPosition, ReplicaId } from '../../raft/types.ts';
 import { BlockLog } from '../../store/log/block-log.ts';
 import { decodeConfiguration, type RecoveryMark } from '../../store/log/configuration-record.ts';
@@ -70,7 +70,7 @@ export function requireBase({ base }: BlockLog): NonNullable<BlockLog['base']> {
 }
 
 async function countOwnBlocks(disk: Disk): Promise<number> {
-  const log = await openOwnLog(await disk.openKeyValue(ownStores.log));
+  const log = await openOwnLog(await disk.openKeyValue(localStores.log));
   const blocks = log.last.index - (log.base?.position.index ?? 0);
   await log.close();
   return blocks;
@@ -113,6 +113,6 @@ export async function sourceOf(
 }
 
 function replicaIn(known: readonly { readonly configuration: Configuration }[], incarnation: string): ReplicaId | null {
-  const replicas = known.flatMap(({ configuration }) => replicasOf(configuration));
+  const replicas = known.flatMap(({ configuration }) => listReplicas(configuration));
   return replicas.find((replica) => replica.endsWith(`#${incarnation}`)) ?? null;
 }

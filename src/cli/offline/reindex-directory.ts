@@ -3,14 +3,14 @@
  * known to be committed; the next start applies them. It can be stopped at any time: what is flushed by then is a valid
  * index, and the next start continues from there.
  */
-import { ownStores } from '../../replication/ap/own-log.ts';
+import { localStores } from '../../replication/ap/own-log.ts';
 import { limits } from '../../common/limits.ts';
 import type { Platform } from '../../platform/platform.ts';
 import { asIndex, type LogIndex } from '../../raft/types.ts';
 import { BlockLog } from '../../store/log/block-log.ts';
-import { Summariser } from '../../store/blocks/summariser.ts';
+import { Summarizer } from '../../store/blocks/summariser.ts';
 import { indexedBlock } from '../../store/blocks/indexed-block.ts';
-import { DamagedEntryError } from '../../store/damaged.ts';
+import { CorruptEntryError } from '../../store/damaged.ts';
 import { weightOf } from '../../store/log/entry.ts';
 import type { HardState } from '../../store/log/hard-state.ts';
 import { TraceIndex } from '../../store/index/trace-index.ts';
@@ -51,10 +51,10 @@ export async function reindexDirectory(options: ReindexOptions): Promise<Reindex
         'the log lacks entries that this node had confirmed: start the node. It gets them from the other nodes, and rebuilds its index by itself',
       );
     // A start makes the index of the own log anew, from what is left there.
-    await disk.destroyKeyValue(ownStores.index);
+    await disk.destroyKeyValue(localStores.index);
     return await replay(log, state, options);
   } catch (error) {
-    if (!(error instanceof DamagedEntryError)) throw error;
+    if (!(error instanceof CorruptEntryError)) throw error;
     throw new Error(
       `${error.message}: start the node. It gets the entry from another node, and rebuilds its index by itself`,
       { cause: error },
@@ -81,7 +81,7 @@ async function replay(
     clusterId,
     incarnation,
   });
-  const summariser = new Summariser();
+  const summariser = new Summarizer();
   const last = asIndex(Math.max(position.index, Math.min(commit, log.last.index)));
   try {
     await index.reset({ applied: position.index, hash: position.hash });

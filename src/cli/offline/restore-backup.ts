@@ -8,12 +8,12 @@ import type { KeyValueOperation } from '../../platform/key-value.ts';
 import type { Platform } from '../../platform/platform.ts';
 import { votersOnly } from '../../raft/configuration.ts';
 import { formatLevelOfDeletion, levelOfEntry } from '../../raft/format-level.ts';
-import { type Entry, type LogIndex, type NodeId, replicaIdOf } from '../../raft/types.ts';
+import { type Entry, type LogIndex, type NodeId, toReplicaId } from '../../raft/types.ts';
 import { type BaseRecord, encodeBaseRecord } from '../../store/log/base-record.ts';
 import type { DeletionList } from '../../store/log/deletion-list.ts';
-import { encodeEntry, positionOf } from '../../store/log/entry.ts';
+import { encodeEntry, getPosition } from '../../store/log/entry.ts';
 import { HardStateFile, hardStateSlots } from '../../store/log/hard-state.ts';
-import { FactsOfLog } from '../../store/log/log-facts.ts';
+import { LogMetadataTracker } from '../../store/log/log-facts.ts';
 import { baseKey, entryKey, journalKey, journalKindOf } from '../../store/log/log-keys.ts';
 import { decodeTrim } from '../../store/log/trim-record.ts';
 import { type BackupFile, openFile } from './backup-file.ts';
@@ -71,17 +71,17 @@ export async function restoreBackup(options: RestoreOptions): Promise<Restored> 
     incarnation,
     term: end.term,
     vote: null,
-    promised: positionOf(end),
+    promised: getPosition(end),
     commit: end.index,
     modeEpoch,
     own: null,
-    configuration: { index: base.configurationIndex, configuration: votersOnly([replicaIdOf(node, incarnation)]) },
+    configuration: { index: base.configurationIndex, configuration: votersOnly([toReplicaId(node, incarnation)]) },
     formatLevel: level,
     formatLevelWritten: level,
   });
   await hardState.close();
   // This reads the whole log once more.
-  const expected = { where: 'the restored directory', end: positionOf(end), clusterId: base.clusterId, ownBlocks: 0 };
+  const expected = { where: 'the restored directory', end: getPosition(end), clusterId: base.clusterId, ownBlocks: 0 };
   const recovered = await recoverDirectory(platform, expected, carried);
   const losses = [...(lacksHolds ? [missingHolds] : []), ...carried.losses];
   return { ...recovered, ...carried, losses, first: (base.position.index + 1) as LogIndex, endTimeMs: end.timeMs };
@@ -138,7 +138,7 @@ async function writeLog(
   const isListed = deletions !== null && deletions.parts.length > 0;
   const base = baseOf(found, isListed);
   const keyValue = await disk.openKeyValue('log');
-  const facts = new FactsOfLog();
+  const facts = new LogMetadataTracker();
   facts.merge(base.facts);
   let level = base.formatLevel;
   let batch: KeyValueOperation[] = [];

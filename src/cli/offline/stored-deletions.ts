@@ -1,7 +1,7 @@
 /** The deleted traces that a stopped node knows of: it keeps every `erase` entry for ever, also when the log is trimmed. */
-import type { KeyValue } from '../../platform/key-value.ts';
+import type { KeyValueStore } from '../../platform/key-value.ts';
 import { asIndex, emptyLog, type Entry, type LogIndex, type NamedEntry } from '../../raft/types.ts';
-import { DamagedError } from '../../store/damaged.ts';
+import { CorruptionError } from '../../store/damaged.ts';
 import type { BaseRecord } from '../../store/log/base-record.ts';
 import { decodeEntry } from '../../store/log/entry.ts';
 import { decodeErase, type ErasePart } from '../../store/log/erase-record.ts';
@@ -10,7 +10,7 @@ import { entryKey, journalEnd, journalKey } from '../../store/log/log-keys.ts';
 
 /** Returns the `erase` entries in log order. If `missing` is not null, that entry and all before it are absent. */
 export async function readStoredErasures(
-  log: KeyValue,
+  log: KeyValueStore,
   base: BaseRecord,
 ): Promise<{ readonly parts: readonly ErasePart[]; readonly missing: LogIndex | null }> {
   const { links, stoppedAt } = await walkHashChain<ErasePart>(await newestErase(log, base), {
@@ -24,7 +24,7 @@ export async function readStoredErasures(
 }
 
 /** That of the log, or else the newest one that was trimmed. A copy of an entry that was truncated may still be there, too. */
-async function newestErase(log: KeyValue, base: BaseRecord): Promise<NamedEntry> {
+async function newestErase(log: KeyValueStore, base: BaseRecord): Promise<NamedEntry> {
   const keys = await log.keys({
     gte: journalKey(asIndex(base.position.index + 1), 'erase'),
     lt: journalEnd,
@@ -38,12 +38,12 @@ async function newestErase(log: KeyValue, base: BaseRecord): Promise<NamedEntry>
 }
 
 /** Returns null if the entry is absent or damaged. */
-export async function readStoredEntry(log: KeyValue, key: Uint8Array): Promise<Entry | null> {
+export async function readStoredEntry(log: KeyValueStore, key: Uint8Array): Promise<Entry | null> {
   const record = await log.get(key);
   try {
     return record === undefined ? null : decodeEntry(record);
   } catch (error) {
-    if (error instanceof DamagedError) return null;
+    if (error instanceof CorruptionError) return null;
     throw error;
   }
 }

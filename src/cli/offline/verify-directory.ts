@@ -4,10 +4,10 @@
  *
  * What a crash leaves behind is not a finding (interrupted-writes.ts).
  */
-import { ownStores } from '../../replication/ap/own-log.ts';
+import { localStores } from '../../replication/ap/own-log.ts';
 import type { Codec } from '../../platform/codec.ts';
 import { DiskError } from '../../platform/disk-error.ts';
-import type { KeyValue } from '../../platform/key-value.ts';
+import type { KeyValueStore } from '../../platform/key-value.ts';
 import type { Disk } from '../../platform/platform.ts';
 import { asIndex, type LogIndex, type LogPosition } from '../../raft/types.ts';
 import { withoutTraces } from '../../store/blocks/without-traces.ts';
@@ -111,7 +111,7 @@ async function checkDeletions(
 
 /** Checks the blocks of the own log, and counts them. */
 async function checkOwnLog(options: VerifyOptions): Promise<number> {
-  const keyValue = await openStore(options, ownStores.log);
+  const keyValue = await openStore(options, localStores.log);
   try {
     const { codec, found } = options;
     const log = keyValue === null ? null : await LogCheck.open({ keyValue, codec, found, part: 'own log' });
@@ -125,14 +125,14 @@ async function checkOwnLog(options: VerifyOptions): Promise<number> {
 
 async function openStore(
   { disk, found }: VerifyOptions,
-  name: 'log' | 'index' | typeof ownStores.log,
-): Promise<KeyValue | null> {
+  name: 'log' | 'index' | typeof localStores.log,
+): Promise<KeyValueStore | null> {
   try {
     return await disk.openKeyValue(name);
   } catch (error) {
     if (!(error instanceof DiskError)) throw error;
     found({
-      part: name === ownStores.log ? 'own log' : name,
+      part: name === localStores.log ? 'own log' : name,
       where: 'its store',
       what: `it does not open: ${rootOf(error)}`,
     });

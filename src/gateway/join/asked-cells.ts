@@ -8,8 +8,8 @@ import { createHash } from 'node:crypto';
 import type { IncomingHttpHeaders } from 'node:http';
 import type { Readable } from 'node:stream';
 import { buffer, text } from 'node:stream/consumers';
-import { skippedFilesOf } from '../../common/archive-faults.ts';
-import { type ErrorCode, errorCodes, errorOf, isErrorCode, QuorateError } from '../../common/errors.ts';
+import { listSkippedFiles } from '../../common/archive-faults.ts';
+import { type ErrorCode, errorCodes, toError, isErrorCode, QuorateError } from '../../common/errors.ts';
 import { limits } from '../../common/limits.ts';
 import type { Clock } from '../../platform/clock.ts';
 import type { Semaphore } from '../../platform/semaphore.ts';
@@ -216,11 +216,11 @@ export class AskedCells {
       return { cell: name, headers, body: await buffer(body) };
     } catch (thrown) {
       client?.signal.throwIfAborted();
-      const error = errorOf(thrown);
+      const error = toError(thrown);
       if (error instanceof QuorateError && error.code === 'not-found') return null;
       if (error instanceof QuorateError && !errorCodes[error.code].retryable) throw error;
       // The cell is up, and its error names the files.
-      if (skippedFilesOf(error).length > 0) throw error;
+      if (listSkippedFiles(error).length > 0) throw error;
       if (client === undefined || !this.#takesPartial || client.missing.size === this.#cells.length - 1)
         throw silentCell(name, error);
       client.missing.add(name);

@@ -4,7 +4,7 @@
  */
 import type { Readable } from 'node:stream';
 import { json, text } from 'node:stream/consumers';
-import { type ErrorCode, errorCodes, errorOf, QuorateError } from '../../common/errors.ts';
+import { type ErrorCode, errorCodes, toError, QuorateError } from '../../common/errors.ts';
 import type { Cell } from '../cell.ts';
 import { errorIn } from './asked-cells.ts';
 
@@ -127,7 +127,7 @@ export const createOldVersionError = (limitation: string): QuorateError =>
 
 /** An error without a code comes from the connection or from a truncated response. */
 export function toCellFailure({ name }: Pick<AdminCell, 'name'>, thrown: unknown): CellFailure {
-  const error = thrown instanceof QuorateError ? thrown : new QuorateError('unavailable', errorOf(thrown).message);
+  const error = thrown instanceof QuorateError ? thrown : new QuorateError('unavailable', toError(thrown).message);
   return { cell: name, error };
 }
 

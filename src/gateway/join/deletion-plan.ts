@@ -7,7 +7,7 @@ import { badRequest, QuorateError } from '../../common/errors.ts';
 import type { DeletableTraces, DeletionGap } from '../../common/http-answers.ts';
 import { limits } from '../../common/limits.ts';
 import type { Executor } from '../../platform/executor.ts';
-import { traceSetOf } from '../../store/erased-traces.ts';
+import { toTraceSet } from '../../store/erased-traces.ts';
 import { decodeDeletions } from '../../store/log/deletion-list.ts';
 import { type CellAdmin, formatCells } from './cell-admin.ts';
 import { fetchHolds, type JoinedHold, mergeHolds } from './joined-holds.ts';
@@ -85,7 +85,7 @@ export class DeletionPlan {
         ? { traceIds: parseTraceIds(latest.traceIds), spans: latest.spans, ticket: requested.ticket ?? latest.ticket }
         : requested;
     if (this.#holds.length === 0) return order;
-    const traces = traceSetOf(order.traceIds);
+    const traces = toTraceSet(order.traceIds);
     const held = this.#holds.filter(({ traceId }) => traces.has(Buffer.from(traceId, 'hex')));
     if (held.length === 0) return order;
     throw new QuorateError(

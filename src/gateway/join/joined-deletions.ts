@@ -164,13 +164,13 @@ async function eraseInCell(
   clock: Clock,
 ): Promise<DeletionResult> {
   const query = new URLSearchParams({ spans: String(spans), ...(ticket !== null && { ticket }) }).toString();
-  const untilMs = clock.monotonicMs() + limits.writeDeadlineMs;
+  const deadlineMs = clock.monotonicMs() + limits.writeDeadlineMs;
   for (;;) {
     try {
       return await cell.json<DeletionResult>({ method: 'POST', path: `${path}?${query}`, body: traceIds });
     } catch (error) {
       const isPermanent = error instanceof QuorateError && !errorCodes[error.code].retryable;
-      if (isPermanent || clock.monotonicMs() >= untilMs) throw error;
+      if (isPermanent || clock.monotonicMs() >= deadlineMs) throw error;
       await new Pause(clock).for(limits.memberLookMsMin);
     }
   }

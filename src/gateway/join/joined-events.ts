@@ -18,7 +18,7 @@ import {
 import { traceBody } from '../../api/query/search-routes.ts';
 import { createRouter } from '../../api/v1/route.ts';
 import { routes } from '../../api/v1/routes.ts';
-import { badRequest, errorCodes, errorOf, QuorateError } from '../../common/errors.ts';
+import { badRequest, errorCodes, toError, QuorateError } from '../../common/errors.ts';
 import { sentEvents } from '../../common/sent-events.ts';
 import { Pause } from '../../platform/pause.ts';
 import { TraceChecker } from '../../query/filter/trace-check.ts';
@@ -164,7 +164,7 @@ async function begun(
     } catch (refusal) {
       throw inAllCells(refusal, cell, places);
     }
-    return silentCell(cell, errorOf(error));
+    return silentCell(cell, toError(error));
   }
 }
 

@@ -3,7 +3,7 @@
  * them. Placing and releasing are idempotent per cell, so a request that failed in some cells can be repeated.
  */
 import type { Hold } from '../../api/admin/hold-routes.ts';
-import { skippedFilesOf } from '../../common/archive-faults.ts';
+import { listSkippedFiles } from '../../common/archive-faults.ts';
 import { QuorateError } from '../../common/errors.ts';
 import {
   type AdminCell,
@@ -53,7 +53,7 @@ export async function placeHold(
   }
 
   // The trace exists, so the cells that did not find it can hold it without a lookup.
-  const unfound = first.failures.filter((failure) => hasNoSpans(failure) || skippedFilesOf(failure.error).length > 0);
+  const unfound = first.failures.filter((failure) => hasNoSpans(failure) || listSkippedFiles(failure.error).length > 0);
   const retried = admin.cells.filter(({ name }) => unfound.some(({ cell }) => cell === name));
   const second = await admin.settle((cell) => holdWithoutSpans(cell, body), retried);
   // A cell that has no span of the trace and accepts no exports has nothing to protect.

@@ -58,7 +58,7 @@ async function countTotals(
   { wanted, sums }: { readonly wanted: AskedUsage; readonly sums: UsageSums },
   view: ReadView,
 ): Promise<object> {
-  const { executor, clock, untilMs } = view;
+  const { executor, clock, untilMs: deadlineMs } = view;
   const blocks = new OpenBlocks(view.codec);
   const counter = new ModelCallCounter(wanted, sums, ({ isTotal }) => isTotal);
   const count = async (traceId: string): Promise<void> => {
@@ -66,7 +66,7 @@ async function countTotals(
     await executor.run(counter.add(traceId, spans));
   };
   let at = 0;
-  for (; at < traceIds.length && clock.monotonicMs() < untilMs; at += concurrentTraces)
+  for (; at < traceIds.length && clock.monotonicMs() < deadlineMs; at += concurrentTraces)
     await Promise.all(traceIds.slice(at, at + concurrentTraces).map(count));
   if (at < traceIds.length) sums.markIncomplete();
   return {};

@@ -3,7 +3,7 @@ import {
   ArchiveFileError,
   type FileFault,
   parseSkippedHeader,
-  skippedFilesOf,
+  listSkippedFiles,
   uniqueFaults,
 } from '../../common/archive-faults.ts';
 import { QuorateError } from '../../common/errors.ts';
@@ -40,8 +40,8 @@ export async function readPage(
       return answer;
     } catch (error) {
       // Some clients learn only from the first page that a trace is partial.
-      if (places !== null || skippedFilesOf(error).length === 0) throw error;
-      faults.push(...locateFaults(cell, skippedFilesOf(error)));
+      if (places !== null || listSkippedFiles(error).length === 0) throw error;
+      faults.push(...locateFaults(cell, listSkippedFiles(error)));
       return null;
     }
   };
@@ -99,8 +99,8 @@ export async function readWhole(
       places = page.next;
     }
   } catch (error) {
-    if (!needsArchive || skippedFilesOf(error).length === 0) throw error;
-    skippedFiles.push(...skippedFilesOf(error));
+    if (!needsArchive || listSkippedFiles(error).length === 0) throw error;
+    skippedFiles.push(...listSkippedFiles(error));
   }
   return { slices, skippedFiles };
 }

@@ -14,8 +14,8 @@ export class JsonError extends Error {
   /** The path of the faulty field; null if the whole text is faulty. */
   readonly field: string | null;
 
-  constructor(sentence: string, field: string | null = null) {
-    super(sentence);
+  constructor(message: string, field: string | null = null) {
+    super(message);
     this.field = field;
   }
 }

@@ -4,7 +4,7 @@
  * file later says how many are missing. No request waits for it.
  */
 import { open, stat } from 'node:fs/promises';
-import { errorOf } from '../../common/errors.ts';
+import { toError } from '../../common/errors.ts';
 import { limits } from '../../common/limits.ts';
 import type { Logger } from '../../common/logger.ts';
 import { KiB } from '../../common/units.ts';
@@ -162,6 +162,6 @@ async function endsInsideLine(path: string): Promise<boolean> {
 }
 
 const codeOf = (thrown: unknown): string => {
-  const error = errorOf(thrown) as NodeJS.ErrnoException;
+  const error = toError(thrown) as NodeJS.ErrnoException;
   return error.code ?? error.message;
 };

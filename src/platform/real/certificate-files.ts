@@ -7,7 +7,7 @@ import { createPrivateKey, X509Certificate } from 'node:crypto';
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { createSecureContext, createServer, type SecureContext, type Server, type TlsOptions } from 'node:tls';
-import { errorOf } from '../../common/errors.ts';
+import { toError } from '../../common/errors.ts';
 import type { Logger } from '../../common/logger.ts';
 import { dayMs } from '../../common/units.ts';
 import { namesIn, namesShown, purposes } from '../certificates.ts';
@@ -64,7 +64,7 @@ export class CertificateFiles {
       return new CertificateFiles(options, await readFiles(options));
     } catch (error) {
       throw new Error(
-        `${options.flag}: ${errorOf(error).message}. \`quorate certificates create\` makes all files that a node needs.`,
+        `${options.flag}: ${toError(error).message}. \`quorate certificates create\` makes all files that a node needs.`,
         { cause: error },
       );
     }
@@ -114,7 +114,7 @@ export class CertificateFiles {
         logger.info({ directory }, `the certificates of ${flag} have changed: new connections use the new ones`);
       else if (isAsked) logger.info({ directory }, `the certificates of ${flag} have not changed`);
     } catch (error) {
-      const { message } = errorOf(error);
+      const { message } = toError(error);
       // Files are replaced one after the other. So they only count as wrong if they still are at the next look.
       const isLasting = isAsked || message === this.#fault;
       this.#fault = message;
@@ -203,11 +203,11 @@ function certificatesIn(text: string, name: string): X509Certificate[] {
   return found.map((pem) => orThrow(`${name} is not a certificate as PEM`, () => new X509Certificate(pem)));
 }
 
-function orThrow<Value>(sentence: string, make: () => Value): Value {
+function orThrow<Value>(message: string, make: () => Value): Value {
   try {
     return make();
   } catch (error) {
-    throw new Error(sentence, { cause: error });
+    throw new Error(message, { cause: error });
   }
 }
 

@@ -8,7 +8,7 @@ import { basename, dirname, join } from 'node:path';
 import { DiskError } from '../disk-error.ts';
 import { goneSuffix } from './disk.ts';
 import { openLevel } from './key-value.ts';
-import { diskErrorOf, ignoreAbsent } from './system-error.ts';
+import { toDiskError, ignoreAbsent } from './system-error.ts';
 
 export interface DirectoryCopy {
   readonly path: string;
@@ -28,7 +28,7 @@ export async function copyDirectory(dataDir: string): Promise<DirectoryCopy> {
     return copy;
   } catch (error) {
     await copy.remove();
-    throw diskErrorOf(error, dataDir);
+    throw toDiskError(error, dataDir);
   }
 }
 

@@ -2,7 +2,7 @@
 import { readdir, rename, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { MiB } from '../../common/units.ts';
-import type { KeyValue } from '../key-value.ts';
+import type { KeyValueStore } from '../key-value.ts';
 import type { Disk } from '../platform.ts';
 import type { SlotFile } from '../slot-file.ts';
 import { RealDiskSpace } from './disk-space.ts';
@@ -38,7 +38,7 @@ export class RealDisk implements Disk {
     }
   }
 
-  openKeyValue(name: string): Promise<KeyValue> {
+  openKeyValue(name: string): Promise<KeyValueStore> {
     const options = name === 'log' || name.startsWith('log-') ? logOptions() : otherOptions;
     return openLevel(join(this.#dataDir, name), { ...options, dataDir: this.#dataDir });
   }

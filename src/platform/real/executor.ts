@@ -9,7 +9,7 @@ const sliceMsDefault = 2;
 interface Task {
   readonly sliceMs: number;
   /** Works until it is finished (true) or the time is up (false). */
-  work(untilMs: number): boolean;
+  work(deadlineMs: number): boolean;
 }
 
 class RealExecutor implements Executor {
@@ -22,7 +22,7 @@ class RealExecutor implements Executor {
 
   run<Result>(job: Iterator<void, Result, void>, options?: { readonly sliceMs?: number }): Promise<Result> {
     return new Promise((resolve, reject) => {
-      const work = (untilMs: number): boolean => {
+      const work = (deadlineMs: number): boolean => {
         try {
           do {
             const step = job.next();
@@ -30,7 +30,7 @@ class RealExecutor implements Executor {
               resolve(step.value);
               return true;
             }
-          } while (performance.now() < untilMs);
+          } while (performance.now() < deadlineMs);
           return false;
         } catch (error) {
           reject(error);

@@ -7,9 +7,9 @@ import { join } from 'node:path';
 import { Level } from 'level';
 import { KiB } from '../../common/units.ts';
 import { DiskError } from '../disk-error.ts';
-import type { KeyValue, KeyValueOperation, KeyValueRange } from '../key-value.ts';
+import type { KeyValueStore, KeyValueOperation, KeyValueRange } from '../key-value.ts';
 import { noteRead, noteWritten } from './heap-growth.ts';
-import { diskErrorOf, orDiskError } from './system-error.ts';
+import { toDiskError, orDiskError } from './system-error.ts';
 
 export interface LevelOptions {
   /** snappy inside tables. Off where values are compressed already. */
@@ -26,7 +26,7 @@ const iteratorBytes = 256 * KiB;
 /** The types of `level` leave out this method, because its store in browsers does not have it. */
 type Store = Level<Uint8Array, Uint8Array> & { compactRange(start: Uint8Array, end: Uint8Array): Promise<void> };
 
-export async function openLevel(path: string, options: LevelOptions): Promise<KeyValue> {
+export async function openLevel(path: string, options: LevelOptions): Promise<KeyValueStore> {
   // Check before `Level` is created: it opens itself in the next turn.
   await refuseHeadless(path, options.dataDir);
   const store = new Level<Uint8Array, Uint8Array>(path, {
@@ -38,7 +38,7 @@ export async function openLevel(path: string, options: LevelOptions): Promise<Ke
   try {
     await store.open();
   } catch (error) {
-    throw diskErrorOf(error, options.dataDir);
+    throw toDiskError(error, options.dataDir);
   }
   return new LevelKeyValue(store, options.dataDir);
 }
@@ -61,7 +61,7 @@ async function refuseHeadless(path: string, dataDir: string): Promise<void> {
   );
 }
 
-class LevelKeyValue implements KeyValue {
+class LevelKeyValue implements KeyValueStore {
   readonly #store: Store;
   readonly #dataDir: string;
   readonly #reads = new RunningReads();
@@ -91,7 +91,7 @@ class LevelKeyValue implements KeyValue {
     try {
       await this.#store.batch([...operations], { sync: options.sync });
     } catch (error) {
-      this.#failure ??= diskErrorOf(error, this.#dataDir);
+      this.#failure ??= toDiskError(error, this.#dataDir);
       throw this.#failure;
     }
   }

@@ -20,9 +20,9 @@ export class Names {
   }
 
   /** For `net.connect`. After `patienceMs` without an answer, the earlier answer is used. */
-  lookup(patienceMs: number): LookupFunction {
+  lookup(timeoutMs: number): LookupFunction {
     return (name, { all }, callback) => {
-      this.#addressesOf(name, patienceMs).then(
+      this.#addressesOf(name, timeoutMs).then(
         (addresses) => {
           const [first] = addresses;
           if (all === true || first === undefined) callback(null, addresses);
@@ -33,11 +33,11 @@ export class Names {
     };
   }
 
-  #addressesOf(name: string, patienceMs: number): Promise<LookupAddress[]> {
+  #addressesOf(name: string, timeoutMs: number): Promise<LookupAddress[]> {
     const asked = this.#asked.get(name) ?? this.#ask(name);
     const known = this.#known.get(name);
     if (known === undefined) return asked;
-    return Promise.race([asked.catch(() => known), delay(patienceMs, known, { ref: false })]);
+    return Promise.race([asked.catch(() => known), delay(timeoutMs, known, { ref: false })]);
   }
 
   #ask(name: string): Promise<LookupAddress[]> {

@@ -7,7 +7,7 @@ import { join } from 'node:path';
 import { DiskError } from '../disk-error.ts';
 import { goneSuffix } from './disk.ts';
 import { syncDirectory } from './slot-file.ts';
-import { diskErrorOf } from './system-error.ts';
+import { toDiskError } from './system-error.ts';
 
 /** Of the file system itself, at its root. */
 export const notOurs = 'lost+found';
@@ -29,7 +29,7 @@ export async function withNewDirectory<Result>(
     await rm(path, { recursive: true, force: true });
     await mkdir(path);
   } catch (error) {
-    throw error instanceof DiskError ? error : diskErrorOf(error, dataDir);
+    throw error instanceof DiskError ? error : toDiskError(error, dataDir);
   }
   try {
     const result = await work(path);

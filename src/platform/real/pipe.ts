@@ -1,7 +1,7 @@
 /** `PipeNetwork` on TCP. Small writes are not delayed. All that is written in one turn leaves in one system call. */
 import { connect, createServer, type Socket } from 'node:net';
 import { networkInterfaces } from 'node:os';
-import { errorOf } from '../../common/errors.ts';
+import { toError } from '../../common/errors.ts';
 import { KiB } from '../../common/units.ts';
 import { cannotResolve, everywhere, isLiteral } from '../hosts.ts';
 import type { Address, Pipe, PipeListener, PipeNetwork, Proof } from '../pipe.ts';
@@ -50,7 +50,7 @@ export class RealPipeNetwork implements PipeNetwork {
       return new SocketPipe(secured.socket, secured.proof);
     } catch (error) {
       if (!this.#tls.allowsPlain) throw error;
-      return new SocketPipe(await this.#dial(address, options), { kind: 'plain', why: errorOf(error).message });
+      return new SocketPipe(await this.#dial(address, options), { kind: 'plain', why: toError(error).message });
     }
   }
 

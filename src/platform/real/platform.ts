@@ -8,7 +8,7 @@ import { realCodec } from './codec.ts';
 import { RealDisk } from './disk.ts';
 import { openRealExecutor } from './executor.ts';
 import { realRandom } from './random.ts';
-import { diskErrorOf } from './system-error.ts';
+import { toDiskError } from './system-error.ts';
 
 /**
  * Creates the data directory when it is absent, and checks that it can be written. A full disk is no error: the caller
@@ -60,7 +60,7 @@ async function proveWritable(dataDir: string): Promise<void> {
     if (found !== null && !found.isDirectory()) {
       throw new DiskError('not-a-directory', `${dataDir} is a file; choose a directory for --data`, error);
     }
-    const failure = diskErrorOf(error, dataDir);
+    const failure = toDiskError(error, dataDir);
     if (failure.code !== 'full' || !isMade) throw failure;
   }
 }

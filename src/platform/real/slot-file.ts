@@ -9,7 +9,7 @@ import { open, rename, rm, type FileHandle } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import type { DiskError } from '../disk-error.ts';
 import type { SlotFile } from '../slot-file.ts';
-import { diskErrorOf, ignoreAbsent } from './system-error.ts';
+import { toDiskError, ignoreAbsent } from './system-error.ts';
 
 /** For reading and writing an existing file. Each write is synced when it returns. */
 const syncedFlags = constants.O_RDWR | constants.O_DSYNC;
@@ -33,7 +33,7 @@ export async function openRealSlotFile(path: string, shape: Shape): Promise<Slot
       throw error;
     }
   } catch (error) {
-    throw diskErrorOf(error, path);
+    throw toDiskError(error, path);
   }
 }
 
@@ -89,7 +89,7 @@ class RealSlotFile implements SlotFile {
         at += bytesRead;
       }
     } catch (error) {
-      throw diskErrorOf(error, this.#path);
+      throw toDiskError(error, this.#path);
     }
     return Array.from({ length: this.slotCount }, (_, slot) =>
       bytes.slice(slot * this.slotBytes, (slot + 1) * this.slotBytes),
@@ -110,7 +110,7 @@ class RealSlotFile implements SlotFile {
         at += bytesWritten;
       }
     } catch (error) {
-      this.#failure = diskErrorOf(error, this.#path);
+      this.#failure = toDiskError(error, this.#path);
       throw this.#failure;
     } finally {
       this.#writing = false;

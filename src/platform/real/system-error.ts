@@ -5,7 +5,7 @@ import { DiskError } from '../disk-error.ts';
  * @param path what was being opened or written, as the operator knows it: the data directory or a file in it
  * @param flag the flag that named it
  */
-export function diskErrorOf(error: unknown, path: string, flag = '--data'): DiskError {
+export function toDiskError(error: unknown, path: string, flag = '--data'): DiskError {
   if (error instanceof DiskError) return error;
   const { code, message } = rootOf(error);
   switch (code) {
@@ -62,7 +62,7 @@ export async function orDiskError<Result>(path: string, call: () => Promise<Resu
   try {
     return await call();
   } catch (error) {
-    throw diskErrorOf(error, path);
+    throw toDiskError(error, path);
   }
 }
 

@@ -14,8 +14,8 @@ import { nsPerMs } from '../../common/units.ts';
 import type { SpanFields } from '../../otlp/span-fields.ts';
 import { noTime } from '../../store/blocks/block-summary.ts';
 import type { Scope } from '../../store/blocks/scope-table.ts';
-import type { RowLabels, SpanRow, SpanRows } from '../../store/blocks/span-rows.ts';
-import { Summariser } from '../../store/blocks/summariser.ts';
+import type { RollupLabels, Rollup, Rollups } from '../../store/blocks/rollups.ts';
+import { Summarizer } from '../../store/blocks/summariser.ts';
 import type { RepeatedSpans } from '../../store/index/recent-exports.ts';
 import { sumOf } from '../counts.ts';
 import { compilePruner } from '../filter/pruning.ts';
@@ -42,13 +42,13 @@ export interface Aggregator<Result> {
    * Defined by an aggregator that selects spans by their labels alone. It then receives all rollups, and the condition
    * only narrows scans. Returns whether spans with these labels count.
    */
-  selects?(labels: RowLabels | null): boolean;
+  selects?(labels: RollupLabels | null): boolean;
   /** A job that precedes the rows of each batch. `row.series` is an index into the labels of that batch. */
-  beginRollups?(rollups: SpanRows, isCounted: (minute: number) => boolean): Iterable<void>;
+  beginRollups?(rollups: Rollups, isCounted: (minute: number) => boolean): Iterable<void>;
   /** Returns false if the rollups cannot produce the result. */
-  addRollup(labels: RowLabels, row: SpanRow): boolean | void;
+  addRollup(labels: RollupLabels, row: Rollup): boolean | void;
   /** Adds a row of services whose names are too long for the index. Without this method, their spans are scanned. */
-  addUnlabeled?(row: SpanRow): boolean | void;
+  addUnlabeled?(row: Rollup): boolean | void;
   /** `fields` has read the span in `bytes`. Without this method, scanned spans are converted to rollups. */
   addSpan?(scope: Scope, bytes: Buffer, fields: SpanFields): void;
   /** Returns the result as if each span had been added `scale` times. */
@@ -116,7 +116,7 @@ export async function addRollups(
   const sourcesWithUnlabeled = new Set<object>();
   let isDecided = true;
   /** `window` is null for rollups that were built from scanned spans, all of which count. */
-  const addBatch = function* (rollups: SpanRows, window: RollupWindow | null): Generator<void, boolean, void> {
+  const addBatch = function* (rollups: Rollups, window: RollupWindow | null): Generator<void, boolean, void> {
     const isCounted = (minute: number): boolean => window === null || minutes.isWhole(minute);
     const { labels, rows } = rollups;
     const verdicts = pruner && new RowVerdicts(pruner, rollups);
@@ -173,7 +173,7 @@ function countRepeatedRollups(
 ): Promise<number> {
   const pruner = aggregator.selects === undefined ? compilePruner(condition) : null;
   const minutes = new CountedMinutes(time);
-  const countMatches = function* (rollups: SpanRows): Generator<void, number, void> {
+  const countMatches = function* (rollups: Rollups): Generator<void, number, void> {
     const verdicts = pruner && new RowVerdicts(pruner, rollups);
     let spans = 0;
     for (const row of rollups.rows) {
@@ -186,7 +186,7 @@ function countRepeatedRollups(
     }
     return spans;
   };
-  const summariser = new Summariser();
+  const summariser = new Summarizer();
   return countRepeated(windows, async (source, index) => {
     const rollups = await readBlockRollups(view, { source, index }, summariser);
     return rollups === null ? 0 : view.executor.run(countMatches(rollups));

@@ -6,7 +6,7 @@ import { manyValues } from '../../store/blocks/block-summary.ts';
 import { canonicalType, canonicalValues, valueTypes } from '../../store/blocks/canonical-value.ts';
 import type { Scope } from '../../store/blocks/scope-table.ts';
 import type { WindowSummary } from '../../store/index/window-summary.ts';
-import { viewOf } from '../../store/record.ts';
+import { toDataView } from '../../store/record.ts';
 import { isAt, textAt } from '../filter/text-check.ts';
 import type { ReadView, RollupWindow } from '../read-view.ts';
 import type { StoredSpan } from '../scan/block-spans.ts';
@@ -297,7 +297,7 @@ export function textOf(type: number, message: Uint8Array): string {
       return textAt(message, reader.at, reader.at + length);
     }
     case valueTypes.double:
-      return String(viewOf(message).getFloat64(reader.at, true));
+      return String(toDataView(message).getFloat64(reader.at, true));
     default:
       reader.readVarint64();
       if (type === valueTypes.bool) return String(reader.low === 1);

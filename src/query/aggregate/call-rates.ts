@@ -1,7 +1,7 @@
 /** Call rates: the calls, errors and durations of services and operations over time. A resent span counts twice. */
 import { coarseBucketOf } from '../../common/duration-buckets.ts';
 import {
-  type CountedDurations,
+  type DurationHistogram,
   DurationSum,
   fromDoublingBuckets,
   joinedDurations,
@@ -13,7 +13,7 @@ import { hasAddress } from '../../otlp/address-keys.ts';
 import { tellingAddress } from '../../otlp/called-address.ts';
 import { statusCode } from '../../otlp/constants.ts';
 import type { Labels } from '../../store/blocks/block-summary.ts';
-import type { RowLabels, SpanRow, SpanRows } from '../../store/blocks/span-rows.ts';
+import type { RollupLabels, Rollup, Rollups } from '../../store/blocks/rollups.ts';
 import { addTo, durationsOf, spansOf, sumOf } from '../counts.ts';
 import { isLongService } from '../language/long-service.ts';
 import { spanKinds } from '../language/query-words.ts';
@@ -50,7 +50,7 @@ export interface CallSeries {
   /** For each step: `[k]` counts durations in (2^(k-1), 2^k] ns, and `[0]` those up to 1 ns. Zeros at the end are left out. */
   readonly durations: number[][];
   /** The same, more finely, with the longest call. null: there was none in this step. */
-  readonly fineDurations: (CountedDurations | null)[];
+  readonly fineDurations: (DurationHistogram | null)[];
 }
 
 /** Which spans are counted together. */
@@ -61,7 +61,7 @@ export interface Grouping {
   /** Only spans of these kinds count; absent: all. */
   readonly kinds?: ReadonlySet<number>;
   /** The series of spans with these labels; null: they do not count. */
-  readonly seriesOf: (labels: RowLabels) => SeriesOf | null;
+  readonly seriesOf: (labels: RollupLabels) => SeriesOf | null;
 }
 
 /** The series that spans with some labels belong to. */
@@ -183,12 +183,12 @@ class CallRates implements Aggregator<CallSeriesList> {
     if (grouping.service !== null && !isLongService(grouping.service)) this.addUnlabeled = () => undefined;
   }
 
-  selects(labels: RowLabels | null): boolean {
+  selects(labels: RollupLabels | null): boolean {
     return labels !== null && !this.#isNameless(labels) && this.#grouping.seriesOf(labels)?.isCall === true;
   }
 
   /** Admits the busiest series first. Batches arrive newest first, so the limit keeps the series that are busy now. */
-  *beginRollups({ labels, rows }: SpanRows, isCounted: (minute: number) => boolean): Generator<void, void, void> {
+  *beginRollups({ labels, rows }: Rollups, isCounted: (minute: number) => boolean): Generator<void, void, void> {
     const byName = new Map<string, FoundSeries>();
     const batch: (FoundSeries | null | undefined)[] = [];
     let visited = 0;
@@ -206,7 +206,7 @@ class CallRates implements Aggregator<CallSeriesList> {
     this.#batch = batch;
   }
 
-  addRollup({ status }: RowLabels, row: SpanRow): void {
+  addRollup({ status }: RollupLabels, row: Rollup): void {
     const series = this.#batch[row.series]?.open ?? null;
     if (series === null) return;
     const { calls, errors, fineDurations } = series;
@@ -228,7 +228,7 @@ class CallRates implements Aggregator<CallSeriesList> {
   }
 
   /** The series of spans with these labels. null: they do not count. */
-  #foundWith(labels: RowLabels, found: Map<string, FoundSeries>): FoundSeries | null {
+  #foundWith(labels: RollupLabels, found: Map<string, FoundSeries>): FoundSeries | null {
     const series = this.#grouping.seriesOf(labels);
     if (series !== null && this.#isNameless(labels)) this.hasMore = true;
     else if (series !== null) {
@@ -241,7 +241,7 @@ class CallRates implements Aggregator<CallSeriesList> {
   }
 
   /** The service of such spans is known, but not their operations, versions and addresses. */
-  #isNameless({ isOthers }: RowLabels): boolean {
+  #isNameless({ isOthers }: RollupLabels): boolean {
     return isOthers && this.#grouping.by !== 'service';
   }
 
@@ -265,7 +265,7 @@ class CallRates implements Aggregator<CallSeriesList> {
 }
 
 /** The same in buckets that double: see `CallSeries.durations`. */
-function doublingBuckets(durations: CountedDurations | null): number[] {
+function doublingBuckets(durations: DurationHistogram | null): number[] {
   const doubling: number[] = [];
   if (durations === null) return doubling;
   const { buckets, counts } = durations;

@@ -1,7 +1,7 @@
 /** Reads what a span is grouped by. */
 import { resourceAttributes, scopeAttributes, type SpanFields } from '../../otlp/span-fields.ts';
 import type { Scope } from '../../store/blocks/scope-table.ts';
-import type { RowLabels } from '../../store/blocks/span-rows.ts';
+import type { RollupLabels } from '../../store/blocks/rollups.ts';
 import { AttributeCheck } from '../filter/attribute-check.ts';
 import type { GroupField, GroupKey } from '../language/group-key.ts';
 import { spanKinds, statuses } from '../language/query-words.ts';
@@ -28,7 +28,7 @@ export const groupValues = (key: GroupKey): GroupValues =>
   'field' in key ? new FieldValues(key.field) : new AttributeTexts(key.attribute);
 
 /** The group of all spans with these labels. */
-export function textOfLabels(field: GroupField, labels: RowLabels): string | null {
+export function textOfLabels(field: GroupField, labels: RollupLabels): string | null {
   const { service, version, to, operation, isCut, kind, status, isOthers } = labels;
   if (isOthers && namesOfOthers.has(field)) return null;
   const texts = {

@@ -3,7 +3,7 @@
  * how long they took.
  */
 import {
-  type CountedDurations,
+  type DurationHistogram,
   DurationSum,
   joinedDurations,
   scaledDurations,
@@ -15,7 +15,7 @@ import { minuteMs, nsPerMs } from '../../common/units.ts';
 import { statusCode as statusCodes } from '../../otlp/constants.ts';
 import type { SpanFields } from '../../otlp/span-fields.ts';
 import type { Scope } from '../../store/blocks/scope-table.ts';
-import type { RowLabels, SpanRow } from '../../store/blocks/span-rows.ts';
+import type { RollupLabels, Rollup } from '../../store/blocks/rollups.ts';
 import { durationsOf, spansOf, sumOf } from '../counts.ts';
 import { countedSpans } from '../language/counted-spans.ts';
 import type { GroupKey } from '../language/group-key.ts';
@@ -39,7 +39,7 @@ export interface SpanSeries {
   readonly calls: readonly number[];
   readonly errors: readonly number[];
   /** Those of the whole time. */
-  readonly fineDurations: CountedDurations;
+  readonly fineDurations: DurationHistogram;
 }
 
 export interface SpanGroup extends SpanSeries {
@@ -84,7 +84,7 @@ export function groupedSpans(view: ReadView, query: TraceCondition, grouped: Gro
 
 interface SpansAlike {
   readonly step: number;
-  readonly durations: CountedDurations;
+  readonly durations: DurationHistogram;
   readonly isError: boolean;
   readonly spans: number;
 }
@@ -140,7 +140,7 @@ export class GroupSums implements Aggregator<SpanGroups> {
     this.#values = groupValues(grouped.key);
   }
 
-  addRollup(labels: RowLabels, row: SpanRow): void {
+  addRollup(labels: RollupLabels, row: Rollup): void {
     const { key, steps } = this.#grouped;
     if (!('field' in key)) return;
     if (labels.isOthers && namesOfOthers.has(key.field)) this.hasMore = true;

@@ -6,7 +6,7 @@ import { nsPerMinute, nsPerUsNumber } from '../../common/units.ts';
 import { calledAddress } from '../../otlp/called-address.ts';
 import { resourceAttributes, serviceName, serviceVersion, type SpanFields } from '../../otlp/span-fields.ts';
 import type { Scope } from '../../store/blocks/scope-table.ts';
-import { fineBucketOf, type RowLabels, type SpanRow, type SpanRows } from '../../store/blocks/span-rows.ts';
+import { fineBucketOf, type RollupLabels, type Rollup, type Rollups } from '../../store/blocks/rollups.ts';
 import { nameBytesMax } from '../../store/blocks/summary-numbers.ts';
 import { textAt } from '../filter/text-check.ts';
 
@@ -27,8 +27,8 @@ interface Place {
   readonly version: string | null;
 }
 
-export class ScannedRows implements SpanRows {
-  readonly labels: (RowLabels | null)[] = [];
+export class ScannedRows implements Rollups {
+  readonly labels: (RollupLabels | null)[] = [];
   readonly #series = new Map<string, number>();
   readonly #rows = new Map<number, OpenRow>();
   readonly #places = new WeakMap<Scope, Place>();
@@ -53,7 +53,7 @@ export class ScannedRows implements SpanRows {
     row.counts.set(bucket, (row.counts.get(bucket) ?? 0) + 1);
   }
 
-  get rows(): Iterable<SpanRow> {
+  get rows(): Iterable<Rollup> {
     return [...this.#rows.values()].map(({ minute, series, longestNs, counts }) => {
       const ordered = [...counts].toSorted(([one], [other]) => one - other);
       return {

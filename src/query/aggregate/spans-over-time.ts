@@ -5,7 +5,7 @@ import { minuteMs, nsPerMs } from '../../common/units.ts';
 import { statusCode as statusCodes } from '../../otlp/constants.ts';
 import { SpanFields } from '../../otlp/span-fields.ts';
 import type { Scope } from '../../store/blocks/scope-table.ts';
-import type { RowLabels, SpanRow } from '../../store/blocks/span-rows.ts';
+import type { RollupLabels, Rollup } from '../../store/blocks/rollups.ts';
 import { bucketOf } from '../../store/blocks/summariser.ts';
 import { addTo, sumOf } from '../counts.ts';
 import { compileSpanCondition, type SpanMatcher } from '../filter/span-matcher.ts';
@@ -44,7 +44,7 @@ export class StepSum implements Aggregator<CountedOverTime> {
     this.#errors = Array.from({ length: steps.count }, () => []);
   }
 
-  addRollup({ status }: RowLabels, { minute, buckets, counts }: SpanRow): void {
+  addRollup({ status }: RollupLabels, { minute, buckets, counts }: Rollup): void {
     const step = stepAt(this.#steps, minute * minuteMs);
     if (step < 0) return;
     // A week has millions of buckets, and `entries` would make an object for each.

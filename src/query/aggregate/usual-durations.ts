@@ -2,12 +2,12 @@
  * How long calls usually take, by operation: what a slow one is compared with. It comes from the rows of the index, so only
  * the labels of spans can choose which operations count, and minutes count whole.
  */
-import { type CountedDurations, DurationSum, joinedDurations, withinNs } from '../../common/duration-quantile.ts';
+import { type DurationHistogram, DurationSum, joinedDurations, withinNs } from '../../common/duration-quantile.ts';
 import type { Counted, UsualCalls } from '../../common/http-answers.ts';
 import { limits } from '../../common/limits.ts';
 import { minuteMs } from '../../common/units.ts';
 import { tellingAddress } from '../../otlp/called-address.ts';
-import type { RowLabels, SpanRow, SpanRows } from '../../store/blocks/span-rows.ts';
+import type { RollupLabels, Rollup, Rollups } from '../../store/blocks/rollups.ts';
 import { durationsOf, sumOf } from '../counts.ts';
 import { compilePruner, type Pruner } from '../filter/pruning.ts';
 import { countedSpans } from '../language/counted-spans.ts';
@@ -32,7 +32,7 @@ interface OpenCalls extends UsualCalls {
 interface Baselines {
   readonly operations: readonly UsualCalls[];
   /** The durations of all calls that can match, including those of unlisted operations. */
-  readonly all: CountedDurations;
+  readonly all: DurationHistogram;
   readonly hasMore: boolean;
 }
 
@@ -93,16 +93,16 @@ class UsualDurations implements Aggregator<Baselines> {
     return sumOf(this.#all.counts);
   }
 
-  selects(labels: RowLabels | null): boolean {
+  selects(labels: RollupLabels | null): boolean {
     return labels === null || this.#pruner.decide(labels.isOthers ? { ...labels, isCut: true } : labels) !== false;
   }
 
-  beginRollups({ labels }: SpanRows): Iterable<void> {
+  beginRollups({ labels }: Rollups): Iterable<void> {
     this.#batch = labels.map((series) => this.#callsOf(series));
     return [];
   }
 
-  addRollup(_: RowLabels | null, row: SpanRow): void {
+  addRollup(_: RollupLabels | null, row: Rollup): void {
     const calls = this.#batch[row.series];
     if (calls === undefined) return;
     const durations = durationsOf(row);
@@ -114,7 +114,7 @@ class UsualDurations implements Aggregator<Baselines> {
     }
   }
 
-  addUnlabeled(row: SpanRow): void {
+  addUnlabeled(row: Rollup): void {
     this.addRollup(null, row);
   }
 
@@ -124,7 +124,7 @@ class UsualDurations implements Aggregator<Baselines> {
   }
 
   /** Returns undefined if such spans do not count, and null if their operation cannot be listed. */
-  #callsOf(labels: RowLabels | null): OpenCalls | null | undefined {
+  #callsOf(labels: RollupLabels | null): OpenCalls | null | undefined {
     if (!this.selects(labels)) return undefined;
     if (labels === null || labels.isOthers || labels.isCut) return null;
     const { service, operation: name, to } = labels;

@@ -4,7 +4,7 @@
  */
 import { nsPerMinute } from '../../common/units.ts';
 import type { SpanFields } from '../../otlp/span-fields.ts';
-import type { RowLabels, SpanRow } from '../../store/blocks/span-rows.ts';
+import type { RollupLabels, Rollup } from '../../store/blocks/rollups.ts';
 import { nameBytesMax } from '../../store/blocks/summary-numbers.ts';
 import type { Aggregator } from '../aggregate/aggregate.ts';
 import { spansOf } from '../counts.ts';
@@ -57,7 +57,7 @@ export class SampledSpans {
     series.spans += 1;
   }
 
-  groupOf({ service, kind }: RowLabels): SampledGroup | undefined {
+  groupOf({ service, kind }: RollupLabels): SampledGroup | undefined {
     return this.#groups.get(keyOf(service, kind));
   }
 }
@@ -79,7 +79,7 @@ export class SpanWeights implements Aggregator<SpanWeights> {
     this.#time = time;
   }
 
-  addRollup(labels: RowLabels | null, row: SpanRow): void {
+  addRollup(labels: RollupLabels | null, row: Rollup): void {
     const share = this.#shares.get(row.minute) ?? this.#shareOf(row.minute);
     this.#shares.set(row.minute, share);
     const spans = share * spansOf(row);
@@ -90,7 +90,7 @@ export class SpanWeights implements Aggregator<SpanWeights> {
     else if (group !== undefined) addTo(this.#others, group, spans);
   }
 
-  addUnlabeled(row: SpanRow): void {
+  addUnlabeled(row: Rollup): void {
     this.addRollup(null, row);
   }
 

@@ -1,6 +1,6 @@
 /** Whether the spans of rows meet a condition: by their labels, and by the bucket of their duration. */
 import { fineBucketEnd, fineBuckets } from '../../common/duration-buckets.ts';
-import type { RowLabels, SpanRow, SpanRows } from '../../store/blocks/span-rows.ts';
+import type { RollupLabels, Rollup, Rollups } from '../../store/blocks/rollups.ts';
 import type { DurationBounds, Pruner } from './pruning.ts';
 
 /** All spans do (true), none does (false), or some may (null). */
@@ -8,7 +8,7 @@ type Verdict = boolean | null;
 
 interface MatchingRow {
   /** The row without the buckets whose spans do not meet the condition. */
-  readonly row: SpanRow;
+  readonly row: Rollup;
   /** All that are left do; otherwise some may. */
   readonly isDecided: boolean;
 }
@@ -20,18 +20,18 @@ const boundsByBucket: readonly DurationBounds[] = Array.from({ length: fineBucke
 
 export class RowVerdicts {
   readonly #pruner: Pick<Pruner, 'decide'>;
-  readonly #labels: readonly (RowLabels | null)[];
+  readonly #labels: readonly (RollupLabels | null)[];
   readonly #ofSeries: (Verdict | undefined)[] = [];
   readonly #ofBuckets = new Map<number, Verdict>();
 
-  constructor(pruner: Pick<Pruner, 'decide'>, { labels }: Pick<SpanRows, 'labels'>) {
+  constructor(pruner: Pick<Pruner, 'decide'>, { labels }: Pick<Rollups, 'labels'>) {
     this.#pruner = pruner;
     // Each name of an operation can be among the others.
     this.#labels = labels.map((each) => (each?.isOthers === true ? { ...each, isCut: true } : each));
   }
 
   /** null: none of its spans meets the condition. */
-  matching(row: SpanRow): MatchingRow | null {
+  matching(row: Rollup): MatchingRow | null {
     const { series, buckets, counts } = row;
     let ofSeries = this.#ofSeries[series];
     if (ofSeries === undefined) this.#ofSeries[series] = ofSeries = this.#decide(series);

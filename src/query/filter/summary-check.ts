@@ -3,7 +3,7 @@
  * decide.
  */
 import { type Labels, manyValues } from '../../store/blocks/block-summary.ts';
-import type { RowLabels } from '../../store/blocks/span-rows.ts';
+import type { RollupLabels } from '../../store/blocks/rollups.ts';
 import { filterHash } from '../../store/blocks/summariser.ts';
 import { filterShardOf, filterShards, ValueFilter } from '../../store/blocks/value-filter.ts';
 import {
@@ -28,7 +28,7 @@ export type Outcome = typeof no | typeof maybe | typeof yes;
 /** A series in a block, as conditions ask about it. One object serves all, because there are thousands in a window. */
 export interface Row {
   /** null: any labels. Only those of rows have a version and a called address. */
-  labels: (Labels & Partial<RowLabels>) | null;
+  labels: (Labels & Partial<RollupLabels>) | null;
   /** The hash of its service's name; 0 if it can be any service. */
   service: number;
   /** No span is shorter, and none is longer. */
@@ -103,7 +103,7 @@ export function compileAttribute(key: string, test: ValueTest, shards: Set<numbe
 export function compileLabel(
   test: TextTest,
   keys: readonly string[],
-  known: (labels: Labels & Partial<RowLabels>) => string | null,
+  known: (labels: Labels & Partial<RollupLabels>) => string | null,
 ): (shards: Set<number>) => SummaryCheck {
   const check = compileName(test);
   return (shards) => {

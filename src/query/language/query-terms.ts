@@ -4,7 +4,7 @@
  */
 import { misspeltName, nearestName } from '../../common/nearest-name.ts';
 import { type Speaker, speakers } from '../../otlp/agents/said.ts';
-import { traceIdIn } from '../../otlp/trace-id.ts';
+import { extractTraceId } from '../../otlp/trace-id.ts';
 import { agentCondition, agentWords } from './agent-words.ts';
 import type { Comparison, SpanCondition, TextTest, TraceCondition, ValueTest } from './query.ts';
 import { Mistake, type QueryText, type Range, shown, type Value, type Word } from './query-values.ts';
@@ -100,7 +100,9 @@ export class TermReader {
     switch (field) {
       case 'trace': {
         const id =
-          /^(?:0x)?[\da-f-]{16,}$/i.test(value.text) && /^[:=]$/.test(written.operator) ? traceIdIn(value.text) : null;
+          /^(?:0x)?[\da-f-]{16,}$/i.test(value.text) && /^[:=]$/.test(written.operator)
+            ? extractTraceId(value.text)
+            : null;
         if (id !== null && value.kind === 'text') return spans({ kind: 'trace-id', id });
         return { ...range, kind: 'traces', condition: { kind: 'duration', ...this.#duration(written) } };
       }
@@ -206,7 +208,7 @@ export class TermReader {
       throw new Mistake(range, `${shown(word.text)} is not used here. ${foreign.sentence}`, [
         this.#text.with({ at: word.at, end: space.end }, foreign.fix),
       ]);
-    const traceId = /^([\da-f]{2}-)?[\da-f]{32}(-|$)/i.test(word.text) ? traceIdIn(word.text) : null;
+    const traceId = /^([\da-f]{2}-)?[\da-f]{32}(-|$)/i.test(word.text) ? extractTraceId(word.text) : null;
     if (traceId !== null)
       throw new Mistake(
         range,

@@ -17,8 +17,8 @@ export class Mistake extends Error {
   readonly range: Range;
   readonly fixes: readonly string[];
 
-  constructor(range: Range, sentence: string, fixes: readonly string[] = []) {
-    super(sentence);
+  constructor(range: Range, message: string, fixes: readonly string[] = []) {
+    super(message);
     this.range = range;
     this.fixes = fixes;
   }

@@ -4,7 +4,7 @@
  */
 import { SpanFields } from '../../otlp/span-fields.ts';
 import type { BlockReader, OpenSlices } from '../../store/blocks/block-reader.ts';
-import { type Fingerprint, fingerprintOf } from '../../store/blocks/fingerprint.ts';
+import { type Fingerprint, computeFingerprint } from '../../store/blocks/fingerprint.ts';
 import { type Scope, scopeAt } from '../../store/blocks/scope-table.ts';
 import { SpanCursor } from '../../store/blocks/span-cursor.ts';
 import { Visibility } from '../visibility.ts';
@@ -64,7 +64,7 @@ export function walkingTrace(
   take: (span: StoredSpan) => void,
   opener?: Pick<BlockReader, 'frame'>,
 ): Generator<void, void, void> {
-  return walking(block.slicesOf(fingerprintOf(traceId), opener), visibility, (span) => {
+  return walking(block.slicesOf(computeFingerprint(traceId), opener), visibility, (span) => {
     const at = span.fields.traceIdAt;
     // Two traces can share a fingerprint.
     for (let byte = 0; byte < traceId.length; byte += 1) if (span.bytes[at + byte] !== traceId[byte]) return;

@@ -33,7 +33,7 @@ const countedMs = 500;
 /** As much other work in this time is little: 20 exports or lookups a second. */
 const littleWork = 10;
 
-export class SearchPace {
+export class QueryThrottle {
   readonly #options: SearchPaceOptions;
   /** How long searches may work at once; negative: they have to rest. */
   #creditMs: number = limits.searchFreeMs;

@@ -1,7 +1,7 @@
 /** Reads the rollups of index windows: span counts and durations per series and minute, or per hour where possible. */
 import { minuteMs } from '../../common/units.ts';
-import type { SpanRows } from '../../store/blocks/span-rows.ts';
-import type { Summariser } from '../../store/blocks/summariser.ts';
+import type { Rollups } from '../../store/blocks/rollups.ts';
+import type { Summarizer } from '../../store/blocks/summariser.ts';
 import { countedBlock } from '../../store/index/counted-blocks.ts';
 import type { SpanTimes } from '../../store/index/index-records.ts';
 import type { BlockAddress, HourRollups, ReadView, RollupWindow, ViewWindow } from '../read-view.ts';
@@ -18,9 +18,9 @@ export async function visitRollups(
   { executor, visibility }: ReadView,
   windows: readonly RollupWindow[],
   hours: WholeHours | null,
-  visit: (rollups: SpanRows, window: RollupWindow) => Iterator<void, boolean, void>,
+  visit: (rollups: Rollups, window: RollupWindow) => Iterator<void, boolean, void>,
 ): Promise<RollupWindow[]> {
-  const run = (rollups: SpanRows, window: RollupWindow): Promise<boolean> =>
+  const run = (rollups: Rollups, window: RollupWindow): Promise<boolean> =>
     executor.run(visit(visibility.filterRollups(rollups), window));
   const uncounted: RollupWindow[] = [];
   /** Whether the hourly rollups have rows for partial hours. Null if they are unavailable. */
@@ -51,8 +51,8 @@ export async function visitRollups(
 export async function readBlockRollups(
   view: ReadView,
   { source, index }: BlockAddress,
-  summariser: Summariser,
-): Promise<SpanRows | null> {
+  summariser: Summarizer,
+): Promise<Rollups | null> {
   const entry = await source.read(index);
   if (entry?.kind !== 'block') return null;
   return view.visibility.filterRollups((await countedBlock(entry, summariser, view)).rows);

@@ -3,7 +3,7 @@
  * inside an hour, its spans are counted by the minute.
  */
 import { hourMs, nsPerHour } from '../../common/units.ts';
-import type { SpanRows } from '../../store/blocks/span-rows.ts';
+import type { Rollups } from '../../store/blocks/rollups.ts';
 import type { SpanTimes } from '../../store/index/index-records.ts';
 import { highestStart, type TimeRangeNs } from '../time-range.ts';
 import { filterRows } from '../visibility.ts';
@@ -41,17 +41,17 @@ export class WholeHours {
   }
 
   /** The sums of whole hours among these. */
-  whole({ labels, rows }: SpanRows): SpanRows {
+  whole({ labels, rows }: Rollups): Rollups {
     return { labels, rows: filterRows(rows, ({ minute }) => !this.#isCut(minute)) };
   }
 
   /** The rows for the rest. */
-  cut({ labels, rows }: SpanRows): SpanRows {
+  cut({ labels, rows }: Rollups): Rollups {
     return { labels, rows: filterRows(rows, ({ minute }) => this.#isCut(minute)) };
   }
 
   /** Whether these sums have spans of hours that are cut. */
-  hasCut({ rows }: SpanRows): boolean {
+  hasCut({ rows }: Rollups): boolean {
     if (this.#cut.size > 0) for (const { minute } of rows) if (this.#isCut(minute)) return true;
     return false;
   }

@@ -2,7 +2,7 @@
  * The traces whose matching spans took longest. A search finds the newest first, so it looks only for long spans: the index
  * says how long enough of them are.
  */
-import { type CountedDurations, longestOver } from '../../common/duration-quantile.ts';
+import { type DurationHistogram, longestOver } from '../../common/duration-quantile.ts';
 import { narrowed } from '../language/counted-spans.ts';
 import { measuredTraces } from './measured-traces.ts';
 import type { RankedSummary, SearchOptions, SearchRequest } from './search.ts';
@@ -20,7 +20,7 @@ const moreSpans = 8;
 /** `durations`: of all spans that can match. */
 export async function longestTraces(
   { traces, time, limit }: Pick<SearchRequest, 'traces' | 'time' | 'limit'>,
-  durations: CountedDurations,
+  durations: DurationHistogram,
   options: SearchOptions,
 ): Promise<OrderedTraces> {
   for (let spans = limit; ; spans *= moreSpans) {

@@ -248,8 +248,8 @@ class Search {
   }
 
   #isLate(hasResults: boolean): boolean {
-    const { clock, untilMs, emptyUntilMs = untilMs } = this.#options;
-    return clock.monotonicMs() >= (hasResults ? untilMs : emptyUntilMs);
+    const { clock, untilMs: deadlineMs, emptyUntilMs = deadlineMs } = this.#options;
+    return clock.monotonicMs() >= (hasResults ? deadlineMs : emptyUntilMs);
   }
 
   /**

@@ -81,8 +81,8 @@ async function countSpans(
     const found: { readonly span: ReadSpan; readonly standsFor: number }[] = [];
     const condition: SpanCondition = { kind: 'and', of: part.of };
     const wanted = { condition, time: part.time, most: limits.comparedSpansMax };
-    const untilMs = Math.min(options.untilMs, options.clock.monotonicMs() + limits.sampleMs);
-    const share = await sampleSpans(wanted, { ...options, untilMs }, (span, standsFor) =>
+    const deadlineMs = Math.min(options.untilMs, options.clock.monotonicMs() + limits.sampleMs);
+    const share = await sampleSpans(wanted, { ...options, untilMs: deadlineMs }, (span, standsFor) =>
       found.push({ span: readStored(span), standsFor }),
     );
     isSample ||= share < 1 || found.some(({ standsFor }) => standsFor > 1);

@@ -5,7 +5,7 @@
 import { nsPerMinute, nsPerMs } from '../../common/units.ts';
 import type { SpanFields } from '../../otlp/span-fields.ts';
 import type { Scope } from '../../store/blocks/scope-table.ts';
-import type { RowLabels, SpanRow } from '../../store/blocks/span-rows.ts';
+import type { RollupLabels, Rollup } from '../../store/blocks/rollups.ts';
 import type { Aggregator } from '../aggregate/aggregate.ts';
 import { sumOf } from '../counts.ts';
 import { compilePruner, type Pruner } from '../filter/pruning.ts';
@@ -177,7 +177,7 @@ export class MetricAggregator implements Aggregator<MetricSeries> {
     return this.#pruner !== null;
   }
 
-  addRollup(labels: RowLabels | null, row: SpanRow): boolean {
+  addRollup(labels: RollupLabels | null, row: Rollup): boolean {
     const { by } = this.#metric;
     // The overflow series can have any operation name.
     const isNameless = labels?.isOthers === true;
@@ -196,7 +196,7 @@ export class MetricAggregator implements Aggregator<MetricSeries> {
     return true;
   }
 
-  addUnlabeled(row: SpanRow): boolean {
+  addUnlabeled(row: Rollup): boolean {
     return this.addRollup(null, row);
   }
 
@@ -212,7 +212,7 @@ export class MetricAggregator implements Aggregator<MetricSeries> {
   }
 }
 
-function labelValue(field: Field): ((labels: RowLabels) => string) | null {
+function labelValue(field: Field): ((labels: RollupLabels) => string) | null {
   if (field.kind === 'attribute')
     return field.level === 'resource' && field.name === 'service.name' ? ({ service }) => service : null;
   switch (field.name) {

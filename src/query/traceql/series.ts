@@ -3,7 +3,7 @@
  * are in seconds, and are counted in buckets of powers of two of nanoseconds.
  */
 import { limits } from '../../common/limits.ts';
-import { coarseBucketOf, type SpanRow } from '../../store/blocks/span-rows.ts';
+import { coarseBucketOf, type Rollup } from '../../store/blocks/rollups.ts';
 import { bucketOf } from '../../store/blocks/summariser.ts';
 import { compares } from './arithmetic.ts';
 import type { Note } from './run.ts';
@@ -118,7 +118,7 @@ export class MetricSeries {
   }
 
   /** Adds the spans of a row, as if all started at this time. */
-  addRow(startNs: bigint, { buckets, counts }: Pick<SpanRow, 'buckets' | 'counts'>, by: readonly Note[]): void {
+  addRow(startNs: bigint, { buckets, counts }: Pick<Rollup, 'buckets' | 'counts'>, by: readonly Note[]): void {
     const cell = this.#cellAt(startNs, by);
     if (cell === undefined) return;
     // A week has millions of buckets, and `entries` would make an object for each.

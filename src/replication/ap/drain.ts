@@ -5,22 +5,22 @@
  *
  *   copied <= sent <= end of the own log
  */
-import { errorOf } from '../../common/errors.ts';
+import { toError } from '../../common/errors.ts';
 import { limits } from '../../common/limits.ts';
 import type { Logger } from '../../common/logger.ts';
 import type { Clock } from '../../platform/clock.ts';
 import type { Executor } from '../../platform/executor.ts';
-import { asIndex, type LogIndex, type OwnPlace } from '../../raft/types.ts';
+import { asIndex, type LogIndex, type LocalPosition } from '../../raft/types.ts';
 import type { Replica } from '../replica/replica.ts';
-import { type OwnBlockName, ownBlockNameOf } from '../../store/blocks/block-format.ts';
-import type { FactsOfLog } from '../../store/log/log-facts.ts';
+import { type LocalBlockId, ownBlockNameOf } from '../../store/blocks/block-format.ts';
+import type { LogMetadataTracker } from '../../store/log/log-facts.ts';
 import type { Uncopied } from '../transport/transport.ts';
-import { type OwnBlocks, type OwnLog, weightOfBlock } from './own-log.ts';
+import { type OwnBlocks, type LocalLog, weightOfBlock } from './own-log.ts';
 
 export interface DrainOptions {
-  readonly own: OwnLog;
+  readonly own: LocalLog;
   readonly replica: Pick<Replica, 'sendOwnBlock'>;
-  readonly facts: FactsOfLog;
+  readonly facts: LogMetadataTracker;
   readonly clock: Clock;
   readonly executor: Executor;
   readonly logger: Logger;
@@ -31,7 +31,7 @@ export interface DrainOptions {
 interface Sent extends OwnBlocks {
   readonly number: LogIndex;
   /** null: the block is damaged. It is lost, and nothing waits for it. */
-  readonly name: OwnBlockName | null;
+  readonly name: LocalBlockId | null;
   readonly timeMs: number;
 }
 
@@ -51,7 +51,7 @@ export class Drain {
   #sent: Sent[] = [];
   #sentBytes = 0;
   /** The newest block that was sent, by origin: the next one names it. */
-  #before = new Map<string, OwnPlace>();
+  #before = new Map<string, LocalPosition>();
   #next: LogIndex;
   #copied: LogIndex;
   /** Blocks up to here may be in the Raft log: this run or an earlier one has sent them. */
@@ -246,7 +246,7 @@ export class Drain {
     try {
       await work;
     } catch (error) {
-      if (!this.#stopped) this.#options.fatal(errorOf(error));
+      if (!this.#stopped) this.#options.fatal(toError(error));
     }
   }
 

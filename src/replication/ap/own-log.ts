@@ -9,27 +9,27 @@
  *   it. No other node has these blocks: a damaged one is lost, and reported.
  * - The index of this log finds the blocks of a trace, as the index of the Raft log does.
  */
-import { errorOf } from '../../common/errors.ts';
+import { toError } from '../../common/errors.ts';
 import type { Logger } from '../../common/logger.ts';
 import { DiskError } from '../../platform/disk-error.ts';
-import type { KeyValue } from '../../platform/key-value.ts';
+import type { KeyValueStore } from '../../platform/key-value.ts';
 import type { Platform } from '../../platform/platform.ts';
 import { votersOnly } from '../../raft/configuration.ts';
 import { asIndex, emptyLog, type Entry, type LogIndex, type LogPosition, zeroHash } from '../../raft/types.ts';
 import { nameOwnBlock, spanCountOf } from '../../store/blocks/block-format.ts';
 import type { Fingerprint } from '../../store/blocks/fingerprint.ts';
-import { DamagedEntryError, DamagedError } from '../../store/damaged.ts';
+import { CorruptEntryError, CorruptionError } from '../../store/damaged.ts';
 import type { RecentExports } from '../../store/index/recent-exports.ts';
 import type { SearchableWindow } from '../../store/index/searchable-window.ts';
 import { TraceIndexer } from '../../store/index/trace-indexer.ts';
 import { BlockLog, type Pin } from '../../store/log/block-log.ts';
 import type { Limiter } from '../../platform/semaphore.ts';
-import { decodeEntry, faultOf, payloadHashOf, positionOf, sealEntry } from '../../store/log/entry.ts';
-import { entriesEnd, entryKey, indexOfKey } from '../../store/log/log-keys.ts';
+import { decodeEntry, faultOf, hashPayload, getPosition, sealEntry } from '../../store/log/entry.ts';
+import { entriesEnd, entryKey, parseEntryKey } from '../../store/log/log-keys.ts';
 import { LogTrimming } from '../maintenance/delete-trimmed.ts';
 
 /** The names of the two stores in the data directory. */
-export const ownStores = { log: 'log-own', index: 'index-own' } as const;
+export const localStores = { log: 'log-own', index: 'index-own' } as const;
 
 export interface OwnLogOptions {
   readonly platform: Platform;
@@ -63,7 +63,7 @@ const windowsAtOnce = 8;
 const entriesInMemory = 1 << 20;
 const readBytes = 1024 * 1024;
 
-export class OwnLog {
+export class LocalLog {
   readonly #options: OwnLogOptions;
   readonly #log: BlockLog;
   readonly #index: TraceIndexer;
@@ -86,13 +86,13 @@ export class OwnLog {
   #fail(error: unknown): void {
     if (this.#stopped) return;
     this.#stopped = true;
-    this.#options.fatal(errorOf(error));
+    this.#options.fatal(toError(error));
   }
 
   /** Opens the own log, and creates it when it is absent. Then brings its index up to date. */
-  static async open(options: OwnLogOptions): Promise<OwnLog> {
+  static async open(options: OwnLogOptions): Promise<LocalLog> {
     const { platform, logger, promised } = options;
-    const keyValue = await platform.disk.openKeyValue(ownStores.log).catch(explain);
+    const keyValue = await platform.disk.openKeyValue(localStores.log).catch(explain);
     const log = await openOwnLog(keyValue);
     if (log.base === null) await log.found({ clusterId: identity, configuration: votersOnly([]), formatLevel: 2 });
     const missing = Math.max(0, (promised?.index ?? 0) - log.last.index);
@@ -106,7 +106,7 @@ export class OwnLog {
       log,
       entries: { readRange: (first, last, bytesMax) => readAll(log, first, last, bytesMax) },
       logger,
-      store: ownStores.index,
+      store: localStores.index,
       incarnation: identity,
       expiredWindows: 0,
       flushWindows: windowsAtOnce,
@@ -117,7 +117,7 @@ export class OwnLog {
       await index.maybeFlush();
       await platform.executor.nextTurn();
     }
-    const own = new OwnLog(options, log, index);
+    const own = new LocalLog(options, log, index);
     own.#trimming.wake();
     return own;
   }
@@ -158,7 +158,7 @@ export class OwnLog {
       kind: 'block',
       timeMs: Math.max(lastTimeMs, Math.round(platform.clock.nowMs())),
       previousHash: last.hash,
-      payloadHash: payloadHashOf(payload),
+      payloadHash: hashPayload(payload),
       payload,
     });
     this.#sequence += 1;
@@ -198,12 +198,12 @@ export class OwnLog {
     try {
       return await this.#log.read(number);
     } catch (error) {
-      if (error instanceof DamagedEntryError) return null;
+      if (error instanceof CorruptEntryError) return null;
       throw error;
     }
   }
 
-  /** Reads an entry for a lookup. Rejects with `DamagedEntryError`. */
+  /** Reads an entry for a lookup. Rejects with `CorruptEntryError`. */
   readBlock(number: LogIndex): Promise<Entry> {
     return this.#log.read(number);
   }
@@ -214,8 +214,8 @@ export class OwnLog {
   }
 
   /** The entries that may hold a trace; see `TraceIndexer.lookup`. */
-  lookup(fingerprint: Fingerprint, inTurn: Limiter): Promise<LogIndex[]> {
-    return this.#index.lookup(fingerprint, inTurn);
+  lookup(fingerprint: Fingerprint, limiter: Limiter): Promise<LogIndex[]> {
+    return this.#index.lookup(fingerprint, limiter);
   }
 
   /** The windows of its index; see `TraceIndexer.searchableAbove`. */
@@ -270,29 +270,29 @@ export class OwnLog {
 function explain(error: unknown): never {
   if (!(error instanceof DiskError) || error.code !== 'damaged') throw error;
   throw new Error(
-    `the spans that only this node may have cannot be read (${error.message}). Move the directory ${ownStores.log} out of --data, and start the node again: it goes on without them`,
+    `the spans that only this node may have cannot be read (${error.message}). Move the directory ${localStores.log} out of --data, and start the node again: it goes on without them`,
     { cause: error },
   );
 }
 
 /** Opens an own log for a node, or for a tool. Its `base` is null if there is none yet. */
-export async function openOwnLog(keyValue: KeyValue): Promise<BlockLog> {
+export async function openOwnLog(keyValue: KeyValueStore): Promise<BlockLog> {
   const tail = await newestIntact(keyValue);
   return BlockLog.open({ keyValue, promise: tail && { tail, commit: tail.index } });
 }
 
 /** The newest intact entry. With it as a promise, no damage cuts the log: damaged entries become holes. */
-async function newestIntact(keyValue: KeyValue): Promise<LogPosition | null> {
+async function newestIntact(keyValue: KeyValueStore): Promise<LogPosition | null> {
   const keys = await keyValue.keys({ gte: entryKey(0), lt: entriesEnd, reverse: true, limit: searchedMax });
   for (const key of keys) {
-    const index = indexOfKey(key);
+    const index = parseEntryKey(key);
     const record = index === null ? undefined : await keyValue.get(key).catch(() => undefined);
     if (record === undefined || index === null) continue;
     try {
       const entry = decodeEntry(record, asIndex(index));
-      if (faultOf(entry) === null) return positionOf(entry);
+      if (faultOf(entry) === null) return getPosition(entry);
     } catch (error) {
-      if (!(error instanceof DamagedError)) throw error;
+      if (!(error instanceof CorruptionError)) throw error;
     }
   }
   return null;
@@ -303,7 +303,7 @@ async function readAll(log: BlockLog, first: LogIndex, last: LogIndex, bytesMax:
   try {
     return await log.readRange(first, last, bytesMax);
   } catch (error) {
-    if (!(error instanceof DamagedEntryError)) throw error;
+    if (!(error instanceof CorruptEntryError)) throw error;
     const hash = await log.nameOf(first).then(
       (name) => name.hash,
       () => zeroHash,

@@ -2,7 +2,7 @@
  * AP on one node (docs/protocol.md, rules H): acknowledges exports from the own log, and brings their blocks into the
  * Raft log. In a cluster that was never in AP it does nothing, and there is no own log.
  */
-import { errorOf, QuorateError } from '../../common/errors.ts';
+import { toError, QuorateError } from '../../common/errors.ts';
 import type { Logger } from '../../common/logger.ts';
 import { waitUntil } from '../../platform/pause.ts';
 import type { Platform } from '../../platform/platform.ts';
@@ -13,10 +13,10 @@ import type { Replica } from '../replica/replica.ts';
 import { originOf, ownBlockNameOf } from '../../store/blocks/block-format.ts';
 import type { BlockLog } from '../../store/log/block-log.ts';
 import type { HardStateFile } from '../../store/log/hard-state.ts';
-import { type FactsOfLog, isAp } from '../../store/log/log-facts.ts';
+import { type LogMetadataTracker, isAp } from '../../store/log/log-facts.ts';
 import { nothingUncopied, type Uncopied } from '../transport/transport.ts';
 import { Drain } from './drain.ts';
-import { OwnLog } from './own-log.ts';
+import { LocalLog } from './own-log.ts';
 
 export interface OwnWritesOptions {
   readonly self: ReplicaId;
@@ -24,7 +24,7 @@ export interface OwnWritesOptions {
   readonly logger: Logger;
   readonly log: Pick<BlockLog, 'durableBase'>;
   readonly hardState: HardStateFile;
-  readonly facts: FactsOfLog;
+  readonly facts: LogMetadataTracker;
   /** Whether disk space is short. */
   readonly isUrgent: () => boolean;
   /** The node must stop: a write failed or an invariant broke (rule A5). */
@@ -39,18 +39,18 @@ interface Copied {
 
 /** For so long after `pause`, nothing is acknowledged alone. The node that is to leave is asked again before it ends. */
 const pauseMs = 10_000;
-const lookEveryMs = 5;
+const pollIntervalMs = 5;
 /** Deleting costs a compaction, so own blocks are deleted together. */
 const trimEveryMs = 5_000;
 
-export class OwnWrites implements LogConsumer {
+export class LocalWrites implements LogConsumer {
   readonly name = 'own log';
   readonly applied = null;
   readonly #options: OwnWritesOptions;
   /** Names the blocks of this disk. */
   readonly #origin: string;
   #replica: Replica | null = null;
-  #own: OwnLog | null = null;
+  #own: LocalLog | null = null;
   #drain: Drain | null = null;
   #opening: Promise<void> | null = null;
   #copied: Copied | null = null;
@@ -69,7 +69,7 @@ export class OwnWrites implements LogConsumer {
   async open(): Promise<void> {
     const { facts, hardState, platform } = this.#options;
     if (facts.now.modeEpoch === 0 || this.#stopped) return;
-    this.#opening ??= OwnLog.open({
+    this.#opening ??= LocalLog.open({
       ...this.#options,
       platform,
       origin: this.#origin,
@@ -92,11 +92,11 @@ export class OwnWrites implements LogConsumer {
 
   #openLater(): void {
     this.open().catch((error: unknown) => {
-      if (!this.#stopped) this.#options.fatal(errorOf(error));
+      if (!this.#stopped) this.#options.fatal(toError(error));
     });
   }
 
-  #startDrain(own: OwnLog, replica: Replica): void {
+  #startDrain(own: LocalLog, replica: Replica): void {
     const { clock, executor } = this.#options.platform;
     this.#drain ??= new Drain({ ...this.#options, own, replica, clock, executor });
   }
@@ -111,7 +111,7 @@ export class OwnWrites implements LogConsumer {
     return this.#own?.hasForgotten(number) ?? true;
   }
 
-  /** See `OwnLog.compactTrimmed`. */
+  /** See `LocalLog.compactTrimmed`. */
   async compactTrimmed(): Promise<boolean> {
     return this.#own?.compactTrimmed() ?? true;
   }
@@ -137,7 +137,7 @@ export class OwnWrites implements LogConsumer {
     if (this.#drain === null || this.#leaving || this.#stopped || !isAp({ modeEpoch })) return false;
     if (hardState.state?.modeEpoch !== modeEpoch || platform.clock.monotonicMs() < this.#pausedUntilMs) return false;
     const status = this.#replica?.status;
-    if (status === undefined || status.lostPromise !== null) return false;
+    if (status === undefined || status.lostTail !== null) return false;
     const { configuration } = status.configuration;
     // While the members change, a node that is to leave still votes, as one of the outgoing voters.
     return configuration.voters.includes(self) && !configuration.learners.some(({ replaces }) => replaces === self);
@@ -189,10 +189,10 @@ export class OwnWrites implements LogConsumer {
    * Resolves once the Raft log has all that this node acknowledged alone (rule H7), or the cluster is in AP again.
    * Rejects with `unavailable` at `untilMs`, by the monotonic clock.
    */
-  async whenSettled(untilMs: number): Promise<void> {
+  async whenSettled(deadlineMs: number): Promise<void> {
     const { clock } = this.#options.platform;
     const isOver = (): boolean => !this.isUnsettled || (this.modeApplied === 'ap' && !this.#leaving);
-    await waitUntil(clock, () => isOver() || this.#stopped, { untilMs, everyMs: lookEveryMs });
+    await waitUntil(clock, () => isOver() || this.#stopped, { untilMs: deadlineMs, everyMs: pollIntervalMs });
     if (isOver()) return;
     throw new QuorateError(
       'unavailable',
@@ -201,13 +201,16 @@ export class OwnWrites implements LogConsumer {
   }
 
   /** Resolves once `shelf` says exactly which blocks are in the Raft log, too, or at `untilMs`. */
-  async whenExact(untilMs: number): Promise<void> {
+  async whenExact(deadlineMs: number): Promise<void> {
     const { clock } = this.#options.platform;
-    await waitUntil(clock, () => this.#drain?.isExact !== false || this.#stopped, { untilMs, everyMs: lookEveryMs });
+    await waitUntil(clock, () => this.#drain?.isExact !== false || this.#stopped, {
+      untilMs: deadlineMs,
+      everyMs: pollIntervalMs,
+    });
   }
 
   /** The own log, for lookups; null while there is none. Blocks up to `copied` are in the index of the Raft log. */
-  get shelf(): { readonly own: OwnLog; readonly copied: LogIndex; readonly origin: string } | null {
+  get shelf(): { readonly own: LocalLog; readonly copied: LogIndex; readonly origin: string } | null {
     if (this.#own === null) return null;
     const copied = this.#drain?.copied ?? emptyLog.index;
     return { own: this.#own, copied, origin: this.#origin };
@@ -226,11 +229,11 @@ export class OwnWrites implements LogConsumer {
    * From now on this node acknowledges nothing alone. Resolves once its own log is empty, or after `patienceMs`. The disk
    * keeps what is left, and the next start goes on with it.
    */
-  async leave(patienceMs: number): Promise<void> {
+  async leave(timeoutMs: number): Promise<void> {
     this.#leaving = true;
-    const untilMs = this.#options.platform.clock.monotonicMs() + patienceMs;
+    const deadlineMs = this.#options.platform.clock.monotonicMs() + timeoutMs;
     if (this.uncopied.blocks === 0) return;
-    await this.whenSettled(untilMs).catch(() => {
+    await this.whenSettled(deadlineMs).catch(() => {
       const { blocks, spans, bytes } = this.uncopied;
       this.#options.logger.warn(
         { blocks, spans, bytes },
@@ -276,7 +279,7 @@ export class OwnWrites implements LogConsumer {
    * Deletes own blocks once this disk would answer them from the Raft log, also if the node then starts alone. Applied is
    * not enough: the entry may be on the disks of other nodes only (rule H5).
    */
-  #trim(own: OwnLog, drain: Drain, replica: Replica): void {
+  #trim(own: LocalLog, drain: Drain, replica: Replica): void {
     const { hardState, log } = this.#options;
     const kept = Math.max(hardState.state?.commit ?? 0, log.durableBase);
     if (this.#copied !== null && this.#copied.commit <= kept) {

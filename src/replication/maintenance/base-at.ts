@@ -1,7 +1,7 @@
 /** Makes the base for a trim up to an entry, as of that entry (rule E1). Only the format level may be newer. */
 import type { ConfigurationAt, Entry, LogBase, LogIndex } from '../../raft/types.ts';
 import { decodeConfiguration } from '../../store/log/configuration-record.ts';
-import { positionOf } from '../../store/log/entry.ts';
+import { getPosition } from '../../store/log/entry.ts';
 
 export interface BaseAtOptions {
   /** Reads an entry above the base. */
@@ -18,7 +18,7 @@ export async function baseAt(index: LogIndex, options: BaseAtOptions): Promise<L
   const entry = await options.read(index);
   const inForce = await configurationAt(index, options);
   return {
-    position: positionOf(entry),
+    position: getPosition(entry),
     timeMs: entry.timeMs,
     configuration: inForce.configuration,
     configurationIndex: inForce.index,

@@ -21,7 +21,7 @@
 import { limits } from '../../common/limits.ts';
 import type { Logger } from '../../common/logger.ts';
 import type { ClockReading } from '../../platform/clock.ts';
-import { decidersOf, halvesOf } from '../../raft/configuration.ts';
+import { decidersOf, getVoterSets } from '../../raft/configuration.ts';
 import type { Configuration, ReplicaId } from '../../raft/types.ts';
 
 export interface ClockGuardOptions {
@@ -197,7 +197,7 @@ export class ClockGuard {
   #boundsAt(now: ClockReading): MedianBounds | null {
     const configuration = this.#options.configuration();
     if (configuration === null) return null;
-    const halves = halvesOf(configuration).map((voters) => medianBounds(this.#heardOf(voters, now), voters.length));
+    const halves = getVoterSets(configuration).map((voters) => medianBounds(this.#heardOf(voters, now), voters.length));
     const known = halves.filter((half) => half !== null);
     if (known.length < halves.length) return null;
     return {
@@ -210,7 +210,7 @@ export class ClockGuard {
   #hasAgreement(now: ClockReading): boolean {
     const configuration = this.#options.configuration();
     const spreadMs = 2 * this.#options.toleranceMs;
-    const halves = configuration === null ? [] : halvesOf(configuration);
+    const halves = configuration === null ? [] : getVoterSets(configuration);
     return halves.every((voters) => canMajorityAgree(this.#heardOf(voters, now), voters.length, spreadMs));
   }
 

@@ -3,7 +3,7 @@
  * it works in steps, and rests after each for a multiple of the step's duration. It does not rest while space is short.
  * After a crash, deletion resumes at the next start.
  */
-import { errorOf } from '../../common/errors.ts';
+import { toError } from '../../common/errors.ts';
 import { limits } from '../../common/limits.ts';
 import type { Logger } from '../../common/logger.ts';
 import type { Clock } from '../../platform/clock.ts';
@@ -45,7 +45,7 @@ export class LogTrimming {
       .catch((error: unknown) => {
         if (this.#stopped) return;
         if (error instanceof DiskError) this.#block(error);
-        else this.#options.fatal(errorOf(error));
+        else this.#options.fatal(toError(error));
       })
       .finally(() => {
         this.#working = null;

@@ -2,7 +2,7 @@
  * Expiry on one node (docs/retention.md): puts together the clock guard, the leader's retention, and the deletion of
  * trimmed entries. `look` is called a few times a second on every node.
  */
-import { errorOf } from '../../common/errors.ts';
+import { toError } from '../../common/errors.ts';
 import type { Limits, RetentionLimits } from '../../common/limits.ts';
 import type { Logger } from '../../common/logger.ts';
 import { type Clock, type ClockReading, readClock } from '../../platform/clock.ts';
@@ -11,7 +11,7 @@ import { emptyLog, type LogIndex, type ReplicaId } from '../../raft/types.ts';
 import type { LogReader } from '../../store/log/log-reader.ts';
 import type { Replica } from '../replica/replica.ts';
 import type { BlockLog } from '../../store/log/block-log.ts';
-import { expiresUpTo, type FactsOfLog } from '../../store/log/log-facts.ts';
+import { expiresUpTo, type LogMetadataTracker } from '../../store/log/log-facts.ts';
 import { ClockGuard } from './clock-guard.ts';
 import { LogTrimming } from './delete-trimmed.ts';
 import { Retention, type RetentionOptions } from './retention.ts';
@@ -28,7 +28,7 @@ export interface ExpiryOptions {
   /** Their last clock readings; null: none yet. */
   readonly peers: { clockOf(replica: ReplicaId): ClockReading | null };
   readonly space: { readonly level: SpaceLevel };
-  readonly facts: Pick<FactsOfLog, 'now'>;
+  readonly facts: Pick<LogMetadataTracker, 'now'>;
   /** The node must stop: a write failed or an invariant broke (rule A5). */
   readonly fatal: (error: Error) => void;
 }
@@ -126,7 +126,7 @@ export class Expiry {
     this.#guard.look(this.#now, leads ? { expiredMs } : null);
     this.#retention?.look().catch((error: unknown) => {
       // A read may fail because the node is stopping.
-      if (!this.#stopped) this.#options.fatal(errorOf(error));
+      if (!this.#stopped) this.#options.fatal(toError(error));
     });
   }
 

@@ -19,7 +19,7 @@ import { DiskError } from '../../platform/disk-error.ts';
 import { asIndex, emptyLog, type Entry, type LogIndex } from '../../raft/types.ts';
 import type { Replica, ReplicaStatus } from '../replica/replica.ts';
 import { NotInLogError } from '../../store/log/block-log.ts';
-import { DamagedError } from '../../store/damaged.ts';
+import { CorruptionError } from '../../store/damaged.ts';
 import type { WindowSeen } from '../../store/index/window-list.ts';
 import { baseAt } from './base-at.ts';
 import { spansFollow } from './spans-follow.ts';
@@ -66,7 +66,7 @@ export class Retention {
     try {
       return await this.#look();
     } catch (error) {
-      if (error instanceof NotInLogError || error instanceof DamagedError || error instanceof DiskError) return null;
+      if (error instanceof NotInLogError || error instanceof CorruptionError || error instanceof DiskError) return null;
       // The node may be stopping, and its log is closed.
       if (!this.#leads) return null;
       throw error;

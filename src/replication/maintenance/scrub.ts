@@ -6,7 +6,7 @@
  * The scrub delays nothing: it reads a limited number of bytes a tick, lets other work run after each entry, and pauses
  * while writes wait. After a restart it begins with the oldest entry; opening has verified the end of the log.
  */
-import { errorOf } from '../../common/errors.ts';
+import { toError } from '../../common/errors.ts';
 import { limits } from '../../common/limits.ts';
 import type { Logger } from '../../common/logger.ts';
 import { DiskError } from '../../platform/disk-error.ts';
@@ -16,8 +16,8 @@ import { asIndex, type Entry, type LogIndex } from '../../raft/types.ts';
 import type { LogReader } from '../../store/log/log-reader.ts';
 import { type BlockLog, NotInLogError } from '../../store/log/block-log.ts';
 import { BlockReader } from '../../store/blocks/block-reader.ts';
-import { Summariser } from '../../store/blocks/summariser.ts';
-import { DamagedError } from '../../store/damaged.ts';
+import { Summarizer } from '../../store/blocks/summariser.ts';
+import { CorruptionError } from '../../store/damaged.ts';
 import type { Fingerprint } from '../../store/blocks/fingerprint.ts';
 
 export interface ScrubOptions {
@@ -47,7 +47,7 @@ export interface ScrubStatus {
 export class Scrub {
   readonly #options: ScrubOptions;
   readonly #pause: Pause;
-  readonly #summariser = new Summariser();
+  readonly #summariser = new Summarizer();
   #entries = 0;
   #bytes = 0;
   #findings = 0;
@@ -84,7 +84,7 @@ export class Scrub {
       } catch (error) {
         if (this.#stopped) return;
         logger.warn(
-          { error: errorOf(error).message },
+          { error: toError(error).message },
           'the scrub, which reads the log to find damage, met an error; it starts again by itself',
         );
       }
@@ -124,7 +124,7 @@ export class Scrub {
       // The entry was trimmed meanwhile, and may be deleted already (rule D3).
       const isTrimmed = index <= (log.base?.position.index ?? 0);
       if (error instanceof NotInLogError || isTrimmed || this.#stopped) return entryCostBytes;
-      if (!(error instanceof DamagedError || error instanceof DiskError)) throw error;
+      if (!(error instanceof CorruptionError || error instanceof DiskError)) throw error;
       this.#findings += 1;
       logger.warn(
         { index, error: error.message },

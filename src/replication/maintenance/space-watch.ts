@@ -4,7 +4,7 @@
  * end the process: the supervisor would restart it into the same failure. A write that may be half done is never tried
  * again.
  */
-import { errorOf, QuorateError } from '../../common/errors.ts';
+import { toError, QuorateError } from '../../common/errors.ts';
 import { type FreeSpaceMin, limits } from '../../common/limits.ts';
 import type { Logger } from '../../common/logger.ts';
 import type { Clock } from '../../platform/clock.ts';
@@ -111,7 +111,7 @@ export class SpaceWatch {
     } catch (error) {
       if (clock.monotonicMs() >= this.#ballastDueMs)
         logger.warn(
-          { error: errorOf(error).message },
+          { error: toError(error).message },
           'this node cannot read how much disk space is free, or cannot write its ballast file. It tries again by itself; check the disk',
         );
       this.#ballastDueMs = clock.monotonicMs() + retryMs;

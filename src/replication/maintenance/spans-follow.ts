@@ -11,11 +11,11 @@ export async function spansFollow(
   withinMs: number,
   read: (first: LogIndex, last: LogIndex) => Promise<readonly Entry[]>,
 ): Promise<boolean | null> {
-  let untilMs: number | null = null;
+  let deadlineMs: number | null = null;
   for (let next = first; next <= last;) {
     for (const { index, kind, timeMs } of await read(next, last)) {
-      untilMs ??= timeMs + withinMs;
-      if (timeMs >= untilMs) return false;
+      deadlineMs ??= timeMs + withinMs;
+      if (timeMs >= deadlineMs) return false;
       if (kind === 'block') return true;
       next = asIndex(index + 1);
     }

@@ -9,14 +9,14 @@
  * - A block is noted before it is rewritten, until the disk has forgotten what was there. So a crash in between leaves nothing behind.
  */
 import { Backoff } from '../../platform/backoff.ts';
-import { errorOf } from '../../common/errors.ts';
+import { toError } from '../../common/errors.ts';
 import { limits } from '../../common/limits.ts';
 import type { Logger } from '../../common/logger.ts';
 import { Pause } from '../../platform/pause.ts';
 import type { Platform } from '../../platform/platform.ts';
 import { emptyLog, type LogIndex, type LogPosition } from '../../raft/types.ts';
 import { takingTracesOut } from '../../store/blocks/without-traces.ts';
-import type { ErasedTraces } from '../../store/erased-traces.ts';
+import type { TombstoneSet } from '../../store/erased-traces.ts';
 import type { TraceIndexer } from '../../store/index/trace-indexer.ts';
 import type { BlockLog } from '../../store/log/block-log.ts';
 import type { LogCompactor } from '../../store/log/log-compactor.ts';
@@ -35,7 +35,7 @@ export interface TraceCleanerOptions {
   };
   readonly entries: Pick<LogReader, 'readStored' | 'rewrite'>;
   readonly index: Pick<TraceIndexer, 'applied' | 'forgetTraces' | 'forgetDropped'>;
-  readonly erased: ErasedTraces;
+  readonly erased: TombstoneSet;
   /** What this node acknowledged alone. Its blocks are deleted once the log has them, so they need not be written again. */
   readonly own: {
     readonly end: LogPosition | null;
@@ -108,7 +108,7 @@ export class TraceCleaner {
       .catch((error: unknown) => {
         // An entry can expire or be repaired meanwhile, the index can be rebuilt, and a disk can be full.
         this.#backoff.next();
-        const { message } = errorOf(error);
+        const { message } = toError(error);
         if (this.#stopped || message === this.#told) return;
         this.#told = message;
         logger.info(
@@ -175,7 +175,7 @@ export class TraceCleaner {
     const { erased, index, log } = this.#options;
     for (const block of this.#inLog(blocks)) {
       if (this.#stopped) return;
-      await this.#rewrite(block).catch((error: unknown) => left.set(block, errorOf(error)));
+      await this.#rewrite(block).catch((error: unknown) => left.set(block, toError(error)));
     }
     const rewritten = blocks.filter((block) => !left.has(block));
     const unread = await index.forgetTraces(rewritten, (fingerprint) => erased.hasFingerprint(fingerprint));
@@ -183,7 +183,7 @@ export class TraceCleaner {
     for (const [first, last] of nearBlocks(this.#inLog(rewritten))) {
       if (this.#stopped) return;
       await log.compactor.forgetBefore(first, last).catch((error: unknown) => {
-        for (const block of rewritten) if (block >= first && block <= last) left.set(block, errorOf(error));
+        for (const block of rewritten) if (block >= first && block <= last) left.set(block, toError(error));
       });
       await this.#pause.for(limits.summaryRestMs);
     }

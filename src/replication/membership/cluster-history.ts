@@ -5,7 +5,7 @@
  */
 import type { Clock } from '../../platform/clock.ts';
 import type { Entry, LogIndex, NodeId, ReplicaId, Term } from '../../raft/types.ts';
-import { nodeIdOf } from '../../raft/types.ts';
+import { toNodeId } from '../../raft/types.ts';
 import type { LogConsumer } from '../replica/log-consumer.ts';
 import { spanCountOf } from '../../store/blocks/block-format.ts';
 import type { HandOverReason } from '../transport/transport.ts';
@@ -134,7 +134,7 @@ export class ClusterHistory implements LogConsumer {
     const gapMs = last === undefined ? null : Math.round(nowMs - this.#movedMs);
     const atMs = Math.round(this.#clock.nowMs());
     const [before, termBefore] = [last?.leader ?? null, last?.term ?? null];
-    this.#leaders.push({ atMs, term, leader: nodeIdOf(leader), before, termBefore, gapMs });
+    this.#leaders.push({ atMs, term, leader: toNodeId(leader), before, termBefore, gapMs });
     this.#moves = true;
     this.#movedMs = nowMs;
     this.#leaders = this.#kept(this.#leaders, 1);
@@ -174,7 +174,7 @@ export class ClusterHistory implements LogConsumer {
   /** When this node began to lead; null: it does not lead. */
   get leadsSinceMs(): number | null {
     const last = this.#leaders.at(-1);
-    return this.#moves && last?.leader === nodeIdOf(this.#self) ? last.atMs : null;
+    return this.#moves && last?.leader === toNodeId(this.#self) ? last.atMs : null;
   }
 
   /**

@@ -4,8 +4,8 @@
  * anything that an older member could not read.
  */
 import type { Logger } from '../../common/logger.ts';
-import { replicasOf } from '../../raft/configuration.ts';
-import { type Configuration, nodeIdOf, type ReplicaId } from '../../raft/types.ts';
+import { listReplicas } from '../../raft/configuration.ts';
+import { type Configuration, toNodeId, type ReplicaId } from '../../raft/types.ts';
 import type { Replica } from '../replica/replica.ts';
 import type { Hello } from '../transport/transport.ts';
 import type { Peers } from './peers.ts';
@@ -20,8 +20,8 @@ export function announcements(
   configuration: Configuration,
   present: readonly Announced[],
 ): ReadonlyMap<ReplicaId, Announced | null> {
-  const said = new Map(present.map((one) => [nodeIdOf(one.replica), one]));
-  return new Map(replicasOf(configuration).map((member) => [member, said.get(nodeIdOf(member)) ?? null]));
+  const said = new Map(present.map((one) => [toNodeId(one.replica), one]));
+  return new Map(listReplicas(configuration).map((member) => [member, said.get(toNodeId(member)) ?? null]));
 }
 
 /** The highest level that all members can read, if it is above the level in force; otherwise null. */

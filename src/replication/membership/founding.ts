@@ -11,7 +11,7 @@ import type { Clock } from '../../platform/clock.ts';
 import type { Random } from '../../platform/random.ts';
 import type { PeerLink } from '../transport/peer-link.ts';
 import type { Founding, Hello, PeerMessage } from '../transport/transport.ts';
-import { type Mode, type NodeId, nodeIdOf, type ReplicaId } from '../../raft/types.ts';
+import { type Mode, type NodeId, toNodeId, type ReplicaId } from '../../raft/types.ts';
 import { type FormatRange, formatLevelOfModes } from '../../raft/format-level.ts';
 import { manualPage } from '../../common/own-files.ts';
 
@@ -34,7 +34,7 @@ export interface FounderOptions {
 }
 
 /** A member needs a moment to send the founding record. Only a longer wait is worth a warning. */
-const patienceMs = 3_000;
+const timeoutMs = 3_000;
 
 export class Founder {
   readonly #options: FounderOptions;
@@ -84,7 +84,7 @@ export class Founder {
   #consider(): void {
     if (this.#joining) return;
     const { self, clusterId, random } = this.#options;
-    const node = nodeIdOf(self);
+    const node = toNodeId(self);
     const members = this.#members;
     const others = members.filter((member) => member !== node);
     const founded = [...this.#connected.values()].find((hello) => hello.clusterId !== null);
@@ -135,11 +135,11 @@ export class Founder {
     void this.#options.joinCluster(minted);
   }
 
-  #wait(sentence: string): void {
-    if (this.#waiting === sentence) return;
-    this.#waiting = sentence;
-    this.#options.clock.after(patienceMs, () => {
-      if (!this.#joining && this.#waiting === sentence) this.#options.logger.warn({}, sentence);
+  #wait(message: string): void {
+    if (this.#waiting === message) return;
+    this.#waiting = message;
+    this.#options.clock.after(timeoutMs, () => {
+      if (!this.#joining && this.#waiting === message) this.#options.logger.warn({}, message);
     });
   }
 }

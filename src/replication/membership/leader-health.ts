@@ -3,12 +3,12 @@
  * G3). The problem must last for some seconds, and the whole cluster makes at most one such hand-over a minute. So one
  * slow write decides nothing, and the lead does not move back and forth.
  */
-import { errorOf } from '../../common/errors.ts';
+import { toError } from '../../common/errors.ts';
 import { limits } from '../../common/limits.ts';
 import type { Logger } from '../../common/logger.ts';
 import type { Clock } from '../../platform/clock.ts';
 import { majority } from '../../raft/quorum.ts';
-import { nodeIdOf, type ReplicaId, type Term } from '../../raft/types.ts';
+import { toNodeId, type ReplicaId, type Term } from '../../raft/types.ts';
 import type { Replica } from '../replica/replica.ts';
 import type { Expiry } from '../maintenance/expiry.ts';
 import type { SpaceWatch } from '../maintenance/space-watch.ts';
@@ -104,16 +104,16 @@ export class LeaderHealth {
     const { leadership, logger, clock } = this.#options;
     this.#handingOver = true;
     logger.warn(
-      { to: nodeIdOf(to), why, own: this.#own },
-      `the disk of this leader has a problem (${why}), so it hands over to ${nodeIdOf(to)}`,
+      { to: toNodeId(to), why, own: this.#own },
+      `the disk of this leader has a problem (${why}), so it hands over to ${toNodeId(to)}`,
     );
     try {
-      await leadership.handOver(nodeIdOf(to), why);
+      await leadership.handOver(toNodeId(to), why);
       this.#tried.clear();
     } catch (error) {
       this.#tried.add(to);
       logger.warn(
-        { to: nodeIdOf(to), error: errorOf(error).message },
+        { to: toNodeId(to), error: toError(error).message },
         'the hand-over failed, so this node is still the leader. It tries again by itself',
       );
     }

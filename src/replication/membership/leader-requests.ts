@@ -7,7 +7,7 @@ import { limits } from '../../common/limits.ts';
 import type { Clock } from '../../platform/clock.ts';
 import { Pause, waitUntil } from '../../platform/pause.ts';
 import type { Random } from '../../platform/random.ts';
-import { nodeIdOf, type ReplicaId } from '../../raft/types.ts';
+import { toNodeId, type ReplicaId } from '../../raft/types.ts';
 import type { Replica } from '../replica/replica.ts';
 import type { PeerLink } from '../transport/peer-link.ts';
 import type {
@@ -41,7 +41,7 @@ export interface LeaderRequest<Answer> {
   readonly noAnswer: Answer;
 }
 
-const lookEveryMs = 20;
+const pollIntervalMs = 20;
 
 export class LeaderRequests {
   readonly #options: LeaderRequestsOptions;
@@ -65,7 +65,7 @@ export class LeaderRequests {
     const { leader } = replica.status;
     if (leader === self) return here();
     const requestId = id ?? Buffer.from(random.bytes(8)).toString('hex');
-    if (leader === null || !link.send(nodeIdOf(leader), message(requestId), channel)) return noLeader;
+    if (leader === null || !link.send(toNodeId(leader), message(requestId), channel)) return noLeader;
     return new Promise((resolve) => {
       const cancel = clock.after(limits.writeDeadlineMs, () => this.#waiting.get(requestId)?.());
       this.#waiting.set(requestId, (answer = noAnswer) => {
@@ -86,16 +86,16 @@ export class LeaderRequests {
     late: string,
   ): Promise<void> {
     const { clock } = this.#options;
-    const untilMs = clock.monotonicMs() + limits.writeDeadlineMs;
+    const deadlineMs = clock.monotonicMs() + limits.writeDeadlineMs;
     let result = await this.ask(request);
-    while (result.outcome === 'waits' && clock.monotonicMs() < untilMs) {
-      await new Pause(clock).for(lookEveryMs);
+    while (result.outcome === 'waits' && clock.monotonicMs() < deadlineMs) {
+      await new Pause(clock).for(pollIntervalMs);
       result = await this.ask(request);
     }
     if (result.outcome !== 'begun')
       throw new QuorateError(result.outcome === 'waits' ? 'conflict' : result.code, result.sentence);
     const begun = result as Parameters<typeof isMade>[0];
-    if (!(await waitUntil(clock, () => isMade(begun), { untilMs, everyMs: lookEveryMs })))
+    if (!(await waitUntil(clock, () => isMade(begun), { untilMs: deadlineMs, everyMs: pollIntervalMs })))
       throw new QuorateError('unavailable', late);
   }
 

@@ -3,13 +3,13 @@
  * An operator can ask any node. A node that is not the leader passes the request on to the leader, and sees by itself
  * when another node has taken over.
  */
-import { errorOf, QuorateError } from '../../common/errors.ts';
+import { toError, QuorateError } from '../../common/errors.ts';
 import { limits } from '../../common/limits.ts';
 import type { Logger } from '../../common/logger.ts';
 import type { Clock } from '../../platform/clock.ts';
 import { Pause } from '../../platform/pause.ts';
-import { replicasOf } from '../../raft/configuration.ts';
-import { asIndex, type NodeId, nodeIdOf, type ReplicaId, type Term } from '../../raft/types.ts';
+import { listReplicas } from '../../raft/configuration.ts';
+import { asIndex, type NodeId, toNodeId, type ReplicaId, type Term } from '../../raft/types.ts';
 import type { NewLeader } from '../replica/leader-changes.ts';
 import type { Replica } from '../replica/replica.ts';
 import type { PeerLink } from '../transport/peer-link.ts';
@@ -87,7 +87,7 @@ export class Leadership {
    */
   async transfer(to: NodeId | null): Promise<Leader> {
     const { replica } = this.#options;
-    const members = replicasOf(replica.configuration.configuration).map(nodeIdOf);
+    const members = listReplicas(replica.configuration.configuration).map(toNodeId);
     if (to !== null && !members.includes(to)) {
       throw new QuorateError(
         'bad-request',
@@ -101,7 +101,7 @@ export class Leadership {
         'this node knows of no leader at the moment: retry in a few seconds, or ask another node',
       );
     const taken = await (this.#leads ? this.handOver(to, 'asked') : this.#ask({ leader, term }, to));
-    return { leader: nodeIdOf(taken.leader), term: taken.term };
+    return { leader: toNodeId(taken.leader), term: taken.term };
   }
 
   /** Like `transfer`, but only for a node that is the leader. */
@@ -117,7 +117,7 @@ export class Leadership {
     const taken = await replica.leaderChanges.handOver(target);
     if (taken.leader === target) {
       logger.info({ ...taken, why }, 'this node handed over to a new leader');
-      this.#lastHandOver = { from: nodeIdOf(self), to: nodeIdOf(target), why, term, atMs: clock.monotonicMs() };
+      this.#lastHandOver = { from: toNodeId(self), to: toNodeId(target), why, term, atMs: clock.monotonicMs() };
       if (isForHealth(this.#lastHandOver)) this.#lastForHealth = this.#lastHandOver;
     }
     return taken;
@@ -125,17 +125,17 @@ export class Leadership {
 
   #targetNamed(to: NodeId): ReplicaId {
     const { self } = this.#options;
-    if (to === nodeIdOf(self)) throw new QuorateError('conflict', `${to} is the leader already`);
-    const target = this.#voters.find((voter) => nodeIdOf(voter) === to);
+    if (to === toNodeId(self)) throw new QuorateError('conflict', `${to} is the leader already`);
+    const target = this.#voters.find((voter) => toNodeId(voter) === to);
     if (target === undefined)
       throw new QuorateError(
         'conflict',
-        `${to} is not a voter, and only voters can become the leader: choose one of ${this.#voters.map(nodeIdOf).join(', ')}`,
+        `${to} is not a voter, and only voters can become the leader: choose one of ${this.#voters.map(toNodeId).join(', ')}`,
       );
     if (!this.#isConnected(target))
       throw new QuorateError(
         'conflict',
-        `${to} is not connected to the leader ${nodeIdOf(self)}: start ${to}, or check the network`,
+        `${to} is not connected to the leader ${toNodeId(self)}: start ${to}, or check the network`,
       );
     return target;
   }
@@ -152,7 +152,7 @@ export class Leadership {
     const { followers } = replica;
     const others = this.#voters.filter((voter) => voter !== self);
     return others.map((voter) => {
-      const report = peers.get(nodeIdOf(voter))?.report ?? null;
+      const report = peers.get(toNodeId(voter))?.report ?? null;
       const match = followers?.get(voter)?.match ?? asIndex(0);
       return { voter, connected: this.#isConnected(voter), report, match, disk: diskOf(report) };
     });
@@ -160,7 +160,7 @@ export class Leadership {
 
   /** The voter itself must be connected. If the disk of its node was replaced, that node is another replica now. */
   #isConnected(voter: ReplicaId): boolean {
-    const peer = this.#options.peers.get(nodeIdOf(voter));
+    const peer = this.#options.peers.get(toNodeId(voter));
     return peer?.connected === true && peer.hello.replica === voter;
   }
 
@@ -189,10 +189,10 @@ export class Leadership {
     this.#heard.set(peer, id);
     try {
       if (!this.#leads)
-        throw new QuorateError('unavailable', `${nodeIdOf(this.#options.self)} is no longer the leader: retry`);
+        throw new QuorateError('unavailable', `${toNodeId(this.#options.self)} is no longer the leader: retry`);
       await this.transfer(to);
     } catch (error) {
-      const { code, message } = error instanceof QuorateError ? error : { code: '', message: errorOf(error).message };
+      const { code, message } = error instanceof QuorateError ? error : { code: '', message: toError(error).message };
       const told = handOverErrors.find((one) => one === code) ?? 'conflict';
       this.#options.link.send(peer, { kind: 'not-handed-over', id, code: told, reason: message });
     }
@@ -204,18 +204,18 @@ export class Leadership {
    */
   async leave(): Promise<void> {
     const { clock, logger } = this.#options;
-    const untilMs = clock.monotonicMs() + limits.handOverMs;
+    const deadlineMs = clock.monotonicMs() + limits.handOverMs;
     const tried = new Set<ReplicaId>();
     for (;;) {
-      const leftMs = untilMs - clock.monotonicMs();
+      const leftMs = deadlineMs - clock.monotonicMs();
       const target = this.#leads && leftMs > 0 ? this.#successor(tried) : null;
       if (target === null) return;
       tried.add(target);
       const pause = new Pause(clock);
       const late = pause.for(leftMs).then(() => Promise.reject(new Error('it took too long')));
-      await Promise.race([this.handOver(nodeIdOf(target), 'stopping'), late]).catch((error: unknown) =>
+      await Promise.race([this.handOver(toNodeId(target), 'stopping'), late]).catch((error: unknown) =>
         logger.warn(
-          { to: nodeIdOf(target), error: errorOf(error).message },
+          { to: toNodeId(target), error: toError(error).message },
           'a node did not become the leader in time, while this leader stops. If no other one does, the nodes elect a leader by themselves',
         ),
       );

@@ -3,8 +3,8 @@
  * this order: the address that the node gave itself, the one in `--cluster`, the one in the log, the one that other nodes
  * gave.
  */
-import { replicasOf } from '../../raft/configuration.ts';
-import { type Configuration, type NodeId, nodeIdOf } from '../../raft/types.ts';
+import { listReplicas } from '../../raft/configuration.ts';
+import { type Configuration, type NodeId, toNodeId } from '../../raft/types.ts';
 import type { Replica } from '../replica/replica.ts';
 import type { BlockLog } from '../../store/log/block-log.ts';
 import type { HardStateFile } from '../../store/log/hard-state.ts';
@@ -139,7 +139,7 @@ export class MemberAddresses {
   forgetAbsent(connected: readonly Hello[]): void {
     const configuration = this.#configuration;
     if (configuration === null) return;
-    const there = new Set<string>([...replicasOf(configuration).map(nodeIdOf), ...connected.map(({ node }) => node)]);
+    const there = new Set<string>([...listReplicas(configuration).map(toNodeId), ...connected.map(({ node }) => node)]);
     const kept = [...this.#met].filter((node) => there.has(node));
     if (kept.length < this.#met.size) this.#met = new Set(kept);
     const said = Object.entries(this.#said).filter(([node]) => there.has(node));

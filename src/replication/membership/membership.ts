@@ -5,9 +5,9 @@
 import { QuorateError } from '../../common/errors.ts';
 import type { Logger } from '../../common/logger.ts';
 import type { Clock } from '../../platform/clock.ts';
-import { belongs, type ConfigurationChange, isJoint, replicasOf } from '../../raft/configuration.ts';
+import { belongs, type ConfigurationChange, isJoint, listReplicas } from '../../raft/configuration.ts';
 import type { ChangeResult } from '../../raft/options.ts';
-import { type Configuration, type ConfigurationAt, type LogIndex, nodeIdOf, type ReplicaId } from '../../raft/types.ts';
+import { type Configuration, type ConfigurationAt, type LogIndex, toNodeId, type ReplicaId } from '../../raft/types.ts';
 import type { Replica } from '../replica/replica.ts';
 import type { PeerLink } from '../transport/peer-link.ts';
 import {
@@ -29,7 +29,7 @@ export interface MembershipOptions {
   readonly peers: Peers;
   readonly addresses: MemberAddresses;
   /** What this node does in mode ap, where spans may be on one disk alone (rule H11). */
-  readonly ownWrites: {
+  readonly localWrites: {
     /** Whether the cluster was ever in that mode, and the epoch of the mode now. */
     readonly modeEpoch: number;
     readonly uncopied: Uncopied;
@@ -73,9 +73,9 @@ export class Membership {
     const { index, configuration } = replica.configuration;
     // A founded node may be an applicant, too: a change of leader may have undone the entry that added it.
     for (const { node, replica: returned } of this.applicants) {
-      const voter = configuration.voters.find((member) => nodeIdOf(member) === node);
+      const voter = configuration.voters.find((member) => toNodeId(member) === node);
       // A learner can lose its disk too. Its new incarnation then waits for the same place.
-      const learner = configuration.learners.find((member) => nodeIdOf(member.replica) === node);
+      const learner = configuration.learners.find((member) => toNodeId(member.replica) === node);
       const lost = voter ?? learner?.replica;
       if (lost === undefined) continue;
       const result = replica.changeConfiguration(this.#adding(returned, voter ?? learner?.replaces ?? null), index);
@@ -156,13 +156,13 @@ export class Membership {
    * acknowledge nothing alone any more, and the operator has to wait.
    */
   #uncopiedOn(leaving: ReplicaId): MemberChangeResult | null {
-    const { self, peers, ownWrites, link } = this.#options;
-    const { modeEpoch } = ownWrites;
-    const node = nodeIdOf(leaving);
-    const isHere = node === nodeIdOf(self);
+    const { self, peers, localWrites, link } = this.#options;
+    const { modeEpoch } = localWrites;
+    const node = toNodeId(leaving);
+    const isHere = node === toNodeId(self);
     if (modeEpoch === 0 || (!isHere && peers.settledIn(leaving) >= modeEpoch)) return null;
     const peer = isHere
-      ? { connected: true, report: { uncopied: ownWrites.uncopied, acksEarly: ownWrites.acksAlone } }
+      ? { connected: true, report: { uncopied: localWrites.uncopied, acksEarly: localWrites.acksAlone } }
       : peers.get(node);
     const { uncopied = nothingUncopied, acksEarly = true } = peer?.report ?? {};
     if (peer?.connected !== true)
@@ -171,27 +171,27 @@ export class Membership {
           `start ${node}, so that it copies them, or lose them with --force`,
       );
     if (uncopied.blocks === 0 && !acksEarly) return null;
-    if (isHere) ownWrites.pause();
+    if (isHere) localWrites.pause();
     else link.send(node, { kind: 'settle' });
-    const sentence = `${node} is still copying ${uncopied.spans} acknowledged spans that no other node has: retry later, or lose them with --force`;
-    return { outcome: 'waits', sentence };
+    const message = `${node} is still copying ${uncopied.spans} acknowledged spans that no other node has: retry later, or lose them with --force`;
+    return { outcome: 'waits', sentence: message };
   }
 
   /** The change with replicas in place of node ids, or the sentence that says why it is impossible. */
   #inReplicas({ kind, node, replaces }: MemberChange, configuration: Configuration): ConfigurationChange | string {
     if (kind === 'remove') {
-      const leaving = replicasOf(configuration).find((replica) => nodeIdOf(replica) === node);
+      const leaving = listReplicas(configuration).find((replica) => toNodeId(replica) === node);
       return leaving === undefined
         ? `${node} is not a member of this cluster: \`quorate cluster status\` lists the members`
         : { kind, replica: leaving };
     }
     const applicant = this.applicants.find((hello) => hello.node === node);
     if (applicant === undefined) {
-      return replicasOf(configuration).some((replica) => nodeIdOf(replica) === node)
+      return listReplicas(configuration).some((replica) => toNodeId(replica) === node)
         ? `${node} is a member already: no action is needed`
         : `${node} is not connected to the leader: start ${node} with --join and the peer address of any member, then retry`;
     }
-    const leaving = replaces === null ? null : configuration.voters.find((voter) => nodeIdOf(voter) === replaces);
+    const leaving = replaces === null ? null : configuration.voters.find((voter) => toNodeId(voter) === replaces);
     return leaving === undefined
       ? `${replaces} is not a voter, so no node can take its place: \`quorate cluster status\` lists the voters`
       : this.#adding(applicant.replica, leaving);
@@ -199,7 +199,7 @@ export class Membership {
 }
 
 function isMade({ kind, node }: MemberChange, configuration: Configuration): boolean {
-  const isMember = replicasOf(configuration).some((replica) => nodeIdOf(replica) === node);
+  const isMember = listReplicas(configuration).some((replica) => toNodeId(replica) === node);
   return isMember === (kind === 'add');
 }
 
@@ -235,4 +235,4 @@ function resultOf(result: ChangeResult, inForce: LogIndex): MemberChangeResult {
   }
 }
 
-const refused = (sentence: string): MemberChangeResult => ({ outcome: 'refused', code: 'conflict', sentence });
+const refused = (message: string): MemberChangeResult => ({ outcome: 'refused', code: 'conflict', sentence: message });

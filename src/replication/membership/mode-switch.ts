@@ -7,7 +7,7 @@ import { formatLevelOfModes } from '../../raft/format-level.ts';
 import type { Mode } from '../../raft/types.ts';
 import type { Replica } from '../replica/replica.ts';
 import type { HardStateFile } from '../../store/log/hard-state.ts';
-import { type FactsOfLog, isAp } from '../../store/log/log-facts.ts';
+import { type LogMetadataTracker, isAp } from '../../store/log/log-facts.ts';
 import type { PeerLink } from '../transport/peer-link.ts';
 import type { ModeChange, ModeChangeResult } from '../transport/transport.ts';
 import type { LeaderRequests } from './leader-requests.ts';
@@ -15,13 +15,17 @@ import type { LeaderRequests } from './leader-requests.ts';
 export interface ModeSwitchOptions {
   readonly logger: Logger;
   readonly replica: Replica;
-  readonly facts: FactsOfLog;
+  readonly facts: LogMetadataTracker;
   readonly hardState: HardStateFile;
   readonly link: PeerLink;
   readonly requests: LeaderRequests;
 }
 
-const unavailable = (sentence: string): ModeChangeResult => ({ outcome: 'refused', code: 'unavailable', sentence });
+const unavailable = (message: string): ModeChangeResult => ({
+  outcome: 'refused',
+  code: 'unavailable',
+  sentence: message,
+});
 const noLeader = unavailable(
   'this node cannot reach a leader, so the mode was not changed: retry, or ask another node',
 );

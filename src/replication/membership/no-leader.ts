@@ -3,10 +3,10 @@ import type { ReplicaStatus } from '../replica/replica.ts';
 import type { NodeId } from '../../raft/types.ts';
 
 /** @param recovering connected members that report that their disks lost log entries they had promised */
-export function whyNoLeader({ lostPromise }: ReplicaStatus, recovering: readonly NodeId[]): string {
-  if (lostPromise !== null)
+export function whyNoLeader({ lostTail }: ReplicaStatus, recovering: readonly NodeId[]): string {
+  if (lostTail !== null)
     return (
-      `no leader: the disk of this node lost log entries that it had confirmed, up to entry ${lostPromise.index} of term ${lostPromise.term}. ` +
+      `no leader: the disk of this node lost log entries that it had confirmed, up to entry ${lostTail.index} of term ${lostTail.term}. ` +
       'Start all other nodes, so that it can get them back. Only if those are lost for good, use `quorate recover`'
     );
   if (recovering.length > 0)

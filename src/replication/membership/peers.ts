@@ -11,7 +11,7 @@ import {
   type BootId,
   type LogIndex,
   type NodeId,
-  nodeIdOf,
+  toNodeId,
   type ReplicaId,
   type Term,
 } from '../../raft/types.ts';
@@ -103,8 +103,8 @@ export class Peers {
     if (stranger !== null) return stranger;
     const seen = this.#counters.get(hello.replica);
     if (seen !== undefined && seen.boot !== hello.boot && hello.hardStateCounter < seen.counter) {
-      const sentence = `--data of ${hello.node} is an old copy (version ${hello.hardStateCounter} of its hard state, but version ${seen.counter} was seen before): start ${hello.node} with an empty --data, and the other nodes give it all data again`;
-      return { code: 'disk-went-back', sentence };
+      const message = `--data of ${hello.node} is an old copy (version ${hello.hardStateCounter} of its hard state, but version ${seen.counter} was seen before): start ${hello.node} with an empty --data, and the other nodes give it all data again`;
+      return { code: 'disk-went-back', sentence: message };
     }
     return null;
   }
@@ -166,7 +166,7 @@ export class Peers {
 
   /** The last wall-clock time that a replica reported, and when the report came, by this node's monotonic clock. */
   clockOf(replica: ReplicaId): ClockReading | null {
-    const told = this.#clocks.get(nodeIdOf(replica));
+    const told = this.#clocks.get(toNodeId(replica));
     return told?.replica === replica ? told : null;
   }
 
@@ -191,20 +191,20 @@ export class Peers {
    * so a majority of the members must refuse the node. One refusal is enough if an operator recovered the cluster
    * without this node.
    */
-  refused(node: NodeId, { code, sentence }: Refusal): string | null {
+  refused(node: NodeId, { code, sentence: message }: Refusal): string | null {
     const { clock, logger, addresses } = this.#options;
     const nowMs = clock.monotonicMs();
     if (!addresses.best.has(node)) return null;
-    if (this.#refusals.get(node)?.sentence !== sentence)
-      logger.warn({ peer: node }, `${node} refused this node: ${sentence}`);
-    this.#refusals.set(node, { code, sentence, atMs: nowMs });
+    if (this.#refusals.get(node)?.sentence !== message)
+      logger.warn({ peer: node }, `${node} refused this node: ${message}`);
+    this.#refusals.set(node, { code, sentence: message, atMs: nowMs });
     if (passing.has(code)) return null;
-    if (code === 'recovered-without-you') return `${node} refused this node: ${sentence}`;
+    if (code === 'recovered-without-you') return `${node} refused this node: ${message}`;
     const refusing = [...this.#refusals]
       .filter(([, refusal]) => nowMs - refusal.atMs < refusalMs && !passing.has(refusal.code))
       .map(([refuser]) => refuser);
     return refusing.length >= majority(addresses.best.size)
-      ? `${refusing.join(' and ')} refused this node: ${sentence}`
+      ? `${refusing.join(' and ')} refused this node: ${message}`
       : null;
   }
 

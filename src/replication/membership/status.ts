@@ -1,13 +1,13 @@
 /** The cluster as one node sees it, for status pages and operators. */
-import { replicasOf, votes } from '../../raft/configuration.ts';
+import { listReplicas, votes } from '../../raft/configuration.ts';
 import {
   type Configuration,
   type LogIndex,
   type Mode,
   type NodeId,
-  nodeIdOf,
+  toNodeId,
   type ReplicaId,
-  replicaIdOf,
+  toReplicaId,
 } from '../../raft/types.ts';
 import type { Replica, ReplicaStatus } from '../replica/replica.ts';
 import type { RetentionStatus } from '../maintenance/expiry.ts';
@@ -105,13 +105,13 @@ export interface StatusSources {
 }
 
 export function memberStatuses({ self, nowMs, members, peers, configuration, replica }: StatusSources): MemberStatus[] {
-  const replicas = configuration === null ? [] : replicasOf(configuration);
+  const replicas = configuration === null ? [] : listReplicas(configuration);
   const leader = replica?.status.leader;
   // Only the leader knows its followers.
   const followers = replica?.followers;
   return [...members].map(([id, address]): MemberStatus => {
     const known = id === self.hello.node ? self : peers.get(id);
-    const member = known?.hello.replica ?? replicas.find((one) => nodeIdOf(one) === id) ?? replicaIdOf(id, '');
+    const member = known?.hello.replica ?? replicas.find((one) => toNodeId(one) === id) ?? toReplicaId(id, '');
     const connected = known?.connected === true;
     const learner = configuration?.learners.find((other) => other.replica === member);
     return {
@@ -124,7 +124,7 @@ export function memberStatuses({ self, nowMs, members, peers, configuration, rep
       role: leader === member ? 'leader' : connected ? 'follower' : 'unknown',
       voter: configuration !== null && votes(configuration, member),
       learner: learner !== undefined,
-      replaces: learner?.replaces == null ? null : nodeIdOf(learner.replaces),
+      replaces: learner?.replaces == null ? null : toNodeId(learner.replaces),
       matchIndex: followers?.get(member)?.match ?? null,
       lagMs: followers?.get(member)?.lagMs ?? null,
       appliedIndex: known?.report?.applied ?? null,

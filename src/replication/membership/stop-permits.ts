@@ -10,9 +10,9 @@
 import { limits } from '../../common/limits.ts';
 import type { Logger } from '../../common/logger.ts';
 import type { Clock } from '../../platform/clock.ts';
-import { halvesOf, votes } from '../../raft/configuration.ts';
+import { getVoterSets, votes } from '../../raft/configuration.ts';
 import { majority } from '../../raft/quorum.ts';
-import { asTerm, type BootId, type NodeId, nodeIdOf, type ReplicaId } from '../../raft/types.ts';
+import { asTerm, type BootId, type NodeId, toNodeId, type ReplicaId } from '../../raft/types.ts';
 import type { Replica } from '../replica/replica.ts';
 import type { PeerLink } from '../transport/peer-link.ts';
 import type { StopAnswer } from '../transport/transport.ts';
@@ -116,7 +116,7 @@ export class StopPermits {
     const { self, addresses, link } = this.#options;
     this.#letAll();
     return [...addresses.best.keys()].filter(
-      (node) => node === nodeIdOf(self) || link.send(node, { kind: 'all-may-stop' }),
+      (node) => node === toNodeId(self) || link.send(node, { kind: 'all-may-stop' }),
     );
   }
 
@@ -130,9 +130,9 @@ export class StopPermits {
     if (status.role !== 'leader') return wait('the leader has just changed');
     const stopping = this.#stopping.find((one) => one !== asking);
     if (stopping !== undefined)
-      return wait(`${nodeIdOf(stopping)} is stopping or starting, and nodes do so one at a time`);
+      return wait(`${toNodeId(stopping)} is stopping or starting, and nodes do so one at a time`);
     let reason = 'the other nodes go on without it';
-    for (const voters of halvesOf(status.configuration.configuration)) {
+    for (const voters of getVoterSets(status.configuration.configuration)) {
       if (!voters.includes(asking)) continue;
       const others = voters.filter((voter) => voter !== asking);
       const missing = others.filter((voter) => !this.#isUp(voter));
@@ -140,7 +140,7 @@ export class StopPermits {
       if (others.length < majority(voters.length))
         reason = 'clients must wait until it is back, because no majority is left';
       else if (others.length - missing.length < majority(voters.length))
-        return wait(`${missing.map(nodeIdOf).join(' and ')} must be ready first, or no majority would be left`);
+        return wait(`${missing.map(toNodeId).join(' and ')} must be ready first, or no majority would be left`);
     }
     this.#lastPermit = { replica: asking, boot, untilMs: this.#nowMs + limits.stopPermitMs };
     return { term: status.term, reason };
@@ -160,7 +160,7 @@ export class StopPermits {
   }
 
   #isBack({ replica, boot }: Asking): boolean {
-    const peer = this.#options.peers.get(nodeIdOf(replica));
+    const peer = this.#options.peers.get(toNodeId(replica));
     return peer?.connected === true && peer.hello.boot !== boot && peer.report?.ready === true;
   }
 
@@ -168,7 +168,7 @@ export class StopPermits {
   #isUp(voter: ReplicaId): boolean {
     const { self, peers, replica, isReady } = this.#options;
     if (voter === self) return isReady();
-    const peer = peers.get(nodeIdOf(voter));
+    const peer = peers.get(toNodeId(voter));
     const { match = 0, lagMs = null } = replica.followers?.get(voter) ?? {};
     const hasLog = match > 0 && lagMs !== null && lagMs <= limits.stopLagMs;
     return peer?.connected === true && peer.hello.replica === voter && peer.report?.ready === true && hasLog;

@@ -8,11 +8,11 @@
 import { limits } from '../../common/limits.ts';
 import type { Logger } from '../../common/logger.ts';
 import type { BlockLog } from '../../store/log/block-log.ts';
-import { DamagedEntryError } from '../../store/damaged.ts';
+import { CorruptEntryError } from '../../store/damaged.ts';
 import { invariant } from '../../raft/invariant.ts';
 import type { AppendRange } from '../../raft/message.ts';
 import type { Raft } from '../../raft/raft.ts';
-import { asIndex, type Entry, nodeIdOf, type ReplicaId, type Term } from '../../raft/types.ts';
+import { asIndex, type Entry, toNodeId, type ReplicaId, type Term } from '../../raft/types.ts';
 import type { LogReader } from '../../store/log/log-reader.ts';
 import type { PeerLink } from '../transport/peer-link.ts';
 
@@ -74,7 +74,7 @@ export class AppendSender {
       } while (rest.previousIndex < rest.lastIndex);
     } catch (error) {
       // An entry under repair is not logged as an error. The core asks for it again with the next heartbeats.
-      if (!(error instanceof DamagedEntryError) || this.#options.entries.waitingFor(error.index) === null) {
+      if (!(error instanceof CorruptEntryError) || this.#options.entries.waitingFor(error.index) === null) {
         this.#options.logger.error(
           { peer: range.to, from: rest.previousIndex + 1, error: String(error) },
           'this leader cannot read log entries that a follower needs. It tries again by itself; check its disk',
@@ -92,7 +92,7 @@ export class AppendSender {
     );
     const { lastIndex: _, ...append } = range;
     const message = { ...append, entries };
-    this.#options.link.send(nodeIdOf(range.to), { kind: 'raft', message }, entries.length > 0 ? 'bulk' : 'control');
+    this.#options.link.send(toNodeId(range.to), { kind: 'raft', message }, entries.length > 0 ? 'bulk' : 'control');
   }
 
   #stillLeads(term: Term): boolean {

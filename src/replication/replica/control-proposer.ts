@@ -18,8 +18,8 @@ import {
 } from '../../raft/types.ts';
 import { type ArchiveRecord, encodeArchive } from '../../store/log/archive-record.ts';
 import { decodeErase } from '../../store/log/erase-record.ts';
-import { payloadHashOf } from '../../store/log/entry.ts';
-import { archiveOf, encodeMode, expiresUpTo, factsToStore } from '../../store/log/log-facts.ts';
+import { hashPayload } from '../../store/log/entry.ts';
+import { getArchiveState, encodeMode, expiresUpTo, factsToStore } from '../../store/log/log-facts.ts';
 import { encodeTrim } from '../../store/log/trim-record.ts';
 import type { Applier } from './applier.ts';
 import type { ReplicaOptions } from './replica-options.ts';
@@ -67,7 +67,7 @@ export class ControlProposer {
    */
   proposeArchive(record: ArchiveRecord, after: LogIndex): ProposeResult {
     const { facts, log } = this.#deps;
-    const newest = archiveOf(facts.now, log.clusterId)?.newest.index ?? 0;
+    const newest = getArchiveState(facts.now, log.clusterId)?.newest.index ?? 0;
     if (after !== newest || this.#isSettling) return 'busy';
     const result = this.#proposeLevelled('archive', encodeArchive(record));
     if (result === 'appended') this.#settling = this.#core.last;
@@ -119,7 +119,7 @@ export class ControlProposer {
   }
 
   #propose(kind: ControlKind, payload: Uint8Array): ProposeResult {
-    const result = this.#core.propose([{ kind, payload, payloadHash: payloadHashOf(payload) }]);
+    const result = this.#core.propose([{ kind, payload, payloadHash: hashPayload(payload) }]);
     this.#deps.wake();
     return result;
   }

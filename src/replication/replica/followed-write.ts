@@ -3,7 +3,7 @@
  * majority, and not for the slowest disk.
  */
 import type { Clock } from '../../platform/clock.ts';
-import { type LogIndex, type NodeId, nodeIdOf, type ReplicaId } from '../../raft/types.ts';
+import { type LogIndex, type NodeId, toNodeId, type ReplicaId } from '../../raft/types.ts';
 
 /** Times are µs since the leader took the write. */
 export interface WriteTimeline {
@@ -67,7 +67,7 @@ export class FollowedWrite {
     const now = this.#now;
     if (now === null || now.committedMicros === null || this.#clock.monotonicMs() - now.sinceMs < everyMs)
       return this.#last;
-    const onDiskMicros = Object.fromEntries([...now.onDisk].map(([replica, micros]) => [nodeIdOf(replica), micros]));
+    const onDiskMicros = Object.fromEntries([...now.onDisk].map(([replica, micros]) => [toNodeId(replica), micros]));
     return { index: now.index, committedMicros: now.committedMicros, onDiskMicros };
   }
 }

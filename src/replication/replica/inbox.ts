@@ -14,12 +14,12 @@ import type { Codec } from '../../platform/codec.ts';
 import { formatLevelOfJoinedBlocks } from '../../raft/format-level.ts';
 import type { Proposal } from '../../raft/options.ts';
 import type { Raft } from '../../raft/raft.ts';
-import { type LogIndex, nodeIdOf, type OwnPlace, type ReplicaId, type Term } from '../../raft/types.ts';
+import { type LogIndex, toNodeId, type LocalPosition, type ReplicaId, type Term } from '../../raft/types.ts';
 import { ReturningSenders } from '../../platform/returning-senders.ts';
 import { blockIdOf, ownBlockNameOf } from '../../store/blocks/block-format.ts';
 import { BlockJoiner } from '../../store/blocks/join-blocks.ts';
-import { payloadHashOf } from '../../store/log/entry.ts';
-import { type FactsOfLog, isUpTo } from '../../store/log/log-facts.ts';
+import { hashPayload } from '../../store/log/entry.ts';
+import { type LogMetadataTracker, isUpTo } from '../../store/log/log-facts.ts';
 import type { PeerLink } from '../transport/peer-link.ts';
 
 /** A block that came to the leader. */
@@ -30,7 +30,7 @@ export interface ArrivedBlock {
   /** The replica that sent it, and waits until it is committed. */
   readonly sender: ReplicaId;
   /** Of an own block: the one before it, or null if that is in the log for certain. Otherwise undefined. */
-  readonly after?: OwnPlace | null | undefined;
+  readonly after?: LocalPosition | null | undefined;
 }
 
 export interface InboxOptions {
@@ -39,7 +39,7 @@ export interface InboxOptions {
   readonly link: Pick<PeerLink, 'send'>;
   readonly clock: Clock;
   readonly codec: Codec;
-  readonly facts: Pick<FactsOfLog, 'now'>;
+  readonly facts: Pick<LogMetadataTracker, 'now'>;
   /** Whether a leader may take blocks into its log now. Without this option, it always may. */
   readonly takesBlocks?: () => boolean;
   /** Whether a write of the log is under way. */
@@ -68,7 +68,7 @@ export class Inbox {
   #term: Term | null = null;
   readonly #ids = new BoundedCache<string, true>(idsMax);
   /** By origin. */
-  #newestOwn: ReadonlyMap<string, OwnPlace> = new Map();
+  #newestOwn: ReadonlyMap<string, LocalPosition> = new Map();
 
   constructor(options: InboxOptions) {
     this.#options = options;
@@ -80,7 +80,7 @@ export class Inbox {
    * Sends a block to the leader of `term`, which may be this replica. For `after`, see `ArrivedBlock`. Returns false if the
    * block cannot be sent now. It may also be lost on the way (rules C2, H2).
    */
-  send(term: Term, payload: Uint8Array, after?: OwnPlace | null): boolean {
+  send(term: Term, payload: Uint8Array, after?: LocalPosition | null): boolean {
     const { core, self, link } = this.#options;
     const { leader } = core;
     if (leader === null || term !== core.term) return false;
@@ -88,7 +88,7 @@ export class Inbox {
       this.receive({ term, payload, after, sender: self });
       return true;
     }
-    const to = nodeIdOf(leader);
+    const to = toNodeId(leader);
     if (after === undefined) return link.send(to, { kind: 'forward', term, payload }, 'bulk');
     return link.send(to, { kind: 'early', term, after, payload }, 'bulk');
   }
@@ -122,14 +122,14 @@ export class Inbox {
    * sooner.
    */
   get #waitMs(): number {
-    if (this.#isWorthSharing && this.#appended !== null) return Math.max(limits.gatherMsMax, this.#senders.patienceMs);
+    if (this.#isWorthSharing && this.#appended !== null) return Math.max(limits.gatherMsMax, this.#senders.timeoutMs);
     if (this.#options.isWriting()) return limits.gatherMsMax;
     return this.#isWorthSharing ? this.#senders.waitMs : 0;
   }
 
   /** Whether more blocks should join the collected ones: always while these are small, and else if more are about to come. */
   get #isWorthSharing(): boolean {
-    const bytesMax = this.#senders.patienceMs > 0 ? limits.sharedBytesTarget : limits.smallBytes;
+    const bytesMax = this.#senders.timeoutMs > 0 ? limits.sharedBytesTarget : limits.smallBytes;
     return this.#arrivedBytes < bytesMax;
   }
 
@@ -199,11 +199,11 @@ export class Inbox {
     return true;
   }
 
-  #admitsOwn(block: ArrivedBlock, after: OwnPlace | null): boolean {
+  #admitsOwn(block: ArrivedBlock, after: LocalPosition | null): boolean {
     const place = ownBlockNameOf(block.payload);
     if (place === null) return false;
     const newest = [this.#newestOwn.get(place.origin), this.#options.facts.now.early[place.origin]];
-    const isInLog = (one: OwnPlace): boolean => newest.some((known) => known !== undefined && isUpTo(one, known));
+    const isInLog = (one: LocalPosition): boolean => newest.some((known) => known !== undefined && isUpTo(one, known));
     if (isInLog(place)) return false;
     if (after !== null && !isInLog(after)) {
       const bytes = this.#ahead.reduce((sum, { payload }) => sum + payload.length, block.payload.length);
@@ -222,11 +222,11 @@ export class Inbox {
     // Own blocks keep the order and the names of their own log (rule H2).
     const canJoin = blocks.length > 1 && blocks.every(({ after }) => after === undefined);
     const joined = canJoin && formatLevel >= formatLevelOfJoinedBlocks ? this.#joiner.join(payloads) : null;
-    if (joined !== null) return [{ kind: 'block', payload: joined, payloadHash: payloadHashOf(joined), senders }];
+    if (joined !== null) return [{ kind: 'block', payload: joined, payloadHash: hashPayload(joined), senders }];
     return blocks.map(({ payload, sender }) => ({
       kind: 'block',
       payload,
-      payloadHash: payloadHashOf(payload),
+      payloadHash: hashPayload(payload),
       senders: [sender],
     }));
   }

@@ -7,7 +7,7 @@ import { limits } from '../../common/limits.ts';
 import type { Clock } from '../../platform/clock.ts';
 import type { TransferResult } from '../../raft/options.ts';
 import type { Raft } from '../../raft/raft.ts';
-import { nodeIdOf, type ReplicaId, type Term } from '../../raft/types.ts';
+import { toNodeId, type ReplicaId, type Term } from '../../raft/types.ts';
 
 export interface NewLeader {
   readonly leader: ReplicaId;
@@ -74,7 +74,7 @@ export class LeaderChanges {
       const again = leader === from.leader;
       answer(
         again
-          ? new QuorateError('unavailable', `${nodeIdOf(leader)} was elected again, in term ${term}: retry`)
+          ? new QuorateError('unavailable', `${toNodeId(leader)} was elected again, in term ${term}: retry`)
           : { leader, term },
       );
     }
@@ -99,8 +99,8 @@ export class LeaderChanges {
     if (core.role !== 'leader' || core.transferTarget !== null) return;
     for (const { from, target, answer } of this.#waiting) {
       if (target === null || from.term !== core.term) continue;
-      const sentence = `${nodeIdOf(target)} did not become the leader in time, because it does not answer or is too far behind: retry later, or choose another node`;
-      answer(new QuorateError('unavailable', sentence));
+      const message = `${toNodeId(target)} did not become the leader in time, because it does not answer or is too far behind: retry later, or choose another node`;
+      answer(new QuorateError('unavailable', message));
     }
   }
 
@@ -121,5 +121,5 @@ const refusals: Readonly<Record<Exclude<TransferResult, 'begun'>, readonly [Erro
 /** Why a hand-over to `target` was not begun. */
 function refused(result: Exclude<TransferResult, 'begun'>, target: ReplicaId): QuorateError {
   const [code, reason] = refusals[result];
-  return new QuorateError(code, `${nodeIdOf(target)} does not become the leader: ${reason}`);
+  return new QuorateError(code, `${toNodeId(target)} does not become the leader: ${reason}`);
 }

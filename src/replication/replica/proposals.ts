@@ -127,10 +127,10 @@ export class Proposals {
 }
 
 /** Why a write could not be confirmed, for the client. */
-export function writeUnavailable({ leader, lostPromise }: Pick<Raft, 'leader' | 'lostPromise'>): QuorateError {
-  if (lostPromise !== null && leader === null) {
-    const sentence = `no leader, and the disk of this node lost log entries that it had confirmed, up to entry ${lostPromise.index}: start the other nodes, then send the spans again`;
-    return new QuorateError('unavailable', sentence);
+export function writeUnavailable({ leader, lostTail }: Pick<Raft, 'leader' | 'lostTail'>): QuorateError {
+  if (lostTail !== null && leader === null) {
+    const message = `no leader, and the disk of this node lost log entries that it had confirmed, up to entry ${lostTail.index}: start the other nodes, then send the spans again`;
+    return new QuorateError('unavailable', message);
   }
   const why =
     leader === null

@@ -7,7 +7,7 @@ import type { Random } from '../../platform/random.ts';
 import type { BootId, LogPosition, ReplicaId, Term, TermRun } from '../../raft/types.ts';
 import type { BlockLog } from '../../store/log/block-log.ts';
 import type { HardStateFile } from '../../store/log/hard-state.ts';
-import type { FactsOfLog } from '../../store/log/log-facts.ts';
+import type { LogMetadataTracker } from '../../store/log/log-facts.ts';
 import type { LogReader } from '../../store/log/log-reader.ts';
 import type { PeerLink } from '../transport/peer-link.ts';
 import type { LogConsumer } from './log-consumer.ts';
@@ -34,7 +34,7 @@ export interface ReplicaOptions {
   /** They get every committed entry. After a restart, the replica continues after the last one that all of them have. */
   readonly consumers: readonly LogConsumer[];
   /** The facts of the log at the last entry that the consumers have, or later (rule H3). */
-  readonly facts: FactsOfLog;
+  readonly facts: LogMetadataTracker;
   /** The end of the own log on disk, for the hard state; null while there is none (rule H12). */
   readonly ownEnd: () => LogPosition | null;
   /** Another configuration is in force. */

@@ -25,8 +25,8 @@ import {
   type LogIndex,
   type LogPosition,
   type NodeId,
-  nodeIdOf,
-  type OwnPlace,
+  toNodeId,
+  type LocalPosition,
   type ReplicaId,
   type Term,
 } from '../../raft/types.ts';
@@ -141,9 +141,9 @@ export class Replica {
   }
 
   get status(): ReplicaStatus {
-    const { role, leader, term, commit, transferTarget, lostPromise, configuration, formatLevel } = this.#core;
+    const { role, leader, term, commit, transferTarget, lostTail, configuration, formatLevel } = this.#core;
     const [applied, last] = [this.#applier.applied, this.#core.last.index];
-    return { role, leader, term, commit, applied, last, transferTarget, lostPromise, configuration, formatLevel };
+    return { role, leader, term, commit, applied, last, transferTarget, lostTail, configuration, formatLevel };
   }
 
   /** Another replica has applied a trim. This one cannot: an entry before it is damaged here, and expired elsewhere. */
@@ -187,7 +187,7 @@ export class Replica {
    * is in the log for certain. Returns false if the block cannot be sent now. It may also be lost on the way: the caller
    * sends it again until it is applied (rule H2).
    */
-  sendOwnBlock(payload: Uint8Array, after: OwnPlace | null): boolean {
+  sendOwnBlock(payload: Uint8Array, after: LocalPosition | null): boolean {
     return !this.#stopped && this.#inbox.send(this.#core.term, payload, after);
   }
 
@@ -250,7 +250,7 @@ export class Replica {
   /** The connection to `node` broke. */
   disconnected(node: NodeId): void {
     for (const peer of this.#core.progress?.keys() ?? []) {
-      if (nodeIdOf(peer) === node) this.#core.unreachable(peer);
+      if (toNodeId(peer) === node) this.#core.unreachable(peer);
     }
   }
 
@@ -388,8 +388,8 @@ export class Replica {
    * the promise (rule A2). A log that has caught up is promised before it is acknowledged.
    */
   #promise(): LogPosition {
-    const { lostPromise } = this.#core;
-    return lostPromise === null || RaftLog.upToDate(this.#durableTail, lostPromise) ? this.#durableTail : lostPromise;
+    const { lostTail } = this.#core;
+    return lostTail === null || RaftLog.upToDate(this.#durableTail, lostTail) ? this.#durableTail : lostTail;
   }
 
   #writeHardState(): Promise<void> {
@@ -428,7 +428,7 @@ export class Replica {
     const messages = this.#held.splice(0, released < 0 ? this.#held.length : released);
     for (const { message } of messages) {
       if (message.type === 'append') this.#sender.send(message);
-      else this.#options.link.send(nodeIdOf(message.to), { kind: 'raft', message });
+      else this.#options.link.send(toNodeId(message.to), { kind: 'raft', message });
     }
   }
 
@@ -517,7 +517,7 @@ const appliedBy = (consumers: readonly LogConsumer[]): LogIndex =>
 
 type CoreStatus = Pick<
   Raft,
-  'role' | 'leader' | 'term' | 'commit' | 'transferTarget' | 'lostPromise' | 'configuration' | 'formatLevel'
+  'role' | 'leader' | 'term' | 'commit' | 'transferTarget' | 'lostTail' | 'configuration' | 'formatLevel'
 >;
 
 export interface ReplicaStatus extends Readonly<CoreStatus> {

@@ -8,7 +8,7 @@ import { Raft } from '../../raft/raft.ts';
 import { asIndex, type ConfigurationAt, type LogIndex } from '../../raft/types.ts';
 import type { BaseRecord } from '../../store/log/base-record.ts';
 import { decodeConfiguration, encodeConfiguration } from '../../store/log/configuration-record.ts';
-import { entryHash, payloadHashOf } from '../../store/log/entry.ts';
+import { entryHash, hashPayload } from '../../store/log/entry.ts';
 import type { HardState } from '../../store/log/hard-state.ts';
 import type { OpenedLog } from '../../store/log/log-opening.ts';
 import type { ReplicaOptions } from './replica-options.ts';
@@ -34,7 +34,7 @@ export async function restoreCore(options: ReplicaOptions, applied: LogIndex): P
       formatLevel: formatLevelOf(base, state, log.opened),
       commit: kept ? asIndex(Math.max(applied, Math.min(state.commit, log.last.index))) : applied,
     },
-    lostPromise: kept ? null : state.promised,
+    lostTail: kept ? null : state.promised,
     electionTicksMin: limits.electionTicksMin,
     electionTicksMax: limits.electionTicksMax,
     window: { messagesMax: limits.inflightMessagesMax, bytesMax: limits.inflightBytesMax },
@@ -47,13 +47,13 @@ export async function restoreCore(options: ReplicaOptions, applied: LogIndex): P
     lastEntryTimeMs: log.lastTimeMs,
     randomBelow: (bound) => random.below(bound),
     seal: (draft) => entryHash(draft),
-    payloadHashOf,
+    payloadHashOf: hashPayload,
     encodeConfiguration,
     decodeConfiguration: (payload) => decodeConfiguration(payload).configuration,
   });
-  if (core.lostPromise !== null) {
+  if (core.lostTail !== null) {
     logger.warn(
-      { promised: core.lostPromise.index, found: log.last.index },
+      { promised: core.lostTail.index, found: log.last.index },
       'the disk of this node lost log entries that it had confirmed. This node gets them from the other nodes by itself. Check the disk if this happens again',
     );
   }

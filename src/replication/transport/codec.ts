@@ -3,10 +3,10 @@
  * travel in the body of its frame, and are checked down to their hashes. So every decoded message is well-formed, and
  * damage ends a connection instead of reaching the log. Malformed bytes throw a `FrameError` and nothing else.
  */
-import { errorOf } from '../../common/errors.ts';
+import { toError } from '../../common/errors.ts';
 import { limits } from '../../common/limits.ts';
 import { crc32 } from '../../platform/digest.ts';
-import { replicasOf } from '../../raft/configuration.ts';
+import { listReplicas } from '../../raft/configuration.ts';
 import type { Message } from '../../raft/message.ts';
 import { asIndex, type Entry, type LogBase, type LogIndex } from '../../raft/types.ts';
 import { decodeEntry, encodeEntry, recordOf, rememberRecord, verifyEntry } from '../../store/log/entry.ts';
@@ -134,7 +134,7 @@ function entryIn(record: Uint8Array, expected: LogIndex): Entry {
     rememberRecord(entry, record);
     return entry;
   } catch (error) {
-    throw new FrameError(`entry ${expected} arrived damaged (${errorOf(error).message})`);
+    throw new FrameError(`entry ${expected} arrived damaged (${toError(error).message})`);
   }
 }
 
@@ -144,9 +144,9 @@ function baseIn(body: Uint8Array, crc: number): LogBase {
     const base = decodeTrim(body);
     // Records may have names and hashes in any form. Messages must not.
     hash(base.position.hash);
-    replicasOf(base.configuration).forEach(replicaId);
+    listReplicas(base.configuration).forEach(replicaId);
     return base;
   } catch (error) {
-    throw new FrameError(`a base that is none (${errorOf(error).message})`);
+    throw new FrameError(`a base that is none (${toError(error).message})`);
   }
 }

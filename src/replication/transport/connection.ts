@@ -69,11 +69,11 @@ export class Connection {
   }
 
   /** Sends the refusal, and lets the peer close the connection: closing it here could lose the refusal. */
-  refuse({ code, sentence }: Refusal): void {
-    this.sendSignal({ signal: 'refuse', code, sentence });
+  refuse({ code, sentence: message }: Refusal): void {
+    this.sendSignal({ signal: 'refuse', code, sentence: message });
     this.#reader.stop();
     this.#cancelTimer();
-    this.#cancelTimer = this.#clock.after(limits.connectTimeoutMs, () => this.close(sentence));
+    this.#cancelTimer = this.#clock.after(limits.connectTimeoutMs, () => this.close(message));
   }
 
   close(reason: string, cutOff = false): void {

@@ -8,7 +8,7 @@ import { namesShown } from '../../platform/certificates.ts';
 import type { Proof } from '../../platform/pipe.ts';
 import { otherCluster } from '../../raft/cluster-epoch.ts';
 import { formatReleases } from '../../raft/format-level.ts';
-import { isNodeId, type NodeId, nodeIdOf } from '../../raft/types.ts';
+import { isNodeId, type NodeId, toNodeId } from '../../raft/types.ts';
 import { choice, nodeId, nullable, type Read, shortText, variants } from '../../store/shape.ts';
 import { packFields, FrameError, readHeader } from './fields.ts';
 import { encodeFrame, type Frame, fieldsOf } from './frame.ts';
@@ -29,7 +29,7 @@ function validHello(value: unknown): Hello {
   const read = hello(value);
   // The log shows it on a terminal, even if it is that of a stranger.
   if (!isNodeId(read.node)) throw new FrameError('a name that no node can have');
-  if (nodeIdOf(read.replica) !== read.node) throw new FrameError('a hello whose replica belongs to another node');
+  if (toNodeId(read.replica) !== read.node) throw new FrameError('a hello whose replica belongs to another node');
   return read;
 }
 
@@ -62,16 +62,16 @@ export function decodeSignal(frame: Frame): Signal | null {
  */
 export function refusalOf(own: Hello, theirs: Hello, expected: NodeId | null): Refusal | null {
   if (theirs.protocol !== own.protocol) {
-    const sentence = `${own.node} and ${theirs.node} run versions that cannot talk to each other (protocol ${own.protocol} and ${theirs.protocol}): run the same version on both`;
-    return { code: 'protocol', sentence };
+    const message = `${own.node} and ${theirs.node} run versions that cannot talk to each other (protocol ${own.protocol} and ${theirs.protocol}): run the same version on both`;
+    return { code: 'protocol', sentence: message };
   }
   if (theirs.version === earlyBuild) {
-    const sentence = `${theirs.node} runs Quorate ${theirs.version}, which cannot be in one cluster with Quorate ${own.version}: stop all nodes, then start Quorate ${own.version} on all of them`;
-    return { code: 'protocol', sentence };
+    const message = `${theirs.node} runs Quorate ${theirs.version}, which cannot be in one cluster with Quorate ${own.version}: stop all nodes, then start Quorate ${own.version} on all of them`;
+    return { code: 'protocol', sentence: message };
   }
   if (theirs.node === own.node) {
-    const sentence = `${own.node} was reached by a node of the same name, or by itself; give each node its own id and address in --cluster`;
-    return { code: 'same-name', sentence };
+    const message = `${own.node} was reached by a node of the same name, or by itself; give each node its own id and address in --cluster`;
+    return { code: 'same-name', sentence: message };
   }
   if (expected !== null && theirs.node !== expected) {
     return misdirected(theirs.node, expected, own.node);
@@ -86,11 +86,11 @@ export function formatRefusalOf(member: Hello, node: Hello): Refusal | null {
   const level = member.formatLevel;
   if (level === null || (level >= node.formats.oldest && level <= node.formats.newest)) return null;
   const runs = `${node.node} runs Quorate ${node.version}, and the cluster of ${member.node} is at format level ${level}`;
-  const sentence =
+  const message =
     level > node.formats.newest
       ? `${runs}: start ${node.node} with Quorate ${formatReleases[level] ?? member.version} or newer`
       : `${runs}: upgrade the cluster to a version in between first (${manualPage('upgrade')})`;
-  return { code: 'format-level', sentence };
+  return { code: 'format-level', sentence: message };
 }
 
 /** Why the other side is refused before it has said anything; null when it may speak. */
@@ -100,12 +100,12 @@ export const strangerOf = (proof: Proof | undefined): Refusal | null =>
 /** Why a node that says it is `node` is refused, by what TLS has proved about it; null when it may be `node`. */
 export function impostureOf(proof: Proof | undefined, node: NodeId): Refusal | null {
   if (proof?.kind !== 'certificate' || proof.isAnyNode || proof.names.includes(node)) return null;
-  const sentence = `it says that it is ${node}, but its certificate is for ${namesShown(proof.names)}: give each node a certificate with its own id`;
-  return { code: 'certificate', sentence };
+  const message = `it says that it is ${node}, but its certificate is for ${namesShown(proof.names)}: give each node a certificate with its own id`;
+  return { code: 'certificate', sentence: message };
 }
 
 /** The refusal of `asks`, which expects the node `expected` at an address and finds `answers` there. */
 export function misdirected(answers: NodeId, expected: NodeId, asks: NodeId): Refusal {
-  const sentence = `${answers} answers at the address where ${asks} expects ${expected}: correct the addresses in --cluster`;
-  return { code: 'misdirected', sentence };
+  const message = `${answers} answers at the address where ${asks} expects ${expected}: correct the addresses in --cluster`;
+  return { code: 'misdirected', sentence: message };
 }

@@ -178,9 +178,9 @@ export class TcpTransport implements Transport {
         if (channel === 'bulk') return;
         this.#log(name, `this node cannot reach ${name} (${reason}). It keeps trying; ${adviceFor(reason, name)}`);
       },
-      onRefused: ({ code, sentence }, byPeer) => {
-        this.#log(name, byPeer ? `${name} refused this node: ${sentence}` : `this node refused ${name}: ${sentence}`);
-        if (byPeer && peer !== null) this.#running?.handlers.onRefused(peer, { code, sentence });
+      onRefused: ({ code, sentence: message }, byPeer) => {
+        this.#log(name, byPeer ? `${name} refused this node: ${message}` : `this node refused ${name}: ${message}`);
+        if (byPeer && peer !== null) this.#running?.handlers.onRefused(peer, { code, sentence: message });
       },
     });
   }
@@ -287,10 +287,10 @@ export class TcpTransport implements Transport {
     if (present == null || present.boot === boot || present.peer === peer) return null;
     // A node of another cluster gets that refusal instead.
     if (refusalOf(this.#hello(), hello, null) !== null) return null;
-    const sentence =
+    const message =
       `${node} is still connected from ${present.peer}, and the process at ${peer} has the same id. ` +
       'Give each node its own id. If the node moved, wait until its old connection ends';
-    return { code: 'busy', sentence };
+    return { code: 'busy', sentence: message };
   }
 
   #visitorGone(node: NodeId, name: string): void {
@@ -308,10 +308,10 @@ export class TcpTransport implements Transport {
     else if (outgoing.welcome.boot !== hello.boot) outgoing.renew(`${hello.node} was restarted`);
   }
 
-  #refusedBy(node: NodeId, connection: Connection, { code, sentence }: Refusal): void {
-    this.#log(`from ${node}`, `${node} refused this node: ${sentence}`);
-    connection.close(sentence);
-    this.#running?.handlers.onRefused(node, { code, sentence });
+  #refusedBy(node: NodeId, connection: Connection, { code, sentence: message }: Refusal): void {
+    this.#log(`from ${node}`, `${node} refused this node: ${message}`);
+    connection.close(message);
+    this.#running?.handlers.onRefused(node, { code, sentence: message });
   }
 
   /** Logs the same line about a peer only once: a refused peer comes back every two seconds. */

@@ -8,7 +8,7 @@ import { limits } from '../../common/limits.ts';
 import { spaceLevels } from '../../platform/disk-space.ts';
 import type { FormatRange } from '../../raft/format-level.ts';
 import type { AppendReply, Message } from '../../raft/message.ts';
-import { emptyLog, type Entry, type LogBase, modes, type NodeId, type OwnPlace } from '../../raft/types.ts';
+import { emptyLog, type Entry, type LogBase, modes, type NodeId, type LocalPosition } from '../../raft/types.ts';
 import {
   bootId,
   choice,
@@ -248,7 +248,7 @@ export const peerMessage = variants('kind', {
   /** The same for an own block. `after`: the one before it; null if that is in the log for certain (rule H2). */
   early: {
     term,
-    after: nullable(shape({ start: wholeNumber, number: wholeNumber } satisfies ReadersOf<OwnPlace>)),
+    after: nullable(shape({ start: wholeNumber, number: wholeNumber } satisfies ReadersOf<LocalPosition>)),
     payload,
   },
   /** A founded member gives the founding record to a member with an empty data directory (rule B1). */

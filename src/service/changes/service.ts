@@ -3,7 +3,7 @@
  * numbers from the query that it links to. A client that may only see some services gets the lines that it would get if there were
  * no others.
  */
-import { errorOf } from '../../common/errors.ts';
+import { toError } from '../../common/errors.ts';
 import type { Change, ChangesAnswer } from '../../common/http-answers.ts';
 import { limits } from '../../common/limits.ts';
 import { minuteMs } from '../../common/units.ts';
@@ -12,11 +12,11 @@ import { BoundedCache } from '../../platform/bounded-cache.ts';
 import { waitUntil } from '../../platform/pause.ts';
 import { formatQuery } from '../../query/language/format-query.ts';
 import type { SpanCondition, TraceCondition } from '../../query/language/query.ts';
-import type { SearchPace } from '../../query/scan/pace.ts';
+import type { QueryThrottle } from '../../query/scan/pace.ts';
 import type { TimeRangeNs } from '../../query/time-range.ts';
 import { Visibility } from '../../query/visibility.ts';
 import { asIndex } from '../../raft/types.ts';
-import type { NodeParts } from '../../replication/log-group.ts';
+import type { NodeContext } from '../../replication/log-group.ts';
 import type { Events } from '../events.ts';
 import type { Searches } from '../searches.ts';
 import { alternativesTo } from './alternatives.ts';
@@ -28,9 +28,9 @@ import { type ChangeLine, oneLineEach } from './one-line-each.ts';
 import { type Watched, type WatchedLog, Watcher } from './watcher.ts';
 
 export interface ChangesOptions {
-  readonly parts: NodeParts;
+  readonly parts: NodeContext;
   readonly events: Pick<Events, 'now' | 'nowMs' | 'placeBefore'>;
-  readonly pace: SearchPace;
+  readonly pace: QueryThrottle;
   /** What counts for a client that may see these services. */
   readonly countersFor: (visibility: Visibility) => Counters & { readonly searches: Pick<Searches, 'page'> };
 }
@@ -46,8 +46,8 @@ const stillMinutes = 2;
 const linesMax = 20;
 const boardsMax = 16;
 /** A question waits so long for new lines. */
-const patienceMs = 1_500;
-const lookEveryMs = 20;
+const timeoutMs = 1_500;
+const pollIntervalMs = 20;
 const nothing: ChangesAnswer = { changes: [], looked: null, isReading: true, share: 1 };
 
 /** What is over can wait. */
@@ -79,8 +79,8 @@ export class Changes {
       entriesAfter: async (place) => {
         const { now } = events;
         if (now <= place) return [];
-        const untilMs = clock.monotonicMs() + limits.readDeadlineMs;
-        return parts.shown.readRange(asIndex(place + 1), now, limits.appendBytesMax, untilMs);
+        const deadlineMs = clock.monotonicMs() + limits.readDeadlineMs;
+        return parts.shown.readRange(asIndex(place + 1), now, limits.appendBytesMax, deadlineMs);
       },
     };
     this.#watcher = new Watcher({ clock, codec, pace, logger: parts.logger, log: this.#log });
@@ -95,12 +95,15 @@ export class Changes {
     this.#watcher.wake();
     const board = this.#boardOf(visibility);
     const isDone = (): boolean => this.#isNewest(board);
-    const untilMs = clock.monotonicMs() + patienceMs;
-    await waitUntil(clock, () => isDone() || this.#watcher.isUpToDate, { untilMs, everyMs: lookEveryMs });
+    const deadlineMs = clock.monotonicMs() + timeoutMs;
+    await waitUntil(clock, () => isDone() || this.#watcher.isUpToDate, {
+      untilMs: deadlineMs,
+      everyMs: pollIntervalMs,
+    });
     const { watched } = this.#watcher;
     if (watched !== null && this.#watcher.isUpToDate && !isDone())
       board.work ??= this.#look(board, watched, visibility).finally(() => (board.work = null));
-    await waitUntil(clock, () => board.work === null, { untilMs, everyMs: lookEveryMs });
+    await waitUntil(clock, () => board.work === null, { untilMs: deadlineMs, everyMs: pollIntervalMs });
     return isDone() ? board.answer : { ...board.answer, isReading: true };
   }
 
@@ -150,7 +153,7 @@ export class Changes {
       changes.sort(byEnd);
       board.answer = { changes, looked, isReading: false, share: watched.share };
     } catch (error) {
-      parts.logger.warn({ error: errorOf(error).message }, 'what changed could not be counted: it is tried again');
+      parts.logger.warn({ error: toError(error).message }, 'what changed could not be counted: it is tried again');
     }
   }
 

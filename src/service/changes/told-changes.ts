@@ -15,7 +15,7 @@ import { changeEvent, noticeOf } from './change-event.ts';
 import { isSameChange } from './same-change.ts';
 import type { Changes } from './service.ts';
 
-const lookEveryMs = 20;
+const pollIntervalMs = 20;
 
 export class ToldChanges {
   readonly #node: RaftNode;
@@ -46,7 +46,7 @@ export class ToldChanges {
       const { last: index } = replica.status;
       const { clock } = this.#node.parts.platform;
       const isOver = (): boolean => replica.status.applied >= index || this.#node.stopping !== null;
-      await waitUntil(clock, isOver, { untilMs: Infinity, everyMs: lookEveryMs });
+      await waitUntil(clock, isOver, { untilMs: Infinity, everyMs: pollIntervalMs });
       if (this.#node.stopping !== null) return;
       const entry = await this.#node.parts.shown.read(index, clock.monotonicMs() + limits.readDeadlineMs);
       // Another leader has put something else there.

@@ -2,14 +2,14 @@
  * Reads the new blocks of the log in the background, and counts their calls. It works only while somebody wants to know what
  * changed. Nothing is stored: when it begins, it reads the last three hours again.
  */
-import { errorOf } from '../../common/errors.ts';
+import { toError } from '../../common/errors.ts';
 import type { Logger } from '../../common/logger.ts';
 import { minuteMs } from '../../common/units.ts';
 import type { Clock } from '../../platform/clock.ts';
 import type { Codec } from '../../platform/codec.ts';
 import { Pause } from '../../platform/pause.ts';
 import { walkingFrames } from '../../query/scan/block-spans.ts';
-import type { SearchPace } from '../../query/scan/pace.ts';
+import type { QueryThrottle } from '../../query/scan/pace.ts';
 import { emptyLog, type Entry, type LogIndex } from '../../raft/types.ts';
 import { BlockReader } from '../../store/blocks/block-reader.ts';
 import { CallCounter } from './call-counter.ts';
@@ -35,13 +35,13 @@ export interface WatcherOptions {
   readonly log: WatchedLog;
   readonly clock: Clock;
   readonly codec: Codec;
-  readonly pace: Pick<SearchPace, 'run'>;
+  readonly pace: Pick<QueryThrottle, 'run'>;
   readonly logger: Logger;
 }
 
 /** For so long after the last question, the next one needs no new start. */
 const staysMs = 10 * minuteMs;
-const lookEveryMs = 500;
+const pollIntervalMs = 500;
 const retryMs = 5_000;
 const behindMsMax = 15_000;
 /** If clocks fall by more than this, the watcher begins again. */
@@ -158,7 +158,7 @@ export class Watcher {
         await this.#follow();
       } catch (error) {
         // The log has no such entries any more, or cannot be read now.
-        this.#options.logger.debug({ error: errorOf(error).message }, 'the search for changes begins again');
+        this.#options.logger.debug({ error: toError(error).message }, 'the search for changes begins again');
         if (this.#isWanted) await this.#pause.for(retryMs);
       }
     this.watched = null;
@@ -178,12 +178,12 @@ export class Watcher {
         if (!this.#isWanted) return;
         await pace.run(watched.adding(entry, codec)).catch((error: unknown) => {
           // The scrub finds and repairs damaged blocks.
-          logger.debug({ entry: entry.index, error: errorOf(error).message }, 'a block is left out of what changed');
+          logger.debug({ entry: entry.index, error: toError(error).message }, 'a block is left out of what changed');
         });
       }
       // Under load there is always a next entry.
       this.#hasReadAll = watched.place >= log.now || log.nowMs - watched.timeMs < behindMsMax;
-      if (entries.length === 0 && this.#isWanted) await this.#pause.for(lookEveryMs);
+      if (entries.length === 0 && this.#isWanted) await this.#pause.for(pollIntervalMs);
     }
   }
 }

@@ -6,18 +6,18 @@
  * log once, even if an answer was lost and the node sends the part again.
  */
 import { traceIdBytes } from '../../otlp/constants.ts';
-import { errorOf, QuorateError } from '../../common/errors.ts';
+import { toError, QuorateError } from '../../common/errors.ts';
 import type { RaftNode } from '../../replication/raft-node.ts';
 import type { LogGroup } from '../../replication/log-group.ts';
 import { limits } from '../../common/limits.ts';
 import { Pause, waitUntil } from '../../platform/pause.ts';
-import { replicasOf } from '../../raft/configuration.ts';
+import { listReplicas } from '../../raft/configuration.ts';
 import { formatLevelOfDeletion } from '../../raft/format-level.ts';
-import { asIndex, type LogIndex, type NodeId, nodeIdOf, zeroHash } from '../../raft/types.ts';
-import { traceSetOf } from '../../store/erased-traces.ts';
+import { asIndex, type LogIndex, type NodeId, toNodeId, zeroHash } from '../../raft/types.ts';
+import { toTraceSet } from '../../store/erased-traces.ts';
 import type { Hold } from '../../store/log/archive-record.ts';
 import { decodeErase, encodeErase, type ErasePart, type EraseRecord } from '../../store/log/erase-record.ts';
-import { archiveOf } from '../../store/log/log-facts.ts';
+import { getArchiveState } from '../../store/log/log-facts.ts';
 import type { EraseResult } from '../../replication/transport/transport.ts';
 import { awaitSearchBarrier, type SearchBarrier } from './search-barrier.ts';
 
@@ -54,7 +54,7 @@ export interface DeletionOnNode {
 
 type Draft = Omit<EraseRecord, 'previous' | 'deletion'>;
 
-const lookEveryMs = 20;
+const pollIntervalMs = 20;
 const busy: EraseResult = { outcome: 'busy' };
 
 export class Deletions {
@@ -119,11 +119,11 @@ export class Deletions {
   async #whenClosed(): Promise<ErasePart | null> {
     const { clock } = this.#node.parts.platform;
     let newest = (await this.#parts()).at(-1);
-    let untilMs = clock.monotonicMs() + limits.writeDeadlineMs;
-    while (newest?.isLast === false && clock.monotonicMs() < untilMs) {
-      await new Pause(clock).for(lookEveryMs);
+    let deadlineMs = clock.monotonicMs() + limits.writeDeadlineMs;
+    while (newest?.isLast === false && clock.monotonicMs() < deadlineMs) {
+      await new Pause(clock).for(pollIntervalMs);
       const now = (await this.#parts()).at(-1);
-      if (now !== newest) untilMs = clock.monotonicMs() + limits.writeDeadlineMs;
+      if (now !== newest) deadlineMs = clock.monotonicMs() + limits.writeDeadlineMs;
       newest = now;
     }
     return newest ?? null;
@@ -141,7 +141,7 @@ export class Deletions {
   async #append(record: EraseRecord): Promise<ErasePart | null> {
     const { clock } = this.#node.parts.platform;
     const payload = encodeErase(record);
-    const untilMs = clock.monotonicMs() + limits.writeDeadlineMs;
+    const deadlineMs = clock.monotonicMs() + limits.writeDeadlineMs;
     for (;;) {
       const result = await this.#node.requireGroup().requests.ask<EraseResult>({
         here: () => this.#eraseHere(payload),
@@ -152,17 +152,17 @@ export class Deletions {
       });
       if (result.outcome === 'refused') throw new QuorateError(result.code, result.sentence);
       // Whatever the answer was: only the log says whether the part is there.
-      const parts = await this.#parts().catch((error: unknown) => errorOf(error));
+      const parts = await this.#parts().catch((error: unknown) => toError(error));
       if (!(parts instanceof Error)) {
         const next = parts.find(({ previous }) => previous.index === record.previous.index);
         if (next !== undefined) return next.deletion === record.deletion && isSame(next, record) ? next : null;
       }
-      if (clock.monotonicMs() >= untilMs)
+      if (clock.monotonicMs() >= deadlineMs)
         throw new QuorateError(
           'unavailable',
           'no leader has confirmed the deletion in time, so the traces may be deleted or not: look at `quorate deletions`, then retry if needed',
         );
-      await new Pause(clock).for(lookEveryMs);
+      await new Pause(clock).for(pollIntervalMs);
     }
   }
 
@@ -196,7 +196,7 @@ export class Deletions {
   /** What is held by now; null: this node still reads the list. `proposeErase` waits until a change of it is applied. */
   #holds(group: LogGroup): readonly Hold[] | null {
     const { journal, log } = this.#node.parts;
-    const archive = archiveOf(group.facts.now, log.clusterId);
+    const archive = getArchiveState(group.facts.now, log.clusterId);
     if (archive === null) return [];
     if (journal.has(archive)) return journal.holds;
     void journal.upTo(archive).catch(() => undefined);
@@ -207,9 +207,9 @@ export class Deletions {
   async #whenHidden({ index, deletion }: ErasePart): Promise<void> {
     const { clock } = this.#node.parts.platform;
     // A node that has just died counts as connected for a while.
-    const untilMs = clock.monotonicMs() + limits.controlSilenceMs + limits.writeDeadlineMs;
+    const deadlineMs = clock.monotonicMs() + limits.controlSilenceMs + limits.writeDeadlineMs;
     const late = (): readonly NodeId[] => this.nodesBehind(index);
-    if (await waitUntil(clock, () => late().length === 0, { untilMs, everyMs: lookEveryMs })) return;
+    if (await waitUntil(clock, () => late().length === 0, { untilMs: deadlineMs, everyMs: pollIntervalMs })) return;
     // The traces are deleted all the same, so this is no error for the client.
     this.#node.parts.logger.warn(
       { deletion, nodes: late() },
@@ -222,7 +222,7 @@ export class Deletions {
     const { peers, hardState, self } = this.#node.parts;
     return this.#members(this.#node.requireGroup()).filter((member) => {
       const peer = peers.get(member);
-      if (member === nodeIdOf(self)) return (hardState.state?.commit ?? 0) < index;
+      if (member === toNodeId(self)) return (hardState.state?.commit ?? 0) < index;
       return peer?.connected === true && Math.min(peer.report?.applied ?? 0, peer.report?.committed ?? 0) < index;
     });
   }
@@ -233,7 +233,7 @@ export class Deletions {
   }
 
   #members({ replica }: LogGroup): readonly NodeId[] {
-    return [...new Set(replicasOf(replica.configuration.configuration).map(nodeIdOf))];
+    return [...new Set(listReplicas(replica.configuration.configuration).map(toNodeId))];
   }
 
   /** As this node knows them, the newest last. */
@@ -251,9 +251,9 @@ export class Deletions {
     const { peers, self } = this.#node.parts;
     return this.#members(group).map((id) => {
       const peer = peers.get(id);
-      const clean = id === nodeIdOf(self) ? group.cleaner.state : peer?.report?.clean;
+      const clean = id === toNodeId(self) ? group.cleaner.state : peer?.report?.clean;
       if (clean !== undefined && clean.cleanTo >= index) return { id, state: 'clean', sinceMs: clean.sinceMs };
-      return { id, state: id === nodeIdOf(self) || peer?.connected === true ? 'cleaning' : 'away', sinceMs: null };
+      return { id, state: id === toNodeId(self) || peer?.connected === true ? 'cleaning' : 'away', sinceMs: null };
     });
   }
 }
@@ -286,7 +286,7 @@ function* partsOf({ traceIds, spans, ticket, by }: DeletionOrder, atMs: number):
 /** The holds of traces in these parts. */
 function heldIn(parts: readonly Uint8Array[], holds: readonly Hold[]): readonly Hold[] {
   if (holds.length === 0) return [];
-  const held = traceSetOf(Buffer.from(holds.map(({ traceId }) => traceId).join(''), 'hex'));
+  const held = toTraceSet(Buffer.from(holds.map(({ traceId }) => traceId).join(''), 'hex'));
   const met = new Set<string>();
   for (const traceIds of parts)
     for (let at = 0; at < traceIds.length; at += traceIdBytes)

@@ -7,7 +7,7 @@ import type { LogGroup } from '../../replication/log-group.ts';
 import type { RaftNode } from '../../replication/raft-node.ts';
 import { limits } from '../../common/limits.ts';
 import { waitUntil } from '../../platform/pause.ts';
-import { type NodeId, nodeIdOf } from '../../raft/types.ts';
+import { type NodeId, toNodeId } from '../../raft/types.ts';
 import type { Uncopied } from '../../replication/transport/transport.ts';
 
 export interface SearchBarrier {
@@ -24,14 +24,14 @@ export async function awaitSearchBarrier(node: RaftNode): Promise<SearchBarrier>
   const group = node.requireGroup();
   const { clock } = node.parts.platform;
   const isCurrent = await catchUp(group);
-  if (group.ownWrites.modeEpoch === 0) return { isStale: !isCurrent, uncopied: [] };
+  if (group.localWrites.modeEpoch === 0) return { isStale: !isCurrent, uncopied: [] };
 
-  const voters = group.replica.configuration.configuration.voters.map(nodeIdOf);
+  const voters = group.replica.configuration.configuration.voters.map(toNodeId);
   let pending = voters.map((id) => ({ id, hasDrained: watchDrain(node, group, id) }));
   const isOver = (): boolean => {
     pending = pending.filter(({ hasDrained }) => !hasDrained());
     const canDrain = ({ id }: { readonly id: NodeId }): boolean =>
-      id === nodeIdOf(node.parts.self) || node.parts.peers.get(id)?.connected === true;
+      id === toNodeId(node.parts.self) || node.parts.peers.get(id)?.connected === true;
     return !isCurrent || !pending.some(canDrain);
   };
   await waitUntil(clock, isOver, { untilMs: clock.monotonicMs() + limits.readDeadlineMs, everyMs: pollMs });
@@ -41,12 +41,12 @@ export async function awaitSearchBarrier(node: RaftNode): Promise<SearchBarrier>
 }
 
 /** Applies all committed entries. Returns false if that is impossible in mode ap, where reads need no leader. */
-async function catchUp({ replica, ownWrites }: LogGroup): Promise<boolean> {
+async function catchUp({ replica, localWrites }: LogGroup): Promise<boolean> {
   try {
     await replica.linearize();
     return true;
   } catch (error) {
-    if (error instanceof QuorateError && ownWrites.modeApplied === 'ap') return false;
+    if (error instanceof QuorateError && localWrites.modeApplied === 'ap') return false;
     throw error;
   }
 }
@@ -54,15 +54,15 @@ async function catchUp({ replica, ownWrites }: LogGroup): Promise<boolean> {
 /** Returns a predicate to poll: whether the member has copied all spans that it acknowledged before this call. */
 function watchDrain(node: RaftNode, group: LogGroup, id: NodeId): () => boolean {
   const { peers, self, platform } = node.parts;
-  const { ownWrites } = group;
+  const { localWrites } = group;
   const startMs = platform.clock.monotonicMs();
   const elapsedMs = (): number => platform.clock.monotonicMs() - startMs;
   let lastReport = peers.get(id)?.report ?? null;
   /** When the previous report arrived, since the start. A report that arrives later was created after that. */
   let previousReportMs: number | null = null;
   return () => {
-    if (ownWrites.modeApplied === 'cp') return !group.unsettled.includes(id);
-    if (id === nodeIdOf(self)) return ownWrites.isCounted && isOnlyRecent(ownWrites.uncopied, elapsedMs());
+    if (localWrites.modeApplied === 'cp') return !group.unsettled.includes(id);
+    if (id === toNodeId(self)) return localWrites.isCounted && isOnlyRecent(localWrites.uncopied, elapsedMs());
     const report = peers.get(id)?.report ?? null;
     if (report === null || report === lastReport) return false;
     const createdAfterMs = previousReportMs;

@@ -14,10 +14,10 @@ import { encodeExports, type ExportOrigin, exportsIn, type ListedExport } from '
 import { fingerprintAt, FingerprintTable } from './fingerprint.ts';
 import { FrameWriter } from './frame-writer.ts';
 import { encodeSummary, type SummaryFormat } from './block-summary.ts';
-import { Summariser } from './summariser.ts';
+import { Summarizer } from './summariser.ts';
 import { invariant } from '../../raft/invariant.ts';
 import { none, type Scope, ScopeTable } from './scope-table.ts';
-import { viewOf } from '../record.ts';
+import { toDataView } from '../record.ts';
 
 /** What the builder needs of a walked export (`WalkedExport`). Columns have one value per span. */
 export interface WalkedSpans {
@@ -80,7 +80,7 @@ export class BlockBuilder {
   #rawBytes = 0;
   #minStart = { high: 0xffff_ffff, low: 0xffff_ffff };
   #maxEnd = { high: 0, low: 0 };
-  readonly #summariser = new Summariser();
+  readonly #summariser = new Summarizer();
   /** Where frames are put together. */
   readonly #frameRoom: Buffer;
 
@@ -129,7 +129,7 @@ export class BlockBuilder {
   add(request: Uint8Array, walked: WalkedSpans, from = 0, origin: ExportOrigin = {}): number {
     const { scope, start, end, traceIdAt } = walked.spans;
     const buffer = Buffer.from(request.buffer, request.byteOffset, request.length);
-    const view = viewOf(request);
+    const view = toDataView(request);
     let walkedScope = none;
     let span = from;
     for (; span < walked.spanCount; span += 1) {

@@ -10,7 +10,7 @@ import {
 } from './block-format.ts';
 import { fingerprintBytes, type FingerprintTable, writeFingerprint } from './fingerprint.ts';
 import type { ClosedFrame, FrameWriter } from './frame-writer.ts';
-import { setUint64, viewOf, writeChecksum } from '../record.ts';
+import { setUint64, toDataView, writeChecksum } from '../record.ts';
 import { varintBytes, writeVarint } from '../varint.ts';
 
 /** high * 2^32 + low. */
@@ -52,7 +52,7 @@ export function encodeBlock(content: BlockContent): Uint8Array {
   let at: number = headerAt.end;
   for (const [tag, bytes] of sections) {
     payload[at] = tag;
-    viewOf(payload).setUint32(at + 1, bytes.length);
+    toDataView(payload).setUint32(at + 1, bytes.length);
     payload.set(bytes, at + sectionHeadBytes);
     at += sectionHeadBytes + bytes.length;
   }
@@ -65,7 +65,7 @@ export function encodeBlock(content: BlockContent): Uint8Array {
 }
 
 function writeHeader(payload: Uint8Array, content: BlockContent, directoryBytes: number): void {
-  const view = viewOf(payload);
+  const view = toDataView(payload);
   view.setUint32(headerAt.magic, blockMagic);
   view.setUint8(headerAt.version, blockFormatVersion);
   view.setUint8(headerAt.flags, content.flags ?? 0);
@@ -82,7 +82,7 @@ function writeHeader(payload: Uint8Array, content: BlockContent, directoryBytes:
 
 function encodeFrames(frames: readonly ClosedFrame[]): Uint8Array {
   const section = new Uint8Array(frames.length * frameRecordBytes);
-  const view = viewOf(section);
+  const view = toDataView(section);
   for (const [position, { rawBytes, compressed, slices }] of frames.entries()) {
     for (const [field, value] of [rawBytes, compressed.length, crc32(compressed), slices].entries()) {
       view.setUint32(position * frameRecordBytes + 4 * field, value);
@@ -93,7 +93,7 @@ function encodeFrames(frames: readonly ClosedFrame[]): Uint8Array {
 
 function encodeFingerprints(sliceTraces: readonly number[], traces: FingerprintTable): Uint8Array {
   const section = new Uint8Array(sliceTraces.length * fingerprintBytes);
-  const view = viewOf(section);
+  const view = toDataView(section);
   for (const [slice, trace] of sliceTraces.entries())
     writeFingerprint(view, slice * fingerprintBytes, traces.at(trace));
   return section;

@@ -12,9 +12,9 @@
  * - Nothing is returned from a header, directory or frame whose checksum does not match.
  */
 import { digestBytes } from '../../platform/digest.ts';
-import { DamagedError, UnsupportedFormatError } from '../damaged.ts';
-import type { OwnPlace } from '../../raft/types.ts';
-import { checkedBody, checksumBytes, getUint64, hexOf, setUint64, viewOf, writeChecksum } from '../record.ts';
+import { CorruptionError, UnsupportedFormatError } from '../damaged.ts';
+import type { LocalPosition } from '../../raft/types.ts';
+import { checkedBody, checksumBytes, getUint64, hexOf, setUint64, toDataView, writeChecksum } from '../record.ts';
 
 export const blockFormatVersion = 1;
 export const blockMagic = 0x51424c4b;
@@ -104,9 +104,9 @@ export interface BlockHeader {
 
 /** The id of a block, without checking more than its magic. Throws `DamagedError` when it is no block. */
 export function blockIdOf(payload: Uint8Array): string {
-  const view = viewOf(payload);
+  const view = toDataView(payload);
   if (payload.length < headerAt.end || view.getUint32(headerAt.magic) !== blockMagic) {
-    throw new DamagedError(where, 'it does not begin like one');
+    throw new CorruptionError(where, 'it does not begin like one');
   }
   const bootId = hexOf(payload.subarray(headerAt.bootId, headerAt.bootId + digestBytes));
   return blockIdFrom(bootId, getUint64(view, headerAt.counter));
@@ -117,7 +117,7 @@ const ownFlag = 1;
 const originBytes = 8;
 
 /** The name of an own block (rule H2). `origin`: 16 hex digits, the beginning of the disk's incarnation. */
-export interface OwnBlockName extends OwnPlace {
+export interface LocalBlockId extends LocalPosition {
   readonly origin: string;
 }
 
@@ -125,8 +125,8 @@ export interface OwnBlockName extends OwnPlace {
 export const originOf = (incarnation: string): string => incarnation.slice(0, 2 * originBytes);
 
 /** Names a block by its place in an own log, and no longer by its id. The payload must not be in use yet. */
-export function nameOwnBlock(payload: Uint8Array, { origin, start, number }: OwnBlockName): void {
-  const view = viewOf(payload);
+export function nameOwnBlock(payload: Uint8Array, { origin, start, number }: LocalBlockId): void {
+  const view = toDataView(payload);
   view.setUint8(headerAt.flags, view.getUint8(headerAt.flags) | ownFlag);
   payload.set(Buffer.from(origin, 'hex'), headerAt.bootId);
   setUint64(view, headerAt.bootId + originBytes, start);
@@ -135,9 +135,9 @@ export function nameOwnBlock(payload: Uint8Array, { origin, start, number }: Own
 }
 
 /** The name of an own block; null for any other. Checks nothing. */
-export function ownBlockNameOf(payload: Uint8Array): OwnBlockName | null {
+export function ownBlockNameOf(payload: Uint8Array): LocalBlockId | null {
   if (payload.length < headerAt.end || ((payload[headerAt.flags] as number) & ownFlag) === 0) return null;
-  const view = viewOf(payload);
+  const view = toDataView(payload);
   return {
     origin: hexOf(payload.subarray(headerAt.bootId, headerAt.bootId + originBytes)),
     start: getUint64(view, headerAt.bootId + originBytes),
@@ -146,14 +146,14 @@ export function ownBlockNameOf(payload: Uint8Array): OwnBlockName | null {
 }
 
 /** The spans in a block. Checks nothing. */
-export const spanCountOf = (payload: Uint8Array): number => viewOf(payload).getUint32(headerAt.spanCount);
+export const spanCountOf = (payload: Uint8Array): number => toDataView(payload).getUint32(headerAt.spanCount);
 
 /** Checks and reads what stands before the frames. Throws `DamagedError`, or `UnsupportedFormatError`. */
 export function readBlockHeader(payload: Uint8Array): BlockHeader {
   const id = blockIdOf(payload);
-  const view = viewOf(payload);
+  const view = toDataView(payload);
   const headBytes = headerAt.end + view.getUint32(headerAt.directoryBytes);
-  if (headBytes > payload.length) throw new DamagedError(where, 'its directory reaches behind its end');
+  if (headBytes > payload.length) throw new CorruptionError(where, 'its directory reaches behind its end');
   checkedBody(payload.subarray(0, headBytes), `block ${id}`);
   const version = view.getUint8(headerAt.version);
   if (version > blockFormatVersion) throw new UnsupportedFormatError(`block ${id}`, `block format ${version}`);

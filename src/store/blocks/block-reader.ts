@@ -15,10 +15,10 @@ import { type BlockSummary, decodeSummary, newestFormat, type SummaryFormat } fr
 import type { Section } from './block-encoding.ts';
 import type { ClosedFrame } from './frame-writer.ts';
 import type { Scope } from './scope-table.ts';
-import type { Summariser } from './summariser.ts';
-import { DamagedError } from '../damaged.ts';
+import type { Summarizer } from './summariser.ts';
+import { CorruptionError } from '../damaged.ts';
 import { type Fingerprint, fingerprintBytes, readFingerprint } from './fingerprint.ts';
-import { viewOf } from '../record.ts';
+import { toDataView } from '../record.ts';
 import { VarintReader } from '../varint.ts';
 
 interface Frame {
@@ -80,7 +80,7 @@ export class BlockReader {
     this.#payload = payload;
     this.#codec = codec;
     const sections = this.#readSections();
-    this.#fingerprints = viewOf(sections.get(sectionTags.fingerprints) ?? this.#damaged('it names no traces'));
+    this.#fingerprints = toDataView(sections.get(sectionTags.fingerprints) ?? this.#damaged('it names no traces'));
     if (this.#fingerprints.byteLength % fingerprintBytes !== 0) this.#damaged('its list of traces is cut');
     this.#lengths = this.#readLengths(sections.get(sectionTags.lengths) ?? this.#damaged('it has no slice lengths'));
     this.#readFrames(sections.get(sectionTags.frames) ?? this.#damaged('it lists no frames'));
@@ -202,7 +202,7 @@ export class BlockReader {
    * What the block says of itself, as it stands in it, or else made from its spans. Then `timeMs` is its block time: the
    * entry time.
    */
-  summary(summariser: Summariser, timeMs: number): BlockSummary {
+  summary(summariser: Summarizer, timeMs: number): BlockSummary {
     return this.storedSummary ?? this.summarise(summariser, timeMs);
   }
 
@@ -215,20 +215,20 @@ export class BlockReader {
    * Whether the summary in the block is the one that its spans have. A wrong one would hide spans from searches. A job that
    * can pause after each frame.
    */
-  *checkingSummary(summariser: Summariser): Generator<void, boolean, void> {
+  *checkingSummary(summariser: Summarizer): Generator<void, boolean, void> {
     const summary = this.storedSummary;
     if (summary === null) return true;
     return isDeepStrictEqual(summary, yield* this.summarising(summariser, summary.blockTimeMs, summary.format));
   }
 
   /** Makes the summary from the spans. The newest format says most. */
-  summarise(summariser: Summariser, timeMs: number, format: SummaryFormat = newestFormat): BlockSummary {
+  summarise(summariser: Summarizer, timeMs: number, format: SummaryFormat = newestFormat): BlockSummary {
     return finish(this.summarising(summariser, timeMs, format));
   }
 
   /** The same as a job that can pause after each frame. */
   *summarising(
-    summariser: Summariser,
+    summariser: Summarizer,
     timeMs: number,
     format: SummaryFormat = newestFormat,
   ): Generator<void, BlockSummary, void> {
@@ -260,7 +260,7 @@ export class BlockReader {
     try {
       return this.#codec.decompress(compressed, frame.rawBytes, room);
     } catch (error) {
-      throw new DamagedError(`block ${this.header.id}`, 'a frame cannot be decompressed', { cause: error });
+      throw new CorruptionError(`block ${this.header.id}`, 'a frame cannot be decompressed', { cause: error });
     }
   }
 
@@ -273,7 +273,7 @@ export class BlockReader {
   #readSections(): Map<number, Uint8Array> {
     const sections = new Map<number, Uint8Array>();
     const { headBytes } = this.header;
-    const view = viewOf(this.#payload);
+    const view = toDataView(this.#payload);
     let at: number = headerAt.end;
     while (at < headBytes) {
       const start = at + sectionHeadBytes;
@@ -294,7 +294,7 @@ export class BlockReader {
   }
 
   #readFrames(section: Uint8Array): void {
-    const view = viewOf(section);
+    const view = toDataView(section);
     let at = this.header.headBytes;
     let firstSlice = 0;
     for (let record = 0; record + frameRecordBytes <= section.length; record += frameRecordBytes) {
@@ -323,6 +323,6 @@ export class BlockReader {
   }
 
   #damaged(what: string): never {
-    throw new DamagedError(`block ${this.header.id}`, what);
+    throw new CorruptionError(`block ${this.header.id}`, what);
   }
 }

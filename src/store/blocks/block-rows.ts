@@ -5,12 +5,12 @@
 import type { TextColumn } from '../varint.ts';
 import { type CountedColumns, startOf } from './row-columns.ts';
 import { labelBits, labelsIn } from './series-labels.ts';
-import type { RowLabels, SpanRow, SpanRows } from './span-rows.ts';
+import type { RollupLabels, Rollup, Rollups } from './rollups.ts';
 
-export class BlockRows implements SpanRows {
+export class BlockRollups implements Rollups {
   readonly columns: CountedColumns;
   readonly texts: TextColumn;
-  #labels: readonly (RowLabels | null)[] | null = null;
+  #labels: readonly (RollupLabels | null)[] | null = null;
   /** By number: the texts that were read. Many series share them. */
   readonly #names: string[] = [];
 
@@ -19,15 +19,15 @@ export class BlockRows implements SpanRows {
     this.texts = texts;
   }
 
-  get labels(): readonly (RowLabels | null)[] {
+  get labels(): readonly (RollupLabels | null)[] {
     if (this.#labels !== null) return this.#labels;
-    const labels: (RowLabels | null)[] = [];
+    const labels: (RollupLabels | null)[] = [];
     for (let series = 0; series < this.columns.bits.length; series += 1) labels.push(this.#labelsOf(series));
     this.#labels = labels;
     return labels;
   }
 
-  #labelsOf(series: number): RowLabels | null {
+  #labelsOf(series: number): RollupLabels | null {
     if (series === 0) return null;
     const { place, placeService, placeVersion, operation, address, bits } = this.columns;
     const flags = bits[series] as number;
@@ -54,18 +54,18 @@ export class BlockRows implements SpanRows {
     };
   }
 
-  get rows(): Iterable<SpanRow> {
+  get rows(): Iterable<Rollup> {
     return { [Symbol.iterator]: () => this.#eachRow() };
   }
 
-  *#eachRow(): Generator<SpanRow, void, void> {
+  *#eachRow(): Generator<Rollup, void, void> {
     // A week has millions of rows, so there is one object for all of them.
     const row = new ColumnRow(this.columns);
     for (let number = 0; number < this.columns.series.length; number += 1) yield row.at(number);
   }
 }
 
-class ColumnRow implements SpanRow {
+class ColumnRow implements Rollup {
   minute = 0;
   series = 0;
   longestUs = 0;

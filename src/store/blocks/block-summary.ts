@@ -9,11 +9,11 @@
  */
 import type { Codec } from '../../platform/codec.ts';
 import { sectionTags } from './block-format.ts';
-import { DamagedError, UnsupportedFormatError } from '../damaged.ts';
+import { CorruptionError, UnsupportedFormatError } from '../damaged.ts';
 import { formatLevelOfRows } from '../../raft/format-level.ts';
-import { getUint64, setUint64, viewOf } from '../record.ts';
+import { getUint64, setUint64, toDataView } from '../record.ts';
 import { ByteWriter, type TextColumn, VarintReader } from '../varint.ts';
-import { BlockRows } from './block-rows.ts';
+import { BlockRollups } from './block-rows.ts';
 import { checkRowColumns, readRowColumns, type RowColumns } from './row-columns.ts';
 import { readSeries, type SeriesColumns, type CountedSeries } from './series-columns.ts';
 import { type Labels, labelsIn, labelBits } from './series-labels.ts';
@@ -89,7 +89,7 @@ export class BlockSummary {
 
   /** The clock of its node when it sealed the block. */
   get blockTimeMs(): number {
-    return getUint64(viewOf(this.table), 0);
+    return getUint64(toDataView(this.table), 0);
   }
 
   get #read(): Contents {
@@ -108,14 +108,14 @@ export class BlockSummary {
   }
 
   /** Its spans by minute; null: the summary has format 1. Throws `DamagedError`. */
-  get rows(): BlockRows | null {
+  get rows(): BlockRollups | null {
     return this.#read.rows;
   }
 }
 
 interface Contents {
   readonly columns: SummaryColumns;
-  readonly rows: BlockRows | null;
+  readonly rows: BlockRollups | null;
   readonly spans: () => Uint32Array;
 }
 
@@ -154,7 +154,7 @@ export function writeTable(source: TableSource): Uint8Array {
   const table = new ByteWriter();
   const times = Buffer.allocUnsafe(5 * 8);
   const ends = [source.blockTimeMs, ...endsOf(source.near), ...endsOf(source.far)];
-  const view = viewOf(times);
+  const view = toDataView(times);
   for (const [at, ms] of ends.entries()) setUint64(view, 8 * at, ms);
   table.put(times);
   source.writeSeries(table);
@@ -167,7 +167,7 @@ export function writeTable(source: TableSource): Uint8Array {
 
 function readTable(table: Uint8Array, format: SummaryFormat): Contents {
   const reader = new VarintReader(table);
-  const times = viewOf(reader.take(5 * 8));
+  const times = toDataView(reader.take(5 * 8));
   const time = (at: number): number => (reader.ok ? getUint64(times, 8 * at) : 0);
   const stored =
     format === 1
@@ -177,16 +177,16 @@ function readTable(table: Uint8Array, format: SummaryFormat): Contents {
   const names = reader.textColumn();
   const nameFlags = reader.take(names.length);
   const hasMoreNames = reader.byte() !== 0;
-  if (!reader.ok || !reader.atEnd) throw new DamagedError(where, 'its columns do not fill it');
+  if (!reader.ok || !reader.atEnd) throw new CorruptionError(where, 'its columns do not fill it');
   const [near, far] = [rangeOf(time(1), time(2)), rangeOf(time(3), time(4))];
   if (stored.rows !== null) checkRowColumns(stored.rows, texts.length, where);
   const { series, spans } = stored.rows === null ? stored.counted : searchedSeries(stored.rows);
   const { service, operation } = series;
   for (let at = 1; at < service.length; at += 1)
     if (Math.max(service[at] as number, operation[at] as number) >= texts.length)
-      throw new DamagedError(where, 'its series have names that are not there');
+      throw new CorruptionError(where, 'its series have names that are not there');
   const columns = { near, far, texts, ...series, names, nameFlags, hasMoreNames };
-  return { columns, rows: stored.rows === null ? null : new BlockRows(stored.rows, texts), spans };
+  return { columns, rows: stored.rows === null ? null : new BlockRollups(stored.rows, texts), spans };
 }
 
 /** The two sections of a summary, as `sectionTags` has them. */
@@ -197,10 +197,10 @@ export function encodeSummary(
   const frame = codec.compress(table);
   const tableSection = new Uint8Array(headBytes + frame.length);
   tableSection[0] = format;
-  viewOf(tableSection).setUint32(1, table.length);
+  toDataView(tableSection).setUint32(1, table.length);
   tableSection.set(frame, headBytes);
   const filterSection = new Uint8Array(4 + filter.bytes.length);
-  viewOf(filterSection).setUint32(0, filter.salt);
+  toDataView(filterSection).setUint32(0, filter.salt);
   filterSection.set(filter.bytes, 4);
   return [
     [sectionTags.summary, tableSection],
@@ -216,15 +216,15 @@ export function decodeSummary(table: Uint8Array, filter: Uint8Array, codec: Code
   const version = table[0];
   if (version !== undefined && version > newestFormat) throw new UnsupportedFormatError(where, `format ${version}`);
   if (table.length <= headBytes || filter.length <= 4 || (filter.length - 4) % filterShards !== 0)
-    throw new DamagedError(where, 'it is cut');
+    throw new CorruptionError(where, 'it is cut');
   let raw: Uint8Array;
   try {
-    raw = codec.decompress(table.subarray(headBytes), viewOf(table).getUint32(1));
+    raw = codec.decompress(table.subarray(headBytes), toDataView(table).getUint32(1));
   } catch (error) {
-    throw new DamagedError(where, 'it cannot be decompressed', { cause: error });
+    throw new CorruptionError(where, 'it cannot be decompressed', { cause: error });
   }
   return new BlockSummary(version === 2 ? 2 : 1, raw, {
-    salt: viewOf(filter).getInt32(0),
+    salt: toDataView(filter).getInt32(0),
     bytes: filter.slice(4),
   });
 }

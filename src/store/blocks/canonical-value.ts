@@ -13,7 +13,7 @@ import {
   valueTag,
 } from '../../otlp/span-fields.ts';
 import { putVarint, varintSize, WireReader } from '../../otlp/wire.ts';
-import { viewOf } from '../record.ts';
+import { toDataView } from '../record.ts';
 import { boolType, doubleType, integerType, textType } from './summary-numbers.ts';
 
 /** The types of a value, as bits. An array has the types of its elements; `other`: maps, bytes, and no value. */
@@ -108,7 +108,7 @@ function collect(reader: WireReader, values: { type: number; value: Uint8Array }
     } else if (tag === doubleTag) {
       const { at } = reader;
       reader.advance(8);
-      values.push({ type: valueTypes.double, value: doubleValue(viewOf(reader.bytes).getFloat64(at, true)) });
+      values.push({ type: valueTypes.double, value: doubleValue(toDataView(reader.bytes).getFloat64(at, true)) });
     } else if (tag === arrayTag) {
       const length = reader.readLength();
       const before = values.length;
@@ -159,7 +159,7 @@ export function doubleValue(value: number): Uint8Array {
   const bytes = new Uint8Array(9);
   bytes[0] = doubleTag;
   // Adding zero turns negative zero into zero.
-  viewOf(bytes).setFloat64(1, value + 0, true);
+  toDataView(bytes).setFloat64(1, value + 0, true);
   return bytes;
 }
 

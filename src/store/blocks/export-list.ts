@@ -8,7 +8,7 @@
  *
  * An export takes 8 bytes: 45 bits of its name, `isSecondTry`, `isRest`, and 17 bits for its spans.
  */
-import { viewOf } from '../record.ts';
+import { toDataView } from '../record.ts';
 import { type Fingerprint, fingerprintAt, mixed } from './fingerprint.ts';
 import type { Scope } from './scope-table.ts';
 
@@ -76,7 +76,7 @@ function endOfResource({ spanCount, scopes, spans: { scope } }: WalkedIds, first
 }
 
 function nameOf(request: Uint8Array, { spans }: WalkedIds, first: number, end: number): Fingerprint {
-  const view = viewOf(request);
+  const view = toDataView(request);
   let [high, low] = [mixed(end - first), mixed(first - end)];
   const take = (word: number): void => {
     high = mixed(high ^ word);
@@ -93,7 +93,7 @@ function nameOf(request: Uint8Array, { spans }: WalkedIds, first: number, end: n
 export function encodeExports(exports: readonly ListedExport[]): Uint8Array {
   const pieces = exports.flatMap((one) => [...piecesOf(one)]);
   const list = new Uint8Array(pieces.length * listedExportBytes);
-  const view = viewOf(list);
+  const view = toDataView(list);
   for (const [at, { name, spans, isRest, isSecondTry }] of pieces.entries()) {
     view.setUint32(at * listedExportBytes, Math.floor(name / nameLowBits));
     const low = (name % nameLowBits) * spansAndBits + spans + (isRest ? restBit : 0) + (isSecondTry ? secondTryBit : 0);
@@ -109,7 +109,7 @@ function* piecesOf(one: ListedExport): Generator<ListedExport, void, void> {
 
 /** What `encodeExports` was given. A list that is cut lacks its end. */
 export function decodeExports(list: Uint8Array): ListedExport[] {
-  const view = viewOf(list);
+  const view = toDataView(list);
   return Array.from({ length: Math.floor(list.length / listedExportBytes) }, (_, at) => {
     const [high, low] = [view.getUint32(at * listedExportBytes), view.getUint32(at * listedExportBytes + 4)];
     return {

@@ -6,7 +6,7 @@
  * 48 bits, as a plain number: exact as a double, fast as a key, well mixed in its low bits.
  */
 import { traceIdBytes } from '../../otlp/constants.ts';
-import { viewOf } from '../record.ts';
+import { toDataView } from '../record.ts';
 
 declare const brand: unique symbol;
 export type Fingerprint = number & { readonly [brand]: 'Fingerprint' };
@@ -15,8 +15,8 @@ export type Fingerprint = number & { readonly [brand]: 'Fingerprint' };
 export const fingerprintBytes = 6;
 
 /** The fingerprint of the 16 bytes of `bytes` from `at` on. */
-export function fingerprintOf(bytes: Uint8Array, at = 0): Fingerprint {
-  return fingerprintAt(viewOf(bytes), at);
+export function computeFingerprint(bytes: Uint8Array, at = 0): Fingerprint {
+  return fingerprintAt(toDataView(bytes), at);
 }
 
 /** The same for many ids of one buffer. */

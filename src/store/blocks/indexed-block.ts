@@ -4,7 +4,7 @@ import type { Entry } from '../../raft/types.ts';
 import { BlockReader } from './block-reader.ts';
 import type { BlockSummary } from './block-summary.ts';
 import type { Fingerprint } from './fingerprint.ts';
-import type { Summariser } from './summariser.ts';
+import type { Summarizer } from './summariser.ts';
 
 export interface IndexedBlock {
   /** The traces in the block. One may come more than once. */
@@ -20,7 +20,7 @@ export const noBlock: IndexedBlock = { fingerprints: [], summary: null };
 
 export interface IndexingOptions {
   readonly codec: Codec;
-  readonly summariser: Summariser;
+  readonly summariser: Summarizer;
   /** Summarises every block, however long that takes. Otherwise only blocks of one frame, which takes 0.1 ms. */
   readonly whole?: boolean;
 }

@@ -5,8 +5,8 @@
 import { limits } from '../../common/limits.ts';
 import type { Codec } from '../../platform/codec.ts';
 import { digestBytes } from '../../platform/digest.ts';
-import { DamagedError } from '../damaged.ts';
-import { getUint64, hexOf, setUint64, viewOf } from '../record.ts';
+import { CorruptionError } from '../damaged.ts';
+import { getUint64, hexOf, setUint64, toDataView } from '../record.ts';
 import { encodeBlock, type Uint64 } from './block-encoding.ts';
 import { blockIdFrom, blockIdOf, headerAt, sectionHeadBytes, sectionTags } from './block-format.ts';
 import { BlockReader, type Slice } from './block-reader.ts';
@@ -39,7 +39,7 @@ export class BlockJoiner {
     try {
       return this.#join(payloads);
     } catch (error) {
-      if (error instanceof DamagedError) return null;
+      if (error instanceof CorruptionError) return null;
       throw error;
     }
   }
@@ -65,7 +65,7 @@ export class BlockJoiner {
       frames.endSlice(trace);
     }
     frames.finish(scopes.scopes);
-    const headers = payloads.map((payload) => viewOf(payload));
+    const headers = payloads.map((payload) => toDataView(payload));
     const exportList = Buffer.concat(readers.map((reader) => reader.exportList));
     const [first] = headers as [DataView, ...DataView[]];
     return encodeBlock({
@@ -88,7 +88,7 @@ function copySpans({ raw, start, end, numbers }: NumberedSlice, frames: FrameWri
   const source = Buffer.from(raw.buffer, raw.byteOffset, raw.length);
   for (const cursor = new SpanCursor(raw, start, end); cursor.next();) {
     const scope = numbers[cursor.scope];
-    if (scope === undefined) throw new DamagedError('a block', 'a span has no part');
+    if (scope === undefined) throw new CorruptionError('a block', 'a span has no part');
     frames.span(scope, source, cursor.start, cursor.end);
   }
 }
@@ -103,7 +103,7 @@ function encodeIds(payloads: readonly Uint8Array[]): Uint8Array {
   const section = new Uint8Array(payloads.length * idBytes);
   for (const [number, payload] of payloads.entries()) {
     section.set(payload.subarray(headerAt.bootId, headerAt.bootId + digestBytes), number * idBytes);
-    setUint64(viewOf(section), number * idBytes + digestBytes, getUint64(viewOf(payload), headerAt.counter));
+    setUint64(toDataView(section), number * idBytes + digestBytes, getUint64(toDataView(payload), headerAt.counter));
   }
   return section;
 }
@@ -111,7 +111,7 @@ function encodeIds(payloads: readonly Uint8Array[]): Uint8Array {
 /** The ids of the blocks that were joined to this one, its own first. Throws `DamagedError` when it is no block. */
 export function blockIdsOf(payload: Uint8Array): string[] {
   const ids = [blockIdOf(payload)];
-  const view = viewOf(payload);
+  const view = toDataView(payload);
   const directoryEnd = headerAt.end + view.getUint32(headerAt.directoryBytes);
   let at: number = headerAt.end;
   while (at + sectionHeadBytes <= directoryEnd) {

@@ -3,7 +3,7 @@
  * number. Names are told apart by both halves of their hash, so a known name costs a look at one place in memory.
  */
 import type { ByteWriter } from '../varint.ts';
-import { viewOf } from '../record.ts';
+import { toDataView } from '../record.ts';
 import { grown } from './columns.ts';
 import { none } from './scope-table.ts';
 
@@ -70,7 +70,7 @@ export class NameTable {
   /** Adds name `number` of another table. */
   addFrom(names: NameTable, number: number): number {
     const at = names.#at[number] as number;
-    return this.add(viewOf(names.#bytes), at, at + names.lengthOf(number));
+    return this.add(toDataView(names.#bytes), at, at + names.lengthOf(number));
   }
 
   /** Writes all names: their number, their lengths and their bytes. */

@@ -1,7 +1,7 @@
 /** The series of a summary in format 2, and their rows, as they stand in its table (`sectionTags.summary`). */
-import { DamagedError } from '../damaged.ts';
+import { CorruptionError } from '../damaged.ts';
 import type { ByteWriter, VarintReader } from '../varint.ts';
-import { fineBuckets } from './span-rows.ts';
+import { fineBuckets } from './rollups.ts';
 
 export interface RowColumns {
   /** Per place: the numbers of its service and its version in the texts. */
@@ -139,5 +139,5 @@ export function checkRowColumns(columns: CountedColumns, texts: number, where: s
     areBelow(series, place.length) &&
     areBelow(minute, minutesEnd) &&
     areAscending(bucketsEnd, bucket);
-  if (!isSound) throw new DamagedError(where, 'its rows make no sense');
+  if (!isSound) throw new CorruptionError(where, 'its rows make no sense');
 }

@@ -2,7 +2,7 @@
  * The scopes of one block, each once, with its resource. One resource may have thousands of scopes, so its bytes are
  * compared once, and not again for each scope.
  */
-import { DamagedError } from '../damaged.ts';
+import { CorruptionError } from '../damaged.ts';
 import { crc32 } from '../../platform/digest.ts';
 
 /** What the walk of an export calls so: all fields of ResourceSpans but its scopes, and of ScopeSpans but its spans. */
@@ -65,6 +65,6 @@ export class ScopeTable {
 /** The scope that a stored span names. Throws `DamagedError` if its block has none of that number. */
 export function scopeAt(scopes: readonly Scope[], number: number): Scope {
   const scope = scopes[number];
-  if (scope === undefined) throw new DamagedError('a block', 'a span has no part');
+  if (scope === undefined) throw new CorruptionError('a block', 'a span has no part');
   return scope;
 }

@@ -14,7 +14,7 @@ export interface Labels {
   readonly isRoot: boolean;
 }
 
-/** Where each label stands in the byte. `others`: only in format 2, see `RowLabels.isOthers`. */
+/** Where each label stands in the byte. `others`: only in format 2, see `RollupLabels.isOthers`. */
 export const labelBits = { kind: 0, status: statusBit, root: rootBit, cut: 6, others: 7 } as const;
 
 /** The labels in a byte. */

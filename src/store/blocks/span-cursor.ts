@@ -1,4 +1,4 @@
-import { DamagedError } from '../damaged.ts';
+import { CorruptionError } from '../damaged.ts';
 import { VarintReader } from '../varint.ts';
 
 /**
@@ -31,7 +31,7 @@ export class SpanCursor {
     this.start = reader.at;
     this.end = this.start + length;
     if (!reader.ok || this.end > this.#slicesEnd)
-      throw new DamagedError('a block', 'a slice does not hold whole spans');
+      throw new CorruptionError('a block', 'a slice does not hold whole spans');
     return true;
   }
 }

@@ -39,7 +39,7 @@ import { canonicalValues } from './canonical-value.ts';
 /** The filter has at most this share of the bytes before compression. */
 const filterShareMax = 1 / 32;
 
-export class Summariser {
+export class Summarizer {
   /** Between `begin` and `finish`. */
   #core: SummaryCore | null = null;
   readonly #services = new NameTable();

@@ -1,7 +1,7 @@
 /** Runs wasm/summarise.ts, which says what its functions do. */
 import { summariseWasm } from '../../common/own-files.ts';
 import { webAssembly } from '../../platform/web-assembly.ts';
-import { viewOf } from '../record.ts';
+import { toDataView } from '../record.ts';
 
 type Address = number;
 
@@ -36,7 +36,7 @@ const instantiate = webAssembly(summariseWasm);
 
 export class SummaryCore {
   readonly wasm = instantiate() as Exports;
-  #view = viewOf(new Uint8Array(this.wasm.memory.buffer));
+  #view = toDataView(new Uint8Array(this.wasm.memory.buffer));
 
   /** All of the memory. A later call may move it: ask again. */
   get view(): DataView {

@@ -23,7 +23,7 @@ export const otherAddress = 0xffff;
 /** In the place of the number of a place: spans with any labels, and others of their service. */
 export const anyPlace = -1;
 export const otherPlace = -2;
-/** Fine buckets of durations (span-rows.ts) are numbers of so many bits. */
+/** Fine buckets of durations (rollups.ts) are numbers of so many bits. */
 export const fineBucketBits = 10;
 
 // Bits of `valueTypes`.

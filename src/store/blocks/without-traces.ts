@@ -11,7 +11,7 @@ import type { Codec } from '../../platform/codec.ts';
 import { finish } from '../../platform/executor.ts';
 import { SpanFields } from '../../otlp/span-fields.ts';
 import { digestBytes } from '../../platform/digest.ts';
-import { getUint64, hexOf, viewOf } from '../record.ts';
+import { getUint64, hexOf, toDataView } from '../record.ts';
 import { encodeBlock, type Uint64 } from './block-encoding.ts';
 import { headerAt } from './block-format.ts';
 import { BlockReader, type Slice } from './block-reader.ts';
@@ -20,7 +20,7 @@ import { type Fingerprint, FingerprintTable } from './fingerprint.ts';
 import { type ClosedFrame, encodeScopes } from './frame-writer.ts';
 import { type Scope, scopeAt } from './scope-table.ts';
 import { SpanCursor } from './span-cursor.ts';
-import { Summariser } from './summariser.ts';
+import { Summarizer } from './summariser.ts';
 
 /** The traces to take out. */
 export interface TraceSet {
@@ -67,7 +67,7 @@ export function* takingTracesOut(
 
   const scopes = reader.scopes.map((scope, number) => (usedScopes.has(number) ? scope : noScope));
   const summary = reader.storedSummary;
-  const summariser = summary === null ? null : new Summariser();
+  const summariser = summary === null ? null : new Summarizer();
   if (summary !== null) summariser?.begin(summary.blockTimeMs, summary.format);
   const closed: ClosedFrame[] = [];
   const fingerprints = new FingerprintTable();
@@ -89,7 +89,7 @@ export function* takingTracesOut(
     } else closed.push(reader.closedFrame(frame));
     yield;
   }
-  const view = viewOf(payload);
+  const view = toDataView(payload);
   return encodeBlock({
     bootId: hexOf(payload.subarray(headerAt.bootId, headerAt.bootId + digestBytes)),
     counter: getUint64(view, headerAt.counter),

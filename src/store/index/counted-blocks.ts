@@ -6,24 +6,24 @@ import { invariant } from '../../raft/invariant.ts';
 import { asIndex, type Entry, type LogIndex } from '../../raft/types.ts';
 import { BlockReader } from '../blocks/block-reader.ts';
 import type { BlockSummary } from '../blocks/block-summary.ts';
-import type { BlockRows } from '../blocks/block-rows.ts';
-import { Summariser } from '../blocks/summariser.ts';
+import type { BlockRollups } from '../blocks/block-rows.ts';
+import { Summarizer } from '../blocks/summariser.ts';
 import type { LogReader } from '../log/log-reader.ts';
-import { RowSums } from './row-sums.ts';
-import type { WindowRows } from './window-rows.ts';
+import { RollupAccumulator } from './row-sums.ts';
+import type { WindowRollups } from './window-rows.ts';
 
 type CountingPlatform = Pick<Platform, 'clock' | 'codec' | 'executor'>;
 
 export interface CountedBlock {
   /** As it stands in the block, if it has one. */
   readonly summary: BlockSummary;
-  readonly rows: BlockRows;
+  readonly rows: BlockRollups;
 }
 
 /** Opens the frames of the block only if its own summary has no rows. `summariser` must not be used meanwhile. */
 export async function countedBlock(
   { payload, timeMs }: Pick<Entry, 'payload' | 'timeMs'>,
-  summariser: Summariser,
+  summariser: Summarizer,
   { codec, executor }: Pick<Platform, 'codec'> & { readonly executor: Pick<Executor, 'run'> },
 ): Promise<CountedBlock> {
   const reader = new BlockReader(payload, codec);
@@ -48,12 +48,12 @@ export async function countedRange(
   { platform, entries }: CountedLog,
   first: LogIndex,
   last: LogIndex,
-): Promise<WindowRows> {
-  const sums = new RowSums();
-  const summariser = new Summariser();
+): Promise<WindowRollups> {
+  const sums = new RollupAccumulator();
+  const summariser = new Summarizer();
   for (let next = first; next <= last;) {
-    const untilMs = platform.clock.monotonicMs() + limits.readDeadlineMs;
-    const some = await entries.readRange(next, last, limits.appendBytesMax, untilMs);
+    const deadlineMs = platform.clock.monotonicMs() + limits.readDeadlineMs;
+    const some = await entries.readRange(next, last, limits.appendBytesMax, deadlineMs);
     for (const entry of some)
       if (entry.kind === 'block') sums.add((await countedBlock(entry, summariser, platform)).rows);
     next = asIndex(next + some.length);

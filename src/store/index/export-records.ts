@@ -1,6 +1,6 @@
 /** What the index keeps of exports: those of the last minutes, and the spans that came again. */
 import { asIndex, type LogIndex } from '../../raft/types.ts';
-import { getUint64, setUint64, viewOf } from '../record.ts';
+import { getUint64, setUint64, toDataView } from '../record.ts';
 import type { RepeatedSpans } from './recent-exports.ts';
 
 const repeatedBytes = 20;
@@ -8,7 +8,7 @@ const repeatedBytes = 20;
 /** The bytes at `repeatedKey`: the two entries u64, and the number of the spans u32, of each. */
 export function encodeRepeated(repeated: readonly RepeatedSpans[]): Uint8Array {
   const bytes = new Uint8Array(repeated.length * repeatedBytes);
-  const view = viewOf(bytes);
+  const view = toDataView(bytes);
   for (const [at, { block, before, spans }] of repeated.entries()) {
     setUint64(view, at * repeatedBytes, block);
     setUint64(view, at * repeatedBytes + 8, before);
@@ -18,7 +18,7 @@ export function encodeRepeated(repeated: readonly RepeatedSpans[]): Uint8Array {
 }
 
 export function decodeRepeated(bytes: Uint8Array): RepeatedSpans[] {
-  const view = viewOf(bytes);
+  const view = toDataView(bytes);
   return Array.from({ length: Math.floor(bytes.length / repeatedBytes) }, (_, at) => ({
     block: asIndex(getUint64(view, at * repeatedBytes)),
     before: asIndex(getUint64(view, at * repeatedBytes + 8)),
@@ -41,16 +41,16 @@ export function encodeBlockExports(blocks: readonly BlockExports[]): Uint8Array 
   return Buffer.concat(
     blocks.flatMap(({ block, timeMs, exportList }) => {
       const head = Buffer.allocUnsafe(blockExportsHeadBytes);
-      setUint64(viewOf(head), 0, block);
-      setUint64(viewOf(head), 8, timeMs);
-      viewOf(head).setUint32(16, exportList.length);
+      setUint64(toDataView(head), 0, block);
+      setUint64(toDataView(head), 8, timeMs);
+      toDataView(head).setUint32(16, exportList.length);
       return [head, exportList];
     }),
   );
 }
 
 export function* decodeBlockExports(bytes: Uint8Array): Generator<BlockExports, void, void> {
-  const view = viewOf(bytes);
+  const view = toDataView(bytes);
   for (let at = 0; at + blockExportsHeadBytes <= bytes.length;) {
     const start = at + blockExportsHeadBytes;
     const end = start + view.getUint32(at + 16);

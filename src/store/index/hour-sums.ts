@@ -8,9 +8,9 @@
  * the first of its windows that expires, and the windows that are left count one by one.
  */
 import type { LogIndex } from '../../raft/types.ts';
-import type { BlockRows } from '../blocks/block-rows.ts';
+import type { BlockRollups } from '../blocks/block-rows.ts';
 import { labelBits } from '../blocks/series-labels.ts';
-import type { RowLabels } from '../blocks/span-rows.ts';
+import type { RollupLabels } from '../blocks/rollups.ts';
 import type { EntryWeight } from '../log/entry.ts';
 
 const hourMs = 3_600_000;
@@ -74,7 +74,7 @@ export class HourRows {
   readonly #series = new Map<string, Set<string>>();
 
   /** The same rows with the first minute of the hour in place of each minute. */
-  of({ columns, texts, labels }: BlockRows): Pick<BlockRows, 'columns' | 'texts'> {
+  of({ columns, texts, labels }: BlockRollups): Pick<BlockRollups, 'columns' | 'texts'> {
     const minute = columns.minute.map((one) => one - (one % minutesPerHour));
     const bits = columns.bits.map((one, series) =>
       this.#isKept(labels[series] ?? null, one) ? one : one | othersBits,
@@ -82,7 +82,7 @@ export class HourRows {
     return { columns: { ...columns, minute, bits }, texts };
   }
 
-  #isKept(labels: RowLabels | null, bits: number): boolean {
+  #isKept(labels: RollupLabels | null, bits: number): boolean {
     if (labels === null || labels.isOthers) return true;
     const { service, version, operation, to } = labels;
     const known = this.#series.get(service) ?? new Set();

@@ -6,9 +6,9 @@
 import { DiskError } from '../../platform/disk-error.ts';
 import type { Codec } from '../../platform/codec.ts';
 import { finish } from '../../platform/executor.ts';
-import type { KeyValue } from '../../platform/key-value.ts';
+import type { KeyValueStore } from '../../platform/key-value.ts';
 import { asIndex, type Entry, type LogIndex, zeroHash } from '../../raft/types.ts';
-import { DamagedError } from '../damaged.ts';
+import { CorruptionError } from '../damaged.ts';
 import { weightOf, type EntryWeight } from '../log/entry.ts';
 import type { Finding } from '../finding.ts';
 import type { Fingerprint } from '../blocks/fingerprint.ts';
@@ -33,12 +33,12 @@ import { type IndexedBlock, noBlock } from '../blocks/indexed-block.ts';
 import { IndexDigest } from './index-digest.ts';
 import { IndexWindow } from './index-window.ts';
 import { filterShards } from '../blocks/value-filter.ts';
-import { WindowRows } from './window-rows.ts';
+import { WindowRollups } from './window-rows.ts';
 import { WindowSummary } from './window-summary.ts';
 import { bucketCount, decodePostings, type Posting } from './postings.ts';
 
 export interface IndexCheckOptions {
-  readonly keyValue: KeyValue;
+  readonly keyValue: KeyValueStore;
   readonly codec: Codec;
   readonly found: (finding: Finding) => void;
 }
@@ -73,13 +73,13 @@ export class IndexCheck {
       const [key] = keys;
       if (key === undefined) return null;
       const lastWindow = windowOfFlushKey(key);
-      if (lastWindow === null) throw new DamagedError('the flush record', 'it is not the last record of the index');
+      if (lastWindow === null) throw new CorruptionError('the flush record', 'it is not the last record of the index');
       const record = await keyValue.get(key);
-      if (record === undefined) throw new DamagedError('the flush record', 'it is missing');
+      if (record === undefined) throw new CorruptionError('the flush record', 'it is missing');
       const flush = decodeFlushRecord(key, record);
       return new IndexCheck(options, flush, await readWindows(options, flush, lastWindow));
     } catch (error) {
-      if (error instanceof DamagedError) tell(error.where, error.what);
+      if (error instanceof CorruptionError) tell(error.where, error.what);
       else if (error instanceof DiskError) tell('its store', error.message);
       else throw error;
       return null;
@@ -153,11 +153,11 @@ export class IndexCheck {
   }
 
   /** What the window says of the spans of each minute must be what its blocks say. */
-  async #rowFaults({ number, hasRows }: StoredWindow, due: WindowRows): Promise<string[]> {
+  async #rowFaults({ number, hasRows }: StoredWindow, due: WindowRollups): Promise<string[]> {
     // The spans of the window are not counted yet.
     if (!hasRows) return [];
     return this.#faultsOf(rowsKey(number), 'its count of spans', (record) =>
-      totalOf(WindowRows.decode(record, this.#options.codec)) === totalOf(due)
+      totalOf(WindowRollups.decode(record, this.#options.codec)) === totalOf(due)
         ? null
         : 'is not that of its blocks, so statistics are wrong',
     );
@@ -170,8 +170,8 @@ export class IndexCheck {
       const fault = record === undefined ? 'is missing' : judge(openRecord(key, record, what));
       return fault === null ? [] : [`${what} ${fault}`];
     } catch (error) {
-      if (!(error instanceof DamagedError || error instanceof DiskError)) throw error;
-      return [`${what} cannot be read: ${error instanceof DamagedError ? error.what : error.message}`];
+      if (!(error instanceof CorruptionError || error instanceof DiskError)) throw error;
+      return [`${what} cannot be read: ${error instanceof CorruptionError ? error.what : error.message}`];
     }
   }
 
@@ -200,15 +200,19 @@ export class IndexCheck {
       const key = bucketKey(window.number, bucket);
       const record = await this.#options.keyValue.get(key);
       if (record === undefined) {
-        if (window.hasBucket(bucket)) throw new DamagedError(where, 'it is missing');
+        if (window.hasBucket(bucket)) throw new CorruptionError(where, 'it is missing');
         return new Map();
       }
       const postings = decodePostings(openRecord(key, record, where), bucket, window.first);
-      if (postings === null) throw new DamagedError(where, 'it does not hold whole postings');
+      if (postings === null) throw new CorruptionError(where, 'it does not hold whole postings');
       return pairsOf(postings, this.#unknown);
     } catch (error) {
-      if (!(error instanceof DamagedError || error instanceof DiskError)) throw error;
-      this.#options.found({ part: 'index', where, what: error instanceof DamagedError ? error.what : error.message });
+      if (!(error instanceof CorruptionError || error instanceof DiskError)) throw error;
+      this.#options.found({
+        part: 'index',
+        where,
+        what: error instanceof CorruptionError ? error.what : error.message,
+      });
       return null;
     }
   }
@@ -224,15 +228,15 @@ async function readWindows(
     try {
       const keys = [windowKey, timesKey, earlierTimesKey].map((keyFor) => keyFor(number));
       const [record, times, earlierTimes] = await keyValue.getMany(keys);
-      if (record === undefined) throw new DamagedError(`window ${number}`, 'it is missing');
+      if (record === undefined) throw new CorruptionError(`window ${number}`, 'it is missing');
       const window = StoredWindow.decode(number, record, times, earlierTimes);
       const before = windows.at(-1);
       if (before?.number === number - 1 && window.first !== before.last + 1)
-        throw new DamagedError(`window ${number}`, 'it does not follow the one before');
+        throw new CorruptionError(`window ${number}`, 'it does not follow the one before');
       windows.push(window);
     } catch (error) {
-      if (!(error instanceof DamagedError || error instanceof DiskError)) throw error;
-      const what = error instanceof DamagedError ? error.what : error.message;
+      if (!(error instanceof CorruptionError || error instanceof DiskError)) throw error;
+      const what = error instanceof CorruptionError ? error.what : error.message;
       found({ part: 'index', where: `window ${number}`, what });
     }
   }
@@ -247,7 +251,7 @@ async function readWindows(
 }
 
 /** The same for the same spans, whatever the order of the rows: blocks that are counted later come last. */
-function totalOf(rows: WindowRows): string {
+function totalOf(rows: WindowRollups): string {
   const digest = new IndexDigest();
   finish(digest.addingRows(rows));
   const longestUs = rows.columns.longestUs.reduce((sum, one) => sum + one, 0);

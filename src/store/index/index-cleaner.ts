@@ -8,11 +8,11 @@
  */
 import { limits } from '../../common/limits.ts';
 import type { Executor } from '../../platform/executor.ts';
-import type { KeyValue } from '../../platform/key-value.ts';
+import type { KeyValueStore } from '../../platform/key-value.ts';
 import { firstKey, windowKey, windowOfKey } from './index-records.ts';
 
 export interface IndexCleaning {
-  readonly store: KeyValue;
+  readonly store: KeyValueStore;
   /** The first window that stays. */
   readonly firstWindow: number;
   /** Resolves when no lookup reads the windows before it any more. */

@@ -6,8 +6,8 @@
 import type { LogIndex } from '../../raft/types.ts';
 import { sha256 } from '../../platform/digest.ts';
 import { type Fingerprint, mixed } from '../blocks/fingerprint.ts';
-import type { RowLabels, SpanRows } from '../blocks/span-rows.ts';
-import { viewOf } from '../record.ts';
+import type { RollupLabels, Rollups } from '../blocks/rollups.ts';
+import { toDataView } from '../record.ts';
 
 /**
  * Grows whenever a version tells spans apart in another way, by other labels or buckets for example. Digests of rows are compared
@@ -35,7 +35,7 @@ export class IndexDigest {
   }
 
   /** Adds how many spans started in each minute. The longest duration of a row is no sum, so it is left out. A job that can pause. */
-  *addingRows({ labels, rows }: SpanRows): Generator<void, void, void> {
+  *addingRows({ labels, rows }: Rollups): Generator<void, void, void> {
     const hashes = labels.map(hashOf);
     let added = 0;
     for (const { minute, series, buckets, counts } of rows) {
@@ -81,15 +81,15 @@ class HashSum {
 
 type LabelHash = readonly [low: number, high: number];
 
-function hashOf(labels: RowLabels | null): LabelHash {
+function hashOf(labels: RollupLabels | null): LabelHash {
   const { service, version, operation, to, kind, status, isRoot, isCut, isOthers } = labels ?? anyLabels;
   const text = JSON.stringify([service, version, operation, to, kind, status, isRoot, isCut, isOthers]);
-  const hash = viewOf(sha256(Buffer.from(text)));
+  const hash = toDataView(sha256(Buffer.from(text)));
   return [hash.getUint32(0), hash.getUint32(4)];
 }
 
 /** No span has this kind. */
-const anyLabels: RowLabels = {
+const anyLabels: RollupLabels = {
   service: '',
   version: '',
   operation: '',

@@ -1,6 +1,6 @@
 /** Reads the records that the trace index keeps in memory, at startup. Missing or inconsistent records reject with `DamagedError`. */
 import { limits } from '../../common/limits.ts';
-import { DamagedError } from '../damaged.ts';
+import { CorruptionError } from '../damaged.ts';
 import {
   openRecord,
   earlierTimesKey,
@@ -31,7 +31,7 @@ export async function loadWindows(store: IndexStore, first: number, last: number
     const records = await store.read((keyValue) => keyValue.getMany(keys));
     for (const [offset, number] of numbers.entries()) {
       const record = records[offset];
-      if (record === undefined) throw new DamagedError(`window ${number} of the index`, 'it is missing');
+      if (record === undefined) throw new CorruptionError(`window ${number} of the index`, 'it is missing');
       const window = StoredWindow.decode(number, record, records[count + offset], records[2 * count + offset]);
       if (hasRepeated(record)) window.repeated = await loadRepeatedSpans(store, number);
       const end = lastTogether(number);
@@ -40,7 +40,7 @@ export async function loadWindows(store: IndexStore, first: number, last: number
       if (marked.areThere) window.forgetFilter();
       const before = windows.at(-1);
       if (before !== undefined && window.first !== before.last + 1) {
-        throw new DamagedError(`window ${window.number} of the index`, 'it does not follow the one before');
+        throw new CorruptionError(`window ${window.number} of the index`, 'it does not follow the one before');
       }
       windows.push(window);
     }
@@ -51,7 +51,7 @@ export async function loadWindows(store: IndexStore, first: number, last: number
 async function loadRepeatedSpans(store: IndexStore, number: number): Promise<RepeatedSpans[]> {
   const [key, where] = [repeatedKey(number), `the repeated spans of window ${number} of the index`];
   const record = await store.read((keyValue) => keyValue.get(key));
-  if (record === undefined) throw new DamagedError(where, 'they are missing');
+  if (record === undefined) throw new CorruptionError(where, 'they are missing');
   return decodeRepeated(openRecord(key, record, where));
 }
 

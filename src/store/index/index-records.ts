@@ -5,9 +5,9 @@
  */
 import { crc32 } from '../../platform/digest.ts';
 import { invariant } from '../../raft/invariant.ts';
-import { asIndex, type EntryHash, type LogFacts, type LogIndex } from '../../raft/types.ts';
+import { asIndex, type EntryHash, type LogMetadata, type LogIndex } from '../../raft/types.ts';
 import { BloomFilter } from './bloom-filter.ts';
-import { DamagedError, UnsupportedFormatError } from '../damaged.ts';
+import { CorruptionError, UnsupportedFormatError } from '../damaged.ts';
 import type { Fingerprint } from '../blocks/fingerprint.ts';
 import type { HourSum } from './hour-sums.ts';
 import type { EncodedWindow } from './index-window.ts';
@@ -21,7 +21,7 @@ import {
   getUint64,
   readFields,
   setUint64,
-  viewOf,
+  toDataView,
   setUint32,
   writeChecksum,
 } from '../record.ts';
@@ -65,10 +65,10 @@ export const marksKey = (window: number, bucket: number): Uint8Array => keyOf(wi
 export const bucketKey = (window: number, bucket: number): Uint8Array => keyOf(window, kinds.bucket, bucket);
 export const flushKey = (window: number): Uint8Array => keyOf(window, kinds.flush);
 /** The window that a key belongs to. */
-export const windowOfKey = (key: Uint8Array): number => viewOf(key).getUint32(0);
+export const windowOfKey = (key: Uint8Array): number => toDataView(key).getUint32(0);
 /** The window of a flush record's key; null for any other key. */
 export function windowOfFlushKey(key: Uint8Array): number | null {
-  return key.length === 5 && key[4] === kinds.flush ? viewOf(key).getUint32(0) : null;
+  return key.length === 5 && key[4] === kinds.flush ? toDataView(key).getUint32(0) : null;
 }
 
 /** How far the index on disk goes (rule F1). */
@@ -80,7 +80,7 @@ export interface FlushRecord {
   readonly hash: EntryHash;
   readonly firstWindow: number;
   /** The facts of the log by then, or later; absent: none (rule H3). */
-  readonly facts?: LogFacts | undefined;
+  readonly facts?: LogMetadata | undefined;
 }
 
 const flushRecord: Reader<FlushRecord> = shape({
@@ -185,7 +185,7 @@ export class StoredWindow {
   encode({ hasRows } = { hasRows: this.hasRows }): Uint8Array {
     invariant(this.#filter !== null, 'a window gets its marks once its record is complete');
     const record = new Uint8Array(windowHeadBytes + this.#buckets.length + this.#filter.bytes.length);
-    const view = viewOf(record);
+    const view = toDataView(record);
     view.setUint8(checksumBytes, formatVersion);
     view.setUint8(hasRowsAt, Number(hasRows));
     view.setUint8(hasRepeatedAt, Number(this.repeated.length > 0));
@@ -208,12 +208,12 @@ export class StoredWindow {
       return StoredWindow.decode(number, fromEarlyBuild(number, record, earlierTimes));
     const where = `window ${number} of the index`;
     checkedBody(record, where, crc32(windowKey(number)));
-    const view = viewOf(record);
+    const view = toDataView(record);
     if (view.getUint8(checksumBytes) > formatVersion) {
       throw new UnsupportedFormatError(where, `index format ${view.getUint8(checksumBytes)}`);
     }
     const filterAt = windowHeadBytes + bucketCount / 8;
-    if (record.length <= filterAt) throw new DamagedError(where, 'it is cut');
+    if (record.length <= filterAt) throw new CorruptionError(where, 'it is cut');
     const window = new StoredWindow(number, {
       first: asIndex(getUint64(view, 8)),
       last: asIndex(getUint64(view, 16)),
@@ -273,13 +273,13 @@ export interface SpanTimes {
 
 export function encodeTimes({ near, far }: SpanTimes): Uint8Array {
   const bytes = new Uint8Array(4 * 8);
-  for (const [at, ms] of [...endsOf(near), ...endsOf(far)].entries()) setUint64(viewOf(bytes), 8 * at, ms);
+  for (const [at, ms] of [...endsOf(near), ...endsOf(far)].entries()) setUint64(toDataView(bytes), 8 * at, ms);
   return bytes;
 }
 
 export function decodeTimes(bytes: Uint8Array): SpanTimes {
-  const view = viewOf(bytes);
-  if (bytes.length < 4 * 8) throw new DamagedError('the span times of an index window', 'they are cut');
+  const view = toDataView(bytes);
+  if (bytes.length < 4 * 8) throw new CorruptionError('the span times of an index window', 'they are cut');
   return {
     near: rangeOf(getUint64(view, 0), getUint64(view, 8)),
     far: rangeOf(getUint64(view, 16), getUint64(view, 24)),

@@ -4,7 +4,7 @@
  */
 import type { Executor } from '../../platform/executor.ts';
 import { emptyLog, type LogIndex } from '../../raft/types.ts';
-import { DamagedError } from '../damaged.ts';
+import { CorruptionError } from '../damaged.ts';
 import type { Fingerprint } from '../blocks/fingerprint.ts';
 import { bucketKey, openRecord, type StoredWindow } from './index-records.ts';
 import { IndexDigest } from './index-digest.ts';
@@ -139,9 +139,9 @@ export class IndexScanner {
 /** All postings of a bucket that is not empty. Throws `DamagedError`. */
 export function decodeBucket(window: StoredWindow, bucket: number, record: Uint8Array | undefined): readonly Posting[] {
   const where = `bucket ${bucket} of window ${window.number} of the index`;
-  if (record === undefined) throw new DamagedError(where, 'it is missing');
+  if (record === undefined) throw new CorruptionError(where, 'it is missing');
   const bytes = openRecord(bucketKey(window.number, bucket), record, where);
   const postings = decodePostings(bytes, bucket, window.first);
-  if (postings === null) throw new DamagedError(where, 'it does not hold whole postings');
+  if (postings === null) throw new CorruptionError(where, 'it does not hold whole postings');
   return postings;
 }

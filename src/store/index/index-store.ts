@@ -8,15 +8,15 @@
 import type { Codec } from '../../platform/codec.ts';
 import { DiskError } from '../../platform/disk-error.ts';
 import type { Executor } from '../../platform/executor.ts';
-import type { KeyValue, KeyValueOperation } from '../../platform/key-value.ts';
-import { DamagedError } from '../damaged.ts';
+import type { KeyValueStore, KeyValueOperation } from '../../platform/key-value.ts';
+import { CorruptionError } from '../damaged.ts';
 import { IndexCleaner } from './index-cleaner.ts';
 import { SummaryReader } from './summary-reader.ts';
 import { TraceMarks } from './trace-marks.ts';
 
 export interface IndexStoreOptions {
   /** Opens the store `index`; called again after a failed write. */
-  readonly openStore: () => Promise<KeyValue>;
+  readonly openStore: () => Promise<KeyValueStore>;
   /** Removes the closed store with all it holds. */
   readonly destroyStore: () => Promise<void>;
   readonly executor: Executor;
@@ -30,12 +30,12 @@ export class IndexStore {
   damaged: string | null = null;
   writeFailed = false;
   readonly #options: IndexStoreOptions;
-  #keyValue: Promise<KeyValue>;
+  #keyValue: Promise<KeyValueStore>;
   #summaries: SummaryReader;
   /** The reads from windows on disk that are under way. */
   readonly #reads = new Set<Promise<unknown>>();
 
-  constructor(options: IndexStoreOptions, keyValue: KeyValue) {
+  constructor(options: IndexStoreOptions, keyValue: KeyValueStore) {
     this.#options = options;
     this.#keyValue = Promise.resolve(keyValue);
     this.#summaries = this.#createSummaryReader();
@@ -45,7 +45,7 @@ export class IndexStore {
   }
 
   /** Pending while the store is being reopened or reset. */
-  get keyValue(): Promise<KeyValue> {
+  get keyValue(): Promise<KeyValueStore> {
     return this.#keyValue;
   }
   get summaries(): SummaryReader {
@@ -57,12 +57,12 @@ export class IndexStore {
   }
 
   /** Rejects with `DamagedError` if the disk fails. */
-  async read<Result>(operation: (store: KeyValue) => Promise<Result>): Promise<Result> {
+  async read<Result>(operation: (store: KeyValueStore) => Promise<Result>): Promise<Result> {
     try {
       return await operation(await this.#keyValue);
     } catch (error) {
       if (!(error instanceof DiskError)) throw error;
-      throw new DamagedError('the index', `its store cannot be read: ${error.message}`, { cause: error });
+      throw new CorruptionError('the index', `its store cannot be read: ${error.message}`, { cause: error });
     }
   }
 
@@ -84,7 +84,7 @@ export class IndexStore {
   }
 
   /** For what can be made again. */
-  async writeUnsynced(store: KeyValue, operations: readonly KeyValueOperation[]): Promise<void> {
+  async writeUnsynced(store: KeyValueStore, operations: readonly KeyValueOperation[]): Promise<void> {
     try {
       await store.batch(operations, { sync: false });
     } catch (error) {
@@ -127,6 +127,6 @@ export class IndexStore {
   }
 
   assertSound(): void {
-    if (this.damaged !== null) throw new DamagedError('the index', this.damaged);
+    if (this.damaged !== null) throw new CorruptionError('the index', this.damaged);
   }
 }

@@ -9,9 +9,9 @@ import { grown } from '../blocks/columns.ts';
 import type { IndexedBlock } from '../blocks/indexed-block.ts';
 import type { EntryWeight } from '../log/entry.ts';
 import type { BlockSummary } from '../blocks/block-summary.ts';
-import type { BlockRows } from '../blocks/block-rows.ts';
-import { RowSums } from './row-sums.ts';
-import type { WindowRows } from './window-rows.ts';
+import type { BlockRollups } from '../blocks/block-rows.ts';
+import { RollupAccumulator } from './row-sums.ts';
+import type { WindowRollups } from './window-rows.ts';
 import type { BlockExports } from './export-records.ts';
 import type { RepeatedSpans } from './recent-exports.ts';
 import { WindowSummary } from './window-summary.ts';
@@ -41,7 +41,7 @@ export class IndexWindow {
   #firstTimeMs = 0;
   #timeMs = 0;
   readonly #summary = new WindowSummary();
-  readonly #rows = new RowSums();
+  readonly #rows = new RollupAccumulator();
   readonly #uncounted = new Set<LogIndex>();
   readonly #repeated: RepeatedSpans[] = [];
   readonly #exports: BlockExports[] = [];
@@ -113,14 +113,14 @@ export class IndexWindow {
     this.#repeated.push(...repeated);
   }
 
-  /** See `RowSums.note`. */
-  noteRows(): () => WindowRows {
+  /** See `RollupAccumulator.note`. */
+  noteRows(): () => WindowRollups {
     this.#join();
     return this.#rows.note();
   }
 
   /** Adds the rows of a block that is not in them yet. */
-  addRows(index: LogIndex, rows: BlockRows): void {
+  addRows(index: LogIndex, rows: BlockRollups): void {
     if (this.#uncounted.delete(index)) this.#rows.add(rows);
   }
 

@@ -12,7 +12,7 @@ interface Kept {
 
 export interface NewestWindowsOptions<Value> {
   /** Reads what is wanted of the window with this number. */
-  readonly read: (number: number, inTurn: Limiter) => Promise<Value>;
+  readonly read: (number: number, limiter: Limiter) => Promise<Value>;
   readonly bytesMax: number;
 }
 
@@ -29,13 +29,13 @@ export class NewestWindows<Value extends Kept> {
   }
 
   /** Rejects like `read`. */
-  async get(number: number, inTurn: Limiter): Promise<Value> {
+  async get(number: number, limiter: Limiter): Promise<Value> {
     const kept = this.#kept.get(number);
     if (kept !== undefined) return kept.value;
     // A dashboard asks many questions at once, and they all need the same windows.
     const other = this.#reads.get(number);
-    if (other !== undefined) return (await other) ?? this.get(number, inTurn);
-    const read = this.#options.read(number, inTurn);
+    if (other !== undefined) return (await other) ?? this.get(number, limiter);
+    const read = this.#options.read(number, limiter);
     const shared = read.catch(() => null);
     this.#reads.set(number, shared);
     const isCurrent = (): boolean => this.#reads.get(number) === shared;

@@ -6,12 +6,12 @@
 import type { LogIndex } from '../../raft/types.ts';
 import { NotInLogError } from '../log/block-log.ts';
 import { type CountedLog, countedRange } from './counted-blocks.ts';
-import type { WindowRows } from './window-rows.ts';
+import type { WindowRollups } from './window-rows.ts';
 
 interface Part {
   readonly first: LogIndex;
   readonly last: LogIndex;
-  readonly rows: Promise<WindowRows | null>;
+  readonly rows: Promise<WindowRollups | null>;
 }
 
 export class PartialRows {
@@ -23,7 +23,7 @@ export class PartialRows {
   }
 
   /** The rows of all blocks from `first` to `last`; null: some have expired meanwhile. */
-  between(first: LogIndex, last: LogIndex): Promise<WindowRows | null> {
+  between(first: LogIndex, last: LogIndex): Promise<WindowRollups | null> {
     const known = this.#newest;
     if (known?.first === first && known.last === last) return known.rows;
     const part: Part = { first, last, rows: this.#count(first, last) };
@@ -35,7 +35,7 @@ export class PartialRows {
     return part.rows;
   }
 
-  async #count(first: LogIndex, last: LogIndex): Promise<WindowRows | null> {
+  async #count(first: LogIndex, last: LogIndex): Promise<WindowRollups | null> {
     try {
       return await countedRange(this.#log, first, last);
     } catch (error) {

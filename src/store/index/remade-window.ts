@@ -7,7 +7,7 @@ import type { Platform } from '../../platform/platform.ts';
 import { asIndex, type LogIndex, zeroHash } from '../../raft/types.ts';
 import { BlockReader } from '../blocks/block-reader.ts';
 import type { Fingerprint } from '../blocks/fingerprint.ts';
-import { Summariser } from '../blocks/summariser.ts';
+import { Summarizer } from '../blocks/summariser.ts';
 import { weightOf } from '../log/entry.ts';
 import type { LogReader } from '../log/log-reader.ts';
 import { countedBlock } from './counted-blocks.ts';
@@ -30,7 +30,7 @@ export async function remadeWindow(
   { platform, entries, base, postings, isDeleted }: RemakingOptions,
 ): Promise<IndexWindow> {
   const remade = new IndexWindow(asIndex(first - 1), zeroHash);
-  const summariser = new Summariser();
+  const summariser = new Summarizer();
   const expired = tracesByEntry(postings, base, isDeleted);
   for (let index = first; index <= last; index = asIndex(index + 1)) {
     if (index <= base) {
@@ -38,8 +38,8 @@ export async function remadeWindow(
       continue;
     }
     // A damaged entry may have no other copy. Then this fails, and the node tries again later.
-    const untilMs = platform.clock.monotonicMs() + limits.readDeadlineMs;
-    const [entry] = await entries.readRange(index, index, 1, untilMs);
+    const deadlineMs = platform.clock.monotonicMs() + limits.readDeadlineMs;
+    const [entry] = await entries.readRange(index, index, 1, deadlineMs);
     if (entry === undefined) throw new Error(`entry ${index} was not read`);
     if (entry.kind === 'block') {
       const { summary, rows } = await countedBlock(entry, summariser, platform);

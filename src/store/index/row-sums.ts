@@ -6,15 +6,15 @@
  * Sums of hours are made here, too: `add` also takes the rows of windows (hour-sums.ts).
  */
 import { fineBuckets } from '../../common/duration-buckets.ts';
-import type { BlockRows } from '../blocks/block-rows.ts';
+import type { BlockRollups } from '../blocks/block-rows.ts';
 import { grown } from '../blocks/columns.ts';
 import { NameTable } from '../blocks/name-table.ts';
 import { type Pairs, PairTable } from '../blocks/pair-table.ts';
 import type { CountedColumns } from '../blocks/row-columns.ts';
 import { labelBits } from '../blocks/series-labels.ts';
-import { viewOf } from '../record.ts';
+import { toDataView } from '../record.ts';
 import { ByteWriter, VarintReader } from '../varint.ts';
-import { WindowRows } from './window-rows.ts';
+import { WindowRollups } from './window-rows.ts';
 
 /** A window has about as many cells. To grow a table takes as long as to fill it. */
 const usualCells = 8_192;
@@ -39,7 +39,7 @@ interface Noted {
   readonly counts: Uint32Array;
 }
 
-export class RowSums {
+export class RollupAccumulator {
   readonly #texts = new NameTable();
   // See `Noted`.
   readonly #places = new PairTable();
@@ -49,13 +49,13 @@ export class RowSums {
   #longestUs = new Float64Array(8);
   readonly #cells = new PairTable(usualCells);
   #counts = new Uint32Array(16);
-  #noted: (() => WindowRows) | null = null;
+  #noted: (() => WindowRollups) | null = null;
 
   constructor() {
-    this.#texts.add(viewOf(new Uint8Array(0)), 0, 0);
+    this.#texts.add(toDataView(new Uint8Array(0)), 0, 0);
   }
 
-  add(blockRows: Pick<BlockRows, 'columns' | 'texts'>): void {
+  add(blockRows: Pick<BlockRollups, 'columns' | 'texts'>): void {
     this.#noted = null;
     const numbers = this.#seriesOf(blockRows);
     const { series, minute, longestUs, bucketsEnd, bucket, counts } = blockRows.columns;
@@ -74,7 +74,7 @@ export class RowSums {
   }
 
   /** By series of a block: the number that it has here. */
-  #seriesOf({ columns, texts }: Pick<BlockRows, 'columns' | 'texts'>): Uint32Array {
+  #seriesOf({ columns, texts }: Pick<BlockRollups, 'columns' | 'texts'>): Uint32Array {
     const { placeService, placeVersion, place, operation, address, bits } = columns;
     const unknown = -1;
     const known = new Int32Array(texts.length).fill(unknown);
@@ -100,12 +100,12 @@ export class RowSums {
    * Notes the sum as it is now. What is added later does not change it. That takes some microseconds, and only the first call of
    * what it returns puts the rows in order: searches note the sum, too, and do not need it.
    */
-  note(): () => WindowRows {
+  note(): () => WindowRollups {
     this.#noted ??= this.#note();
     return this.#noted;
   }
 
-  #note(): () => WindowRows {
+  #note(): () => WindowRollups {
     const noted: Noted = {
       places: this.#places.pairs,
       operations: this.#operations.pairs,
@@ -115,12 +115,12 @@ export class RowSums {
       cells: this.#cells.pairs,
       counts: this.#counts.slice(0, this.#cells.size),
     };
-    let rows: WindowRows | null = null;
+    let rows: WindowRollups | null = null;
     return () => {
       if (rows !== null) return rows;
       const texts = new ByteWriter();
       this.#texts.writeTo(texts);
-      rows = new WindowRows(columnsOf(noted), new VarintReader(texts.bytes).textColumn());
+      rows = new WindowRollups(columnsOf(noted), new VarintReader(texts.bytes).textColumn());
       return rows;
     };
   }

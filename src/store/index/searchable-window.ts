@@ -24,7 +24,7 @@ import type { IndexWindow } from './index-window.ts';
 import type { HourSum } from './hour-sums.ts';
 import type { RepeatedSpans } from './recent-exports.ts';
 import type { SummaryReader } from './summary-reader.ts';
-import type { WindowRows } from './window-rows.ts';
+import type { WindowRollups } from './window-rows.ts';
 import { WindowSummary } from './window-summary.ts';
 
 /** Its methods resolve with null if the window has expired, and reject with `DamagedError`. */
@@ -34,11 +34,11 @@ export interface SearchableWindow {
   readonly weight: EntryWeight;
   /** When the spans of its blocks start. */
   readonly times: SpanTimes;
-  readonly summary: (inTurn: Limiter) => Promise<WindowSummary | null>;
+  readonly summary: (limiter: Limiter) => Promise<WindowSummary | null>;
   /** One shard of the filters of all its blocks, one after the other. */
-  readonly filterShard: (shard: number, inTurn: Limiter) => Promise<Uint8Array | null>;
+  readonly filterShard: (shard: number, limiter: Limiter) => Promise<Uint8Array | null>;
   /** The spans of the entries from `first` to `last`, by minute. Also null if `hasAllRows` is false. */
-  readonly rows: (inTurn: Limiter) => Promise<WindowRows | null>;
+  readonly rows: (limiter: Limiter) => Promise<WindowRollups | null>;
   /** The sum of an hour that has its rows, if there is one. */
   readonly hour: SearchableHour | null;
   /** Those of its spans that may have been stored before. They are in its rows, too. */
@@ -51,7 +51,7 @@ export interface SearchableHour {
   /** The same object for all windows of the hour. */
   readonly sum: HourSum;
   /** Each with the first minute of its hour. */
-  readonly rows: (inTurn: Limiter) => Promise<WindowRows | null>;
+  readonly rows: (limiter: Limiter) => Promise<WindowRollups | null>;
 }
 
 /** The largest OTLP timestamp. */
@@ -95,16 +95,16 @@ export function searchableOnDisk(
   return windows.map((window) => {
     const { hour: sum } = window;
     if (sum === null) hour = null;
-    else if (sum !== hour?.sum) hour = { sum, rows: (inTurn) => stored(window, () => summaries.hour(sum, inTurn)) };
+    else if (sum !== hour?.sum) hour = { sum, rows: (limiter) => stored(window, () => summaries.hour(sum, limiter)) };
     const { first, last, times, weight, hasRows: hasAllRows, repeated } = window;
-    const rows = async (inTurn: Limiter): Promise<WindowRows | null> =>
-      hasAllRows ? stored(window, () => summaries.rows(window, inTurn)) : null;
+    const rows = async (limiter: Limiter): Promise<WindowRollups | null> =>
+      hasAllRows ? stored(window, () => summaries.rows(window, limiter)) : null;
     if (times === null) return { ...unsummarised(window), rows, hour };
-    const summary = (inTurn: Limiter): Promise<WindowSummary | null> =>
-      stored(window, () => summaries.summary(window, inTurn));
-    const filterShard = (shard: number, inTurn: Limiter): Promise<Uint8Array | null> =>
+    const summary = (limiter: Limiter): Promise<WindowSummary | null> =>
+      stored(window, () => summaries.summary(window, limiter));
+    const filterShard = (shard: number, limiter: Limiter): Promise<Uint8Array | null> =>
       stored(window, async () => {
-        const filters = await summaries.filterShard(window, shard, inTurn);
+        const filters = await summaries.filterShard(window, shard, limiter);
         // The search may have read the summary before, which does not fit to these filters. So they hide nothing.
         return window.replaced === null ? filters : new Uint8Array(window.replaced.shardBytes).fill(0xff);
       });
@@ -147,5 +147,5 @@ export function summaryRecords(number: number, summary: WindowSummary, codec: Co
 }
 
 /** Goes into the same batch as the record of the window, which says that it is there. */
-export const rowsRecord = (number: number, rows: WindowRows, codec: Codec): KeyValueOperation =>
+export const rowsRecord = (number: number, rows: WindowRollups, codec: Codec): KeyValueOperation =>
   recordAt(rowsKey(number), rows.encode(codec));

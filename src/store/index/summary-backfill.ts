@@ -6,16 +6,16 @@
  * - Blocks of 0.3 do not say how many spans started in each minute. Until their window is counted, statistics lack their spans,
  *   and name the time from which on they are complete.
  */
-import { errorOf } from '../../common/errors.ts';
+import { toError } from '../../common/errors.ts';
 import { limits } from '../../common/limits.ts';
 import type { Logger } from '../../common/logger.ts';
 import { Pause } from '../../platform/pause.ts';
 import type { Platform } from '../../platform/platform.ts';
 import { asIndex, type LogIndex } from '../../raft/types.ts';
-import { Summariser } from '../blocks/summariser.ts';
+import { Summarizer } from '../blocks/summariser.ts';
 import type { BlockLog } from '../log/block-log.ts';
 import { countedBlock } from './counted-blocks.ts';
-import { RowSums } from './row-sums.ts';
+import { RollupAccumulator } from './row-sums.ts';
 import type { TraceIndex } from './trace-index.ts';
 import type { WindowSeen } from './window-list.ts';
 import { WindowSummary } from './window-summary.ts';
@@ -33,7 +33,7 @@ export interface SummaryBackfillOptions {
 export class SummaryBackfill {
   readonly #options: SummaryBackfillOptions;
   readonly #pause: Pause;
-  readonly #summariser = new Summariser();
+  readonly #summariser = new Summarizer();
   #working: Promise<void> | null = null;
   #stopped = false;
   /** The last flush after which there was no work. Only flushes bring work for windows on disk, and there can be thousands of these. */
@@ -76,7 +76,7 @@ export class SummaryBackfill {
         if (this.#stopped) return;
         // An entry can expire while it is read, and a disk can be full.
         logger.info(
-          { error: errorOf(error).message },
+          { error: toError(error).message },
           'stored spans could not be summarised now. Searches find them all the same, and this node tries again by itself',
         );
         await this.#pause.for(limits.summaryRetryMs);
@@ -97,7 +97,7 @@ export class SummaryBackfill {
   async #summarise(window: WindowSeen): Promise<void> {
     const { entries, platform, base, index } = this.#options;
     const summary = new WindowSummary();
-    const rows = new RowSums();
+    const rows = new RollupAccumulator();
     for (let next = window.first; next <= window.last; next = asIndex(next + 1)) {
       if (this.#stopped) return;
       if (next <= base()) continue;

@@ -12,9 +12,9 @@
  */
 import { limits } from '../../common/limits.ts';
 import type { Clock } from '../../platform/clock.ts';
-import type { KeyValue, KeyValueOperation } from '../../platform/key-value.ts';
-import { emptyLog, type EntryHash, type LogFacts, type LogIndex } from '../../raft/types.ts';
-import { DamagedError } from '../damaged.ts';
+import type { KeyValueStore, KeyValueOperation } from '../../platform/key-value.ts';
+import { emptyLog, type EntryHash, type LogMetadata, type LogIndex } from '../../raft/types.ts';
+import { CorruptionError } from '../damaged.ts';
 import { type Limiter, unlimited } from '../../platform/semaphore.ts';
 import type { Fingerprint } from '../blocks/fingerprint.ts';
 import {
@@ -61,7 +61,7 @@ export interface TraceIndexOptions extends IndexStoreOptions {
   readonly clusterId: string;
   readonly incarnation: string;
   /** The facts of the log up to an entry. Every flush record keeps them, so that a start need not read the log again. */
-  readonly facts?: (upTo: LogIndex) => LogFacts | undefined;
+  readonly facts?: (upTo: LogIndex) => LogMetadata | undefined;
   readonly windowTraces?: number;
   /** A window is also closed before it would span more entry time, and once its entries have `windowBytes`. */
   readonly windowMs?: number;
@@ -96,12 +96,12 @@ export class TraceIndex {
   #trimmedTo: LogIndex = start.applied;
   #exports = new RecentExports();
   #flushed: AppliedPosition | null = null;
-  #facts: LogFacts | undefined;
+  #facts: LogMetadata | undefined;
   #flushing: Promise<void> | null = null;
   #triedAtMs: number;
   #hasCompactedDropped = false;
 
-  private constructor(options: TraceIndexOptions, store: KeyValue) {
+  private constructor(options: TraceIndexOptions, store: KeyValueStore) {
     this.#options = {
       windowTraces: limits.indexWindowTraces,
       windowMs: Infinity,
@@ -130,7 +130,7 @@ export class TraceIndex {
     try {
       await index.#load();
     } catch (error) {
-      if (!(error instanceof DamagedError)) throw error;
+      if (!(error instanceof CorruptionError)) throw error;
       index.#store.damaged = error.message;
     }
     await index.#store.startCleaning(index.#recordedFirst);
@@ -143,17 +143,17 @@ export class TraceIndex {
     if (newest === undefined) return;
     const [key, record] = newest;
     const lastWindow = windowOfFlushKey(key);
-    if (lastWindow === null) throw new DamagedError('the index', 'it does not end with a flush record');
+    if (lastWindow === null) throw new CorruptionError('the index', 'it does not end with a flush record');
     const flush = decodeFlushRecord(key, record);
     const { clusterId, incarnation } = this.#options;
     if (flush.clusterId !== clusterId || flush.incarnation !== incarnation) {
-      throw new DamagedError('the index', 'it belongs to another cluster or another disk');
+      throw new CorruptionError('the index', 'it belongs to another cluster or another disk');
     }
     this.#windows.stored = await loadWindows(this.#store, flush.firstWindow, lastWindow);
     this.#firstWindow = flush.firstWindow;
     this.#recordedFirst = flush.firstWindow;
     if (this.#windows.stored.at(-1)?.last !== flush.applied)
-      throw new DamagedError('the index', 'its windows do not reach its end');
+      throw new CorruptionError('the index', 'its windows do not reach its end');
     this.#flushed = { applied: flush.applied, hash: flush.hash };
     this.#facts = flush.facts;
     this.#windows.open = new IndexWindow(flush.applied, flush.hash);
@@ -169,7 +169,7 @@ export class TraceIndex {
     return this.#flushed;
   }
   /** The facts of the log at the last flush before this start, or later. */
-  get factsFound(): LogFacts | undefined {
+  get factsFound(): LogMetadata | undefined {
     return this.#facts;
   }
   /** Why the index must be reset and rebuilt from the log, or null. */
@@ -276,27 +276,27 @@ export class TraceIndex {
   }
 
   /**
-   * The entries that may hold the trace, ascending, each once. Disk reads go through `inTurn`. Rejects with
+   * The entries that may hold the trace, ascending, each once. Disk reads go through `limiter`. Rejects with
    * `DamagedError`: then rebuild.
    */
-  lookup(fingerprint: Fingerprint, inTurn: Limiter = unlimited): Promise<LogIndex[]> {
-    return this.#store.protect(() => this.#lookup(fingerprint, inTurn));
+  lookup(fingerprint: Fingerprint, limiter: Limiter = unlimited): Promise<LogIndex[]> {
+    return this.#store.protect(() => this.#lookup(fingerprint, limiter));
   }
 
-  async #lookup(fingerprint: Fingerprint, inTurn: Limiter): Promise<LogIndex[]> {
+  async #lookup(fingerprint: Fingerprint, limiter: Limiter): Promise<LogIndex[]> {
     const inMemory = this.#windows.inMemory.flatMap((window) => window.find(fingerprint));
     const mayHave = this.#windows.stored.filter((window) => window.mayHave(fingerprint));
-    const windows = await this.#store.marks.among(mayHave, fingerprint, inTurn);
+    const windows = await this.#store.marks.among(mayHave, fingerprint, limiter);
     if (windows.length === 0) return inMemory;
     const keys = windows.map((window) => bucketKey(window.number, bucketOf(fingerprint)));
-    const records = await inTurn(() => this.#store.read((store) => store.getMany(keys)));
+    const records = await limiter(() => this.#store.read((store) => store.getMany(keys)));
     const onDisk = windows.flatMap((window, at) => {
       const where = `bucket ${bucketOf(fingerprint)} of window ${window.number} of the index`;
       const record = records[at];
-      if (record === undefined) throw new DamagedError(where, 'it is missing');
+      if (record === undefined) throw new CorruptionError(where, 'it is missing');
       const postings = openRecord(keys[at] as Uint8Array, record, where);
       const found = findPosting(postings, fingerprint, window.first);
-      if (found === null) throw new DamagedError(where, 'it does not hold whole postings');
+      if (found === null) throw new CorruptionError(where, 'it does not hold whole postings');
       return found;
     });
     return [...onDisk, ...inMemory];

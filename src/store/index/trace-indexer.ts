@@ -8,20 +8,20 @@
  *
  *   index.applied <= applied,  index.first - 1 <= log.base
  */
-import { errorOf, QuorateError } from '../../common/errors.ts';
+import { toError, QuorateError } from '../../common/errors.ts';
 import { limits } from '../../common/limits.ts';
 import type { Logger } from '../../common/logger.ts';
 import { DiskError } from '../../platform/disk-error.ts';
-import type { KeyValue } from '../../platform/key-value.ts';
+import type { KeyValueStore } from '../../platform/key-value.ts';
 import { Pause } from '../../platform/pause.ts';
 import type { Disk, Platform } from '../../platform/platform.ts';
 import { asIndex, emptyLog, type Entry, type LogIndex, type LogPosition } from '../../raft/types.ts';
-import { Summariser } from '../blocks/summariser.ts';
+import { Summarizer } from '../blocks/summariser.ts';
 import { type BlockLog, NotInLogError } from '../log/block-log.ts';
-import { DamagedEntryError, DamagedError } from '../damaged.ts';
+import { CorruptEntryError, CorruptionError } from '../damaged.ts';
 import { type Limiter, unlimited } from '../../platform/semaphore.ts';
 import { weightOf } from '../log/entry.ts';
-import { type FactsOfLog, factsToStore } from '../log/log-facts.ts';
+import { type LogMetadataTracker, factsToStore } from '../log/log-facts.ts';
 import type { Fingerprint } from '../blocks/fingerprint.ts';
 import { indexedBlock } from '../blocks/indexed-block.ts';
 import { PartialRows } from './partial-rows.ts';
@@ -30,7 +30,7 @@ import { SummaryBackfill } from './summary-backfill.ts';
 import type { IndexDigest } from './index-digest.ts';
 import type { RecentExports } from './recent-exports.ts';
 import type { SearchableWindow } from './searchable-window.ts';
-import type { WindowRows } from './window-rows.ts';
+import type { WindowRollups } from './window-rows.ts';
 import { TraceIndex, type TraceIndexOptions } from './trace-index.ts';
 import type { WindowSeen } from './window-list.ts';
 
@@ -49,7 +49,7 @@ export interface TraceIndexerOptions extends Partial<
   readonly logger: Logger;
   readonly incarnation: string;
   /** The facts of the log (rule H3). The index keeps them, and adds here those that it had kept before this start. */
-  readonly facts?: FactsOfLog;
+  readonly facts?: LogMetadataTracker;
 }
 
 /** A `LogConsumer`. */
@@ -58,7 +58,7 @@ export class TraceIndexer {
   readonly #options: TraceIndexerOptions;
   readonly #index: TraceIndex;
   readonly #pause: Pause;
-  readonly #summariser = new Summariser();
+  readonly #summariser = new Summarizer();
   readonly #backfill: SummaryBackfill;
   readonly #partialRows: PartialRows;
   /** All committed entries up to this one were applied or have expired. During a rebuild, the index may lack some. */
@@ -90,7 +90,7 @@ export class TraceIndexer {
     const index = await TraceIndex.open({
       ...options,
       facts: (upTo) => facts && factsToStore(facts.upTo(upTo)),
-      openStore: () => openIndexStore(platform.disk, store, (sentence) => logger.warn({}, sentence)),
+      openStore: () => openIndexStore(platform.disk, store, (message) => logger.warn({}, message)),
       destroyStore: () => platform.disk.destroyKeyValue(store),
       clock: platform.clock,
       codec: platform.codec,
@@ -181,8 +181,8 @@ export class TraceIndexer {
    * Returns the entries that may hold a trace, in ascending order. Entries at or below the base may be among them or
    * missing, so the caller must leave them out. Rejects with `not-ready` while the index is being rebuilt.
    */
-  lookup(fingerprint: Fingerprint, inTurn?: Limiter): Promise<LogIndex[]> {
-    return this.#ask(() => this.#index.lookup(fingerprint, inTurn));
+  lookup(fingerprint: Fingerprint, limiter?: Limiter): Promise<LogIndex[]> {
+    return this.#ask(() => this.#index.lookup(fingerprint, limiter));
   }
 
   /** See `IndexScanner.blocksWith`. Rejects as `lookup` does. */
@@ -210,7 +210,7 @@ export class TraceIndexer {
         const hour = window.hour !== null && window.hour.sum.first > end ? window.hour : null;
         // Nearly all are as they should be.
         if (isWhole && hour === window.hour && window.repeated.length === 0) return window;
-        const partOf = (): Promise<WindowRows | null> =>
+        const partOf = (): Promise<WindowRollups | null> =>
           window.last > end ? this.#partialRows.between(asIndex(end + 1), window.last) : Promise.resolve(null);
         return {
           ...window,
@@ -253,7 +253,7 @@ export class TraceIndexer {
       const answer = await ask();
       if (resets === this.#resets) return answer;
     } catch (error) {
-      if (!(error instanceof DamagedError)) throw error;
+      if (!(error instanceof CorruptionError)) throw error;
       if (resets === this.#resets) this.#rebuild(error.message);
     }
     // The index was emptied in the meantime, so the answer or the damage belongs to neither the old nor the new index.
@@ -273,7 +273,7 @@ export class TraceIndexer {
       if (unfound === null) return true;
       fault = `entry ${block} is not found through a trace in it`;
     } catch (error) {
-      if (!(error instanceof DamagedError)) throw error;
+      if (!(error instanceof CorruptionError)) throw error;
       fault = error.message;
     }
     if (this.#rebuilding !== null || resets !== this.#resets) return true;
@@ -300,7 +300,7 @@ export class TraceIndexer {
         const postings = await this.#index.scanner.postingsOf(window);
         const base = this.#base.index;
         const seen = { first: window.first, last: window.last, ...window.weight };
-        const remade = await remadeWindow(seen, { platform, entries, base, postings, isDeleted }).catch(errorOf);
+        const remade = await remadeWindow(seen, { platform, entries, base, postings, isDeleted }).catch(toError);
         if (!(remade instanceof Error)) await this.#index.updater.replace(window, remade);
         else for (const block of blocks) if (block >= window.first && block <= window.last) left.set(block, remade);
       }
@@ -334,7 +334,7 @@ export class TraceIndexer {
         if (error instanceof NotInLogError && this.#isBelowBase) continue;
         if (!told)
           this.#options.logger.error(
-            { error: errorOf(error).message },
+            { error: toError(error).message },
             'the index could not be rebuilt. This node tries again by itself; check its disk',
           );
         told = true;
@@ -397,7 +397,7 @@ export class TraceIndexer {
       await this.#index.maybeFlush();
     } catch (error) {
       this.#options.logger.error(
-        { error: errorOf(error).message },
+        { error: toError(error).message },
         'the index could not be written to disk. It stays in memory, and this node tries again by itself; check its disk',
       );
     }
@@ -418,7 +418,7 @@ export class TraceIndexer {
       await this.#index.close({ flushes: this.#mayFlush });
     } catch (error) {
       this.#options.logger.error(
-        { error: errorOf(error).message },
+        { error: toError(error).message },
         'the index could not be written to disk before this node stopped. The next start reads the rest from the log; no action is needed',
       );
     }
@@ -429,7 +429,11 @@ export class TraceIndexer {
  * Opens the store of the index. If its files are damaged, they are deleted and the store begins empty: the index is a
  * cache, so this must not stop the node from starting.
  */
-export async function openIndexStore(disk: Disk, name: string, told?: (sentence: string) => void): Promise<KeyValue> {
+export async function openIndexStore(
+  disk: Disk,
+  name: string,
+  told?: (message: string) => void,
+): Promise<KeyValueStore> {
   try {
     return await disk.openKeyValue(name);
   } catch (error) {
@@ -452,7 +456,7 @@ async function faultOf(log: TraceIndexerOptions['log'], index: TraceIndex): Prom
   if (flushed === null) return null;
   const position = await log.positionAt(flushed.applied).catch((error: unknown) =>
     // A hole in the log is no reason to rebuild the index: the hash of the damaged entry is still known.
-    error instanceof DamagedEntryError ? log.nameOf(flushed.applied).catch(() => null) : null,
+    error instanceof CorruptEntryError ? log.nameOf(flushed.applied).catch(() => null) : null,
   );
   return position?.hash === flushed.hash ? null : 'it was made from another log';
 }

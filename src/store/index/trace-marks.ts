@@ -9,7 +9,7 @@
  */
 import type { KeyValueOperation } from '../../platform/key-value.ts';
 import type { Fingerprint } from '../blocks/fingerprint.ts';
-import { DamagedError } from '../damaged.ts';
+import { CorruptionError } from '../damaged.ts';
 import type { Limiter } from '../../platform/semaphore.ts';
 import { ByteWriter, VarintReader } from '../varint.ts';
 import { marksKey, openRecord, sealRecord, type StoredWindow } from './index-records.ts';
@@ -84,12 +84,12 @@ export class TraceMarks {
   }
 
   /** Those of the windows that may hold the trace. Rejects with `DamagedError`. */
-  async among(windows: readonly StoredWindow[], fingerprint: Fingerprint, inTurn: Limiter): Promise<StoredWindow[]> {
+  async among(windows: readonly StoredWindow[], fingerprint: Fingerprint, limiter: Limiter): Promise<StoredWindow[]> {
     const marked = windows.filter(({ isMarked }) => isMarked);
     const groups = [...new Set(marked.map(({ number }) => lastTogether(number)))];
     if (groups.length === 0) return [...windows];
     const keys = groups.map((last) => marksKey(last, bucketOf(fingerprint)));
-    const records = await inTurn(() => this.#get(keys));
+    const records = await limiter(() => this.#get(keys));
     const found = new Map(groups.map((last, at) => [last, holding(keys[at] as Uint8Array, records[at], fingerprint)]));
     // The marks of a window can have been written meanwhile.
     return windows.filter(({ number }) => found.get(lastTogether(number))?.[number % windowsTogether] ?? true);
@@ -113,7 +113,7 @@ export class TraceMarks {
 /** For each window of the record: whether it has the mark of the trace. */
 function holding(key: Uint8Array, record: Uint8Array | undefined, fingerprint: Fingerprint): boolean[] {
   const where = 'the marks of traces in the index';
-  if (record === undefined) throw new DamagedError(where, 'they are missing');
+  if (record === undefined) throw new CorruptionError(where, 'they are missing');
   const bytes = openRecord(key, record, where);
   const reader = new VarintReader(bytes);
   const counts = reader.uint32s(windowsTogether);
@@ -127,6 +127,6 @@ function holding(key: Uint8Array, record: Uint8Array | undefined, fingerprint: F
     found.push(at < end);
     at = end;
   }
-  if (at !== bytes.length) throw new DamagedError(where, 'they are cut');
+  if (at !== bytes.length) throw new CorruptionError(where, 'they are cut');
   return found;
 }

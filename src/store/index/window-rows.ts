@@ -3,10 +3,10 @@
  * record of their own, because searches do not need them.
  */
 import type { Codec } from '../../platform/codec.ts';
-import { BlockRows } from '../blocks/block-rows.ts';
+import { BlockRollups } from '../blocks/block-rows.ts';
 import { checkRowColumns, type CountedColumns, readRowColumns, writeRowColumns } from '../blocks/row-columns.ts';
-import { DamagedError, UnsupportedFormatError } from '../damaged.ts';
-import { getUint64, setUint64, viewOf } from '../record.ts';
+import { CorruptionError, UnsupportedFormatError } from '../damaged.ts';
+import { getUint64, setUint64, toDataView } from '../record.ts';
 import { ByteWriter, VarintReader } from '../varint.ts';
 
 const formatVersion = 1;
@@ -16,7 +16,7 @@ const minuteMs = 60_000;
 /** About how much memory the labels of a series take. */
 const labelBytes = 300;
 
-export class WindowRows extends BlockRows {
+export class WindowRollups extends BlockRollups {
   /** About how much memory they take. */
   get memoryBytes(): number {
     const { bits, series, bucket } = this.columns;
@@ -28,7 +28,7 @@ export class WindowRows extends BlockRows {
     const raw = new ByteWriter();
     const time = new Uint8Array(8);
     const timeMs = minuteMs * (this.columns.minute.at(-1) ?? 0);
-    setUint64(viewOf(time), 0, timeMs);
+    setUint64(toDataView(time), 0, timeMs);
     raw.put(time);
     raw.textColumn(this.texts);
     // Only searches need the other two columns of a block. Zeros take no room.
@@ -37,29 +37,29 @@ export class WindowRows extends BlockRows {
     const frame = codec.compress(raw.bytes);
     const record = new Uint8Array(headBytes + frame.length);
     record[0] = formatVersion;
-    viewOf(record).setUint32(1, raw.bytes.length);
+    toDataView(record).setUint32(1, raw.bytes.length);
     record.set(frame, headBytes);
     return record;
   }
 
   /** Throws `DamagedError` or `UnsupportedFormatError`. */
-  static decode(record: Uint8Array, codec: Codec): WindowRows {
+  static decode(record: Uint8Array, codec: Codec): WindowRollups {
     const [version = 0] = record;
     if (version > formatVersion) throw new UnsupportedFormatError(where, `format ${version}`);
-    if (record.length <= headBytes) throw new DamagedError(where, 'they are cut');
+    if (record.length <= headBytes) throw new CorruptionError(where, 'they are cut');
     let raw: Uint8Array;
     try {
-      raw = codec.decompress(record.subarray(headBytes), viewOf(record).getUint32(1));
+      raw = codec.decompress(record.subarray(headBytes), toDataView(record).getUint32(1));
     } catch (error) {
-      throw new DamagedError(where, 'they cannot be decompressed', { cause: error });
+      throw new CorruptionError(where, 'they cannot be decompressed', { cause: error });
     }
     const reader = new VarintReader(raw);
     const time = reader.take(8);
-    const timeMs = reader.ok ? getUint64(viewOf(time), 0) : 0;
+    const timeMs = reader.ok ? getUint64(toDataView(time), 0) : 0;
     const texts = reader.textColumn();
     const columns: CountedColumns = readRowColumns(reader, timeMs);
-    if (!reader.ok || !reader.atEnd) throw new DamagedError(where, 'their columns do not fill them');
+    if (!reader.ok || !reader.atEnd) throw new CorruptionError(where, 'their columns do not fill them');
     checkRowColumns(columns, texts.length, where);
-    return new WindowRows(columns, texts);
+    return new WindowRollups(columns, texts);
   }
 }

@@ -21,8 +21,8 @@ import {
 import { NameTable } from '../blocks/name-table.ts';
 import { none } from '../blocks/scope-table.ts';
 import { filterShards } from '../blocks/value-filter.ts';
-import { DamagedError, UnsupportedFormatError } from '../damaged.ts';
-import { setUint64, viewOf } from '../record.ts';
+import { CorruptionError, UnsupportedFormatError } from '../damaged.ts';
+import { setUint64, toDataView } from '../record.ts';
 import { ByteWriter, type TextColumn, VarintReader } from '../varint.ts';
 
 /** A window with more of them has blocks that may hold anything. Names made of ids would fill the index otherwise. */
@@ -170,7 +170,7 @@ export class WindowSummary {
     const frame = codec.compress(columns);
     const record = new Uint8Array(headBytes + frame.length);
     record[0] = formatVersion;
-    viewOf(record).setUint32(1, columns.length);
+    toDataView(record).setUint32(1, columns.length);
     record.set(frame, headBytes);
     return record;
   }
@@ -183,7 +183,7 @@ export class WindowSummary {
     raw.varint(this.blocks.length);
     const times = new Uint8Array(8);
     const time = (ms: number): void => {
-      setUint64(viewOf(times), 0, ms);
+      setUint64(toDataView(times), 0, ms);
       raw.put(times);
     };
     for (const { index } of this.blocks) time(index);
@@ -209,14 +209,14 @@ export class WindowSummary {
     if ((record[0] ?? 0) > formatVersion) throw new UnsupportedFormatError(where, `format ${record[0]}`);
     let reader: VarintReader;
     try {
-      reader = new VarintReader(codec.decompress(record.subarray(headBytes), viewOf(record).getUint32(1)));
+      reader = new VarintReader(codec.decompress(record.subarray(headBytes), toDataView(record).getUint32(1)));
     } catch (error) {
-      throw new DamagedError(where, 'it cannot be decompressed', { cause: error });
+      throw new CorruptionError(where, 'it cannot be decompressed', { cause: error });
     }
     const summary = new WindowSummary();
     summary.#read(reader);
     // Nobody reads the counts of version 0.3, which are last.
-    if (!reader.ok) throw new DamagedError(where, 'its columns are cut');
+    if (!reader.ok) throw new CorruptionError(where, 'its columns are cut');
     return summary;
   }
 

@@ -15,9 +15,9 @@ import { closedHours, HourRows, hourSumOf, type WindowsOfHour, windowsOfItsHour 
 import type { IndexWindow } from './index-window.ts';
 import { filterShards } from '../blocks/value-filter.ts';
 import { recordAt, rowsRecord, summaryRecords } from './searchable-window.ts';
-import { RowSums } from './row-sums.ts';
-import type { BlockRows } from '../blocks/block-rows.ts';
-import type { WindowRows } from './window-rows.ts';
+import { RollupAccumulator } from './row-sums.ts';
+import type { BlockRollups } from '../blocks/block-rows.ts';
+import type { WindowRollups } from './window-rows.ts';
 import type { WindowSummary } from './window-summary.ts';
 import { invariant } from '../../raft/invariant.ts';
 import { bucketCount, encodePostings } from './postings.ts';
@@ -52,7 +52,7 @@ export class WindowUpdater {
   }
 
   /** Adds the rows of such a block. */
-  addRows(block: LogIndex, rows: BlockRows): void {
+  addRows(block: LogIndex, rows: BlockRollups): void {
     for (const window of this.#windows.inMemory) window.addRows(block, rows);
   }
 
@@ -63,7 +63,7 @@ export class WindowUpdater {
   }
 
   /** Adds what a window on disk lacks of these. Rejects when the write failed; nothing is lost. */
-  async addSummary({ first, last }: WindowSeen, summary: WindowSummary, rows: WindowRows): Promise<void> {
+  async addSummary({ first, last }: WindowSeen, summary: WindowSummary, rows: WindowRollups): Promise<void> {
     await this.#store.protect(async () => {
       const window = this.#windows.stored.find((each) => each.first === first && each.last === last);
       // Meanwhile the window may have been replaced, and a summary of its former entries must not come back.
@@ -95,7 +95,7 @@ export class WindowUpdater {
   /** Adds up the rows of its windows. Rejects when the write failed; nothing is lost. */
   async sumHour(windows: WindowsOfHour<StoredWindow>): Promise<void> {
     const { codec, executor } = this.#options;
-    const [sums, hourRows, summaries] = [new RowSums(), new HourRows(), this.#store.summaries];
+    const [sums, hourRows, summaries] = [new RollupAccumulator(), new HourRows(), this.#store.summaries];
     for (const window of windows) {
       const rows = await this.#store.protect(async () =>
         this.#windows.isCurrent(window) ? summaries.rows(window, unlimited) : null,

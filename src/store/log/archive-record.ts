@@ -3,7 +3,7 @@
  * the *journal* of the archive: every file that there is. Holds have a chain of their own, whose old entries are forgotten. Otherwise
  * holds and releases would let the journal grow for ever.
  */
-import type { ArchiveFact, Entry, LogIndex } from '../../raft/types.ts';
+import type { ArchiveState, Entry, LogIndex } from '../../raft/types.ts';
 import { parseJson, readFields } from '../record.ts';
 import {
   list,
@@ -201,7 +201,7 @@ export function decodeArchive(payload: Uint8Array): ArchiveRecord {
 }
 
 /** What the log says once this entry is in it. */
-export function archiveFactOf({ index, hash, payload }: Pick<Entry, 'index' | 'hash' | 'payload'>): ArchiveFact {
+export function archiveFactOf({ index, hash, payload }: Pick<Entry, 'index' | 'hash' | 'payload'>): ArchiveState {
   const record = decodeArchive(payload);
   const { epoch, to, what } = record;
   return { epoch, newest: { index, hash }, to, holdsBack: 'holdsBack' in record ? record.holdsBack : what !== 'stop' };

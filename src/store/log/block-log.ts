@@ -8,11 +8,11 @@
  * - A new base goes the same way, whether it trims the log or replaces it. Entries at or below the base count as gone
  *   as soon as it is staged. `LogCompactor` deletes them once the base is durable and no reader needs them (rules E1, D3).
  * - A write error is final: every later call fails, nothing is tried again (rule A5).
- * - A missing or damaged entry inside the log is a `DamagedEntryError`, never an empty answer; `repair` puts it back.
+ * - A missing or damaged entry inside the log is a `CorruptEntryError`, never an empty answer; `repair` puts it back.
  */
 import { QuorateError } from '../../common/errors.ts';
 import { limits } from '../../common/limits.ts';
-import type { KeyValue } from '../../platform/key-value.ts';
+import type { KeyValueStore } from '../../platform/key-value.ts';
 import { formatRange } from '../../raft/format-level.ts';
 import {
   type AppendWrite,
@@ -30,8 +30,8 @@ import {
   type TermRun,
 } from '../../raft/types.ts';
 import { type BaseRecord, decodeBaseRecord, encodeBaseRecord } from './base-record.ts';
-import { DamagedEntryError, DamagedError } from '../damaged.ts';
-import { encodeEntry, faultOf, positionOf, verifyEntry } from './entry.ts';
+import { CorruptEntryError, CorruptionError } from '../damaged.ts';
+import { encodeEntry, faultOf, getPosition, verifyEntry } from './entry.ts';
 import { EntryCache } from './entry-cache.ts';
 import { invariant } from '../../raft/invariant.ts';
 import { baseKey, entriesEnd, entryKey } from './log-keys.ts';
@@ -65,7 +65,7 @@ export class NotInLogError extends Error {
 }
 
 interface Options {
-  readonly keyValue: KeyValue;
+  readonly keyValue: KeyValueStore;
   /** What the hard state says of this log. With it, damaged committed entries become holes (`VerifiedTail`). */
   readonly promise?: LogPromise | null;
   readonly verifyBytes?: number;
@@ -151,7 +151,7 @@ export class BlockLog {
     try {
       this.#base = decodeBaseRecord(record, this.#options.newestFormat);
     } catch (error) {
-      if (!(error instanceof DamagedError)) throw error;
+      if (!(error instanceof CorruptionError)) throw error;
       this.#opened = { ...nothingOpened, reason: error.message };
       return;
     }
@@ -297,7 +297,7 @@ export class BlockLog {
     );
     invariant(entry.term >= this.#last.term, `the term of entry ${entry.index} is below the one before`);
     this.#cache.push(entry);
-    this.#last = positionOf(entry);
+    this.#last = getPosition(entry);
     this.#lastTimeMs = entry.timeMs;
   }
 
@@ -349,7 +349,7 @@ export class BlockLog {
     return entries;
   }
 
-  /** The entry at `index`. Rejects with `NotInLogError` or `DamagedEntryError`. */
+  /** The entry at `index`. Rejects with `NotInLogError` or `CorruptEntryError`. */
   async read(index: LogIndex): Promise<Entry> {
     const [entry] = await this.readRange(index, index, 0);
     invariant(entry !== undefined, 'a range has at least one entry');
@@ -359,7 +359,7 @@ export class BlockLog {
   /**
    * Consecutive entries from `first` up to `last`: one in any case, more only within `bytesMax` of payload. The range
    * ends before a damaged entry. Rejects with `NotInLogError` when `first` is outside the log, and with
-   * `DamagedEntryError` when the entry at `first` is damaged or the hash chain is broken.
+   * `CorruptEntryError` when the entry at `first` is damaged or the hash chain is broken.
    */
   async readRange(first: LogIndex, last: LogIndex, bytesMax: number): Promise<Entry[]> {
     for (;;) {
@@ -376,7 +376,7 @@ export class BlockLog {
     const entries: Entry[] = [];
     let bytes = 0;
     const damage = (error: unknown): 'damaged' => {
-      if (entries.length === 0 || !(error instanceof DamagedEntryError)) throw error;
+      if (entries.length === 0 || !(error instanceof CorruptEntryError)) throw error;
       return 'damaged';
     };
     for (let index = first; index <= last; index += 1) {
@@ -387,7 +387,7 @@ export class BlockLog {
       if (before !== undefined) {
         if (bytes + entry.payload.length > bytesMax) break;
         if (entry.previousHash !== before.hash) {
-          throw new DamagedEntryError(before.index, `entry ${index} does not follow it`);
+          throw new CorruptEntryError(before.index, `entry ${index} does not follow it`);
         }
       }
       entries.push(entry);
@@ -405,7 +405,7 @@ export class BlockLog {
 
   /**
    * The entry on disk, with its hashes checked, even if memory has a copy; null while the entry is not written yet.
-   * Rejects with `NotInLogError` or `DamagedEntryError`.
+   * Rejects with `NotInLogError` or `CorruptEntryError`.
    */
   async readStored(index: LogIndex): Promise<Entry | null> {
     this.#storage.assertUsable();
@@ -413,14 +413,14 @@ export class BlockLog {
     if (index > this.#written) return null;
     const entry = await this.#readDisk(index);
     const fault = entry === null ? null : faultOf(entry);
-    if (fault !== null) throw new DamagedEntryError(index, fault);
+    if (fault !== null) throw new CorruptEntryError(index, fault);
     return entry;
   }
 
   /**
    * What the next entry says of the entry at `index`: its hash, and the term of the next entry itself. For the last
    * entry of the log, its own hash and term as they were verified or written. Rejects with `NotInLogError`, or with the
-   * `DamagedEntryError` of the next entry.
+   * `CorruptEntryError` of the next entry.
    */
   async nameOf(index: LogIndex): Promise<{ readonly hash: EntryHash; readonly by: Term }> {
     this.#assertInLog(index);
@@ -477,7 +477,7 @@ export class BlockLog {
     if (base === null || index < base.position.index || index > this.#last.index) return null;
     if (index === base.position.index) return base.position;
     try {
-      return positionOf(await this.read(index));
+      return getPosition(await this.read(index));
     } catch (error) {
       if (error instanceof NotInLogError) return null;
       throw error;
@@ -485,7 +485,7 @@ export class BlockLog {
   }
 
   /**
-   * Where each term of the log begins, found by bisection: terms never fall. Rejects with `DamagedEntryError`. If that
+   * Where each term of the log begins, found by bisection: terms never fall. Rejects with `CorruptEntryError`. If that
    * entry is a replaced one that damage brought back, it is deleted from the disk by then.
    */
   async termRuns(): Promise<TermRun[]> {
@@ -497,7 +497,7 @@ export class BlockLog {
       const below = await this.read(asIndex(first - 1));
       if ((await this.read(first)).previousHash === below.hash) continue;
       await this.removeStranger(below.index);
-      throw new DamagedEntryError(below.index, `entry ${first} does not follow it`);
+      throw new CorruptEntryError(below.index, `entry ${first} does not follow it`);
     }
     return runs;
   }
@@ -529,7 +529,7 @@ export class BlockLog {
 
   /**
    * Keeps the entries above the current base readable until the pin is released. If the whole log is replaced, only the
-   * entries on disk stay: a read of any other is a `DamagedEntryError` then.
+   * entries on disk stay: a read of any other is a `CorruptEntryError` then.
    */
   pin(): Pin {
     const pin: Pin = { base: this.#assertFounded().position.index, release: () => void this.#pins.delete(pin) };

@@ -14,7 +14,7 @@
  * beyond the step. If a read fails, nothing is deleted, and the log stays usable.
  */
 import { limits } from '../../common/limits.ts';
-import type { KeyValue } from '../../platform/key-value.ts';
+import type { KeyValueStore } from '../../platform/key-value.ts';
 import type { LogIndex } from '../../raft/types.ts';
 import { entriesEnd, entryKey } from './log-keys.ts';
 
@@ -24,7 +24,7 @@ const keysPerRead = 32;
  * The keys of the next step: the lowest entries up to `end`, about `limits.trimStepBytes` of them; none when nothing is
  * left. Rejects with a `DiskError` when these entries, or those next to them, cannot be read; nothing has changed then.
  */
-export async function nextStep(keyValue: KeyValue, end: LogIndex): Promise<readonly Uint8Array[]> {
+export async function nextStep(keyValue: KeyValueStore, end: LogIndex): Promise<readonly Uint8Array[]> {
   const limit = limits.trimStepEntriesMax;
   const found = await keyValue.keys({ gte: entryKey(0), lt: entryKey(end + 1), limit });
   const keys = found.slice(0, await entriesOfStep(keyValue, found));
@@ -37,7 +37,7 @@ export async function nextStep(keyValue: KeyValue, end: LogIndex): Promise<reado
 }
 
 /** Deletes a step. After a rejection the store cannot be used any more (rule A5). */
-export async function deleteStep(keyValue: KeyValue, keys: readonly Uint8Array[]): Promise<void> {
+export async function deleteStep(keyValue: KeyValueStore, keys: readonly Uint8Array[]): Promise<void> {
   const last = keys.at(-1);
   if (last === undefined) return;
   await keyValue.batch(
@@ -49,7 +49,7 @@ export async function deleteStep(keyValue: KeyValue, keys: readonly Uint8Array[]
 
 /** The range of some entries, to compact it. Rejects with a `DiskError` when they, or those next to them, cannot be read: see above. */
 export async function readableRange(
-  keyValue: KeyValue,
+  keyValue: KeyValueStore,
   first: LogIndex | number,
   last: LogIndex | number,
 ): Promise<{ gte: Uint8Array; lt: Uint8Array }> {
@@ -68,7 +68,7 @@ export async function readableRange(
 const after = (key: Uint8Array): Uint8Array => Uint8Array.of(...key, 0);
 
 /** How many of these entries make a step, estimated from the largest of three. */
-async function entriesOfStep(keyValue: KeyValue, keys: readonly Uint8Array[]): Promise<number> {
+async function entriesOfStep(keyValue: KeyValueStore, keys: readonly Uint8Array[]): Promise<number> {
   const samples = [keys[0], keys[keys.length >> 1], keys.at(-1)].filter((key) => key !== undefined);
   const records = await keyValue.getMany(samples);
   const largest = Math.max(1, ...records.map((record) => record?.length ?? 0));

@@ -5,10 +5,10 @@
  *   checksum u32 | length u32 of the header | header in JSON | for each part: length u32 | payload of its `erase` entry
  */
 import { asIndex, type LogIndex } from '../../raft/types.ts';
-import { DamagedError, UnsupportedFormatError } from '../damaged.ts';
-import { checkedBody, checksumBytes, parseJson, readFields, viewOf, writeChecksum } from '../record.ts';
+import { CorruptionError, UnsupportedFormatError } from '../damaged.ts';
+import { checkedBody, checksumBytes, parseJson, readFields, toDataView, writeChecksum } from '../record.ts';
 import { list, logIndex, type ReadersOf, shape, text, wholeNumber, yesOrNo } from '../shape.ts';
-import { payloadHashOf } from './entry.ts';
+import { hashPayload } from './entry.ts';
 import { decodeErase, encodeErase, type EraseRecord, finishedDeletions } from './erase-record.ts';
 
 export interface DeletionList {
@@ -57,8 +57,8 @@ export function decodeDeletions(record: Uint8Array, where: string): DeletionList
   const pieces: Uint8Array[] = [];
   const body = checkedBody(record, where);
   for (let at = 0; at < body.length;) {
-    const end = at + lengthBytes > body.length ? Infinity : at + lengthBytes + viewOf(body).getUint32(at);
-    if (end > body.length) throw new DamagedError(where, 'it is cut');
+    const end = at + lengthBytes > body.length ? Infinity : at + lengthBytes + toDataView(body).getUint32(at);
+    if (end > body.length) throw new CorruptionError(where, 'it is cut');
     pieces.push(body.subarray(at + lengthBytes, end));
     at = end;
   }
@@ -71,7 +71,7 @@ export function decodeDeletions(record: Uint8Array, where: string): DeletionList
   return { clusterId, atMs, isClean, parts };
 }
 
-const nameOf = ({ atMs, traceIds }: EraseRecord): string => `${atMs} ${payloadHashOf(traceIds)}`;
+const nameOf = ({ atMs, traceIds }: EraseRecord): string => `${atMs} ${hashPayload(traceIds)}`;
 
 /** All deletions of these lists, each once: a backup may know later ones than a file, and the other way round. */
 export function joinDeletions(lists: readonly DeletionList[]): DeletionList | null {

@@ -23,8 +23,8 @@ import {
   type LogIndex,
   type LogPosition,
 } from '../../raft/types.ts';
-import { DamagedError, UnsupportedFormatError } from '../damaged.ts';
-import { checkedBody, checksumBytes, getUint32, getUint64, setUint64, viewOf, writeChecksum } from '../record.ts';
+import { CorruptionError, UnsupportedFormatError } from '../damaged.ts';
+import { checkedBody, checksumBytes, getUint32, getUint64, setUint64, toDataView, writeChecksum } from '../record.ts';
 
 const formatVersion = 1;
 const kinds = new Map<number, EntryKind>(
@@ -42,7 +42,7 @@ const markBytes = digestBytes + 8;
 type Header = Omit<Entry, 'hash' | 'payload' | 'rewritten'>;
 
 /** The hash of a payload alone. */
-export function payloadHashOf(payload: Uint8Array): EntryHash {
+export function hashPayload(payload: Uint8Array): EntryHash {
   return asHash(sha256Hex(payload));
 }
 
@@ -71,14 +71,14 @@ export function weightOf(entry: Entry): EntryWeight {
   return { bytes: entry.payload.length + entryHeadBytes, timeMs: entry.timeMs };
 }
 
-export function positionOf(entry: Entry): LogPosition {
+export function getPosition(entry: Entry): LogPosition {
   return { index: entry.index, term: entry.term, hash: entry.hash };
 }
 
 /** What is wrong with the hashes of an entry, or null. For entries from the network, and for opening the log. */
 export function faultOf(entry: Entry): string | null {
   const { payloadHash, rewritten } = entry;
-  if (payloadHashOf(entry.payload) !== (rewritten?.payloadHash ?? payloadHash))
+  if (hashPayload(entry.payload) !== (rewritten?.payloadHash ?? payloadHash))
     return `its payload does not have the hash in its ${rewritten === undefined ? 'header' : 'mark'}`;
   if (entryHash(entry) !== entry.hash) return 'its header does not have the hash it names';
   return null;
@@ -86,13 +86,13 @@ export function faultOf(entry: Entry): string | null {
 
 /** The same entry with a payload that lacks the traces that were deleted up to the entry `cleanTo`. */
 export function rewrittenEntry(entry: Entry, payload: Uint8Array, cleanTo: LogIndex): Entry {
-  return { ...entry, payload, rewritten: { payloadHash: payloadHashOf(payload), cleanTo } };
+  return { ...entry, payload, rewritten: { payloadHash: hashPayload(payload), cleanTo } };
 }
 
 /** Throws `DamagedError` unless both hashes of the entry are right. */
 export function verifyEntry(entry: Entry): void {
   const fault = faultOf(entry);
-  if (fault !== null) throw new DamagedError(`entry ${entry.index}`, fault);
+  if (fault !== null) throw new CorruptionError(`entry ${entry.index}`, fault);
 }
 
 /** The record of an entry, with a copy of the payload. */
@@ -100,12 +100,12 @@ export function encodeEntry(entry: Entry): Uint8Array {
   const { payload, rewritten } = entry;
   const markAt = entryHeadBytes + payload.length;
   const record = Buffer.allocUnsafeSlow(markAt + (rewritten === undefined ? 0 : markBytes));
-  viewOf(record).setUint32(checksumBytes, payload.length + (rewritten === undefined ? 0 : rewrittenBit));
+  toDataView(record).setUint32(checksumBytes, payload.length + (rewritten === undefined ? 0 : rewrittenBit));
   writeHeader(record.subarray(headerAt, entryHeadBytes), entry);
   record.set(payload, entryHeadBytes);
   if (rewritten !== undefined) {
     writeHash(record, markAt, rewritten.payloadHash);
-    setUint64(viewOf(record), markAt + digestBytes, rewritten.cleanTo);
+    setUint64(toDataView(record), markAt + digestBytes, rewritten.cleanTo);
   }
   writeChecksum(record);
   return record;
@@ -158,17 +158,17 @@ export function rememberRecord(entry: Entry, record: Uint8Array): void {
 export function decodeEntry(record: Uint8Array, expectedIndex?: LogIndex): Entry {
   const where = expectedIndex === undefined ? 'an entry' : `entry ${expectedIndex} of the log`;
   checkedBody(record, where);
-  if (record.length < entryHeadBytes) throw new DamagedError(where, `it has only ${record.length} bytes`);
-  const view = viewOf(record);
+  if (record.length < entryHeadBytes) throw new CorruptionError(where, `it has only ${record.length} bytes`);
+  const view = toDataView(record);
   const version = view.getUint8(headerAt);
   if (version > formatVersion) throw new UnsupportedFormatError(where, `entry format ${version}`);
   const kind = kinds.get(view.getUint8(headerAt + 1));
   if (kind === undefined) throw new UnsupportedFormatError(where, `entry kind ${view.getUint8(headerAt + 1)}`);
   if (version !== formatVersion || view.getUint16(headerAt + 2) !== 0 || view.getUint32(headerAt + 4) !== 0) {
-    throw new DamagedError(where, 'its header is not one that any version writes');
+    throw new CorruptionError(where, 'its header is not one that any version writes');
   }
   if (record.length !== entryLengthAt(record))
-    throw new DamagedError(where, `it has ${record.length} bytes instead of ${entryLengthAt(record)}`);
+    throw new CorruptionError(where, `it has ${record.length} bytes instead of ${entryLengthAt(record)}`);
   const { payloadBytes, isRewritten } = payloadIn(record);
   const markAt = entryHeadBytes + payloadBytes;
   const payload = record.subarray(entryHeadBytes, markAt);
@@ -178,10 +178,10 @@ export function decodeEntry(record: Uint8Array, expectedIndex?: LogIndex): Entry
   const timeMs = getUint64(view, headerAt + 24);
   const cleanTo = isRewritten ? getUint64(view, markAt + digestBytes) : 0;
   if (![term, index, timeMs, cleanTo].every(Number.isSafeInteger)) {
-    throw new DamagedError(where, 'its header holds a number out of range');
+    throw new CorruptionError(where, 'its header holds a number out of range');
   }
   if (expectedIndex !== undefined && index !== expectedIndex)
-    throw new DamagedError(where, `it says it is entry ${index}`);
+    throw new CorruptionError(where, `it says it is entry ${index}`);
   const bytes = Buffer.from(record.buffer, record.byteOffset, record.length);
   const readHash = (at: number): EntryHash => asHash(bytes.toString('hex', at, at + digestBytes));
   const entry: Entry = {
@@ -200,7 +200,7 @@ export function decodeEntry(record: Uint8Array, expectedIndex?: LogIndex): Entry
 function writeHeader(target: Buffer, header: Header): void {
   if (!Number.isSafeInteger(header.timeMs) || header.timeMs < 0)
     throw new RangeError(`not an entry time: ${header.timeMs}`);
-  const view = viewOf(target);
+  const view = toDataView(target);
   target.fill(0, 0, 8);
   view.setUint8(0, formatVersion);
   view.setUint8(1, entryKinds[header.kind].code);

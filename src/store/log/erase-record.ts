@@ -6,8 +6,8 @@
  */
 import { traceIdBytes } from '../../otlp/constants.ts';
 import type { ErasedFact, Entry, LogIndex, NamedEntry } from '../../raft/types.ts';
-import { DamagedError } from '../damaged.ts';
-import { parseJson, readFields, viewOf } from '../record.ts';
+import { CorruptionError } from '../damaged.ts';
+import { parseJson, readFields, toDataView } from '../record.ts';
 import { logIndex, nullable, type ReadersOf, shape, storedHash, text, wholeNumber, yesOrNo } from '../shape.ts';
 
 export interface EraseRecord {
@@ -42,7 +42,7 @@ const lengthBytes = 4;
 export function encodeErase({ traceIds, ...fields }: EraseRecord): Uint8Array {
   const head = Buffer.from(JSON.stringify(fieldsOf(fields)), 'utf8');
   const payload = new Uint8Array(lengthBytes + head.length + traceIds.length);
-  viewOf(payload).setUint32(0, head.length);
+  toDataView(payload).setUint32(0, head.length);
   payload.set(head, lengthBytes);
   payload.set(traceIds, lengthBytes + head.length);
   return payload;
@@ -51,9 +51,9 @@ export function encodeErase({ traceIds, ...fields }: EraseRecord): Uint8Array {
 /** The ids are a view of the payload. Throws `DamagedError` for a payload that no version writes. */
 export function decodeErase(payload: Uint8Array): EraseRecord {
   const where = 'an erase entry';
-  const idsAt = payload.length < lengthBytes ? Infinity : lengthBytes + viewOf(payload).getUint32(0);
+  const idsAt = payload.length < lengthBytes ? Infinity : lengthBytes + toDataView(payload).getUint32(0);
   if (idsAt > payload.length || (payload.length - idsAt) % traceIdBytes !== 0)
-    throw new DamagedError(where, `it has ${payload.length} bytes, which do not end with a trace id`);
+    throw new CorruptionError(where, `it has ${payload.length} bytes, which do not end with a trace id`);
   const fields = readFields(fieldsOf, parseJson(payload.subarray(lengthBytes, idsAt), where), where);
   return { ...fields, traceIds: payload.subarray(idsAt) };
 }

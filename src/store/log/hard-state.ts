@@ -6,9 +6,9 @@
  */
 import type { SlotFile } from '../../platform/slot-file.ts';
 import { formatRange, formatReleases } from '../../raft/format-level.ts';
-import { DamagedError, UnsupportedFormatError } from '../damaged.ts';
+import { CorruptionError, UnsupportedFormatError } from '../damaged.ts';
 import { invariant } from '../../raft/invariant.ts';
-import { decodeJsonRecord, encodeJsonRecord, readFields, viewOf } from '../record.ts';
+import { decodeJsonRecord, encodeJsonRecord, readFields, toDataView } from '../record.ts';
 import {
   logIndex,
   storedPosition,
@@ -243,7 +243,7 @@ function encodeSlot({ counter, state, format }: Generation, slot: Uint8Array): v
   const forOld = state.formatLevelWritten < 2 ? { sealed: false } : {};
   const record = encodeJsonRecord({ format, counter, release, ...state, ...forOld });
   invariant(lengthBytes + record.length <= slot.length, 'hard state must fit into a slot');
-  viewOf(slot).setUint32(0, record.length);
+  toDataView(slot).setUint32(0, record.length);
   slot.set(record, lengthBytes);
   slot.fill(0, lengthBytes + record.length);
 }
@@ -253,13 +253,13 @@ type Slot = Generation | 'empty' | 'damaged';
 function readSlot(slot: Uint8Array, position: number, newest: number): Slot {
   if (slot.every((byte) => byte === 0)) return 'empty';
   try {
-    const length = viewOf(slot).getUint32(0);
+    const length = toDataView(slot).getUint32(0);
     const where = `slot ${position} of the hard state`;
-    if (length > slot.length - lengthBytes) throw new DamagedError(where, 'its length does not fit');
+    if (length > slot.length - lengthBytes) throw new CorruptionError(where, 'its length does not fit');
     const generation = decodeGeneration(slot.subarray(lengthBytes, lengthBytes + length), where, newest);
     return generation.counter % 2 === Math.floor(position / copies) ? generation : 'damaged';
   } catch (error) {
-    if (error instanceof DamagedError) return 'damaged';
+    if (error instanceof CorruptionError) return 'damaged';
     throw error;
   }
 }

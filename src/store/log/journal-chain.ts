@@ -4,7 +4,7 @@
  * entries, concatenated.
  */
 import type { Entry, NamedEntry } from '../../raft/types.ts';
-import { DamagedError } from '../damaged.ts';
+import { CorruptionError } from '../damaged.ts';
 import { decodeArchive, type Hold } from './archive-record.ts';
 import { decodeEntry, encodeEntry, entryHeadBytes, entryLengthAt, faultOf, verifyEntry } from './entry.ts';
 import { walkHashChain } from './hash-chain.ts';
@@ -59,13 +59,13 @@ export function decodeJournal(bytes: Uint8Array, where: string): readonly Entry[
   const entries: Entry[] = [];
   for (let rest = bytes; rest.length > 0;) {
     const length = rest.length < entryHeadBytes ? Infinity : entryLengthAt(rest);
-    if (length > rest.length) throw new DamagedError(where, 'it is truncated');
+    if (length > rest.length) throw new CorruptionError(where, 'it is truncated');
     try {
       const entry = decodeEntry(rest.subarray(0, length));
       verifyEntry(entry);
       entries.push(entry);
     } catch (error) {
-      throw error instanceof DamagedError ? new DamagedError(where, error.what, { cause: error }) : error;
+      throw error instanceof CorruptionError ? new CorruptionError(where, error.what, { cause: error }) : error;
     }
     rest = rest.subarray(length);
   }

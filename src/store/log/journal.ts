@@ -1,5 +1,5 @@
 /** The journal of the archive: every `archive` entry of this cluster, also those that the log has trimmed. */
-import { type ArchiveFact, emptyLog, type Entry, type LogIndex, type NamedEntry } from '../../raft/types.ts';
+import { type ArchiveState, emptyLog, type Entry, type LogIndex, type NamedEntry } from '../../raft/types.ts';
 import { type ArchiveRecord, type ArchiveSettings, decodeArchive, type Hold } from './archive-record.ts';
 import { EntryCopies, type EntryCopiesOptions } from './entry-copies.ts';
 import { walkHashChain } from './hash-chain.ts';
@@ -22,7 +22,7 @@ export class Journal {
   #holdsEntries: readonly HoldsEntry[] = [];
   #holds: readonly Hold[] = [];
   #links: JournalLinks = { previous: nothing };
-  #newest: ArchiveFact['newest'] | null = null;
+  #newest: ArchiveState['newest'] | null = null;
   #reading: Promise<void> | null = null;
 
   constructor(options: EntryCopiesOptions) {
@@ -47,12 +47,12 @@ export class Journal {
     return this.#links;
   }
 
-  has({ newest }: ArchiveFact): boolean {
+  has({ newest }: ArchiveState): boolean {
     return this.#newest?.index === newest.index;
   }
 
   /** The entries up to this fact. Rejects with `unavailable` while no node that is connected has a part that is missing here. */
-  async upTo(fact: ArchiveFact): Promise<readonly JournalEntry[]> {
+  async upTo(fact: ArchiveState): Promise<readonly JournalEntry[]> {
     while (!this.has(fact) && (this.#newest?.index ?? 0) < fact.newest.index) {
       this.#reading ??= this.#read(fact).finally(() => (this.#reading = null));
       await this.#reading;
@@ -60,7 +60,7 @@ export class Journal {
     return this.#entries;
   }
 
-  async #read({ newest }: ArchiveFact): Promise<void> {
+  async #read({ newest }: ArchiveState): Promise<void> {
     const record = await this.#recordAt(newest);
     const isOfHolds = record.what === 'holds';
     const previous = isOfHolds ? record.previous : newest;
@@ -113,7 +113,7 @@ export class Journal {
   }
 
   /** The stored entries of the journal up to this fact, including those of holds. Rejects as `upTo` does. */
-  async chain(fact: ArchiveFact): Promise<JournalChain> {
+  async chain(fact: ArchiveState): Promise<JournalChain> {
     await this.upTo(fact);
     // A newer list of holds deletes the copies of older ones, so use the newest entry that was read.
     return readJournalChain(await this.#copies.find(this.#newest ?? fact.newest), (named) => this.#copies.find(named));

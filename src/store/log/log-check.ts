@@ -8,16 +8,16 @@
 import type { Codec } from '../../platform/codec.ts';
 import { DiskError } from '../../platform/disk-error.ts';
 import { finish } from '../../platform/executor.ts';
-import type { KeyValue } from '../../platform/key-value.ts';
+import type { KeyValueStore } from '../../platform/key-value.ts';
 import { asIndex, type Entry, type LogIndex, type LogPosition } from '../../raft/types.ts';
 import { type BaseRecord, decodeBaseRecord } from './base-record.ts';
 import { BlockReader } from '../blocks/block-reader.ts';
-import { DamagedError } from '../damaged.ts';
-import { decodeEntry, faultOf, positionOf } from './entry.ts';
+import { CorruptionError } from '../damaged.ts';
+import { decodeEntry, faultOf, getPosition } from './entry.ts';
 import type { Finding } from '../finding.ts';
 import { indexedBlock, type IndexedBlock, noBlock } from '../blocks/indexed-block.ts';
-import { Summariser } from '../blocks/summariser.ts';
-import { baseKey, entriesEnd, entryKey, indexOfKey } from './log-keys.ts';
+import { Summarizer } from '../blocks/summariser.ts';
+import { baseKey, entriesEnd, entryKey, parseEntryKey } from './log-keys.ts';
 
 /** An intact entry, and what the index must have of it. */
 export interface CheckedEntry {
@@ -28,7 +28,7 @@ export interface CheckedEntry {
 export interface LogCheckOptions {
   /** How findings name this log. */
   readonly part?: 'log' | 'own log';
-  readonly keyValue: KeyValue;
+  readonly keyValue: KeyValueStore;
   readonly codec: Codec;
   readonly found: (finding: Finding) => void;
 }
@@ -39,7 +39,7 @@ const summaryCheckedEvery = 16;
 
 export class LogCheck {
   readonly #options: LogCheckOptions;
-  readonly #summariser = new Summariser();
+  readonly #summariser = new Summarizer();
   readonly base: BaseRecord;
   /** The index in the last entry key; the base when there is none. */
   readonly last: LogIndex;
@@ -70,14 +70,14 @@ export class LogCheck {
     }
     let base: BaseRecord;
     try {
-      if (record instanceof DiskError) throw new DamagedError('the base record', record.message);
+      if (record instanceof DiskError) throw new CorruptionError('the base record', record.message);
       base = decodeBaseRecord(record);
     } catch (error) {
-      if (!(error instanceof DamagedError)) throw error;
+      if (!(error instanceof CorruptionError)) throw error;
       tell('the base record', error.what);
       return null;
     }
-    const last = newest === undefined ? null : indexOfKey(newest);
+    const last = newest === undefined ? null : parseEntryKey(newest);
     if (newest !== undefined && last === null) tell('the last key', 'it is none that any version writes');
     return new LogCheck(options, base, asIndex(Math.max(last ?? 0, base.position.index)));
   }
@@ -114,7 +114,7 @@ export class LogCheck {
         this.#tell(index, `its term ${entry.term} is below term ${before.term} of entry ${before.index}`);
     }
     if (entry.timeMs < this.#timeMs) this.#tell(index, 'its time is before that of an entry below it');
-    this.#before = positionOf(entry);
+    this.#before = getPosition(entry);
     this.#timeMs = Math.max(this.#timeMs, entry.timeMs);
     const block = this.#blockIn(entry);
     return block === null ? null : { entry, block };
@@ -122,13 +122,13 @@ export class LogCheck {
 
   #decode(index: LogIndex, record: Uint8Array | DiskError): Entry | null {
     try {
-      if (record instanceof DiskError) throw new DamagedError(`entry ${index}`, record.message);
+      if (record instanceof DiskError) throw new CorruptionError(`entry ${index}`, record.message);
       const entry = decodeEntry(record, index);
       const fault = faultOf(entry);
       if (fault === null) return entry;
       this.#tell(index, fault);
     } catch (error) {
-      if (!(error instanceof DamagedError)) throw error;
+      if (!(error instanceof CorruptionError)) throw error;
       this.#tell(index, error.what);
     }
     return null;
@@ -145,7 +145,7 @@ export class LogCheck {
       const block = indexedBlock(entry, { codec, summariser: this.#summariser });
       return { ...block, fingerprints: [...block.fingerprints] };
     } catch (error) {
-      if (!(error instanceof DamagedError)) throw error;
+      if (!(error instanceof CorruptionError)) throw error;
       this.#tell(entry.index, `the block in it is damaged: ${error.what}`);
       return null;
     }

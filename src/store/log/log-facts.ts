@@ -1,17 +1,17 @@
-/** The facts of a log (`LogFacts`): collected entry by entry, and kept in every beginning of the log (rule H3). */
+/** The facts of a log (`LogMetadata`): collected entry by entry, and kept in every beginning of the log (rule H3). */
 import {
-  type ArchiveFact,
+  type ArchiveState,
   asIndex,
   emptyLog,
   type Entry,
   type ErasedFact,
-  type LogFacts,
+  type LogMetadata,
   type LogIndex,
-  type OwnPlace,
+  type LocalPosition,
 } from '../../raft/types.ts';
-import { type OwnBlockName, ownBlockNameOf } from '../blocks/block-format.ts';
-import { DamagedError } from '../damaged.ts';
-import { getUint64, setUint64, viewOf } from '../record.ts';
+import { type LocalBlockId, ownBlockNameOf } from '../blocks/block-format.ts';
+import { CorruptionError } from '../damaged.ts';
+import { getUint64, setUint64, toDataView } from '../record.ts';
 import {
   dictionary,
   logIndex,
@@ -30,48 +30,48 @@ import { erasedFactOf } from './erase-record.ts';
 
 const namedEntry = shape({ index: logIndex, hash: storedHash });
 
-const archiveFact: Reader<ArchiveFact> = shape({
+const archiveFact: Reader<ArchiveState> = shape({
   epoch: text,
   newest: namedEntry,
   to: logIndex,
   holdsBack: yesOrNo,
-} satisfies ReadersOf<ArchiveFact>);
+} satisfies ReadersOf<ArchiveState>);
 
 /** The facts in a record. */
-export const logFacts: Reader<LogFacts> = shape({
+export const logFacts: Reader<LogMetadata> = shape({
   modeEpoch: wholeNumber,
   early: dictionary(text, shape({ start: wholeNumber, number: wholeNumber, index: logIndex })),
   archive: optional(archiveFact),
   erased: optional(shape({ newest: namedEntry } satisfies ReadersOf<ErasedFact>)),
-} satisfies ReadersOf<LogFacts>);
+} satisfies ReadersOf<LogMetadata>);
 
-type EarlyPlace = LogFacts['early'][string];
+type EarlyPlace = LogMetadata['early'][string];
 
-const noFacts: LogFacts = { modeEpoch: 0, early: {} };
+const noFacts: LogMetadata = { modeEpoch: 0, early: {} };
 
 /** An odd epoch is AP. */
-export const isAp = ({ modeEpoch }: Pick<LogFacts, 'modeEpoch'>): boolean => modeEpoch % 2 === 1;
+export const isAp = ({ modeEpoch }: Pick<LogMetadata, 'modeEpoch'>): boolean => modeEpoch % 2 === 1;
 
 /** The payload of a `mode` entry. */
 export function encodeMode(epoch: number): Uint8Array {
   const payload = new Uint8Array(8);
-  setUint64(viewOf(payload), 0, epoch);
+  setUint64(toDataView(payload), 0, epoch);
   return payload;
 }
 
 /** Throws `DamagedError` for a payload that no version writes. */
 export function decodeMode(payload: Uint8Array): number {
-  const epoch = payload.length === 8 ? getUint64(viewOf(payload), 0) : Number.NaN;
-  if (!Number.isSafeInteger(epoch)) throw new DamagedError('a mode entry', 'it holds no epoch');
+  const epoch = payload.length === 8 ? getUint64(toDataView(payload), 0) : Number.NaN;
+  if (!Number.isSafeInteger(epoch)) throw new CorruptionError('a mode entry', 'it holds no epoch');
   return epoch;
 }
 
 /** Whether `one` stands at `other` or before it in the own log of their node. */
-export const isUpTo = (one: OwnPlace, other: OwnPlace): boolean =>
+export const isUpTo = (one: LocalPosition, other: LocalPosition): boolean =>
   one.start < other.start || (one.start === other.start && one.number <= other.number);
 
 /** The facts once `entry` is in the log, too. */
-function factsAfter(facts: LogFacts, entry: Entry): LogFacts {
+function factsAfter(facts: LogMetadata, entry: Entry): LogMetadata {
   const { kind, payload, index } = entry;
   if (kind === 'archive') return mergeFacts(facts, { ...noFacts, archive: archiveFactOf(entry) });
   if (kind === 'erase') return mergeFacts(facts, { ...noFacts, erased: erasedFactOf(entry) });
@@ -83,13 +83,13 @@ function factsAfter(facts: LogFacts, entry: Entry): LogFacts {
 }
 
 /** Collects the facts of one log. They may be newer than what this node has applied. */
-export class FactsOfLog {
+export class LogMetadataTracker {
   #now = noFacts;
   #applied = emptyLog.index;
   /** Where own blocks stand in the log, ascending: the newest one of each record, and of all entries since the last flush. */
   readonly #places = new Map<string, EarlyPlace[]>();
 
-  get now(): LogFacts {
+  get now(): LogMetadata {
     return this.#now;
   }
 
@@ -110,13 +110,13 @@ export class FactsOfLog {
    * Whether an own block is in the log, and this node has applied it. The newest fact alone cannot say it: a node that lost power
    * may know of a later block that it has yet to apply.
    */
-  hasApplied(block: OwnBlockName): boolean {
+  hasApplied(block: LocalBlockId): boolean {
     const newest = this.#places.get(block.origin)?.findLast(({ index }) => index <= this.#applied);
     return newest !== undefined && isUpTo(block, newest);
   }
 
   /** For a record of this node that ends with the entry `index`. It never asks for an earlier one again. */
-  upTo(index: LogIndex): LogFacts {
+  upTo(index: LogIndex): LogMetadata {
     const early: Record<string, EarlyPlace> = {};
     for (const [origin, places] of this.#places) {
       const at = places.findLastIndex((place) => place.index <= index);
@@ -126,12 +126,12 @@ export class FactsOfLog {
     return { ...this.#now, early };
   }
 
-  merge(facts: LogFacts | undefined): void {
+  merge(facts: LogMetadata | undefined): void {
     this.#now = mergeFacts(this.#now, facts);
     if (facts !== undefined) this.#note(facts);
   }
 
-  #note({ early }: LogFacts): void {
+  #note({ early }: LogMetadata): void {
     for (const [origin, place] of Object.entries(early)) {
       const places = this.#places.get(origin) ?? [];
       const at = places.findLastIndex(({ index }) => index <= place.index);
@@ -142,7 +142,7 @@ export class FactsOfLog {
 }
 
 /** All that either of the two says. */
-function mergeFacts(one: LogFacts, other: LogFacts | undefined): LogFacts {
+function mergeFacts(one: LogMetadata, other: LogMetadata | undefined): LogMetadata {
   if (other === undefined) return one;
   const newest = { ...one.early };
   for (const [origin, place] of Object.entries(other.early)) {
@@ -160,24 +160,24 @@ function mergeFacts(one: LogFacts, other: LogFacts | undefined): LogFacts {
   };
 }
 
-const newerOf = <Fact extends Pick<ArchiveFact, 'newest'>>(
+const newerOf = <Fact extends Pick<ArchiveState, 'newest'>>(
   one: Fact | undefined,
   other: Fact | undefined,
 ): Fact | undefined => ((one?.newest.index ?? -1) >= (other?.newest.index ?? -1) ? one : other);
 
 /** What this cluster says of its archive; null: nothing yet. The archive of a previous cluster counts from the `inherit` entry on. */
-export function archiveOf({ archive }: LogFacts, clusterId: string | null): ArchiveFact | null {
+export function getArchiveState({ archive }: LogMetadata, clusterId: string | null): ArchiveState | null {
   return archive !== undefined && archive.epoch === epochOf(clusterId ?? '') ? archive : null;
 }
 
 /** The log may be trimmed up to here: what is not in the archive yet does not expire (rule J3). */
-export function expiresUpTo(facts: LogFacts, clusterId: string | null): LogIndex {
-  const archive = archiveOf(facts, clusterId);
+export function expiresUpTo(facts: LogMetadata, clusterId: string | null): LogIndex {
+  const archive = getArchiveState(facts, clusterId);
   return archive?.holdsBack === true ? archive.to : asIndex(Number.MAX_SAFE_INTEGER);
 }
 
 /** For a record: absent while there is nothing to say, as in the records of Quorate 0.2. */
-export function factsToStore(facts: LogFacts): LogFacts | undefined {
+export function factsToStore(facts: LogMetadata): LogMetadata | undefined {
   const { modeEpoch, early, archive, erased } = facts;
   const isEmpty = modeEpoch === 0 && Object.keys(early).length === 0 && archive === undefined && erased === undefined;
   return isEmpty ? undefined : facts;

@@ -1,6 +1,6 @@
 /** Keys of the `log` store. Entry keys only grow, so LevelDB moves its files between levels and never merges them. */
 import { asIndex, type Entry, type LogIndex } from '../../raft/types.ts';
-import { getUint32, getUint64, setUint32, setUint64, viewOf } from '../record.ts';
+import { getUint32, getUint64, setUint32, setUint64, toDataView } from '../record.ts';
 
 const replacedPrefix = 0x64;
 const entryPrefix = 0x65;
@@ -16,7 +16,7 @@ export const cleaningKey: Uint8Array = Uint8Array.of(0x63);
 export function replacedKey(first: number, last: number, sequence: number): Uint8Array {
   const key = new Uint8Array(25);
   key[0] = replacedPrefix;
-  for (const [at, number] of [first, last, sequence].entries()) setUint64(viewOf(key), 1 + 8 * at, number);
+  for (const [at, number] of [first, last, sequence].entries()) setUint64(toDataView(key), 1 + 8 * at, number);
   return key;
 }
 export const replacedEnd: Uint8Array = Uint8Array.of(replacedPrefix + 1);
@@ -32,7 +32,7 @@ export const journalKey = (index: LogIndex, kind: JournalKind = 'archive'): Uint
 /** Sorts behind the copies of all `erase` entries. */
 export const journalEnd: Uint8Array = Uint8Array.of(journalPrefixes.erase + 1);
 
-export const indexOfJournalKey = (key: Uint8Array): LogIndex => asIndex(getUint64(viewOf(key), 1));
+export const indexOfJournalKey = (key: Uint8Array): LogIndex => asIndex(getUint64(toDataView(key), 1));
 
 /** null: no copy of the entry stays. */
 export const journalKindOf = ({ kind }: Pick<Entry, 'kind'>): JournalKind | null =>
@@ -47,7 +47,7 @@ function keyOf(prefix: number, index: number): Uint8Array {
 }
 
 /** The index in an entry's key; null for a key that no version writes. */
-export function indexOfKey(key: Uint8Array): number | null {
+export function parseEntryKey(key: Uint8Array): number | null {
   if (key.length !== 9 || key[0] !== entryPrefix) return null;
   const index = getUint32(key, 1) * 2 ** 32 + getUint32(key, 5);
   return Number.isSafeInteger(index) ? index : null;

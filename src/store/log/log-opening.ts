@@ -5,13 +5,13 @@
  * when it is read.
  */
 import { limits } from '../../common/limits.ts';
-import type { KeyValue } from '../../platform/key-value.ts';
+import type { KeyValueStore } from '../../platform/key-value.ts';
 import type { Entry, LogIndex, LogPosition } from '../../raft/types.ts';
 import { asIndex } from '../../raft/types.ts';
 import type { BaseRecord } from './base-record.ts';
-import { DamagedError } from '../damaged.ts';
-import { decodeEntry, faultOf, positionOf } from './entry.ts';
-import { entriesEnd, entryKey, indexOfKey } from './log-keys.ts';
+import { CorruptionError } from '../damaged.ts';
+import { decodeEntry, faultOf, getPosition } from './entry.ts';
+import { entriesEnd, entryKey, parseEntryKey } from './log-keys.ts';
 import { noteOfReplaced } from './replaced-entries.ts';
 import { type Hole, type LogPromise, VerifiedTail } from './verified-tail.ts';
 
@@ -50,7 +50,10 @@ const deletesMax = 10_000;
  * promise, and `verifyBytes` more below every fault.
  * Throws `UnsupportedFormatError` at an entry of a newer version; then nothing is deleted.
  */
-export async function openEntries(keyValue: KeyValue, { base, promise, verifyBytes }: Opening): Promise<OpenedLog> {
+export async function openEntries(
+  keyValue: KeyValueStore,
+  { base, promise, verifyBytes }: Opening,
+): Promise<OpenedLog> {
   const tail = new VerifiedTail(base.position, promise);
   let verified = 0;
   /** The index that the next key downwards should have. */
@@ -62,7 +65,7 @@ export async function openEntries(keyValue: KeyValue, { base, promise, verifyByt
       reachedBase = false;
       break;
     }
-    const at = indexOfKey(key);
+    const at = parseEntryKey(key);
     const index = at === null ? null : asIndex(at);
     next = (at ?? next) - 1;
     const found = tryDecode(index, value);
@@ -74,7 +77,7 @@ export async function openEntries(keyValue: KeyValue, { base, promise, verifyByt
   const { end, reason, holes, strangers, configurations, raises } = tail;
   const mayLackTrim = tail.lostSyncedEntries && !reachedBase;
   const trims = [...(mayLackTrim ? await findOlderTrim(keyValue, base, asIndex(next)) : []), ...tail.trims];
-  const verifiedEnd = end === null ? base.position : positionOf(end);
+  const verifiedEnd = end === null ? base.position : getPosition(end);
   const timeMs = end === null ? base.timeMs : end.timeMs;
   if (strangers.length > 0) {
     await keyValue.batch(
@@ -90,10 +93,10 @@ export async function openEntries(keyValue: KeyValue, { base, promise, verifyByt
  * Returns the newest trim at or below `last`, as a list of at most one. A base record is written when its trim is applied, which
  * can be `uncommittedBytesMax` after the entry. Damaged entries are skipped: this search never shortens the log.
  */
-async function findOlderTrim(keyValue: KeyValue, base: BaseRecord, last: LogIndex): Promise<Entry[]> {
+async function findOlderTrim(keyValue: KeyValueStore, base: BaseRecord, last: LogIndex): Promise<Entry[]> {
   let bytes = 0;
   for await (const [key, value] of entriesBackwards(keyValue, base, entryKey(last + 1))) {
-    const index = indexOfKey(key);
+    const index = parseEntryKey(key);
     const entry = tryDecode(index === null ? null : asIndex(index), value);
     if (!('fault' in entry) && entry.kind === 'trim') return [entry];
     bytes += value.length;
@@ -110,14 +113,14 @@ function tryDecode(index: LogIndex | null, value: Uint8Array): Entry | { readonl
     const fault = faultOf(entry);
     return fault === null ? entry : { fault };
   } catch (error) {
-    if (error instanceof DamagedError) return { fault: error.what };
+    if (error instanceof CorruptionError) return { fault: error.what };
     throw error;
   }
 }
 
 /** Entries above the base, newest first, read in pieces of about `readBytesTarget`. */
 async function* entriesBackwards(
-  keyValue: KeyValue,
+  keyValue: KeyValueStore,
   base: BaseRecord,
   end: Uint8Array = entriesEnd,
 ): AsyncGenerator<[Uint8Array, Uint8Array]> {
@@ -136,13 +139,13 @@ async function* entriesBackwards(
 }
 
 /** Deletes from the top down, so that a crash in between leaves no new gap. */
-export async function deleteEntriesAbove(keyValue: KeyValue, end: number): Promise<number> {
+export async function deleteEntriesAbove(keyValue: KeyValueStore, end: number): Promise<number> {
   let dropped = 0;
   for (;;) {
     const keys = await keyValue.keys({ gte: entryKey(end + 1), lt: entriesEnd, reverse: true, limit: deletesMax });
     const [highest] = keys;
     if (highest === undefined) return dropped;
-    const note = noteOfReplaced(end + 1, indexOfKey(highest) ?? Number.MAX_SAFE_INTEGER - 1);
+    const note = noteOfReplaced(end + 1, parseEntryKey(highest) ?? Number.MAX_SAFE_INTEGER - 1);
     await keyValue.batch([...keys.map((key) => ({ type: 'del' as const, key })), note], { sync: true });
     dropped += keys.length;
   }

@@ -8,17 +8,17 @@
  */
 import { limits } from '../../common/limits.ts';
 import { asIndex, type Entry, type LogPosition } from '../../raft/types.ts';
-import { DamagedError } from '../damaged.ts';
-import { viewOf } from '../record.ts';
+import { CorruptionError } from '../damaged.ts';
+import { toDataView } from '../record.ts';
 import { type BaseRecord, decodeBaseRecord, encodeBaseRecord } from './base-record.ts';
-import { decodeEntry, entryLengthAt, entryHeadBytes, positionOf, verifyEntry } from './entry.ts';
+import { decodeEntry, entryLengthAt, entryHeadBytes, getPosition, verifyEntry } from './entry.ts';
 
 const lengthBytes = 4;
 
 export function encodePieceStart(base: BaseRecord): Uint8Array {
   const record = encodeBaseRecord(base);
   const start = new Uint8Array(lengthBytes + record.length);
-  viewOf(start).setUint32(0, record.length);
+  toDataView(start).setUint32(0, record.length);
   start.set(record, lengthBytes);
   return start;
 }
@@ -32,8 +32,8 @@ export interface LogPiece {
 /** Throws `DamagedError`, or `UnsupportedFormatError` for a piece of a newer version. */
 export async function readPiece(chunks: AsyncIterable<Uint8Array>): Promise<LogPiece> {
   const bytes = new ByteQueue(chunks);
-  const length = viewOf(await bytes.take(lengthBytes, 'its beginning')).getUint32(0);
-  if (length > limits.frameBytesMax) throw new DamagedError('its beginning', `it says that it has ${length} bytes`);
+  const length = toDataView(await bytes.take(lengthBytes, 'its beginning')).getUint32(0);
+  if (length > limits.frameBytesMax) throw new CorruptionError('its beginning', `it says that it has ${length} bytes`);
   const base = decodeBaseRecord(await bytes.take(length, 'its beginning'));
   return { base, entries: entriesIn(bytes, base.position) };
 }
@@ -43,7 +43,7 @@ async function* entriesIn(bytes: ByteQueue, from: LogPosition): AsyncGenerator<E
     for (let before = from; await bytes.hasMore();) {
       const entry = await nextEntry(bytes, before);
       yield entry;
-      before = positionOf(entry);
+      before = getPosition(entry);
     }
   } finally {
     await bytes.close();
@@ -54,16 +54,16 @@ async function nextEntry(bytes: ByteQueue, before: LogPosition): Promise<Entry> 
   const index = asIndex(before.index + 1);
   const where = `entry ${index}`;
   const length = entryLengthAt(await bytes.peek(entryHeadBytes, where));
-  if (length > limits.frameBytesMax) throw new DamagedError(where, `it says that it has ${length} bytes`);
+  if (length > limits.frameBytesMax) throw new CorruptionError(where, `it says that it has ${length} bytes`);
   const record = await bytes.take(length, where);
   try {
     const entry = decodeEntry(record, index);
     verifyEntry(entry);
     if (entry.previousHash === before.hash) return entry;
   } catch (error) {
-    throw error instanceof DamagedError ? new DamagedError(where, error.what, { cause: error }) : error;
+    throw error instanceof CorruptionError ? new CorruptionError(where, error.what, { cause: error }) : error;
   }
-  throw new DamagedError(where, `it does not follow entry ${before.index}`);
+  throw new CorruptionError(where, `it does not follow entry ${before.index}`);
 }
 
 /** The bytes of a stream, in pieces of any size. */
@@ -85,7 +85,7 @@ class ByteQueue {
   }
 
   async peek(length: number, where: string): Promise<Uint8Array> {
-    if (!(await this.#fill(length))) throw new DamagedError(where, 'the file ends before it');
+    if (!(await this.#fill(length))) throw new CorruptionError(where, 'the file ends before it');
     const [first = new Uint8Array(0)] = this.#held;
     if (first.length >= length) return first.subarray(0, length);
     const joined = Buffer.concat(this.#held);

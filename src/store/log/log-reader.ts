@@ -11,14 +11,14 @@
  * until it has the entry. When a peer cannot give the entry, this node asks the next peer at once: otherwise a long run
  * of missing entries would take a retry time for each.
  */
-import { errorOf, QuorateError } from '../../common/errors.ts';
+import { toError, QuorateError } from '../../common/errors.ts';
 import { limits } from '../../common/limits.ts';
 import type { Logger } from '../../common/logger.ts';
 import type { Clock } from '../../platform/clock.ts';
 import { DiskError } from '../../platform/disk-error.ts';
 import { Pause } from '../../platform/pause.ts';
 import { type BlockLog, NotInLogError } from './block-log.ts';
-import { DamagedEntryError } from '../damaged.ts';
+import { CorruptEntryError } from '../damaged.ts';
 import { type Limiter, unlimited } from '../../platform/semaphore.ts';
 import { faultOf } from './entry.ts';
 import {
@@ -114,13 +114,13 @@ export class LogReader {
   }
 
   /**
-   * Like `BlockLog.read`, but waits for repairs as `readRange` does. Disk reads go through `inTurn`; a read that waits
+   * Like `BlockLog.read`, but waits for repairs as `readRange` does. Disk reads go through `limiter`; a read that waits
    * for a repair keeps no place there.
    */
-  async read(index: LogIndex, untilMs = Infinity, inTurn: Limiter = unlimited): Promise<Entry> {
+  async read(index: LogIndex, deadlineMs = Infinity, limiter: Limiter = unlimited): Promise<Entry> {
     const look = (): Promise<Entry[]> => this.tryReadRange(index, index, 0);
     const isInMemory = this.#options.log.cached(index, index) !== null;
-    const [entry] = await this.#mending(isInMemory ? look : () => inTurn(look), untilMs);
+    const [entry] = await this.#mending(isInMemory ? look : () => limiter(look), deadlineMs);
     if (entry === undefined) throw new Error('a range has at least one entry');
     return entry;
   }
@@ -129,19 +129,19 @@ export class LogReader {
    * Like `BlockLog.readRange`, but when it meets a damaged committed entry, it waits for the repair and goes on.
    * Rejects with `unavailable` at `untilMs` of monotonic time.
    */
-  readRange(first: LogIndex, last: LogIndex, bytesMax: number, untilMs = Infinity): Promise<Entry[]> {
-    return this.#mending(() => this.tryReadRange(first, last, bytesMax), untilMs);
+  readRange(first: LogIndex, last: LogIndex, bytesMax: number, deadlineMs = Infinity): Promise<Entry[]> {
+    return this.#mending(() => this.tryReadRange(first, last, bytesMax), deadlineMs);
   }
 
   /** Calls `look` until it meets no damaged entry, and waits for each repair. */
-  async #mending(look: () => Promise<Entry[]>, untilMs: number): Promise<Entry[]> {
+  async #mending(look: () => Promise<Entry[]>, deadlineMs: number): Promise<Entry[]> {
     for (;;) {
       try {
         return await look();
       } catch (error) {
-        const damage = error instanceof DamagedEntryError ? this.#damaged.get(error.index) : undefined;
+        const damage = error instanceof CorruptEntryError ? this.#damaged.get(error.index) : undefined;
         if (damage === undefined) throw error;
-        await this.#repairOf(damage, untilMs);
+        await this.#repairOf(damage, deadlineMs);
       }
     }
   }
@@ -151,7 +151,7 @@ export class LogReader {
     try {
       return await this.#ofThisLog(await this.#options.log.readRange(first, last, bytesMax));
     } catch (error) {
-      if (error instanceof DamagedEntryError) this.meet(error.index, error.what);
+      if (error instanceof CorruptEntryError) this.meet(error.index, error.what);
       throw error;
     }
   }
@@ -166,7 +166,7 @@ export class LogReader {
       if (entry !== null) await this.#ofThisLog([entry]);
       return entry;
     } catch (error) {
-      if (error instanceof DamagedEntryError) this.meet(error.index, error.what);
+      if (error instanceof CorruptEntryError) this.meet(error.index, error.what);
       throw error;
     }
   }
@@ -182,16 +182,16 @@ export class LogReader {
     const { index, term } = stranger;
     const reason = `it is of term ${term} instead of ${known(index)}`;
     await this.#options.log.removeStranger(index);
-    throw new DamagedEntryError(index, reason);
+    throw new CorruptEntryError(index, reason);
   }
 
-  #repairOf(damage: Damage, untilMs: number): Promise<void> {
+  #repairOf(damage: Damage, deadlineMs: number): Promise<void> {
     const { clock } = this.#options;
     return new Promise((resolve, reject) => {
       const cancel =
-        untilMs === Infinity
+        deadlineMs === Infinity
           ? (): void => undefined
-          : clock.after(Math.max(0, untilMs - clock.monotonicMs()), () => {
+          : clock.after(Math.max(0, deadlineMs - clock.monotonicMs()), () => {
               damage.readers.delete(reader);
               reject(this.waitingFor(damage.index) ?? closedError());
             });
@@ -320,7 +320,7 @@ export class LogReader {
       if (known === undefined || known === by) return hash;
       this.meet(above, `it is of term ${by} instead of ${known}`);
     } catch (error) {
-      if (error instanceof DamagedEntryError) this.meet(error.index, error.what);
+      if (error instanceof CorruptEntryError) this.meet(error.index, error.what);
       // A failed disk read is tried again later, and ends the node elsewhere if it must. A trimmed entry is no error.
       else if (!(error instanceof DiskError || error instanceof NotInLogError)) throw error;
     }
@@ -340,7 +340,7 @@ export class LogReader {
           : (await this.tryReadRange(index, index, 0))[0];
       return entry?.hash === hash && faultOf(entry) === null ? entry : null;
     } catch (error) {
-      if (error instanceof DamagedEntryError || error instanceof NotInLogError || error instanceof DiskError)
+      if (error instanceof CorruptEntryError || error instanceof NotInLogError || error instanceof DiskError)
         return null;
       if (this.#closed) return null;
       throw error;
@@ -407,7 +407,7 @@ export class LogReader {
       }
     } catch (error) {
       // The next entry, which names this one, was damaged since the request. It is repaired first.
-      if (!(error instanceof DamagedEntryError)) throw error;
+      if (!(error instanceof CorruptEntryError)) throw error;
       this.meet(error.index, error.what);
       damage.answered = false;
       damage.retryAtMs = 0;
@@ -418,14 +418,14 @@ export class LogReader {
 
   /**
    * Writes a committed entry again, without traces that were deleted (`rewrittenEntry`). Resolves with whether it was written: not if it
-   * has expired. Rejects with `DamagedEntryError`.
+   * has expired. Rejects with `CorruptEntryError`.
    */
   rewrite(entry: Entry): Promise<boolean> {
     // A log writes one entry at a time in this way.
     const written = this.#writing.then(() => !this.#closed && this.#options.log.repair(entry));
     this.#writing = written.then(
       () => undefined,
-      (error: unknown) => (error instanceof DamagedEntryError ? undefined : this.#fail(error)),
+      (error: unknown) => (error instanceof CorruptEntryError ? undefined : this.#fail(error)),
     );
     return written;
   }
@@ -441,7 +441,7 @@ export class LogReader {
   #fail(error: unknown): void {
     if (this.#closed) return;
     this.close();
-    this.#options.fatal(errorOf(error));
+    this.#options.fatal(toError(error));
   }
 
   /** Rejects all reads that wait for a repair. */

@@ -3,15 +3,15 @@
  * write, `assertUsable` throws that error and nothing is retried (rule A5).
  */
 import { DiskError } from '../../platform/disk-error.ts';
-import type { KeyValue, KeyValueOperation } from '../../platform/key-value.ts';
+import type { KeyValueStore, KeyValueOperation } from '../../platform/key-value.ts';
 import { asIndex, type Entry, type EntryHash, type LogIndex } from '../../raft/types.ts';
-import { DamagedEntryError, DamagedError } from '../damaged.ts';
+import { CorruptEntryError, CorruptionError } from '../damaged.ts';
 import { decodeEntry } from './entry.ts';
 import { entryKey } from './log-keys.ts';
 import { writeFailure } from './write-failure.ts';
 
 export class LogStorage {
-  readonly keyValue: KeyValue;
+  readonly keyValue: KeyValueStore;
   #failure: Error | null = null;
   /**
    * Called for the first failed write. Background jobs write too, and they retry on errors, so without a listener the node would keep
@@ -19,7 +19,7 @@ export class LogStorage {
    */
   onWriteFailure: (error: Error) => void = () => undefined;
 
-  constructor(keyValue: KeyValue) {
+  constructor(keyValue: KeyValueStore) {
     this.keyValue = keyValue;
   }
 
@@ -50,13 +50,13 @@ export class LogStorage {
     this.#failure ??= error;
   }
 
-  /** Returns the encoded entry, or undefined if it is missing. Rejects with `DamagedEntryError` if it is unreadable. */
+  /** Returns the encoded entry, or undefined if it is missing. Rejects with `CorruptEntryError` if it is unreadable. */
   async readEntryRecord(index: LogIndex): Promise<Uint8Array | undefined> {
     try {
       return await this.keyValue.get(entryKey(index));
     } catch (error) {
       if (!(error instanceof DiskError) || error.code !== 'damaged') throw error;
-      throw new DamagedEntryError(index, error.message, { cause: error });
+      throw new CorruptEntryError(index, error.message, { cause: error });
     }
   }
 
@@ -65,12 +65,12 @@ export class LogStorage {
     try {
       return (await this.#readEntry(index)).hash;
     } catch (error) {
-      if (!(error instanceof DamagedEntryError)) throw error;
+      if (!(error instanceof CorruptEntryError)) throw error;
     }
     try {
       return (await this.#readEntry(asIndex(index + 1))).previousHash;
     } catch (error) {
-      if (!(error instanceof DamagedEntryError)) throw error;
+      if (!(error instanceof CorruptEntryError)) throw error;
       return null;
     }
   }
@@ -86,19 +86,19 @@ export class LogStorage {
       const record = await this.keyValue.get(key);
       return record === undefined ? null : decode(record);
     } catch (error) {
-      if (error instanceof DamagedError || (error instanceof DiskError && error.code === 'damaged')) return null;
+      if (error instanceof CorruptionError || (error instanceof DiskError && error.code === 'damaged')) return null;
       throw error;
     }
   }
 }
 
-/** The entry of a record that was read for `index`. Throws `DamagedEntryError`. */
+/** The entry of a record that was read for `index`. Throws `CorruptEntryError`. */
 export function decodeStoredEntry(index: LogIndex, record: Uint8Array | undefined): Entry {
-  if (record === undefined) throw new DamagedEntryError(index, 'it is missing');
+  if (record === undefined) throw new CorruptEntryError(index, 'it is missing');
   try {
     return decodeEntry(record, index);
   } catch (error) {
-    if (!(error instanceof DamagedError)) throw error;
-    throw new DamagedEntryError(index, error.what, { cause: error });
+    if (!(error instanceof CorruptionError)) throw error;
+    throw new CorruptEntryError(index, error.what, { cause: error });
   }
 }

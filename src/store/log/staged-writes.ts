@@ -12,7 +12,7 @@ import {
   type LogPosition,
   type LogWrite,
 } from '../../raft/types.ts';
-import { entryHeadBytes, positionOf } from './entry.ts';
+import { entryHeadBytes, getPosition } from './entry.ts';
 
 export const isBase = (write: LogWrite): write is BaseWrite => 'base' in write;
 
@@ -88,7 +88,7 @@ export class StagedWrites {
     }
     this.#bytes -= bytes;
     const last = puts.at(-1);
-    return { puts, base, below, position: last === undefined ? below : positionOf(last), sequence };
+    return { puts, base, below, position: last === undefined ? below : getPosition(last), sequence };
   }
 
   /** How far a disk that holds the log up to `end` agrees with it once all these writes are done. */

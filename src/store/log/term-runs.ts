@@ -1,11 +1,11 @@
 /** Finds where terms begin in a log, with few reads: terms never fall, so equal terms have no other between them. */
 import { asIndex, type Term, type TermRun } from '../../raft/types.ts';
-import { DamagedError } from '../damaged.ts';
+import { CorruptionError } from '../damaged.ts';
 
 /**
  * The runs of [first, last]; none when the range is empty. A damaged entry between two entries of the same term is
  * skipped (rule A4: it costs neither vote nor lead). A damaged entry where a term may begin rejects with its
- * `DamagedEntryError`.
+ * `CorruptEntryError`.
  */
 export async function findTermRuns(
   first: number,
@@ -47,7 +47,7 @@ async function readNear(
       try {
         return { index, term: await termAt(index) };
       } catch (error) {
-        if (!(error instanceof DamagedError)) throw error;
+        if (!(error instanceof CorruptionError)) throw error;
         damage ??= error;
       }
     }

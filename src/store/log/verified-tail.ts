@@ -148,14 +148,14 @@ export class VerifiedTail {
     }
   }
 
-  #fault(index: LogIndex, reason: string, sentence: string): void {
+  #fault(index: LogIndex, reason: string, message: string): void {
     if (this.#holdsPromise && index <= (this.#promise?.commit ?? 0)) this.#open.push({ index, reason });
-    else this.#cut(sentence);
+    else this.#cut(message);
   }
 
   /** Ends the log below the entries seen so far. */
-  #cut(sentence: string): void {
-    this.#reason = sentence;
+  #cut(message: string): void {
+    this.#reason = message;
     this.#end = null;
     this.#above = null;
     this.#holdsPromise = false;

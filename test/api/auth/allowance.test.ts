@@ -1,13 +1,13 @@
 /** How much a client may send: bytes a second, and a burst after a pause. */
 import { expect, test } from 'vitest';
-import { Allowance } from '../../../src/api/auth/allowance.ts';
+import { TokenBucket } from '../../../src/api/auth/allowance.ts';
 import { realClock } from '../../../src/platform/real/clock.ts';
 
 const MB = 1e6;
 
-function limited(): { allowance: Allowance; send: (bytes: number) => number | 'taken'; pass: (ms: number) => void } {
+function limited(): { allowance: TokenBucket; send: (bytes: number) => number | 'taken'; pass: (ms: number) => void } {
   let nowMs = 0;
-  const allowance = new Allowance('shop', { ...realClock, monotonicMs: () => nowMs });
+  const allowance = new TokenBucket('shop', { ...realClock, monotonicMs: () => nowMs });
   allowance.limit = { bytesPerSecond: MB, burstBytes: 2 * MB };
   /** Says when the client is told to come back. */
   const send = (bytes: number): number | 'taken' => {

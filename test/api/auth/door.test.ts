@@ -5,7 +5,7 @@ import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import type { ApiOptions } from '../../../src/api/api-options.ts';
 import { Audit } from '../../../src/api/auth/audit.ts';
 import { ClientWarnings } from '../../../src/api/http/client-warnings.ts';
-import type { Door } from '../../../src/api/auth/door.ts';
+import type { Authorizer } from '../../../src/api/auth/door.ts';
 import { GuardedDoor } from '../../../src/api/auth/guarded-door.ts';
 import type { PeopleReader, Person } from '../../../src/api/auth/people.ts';
 import { browserRoutes } from '../../../src/api/auth/sign-in/browser-routes.ts';
@@ -27,7 +27,7 @@ import { hangTimeoutMs } from '../../support/timeouts.ts';
 
 const page = 'https://shop.example';
 const anyPort = { host: '127.0.0.1', port: 0 };
-const closedDoor: Door = {
+const closedDoor: Authorizer = {
   enter: (_request, role) => {
     if (role !== 'open') throw new QuorateError('overloaded', `closed for ${role}`);
     return { name: 'anybody', services: null, allowance: null };

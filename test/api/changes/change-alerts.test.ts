@@ -169,12 +169,12 @@ test.each([
   ['https://chat.example/\nBearer s3cret', 'header 1 after its URL is none: write it as `Authorization: Bearer ...`'],
   ['https://chat.example/\nA: b\nAuthorization:', 'header 2 after its URL is none'],
   ['https://chat.example/\nToken: s3cret\u2026', 'header 1 after its URL is none'],
-])('a wrong file of --change-webhook gets a sentence that helps: %j', async (content, sentence) => {
+])('a wrong file of --change-webhook gets a sentence that helps: %j', async (content, message) => {
   const path = join(directoryForTest('webhook'), 'webhook');
   writeFileSync(path, content);
   const options = { clock: hastyClock, logger: silentLogger, meters: new Meters() };
   const error: unknown = await openWebhook(path, options).catch((thrown: unknown) => thrown);
-  expect(String(error)).toContain(`--change-webhook: ${path} is invalid (${sentence}`);
+  expect(String(error)).toContain(`--change-webhook: ${path} is invalid (${message}`);
   expect(String(error)).not.toContain('s3cret');
 });
 

@@ -7,7 +7,7 @@ import { realClock } from '../../../src/platform/real/clock.ts';
 
 test('one client with ever new mistakes leaves room for others; a thousand fill it, and the log says so', () => {
   const lines: string[] = [];
-  const logger = { ...silentLogger, warn: (_: object, sentence: string) => lines.push(sentence) };
+  const logger = { ...silentLogger, warn: (_: object, message: string) => lines.push(message) };
   let nowMs = 0;
   const warnings = new ClientWarnings({ clock: { ...realClock, monotonicMs: () => nowMs }, logger });
   for (let path = 0; path < 1_000; path += 1) warnings.warn('10.0.0.1', `nothing at /${path}`);

@@ -17,7 +17,7 @@ const directory = mkdtempSync(join(tmpdir(), 'quorate-tls-'));
 const good = join(directory, 'good');
 const authority = await TestAuthority.create();
 const lines: string[] = [];
-const note = (_fields: object, sentence: string): void => void lines.push(sentence);
+const note = (_fields: object, message: string): void => void lines.push(message);
 const logger: Logger = { debug: note, info: note, warn: note, error: note };
 
 let node: OneNode;

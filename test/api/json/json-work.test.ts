@@ -49,7 +49,7 @@ const looks = {
 afterEach(() => looks.fires.clear());
 
 const failures: string[] = [];
-const logger = { ...silentLogger, error: (_fields: object, sentence: string) => failures.push(sentence) };
+const logger = { ...silentLogger, error: (_fields: object, message: string) => failures.push(message) };
 
 function jsonWork(workerUrl?: URL): JsonWork {
   failures.length = 0;

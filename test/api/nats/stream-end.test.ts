@@ -59,7 +59,7 @@ function reading(messages: readonly Message[], config: object = {}) {
     },
   };
   const warnings: string[] = [];
-  const logger = { ...silentLogger, warn: (_: object, sentence: string) => void warnings.push(sentence) };
+  const logger = { ...silentLogger, warn: (_: object, message: string) => void warnings.push(message) };
   const turns = new Turns({ clock, logger, subject });
   const reader = new SubjectReader({ events, subject, clock, turns });
   const makeAgain = (all: readonly Message[]): void => void (stored = storing(all));

@@ -6,7 +6,7 @@ import { ManualClock } from '../../support/manual-clock.ts';
 function begin() {
   const clock = new ManualClock();
   const warnings: string[] = [];
-  const logger = { ...silentLogger, warn: (_: object, sentence: string) => void warnings.push(sentence) };
+  const logger = { ...silentLogger, warn: (_: object, message: string) => void warnings.push(message) };
   const turns = new Turns({ clock, logger, subject: 'events' });
   let sequence = 0;
   /** The other cluster publishes an event each second, until it is this one's turn; null: it never is. */

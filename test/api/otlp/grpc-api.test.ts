@@ -23,7 +23,7 @@ let node: OneNode;
 let client: GrpcClient;
 const warnings: string[] = [];
 beforeAll(async () => {
-  const logger = { ...silentLogger, warn: (_fields: object, sentence: string) => warnings.push(sentence) };
+  const logger = { ...silentLogger, warn: (_fields: object, message: string) => warnings.push(message) };
   node = await OneNode.start({}, undefined, logger);
   client = new GrpcClient(node.grpcAddress);
 });
@@ -239,10 +239,10 @@ describe('calls that grpc-js would not make', () => {
     ['a timeout that is none', { ...grpc, 'grpc-timeout': 'soon' }, framed, '3', 'grpc-timeout'],
     ['a timeout of 11,000 years', { ...grpc, 'grpc-timeout': '99999999H' }, framed, '0', ''],
   ];
-  test.each(calls)('%s', async (_, headers, sent, status, sentence) => {
+  test.each(calls)('%s', async (_, headers, sent, status, message) => {
     const answer = await http2.send(headers, sent);
     expect([answer.headers[':status'], answer.headers['grpc-status']]).toEqual([200, status]);
-    expect(decodeURIComponent(String(answer.headers['grpc-message'] ?? ''))).toContain(sentence);
+    expect(decodeURIComponent(String(answer.headers['grpc-message'] ?? ''))).toContain(message);
   });
 
   test('a large body that is refused does not stop the connection', async () => {

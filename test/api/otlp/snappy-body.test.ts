@@ -43,8 +43,8 @@ describe('refused', () => {
     ['frames without number', head + 'fe000000'.repeat(5_000), 'bad-request', 'frames'],
     ['a block that says it holds 32 GiB', 'ffffffff7f', 'too-large', 'larger than'],
     ['a block that says it holds a thousand times its size', '80808001', 'too-large', '100 times'],
-  ])('%s', async (_, hex, code, sentence) => {
-    await expect(read(hex)).rejects.toMatchObject({ code, message: expect.stringContaining(sentence) });
+  ])('%s', async (_, hex, code, message) => {
+    await expect(read(hex)).rejects.toMatchObject({ code, message: expect.stringContaining(message) });
   });
 
   test('when there is no room for what it holds', async () => {

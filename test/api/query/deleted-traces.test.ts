@@ -149,13 +149,13 @@ test('answers stay the same once the spans are gone from the disk', async () => 
 
 describe('spans of a deleted trace that come again', () => {
   const again = Buffer.concat([hiddenSpans(hiddenTraces[0] ?? 0), ownSpans(ownTraces[0] ?? 0)]);
-  const sentence = `span 0: trace ${hexOf(hiddenTraces[0] ?? 0)} was deleted, so its spans are not stored any more`;
+  const message = `span 0: trace ${hexOf(hiddenTraces[0] ?? 0)} was deleted, so its spans are not stored any more`;
 
   test('are refused in a partial success, over HTTP and gRPC', async () => {
     const headers = { 'content-type': 'application/x-protobuf' };
     const answer = await fetch(`${cleared.url}/v1/traces`, { method: 'POST', headers, body: new Uint8Array(again) });
     expect(answer.status).toBe(200);
-    const partial = { rejectedSpans: 2, message: sentence };
+    const partial = { rejectedSpans: 2, message };
     expect(readExportResponse(new Uint8Array(await answer.arrayBuffer()))).toEqual(partial);
     const client = new GrpcClient(cleared.grpcAddress);
     const { code, body } = await client.export(again);
@@ -169,6 +169,6 @@ describe('spans of a deleted trace that come again', () => {
     const spans = [hiddenTraces[0], 77].map((trace = 0) => ({ traceId: hexOf(trace), id: 'ab'.repeat(8), name: word }));
     const body = JSON.stringify(spans);
     const answer = await fetch(`${cleared.url}/zipkin/api/v2/spans`, { method: 'POST', body });
-    expect([answer.status, await answer.text()]).toEqual([202, `1 of 2 spans were not stored: ${sentence}\n`]);
+    expect([answer.status, await answer.text()]).toEqual([202, `1 of 2 spans were not stored: ${message}\n`]);
   });
 });

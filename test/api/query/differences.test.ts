@@ -226,9 +226,9 @@ test.each([
   [{ over: 'long' }, 'over must be a duration, for example 200ms'],
   [{ over: '1', against: '(' }, 'not closed'],
   [{ failed: 'no' }, 'failed must be true'],
-])('%j is refused', async (parameters, sentence) => {
+])('%j is refused', async (parameters, message) => {
   expect(await ask('traces/differences', parameters)).toMatchObject({
     status: 400,
-    body: { error: { code: 'bad-request', message: expect.stringContaining(sentence) } },
+    body: { error: { code: 'bad-request', message: expect.stringContaining(message) } },
   });
 });

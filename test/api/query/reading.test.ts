@@ -104,10 +104,10 @@ test.each([
   ['/api/v1/services/checkout/red?group=service', 'no parameter "group"'],
   [`/api/v1/traces/${'a1'.repeat(16)}?asof=5`, 'write asOf'],
   ['/api/v1/events?error=true', 'write errors'],
-])('%s is refused', async (path, sentence) => {
+])('%s is refused', async (path, message) => {
   const { error } = await ask(path);
   expect(error).toMatchObject({ code: 'bad-request' });
-  expect(error.message).toContain(sentence);
+  expect(error.message).toContain(message);
 });
 
 test('what clients send beside their question is no mistake', async () => {

@@ -267,9 +267,9 @@ test.each([
   ['attributes/card/values?limit=0', 'limit must be a number from 1 to 1000'],
   ['map?hops=99', 'hops must be a number from 1 to 10'],
   ['traces/histogram?q=(', 'not closed'],
-])('%s is refused', async (path, sentence) => {
+])('%s is refused', async (path, message) => {
   expect(await ask(path)).toMatchObject({
     status: 400,
-    body: { error: { code: 'bad-request', message: expect.stringContaining(sentence) } },
+    body: { error: { code: 'bad-request', message: expect.stringContaining(message) } },
   });
 });

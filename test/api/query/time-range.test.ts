@@ -64,8 +64,8 @@ describe('a range of time', () => {
     [{ from: '12345678' }, 'for example 2026-12-21T13:52:00Z, 1798552320 or'],
     [{ from: ['0', '0'] }, 'from ["0","0"] is not a time'],
     [{ from: '2026-12-21T13:00:00Z', to: '2026-12-21T13:00:00Z' }, 'from must be earlier than to'],
-  ])('is refused: %j', (query, sentence) => {
-    expect(() => parseRange(query, now)).toThrow(sentence);
+  ])('is refused: %j', (query, message) => {
+    expect(() => parseRange(query, now)).toThrow(message);
   });
 });
 

@@ -154,8 +154,8 @@ test.each([
   ['traces', { order: 'oldest', after: 'x' }, 'the oldest traces are one page'],
   ['traces', { columns: 'a,b,c,d,e,f,g,h,i' }, 'columns must be up to 8 attributes'],
   ['traces', { matching: '0' }, 'matching must be a number of spans from 1 to 1000'],
-])('%s with %j is refused', async (path, parameters, sentence) => {
+])('%s with %j is refused', async (path, parameters, message) => {
   expect(await ask(path, parameters)).toMatchObject({
-    error: { code: 'bad-request', message: expect.stringContaining(sentence) },
+    error: { code: 'bad-request', message: expect.stringContaining(message) },
   });
 });

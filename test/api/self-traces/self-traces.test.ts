@@ -91,8 +91,8 @@ test('only slow exports become spans, at most ten a second, in one write', () =>
 
 test('what a request writes to the log has its ids, and so have no other lines', async () => {
   const lines: string[] = [];
-  const note = (fields: object, sentence: string): void =>
-    void lines.push(JSON.stringify({ sentence, ...logFieldsOf(), ...fields }));
+  const note = (fields: object, message: string): void =>
+    void lines.push(JSON.stringify({ sentence: message, ...logFieldsOf(), ...fields }));
   const logger = { debug: note, info: note, warn: note, error: note };
   const node = await OneNode.start({ selfTraces: 'self' }, undefined, logger);
   onTestFinished(async () => node.stop());
@@ -162,7 +162,7 @@ test('a receiver that fails is named once', async () => {
   const node = await OneNode.start();
   onTestFinished(async () => node.stop());
   const warnings: string[] = [];
-  const logger = { ...silentLogger, warn: (_: object, sentence: string) => void warnings.push(sentence) };
+  const logger = { ...silentLogger, warn: (_: object, message: string) => void warnings.push(message) };
   const send = spanSender(`${node.url}/elsewhere`, logger);
   for (let time = 0; time < 3; time += 1) await send(new Uint8Array(0));
   expect(warnings).toEqual([

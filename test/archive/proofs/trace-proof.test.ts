@@ -22,7 +22,7 @@ import { decodeProof, encodeProof, type TraceProof, verifyProof } from '../../..
 import { realCodec } from '../../../src/platform/real/codec.ts';
 import { asIndex, zeroHash } from '../../../src/raft/types.ts';
 import { type ArchivedFile, type ArchiveRecord, encodeArchive } from '../../../src/store/log/archive-record.ts';
-import { fingerprintOf } from '../../../src/store/blocks/fingerprint.ts';
+import { computeFingerprint } from '../../../src/store/blocks/fingerprint.ts';
 import { directoryForTest } from '../../support/for-test.ts';
 import { smallExport } from '../../support/otlp-workload.ts';
 import { SeededRandom } from '../../support/seeded-random.ts';
@@ -33,7 +33,7 @@ const files = new FileReader({ files: new VerifiedFiles(place), duckdb: null, sc
 const reader: Pick<ArchiveReader, 'placesOf' | 'readTrace' | 'leavesOf'> = {
   placesOf: async (traceId, all) => {
     const places = all.map(async (file) => {
-      const groups = new FilterReader(await files.filter(file), file.name).groupsWithTrace(fingerprintOf(traceId));
+      const groups = new FilterReader(await files.filter(file), file.name).groupsWithTrace(computeFingerprint(traceId));
       return groups.length === 0 ? [] : [{ file, groups }];
     });
     return (await Promise.all(places)).flat();

@@ -5,7 +5,7 @@ import { restoreBackup, type Until } from '../../../src/cli/offline/restore-back
 import { votersOnly } from '../../../src/raft/configuration.ts';
 import { asIndex, asNodeId, asReplicaId, emptyLog, type Entry, type LogBase } from '../../../src/raft/types.ts';
 import { BlockLog } from '../../../src/store/log/block-log.ts';
-import { encodeEntry, payloadHashOf, positionOf, sealEntry } from '../../../src/store/log/entry.ts';
+import { encodeEntry, hashPayload, getPosition, sealEntry } from '../../../src/store/log/entry.ts';
 import { encodePieceStart } from '../../../src/store/log/log-piece.ts';
 import { encodeTrim } from '../../../src/store/log/trim-record.ts';
 import { ClockSkew } from '../../sim/platform/clock.ts';
@@ -17,7 +17,7 @@ import { chain, entryAfter } from '../../store/support.ts';
 
 const clusterId = 'abc';
 const base = (before: Entry | undefined): LogBase => ({
-  position: before === undefined ? emptyLog : positionOf(before),
+  position: before === undefined ? emptyLog : getPosition(before),
   timeMs: before?.timeMs ?? 0,
   configuration: votersOnly([asReplicaId('n1#aa')]),
   configurationIndex: asIndex(0),
@@ -28,7 +28,7 @@ const base = (before: Entry | undefined): LogBase => ({
 const entries = chain(7);
 const payload = encodeTrim(base(entries[4]));
 const trim = entryAfter(entries[6] ?? emptyLog);
-entries.push(sealEntry({ ...trim, kind: 'trim', payload, payloadHash: payloadHashOf(payload) }));
+entries.push(sealEntry({ ...trim, kind: 'trim', payload, payloadHash: hashPayload(payload) }));
 entries.push(entryAfter(entries[7] ?? emptyLog));
 entries.push(entryAfter(entries[8] ?? emptyLog));
 
@@ -92,7 +92,7 @@ describe('a file', () => {
   });
 
   test('of another log is refused', async () => {
-    const stranger = { ...before, hash: payloadHashOf(new Uint8Array(1)) };
+    const stranger = { ...before, hash: hashPayload(new Uint8Array(1)) };
     await expect(checkFile(fileOf(3, 5), stranger)).rejects.toThrow('it does not follow the file before it');
   });
 });

@@ -4,7 +4,7 @@
  */
 import { bug } from '../../../src/common/errors.ts';
 import { verifyDirectory } from '../../../src/cli/offline/verify-directory.ts';
-import type { KeyValue, KeyValueRange } from '../../../src/platform/key-value.ts';
+import type { KeyValueStore, KeyValueRange } from '../../../src/platform/key-value.ts';
 import type { Disk } from '../../../src/platform/platform.ts';
 import { asNodeId, type Mode } from '../../../src/raft/types.ts';
 import type { TraceStore } from '../../../src/service/trace-store.ts';
@@ -150,7 +150,7 @@ const close = (): Promise<void> => Promise.resolve();
 function openReadOnly(state: SimDiskState): Disk {
   const disk: Omit<Disk, 'space'> = {
     destroyKeyValue: rejectWrite,
-    openKeyValue: async (name): Promise<KeyValue> => {
+    openKeyValue: async (name): Promise<KeyValueStore> => {
       const findKeys = ({ gte, lt, reverse, limit }: KeyValueRange): Uint8Array[] =>
         (state.keyValues.get(name)?.contents.keys(keyOf(gte), keyOf(lt), reverse, limit) ?? []).map(bytesOf);
       return {

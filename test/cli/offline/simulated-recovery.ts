@@ -1,7 +1,7 @@
 /** Backs up, restores and recovers a simulated cluster, as the commands do. */
 import { type BackupFile, nameOfFile } from '../../../src/cli/offline/backup-file.ts';
 import { asIndex, asNodeId } from '../../../src/raft/types.ts';
-import { positionOf } from '../../../src/store/log/entry.ts';
+import { getPosition } from '../../../src/store/log/entry.ts';
 import { readPiece } from '../../../src/store/log/log-piece.ts';
 import { ClockSkew } from '../../sim/platform/clock.ts';
 import type { SimDiskState } from '../../sim/platform/disk-state.ts';
@@ -25,7 +25,7 @@ export async function fileOf(chunks: readonly Uint8Array[]): Promise<BackupFile>
   };
   const { base, entries } = await readPiece(read());
   let { index, hash } = base.position;
-  for await (const entry of entries) ({ index, hash } = positionOf(entry));
+  for await (const entry of entries) ({ index, hash } = getPosition(entry));
   const range = { first: asIndex(base.position.index + 1), last: index, hash };
   return { ...range, name: nameOfFile(range), read };
 }

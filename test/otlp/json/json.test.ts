@@ -194,10 +194,10 @@ describe('one odd value costs no more than its span', () => {
     [{ startTimeUnixNano: 1.5 }, 'startTimeUnixNano: must be an integer from 0 to'],
     [{ events: [{ timeUnixNano: 1e30 }] }, 'events[0].timeUnixNano: must be an integer from 0 to'],
     [{ attributes: { key: 'value' } }, 'attributes: must be an array'],
-  ])('%j is rejected alone', (span, sentence) => {
+  ])('%j is rejected alone', (span, message) => {
     const { request, hint } = decode(span);
     expect(walk(request)).toMatchObject({ spanCount: 1, rejected: { count: 1 } });
-    expect(hint).toContain(`${inSpan}.${sentence}`);
+    expect(hint).toContain(`${inSpan}.${message}`);
     expect(hint).toMatch(/, so the span is rejected$/);
   });
 
@@ -222,18 +222,18 @@ describe('one odd value costs no more than its span', () => {
         [{ bytesValue: { 0: 1 } }, '.bytesValue: must be a string in base64'],
         [{ stringValue: 'a', boolValue: true }, ': must hold one value, not both stringValue and boolValue'],
       ] as const
-    ).map(([value, sentence]): [Json, Json, string] => [
+    ).map(([value, message]): [Json, Json, string] => [
       { attributes: [{ key: 'a', value }, { key: 'b' }] },
       { attributes: [{ key: 'a', value: {} }, { key: 'b' }] },
-      `attributes[0].value${sentence}`,
+      `attributes[0].value${message}`,
     ]),
     [{ attributes: [null] }, { attributes: [{}] }, 'attributes[0]: must be an object'],
-  ])('%j is stored as %j', (span, stored, sentence) => {
+  ])('%j is stored as %j', (span, stored, message) => {
     const { request, hint } = decode(span);
     expect(hex(request)).toBe(hex(decode(stored).request));
     expect(walk(request).spanCount).toBe(2);
-    if (sentence === null) expect(hint).toBeNull();
-    else expect(hint).toContain(`${inSpan}.${sentence}`);
+    if (message === null) expect(hint).toBeNull();
+    else expect(hint).toContain(`${inSpan}.${message}`);
   });
 
   test('in a resource, too', () => {
@@ -259,8 +259,8 @@ describe('documents of another kind are refused, with the path', () => {
       { resourceSpans: [{ resource: { entityRefs: [{ idKeys: 1 }] } }] },
       'resourceSpans[0].resource.entityRefs[0].idKeys: must be an array',
     ],
-  ])('%j', (document, sentence) => {
-    expect(() => fromJson(document)).toThrow(sentence);
+  ])('%j', (document, message) => {
+    expect(() => fromJson(document)).toThrow(message);
     expect(() => fromJson(document)).toThrow(JsonError);
   });
 
@@ -269,8 +269,8 @@ describe('documents of another kind are refused, with the path', () => {
     ['{"resourceSpans":[', 'the request body is not JSON'],
     ['{"resourceSpans":[]} x', 'the request body is not JSON'],
     ['\u00ff', 'the request body is not UTF-8'],
-  ])('the text %j', (text, sentence) => {
-    expect(() => requestOf(Buffer.from(text, 'latin1'))).toThrow(sentence);
+  ])('the text %j', (text, message) => {
+    expect(() => requestOf(Buffer.from(text, 'latin1'))).toThrow(message);
   });
 
   test('a document that would exhaust the stack of a recursive parser', () => {

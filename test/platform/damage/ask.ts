@@ -1,13 +1,13 @@
 /** Asks a store for all it has, in every way there is. */
 import { DiskError } from '../../../src/platform/disk-error.ts';
-import type { KeyValue } from '../../../src/platform/key-value.ts';
+import type { KeyValueStore } from '../../../src/platform/key-value.ts';
 import { bytesOf, keyOf, type ByteKey } from '../../sim/platform/ordered-bytes.ts';
 import type { Answers, Failure, Outcome, Pair } from './outcome.ts';
 
 const everything = { gte: new Uint8Array(0), lt: Uint8Array.of(0xff, 0xff) };
 
-export async function ask(open: () => Promise<KeyValue>, keys: readonly ByteKey[]): Promise<Outcome> {
-  let store: KeyValue;
+export async function ask(open: () => Promise<KeyValueStore>, keys: readonly ByteKey[]): Promise<Outcome> {
+  let store: KeyValueStore;
   try {
     store = await open();
   } catch (error) {
@@ -19,7 +19,7 @@ export async function ask(open: () => Promise<KeyValue>, keys: readonly ByteKey[
   return { kind: 'opened', answers };
 }
 
-async function answersOf(store: KeyValue, keys: readonly ByteKey[]): Promise<Answers> {
+async function answersOf(store: KeyValueStore, keys: readonly ByteKey[]): Promise<Answers> {
   const scan = (reverse: boolean): Promise<Pair[] | Failure> =>
     orFailure(
       store

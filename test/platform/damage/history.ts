@@ -1,5 +1,5 @@
 /** What was written into a store, batch by batch, in the bytes-as-text of the simulated disk so that it can be compared. */
-import type { KeyValue, KeyValueOperation } from '../../../src/platform/key-value.ts';
+import type { KeyValueStore, KeyValueOperation } from '../../../src/platform/key-value.ts';
 import { keyOf, type ByteKey } from '../../sim/platform/ordered-bytes.ts';
 
 export interface Write {
@@ -27,7 +27,7 @@ export function contentsOf(history: History, kept: (batch: number) => boolean = 
 }
 
 /** Passes everything on to `keyValue`, and each batch to `history` as well. */
-export function recorded(keyValue: KeyValue, history: (readonly Write[])[]): KeyValue {
+export function recorded(keyValue: KeyValueStore, history: (readonly Write[])[]): KeyValueStore {
   return {
     get: (key) => keyValue.get(key),
     getMany: (keys) => keyValue.getMany(keys),

@@ -1,12 +1,12 @@
 /** What the block log makes of a damaged store, and whether that is right. */
 import { DiskError } from '../../../src/platform/disk-error.ts';
-import type { KeyValue } from '../../../src/platform/key-value.ts';
+import type { KeyValueStore } from '../../../src/platform/key-value.ts';
 import type { Entry, EntryHash } from '../../../src/raft/types.ts';
 import { asIndex } from '../../../src/raft/types.ts';
 import { BlockLog } from '../../../src/store/log/block-log.ts';
-import { DamagedError } from '../../../src/store/damaged.ts';
-import { decodeEntry, payloadHashOf } from '../../../src/store/log/entry.ts';
-import { indexOfKey } from '../../../src/store/log/log-keys.ts';
+import { CorruptionError } from '../../../src/store/damaged.ts';
+import { decodeEntry, hashPayload } from '../../../src/store/log/entry.ts';
+import { parseEntryKey } from '../../../src/store/log/log-keys.ts';
 import { bytesOf } from '../../sim/platform/ordered-bytes.ts';
 import type { History } from './history.ts';
 
@@ -28,8 +28,8 @@ export type ReadEntry =
   | { readonly damaged: string }
   | { readonly unreadable: string };
 
-export async function openLog(open: () => Promise<KeyValue>, verifyBytes: number): Promise<LogOutcome> {
-  let keyValue: KeyValue | undefined;
+export async function openLog(open: () => Promise<KeyValueStore>, verifyBytes: number): Promise<LogOutcome> {
+  let keyValue: KeyValueStore | undefined;
   let log: BlockLog;
   try {
     keyValue = await open();
@@ -55,9 +55,9 @@ export async function openLog(open: () => Promise<KeyValue>, verifyBytes: number
 async function readEntry(log: BlockLog, index: number): Promise<ReadEntry> {
   try {
     const { hash, payload } = await log.read(asIndex(index));
-    return { hash, payloadDigest: payloadHashOf(payload) };
+    return { hash, payloadDigest: hashPayload(payload) };
   } catch (error) {
-    if (error instanceof DamagedError) return { damaged: error.message };
+    if (error instanceof CorruptionError) return { damaged: error.message };
     if (error instanceof DiskError) return { unreadable: error.message };
     throw error;
   }
@@ -67,7 +67,7 @@ async function readEntry(log: BlockLog, index: number): Promise<ReadEntry> {
 export function entriesOf(history: History): Map<EntryHash, Entry> {
   const values = history
     .flat()
-    .flatMap(({ key, value }) => (value === undefined || indexOfKey(bytesOf(key)) === null ? [] : [value]));
+    .flatMap(({ key, value }) => (value === undefined || parseEntryKey(bytesOf(key)) === null ? [] : [value]));
   return new Map(values.map((value) => decodeEntry(bytesOf(value))).map((entry) => [entry.hash, entry]));
 }
 

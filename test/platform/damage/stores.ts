@@ -1,11 +1,11 @@
 /** Real stores such as the block log and the index make, with the history of what went in. */
 import { join } from 'node:path';
-import type { KeyValue, KeyValueOperation } from '../../../src/platform/key-value.ts';
+import type { KeyValueStore, KeyValueOperation } from '../../../src/platform/key-value.ts';
 import { openLevel, type LevelOptions } from '../../../src/platform/real/key-value.ts';
 import { votersOnly } from '../../../src/raft/configuration.ts';
 import { asIndex, asReplicaId, emptyLog, type Entry } from '../../../src/raft/types.ts';
 import { BlockLog } from '../../../src/store/log/block-log.ts';
-import { positionOf } from '../../../src/store/log/entry.ts';
+import { getPosition } from '../../../src/store/log/entry.ts';
 import { entryKey } from '../../../src/store/log/log-keys.ts';
 import type { SeededRandom } from '../../support/seeded-random.ts';
 import { entryAfter } from '../../store/support.ts';
@@ -74,14 +74,14 @@ async function buildLog(
       const cut = random.below(sequence === 1 ? 2 : 6) === 0 ? Math.min(log.last.index, random.between(1, 3)) : 0;
       if (cut > 0) term += 1;
       let before = emptyLog;
-      if (log.last.index > cut) before = positionOf(await log.read(asIndex(log.last.index - cut)));
+      if (log.last.index > cut) before = getPosition(await log.read(asIndex(log.last.index - cut)));
       const entries: Entry[] = [];
       for (let count = random.between(1, 3); count > 0; count -= 1) {
         const large = random.fraction() < shape.largeChance;
         const payload = random.bytes(large ? random.between(25_000, 45_000) : random.between(20, 900));
         const entry = entryAfter(before, { term, payload });
         entries.push(entry);
-        before = positionOf(entry);
+        before = getPosition(entry);
       }
       log.stage({ sequence, truncateFrom: cut > 0 ? (entries[0]?.index ?? null) : null, entries });
       await log.flush();
@@ -101,7 +101,7 @@ async function buildIndex(
   const path = join(root, name);
   const store: RealStore = { name, path, options: indexOptions, history: [], holds: 'index' };
   for (let session = 0; session < shape.sessions; session += 1) {
-    const keyValue: KeyValue = recorded(await openLevel(path, store.options), store.history);
+    const keyValue: KeyValueStore = recorded(await openLevel(path, store.options), store.history);
     for (let batch = 0; batch < shape.batches; batch += 1) {
       const operations = Array.from({ length: random.between(2, 6) }, (): KeyValueOperation => {
         const key = entryKey(1 + random.below(40));

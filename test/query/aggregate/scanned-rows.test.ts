@@ -8,7 +8,7 @@ import { walkingSpans } from '../../../src/query/scan/block-spans.ts';
 import { ScannedRows } from '../../../src/query/aggregate/scanned-rows.ts';
 import { BlockBuilder } from '../../../src/store/blocks/block-builder.ts';
 import { BlockReader } from '../../../src/store/blocks/block-reader.ts';
-import type { RowLabels } from '../../../src/store/blocks/span-rows.ts';
+import type { RollupLabels } from '../../../src/store/blocks/rollups.ts';
 import { randomExport } from '../../store/blocks/random-spans.ts';
 import { bitsOf, nameOf, scannedRows } from '../../store/blocks/scanned-rows.ts';
 import { isDeep } from '../../support/depth.ts';
@@ -33,7 +33,7 @@ test('with versions and called addresses, from fields in any order', () => {
     const request = randomExport(random, 60, options);
     const { labels, rows } = rowsOf(request);
     const found = Array.from(rows, ({ series, minute, buckets, counts }) => {
-      const { kind, status, isRoot, ...names } = labels[series] as RowLabels;
+      const { kind, status, isRoot, ...names } = labels[series] as RollupLabels;
       const name = nameOf({ ...names, minute, bits: bitsOf(kind, status, isRoot) });
       return [name, Array.from(buckets, (bucket, at) => [bucket, counts[at]])] as const;
     });

@@ -21,7 +21,7 @@ import { tellingAddress } from '../../../src/otlp/called-address.ts';
 import { type SpansOverTime, spansOverTime } from '../../../src/query/aggregate/spans-over-time.ts';
 import { endOf, stepsBetween, stepsWithin } from '../../../src/query/scan/time-steps.ts';
 import { minuteMs } from '../../../src/common/units.ts';
-import type { RowLabels } from '../../../src/store/blocks/span-rows.ts';
+import type { RollupLabels } from '../../../src/store/blocks/rollups.ts';
 import {
   type AnyValue,
   naiveAddress,
@@ -295,7 +295,7 @@ describe('a sample', () => {
   const blocks = storedWindows({ seed: 8, blocks: 150, perWindow: 40, spansPerBlock: 20, startMs, pauseMs: 5_000 });
   const whole = stepsBetween(startMs, startMs + 20 * minuteMs, minuteMs);
   const spans = blocks.exports.flatMap((one) => one.spans);
-  const ofShop: RowLabels = {
+  const ofShop: RollupLabels = {
     ...{ service: 'shop', version: '', operation: 'order', to: '', kind: 2, status: 0 },
     ...{ isRoot: false, isCut: false, isOthers: false },
   };

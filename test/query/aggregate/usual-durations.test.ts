@@ -7,7 +7,7 @@ import { parseQuery } from '../../../src/query/language/parse-query.ts';
 import { spanKinds } from '../../../src/query/language/query-words.ts';
 import { minuteMs } from '../../../src/common/units.ts';
 import { computeBaselines, slowForTheirKind, type UsualAnswer } from '../../../src/query/aggregate/usual-durations.ts';
-import type { RowLabels } from '../../../src/store/blocks/span-rows.ts';
+import type { RollupLabels } from '../../../src/store/blocks/rollups.ts';
 import { naiveDuration, naiveMatches, naiveService, type NaiveSpan } from '../naive-search.ts';
 import { createTestView, platform, storedWindows } from '../stored-windows.ts';
 import { Visibility } from '../../../src/query/visibility.ts';
@@ -103,7 +103,7 @@ test('requests to a slow server are not slow for their kind', () => {
 });
 
 test('spans of an operation that nobody knows count together, and not for a client that may not see all', async () => {
-  const labels: RowLabels = {
+  const labels: RollupLabels = {
     ...{ service: 'cart', operation: '', isCut: true, kind: 2, status: 0, isRoot: false },
     ...{ version: '', to: '', isOthers: true },
   };

@@ -42,7 +42,7 @@ const remote: RemoteTraces = {
   },
 };
 
-test.each([60, 90, 1_000])('after %i steps, no route seems to be why traces are slow', async (untilMs) => {
+test.each([60, 90, 1_000])('after %i steps, no route seems to be why traces are slow', async (deadlineMs) => {
   let nowMs = 0;
   const { differences } = await compareTraces(
     {
@@ -51,7 +51,7 @@ test.each([60, 90, 1_000])('after %i steps, no route seems to be why traces are 
     },
     createReadView({
       clock: { monotonicMs: () => (nowMs += 1) },
-      untilMs,
+      untilMs: deadlineMs,
       codec: realCodec,
       executor: openRealExecutor(),
       visibility: Visibility.all,

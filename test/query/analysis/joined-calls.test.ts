@@ -2,7 +2,7 @@
 import { expect, test } from 'vitest';
 import { CallSamples, type FoundCalls } from '../../../src/query/analysis/joined-calls.ts';
 import { sampledTraces } from '../../../src/query/analysis/service-map.ts';
-import { fingerprintOf } from '../../../src/store/blocks/fingerprint.ts';
+import { computeFingerprint } from '../../../src/store/blocks/fingerprint.ts';
 import { CountedNode, nowMs } from '../../store/index/counted-node.ts';
 import { bytesField, type Encoded, fixed64Field, messageField, varintField } from '../../support/protobuf-writer.ts';
 import { SeededRandom } from '../../support/seeded-random.ts';
@@ -35,7 +35,7 @@ const idOf = (length: number): Buffer => Buffer.from(Array.from({ length }, () =
 function sampledTrace(): Buffer {
   for (;;) {
     const id = idOf(16);
-    if (fingerprintOf(id) % sampledTraces === 0) return id;
+    if (computeFingerprint(id) % sampledTraces === 0) return id;
   }
 }
 

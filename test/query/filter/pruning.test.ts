@@ -10,7 +10,7 @@ import { BlockBuilder } from '../../../src/store/blocks/block-builder.ts';
 import { BlockReader } from '../../../src/store/blocks/block-reader.ts';
 import { noTime, type SummaryColumns } from '../../../src/store/blocks/block-summary.ts';
 import { valueTypes } from '../../../src/store/blocks/canonical-value.ts';
-import { Summariser } from '../../../src/store/blocks/summariser.ts';
+import { Summarizer } from '../../../src/store/blocks/summariser.ts';
 import { TextColumn } from '../../../src/store/varint.ts';
 import { WindowSummary } from '../../../src/store/index/window-summary.ts';
 import { spanFields } from '../../otlp/bytes.ts';
@@ -47,7 +47,7 @@ test('"others" of a service can be of any operation, and of no other service', (
   const request = messageField(1, [resource, messageField(2, made)]);
   const builder = new BlockBuilder({ codec: realCodec, bootId: 'ab'.repeat(16) });
   builder.add(request, walkExport(request, limits));
-  const block = new BlockReader(builder.seal(1, 0, 2).payload, realCodec).summary(new Summariser(), 0);
+  const block = new BlockReader(builder.seal(1, 0, 2).payload, realCodec).summary(new Summarizer(), 0);
   const window = new WindowSummary();
   window.add(asIndex(1), block);
   const others = block.rows?.labels.findLast((labels) => labels?.isOthers === true) ?? null;

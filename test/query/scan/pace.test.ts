@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import type { Clock } from '../../../src/platform/clock.ts';
-import { SearchPace } from '../../../src/query/scan/pace.ts';
+import { QueryThrottle } from '../../../src/query/scan/pace.ts';
 
 /** A node on a clock that only its searches move. */
 class BusyNode {
@@ -19,7 +19,7 @@ class BusyNode {
       return () => undefined;
     },
   };
-  readonly #pace = new SearchPace({
+  readonly #pace = new QueryThrottle({
     clock: this.#clock,
     executor: {
       nextTurn: async () => undefined,

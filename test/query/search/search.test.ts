@@ -18,7 +18,7 @@ import {
 import { createReadView, type PinnedLog } from '../../../src/query/read-view.ts';
 import type { TimeRangeNs } from '../../../src/query/time-range.ts';
 import { sampleTraces } from '../../../src/query/search/trace-sample.ts';
-import { Summariser } from '../../../src/store/blocks/summariser.ts';
+import { Summarizer } from '../../../src/store/blocks/summariser.ts';
 import { indexedBlock } from '../../../src/store/blocks/indexed-block.ts';
 import { TraceIndex } from '../../../src/store/index/trace-index.ts';
 import { weightOf } from '../../../src/store/log/entry.ts';
@@ -43,7 +43,7 @@ class Searcher {
   readonly #log: RandomLog;
   readonly #random: SeededRandom;
   readonly #isOld: boolean;
-  readonly #summariser = new Summariser();
+  readonly #summariser = new Summarizer();
   #index: TraceIndex;
 
   private constructor(machine: Machine, log: RandomLog, random: SeededRandom, isOld: boolean, index: TraceIndex) {

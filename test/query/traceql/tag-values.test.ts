@@ -7,7 +7,7 @@ import { asIndex } from '../../../src/raft/types.ts';
 import { tagValues } from '../../../src/query/traceql/tag-values.ts';
 import { BlockBuilder } from '../../../src/store/blocks/block-builder.ts';
 import { BlockReader } from '../../../src/store/blocks/block-reader.ts';
-import { Summariser } from '../../../src/store/blocks/summariser.ts';
+import { Summarizer } from '../../../src/store/blocks/summariser.ts';
 import { WindowSummary } from '../../../src/store/index/window-summary.ts';
 import { exportOf, spanFields } from '../../otlp/bytes.ts';
 import { bytesField } from '../../support/protobuf-writer.ts';
@@ -20,7 +20,7 @@ test('the "others" of a block with too many operations have no name to choose', 
   const builder = new BlockBuilder({ codec: realCodec, bootId: 'ab'.repeat(16) });
   builder.add(request, walkExport(request, limits));
   const summary = new WindowSummary();
-  summary.add(asIndex(1), new BlockReader(builder.seal(1, 0, 2).payload, realCodec).summary(new Summariser(), 0));
+  summary.add(asIndex(1), new BlockReader(builder.seal(1, 0, 2).payload, realCodec).summary(new Summarizer(), 0));
   const window = { times: summary, summary: async () => summary, hasDeletedSpans: async () => false };
   const options = { ...createTestView([]), windows: () => [window as unknown as ScanWindow] };
   const values = await tagValues(

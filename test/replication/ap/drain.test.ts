@@ -1,24 +1,24 @@
 /** How a node brings its own log into the common one, where a block cannot be read any more. */
 import { expect, test } from 'vitest';
 import { Drain } from '../../../src/replication/ap/drain.ts';
-import type { OwnLog } from '../../../src/replication/ap/own-log.ts';
+import type { LocalLog } from '../../../src/replication/ap/own-log.ts';
 import { silentLogger } from '../../../src/common/logger.ts';
 import { asIndex, emptyLog } from '../../../src/raft/types.ts';
-import { FactsOfLog } from '../../../src/store/log/log-facts.ts';
+import { LogMetadataTracker } from '../../../src/store/log/log-facts.ts';
 import { Machine } from '../../store/machine.ts';
 
 test('who waits for a block that is damaged hears that it is lost, and never that it is stored', async () => {
   const machine = new Machine(1);
-  const own: Pick<OwnLog, 'base' | 'end' | 'read'> = {
+  const own: Pick<LocalLog, 'base' | 'end' | 'read'> = {
     base: emptyLog.index,
     end: { ...emptyLog, index: asIndex(1) },
     read: async () => null,
   };
   const drain = new Drain({
     ...machine.platform,
-    own: own as OwnLog,
+    own: own as LocalLog,
     replica: { sendOwnBlock: () => true },
-    facts: new FactsOfLog(),
+    facts: new LogMetadataTracker(),
     logger: silentLogger,
     fatal: (error) => {
       throw error;

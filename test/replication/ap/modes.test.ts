@@ -1,6 +1,6 @@
 /** Mode AP and the live switch, through real stores: what each node acknowledges, shows, keeps and says (rules H1 to H13). */
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
-import { ownStores } from '../../../src/replication/ap/own-log.ts';
+import { localStores } from '../../../src/replication/ap/own-log.ts';
 import { QuorateError } from '../../../src/common/errors.ts';
 import { asIndex, asNodeId, type LogIndex, type Mode } from '../../../src/raft/types.ts';
 import { Replica } from '../../../src/replication/replica/replica.ts';
@@ -122,7 +122,7 @@ describe('in mode ap', () => {
     await cluster.runFor(1_000);
     await write(cluster, n3, [1, 2, 3]);
     n3.crash();
-    n3.disk.flipBit(ownStores.log, { gte: entryKey(2), lt: entryKey(3) });
+    n3.disk.flipBit(localStores.log, { gte: entryKey(2), lt: entryKey(3) });
     await cluster.start(n1, n2, n3);
     await cluster.until(() => n3.opened.ready && n3.opened.cluster.uncopied.blocks === 0);
     await cluster.caughtUp();
@@ -140,8 +140,8 @@ describe('in mode ap', () => {
     await write(cluster, n3, [3]);
     await cluster.runFor(1_000);
     n3.crash();
-    n3.disk.forget(ownStores.log, { gte: entryKey(0), lt: entriesEnd });
-    n3.disk.lose(ownStores.log);
+    n3.disk.forget(localStores.log, { gte: entryKey(0), lt: entriesEnd });
+    n3.disk.lose(localStores.log);
     await cluster.start(n3);
     expect(n3.log.filter((line) => line.includes('lost the newest blocks'))).toHaveLength(1);
     await write(cluster, n3, [4, 5]);

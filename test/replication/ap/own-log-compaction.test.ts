@@ -1,6 +1,6 @@
 /** In mode ap, a crash can come between the deletion of a copied block from the own log and its compaction. */
 import { expect, test } from 'vitest';
-import { OwnLog } from '../../../src/replication/ap/own-log.ts';
+import { LocalLog } from '../../../src/replication/ap/own-log.ts';
 import { silentLogger } from '../../../src/common/logger.ts';
 import { openRealPlatform } from '../../../src/platform/real/platform.ts';
 import { blockOf } from '../../archive/process/made-blocks.ts';
@@ -10,13 +10,13 @@ import { exportWithWord } from '../../support/word-in-span.ts';
 
 const word = 'Ada-Lovelace-4711';
 
-async function openOwnLog(dataDir: string, { compacts }: { compacts: boolean }): Promise<OwnLog> {
+async function openOwnLog(dataDir: string, { compacts }: { compacts: boolean }): Promise<LocalLog> {
   const platform = await openRealPlatform({ dataDir });
   const openKeyValue = platform.disk.openKeyValue.bind(platform.disk);
   if (!compacts)
     platform.disk.openKeyValue = async (...args) =>
       Object.assign(await openKeyValue(...args), { compact: async () => undefined });
-  return OwnLog.open({
+  return LocalLog.open({
     ...{ platform, logger: silentLogger, origin: 'ab'.repeat(8), start: 1, promised: null },
     isUrgent: () => false,
     fatal: (error) => expect.fail(error.message),
@@ -28,7 +28,7 @@ test('a block that was deleted but not compacted before a restart leaves the fil
   const crashing = await openOwnLog(dataDir, { compacts: false });
   const number = await crashing.append(blockOf(exportWithWord('1'.repeat(32), word)));
   await crashing.trimTo(number);
-  const isDeleted = (log: OwnLog) => (): boolean => {
+  const isDeleted = (log: LocalLog) => (): boolean => {
     log.look();
     return log.hasForgotten(number);
   };

@@ -16,7 +16,7 @@ import {
 } from '../../../src/raft/types.ts';
 import { NotInLogError } from '../../../src/store/log/block-log.ts';
 import { encodeConfiguration } from '../../../src/store/log/configuration-record.ts';
-import { payloadHashOf, positionOf, sealEntry, weightOf, type EntryWeight } from '../../../src/store/log/entry.ts';
+import { hashPayload, getPosition, sealEntry, weightOf, type EntryWeight } from '../../../src/store/log/entry.ts';
 import type { WindowSeen } from '../../../src/store/index/window-list.ts';
 import { Retention, type RetentionOptions, windowBounds } from '../../../src/replication/maintenance/retention.ts';
 import { entryAfter } from '../../store/support.ts';
@@ -84,7 +84,7 @@ class Leader {
   append(...payloads: (number | string)[]): void {
     for (const payload of payloads) {
       const before = this.entries.at(-1);
-      const position = before === undefined ? emptyLog : positionOf(before);
+      const position = before === undefined ? emptyLog : getPosition(before);
       const index = asIndex(position.index + 1);
       const draft = entryAfter(position, {
         timeMs: index * second,
@@ -94,7 +94,7 @@ class Leader {
             : encodeConfiguration(votersNamed(payload), this.#newest.index),
       });
       const kind = typeof payload === 'number' ? draft.kind : 'configuration';
-      this.entries.push(sealEntry({ ...draft, kind, payloadHash: payloadHashOf(draft.payload) }));
+      this.entries.push(sealEntry({ ...draft, kind, payloadHash: hashPayload(draft.payload) }));
       if (typeof payload === 'string') this.#newest = { index, configuration: votersNamed(payload) };
     }
     this.appliedTo = this.entries.length;
@@ -261,7 +261,7 @@ test('whatever the sizes, windows, limits and base: all that goes must go, and w
       leader.nowMs = (10 + (aged / 100) * payloads.length) * second + 1;
       const base = Math.floor((based / 100) * payloads.length);
       const [at] = base === 0 ? [] : [leader.entries[base - 1]];
-      if (at !== undefined) leader.base = { ...founding, position: positionOf(at), timeMs: at.timeMs };
+      if (at !== undefined) leader.base = { ...founding, position: getPosition(at), timeMs: at.timeMs };
 
       const end = await leader.look();
       const { bytes } = leader.kept;
@@ -306,7 +306,7 @@ describe('a proposal', () => {
     leader.leads = true;
     const [, , , , , sixth] = leader.entries;
     leader.duringRead = () => {
-      if (sixth !== undefined) leader.base = { ...founding, position: positionOf(sixth) };
+      if (sixth !== undefined) leader.base = { ...founding, position: getPosition(sixth) };
     };
     expect(await leader.look()).toBeNull();
     expect(leader.proposed).toEqual([]);
@@ -317,7 +317,7 @@ describe('a proposal', () => {
     leader.append(100, 0, 'c', 0);
     leader.cut(1, 3);
     leader.nowMs = 100 * second;
-    leader.trimTo({ ...founding, position: leader.entries.map(positionOf).at(0) ?? emptyLog });
+    leader.trimTo({ ...founding, position: leader.entries.map(getPosition).at(0) ?? emptyLog });
     expect(await leader.look()).toBeNull();
     leader.append(100);
     leader.cut(1, 4);
@@ -355,7 +355,7 @@ describe('the base as of the end of the trim', () => {
     const [, , , , , sixth] = leader.entries;
     expect(leader.proposed).toEqual([
       {
-        position: sixth && positionOf(sixth),
+        position: sixth && getPosition(sixth),
         timeMs: 6_000,
         configuration: votersNamed('old'),
         configurationIndex: 4,
@@ -379,7 +379,7 @@ describe('the base as of the end of the trim', () => {
         if (at !== undefined)
           leader.base = {
             ...founding,
-            position: positionOf(at),
+            position: getPosition(at),
             configuration: naive(leader, base),
             configurationIndex: newest(isConfiguration, base),
           };

@@ -6,8 +6,8 @@ import { asIndex, emptyLog, type Entry, type LogPosition } from '../../../src/ra
 import { votersOnly } from '../../../src/raft/configuration.ts';
 import { silentLogger } from '../../../src/common/logger.ts';
 import type { BaseRecord } from '../../../src/store/log/base-record.ts';
-import { DamagedEntryError } from '../../../src/store/damaged.ts';
-import { positionOf } from '../../../src/store/log/entry.ts';
+import { CorruptEntryError } from '../../../src/store/damaged.ts';
+import { getPosition } from '../../../src/store/log/entry.ts';
 import { Scrub } from '../../../src/replication/maintenance/scrub.ts';
 import { Machine } from '../../store/machine.ts';
 import { entryAfter } from '../../store/support.ts';
@@ -95,13 +95,13 @@ test('a block that the index does not find through a trace in it: the index is r
 test('what a trim took while it was read is no damage, and the scrub goes on behind it', async () => {
   const machine = new Machine(1);
   const entries: Entry[] = [];
-  const end = (): LogPosition => entries.map(positionOf).at(-1) ?? emptyLog;
+  const end = (): LogPosition => entries.map(getPosition).at(-1) ?? emptyLog;
   while (entries.length < 12) entries.push(entryAfter(end(), { payload: new Uint8Array(0) }));
   let base = 0;
   const read: number[] = [];
   const baseAt = (index: number): BaseRecord => ({
     clusterId: 'c1',
-    position: entries.slice(0, index).map(positionOf).at(-1) ?? emptyLog,
+    position: entries.slice(0, index).map(getPosition).at(-1) ?? emptyLog,
     timeMs: 0,
     configuration: votersOnly([]),
     configurationIndex: emptyLog.index,
@@ -118,7 +118,7 @@ test('what a trim took while it was read is no damage, and the scrub goes on beh
       readStored: async (index) => {
         read.push(index);
         if (index === 3) base = 8;
-        if (index <= base) throw new DamagedEntryError(index, 'it is missing');
+        if (index <= base) throw new CorruptEntryError(index, 'it is missing');
         return entries[index - 1] ?? null;
       },
     },

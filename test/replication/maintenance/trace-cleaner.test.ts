@@ -21,13 +21,13 @@ import {
 } from '../../../src/raft/types.ts';
 import { BlockBuilder } from '../../../src/store/blocks/block-builder.ts';
 import { spanCountOf } from '../../../src/store/blocks/block-format.ts';
-import { fingerprintOf } from '../../../src/store/blocks/fingerprint.ts';
+import { computeFingerprint } from '../../../src/store/blocks/fingerprint.ts';
 import { ErasedTraceTable } from '../../../src/store/erased-traces.ts';
 import type { Finding } from '../../../src/store/finding.ts';
 import { TraceIndexer } from '../../../src/store/index/trace-indexer.ts';
-import { DamagedEntryError } from '../../../src/store/damaged.ts';
+import { CorruptEntryError } from '../../../src/store/damaged.ts';
 import { BlockLog } from '../../../src/store/log/block-log.ts';
-import { faultOf, positionOf, sealEntry } from '../../../src/store/log/entry.ts';
+import { faultOf, getPosition, sealEntry } from '../../../src/store/log/entry.ts';
 import { encodeErase, type EraseRecord } from '../../../src/store/log/erase-record.ts';
 import { LogReader } from '../../../src/store/log/log-reader.ts';
 import { TraceCleaner } from '../../../src/replication/maintenance/trace-cleaner.ts';
@@ -53,7 +53,7 @@ function entries(platform: Platform, count: number): Entry[] {
     builder.add(request, walkExport(request, limits));
     const last = made.at(-1);
     const { payload } = builder.seal(at, 1_000, 2);
-    made.push(entryAfter(last === undefined ? emptyLog : positionOf(last), { payload }));
+    made.push(entryAfter(last === undefined ? emptyLog : getPosition(last), { payload }));
   }
   return made;
 }
@@ -96,7 +96,7 @@ test.each([
       traceIds: traceIdOf(5),
     };
     const payload = encodeErase(record);
-    const draft = entryAfter(positionOf(blocks[19] as Entry), { payload, term: 2 });
+    const draft = entryAfter(getPosition(blocks[19] as Entry), { payload, term: 2 });
     const erase = sealEntry({ ...draft, kind: 'erase' });
     const written = [...blocks, erase];
     // The leader of an entry died, and the next one has never seen it.
@@ -113,7 +113,7 @@ test.each([
       node = await openNode(dataDir);
     }
     const erased = new ErasedTraceTable();
-    const fingerprint = fingerprintOf(traceIdOf(5));
+    const fingerprint = computeFingerprint(traceIdOf(5));
     const cleaned = new Set<LogIndex>();
     const cleaner = new TraceCleaner({
       ...node,
@@ -134,7 +134,7 @@ test.each([
     expect(cleaner.state.cleanTo).toBe(21);
     expect(cleaned).toEqual(new Set([4, 5]));
     expect(await node.index.lookup(fingerprint)).toEqual([]);
-    expect(await node.index.lookup(fingerprintOf(traceIdOf(6)))).toEqual([5, 6]);
+    expect(await node.index.lookup(computeFingerprint(traceIdOf(6)))).toEqual([5, 6]);
     expect(await node.log.compactor.readCleaning()).toMatchObject({ cleanTo: 21, blocks: [] });
     await node.index.close();
     await node.log.close();
@@ -189,7 +189,7 @@ function cleanerOf(
     },
     entries: {
       readStored: async (block) => {
-        if (block === damaged) throw new DamagedEntryError(block, 'its checksum is wrong');
+        if (block === damaged) throw new CorruptEntryError(block, 'its checksum is wrong');
         return stored.get(block) ?? null;
       },
       rewrite: async (entry) => stored.set(entry.index, entry).has(entry.index),
@@ -251,7 +251,7 @@ test('a block that expires while it is cleaned counts until the disk has deleted
   const machine = new Machine(1);
   const made = entries(machine.platform, 3);
   const log = { base: null as { position: LogPosition } | null, deletedTo: 0 };
-  const expire = (): void => void (log.base = { position: positionOf(made[1] as Entry) });
+  const expire = (): void => void (log.base = { position: getPosition(made[1] as Entry) });
   const { cleaner, erase, disk } = cleanerOf(
     machine,
     new Map(made.map((entry) => [entry.index, entry])),

@@ -27,8 +27,8 @@ let traces = 0;
 
 /** Somebody writes all the time, through any node; what becomes of a write at a change of leader is not the point here. */
 async function writeFor({ cluster }: Stage, durationMs: number): Promise<void> {
-  const untilMs = cluster.scheduler.nowMs + durationMs;
-  while (cluster.scheduler.nowMs < untilMs) {
+  const deadlineMs = cluster.scheduler.nowMs + durationMs;
+  while (cluster.scheduler.nowMs < deadlineMs) {
     traces += 1;
     const span = { trace: traces, resource: 'r', scope: 's', text: 'span', startNs: 1, endNs: 2 };
     const node = cluster.nodes[traces % 3];

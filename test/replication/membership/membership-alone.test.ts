@@ -66,7 +66,7 @@ test('a change whose place another one took was not made', async () => {
     replica,
     peers: new Peers({ node: asNodeId('n4'), clock, logger: silentLogger, addresses }),
     addresses,
-    ownWrites: { modeEpoch: 0, uncopied: nothingUncopied, acksAlone: false, pause: () => undefined },
+    localWrites: { modeEpoch: 0, uncopied: nothingUncopied, acksAlone: false, pause: () => undefined },
     link,
     requests: new LeaderRequests({ self, clock, random, replica, link }),
   });

@@ -2,7 +2,7 @@
 import { describe, expect, test } from 'vitest';
 import { QuorateError } from '../../../src/common/errors.ts';
 import { limits } from '../../../src/common/limits.ts';
-import { asIndex, asNodeId, nodeIdOf } from '../../../src/raft/types.ts';
+import { asIndex, asNodeId, toNodeId } from '../../../src/raft/types.ts';
 import type { MemberChange } from '../../../src/replication/transport/transport.ts';
 import { type ClusterNode, smallExport, StoreCluster } from '../../service/store-cluster.ts';
 
@@ -36,7 +36,7 @@ class Stage {
     const told = async (): Promise<string> => {
       try {
         const { configuration } = await node.opened.cluster.changeMembers(change);
-        return configuration.voters.map(nodeIdOf).join(' ');
+        return configuration.voters.map(toNodeId).join(' ');
       } catch (error) {
         if (!(error instanceof QuorateError)) throw error;
         return `${error.code}: ${error.message}`;
@@ -93,7 +93,7 @@ describe('a node that is new', () => {
     await stage.cluster.runFor(500);
     for (const node of [newcomer, ...stage.cluster.nodes]) node.crash();
     await stage.cluster.start(newcomer);
-    expect(newcomer.opened.cluster.replicaStatus?.configuration.configuration.voters.map(nodeIdOf)).toEqual([
+    expect(newcomer.opened.cluster.replicaStatus?.configuration.configuration.voters.map(toNodeId)).toEqual([
       'n1',
       'n2',
       'n3',
@@ -170,7 +170,7 @@ describe('a node that is new', () => {
       await cluster.runFor(10_000);
       const { voters, learners } = stage.leader.opened.cluster.replicaStatus?.configuration.configuration ?? {};
       expect(learners).toEqual([]);
-      expect(voters?.map(nodeIdOf)).toEqual(['n1', 'n2', 'n3', 'n4'].filter((id) => id !== replaces));
+      expect(voters?.map(toNodeId)).toEqual(['n1', 'n2', 'n3', 'n4'].filter((id) => id !== replaces));
       expect(await cluster.textsOf(newcomer, 1)).toEqual(['span of 1']);
     },
   );
@@ -331,11 +331,11 @@ describe('refused', () => {
     ['add', 'n4', { replaces: asNodeId('n9') }, 'conflict: n9 is not a voter'],
     ['add', 'n4', { expected: asIndex(77) }, 'conflict: the members have changed in the meantime (log entry 0)'],
     ['remove', 'n4', {}, 'conflict: n4 is not a member'],
-  ] as const)('%s %s %o', async (kind, id, others, sentence) => {
+  ] as const)('%s %s %o', async (kind, id, others, message) => {
     const stage = await founded();
     await stage.waiting('n4');
     for (const node of [stage.leader, stage.followers[0]]) {
-      expect(await stage.ask(node, kind, id, others)).toContain(sentence);
+      expect(await stage.ask(node, kind, id, others)).toContain(message);
     }
     expect(stage.leader.opened.cluster.replicaStatus?.configuration.index).toBe(0);
   });

@@ -18,7 +18,7 @@ test('the status of a node whose disk lost its promise', async () => {
 });
 
 test('a node that lost nothing points at those that did', () => {
-  const whole = { lostPromise: null } as ReplicaStatus;
+  const whole = { lostTail: null } as ReplicaStatus;
   expect(whyNoLeader(whole, ['n2', 'n3'].map(asNodeId))).toBe(
     'no leader: the disk of n2 and n3 lost log entries that it had confirmed. Start all other nodes, so that it can get them back',
   );

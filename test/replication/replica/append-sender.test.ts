@@ -5,7 +5,7 @@ import { AppendSender } from '../../../src/replication/replica/append-sender.ts'
 import type { AppendRange } from '../../../src/raft/message.ts';
 import type { Raft } from '../../../src/raft/raft.ts';
 import { asBootId, asIndex, asReplicaId, asTerm, type Entry, type ReplicaId } from '../../../src/raft/types.ts';
-import { DamagedEntryError } from '../../../src/store/damaged.ts';
+import { CorruptEntryError } from '../../../src/store/damaged.ts';
 import { chain } from '../../store/support.ts';
 
 const entries = chain(6);
@@ -73,7 +73,7 @@ const turn = (): Promise<void> => new Promise((resolve) => setImmediate(resolve)
 test('an entry that cannot be read: nothing is sent in its place, and the follower is asked again later', async () => {
   const stage = new Stage();
   stage.send(2, 4);
-  await stage.answer(new DamagedEntryError(asIndex(3), 'its bytes are others'));
+  await stage.answer(new CorruptEntryError(asIndex(3), 'its bytes are others'));
   expect(stage).toMatchObject({ sent: [], failed: [peer] });
 });
 

@@ -334,11 +334,11 @@ describe('signals', () => {
   });
 
   it('a code of a refusal that only a newer version knows is any other', () => {
-    const sentence = 'n2 belongs to the cluster as it was before `quorate recover`';
-    expect(decodeSignal(frameOf({ signal: 'refuse', sentence, code: 'of another age' }))).toEqual({
+    const message = 'n2 belongs to the cluster as it was before `quorate recover`';
+    expect(decodeSignal(frameOf({ signal: 'refuse', sentence: message, code: 'of another age' }))).toEqual({
       signal: 'refuse',
       code: 'other',
-      sentence,
+      sentence: message,
     });
   });
 

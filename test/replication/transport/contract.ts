@@ -56,8 +56,8 @@ export class Party implements TransportHandlers {
     this.received.push({ from, message });
   }
 
-  onRefused(node: NodeId, { code, sentence }: Refusal): void {
-    this.events.push(`${node} refused (${code}): ${sentence}`);
+  onRefused(node: NodeId, { code, sentence: message }: Refusal): void {
+    this.events.push(`${node} refused (${code}): ${message}`);
   }
 }
 
@@ -65,9 +65,9 @@ export class Party implements TransportHandlers {
 export async function until(
   clock: Clock,
   check: () => boolean,
-  patienceMs = clock === realClock ? hangTimeoutMs : 20_000,
+  timeoutMs = clock === realClock ? hangTimeoutMs : 20_000,
 ): Promise<void> {
-  const endMs = clock.monotonicMs() + patienceMs;
+  const endMs = clock.monotonicMs() + timeoutMs;
   while (!check()) {
     if (clock.monotonicMs() > endMs) throw new Error(`it never came true: ${check.toString()}`);
     await new Promise<void>((resolve) => clock.after(3, resolve));
@@ -259,15 +259,15 @@ export function transportContract(name: string, open: () => TransportSubject): v
         'protocol',
       ],
     ];
-    for (const [title, leftHello, rightHello, sentence, leftIsTold, rightIsTold = leftIsTold] of refusals) {
+    for (const [title, leftHello, rightHello, message, leftIsTold, rightIsTold = leftIsTold] of refusals) {
       story(`${title} is refused by a sentence, and nothing gets through`, async (stage) => {
         const [left, right] = [stage.party(n1, leftHello), stage.party(n2, rightHello)];
         const onlooker = stage.party(n3, { clusterId: null, protocol: leftHello.protocol ?? 1 });
         for (const each of [left, right, onlooker]) await each.start();
         await until(stage.clock, () => left.events.some((event) => event.startsWith('n2 refused')));
         await until(stage.clock, () => right.events.some((event) => event.startsWith('n1 refused')));
-        expect(left.events.find((event) => event.startsWith(`n2 refused (${leftIsTold})`))).toMatch(sentence);
-        expect(right.events.find((event) => event.startsWith(`n1 refused (${rightIsTold})`))).toMatch(sentence);
+        expect(left.events.find((event) => event.startsWith(`n2 refused (${leftIsTold})`))).toMatch(message);
+        expect(right.events.find((event) => event.startsWith(`n1 refused (${rightIsTold})`))).toMatch(message);
         expect(left.transport.send(n2, 'control', founded('a'))).toBe(false);
         expect(right.transport.send(n1, 'control', founded('a'))).toBe(false);
         expect([left.up.has(n2), right.up.has(n1)]).toEqual([false, false]);

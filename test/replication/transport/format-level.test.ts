@@ -21,10 +21,10 @@ describe('a node that cannot read the format level of a cluster', () => {
 
   test('is refused by a sentence that names the version it takes, whichever of the two says it (invariant U5)', () => {
     const [member, old] = [at(2, 1, 2, '0.3.0'), other(1, 1, 1, '0.2.0')];
-    const sentence =
+    const message =
       'n2 runs Quorate 0.2.0, and the cluster of n1 is at format level 2: start n2 with Quorate 0.3.0 or newer';
-    expect(refusalOf(member, old, null)).toEqual({ code: 'format-level', sentence });
-    expect(refusalOf(old, member, null)).toEqual({ code: 'format-level', sentence });
+    expect(refusalOf(member, old, null)).toEqual({ code: 'format-level', sentence: message });
+    expect(refusalOf(old, member, null)).toEqual({ code: 'format-level', sentence: message });
     // The first release that reads the level, where that is known here.
     expect(formatRefusalOf(at(1, 1, 2, '0.3.0'), other(null, 0, 0, '0.0.1'))?.sentence).toBe(
       'n2 runs Quorate 0.0.1, and the cluster of n1 is at format level 1: start n2 with Quorate 0.2.0 or newer',

@@ -10,14 +10,14 @@ import {
   asReplicaId,
   asTerm,
   modes,
-  replicaIdOf,
+  toReplicaId,
   zeroHash,
   type Entry,
   type EntryKind,
   type EntryHash,
 } from '../../../src/raft/types.ts';
 import { spaceLevels } from '../../../src/platform/disk-space.ts';
-import { payloadHashOf, sealEntry } from '../../../src/store/log/entry.ts';
+import { hashPayload, sealEntry } from '../../../src/store/log/entry.ts';
 import {
   handOverErrors,
   handOverReasons,
@@ -36,7 +36,7 @@ export function helloOf(node: string, change: Partial<Hello> = {}): Hello {
   return {
     protocol: protocolVersion,
     node: asNodeId(node),
-    replica: replicaIdOf(asNodeId(node), 'aa'),
+    replica: toReplicaId(asNodeId(node), 'aa'),
     boot: asBootId(`boot-of-${node}`),
     clusterId: 'cluster-a',
     founded: true,
@@ -90,7 +90,7 @@ export function chain(
       kind: payload.length === 0 ? 'noop' : kind,
       timeMs: 1_767_225_600_000,
       previousHash,
-      payloadHash: payloadHashOf(payload),
+      payloadHash: hashPayload(payload),
       payload,
     });
     previousHash = entry.hash;

@@ -224,7 +224,7 @@ describe('what strangers send', () => {
     ],
     ['a message of an unknown kind', [...hello, ...encodeFrame(packFields({ kind: 'coup' }))], /unknown kind \(coup\)/],
   ];
-  it.each(attacks)('%s cuts the sender off, and the node lives', async (_, pieces, sentence) => {
+  it.each(attacks)('%s cuts the sender off, and the node lives', async (_, pieces, message) => {
     const subject = openReal();
     const home = new Party(subject.make(n1), helloOf('n1'));
     await home.start();
@@ -234,7 +234,7 @@ describe('what strangers send', () => {
     pipe.onClose = () => (closed = true);
     pipe.write(pieces);
     await until(subject.clock, () => closed);
-    expect(subject.log.at(-1)).toMatch(sentence);
+    expect(subject.log.at(-1)).toMatch(message);
     expect(home.received).toEqual([]);
     const peer = new Party(subject.make(n2), helloOf('n2'));
     await peer.start();

@@ -1,7 +1,7 @@
 /** What a node says of changes while it reads the log again. */
-import { ShownLog } from '../../../src/replication/shown-log.ts';
+import { FilteredLog } from '../../../src/replication/shown-log.ts';
 import { expect, test } from 'vitest';
-import type { NodeParts } from '../../../src/replication/log-group.ts';
+import type { NodeContext } from '../../../src/replication/log-group.ts';
 import { silentLogger } from '../../../src/common/logger.ts';
 import { asIndex, type LogIndex } from '../../../src/raft/types.ts';
 import { Changes } from '../../../src/service/changes/service.ts';
@@ -14,9 +14,9 @@ test('after a time without questions, nothing old is said while the log is read 
   const { platform } = machine;
   const place = asIndex(1);
   let placeBefore = async (): Promise<LogIndex> => place;
-  const shown = new ShownLog({ platform, entries: { read: never, readRange: never }, erased: () => null });
+  const shown = new FilteredLog({ platform, entries: { read: never, readRange: never }, erased: () => null });
   const changes = new Changes({
-    parts: { platform, shown, logger: silentLogger } as unknown as NodeParts,
+    parts: { platform, shown, logger: silentLogger } as unknown as NodeContext,
     events: { now: place, nowMs: 1e12, placeBefore: () => placeBefore() },
     pace: { run: async () => [] } as never,
     countersFor: () => {

@@ -12,7 +12,7 @@ import { cleanStop } from './process.ts';
 
 /** For a deletion, the next look of the cleaner, a start and a repair. */
 const behindMs = 4_000;
-const lookEveryMs = 100;
+const pollIntervalMs = 100;
 const looksMax = 25;
 
 /**
@@ -48,7 +48,7 @@ export function deleteWithOneBehind(f: FaultContext, deletions: DeletionClients)
     return true;
   };
   const look = (left: number): void => {
-    if (left > 0 && !loseRewritten()) f.later(lookEveryMs, () => look(left - 1));
+    if (left > 0 && !loseRewritten()) f.later(pollIntervalMs, () => look(left - 1));
   };
   look(looksMax);
 }

@@ -1,10 +1,10 @@
 /** Operators who ask for another leader, of any node, whatever else is going on. */
-import { errorOf, QuorateError } from '../../../src/common/errors.ts';
+import { toError, QuorateError } from '../../../src/common/errors.ts';
 import { limits } from '../../../src/common/limits.ts';
 import { anyNode, type FaultContext } from './context.ts';
 
 /** The deadline, by a clock that runs a tenth too slow, and a little. */
-const patienceMs = limits.transferDeadlineMs * 1.1 + 1_000;
+const timeoutMs = limits.transferDeadlineMs * 1.1 + 1_000;
 
 export function transferLead(f: FaultContext): void {
   const asked = anyNode(f);
@@ -14,7 +14,7 @@ export function transferLead(f: FaultContext): void {
   const { store, process } = boot;
   const startMs = f.scheduler.nowMs;
   f.note(`asked to make ${to ?? 'another one'} the leader`, asked);
-  const cancel = f.scheduler.after(patienceMs, () => {
+  const cancel = f.scheduler.after(timeoutMs, () => {
     if (process.ranSince(startMs))
       f.broken(`L2: ${asked.id} ran all the time, was asked for another leader and did not answer`);
   });
@@ -28,7 +28,7 @@ export function transferLead(f: FaultContext): void {
       if (!process.alive) return;
       cancel();
       if (!(error instanceof QuorateError))
-        f.broken(`L6: ${asked.id} was asked for another leader: ${errorOf(error).stack}`);
+        f.broken(`L6: ${asked.id} was asked for another leader: ${toError(error).stack}`);
     },
   );
 }

@@ -1,7 +1,7 @@
 /** Operators who change the members while everything else goes wrong, as far as the fault atlas allows. */
 import { QuorateError } from '../../../src/common/errors.ts';
 import type { ConfigurationChange } from '../../../src/raft/configuration.ts';
-import { type Configuration, nodeIdOf, type ReplicaId, replicaIdOf } from '../../../src/raft/types.ts';
+import { type Configuration, toNodeId, type ReplicaId, toReplicaId } from '../../../src/raft/types.ts';
 import type { SimNode } from '../sim-node.ts';
 import type { FaultContext } from './context.ts';
 
@@ -39,14 +39,14 @@ function outsider(f: FaultContext): SimNode | undefined {
 }
 
 const voterOf = (configuration: Configuration, node: SimNode): ReplicaId | undefined =>
-  configuration.voters.find((voter) => nodeIdOf(voter) === node.id);
+  configuration.voters.find((voter) => toNodeId(voter) === node.id);
 
 function adding(node: SimNode, leaving: SimNode | null): (configuration: Configuration) => ConfigurationChange | null {
   return (configuration) => {
     const incarnation = node.view.hardState()?.incarnation;
     const replaces = leaving === null ? null : voterOf(configuration, leaving);
     if (incarnation === undefined || replaces === undefined) return null;
-    return { kind: 'add', replica: replicaIdOf(node.id, incarnation), replaces, addresses: {} };
+    return { kind: 'add', replica: toReplicaId(node.id, incarnation), replaces, addresses: {} };
   };
 }
 

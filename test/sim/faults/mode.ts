@@ -1,6 +1,6 @@
 /** What only matters where a cluster is in mode AP at times: operators who switch, nodes that are left alone, damaged own logs. */
-import { errorOf, QuorateError } from '../../../src/common/errors.ts';
-import { ownStores } from '../../../src/replication/ap/own-log.ts';
+import { toError, QuorateError } from '../../../src/common/errors.ts';
+import { localStores } from '../../../src/replication/ap/own-log.ts';
 import { limits } from '../../../src/common/limits.ts';
 import { modes } from '../../../src/raft/types.ts';
 import { anyNode, type Fault, type FaultContext } from './context.ts';
@@ -14,7 +14,7 @@ export const modeFaults: readonly Fault[] = [
 ];
 
 /** The deadline, by a clock that runs a tenth too slow, and a little. */
-const patienceMs = limits.writeDeadlineMs * 1.1 + 1_000;
+const timeoutMs = limits.writeDeadlineMs * 1.1 + 1_000;
 
 /** An operator asks any node for another mode, or for the one that is in force. */
 function switchMode(f: FaultContext): void {
@@ -26,7 +26,7 @@ function switchMode(f: FaultContext): void {
   const startMs = f.scheduler.nowMs;
   const expected = f.random.chance(0.3) ? store.cluster.mode.epoch : null;
   f.note(`asked for mode ${mode}`, asked);
-  const cancel = f.scheduler.after(patienceMs, () => {
+  const cancel = f.scheduler.after(timeoutMs, () => {
     if (process.ranSince(startMs))
       f.broken(`L2: ${asked.id} ran all the time, was asked for mode ${mode} and did not answer`);
   });
@@ -40,7 +40,7 @@ function switchMode(f: FaultContext): void {
       if (!process.alive) return;
       cancel();
       if (!(error instanceof QuorateError))
-        f.broken(`L6: ${asked.id} was asked for mode ${mode}: ${errorOf(error).stack}`);
+        f.broken(`L6: ${asked.id} was asked for mode ${mode}: ${toError(error).stack}`);
     },
   );
 }
@@ -61,7 +61,7 @@ function leaveAlone(f: FaultContext): void {
 
 function damageOwnLog(f: FaultContext): void {
   const node = anyNode(f);
-  const { log } = ownStores;
+  const { log } = localStores;
   if (!node.disk.keyValues.has(log) || f.isQuiet()) return;
   const [what, damage] = f.random.pick<[string, () => void]>([
     ['own log cut', () => node.disk.cutLog(log)],
@@ -80,7 +80,7 @@ function damageOwnLog(f: FaultContext): void {
 /** The index promises nothing: no span may be missing. */
 function damageOwnIndex(f: FaultContext): void {
   const node = anyNode(f);
-  const { index } = ownStores;
+  const { index } = localStores;
   if (!node.disk.keyValues.has(index)) return;
   const [what, damage] = f.random.pick<[string, () => void]>([
     ['own index cut', () => node.disk.cutLog(index)],

@@ -61,9 +61,9 @@ export class DiskIo {
 
   #unlessStalled(effect: () => void): void {
     const { scheduler } = this.#process;
-    const untilMs = this.#state.stalledUntilMs;
-    if (untilMs === Infinity) this.#state.waiting.push(() => this.#unlessStalled(effect));
-    else if (untilMs > scheduler.nowMs) scheduler.at(untilMs, () => this.#unlessStalled(effect));
+    const deadlineMs = this.#state.stalledUntilMs;
+    if (deadlineMs === Infinity) this.#state.waiting.push(() => this.#unlessStalled(effect));
+    else if (deadlineMs > scheduler.nowMs) scheduler.at(deadlineMs, () => this.#unlessStalled(effect));
     else this.#process.whenRunning(effect);
   }
 }

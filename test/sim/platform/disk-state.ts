@@ -94,8 +94,8 @@ export class SimDiskState {
   }
 
   /** No operation ends before `untilMs`. */
-  stall(untilMs: number): void {
-    this.stalledUntilMs = Math.max(this.stalledUntilMs, untilMs);
+  stall(deadlineMs: number): void {
+    this.stalledUntilMs = Math.max(this.stalledUntilMs, deadlineMs);
   }
 
   /** Writes to `name` (or `*`) fail from now on: a dying device, or no space. */

@@ -2,7 +2,7 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { DiskError } from '../../../src/platform/disk-error.ts';
-import type { KeyValue, KeyValueOperation } from '../../../src/platform/key-value.ts';
+import type { KeyValueStore, KeyValueOperation } from '../../../src/platform/key-value.ts';
 import { bytes, expectRejection, text } from '../../platform/harness.ts';
 import type { CrashKind } from './disk-io.ts';
 import { SimDisk } from './disk.ts';
@@ -238,7 +238,7 @@ describe('damage to tables', () => {
   const del = (key: string): KeyValueOperation => ({ type: 'del', key: bytes(key) });
   const everything = { gte: bytes(''), lt: bytes([255]) };
   /** a=1 b=1 c=1; then a=2 b=2, c gone; all synced. */
-  const opened = async (machine: Machine): Promise<KeyValue> => {
+  const opened = async (machine: Machine): Promise<KeyValueStore> => {
     const store = await machine.disk.openKeyValue('store');
     await store.batch([put('a', '1'), put('b', '1'), put('c', '1')], { sync: true });
     await store.batch([put('a', '2'), put('b', '2'), del('c')], { sync: true });
@@ -246,9 +246,9 @@ describe('damage to tables', () => {
   };
   const pairs = (found: readonly [Uint8Array, Uint8Array][]): string =>
     found.map(([key, value]) => `${text(key)}=${text(value)}`).join(' ');
-  const scan = (store: KeyValue, reverse = false): Promise<string> =>
+  const scan = (store: KeyValueStore, reverse = false): Promise<string> =>
     store.range({ ...everything, reverse }).then(pairs, codeOf);
-  const got = (store: KeyValue, key: string): Promise<string> =>
+  const got = (store: KeyValueStore, key: string): Promise<string> =>
     store.get(bytes(key)).then((value) => (value === undefined ? '-' : text(value)), codeOf);
   const codeOf = (error: unknown): string => (error instanceof DiskError ? error.code : String(error));
 

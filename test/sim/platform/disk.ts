@@ -3,7 +3,7 @@
  * after it nothing of this handle ever ends or takes effect.
  */
 import { DiskError } from '../../../src/platform/disk-error.ts';
-import type { KeyValue } from '../../../src/platform/key-value.ts';
+import type { KeyValueStore } from '../../../src/platform/key-value.ts';
 import type { DiskSpace } from '../../../src/platform/disk-space.ts';
 import type { Disk } from '../../../src/platform/platform.ts';
 import type { SlotFile } from '../../../src/platform/slot-file.ts';
@@ -40,7 +40,7 @@ export class SimDisk implements Disk {
     this.space = new SimDiskSpace(state.space, process);
   }
 
-  openKeyValue(name: string): Promise<KeyValue> {
+  openKeyValue(name: string): Promise<KeyValueStore> {
     return this.#io.after('syncMs', () => {
       if (this.#stores.has(name)) throw new DiskError('locked', lockedSentence);
       // A new store begins with files of its own.

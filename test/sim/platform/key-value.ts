@@ -3,7 +3,7 @@
  * was at some moment between the call and the answer.
  */
 import { DiskError } from '../../../src/platform/disk-error.ts';
-import type { KeyValue, KeyValueOperation, KeyValueRange } from '../../../src/platform/key-value.ts';
+import type { KeyValueStore, KeyValueOperation, KeyValueRange } from '../../../src/platform/key-value.ts';
 import { copyBytes } from './copy-bytes.ts';
 import type { CrashKind, DiskIo } from './disk-io.ts';
 import { writesOf, type BatchWrite, type KeyValueState, type ReadFault } from './key-value-state.ts';
@@ -19,7 +19,7 @@ interface PendingBatch {
 /** A synced batch carries the unsynced ones before it to the platter, but for a log file that LevelDB just left behind. */
 const carriesEarlier = 7 / 8;
 
-export class SimKeyValue implements KeyValue {
+export class SimKeyValue implements KeyValueStore {
   readonly #name: string;
   readonly #state: KeyValueState;
   readonly #io: DiskIo;

@@ -94,15 +94,19 @@ export class SimScheduler {
   }
 
   /** Drains microtasks like `microtasksDrained`, but with callbacks: three promises per event are a measurable cost. */
-  #loop({ untilMs = Infinity, atRest }: RunOptions, resolve: () => void, reject: (error: unknown) => void): void {
+  #loop(
+    { untilMs: deadlineMs = Infinity, atRest }: RunOptions,
+    resolve: () => void,
+    reject: (error: unknown) => void,
+  ): void {
     let fired = 0;
     const stepOnNextTick = (): void => process.nextTick(step);
     const step = (): void => {
       try {
         if (fired > 0 && atRest?.() === true) return resolve();
-        const event = this.#next(untilMs);
+        const event = this.#next(deadlineMs);
         if (event === undefined) {
-          if (untilMs !== Infinity) this.#nowMs = Math.max(this.#nowMs, untilMs);
+          if (deadlineMs !== Infinity) this.#nowMs = Math.max(this.#nowMs, deadlineMs);
           return resolve();
         }
         this.#fire(event);
@@ -143,14 +147,14 @@ export class SimScheduler {
   }
 
   /** Takes the earliest event that is not cancelled and not later than `untilMs`. */
-  #next(untilMs = Infinity): ScheduledEvent | undefined {
+  #next(deadlineMs = Infinity): ScheduledEvent | undefined {
     for (let top = this.#heap[0]; top !== undefined; top = this.#heap[0]) {
       if (top.fire === null) {
         this.#pop();
         this.#cancelled--;
         continue;
       }
-      return top.timeMs > untilMs ? undefined : this.#pop();
+      return top.timeMs > deadlineMs ? undefined : this.#pop();
     }
     return undefined;
   }

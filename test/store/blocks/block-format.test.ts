@@ -7,10 +7,10 @@ import { blockIdOf, readBlockHeader } from '../../../src/store/blocks/block-form
 import { limits } from '../../../src/common/limits.ts';
 import { BlockBuilder, type SealedBlock } from '../../../src/store/blocks/block-builder.ts';
 import { BlockReader, type OpenSlices } from '../../../src/store/blocks/block-reader.ts';
-import { DamagedError, UnsupportedFormatError } from '../../../src/store/damaged.ts';
+import { CorruptionError, UnsupportedFormatError } from '../../../src/store/damaged.ts';
 import { none, ScopeTable } from '../../../src/store/blocks/scope-table.ts';
 import { bytesField, messageField } from '../../support/protobuf-writer.ts';
-import { fingerprintOf } from '../../../src/store/blocks/fingerprint.ts';
+import { computeFingerprint } from '../../../src/store/blocks/fingerprint.ts';
 import { writeChecksum } from '../../../src/store/record.ts';
 import { anyExports, exportOf, type SpanText, spansInSlices, traceIdOf } from '../exports.ts';
 
@@ -56,7 +56,7 @@ const onlyBlock = (spans: readonly SpanText[]): Uint8Array => {
 };
 
 const slicesOf = (reader: BlockReader, trace: number): OpenSlices[] => [
-  ...reader.slicesOf(fingerprintOf(traceIdOf(trace))),
+  ...reader.slicesOf(computeFingerprint(traceIdOf(trace))),
 ];
 
 describe('block', () => {
@@ -85,7 +85,7 @@ describe('block', () => {
           for (const slice of reader.slices()) {
             named.push(slice.fingerprint);
             for (const span of spansInSlices(slice)) {
-              expect(fingerprintOf(traceIdOf(span.trace))).toBe(slice.fingerprint);
+              expect(computeFingerprint(traceIdOf(span.trace))).toBe(slice.fingerprint);
               spans.push(span);
             }
           }
@@ -156,7 +156,7 @@ describe('block', () => {
         return realCodec.decompress(frame, rawBytes);
       },
     };
-    const job = new BlockReader(payload, counting).slicesOf(fingerprintOf(traceIdOf(1)));
+    const job = new BlockReader(payload, counting).slicesOf(computeFingerprint(traceIdOf(1)));
     for (let before = opened, step = job.next(); step.done !== true; before = opened, step = job.next()) {
       // The first step also opens the frame with the parts.
       expect(opened - before).toBeLessThanOrEqual(before === 0 ? 2 : 1);
@@ -237,8 +237,8 @@ describe('block', () => {
     for (let at = 0; at < payload.length; at += 1) {
       const flipped = payload.slice();
       flipped[at] = (flipped[at] ?? 0) ^ 0x10;
-      expect(readAll(flipped)).toThrow(DamagedError);
-      expect(readAll(payload.subarray(0, at))).toThrow(DamagedError);
+      expect(readAll(flipped)).toThrow(CorruptionError);
+      expect(readAll(payload.subarray(0, at))).toThrow(CorruptionError);
     }
   });
 

@@ -8,9 +8,9 @@ import { BlockBuilder } from '../../../src/store/blocks/block-builder.ts';
 import { BlockReader } from '../../../src/store/blocks/block-reader.ts';
 import { BlockSummary, labelsOf } from '../../../src/store/blocks/block-summary.ts';
 import { BlockJoiner } from '../../../src/store/blocks/join-blocks.ts';
-import { fineBucketOf, type RowLabels, type SpanRows } from '../../../src/store/blocks/span-rows.ts';
-import { Summariser } from '../../../src/store/blocks/summariser.ts';
-import { DamagedError } from '../../../src/store/damaged.ts';
+import { fineBucketOf, type RollupLabels, type Rollups } from '../../../src/store/blocks/rollups.ts';
+import { Summarizer } from '../../../src/store/blocks/summariser.ts';
+import { CorruptionError } from '../../../src/store/damaged.ts';
 import { spanFields } from '../../otlp/bytes.ts';
 import { isDeep } from '../../support/depth.ts';
 import { bytesField, messageField, varintField } from '../../support/protobuf-writer.ts';
@@ -20,7 +20,7 @@ import { randomExport, type RandomSpansOptions } from './random-spans.ts';
 import { bitsOf, nameOf, type ScannedRow, scannedBucket, scannedRows } from './scanned-rows.ts';
 
 const nowMs = 1_750_000_000_000;
-const summariser = new Summariser();
+const summariser = new Summarizer();
 
 function blockOf(requests: readonly Uint8Array[], frameRawBytesTarget = limits.frameRawBytesTarget): Uint8Array {
   const builder = new BlockBuilder({ codec: realCodec, bootId: 'ab'.repeat(16), frameRawBytesTarget });
@@ -31,7 +31,7 @@ function blockOf(requests: readonly Uint8Array[], frameRawBytesTarget = limits.f
   return builder.seal(1, nowMs, 2).payload;
 }
 
-function rowsIn(payload: Uint8Array): SpanRows {
+function rowsIn(payload: Uint8Array): Rollups {
   const { rows } = new BlockReader(payload, realCodec).summary(summariser, nowMs);
   if (rows === null) throw new Error('the summary has no rows');
   return rows;
@@ -41,9 +41,9 @@ interface FoundRow extends ScannedRow {
   readonly isOthers: boolean;
 }
 
-function foundRows({ labels, rows }: SpanRows): FoundRow[] {
+function foundRows({ labels, rows }: Rollups): FoundRow[] {
   return Array.from(rows, ({ minute, series, longestUs, buckets, counts }) => {
-    const { service, version, operation, to, kind, status, isRoot, isOthers } = labels[series] as RowLabels;
+    const { service, version, operation, to, kind, status, isRoot, isOthers } = labels[series] as RollupLabels;
     const counted = new Map(Array.from(buckets, (bucket, at) => [bucket, counts[at] as number]));
     const bits = bitsOf(kind, status, isRoot);
     return { service, version, operation, to, bits, minute, longestUs, buckets: counted, isOthers };
@@ -188,19 +188,19 @@ test('a damaged table is refused, or still makes sense', () => {
       const damaged = Uint8Array.from(table);
       damaged[at] = (damaged[at] as number) ^ change;
       try {
-        const { labels, rows } = new BlockSummary(2, damaged, filter).rows as SpanRows;
+        const { labels, rows } = new BlockSummary(2, damaged, filter).rows as Rollups;
         for (const { series, buckets, counts } of rows) {
           expect(labels[series]).toBeDefined();
           expect(buckets.length).toBe(counts.length);
         }
       } catch (error) {
-        if (!(error instanceof DamagedError)) throw error;
+        if (!(error instanceof CorruptionError)) throw error;
         refused += 1;
       }
     }
   expect(refused).toBeGreaterThan(table.length / 4);
   for (let end = 0; end < table.length; end += 1)
-    expect(() => new BlockSummary(2, table.subarray(0, end), filter).rows).toThrow(DamagedError);
+    expect(() => new BlockSummary(2, table.subarray(0, end), filter).rows).toThrow(CorruptionError);
 });
 
 test.each([1, 2] as const)('the summary of a block in format %i is compared with its spans', (format) => {
@@ -216,7 +216,7 @@ test.each([1, 2] as const)('the summary of a block in format %i is compared with
   const requests = exportsOf(new SeededRandom(5), 6, 20, few);
   expect(isRight(payloadOf(requests))).toBe(true);
   // A summariser that overlooks the last frame.
-  const add = vi.spyOn(Summariser.prototype, 'add');
+  const add = vi.spyOn(Summarizer.prototype, 'add');
   add.mockImplementationOnce(() => undefined);
   const wrong = payloadOf(requests);
   add.mockRestore();

@@ -21,7 +21,7 @@ import {
   type TimeRange,
 } from '../../../src/store/blocks/block-summary.ts';
 import type { Scope } from '../../../src/store/blocks/scope-table.ts';
-import { filterHash, serviceHash, Summariser } from '../../../src/store/blocks/summariser.ts';
+import { filterHash, serviceHash, Summarizer } from '../../../src/store/blocks/summariser.ts';
 import { filterShardOf, filterShards, ValueFilter } from '../../../src/store/blocks/value-filter.ts';
 import {
   boolValue,
@@ -57,7 +57,7 @@ interface FramedSpan {
 }
 
 /** Notes the spans of each frame that it summarises. */
-class NotingSummariser extends Summariser {
+class NotingSummariser extends Summarizer {
   readonly spans: FramedSpan[] = [];
   #frame = 0;
 
@@ -75,7 +75,7 @@ class NotingSummariser extends Summariser {
 }
 
 const builder = new BlockBuilder({ codec: realCodec, bootId: 'ab'.repeat(16), frameRawBytesTarget: 4_096 });
-const summariser = new Summariser();
+const summariser = new Summarizer();
 
 /** Builds a block, and checks that the summary in it is the one that its spans give. */
 function summaryOf(

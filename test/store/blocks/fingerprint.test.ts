@@ -3,7 +3,7 @@ import { describe, expect, test } from 'vitest';
 import { BloomFilter } from '../../../src/store/index/bloom-filter.ts';
 import {
   type Fingerprint,
-  fingerprintOf,
+  computeFingerprint,
   FingerprintTable,
   readFingerprint,
   writeFingerprint,
@@ -15,7 +15,7 @@ const anyFingerprint = fc.maxSafeNat().map((value) => (value % 2 ** 48) as Finge
 describe('fingerprint', () => {
   test('it is part of the stored format and does not change', () => {
     const id = Uint8Array.from({ length: 16 }, (_, at) => at);
-    expect([fingerprintOf(id), fingerprintOf(traceIdOf(1)), fingerprintOf(Buffer.concat([id, id]), 16)])
+    expect([computeFingerprint(id), computeFingerprint(traceIdOf(1)), computeFingerprint(Buffer.concat([id, id]), 16)])
       .toMatchInlineSnapshot(`
       [
         96625528613860,
@@ -26,7 +26,7 @@ describe('fingerprint', () => {
   });
 
   test('ids that differ in a few bits only spread over all buckets, and never meet', () => {
-    const fingerprints = Array.from({ length: 50_000 }, (_, number) => fingerprintOf(traceIdOf(number)));
+    const fingerprints = Array.from({ length: 50_000 }, (_, number) => computeFingerprint(traceIdOf(number)));
     expect(new Set(fingerprints).size).toBe(fingerprints.length);
     const perBucket = new Uint32Array(256);
     for (const fingerprint of fingerprints) perBucket[fingerprint & 255] = (perBucket[fingerprint & 255] ?? 0) + 1;
@@ -36,7 +36,7 @@ describe('fingerprint', () => {
 
   test('every byte of the id counts', () => {
     const zero = new Uint8Array(16);
-    for (let at = 0; at < 16; at += 1) expect(fingerprintOf(zero.with(at, 1))).not.toBe(fingerprintOf(zero));
+    for (let at = 0; at < 16; at += 1) expect(computeFingerprint(zero.with(at, 1))).not.toBe(computeFingerprint(zero));
   });
 
   test('what was written is read', () => {
@@ -72,7 +72,7 @@ describe('fingerprint', () => {
 describe('bloom filter', () => {
   test('what was added is always there; of what was not, about one in a hundred', () => {
     const filter = BloomFilter.for(8_192);
-    const ofTrace = (number: number): Fingerprint => fingerprintOf(traceIdOf(number));
+    const ofTrace = (number: number): Fingerprint => computeFingerprint(traceIdOf(number));
     for (let number = 0; number < 8_192; number += 1) filter.add(ofTrace(number));
     for (let number = 0; number < 8_192; number += 1)
       if (!filter.mayHave(ofTrace(number))) throw new Error(`${number} is gone`);

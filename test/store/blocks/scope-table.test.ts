@@ -1,9 +1,9 @@
 import { expect, test } from 'vitest';
 import { scopeAt } from '../../../src/store/blocks/scope-table.ts';
-import { DamagedError } from '../../../src/store/damaged.ts';
+import { CorruptionError } from '../../../src/store/damaged.ts';
 
 test('a span that names a scope that its block lacks is damage, which a reader can pass over', () => {
   const scope = { resourceBytes: new Uint8Array(), scopeBytes: new Uint8Array() };
   expect(scopeAt([scope], 0)).toBe(scope);
-  expect(() => scopeAt([scope], 1)).toThrow(DamagedError);
+  expect(() => scopeAt([scope], 1)).toThrow(CorruptionError);
 });

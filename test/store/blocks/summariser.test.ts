@@ -2,13 +2,13 @@
 import { expect, test } from 'vitest';
 import { BlockReader } from '../../../src/store/blocks/block-reader.ts';
 import { encodeSummary } from '../../../src/store/blocks/block-summary.ts';
-import { Summariser } from '../../../src/store/blocks/summariser.ts';
+import { Summarizer } from '../../../src/store/blocks/summariser.ts';
 import { RandomLog } from '../../query/random-log.ts';
 import { simCodec } from '../../sim/platform/codec.ts';
 import { SeededRandom } from '../../support/seeded-random.ts';
 
 test('the builder and the index make equal summaries', () => {
-  const summariser = new Summariser();
+  const summariser = new Summarizer();
   const { entries } = new RandomLog(new SeededRandom(1), { entries: 80, isWild: true });
   let compared = 0;
   const formats = new Set<number>();

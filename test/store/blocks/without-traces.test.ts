@@ -8,16 +8,16 @@ import { realCodec } from '../../../src/platform/real/codec.ts';
 import { BlockBuilder } from '../../../src/store/blocks/block-builder.ts';
 import { nameOwnBlock, ownBlockNameOf } from '../../../src/store/blocks/block-format.ts';
 import { BlockReader } from '../../../src/store/blocks/block-reader.ts';
-import { fingerprintOf } from '../../../src/store/blocks/fingerprint.ts';
+import { computeFingerprint } from '../../../src/store/blocks/fingerprint.ts';
 import { BlockJoiner, blockIdsOf } from '../../../src/store/blocks/join-blocks.ts';
-import { Summariser } from '../../../src/store/blocks/summariser.ts';
+import { Summarizer } from '../../../src/store/blocks/summariser.ts';
 import { type TraceSet, withoutTraces } from '../../../src/store/blocks/without-traces.ts';
 import { anyExports, exportOf, type SpanText, spansInSlices, traceIdOf } from '../exports.ts';
 
 /** `alsoSuspects`: traces that share a fingerprint with one of them. */
 function setOf(traces: readonly number[], alsoSuspects: readonly number[] = []): TraceSet {
   const ids = new Set(traces.map((trace) => Buffer.from(traceIdOf(trace)).toString('hex')));
-  const fingerprints = new Set([...traces, ...alsoSuspects].map((trace) => fingerprintOf(traceIdOf(trace))));
+  const fingerprints = new Set([...traces, ...alsoSuspects].map((trace) => computeFingerprint(traceIdOf(trace))));
   return {
     has: (bytes, at = 0) => ids.has(Buffer.from(bytes.subarray(at, at + 16)).toString('hex')),
     hasFingerprint: (fingerprint) => fingerprints.has(fingerprint),
@@ -60,7 +60,7 @@ test('a block keeps exactly the spans of all other traces, in their order, and i
       expect(reader.header.traceCount).toBe(new Set(reader.fingerprints()).size);
       expect(reader.exportList).toEqual(was.exportList);
       expect(reader.hasSummary).toBe(was.hasSummary);
-      expect(finish(reader.checkingSummary(new Summariser()))).toBe(true);
+      expect(finish(reader.checkingSummary(new Summarizer()))).toBe(true);
     }),
     { numRuns: 30 },
   );
@@ -90,7 +90,7 @@ test('nothing is left of what only these traces had, also in their resource and 
   const raw = Array.from({ length: reader.frameCount }, (_, frame) => Buffer.from(reader.frame(frame).raw));
   expect(Buffer.concat(raw).includes('gone')).toBe(false);
   expect(Buffer.concat(raw).includes('kept')).toBe(true);
-  const summary = reader.summary(new Summariser(), 0);
+  const summary = reader.summary(new Summarizer(), 0);
   expect(summary.spans.reduce((sum, spans) => sum + spans, 0)).toBe(2);
 });
 

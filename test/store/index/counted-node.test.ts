@@ -1,10 +1,10 @@
 /** How many spans started in each minute, by the index of a node: always what a full scan of the exports counts (issue 35). */
 import { describe, expect, test } from 'vitest';
-import type { KeyValue } from '../../../src/platform/key-value.ts';
+import type { KeyValueStore } from '../../../src/platform/key-value.ts';
 import { asIndex } from '../../../src/raft/types.ts';
 import type { Fingerprint } from '../../../src/store/blocks/fingerprint.ts';
 import { indexedBlock } from '../../../src/store/blocks/indexed-block.ts';
-import { Summariser } from '../../../src/store/blocks/summariser.ts';
+import { Summarizer } from '../../../src/store/blocks/summariser.ts';
 import { IndexCheck } from '../../../src/store/index/index-check.ts';
 import { openRecord, rowsKey, sealRecord } from '../../../src/store/index/index-records.ts';
 import { unlimited } from '../../../src/platform/semaphore.ts';
@@ -189,7 +189,7 @@ test('verify finds rows that are not those of the blocks', async () => {
   await flushed(node);
   await node.machine.wait(node.indexer.close());
   const { platform } = node.machine;
-  const findings = (spoil: (store: KeyValue) => Promise<void>): Promise<string[]> =>
+  const findings = (spoil: (store: KeyValueStore) => Promise<void>): Promise<string[]> =>
     node.machine.tell(async () => {
       const keyValue = await platform.disk.openKeyValue('index');
       await spoil(keyValue);
@@ -199,7 +199,7 @@ test('verify finds rows that are not those of the blocks', async () => {
         codec: platform.codec,
         found: ({ where, what }) => found.push(`${where}: ${what}`),
       });
-      const summariser = new Summariser();
+      const summariser = new Summarizer();
       for (let index = asIndex(1); index <= node.log.last.index; index = asIndex(index + 1)) {
         const entry = await node.log.read(index);
         await check?.take(index, entry, indexedBlock(entry, { codec: platform.codec, summariser, whole: true }));
@@ -208,13 +208,13 @@ test('verify finds rows that are not those of the blocks', async () => {
       return found;
     });
   expect(await findings(async () => undefined)).toEqual([]);
-  const swapped = async (store: KeyValue): Promise<void> => {
+  const swapped = async (store: KeyValueStore): Promise<void> => {
     const other = openRecord(rowsKey(1), (await store.get(rowsKey(1))) ?? new Uint8Array(0), 'window 1');
     await store.batch([{ type: 'put', key: rowsKey(0), value: sealRecord(rowsKey(0), other) }], { sync: true });
   };
   expect(await findings(swapped)).toEqual([
     'window 0: its count of spans is not that of its blocks, so statistics are wrong',
   ]);
-  const lost = (store: KeyValue): Promise<void> => store.batch([{ type: 'del', key: rowsKey(0) }], { sync: true });
+  const lost = (store: KeyValueStore): Promise<void> => store.batch([{ type: 'del', key: rowsKey(0) }], { sync: true });
   expect(await findings(lost)).toEqual(['window 0: its count of spans is missing']);
 });

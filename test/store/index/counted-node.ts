@@ -7,7 +7,7 @@ import { asIndex, asReplicaId, emptyLog, type LogIndex } from '../../../src/raft
 import { BlockBuilder } from '../../../src/store/blocks/block-builder.ts';
 import type { SummaryFormat } from '../../../src/store/blocks/block-summary.ts';
 import { BlockJoiner } from '../../../src/store/blocks/join-blocks.ts';
-import type { RowLabels, SpanRows } from '../../../src/store/blocks/span-rows.ts';
+import type { RollupLabels, Rollups } from '../../../src/store/blocks/rollups.ts';
 import type { SearchableWindow } from '../../../src/store/index/searchable-window.ts';
 import { TraceIndexer, type TraceIndexerOptions } from '../../../src/store/index/trace-indexer.ts';
 import { BlockLog } from '../../../src/store/log/block-log.ts';
@@ -33,16 +33,16 @@ export function joined(rows: Iterable<ScannedRow>): Counted {
   return sums;
 }
 
-function* eachOf({ labels, rows }: SpanRows): Generator<ScannedRow, void, void> {
+function* eachOf({ labels, rows }: Rollups): Generator<ScannedRow, void, void> {
   for (const { minute, series, longestUs, buckets, counts } of rows) {
-    const { service, version, operation, to, kind, status, isRoot } = labels[series] as RowLabels;
+    const { service, version, operation, to, kind, status, isRoot } = labels[series] as RollupLabels;
     const counted = new Map([...buckets].map((bucket, at) => [bucket, counts[at] ?? 0]));
     yield { service, version, operation, to, bits: bitsOf(kind, status, isRoot), minute, longestUs, buckets: counted };
   }
 }
 
 /** What these rows say together. */
-export const toldBy = (all: readonly SpanRows[]): Counted => joined(all.flatMap((rows) => [...eachOf(rows)]));
+export const toldBy = (all: readonly Rollups[]): Counted => joined(all.flatMap((rows) => [...eachOf(rows)]));
 
 export class CountedNode {
   readonly machine: Machine;

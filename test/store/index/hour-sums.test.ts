@@ -1,7 +1,7 @@
 /** Sums of hours hold what a node can keep in memory, whatever the names of operations are made of. */
 import { expect, test } from 'vitest';
 import { HourRows } from '../../../src/store/index/hour-sums.ts';
-import { RowSums } from '../../../src/store/index/row-sums.ts';
+import { RollupAccumulator } from '../../../src/store/index/row-sums.ts';
 import { rowsOf, scanned, spanOf, toldBy } from './plain-rows.ts';
 
 const hourMs = 3_600_000;
@@ -14,7 +14,7 @@ test('of names that are made of ids, some are told apart, and the total of each 
       spanOf({ service: 'desk', operation: `offers ${at % 50}`, startMs: fromMs + at * 1_000, kind: 3, status: 2 }),
     ]).flat(),
   );
-  const [sums, hourRows] = [new RowSums(), new HourRows()];
+  const [sums, hourRows] = [new RollupAccumulator(), new HourRows()];
   for (const spans of windows) sums.add(hourRows.of(rowsOf(spans)));
   const inHour = windows.flat().map((span) => ({ ...span, startMs: fromMs }));
   const due = scanned(

@@ -3,10 +3,10 @@ import { expect, test } from 'vitest';
 import { crc32 } from '../../../src/platform/digest.ts';
 import { asIndex, type Entry } from '../../../src/raft/types.ts';
 import { weightOf } from '../../../src/store/log/entry.ts';
-import { type Fingerprint, fingerprintOf } from '../../../src/store/blocks/fingerprint.ts';
+import { type Fingerprint, computeFingerprint } from '../../../src/store/blocks/fingerprint.ts';
 import { IndexCheck } from '../../../src/store/index/index-check.ts';
 import { windowKey } from '../../../src/store/index/index-records.ts';
-import { setUint64, viewOf, writeChecksum } from '../../../src/store/record.ts';
+import { setUint64, toDataView, writeChecksum } from '../../../src/store/record.ts';
 import { TraceIndex } from '../../../src/store/index/trace-index.ts';
 import { keyOf } from '../../sim/platform/ordered-bytes.ts';
 import { traceIdOf } from '../exports.ts';
@@ -14,7 +14,8 @@ import { Machine } from '../machine.ts';
 import { chain } from '../support.ts';
 
 const entries = chain(30);
-const tracesOf = (entry: Entry): Fingerprint[] => [entry.index % 7, 24].map((trace) => fingerprintOf(traceIdOf(trace)));
+const tracesOf = (entry: Entry): Fingerprint[] =>
+  [entry.index % 7, 24].map((trace) => computeFingerprint(traceIdOf(trace)));
 
 /** Thirty entries in windows of three, of which those up to `base` are trimmed. */
 async function trimmed(base: number): Promise<Machine> {
@@ -72,7 +73,7 @@ test('weighs what its entries weigh, where all of them are there', async () => {
   const spoil = (window: number): void => {
     const key = windowKey(window);
     const record = Uint8Array.from(machine.disk.peek('index', key) ?? []);
-    for (const at of [24, 32]) setUint64(viewOf(record), at, 7);
+    for (const at of [24, 32]) setUint64(toDataView(record), at, 7);
     writeChecksum(record, crc32(key));
     machine.disk.keyValue('index').apply([{ key: keyOf(key), value: record }], true);
   };

@@ -12,8 +12,8 @@ test('an answer does not wait for ever for a block that no other node has', asyn
     platform: { clock: { monotonicMs: () => 1_000 } },
     entries: {
       // As `LogReader` does: without a time, it waits until the block is repaired.
-      readRange: (_: number, __: number, ___: number, untilMs = Infinity): Promise<never> => {
-        asked.push(untilMs);
+      readRange: (_: number, __: number, ___: number, deadlineMs = Infinity): Promise<never> => {
+        asked.push(deadlineMs);
         return Promise.reject(new QuorateError('unavailable', 'the entry is damaged'));
       },
     },

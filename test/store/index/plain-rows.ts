@@ -1,7 +1,7 @@
 /** Spans in plain words, the rows of a block that has them, and what a full scan counts. The scan shares no code with the product. */
 import fc from 'fast-check';
-import { BlockRows } from '../../../src/store/blocks/block-rows.ts';
-import type { SpanRows } from '../../../src/store/blocks/span-rows.ts';
+import { BlockRollups } from '../../../src/store/blocks/block-rows.ts';
+import type { Rollups } from '../../../src/store/blocks/rollups.ts';
 import { ByteWriter, VarintReader } from '../../../src/store/varint.ts';
 
 export interface PlainSpan {
@@ -89,7 +89,7 @@ export function scanned(spans: readonly PlainSpan[]): Counted {
 }
 
 /** What rows say. */
-export function toldBy({ labels, rows }: SpanRows): Counted {
+export function toldBy({ labels, rows }: Rollups): Counted {
   const found: Record<string, { longestUs: number; buckets: Record<number, number> }> = {};
   for (const { minute, series, longestUs, buckets, counts } of rows) {
     const key = keyOf(minute, labels[series] ?? null);
@@ -103,7 +103,7 @@ export function toldBy({ labels, rows }: SpanRows): Counted {
 }
 
 /** The rows of a block with these spans. */
-export function rowsOf(spans: readonly PlainSpan[]): BlockRows {
+export function rowsOf(spans: readonly PlainSpan[]): BlockRollups {
   const texts = new Map<string, number>();
   const numberOf = (text: string): number => {
     texts.set(text, texts.get(text) ?? texts.size);
@@ -147,5 +147,5 @@ export function rowsOf(spans: readonly PlainSpan[]): BlockRows {
     bucket: Uint16Array.from(rows.flatMap(({ buckets }) => buckets.map(([bucket]) => bucket))),
     counts: Uint32Array.from(rows.flatMap(({ buckets }) => buckets.map(([, ofBucket]) => ofBucket.length))),
   };
-  return new BlockRows(columns, new VarintReader(writer.bytes).textColumn());
+  return new BlockRollups(columns, new VarintReader(writer.bytes).textColumn());
 }

@@ -1,10 +1,10 @@
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import type { KeyValue } from '../../../src/platform/key-value.ts';
+import type { KeyValueStore } from '../../../src/platform/key-value.ts';
 import { asHash, asIndex, type EntryHash } from '../../../src/raft/types.ts';
-import { DamagedError } from '../../../src/store/damaged.ts';
+import { CorruptionError } from '../../../src/store/damaged.ts';
 import { DiskReads } from '../../../src/store/log/disk-reads.ts';
-import { type Fingerprint, fingerprintOf } from '../../../src/store/blocks/fingerprint.ts';
+import { type Fingerprint, computeFingerprint } from '../../../src/store/blocks/fingerprint.ts';
 import type { EntryWeight } from '../../../src/store/log/entry.ts';
 import { windowOfKey } from '../../../src/store/index/index-records.ts';
 import { TraceIndex, type TraceIndexOptions } from '../../../src/store/index/trace-index.ts';
@@ -12,7 +12,7 @@ import { isDeep } from '../../support/depth.ts';
 import { traceIdOf } from '../exports.ts';
 import { Machine } from '../machine.ts';
 
-const traceOf = (number: number): Fingerprint => fingerprintOf(traceIdOf(number));
+const traceOf = (number: number): Fingerprint => computeFingerprint(traceIdOf(number));
 const hashAt = (index: number): EntryHash => asHash(index.toString(16).padStart(32, '0'));
 /** Entry n has n bytes, a second after the one before. */
 const weightAt = (index: number): EntryWeight => ({ bytes: index, timeMs: index * 1_000 });
@@ -28,7 +28,7 @@ interface Setup {
 
 function optionsOn(machine: Machine, changes: Partial<TraceIndexOptions> = {}): TraceIndexOptions {
   const { disk, executor, clock, codec } = machine.platform;
-  const openStore = (): Promise<KeyValue> => disk.openKeyValue('index');
+  const openStore = (): Promise<KeyValueStore> => disk.openKeyValue('index');
   const destroyStore = (): Promise<void> => disk.destroyKeyValue('index');
   return { openStore, destroyStore, executor, codec, clock, clusterId: 'c1', incarnation: 'i1', ...small, ...changes };
 }
@@ -251,7 +251,7 @@ describe('trace index', () => {
     const other = await open({ machine, options: optionsOn(machine, changes) });
     expect(other.damaged).toContain('another cluster or another disk');
     expect(() => other.apply(asIndex(1), hashAt(1), { fingerprints: [], summary: null }, weightAt(1))).toThrow(
-      DamagedError,
+      CorruptionError,
     );
     await machine.wait(other.reset());
     applyTo(other, someBlocks);
@@ -290,7 +290,7 @@ describe('trace index, damaged', () => {
     if (index.damaged !== null) return { index, errors };
     for (let trace = 0; trace <= 25; trace += 1) {
       const answer = await machine.wait(index.lookup(traceOf(trace))).catch((error: unknown) => error);
-      if (answer instanceof DamagedError) errors += 1;
+      if (answer instanceof CorruptionError) errors += 1;
       else expect(answer).toEqual(naive(someBlocks, trace, index.applied));
     }
     return { index, errors };
@@ -353,7 +353,7 @@ describe('trace index, damaged', () => {
     }
   });
 
-  function openAlone(machine: Machine): Promise<KeyValue> {
+  function openAlone(machine: Machine): Promise<KeyValueStore> {
     machine.crash('process');
     return machine.platform.disk.openKeyValue('index');
   }

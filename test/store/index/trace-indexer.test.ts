@@ -9,15 +9,15 @@ import { asIndex, asReplicaId, emptyLog, type Entry, type LogPosition } from '..
 import { BlockBuilder } from '../../../src/store/blocks/block-builder.ts';
 import { BlockLog, NotInLogError } from '../../../src/store/log/block-log.ts';
 import { unlimited } from '../../../src/platform/semaphore.ts';
-import { positionOf } from '../../../src/store/log/entry.ts';
-import { type Fingerprint, fingerprintOf } from '../../../src/store/blocks/fingerprint.ts';
+import { getPosition } from '../../../src/store/log/entry.ts';
+import { type Fingerprint, computeFingerprint } from '../../../src/store/blocks/fingerprint.ts';
 import { TraceIndexer } from '../../../src/store/index/trace-indexer.ts';
 import { isDeep } from '../../support/depth.ts';
 import { exportOf, traceIdOf } from '../exports.ts';
 import { Machine } from '../machine.ts';
 import { entryAfter } from '../support.ts';
 
-const traceOf = (number: number): Fingerprint => fingerprintOf(traceIdOf(number));
+const traceOf = (number: number): Fingerprint => computeFingerprint(traceIdOf(number));
 
 /** A block of one trace per entry: entry n holds trace n mod 3. */
 function blocks(machine: Machine, count: number): Entry[] {
@@ -29,7 +29,7 @@ function blocks(machine: Machine, count: number): Entry[] {
     builder.add(request, walkExport(request, limits));
     const last = entries.at(-1);
     entries.push(
-      entryAfter(last === undefined ? emptyLog : positionOf(last), { payload: builder.seal(at, 0).payload }),
+      entryAfter(last === undefined ? emptyLog : getPosition(last), { payload: builder.seal(at, 0).payload }),
     );
   }
   return entries;
@@ -146,7 +146,7 @@ describe('a log that begins later (invariant X11)', () => {
 
     at(index: number): LogPosition {
       const entry = this.entries[index - 1];
-      return entry === undefined ? emptyLog : positionOf(entry);
+      return entry === undefined ? emptyLog : getPosition(entry);
     }
 
     async open(): Promise<TraceIndexer> {
@@ -185,8 +185,8 @@ describe('a log that begins later (invariant X11)', () => {
           },
           logger: {
             ...silentLogger,
-            warn: (_fields, sentence) => this.told.push(`warn: ${sentence}`),
-            error: (_fields, sentence) => this.told.push(`error: ${sentence}`),
+            warn: (_fields, message) => this.told.push(`warn: ${message}`),
+            error: (_fields, message) => this.told.push(`error: ${message}`),
           },
           incarnation: 'i1',
           flushEntries: 4,

@@ -1,7 +1,7 @@
 /** Lookups in old windows, whose filters are not in memory (rule F2): always the blocks that a scan of all exports finds. */
 import { expect, test } from 'vitest';
 import { tracesToJson } from '../../../src/otlp/json/json-encode.ts';
-import { fingerprintOf } from '../../../src/store/blocks/fingerprint.ts';
+import { computeFingerprint } from '../../../src/store/blocks/fingerprint.ts';
 import { asIndex } from '../../../src/raft/types.ts';
 import { marksKey } from '../../../src/store/index/index-records.ts';
 import { isDeep } from '../../support/depth.ts';
@@ -22,7 +22,7 @@ function scanned({ exports, base }: CountedNode): Map<string, number[]> {
   return found;
 }
 
-const fingerprint = (id: string): ReturnType<typeof fingerprintOf> => fingerprintOf(Buffer.from(id, 'hex'));
+const fingerprint = (id: string): ReturnType<typeof computeFingerprint> => computeFingerprint(Buffer.from(id, 'hex'));
 
 async function expectFound(node: CountedNode, when: string): Promise<void> {
   const { indexer, machine } = node;

@@ -3,15 +3,15 @@ import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { realCodec } from '../../../src/platform/real/codec.ts';
 import { UnsupportedFormatError } from '../../../src/store/damaged.ts';
-import { RowSums } from '../../../src/store/index/row-sums.ts';
-import { WindowRows } from '../../../src/store/index/window-rows.ts';
+import { RollupAccumulator } from '../../../src/store/index/row-sums.ts';
+import { WindowRollups } from '../../../src/store/index/window-rows.ts';
 import { SeededRandom } from '../../support/seeded-random.ts';
 import { anySpan, type PlainSpan, rowsOf, scanned, spanOf, toldBy } from './plain-rows.ts';
 
 const anyBlocks = fc.array(fc.array(anySpan, { maxLength: 40 }), { maxLength: 12 });
 
-function joined(blocks: readonly (readonly PlainSpan[])[]): WindowRows {
-  const sums = new RowSums();
+function joined(blocks: readonly (readonly PlainSpan[])[]): WindowRollups {
+  const sums = new RollupAccumulator();
   for (const spans of blocks) sums.add(rowsOf(spans));
   return sums.note()();
 }
@@ -21,7 +21,7 @@ test('joined rows are those of a full scan, in memory and from the disk', () => 
     fc.property(anyBlocks, (blocks) => {
       const rows = joined(blocks);
       expect(toldBy(rows)).toEqual(scanned(blocks.flat()));
-      expect(toldBy(WindowRows.decode(rows.encode(realCodec), realCodec))).toEqual(scanned(blocks.flat()));
+      expect(toldBy(WindowRollups.decode(rows.encode(realCodec), realCodec))).toEqual(scanned(blocks.flat()));
     }),
   );
 });
@@ -29,7 +29,7 @@ test('joined rows are those of a full scan, in memory and from the disk', () => 
 test('rows of windows can be joined, too', () => {
   fc.assert(
     fc.property(anyBlocks, anyBlocks, (some, others) => {
-      const sums = new RowSums();
+      const sums = new RollupAccumulator();
       for (const blocks of [some, others]) sums.add(joined(blocks));
       expect(toldBy(sums.note()())).toEqual(scanned([...some, ...others].flat()));
     }),
@@ -47,13 +47,13 @@ test('thousands of operations and minutes have no limit', () => {
   );
   const rows = joined(blocks);
   expect(rows.labels).toHaveLength(9_001);
-  expect(toldBy(WindowRows.decode(rows.encode(realCodec), realCodec))).toEqual(scanned(blocks.flat()));
+  expect(toldBy(WindowRollups.decode(rows.encode(realCodec), realCodec))).toEqual(scanned(blocks.flat()));
 });
 
 test('what was noted stays, whatever comes later', () => {
   fc.assert(
     fc.property(anyBlocks, anyBlocks, (before, after) => {
-      const sums = new RowSums();
+      const sums = new RollupAccumulator();
       for (const spans of before) sums.add(rowsOf(spans));
       const noted = sums.note();
       for (const spans of after) sums.add(rowsOf(spans));
@@ -68,10 +68,10 @@ test('no damage is taken for rows', () => {
   const record = joined([[spanOf({}), spanOf({ to: 'ledger', startMs: 0 })]]).encode(realCodec);
   const where = 'the rows of an index window';
   for (let length = 0; length < record.length; length += 1)
-    expect(() => WindowRows.decode(record.subarray(0, length), realCodec)).toThrow(where);
+    expect(() => WindowRollups.decode(record.subarray(0, length), realCodec)).toThrow(where);
   const newer = Uint8Array.from(record);
   newer[0] = 2;
-  expect(() => WindowRows.decode(newer, realCodec)).toThrow(UnsupportedFormatError);
+  expect(() => WindowRollups.decode(newer, realCodec)).toThrow(UnsupportedFormatError);
 });
 
 test('columns that do not fit together are refused, or read within their bounds', () => {
@@ -85,7 +85,7 @@ test('columns that do not fit together are refused, or read within their bounds'
       const damaged = Uint8Array.from(record);
       damaged[at] = byte;
       try {
-        const { labels, rows } = WindowRows.decode(damaged, codec);
+        const { labels, rows } = WindowRollups.decode(damaged, codec);
         for (const { series, buckets } of rows) {
           expect(series).toBeLessThan(labels.length);
           expect(Math.max(0, ...buckets)).toBeLessThan(1_024);

@@ -14,8 +14,8 @@ import {
   type LogWrite,
 } from '../../../src/raft/types.ts';
 import { BlockLog } from '../../../src/store/log/block-log.ts';
-import { positionOf } from '../../../src/store/log/entry.ts';
-import { baseKey, entriesEnd, entryKey, indexOfKey } from '../../../src/store/log/log-keys.ts';
+import { getPosition } from '../../../src/store/log/entry.ts';
+import { baseKey, entriesEnd, entryKey, parseEntryKey } from '../../../src/store/log/log-keys.ts';
 import { Machine } from '../machine.ts';
 import { entriesAfter } from '../support.ts';
 
@@ -128,7 +128,7 @@ describe('block log against a plain array', () => {
             case 'trim': {
               const upTo = staged.entries[step.by];
               if (upTo === undefined) break;
-              const begin = positionOf(upTo);
+              const begin = getPosition(upTo);
               log.stage({ sequence: (sequence += 1), base: baseAt(begin), replacesLog: false });
               become({ begin, entries: staged.entries.slice(step.by + 1) });
               break;
@@ -185,7 +185,7 @@ describe('block log against a plain array', () => {
         if (flushing !== null) await machine.wait(flushing);
         while (log.hasStaged) await machine.wait(log.flush());
         while ((await machine.wait(log.compactor.deleteTrimmed())) > 0);
-        const onDisk = machine.disk.entries('log').flatMap(([key]) => indexOfKey(key) ?? []);
+        const onDisk = machine.disk.entries('log').flatMap(([key]) => parseEntryKey(key) ?? []);
         expect(onDisk.filter((index) => index <= staged.begin.index)).toEqual([]);
         machine.crash('power');
         expect(idOf(await contentsOf(machine, await open(machine)))).toBe(idOf(staged.entries));
@@ -298,5 +298,5 @@ describe('block log against a plain array', () => {
 
 function last(entries: readonly Entry[]): typeof emptyLog {
   const entry = entries.at(-1);
-  return entry === undefined ? emptyLog : positionOf(entry);
+  return entry === undefined ? emptyLog : getPosition(entry);
 }

@@ -1,13 +1,13 @@
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { DiskError } from '../../../src/platform/disk-error.ts';
-import type { KeyValue } from '../../../src/platform/key-value.ts';
+import type { KeyValueStore } from '../../../src/platform/key-value.ts';
 import { votersOnly } from '../../../src/raft/configuration.ts';
 import type { Entry } from '../../../src/raft/types.ts';
 import { asIndex, asReplicaId, emptyLog } from '../../../src/raft/types.ts';
 import { BlockLog, NotInLogError } from '../../../src/store/log/block-log.ts';
-import { DamagedEntryError, DamagedError } from '../../../src/store/damaged.ts';
-import { encodeEntry, positionOf } from '../../../src/store/log/entry.ts';
+import { CorruptEntryError, CorruptionError } from '../../../src/store/damaged.ts';
+import { encodeEntry, getPosition } from '../../../src/store/log/entry.ts';
 import { entryKey } from '../../../src/store/log/log-keys.ts';
 import { keyOf } from '../../sim/platform/ordered-bytes.ts';
 import { Machine, story } from '../machine.ts';
@@ -20,9 +20,9 @@ const founding = {
 };
 type Options = Omit<Parameters<typeof BlockLog.open>[0], 'keyValue'>;
 
-const storeOf = (machine: Machine): Promise<KeyValue> => machine.platform.disk.openKeyValue('log');
+const storeOf = (machine: Machine): Promise<KeyValueStore> => machine.platform.disk.openKeyValue('log');
 
-async function foundedLog(keyValue: KeyValue, options: Options = {}): Promise<BlockLog> {
+async function foundedLog(keyValue: KeyValueStore, options: Options = {}): Promise<BlockLog> {
   const log = await BlockLog.open({ keyValue, ...options });
   await log.found(founding);
   return log;
@@ -33,7 +33,7 @@ async function logOf(
   machine: Machine,
   entries: readonly Entry[],
   options: Options = {},
-): Promise<{ log: BlockLog; keyValue: KeyValue }> {
+): Promise<{ log: BlockLog; keyValue: KeyValueStore }> {
   const keyValue = await storeOf(machine);
   const log = await foundedLog(keyValue, options);
   if (entries.length > 0) log.stage({ sequence: 1, truncateFrom: null, entries });
@@ -65,7 +65,7 @@ describe('block log', () => {
       log.stage({
         sequence: 2,
         truncateFrom: asIndex(4),
-        entries: entriesAfter(positionOf(chain(3)[2] as Entry), [2]),
+        entries: entriesAfter(getPosition(chain(3)[2] as Entry), [2]),
       });
       const seen = [log.stagedBytes];
       while (log.hasStaged) {
@@ -96,9 +96,9 @@ describe('block log', () => {
       const [first, second] = chain(2) as [Entry, Entry];
       log.stage({ sequence: 1, truncateFrom: null, entries: [first, second] });
       expect(await log.read(second.index)).toBe(second);
-      expect([log.last, log.lastTimeMs, log.durable]).toEqual([positionOf(second), second.timeMs, emptyLog]);
-      expect(await log.flush()).toEqual({ position: positionOf(second), sequence: 1 });
-      expect((await BlockLog.open({ keyValue })).last).toEqual(positionOf(second));
+      expect([log.last, log.lastTimeMs, log.durable]).toEqual([getPosition(second), second.timeMs, emptyLog]);
+      expect(await log.flush()).toEqual({ position: getPosition(second), sequence: 1 });
+      expect((await BlockLog.open({ keyValue })).last).toEqual(getPosition(second));
     }),
   );
 
@@ -144,9 +144,9 @@ describe('block log', () => {
       const first = log.flush();
       log.stage({ sequence: 3, truncateFrom: asIndex(3), entries: b });
       log.stage({ sequence: 4, truncateFrom: asIndex(3), entries: again });
-      expect(await first).toEqual({ position: positionOf(a.at(-1) as Entry), sequence: 2 });
+      expect(await first).toEqual({ position: getPosition(a.at(-1) as Entry), sequence: 2 });
       expect(hashesOf(await contentsOf(log))).toEqual(hashesOf([...common, ...again]));
-      expect(await log.flush()).toEqual({ position: positionOf(again.at(-1) as Entry), sequence: 4 });
+      expect(await log.flush()).toEqual({ position: getPosition(again.at(-1) as Entry), sequence: 4 });
       expect(hashesOf(await contentsOf(await BlockLog.open({ keyValue })))).toEqual(hashesOf([...common, ...again]));
     }),
   );
@@ -242,7 +242,7 @@ describe('block log', () => {
       const entries = chain(2);
       const { log } = await logOf(machine, entries);
       const positions = await Promise.all([0, 1, 2, 3].map((index) => log.positionAt(asIndex(index))));
-      expect(positions).toEqual([emptyLog, ...entries.map(positionOf), null]);
+      expect(positions).toEqual([emptyLog, ...entries.map(getPosition), null]);
     }),
   );
 
@@ -294,7 +294,7 @@ describe('block log', () => {
         { term: 2, first: 9 },
       ]);
     }
-    expect(await runsWithDamageAt(9)).toBeInstanceOf(DamagedError);
+    expect(await runsWithDamageAt(9)).toBeInstanceOf(CorruptionError);
   });
 });
 
@@ -316,7 +316,7 @@ describe('a repair', () => {
       const log = await reopened(machine, entries);
       flip(machine, 3);
       const met: unknown = await log.read(asIndex(3)).catch((error: unknown) => error);
-      expect(met).toBeInstanceOf(DamagedEntryError);
+      expect(met).toBeInstanceOf(CorruptEntryError);
       expect(met).toMatchObject({ index: 3, what: 'its checksum does not match' });
       await log.repair(third);
       expect((await log.read(asIndex(3))).hash).toBe(third.hash);
@@ -440,7 +440,7 @@ describe('a repair', () => {
         [keyOf(entryKey(3)), new DiskError('damaged', 'a block of the store has another checksum')],
         [keyOf(entryKey(4)), new DiskError('io', 'the disk failed')],
       ]);
-      const store: KeyValue = {
+      const store: KeyValueStore = {
         get: async (key) => {
           const error = failing.get(keyOf(key));
           if (error !== undefined) throw error;

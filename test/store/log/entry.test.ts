@@ -1,13 +1,13 @@
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { asHash, asIndex, asTerm, emptyLog, zeroHash } from '../../../src/raft/types.ts';
-import { DamagedError, UnsupportedFormatError } from '../../../src/store/damaged.ts';
+import { CorruptionError, UnsupportedFormatError } from '../../../src/store/damaged.ts';
 import {
   decodeEntry,
   encodeEntry,
   entryHash,
   faultOf,
-  payloadHashOf,
+  hashPayload,
   rewrittenEntry,
   sealEntry,
   verifyEntry,
@@ -27,7 +27,7 @@ const anyEntry = fc
     previousHash: anyHash,
     payload: anyPayload,
   })
-  .map((draft) => sealEntry({ ...draft, payloadHash: payloadHashOf(draft.payload) }))
+  .map((draft) => sealEntry({ ...draft, payloadHash: hashPayload(draft.payload) }))
   .chain((entry) =>
     fc.oneof(
       fc.constant(entry),
@@ -56,8 +56,8 @@ describe('entry', () => {
         const at = position % record.length;
         const flipped = record.slice();
         flipped[at] = (flipped[at] ?? 0) ^ change;
-        expect(() => decodeEntry(flipped, entry.index)).toThrow(DamagedError);
-        expect(() => decodeEntry(record.subarray(0, at), entry.index)).toThrow(DamagedError);
+        expect(() => decodeEntry(flipped, entry.index)).toThrow(CorruptionError);
+        expect(() => decodeEntry(record.subarray(0, at), entry.index)).toThrow(CorruptionError);
       }),
     );
   });
@@ -94,8 +94,8 @@ describe('entry', () => {
       { ...entry, term: asTerm(2) },
       { ...entry, kind: 'noop' as const },
       { ...entry, timeMs: entry.timeMs + 1 },
-      { ...entry, previousHash: payloadHashOf(bytesOf('x')) },
-      { ...entry, payloadHash: payloadHashOf(bytesOf('y')) },
+      { ...entry, previousHash: hashPayload(bytesOf('x')) },
+      { ...entry, payloadHash: hashPayload(bytesOf('y')) },
     ];
     expect(new Set([entry, ...others].map(entryHash)).size).toBe(others.length + 1);
     for (const other of others) expect(faultOf(other)).not.toBeNull();
@@ -115,7 +115,7 @@ describe('entry', () => {
       kind: 'block',
       timeMs: 1_700_000_000_123,
       previousHash: zeroHash,
-      payloadHash: payloadHashOf(bytesOf('spans')),
+      payloadHash: hashPayload(bytesOf('spans')),
       payload: bytesOf('spans'),
     });
     expect(entry.hash).toMatchInlineSnapshot(`"5d1d958c1982f423414cdef5957f5aee"`);

@@ -1,7 +1,7 @@
 /** What an `erase` entry holds. */
 import { expect, test } from 'vitest';
 import { asHash, asIndex } from '../../../src/raft/types.ts';
-import { DamagedError } from '../../../src/store/damaged.ts';
+import { CorruptionError } from '../../../src/store/damaged.ts';
 import { decodeErase, encodeErase, type EraseRecord } from '../../../src/store/log/erase-record.ts';
 
 const record: EraseRecord = {
@@ -25,6 +25,6 @@ test('a payload that is cut anywhere, or has no fields, is damaged', () => {
   const payload = encodeErase(record);
   for (let length = 0; length < payload.length; length += 1) {
     if ((payload.length - length) % 16 === 0 && length >= payload.length - 48) continue;
-    expect(() => decodeErase(payload.subarray(0, length)), `${length} bytes`).toThrow(DamagedError);
+    expect(() => decodeErase(payload.subarray(0, length)), `${length} bytes`).toThrow(CorruptionError);
   }
 });

@@ -5,10 +5,10 @@ import { votersOnly } from '../../../src/raft/configuration.ts';
 import { asHash, asIndex, asReplicaId, asTerm, type Entry, type LogBase } from '../../../src/raft/types.ts';
 import { BlockLog, NotInLogError } from '../../../src/store/log/block-log.ts';
 import { encodeConfiguration } from '../../../src/store/log/configuration-record.ts';
-import { encodeEntry, payloadHashOf, positionOf, sealEntry } from '../../../src/store/log/entry.ts';
-import { entryKey, indexOfKey } from '../../../src/store/log/log-keys.ts';
+import { encodeEntry, hashPayload, getPosition, sealEntry } from '../../../src/store/log/entry.ts';
+import { entryKey, parseEntryKey } from '../../../src/store/log/log-keys.ts';
 import { decodeTrim, encodeTrim } from '../../../src/store/log/trim-record.ts';
-import { DamagedError } from '../../../src/store/damaged.ts';
+import { CorruptionError } from '../../../src/store/damaged.ts';
 import { type Machine, story } from '../machine.ts';
 import { chain, entriesAfter } from '../support.ts';
 
@@ -35,7 +35,7 @@ const reopened = async (machine: Machine): Promise<BlockLog> => {
 };
 
 const indicesOnDisk = (machine: Machine): number[] =>
-  machine.disk.entries('log').flatMap(([key]) => indexOfKey(key) ?? []);
+  machine.disk.entries('log').flatMap(([key]) => parseEntryKey(key) ?? []);
 
 describe('a trim', () => {
   test(
@@ -43,7 +43,7 @@ describe('a trim', () => {
     story(async (machine) => {
       const entries = chain(6);
       const log = await logOf(machine, entries);
-      const base = baseAt(positionOf(entries[3] as Entry));
+      const base = baseAt(getPosition(entries[3] as Entry));
       log.stage({ sequence: 2, base, replacesLog: false });
       await expect(log.read(asIndex(4))).rejects.toThrow(NotInLogError);
       expect((await log.read(asIndex(5))).hash).toBe(entries[4]?.hash);
@@ -58,7 +58,7 @@ describe('a trim', () => {
       expect(indicesOnDisk(machine)).toEqual([5, 6]);
       const again = await reopened(machine);
       expect(again.base).toEqual({ clusterId: 'c1', ...base });
-      expect([again.last, again.opened.reason]).toEqual([positionOf(entries[5] as Entry), null]);
+      expect([again.last, again.opened.reason]).toEqual([getPosition(entries[5] as Entry), null]);
       expect(await again.termRuns()).toEqual([{ term: 1, first: 5 }]);
     }),
   );
@@ -68,11 +68,11 @@ describe('a trim', () => {
     story(async (machine) => {
       const entries = chain(3);
       const log = await logOf(machine, entries);
-      log.stage({ sequence: 2, base: baseAt(positionOf(entries[2] as Entry)), replacesLog: false });
+      log.stage({ sequence: 2, base: baseAt(getPosition(entries[2] as Entry)), replacesLog: false });
       await log.flush();
       const again = await reopened(machine);
       expect([again.last.index, again.opened.dropped]).toEqual([3, 0]);
-      again.stage({ sequence: 1, truncateFrom: null, entries: entriesAfter(positionOf(entries[2] as Entry), [1]) });
+      again.stage({ sequence: 1, truncateFrom: null, entries: entriesAfter(getPosition(entries[2] as Entry), [1]) });
       await again.flush();
       expect((await reopened(machine)).last.index).toBe(4);
     }),
@@ -84,7 +84,7 @@ describe('a trim', () => {
       const entries = chain(6);
       const log = await logOf(machine, entries);
       const pin = log.pin();
-      log.stage({ sequence: 2, base: baseAt(positionOf(entries[3] as Entry)), replacesLog: false });
+      log.stage({ sequence: 2, base: baseAt(getPosition(entries[3] as Entry)), replacesLog: false });
       await log.flush();
       const later = log.pin();
       expect([pin.base, later.base]).toEqual([0, 4]);
@@ -106,7 +106,7 @@ describe('a trim', () => {
     story(async (machine) => {
       const entries = chain(6);
       const keyValue = await machine.platform.disk.openKeyValue('log');
-      const isSecond = (key: Uint8Array): boolean => indexOfKey(key) === 2;
+      const isSecond = (key: Uint8Array): boolean => parseEntryKey(key) === 2;
       const log = await BlockLog.open({
         keyValue: {
           get: (key) => keyValue.get(key),
@@ -123,11 +123,11 @@ describe('a trim', () => {
       });
       await log.found({ clusterId: 'c1', configuration, formatLevel: 1 });
       log.stage({ sequence: 1, truncateFrom: null, entries });
-      log.stage({ sequence: 2, base: baseAt(positionOf(entries[3] as Entry)), replacesLog: false });
+      log.stage({ sequence: 2, base: baseAt(getPosition(entries[3] as Entry)), replacesLog: false });
       await log.flush();
       await expect(log.compactor.deleteTrimmed()).rejects.toThrow(DiskError);
       expect([indicesOnDisk(machine).length, log.compactor.hasTrimmed]).toEqual([6, true]);
-      log.stage({ sequence: 3, truncateFrom: null, entries: entriesAfter(positionOf(entries[5] as Entry), [1]) });
+      log.stage({ sequence: 3, truncateFrom: null, entries: entriesAfter(getPosition(entries[5] as Entry), [1]) });
       expect((await log.flush()).position.index).toBe(7);
     }),
   );
@@ -150,7 +150,7 @@ describe('a trim', () => {
       const entries = chain(4);
       const log = await logOf(machine, entries);
       machine.disk.flipBit('log', { gte: entryKey(2), lt: entryKey(3) });
-      log.stage({ sequence: 2, base: baseAt(positionOf(entries[1] as Entry)), replacesLog: false });
+      log.stage({ sequence: 2, base: baseAt(getPosition(entries[1] as Entry)), replacesLog: false });
       await log.flush();
       expect(log.durableBase).toBe(2);
     }),
@@ -163,7 +163,7 @@ describe('a trim', () => {
       const log = await logOf(machine, entries);
       const second = entries[1] as Entry;
       const repairing = log.repair(second);
-      log.stage({ sequence: 2, base: baseAt(positionOf(second)), replacesLog: false });
+      log.stage({ sequence: 2, base: baseAt(getPosition(second)), replacesLog: false });
       expect(await repairing).toBe(false);
       expect(await log.repair(second)).toBe(false);
     }),
@@ -182,7 +182,7 @@ test(
     for (let turn = 0; turn < 20; turn += 1) await Promise.resolve();
     await log.read(asIndex(3));
     await log.read(asIndex(3));
-    log.stage({ sequence: 2, base: baseAt(positionOf(second)), replacesLog: false });
+    log.stage({ sequence: 2, base: baseAt(getPosition(second)), replacesLog: false });
     const flushing = log.flush().then(() => done.push('base'));
     await Promise.all([repairing, flushing]);
     expect(done[0]).toMatch(/^repair/);
@@ -200,11 +200,11 @@ describe('a base that is installed', () => {
       const next = entriesAfter(installed.position, [5, 5]);
       log.stage({ sequence: 3, truncateFrom: null, entries: next });
       expect([log.last.index, log.durable.index]).toEqual([11, 4]);
-      expect(await log.flush()).toEqual({ position: positionOf(next[1] as Entry), sequence: 3 });
+      expect(await log.flush()).toEqual({ position: getPosition(next[1] as Entry), sequence: 3 });
       const again = await reopened(machine);
       expect([again.base?.position, again.last, again.opened.dropped]).toEqual([
         installed.position,
-        positionOf(next[1] as Entry),
+        getPosition(next[1] as Entry),
         0,
       ]);
       expect(await again.compactor.deleteTrimmed()).toBe(4);
@@ -228,7 +228,7 @@ describe('a base that is installed', () => {
     story(async (machine) => {
       const entries = chain(14);
       const log = await logOf(machine, entries);
-      log.stage({ sequence: 2, truncateFrom: null, entries: entriesAfter(positionOf(entries[13] as Entry), [1]) });
+      log.stage({ sequence: 2, truncateFrom: null, entries: entriesAfter(getPosition(entries[13] as Entry), [1]) });
       const flushing = log.flush();
       log.stage({ sequence: 3, base: installed, replacesLog: true });
       const next = entriesAfter(installed.position, [5, 5]);
@@ -237,7 +237,7 @@ describe('a base that is installed', () => {
       expect((await log.read(asIndex(10))).hash).toBe(next[0]?.hash);
       await log.flush();
       expect((await log.read(asIndex(10))).hash).toBe(next[0]?.hash);
-      expect((await reopened(machine)).last).toEqual(positionOf(next[1] as Entry));
+      expect((await reopened(machine)).last).toEqual(getPosition(next[1] as Entry));
     }),
   );
 
@@ -261,17 +261,17 @@ describe('a base that is adopted before the log is used', () => {
   const configurationEntry = (before: LogBase['position']): Entry => {
     const payload = encodeConfiguration(configuration, asIndex(0));
     const draft = { ...entriesAfter(before, [1])[0], kind: 'configuration' as const, payload };
-    return sealEntry({ ...(draft as Entry), payloadHash: payloadHashOf(payload) });
+    return sealEntry({ ...(draft as Entry), payloadHash: hashPayload(payload) });
   };
 
   test(
     'keeps what follows it, and forgets what the log held where nothing of it is left',
     story(async (machine) => {
       const entries = chain(4);
-      const uncommitted = configurationEntry(positionOf(entries[3] as Entry));
+      const uncommitted = configurationEntry(getPosition(entries[3] as Entry));
       await logOf(machine, [...entries, uncommitted]);
       const kept = await reopened(machine);
-      await kept.adoptBase(baseAt(positionOf(entries[1] as Entry)));
+      await kept.adoptBase(baseAt(getPosition(entries[1] as Entry)));
       expect([kept.base?.position.index, kept.last.index, kept.opened.configurations.length]).toEqual([2, 5, 1]);
       const later = { index: asIndex(9), term: asTerm(5), hash: asHash('a'.repeat(32)) };
       await kept.adoptBase(baseAt(later));
@@ -285,9 +285,9 @@ describe('a base that is adopted before the log is used', () => {
     story(async (machine) => {
       const entries = chain(4);
       const log = await logOf(machine, entries);
-      log.stage({ sequence: 2, base: baseAt(positionOf(entries[2] as Entry)), replacesLog: false });
+      log.stage({ sequence: 2, base: baseAt(getPosition(entries[2] as Entry)), replacesLog: false });
       await log.flush();
-      await log.adoptBase(baseAt(positionOf(entries[0] as Entry)));
+      await log.adoptBase(baseAt(getPosition(entries[0] as Entry)));
       expect(log.base?.position.index).toBe(3);
     }),
   );
@@ -309,6 +309,6 @@ describe('the payload of a trim entry', () => {
     ['no time', JSON.stringify({ ...base, timeMs: 'now' })],
     ['no voters', JSON.stringify({ ...base, configuration: {} })],
   ])('%s is damage', (_, text) => {
-    expect(() => decodeTrim(Buffer.from(text))).toThrow(DamagedError);
+    expect(() => decodeTrim(Buffer.from(text))).toThrow(CorruptionError);
   });
 });

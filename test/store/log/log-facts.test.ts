@@ -1,7 +1,7 @@
 /** Which own blocks a node has applied, also if it knows of later ones. */
 import { expect, test } from 'vitest';
 import { asIndex } from '../../../src/raft/types.ts';
-import { FactsOfLog } from '../../../src/store/log/log-facts.ts';
+import { LogMetadataTracker } from '../../../src/store/log/log-facts.ts';
 
 const origin = 'ab'.repeat(8);
 const own = (number: number) => ({ origin, start: 1, number });
@@ -11,7 +11,7 @@ const factsAt = (number: number, index: number) => ({
 });
 
 test('a record may name a later own block than this node has applied: the earlier ones are known all the same', () => {
-  const facts = new FactsOfLog();
+  const facts = new LogMetadataTracker();
   facts.merge(factsAt(9, 90));
   facts.merge(factsAt(3, 30));
   facts.continueAfter(asIndex(40));
@@ -22,7 +22,7 @@ test('a record may name a later own block than this node has applied: the earlie
 });
 
 test('a record names the own blocks up to its last entry, and none behind it', () => {
-  const facts = new FactsOfLog();
+  const facts = new LogMetadataTracker();
   for (const number of [1, 2, 3]) facts.merge(factsAt(number, number * 10));
   expect(facts.upTo(asIndex(5)).early).toEqual({});
   expect(facts.upTo(asIndex(25))).toEqual(factsAt(2, 20));

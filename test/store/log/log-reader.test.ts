@@ -55,9 +55,9 @@ class Stage {
       await written.flush();
       return BlockLog.open({ keyValue, cacheBytesMax: 0 });
     });
-    const note = (level: string) => (_: object, sentence: string) => {
-      this.log.push(`${level}: ${sentence}`);
-      this.onLog(`${level}: ${sentence}`);
+    const note = (level: string) => (_: object, message: string) => {
+      this.log.push(`${level}: ${message}`);
+      this.onLog(`${level}: ${message}`);
     };
     this.#repair = new LogReader({
       log,
@@ -102,9 +102,9 @@ class Stage {
   }
 
   /** Begins to read; the outcome stands in `ended` once there is one. */
-  read(index: number, patienceMs = Infinity, reads?: Limiter): { ended: Entry | Error | null } {
+  read(index: number, timeoutMs = Infinity, reads?: Limiter): { ended: Entry | Error | null } {
     const reading: { ended: Entry | Error | null } = { ended: null };
-    this.repair.read(asIndex(index), this.machine.platform.clock.monotonicMs() + patienceMs, reads).then(
+    this.repair.read(asIndex(index), this.machine.platform.clock.monotonicMs() + timeoutMs, reads).then(
       (entry) => (reading.ended = entry),
       (error: unknown) => (reading.ended = error instanceof Error ? error : new Error(String(error))),
     );

@@ -6,8 +6,8 @@ import { expect, test } from 'vitest';
 import { votersOnly } from '../../../src/raft/configuration.ts';
 import { asIndex, asReplicaId, type Entry, emptyLog } from '../../../src/raft/types.ts';
 import { BlockLog } from '../../../src/store/log/block-log.ts';
-import { DamagedError } from '../../../src/store/damaged.ts';
-import { positionOf } from '../../../src/store/log/entry.ts';
+import { CorruptionError } from '../../../src/store/damaged.ts';
+import { getPosition } from '../../../src/store/log/entry.ts';
 import { entryKey, replacedKey } from '../../../src/store/log/log-keys.ts';
 import { Machine } from '../machine.ts';
 import { entriesAfter } from '../support.ts';
@@ -24,8 +24,8 @@ async function damaged(verifyBytes: number): Promise<{ log: BlockLog; machine: M
   const old = entriesAfter(emptyLog, [1, 1, 1]);
   const [, second] = old;
   if (second === undefined) throw new Error('three entries were made');
-  const replacing = entriesAfter(positionOf(second), [2]);
-  const rest = entriesAfter(positionOf(replacing[0] ?? second), Array<number>(20).fill(2));
+  const replacing = entriesAfter(getPosition(second), [2]);
+  const rest = entriesAfter(getPosition(replacing[0] ?? second), Array<number>(20).fill(2));
   let sequence = 0;
   for (const [truncateFrom, entries] of [
     [null, old],
@@ -50,7 +50,7 @@ test('where opening does not verify it, it is found where the terms of the log a
   const { log, machine, entries } = await damaged(500);
   expect(log.last.index).toBe(entries.length);
   await expect(machine.wait(log.termRuns())).rejects.toMatchObject({ index: 3, what: 'entry 4 does not follow it' });
-  await expect(machine.wait(log.read(asIndex(3)))).rejects.toThrow(DamagedError);
+  await expect(machine.wait(log.read(asIndex(3)))).rejects.toThrow(CorruptionError);
   const [, , third] = entries;
   if (third === undefined) throw new Error('there are more than three entries');
   await machine.wait(log.repair(third));

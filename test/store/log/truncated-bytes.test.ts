@@ -5,7 +5,7 @@ import { openRealPlatform } from '../../../src/platform/real/platform.ts';
 import { votersOnly } from '../../../src/raft/configuration.ts';
 import { asIndex, asNodeId, asReplicaId, type Entry, emptyLog } from '../../../src/raft/types.ts';
 import { BlockLog } from '../../../src/store/log/block-log.ts';
-import { encodeEntry, positionOf, rewrittenEntry } from '../../../src/store/log/entry.ts';
+import { encodeEntry, getPosition, rewrittenEntry } from '../../../src/store/log/entry.ts';
 import { entryKey } from '../../../src/store/log/log-keys.ts';
 import { LogReader } from '../../../src/store/log/log-reader.ts';
 import { directoryForTest } from '../../support/for-test.ts';
@@ -23,7 +23,7 @@ test('truncated entries are gone from all files once the log has forgotten them'
   let log = await open();
   await log.found({ clusterId: 'c1', configuration: votersOnly([asReplicaId('n1#a')]), formatLevel: 1 });
   const first = entriesAfter(emptyLog, [1, 1], kept);
-  const last = positionOf(first[1] as Entry);
+  const last = getPosition(first[1] as Entry);
   log.stage({ sequence: 1, truncateFrom: null, entries: [...first, ...entriesAfter(last, [1, 1, 1], secret)] });
   await log.flush();
   log.stage({ sequence: 2, truncateFrom: asIndex(3), entries: entriesAfter(last, [2]) });
@@ -48,7 +48,7 @@ test('so is a damaged entry, if the copy that repairs it has lost a deleted trac
   const log = await BlockLog.open({ keyValue, cacheBytesMax: 0 });
   await log.found({ clusterId: 'c1', configuration: votersOnly([asReplicaId('n1#a')]), formatLevel: 1 });
   const [entry] = entriesAfter(emptyLog, [1], secret) as [Entry];
-  log.stage({ sequence: 1, truncateFrom: null, entries: [entry, ...entriesAfter(positionOf(entry), [1], kept)] });
+  log.stage({ sequence: 1, truncateFrom: null, entries: [entry, ...entriesAfter(getPosition(entry), [1], kept)] });
   await log.flush();
   const damaged = encodeEntry(entry).fill(0, 0, 4);
   await keyValue.batch([{ type: 'put', key: entryKey(entry.index), value: damaged }], { sync: true });

@@ -4,8 +4,8 @@ import { describe, expect, test } from 'vitest';
 import { votersOnly } from '../../../src/raft/configuration.ts';
 import { asIndex, asReplicaId, emptyLog, type Entry } from '../../../src/raft/types.ts';
 import { BlockLog } from '../../../src/store/log/block-log.ts';
-import { DamagedEntryError } from '../../../src/store/damaged.ts';
-import { encodeEntry, positionOf } from '../../../src/store/log/entry.ts';
+import { CorruptEntryError } from '../../../src/store/damaged.ts';
+import { encodeEntry, getPosition } from '../../../src/store/log/entry.ts';
 import { entryKey } from '../../../src/store/log/log-keys.ts';
 import { type LogPromise, VerifiedTail } from '../../../src/store/log/verified-tail.ts';
 import { keyOf } from '../../sim/platform/ordered-bytes.ts';
@@ -56,7 +56,7 @@ class Spoilt {
   promise(tail: number, commit: number): LogPromise {
     const entry = this.entries[tail - 1];
     if (entry === undefined) throw new Error(`there is no entry ${tail}`);
-    return { tail: positionOf(entry), commit: asIndex(commit) };
+    return { tail: getPosition(entry), commit: asIndex(commit) };
   }
 
   open(promise: LogPromise | null, verifyBytes = 1e9): Promise<BlockLog> {
@@ -225,7 +225,7 @@ test('whatever is damaged: while the log holds its promise, every entry is the t
         for (let index = 1; index <= tail; index += 1) {
           const found: unknown = await spoilt.machine.wait(log.read(asIndex(index)).catch((error: unknown) => error));
           if (known.has(asIndex(index))) {
-            expect(found).toBeInstanceOf(DamagedEntryError);
+            expect(found).toBeInstanceOf(CorruptEntryError);
             expect(index).toBeLessThanOrEqual(commit);
           } else expect(found).toMatchObject({ hash: entries[index - 1]?.hash });
         }
@@ -248,7 +248,7 @@ describe('right above the base of a trimmed log', () => {
 
   /** The log after `base`, whole but for these, and what is made of it by a promise that covers all. */
   function tailAbove(base: number, { flipped = [], lost = [] }: { flipped?: number[]; lost?: number[] }): VerifiedTail {
-    const tail = new VerifiedTail(positionOf(at(base)), { tail: positionOf(at(8)), commit: asIndex(8) });
+    const tail = new VerifiedTail(getPosition(at(base)), { tail: getPosition(at(8)), commit: asIndex(8) });
     for (let index = 8; index > base; index -= 1) {
       if (lost.includes(index)) continue;
       tail.take(asIndex(index), flipped.includes(index) ? { fault: 'a bit is flipped' } : at(index));
@@ -273,7 +273,7 @@ describe('right above the base of a trimmed log', () => {
   });
 
   test('an entry that does not chain to the base is none of this log', () => {
-    const tail = new VerifiedTail({ ...positionOf(at(4)), hash: positionOf(at(3)).hash }, null);
+    const tail = new VerifiedTail({ ...getPosition(at(4)), hash: getPosition(at(3)).hash }, null);
     for (let index = 8; index > 4; index -= 1) tail.take(asIndex(index), at(index));
     tail.reachedBase();
     expect([tail.end, tail.reason]).toEqual([

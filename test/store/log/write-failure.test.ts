@@ -3,7 +3,7 @@ import { expect, test } from 'vitest';
 import { votersOnly } from '../../../src/raft/configuration.ts';
 import { asIndex, asReplicaId, type Entry } from '../../../src/raft/types.ts';
 import { BlockLog } from '../../../src/store/log/block-log.ts';
-import { positionOf } from '../../../src/store/log/entry.ts';
+import { getPosition } from '../../../src/store/log/entry.ts';
 import { traceIdOf } from '../exports.ts';
 import { Machine } from '../machine.ts';
 import { chain } from '../support.ts';
@@ -19,7 +19,7 @@ async function openTrimmedLog(machine: Machine): Promise<BlockLog> {
   log.stage({ sequence: 1, truncateFrom: null, entries: [first, second] });
   await log.flush();
   const base = {
-    position: positionOf(first),
+    position: getPosition(first),
     timeMs: 0,
     configuration,
     configurationIndex: asIndex(0),

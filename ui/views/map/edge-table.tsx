@@ -2,7 +2,7 @@
 import type { MapEdge } from '../../../src/common/http-answers.ts';
 import '../services/rates.css';
 import { useRef, useState } from 'preact/hooks';
-import { type CountedDurations, withinNs } from '../../../src/common/duration-quantile.ts';
+import { type DurationHistogram, withinNs } from '../../../src/common/duration-quantile.ts';
 import { navigate } from '../../router.ts';
 import { formatDuration } from '../../format.ts';
 import { useRowShortcuts } from '../../shortcuts.ts';
@@ -31,7 +31,7 @@ export function EdgeTable({ edges, seconds, buildEdgeLink }: EdgeTableProps) {
       if (edge !== undefined) navigate(buildEdgeLink(edge, false));
     },
   });
-  const formatQuantile = (durations: CountedDurations, quantile: number): string => {
+  const formatQuantile = (durations: DurationHistogram, quantile: number): string => {
     const ns = withinNs(durations, quantile);
     return ns === null ? '' : formatDuration(ns);
   };

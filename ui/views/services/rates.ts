@@ -1,5 +1,5 @@
 /** Call counts, errors and durations of services and operations, from the node's statistics API (docs/http.md). */
-import { type CountedDurations, joinedDurations, withinNs } from '../../../src/common/duration-quantile.ts';
+import { type DurationHistogram, joinedDurations, withinNs } from '../../../src/common/duration-quantile.ts';
 import type { Counted } from '../../../src/common/http-answers.ts';
 import { pluralize, formatCount } from '../../format.ts';
 
@@ -15,7 +15,7 @@ export interface Series {
   /** One histogram per step: element k counts the calls with a duration in (2^(k-1), 2^k] ns. */
   readonly durations: readonly (readonly number[])[];
   /** A finer histogram per step, which includes the maximum. Null for a step without calls. */
-  readonly fineDurations: readonly (CountedDurations | null)[];
+  readonly fineDurations: readonly (DurationHistogram | null)[];
 }
 
 export interface CallRates {

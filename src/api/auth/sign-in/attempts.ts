@@ -9,7 +9,7 @@ const clientsMax = 10_000;
 /** Clients that one address may use up together. Behind a proxy, they all have its address. */
 const clientsPerAddress = 20;
 
-export class Attempts {
+export class RateLimiter {
   readonly #clock: Clock;
   /** By client and minute. */
   readonly #max: number;

@@ -6,12 +6,12 @@ import { randomInt } from 'node:crypto';
 import type { IncomingHttpHeaders } from 'node:http';
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify';
 import * as client from 'openid-client';
-import { errorOf, QuorateError } from '../../../common/errors.ts';
+import { toError, QuorateError } from '../../../common/errors.ts';
 import { limits } from '../../../common/limits.ts';
 import { askedBy, type Audit } from '../audit.ts';
 import type { Judged } from '../guarded-door.ts';
 import type { Person } from '../people.ts';
-import { Attempts } from './attempts.ts';
+import { RateLimiter } from './attempts.ts';
 import { cookieIn, cookieLengthMax, cookieNames, cookieText } from './cookies.ts';
 import { sendMessage } from './message-page.ts';
 import { personFrom } from './person-from.ts';
@@ -49,7 +49,7 @@ interface Begun {
 
 export async function browserRoutes(server: FastifyInstance, options: SignInRoutesOptions): Promise<void> {
   const { audit, clock, judge, logger, signIn } = options;
-  const attempts = new Attempts(clock, limits.signInsPerMinuteMax * callbacksPerSignIn);
+  const attempts = new RateLimiter(clock, limits.signInsPerMinuteMax * callbacksPerSignIn);
 
   server.get<{ Querystring: { to?: unknown; other?: unknown } }>(
     '/sign-in',
@@ -129,7 +129,7 @@ export async function browserRoutes(server: FastifyInstance, options: SignInRout
       const session = {
         name: cookieNames(means.url).session,
         value: await signIn.seal(means, kept),
-        seconds: (person.untilMs - clock.nowMs()) / 1_000,
+        seconds: (person.expiresAtMs - clock.nowMs()) / 1_000,
         sameSite: 'Strict',
       } as const;
       const text = cookieText(session, means.url);
@@ -177,7 +177,7 @@ export async function browserRoutes(server: FastifyInstance, options: SignInRout
   }
 
   function sendFailure(reply: FastifyReply, thrown: unknown, means: SignInMeans, to: string): FastifyReply {
-    const error = errorOf(thrown);
+    const error = toError(thrown);
     const link = { to: signInAddress(means, to), words: 'Try again' };
     if (thrown instanceof QuorateError && thrown.code === 'overloaded')
       return sendMessage(reply, { status: 429, title: 'Not signed in', sentence: `${error.message}.`, link });
@@ -225,7 +225,7 @@ function promptForOther(configuration: client.Configuration): string {
   return canSelect ? 'select_account' : 'login';
 }
 
-const timeOf = ({ untilMs }: Person): string => dateOf(untilMs).toISOString();
+const timeOf = ({ expiresAtMs: deadlineMs }: Person): string => dateOf(deadlineMs).toISOString();
 
 /** Where people return to: a place in the web UI. A link could name the page of an attacker there. */
 function ownAddress(to: unknown, url: string): string {

@@ -7,7 +7,7 @@ import * as client from 'openid-client';
 import { badRequest, QuorateError } from '../../../common/errors.ts';
 import { limits } from '../../../common/limits.ts';
 import { askedBy } from '../audit.ts';
-import { Attempts } from './attempts.ts';
+import { RateLimiter } from './attempts.ts';
 import { meansOf, type SignInRoutesOptions } from './browser-routes.ts';
 import { personFrom } from './person-from.ts';
 import { describeProviderError } from './provider-errors.ts';
@@ -19,7 +19,7 @@ const open = { config: { role: 'open' }, bodyLimit: 16_384 } as const;
 
 export async function deviceRoutes(server: FastifyInstance, options: SignInRoutesOptions): Promise<void> {
   const { audit, clock, judge, signIn } = options;
-  const attempts = new Attempts(clock, limits.signInsPerMinuteMax);
+  const attempts = new RateLimiter(clock, limits.signInsPerMinuteMax);
   /** Who waits, by what they began with. */
   const waiting = new Map<string, AbortController>();
   const closing = new AbortController();
@@ -39,9 +39,9 @@ export async function deviceRoutes(server: FastifyInstance, options: SignInRoute
       .catch((error: unknown) => {
         throw refusalOf(error);
       });
-    const untilMs = clock.nowMs() + begun.expires_in * 1_000;
+    const deadlineMs = clock.nowMs() + begun.expires_in * 1_000;
     return reply.header('cache-control', 'no-store').send({
-      device: await means.seal.seal('device', untilMs, {
+      device: await means.seal.seal('device', deadlineMs, {
         code: begun.device_code,
         interval: begun.interval ?? 5,
         verifier,
@@ -94,7 +94,7 @@ export async function deviceRoutes(server: FastifyInstance, options: SignInRoute
       throw new QuorateError('forbidden', `${person.name} is signed in, and may do nothing here: ${why}`);
     }
     audit.signed('in', person, request);
-    const until = dateOf(person.untilMs).toISOString();
+    const until = dateOf(person.expiresAtMs).toISOString();
     return reply.send({ session: await signIn.seal(means, kept), name: person.name, until });
   });
 }

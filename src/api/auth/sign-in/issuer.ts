@@ -121,7 +121,7 @@ export class Issuer {
     }
   }
 
-  personFrom(claims: Claims & JWTPayload, untilMs = Number(claims.exp) * 1_000): Person {
+  personFrom(claims: Claims & JWTPayload, deadlineMs = Number(claims.exp) * 1_000): Person {
     const { issuer, nameClaim, groupsClaim } = this.config;
     const [named] = textsIn(claimAt(claims, nameClaim)) ?? [];
     // Some issuers let people write any address there, also that of a colleague.
@@ -133,7 +133,7 @@ export class Issuer {
       groupsClaim,
       groups: listGroups(claimAt(claims, groupsClaim)),
       claims,
-      untilMs,
+      expiresAtMs: deadlineMs,
     };
   }
 

@@ -13,10 +13,10 @@ export interface Message {
   readonly link: { readonly to: string; readonly words: string };
 }
 
-export function sendMessage(reply: FastifyReply, { status, title, sentence, link }: Message): FastifyReply {
+export function sendMessage(reply: FastifyReply, { status, title, sentence: message, link }: Message): FastifyReply {
   const body = `<!doctype html><html lang="en"><meta charset="utf-8"><meta name="viewport" content="width=device-width">
 <title>${escaped(title)} · Quorate</title><style>${style}</style>
-<main><h1>${escaped(title)}</h1><p>${escaped(sentence)}</p><p><a href="${escaped(link.to)}">${escaped(link.words)}</a></p></main></html>`;
+<main><h1>${escaped(title)}</h1><p>${escaped(message)}</p><p><a href="${escaped(link.to)}">${escaped(link.words)}</a></p></main></html>`;
   return reply
     .code(status)
     .headers({ 'content-security-policy': policy, 'cache-control': 'no-store', 'x-content-type-options': 'nosniff' })

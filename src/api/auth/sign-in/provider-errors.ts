@@ -1,12 +1,12 @@
 /** Extracts the cause from the errors of openid-client and `fetch`, which both hide it in nested fields. */
 import * as client from 'openid-client';
-import { errorOf } from '../../../common/errors.ts';
+import { toError } from '../../../common/errors.ts';
 
 const clientAuthAdvice = 'check "clientId", "clientSecretFile" and "clientAuth" in the --oidc file';
 
 /** Returns the provider's own description of the failure where it gave one. */
 export function describeProviderError(thrown: unknown): string {
-  const error = errorOf(thrown);
+  const error = toError(thrown);
   const fields: { readonly error?: unknown; readonly error_description?: unknown } =
     error instanceof client.WWWAuthenticateChallengeError
       ? { error: 'invalid_client', ...error.cause[0]?.parameters }

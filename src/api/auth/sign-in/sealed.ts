@@ -18,11 +18,11 @@ export class Seal {
     this.#key = createHash('sha256').update(secret).digest();
   }
 
-  seal(use: Use, untilMs: number, content: JWTPayload): Promise<string> {
+  seal(use: Use, deadlineMs: number, content: JWTPayload): Promise<string> {
     return new EncryptJWT(content)
       .setProtectedHeader({ alg: 'dir', enc: 'A256GCM' })
       .setAudience(use)
-      .setExpirationTime(Math.floor(untilMs / 1_000))
+      .setExpirationTime(Math.floor(deadlineMs / 1_000))
       .encrypt(this.#key);
   }
 

@@ -95,8 +95,11 @@ export class SignIn implements PeopleReader {
   }
 
   /** The text for the cookie, or for a command. */
-  seal({ seal }: SignInMeans, { name, issuer, groupsClaim, groups, claims, untilMs }: Person): Promise<string> {
-    return seal.seal('session', untilMs, { iss: issuer, name, groupsClaim, groups, claims });
+  seal(
+    { seal }: SignInMeans,
+    { name, issuer, groupsClaim, groups, claims, expiresAtMs: deadlineMs }: Person,
+  ): Promise<string> {
+    return seal.seal('session', deadlineMs, { iss: issuer, name, groupsClaim, groups, claims });
   }
 
   async #personIn(session: string, { seal, issuer }: SignInMeans): Promise<Person> {
@@ -105,8 +108,16 @@ export class SignIn implements PeopleReader {
     if (content === null || content.iss !== issuer.config.issuer)
       throw new QuorateError('unauthenticated', 'the session has ended: sign in again');
     const { name, groupsClaim, groups, claims } = content as unknown as Person;
-    const untilMs = content.exp * 1_000;
-    return { name, groupsClaim, groups, claims, untilMs, issuer: issuer.config.issuer, isOfFirstIssuer: true };
+    const deadlineMs = content.exp * 1_000;
+    return {
+      name,
+      groupsClaim,
+      groups,
+      claims,
+      expiresAtMs: deadlineMs,
+      issuer: issuer.config.issuer,
+      isOfFirstIssuer: true,
+    };
   }
 
   async #verify(token: string): Promise<Person> {

@@ -1,6 +1,6 @@
 /** The responses of aggregations and listings. Counts are not integers in the schemas, because a sample may scale them. */
 import { z } from 'zod';
-import type { CountedDurations } from '../../../common/duration-quantile.ts';
+import type { DurationHistogram } from '../../../common/duration-quantile.ts';
 import type { ChangesAnswer, Counted, GroupsAnswer, MapEdge, MapNode } from '../../../common/http-answers.ts';
 import {
   boolean,
@@ -15,7 +15,7 @@ import {
   strings,
 } from './object.ts';
 
-export const durationDistribution = schemaFor<CountedDurations>()(
+export const durationDistribution = schemaFor<DurationHistogram>()(
   object({
     longestNs: [number, 'The longest duration in nanoseconds, rounded up to a microsecond. 0 if there is none.'],
     buckets: [numbers, 'The indexes of the non-empty buckets of a fine logarithmic histogram, ascending.'],

@@ -1,7 +1,7 @@
 /** Sends signed requests to an S3-compatible store, and retries transient failures. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { AwsClient } from 'aws4fetch';
-import { errorOf } from '../../../common/errors.ts';
+import { toError } from '../../../common/errors.ts';
 import { Backoff } from '../../../platform/backoff.ts';
 import { createOutboundFetch } from '../../../platform/real/outbound-fetch.ts';
 import { type AwsConfig, type Environment, loadAwsConfig } from './aws-config.ts';
@@ -9,7 +9,7 @@ import { BucketCredentials } from './bucket-credentials.ts';
 import { isCredentialRejection, refusalOf } from './bucket-errors.ts';
 import { type BucketSettings, readCaBundle, resolveBucketSettings } from './bucket-settings.ts';
 import type { Credentials } from './credential-sources.ts';
-import { PlaceError, UnreachableError } from './place.ts';
+import { ObjectStoreError, UnreachableError } from './place.ts';
 
 const responseTimeoutMs = 30_000;
 const attemptsMax = 4;
@@ -60,11 +60,11 @@ export class BucketClient {
       const url = base + key.split('/').map(encodeURIComponent).join('/') + (request.query ?? '');
       const outcome = await this.#sendOnce(url, request, { credentials, region, fetch });
       const canRetry = attempt < attemptsMax && signal?.aborted !== true;
-      if (canRetry && (outcome instanceof PlaceError || isTransient(outcome, allowed))) {
+      if (canRetry && (outcome instanceof ObjectStoreError || isTransient(outcome, allowed))) {
         await sleep(delayMs);
         continue;
       }
-      if (outcome instanceof PlaceError) throw outcome;
+      if (outcome instanceof ObjectStoreError) throw outcome;
       if (outcome.ok) return outcome;
       const body = Buffer.from(outcome.body).toString();
       const isRejected = isCredentialRejection(body);
@@ -98,7 +98,7 @@ export class BucketClient {
     url: string,
     { method, headers = {}, body, signal = AbortSignal.timeout(responseTimeoutMs) }: BucketRequest,
     { credentials, region, fetch }: { credentials: Credentials; region: string; fetch: typeof globalThis.fetch },
-  ): Promise<BucketResponse | PlaceError> {
+  ): Promise<BucketResponse | ObjectStoreError> {
     const { accessKeyId, secretAccessKey, sessionToken } = credentials;
     const signer = new AwsClient({
       accessKeyId,
@@ -118,7 +118,7 @@ export class BucketClient {
         signal,
       });
     } catch (error) {
-      const reason = signal.aborted ? 'the request timed out' : errorOf(errorOf(error).cause ?? error).message;
+      const reason = signal.aborted ? 'the request timed out' : toError(toError(error).cause ?? error).message;
       return new UnreachableError(
         `${this.#location} cannot be reached at ${new URL(url).origin} (${reason}). Check the network, AWS_ENDPOINT_URL and the proxy variables.`,
       );
@@ -131,7 +131,7 @@ export class BucketClient {
         body: new Uint8Array(await response.arrayBuffer()),
       };
     } catch (error) {
-      return new PlaceError(`${this.#location} ended its response early (${errorOf(error).message}). Try again.`);
+      return new ObjectStoreError(`${this.#location} ended its response early (${toError(error).message}). Try again.`);
     }
   }
 }

@@ -9,7 +9,7 @@ import {
   findCredentialSource,
   type SourceContext,
 } from './credential-sources.ts';
-import { PlaceError } from './place.ts';
+import { ObjectStoreError } from './place.ts';
 
 /** Temporary credentials are renewed this long before they expire. */
 const refreshMarginMs = 300_000;
@@ -72,7 +72,7 @@ function readStaticKeys({ variable, profile, profileName }: AwsConfig): Credenti
   if (accessKeyId === undefined) return null;
   const source = isInEnvironment ? 'the environment' : `the profile ${profileName}`;
   if (secretAccessKey === undefined)
-    throw new PlaceError(`The credentials from ${source} have AWS_ACCESS_KEY_ID, but no AWS_SECRET_ACCESS_KEY.`);
+    throw new ObjectStoreError(`The credentials from ${source} have AWS_ACCESS_KEY_ID, but no AWS_SECRET_ACCESS_KEY.`);
   return validate({ accessKeyId, secretAccessKey, sessionToken }, source);
 }
 
@@ -85,7 +85,7 @@ function validate(credentials: Credentials, source: string): Credentials {
     /[^ -~]/.test(sessionToken) && 'session token',
   ].find((name) => name !== false);
   if (invalid !== undefined)
-    throw new PlaceError(
+    throw new ObjectStoreError(
       `The ${invalid} from ${source} contains a line break or another invalid character. Store it as one line of UTF-8 text.`,
     );
   return credentials;

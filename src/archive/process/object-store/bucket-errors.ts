@@ -1,5 +1,5 @@
 /** Turns the error response of an S3-compatible store into a message that says how to fix it. */
-import { ColdStorageError, PlaceError } from './place.ts';
+import { ColdStorageError, ObjectStoreError } from './place.ts';
 
 interface Refusal {
   /** As the operator gave the place. */
@@ -36,7 +36,7 @@ function adviseByMessage(text: string): string | undefined {
   return /encryption/i.test(text) ? `the bucket requires other server-side encryption: ${encryptionAdvice}` : undefined;
 }
 
-export function refusalOf({ place, bucket, region, status, body, isUpload, secrets }: Refusal): PlaceError {
+export function refusalOf({ place, bucket, region, status, body, isUpload, secrets }: Refusal): ObjectStoreError {
   const code = valueIn(body, 'Code') ?? '';
   // Glacier, or an archive tier of Intelligent-Tiering.
   if (code === 'InvalidObjectState')
@@ -58,12 +58,12 @@ export function refusalOf({ place, bucket, region, status, body, isUpload, secre
     AuthorizationHeaderMalformed: wrongRegion(region, right),
     IllegalLocationConstraintException: wrongRegion(region, right),
   }[code];
-  const sentence = adviseByMessage(`${code} ${said}`) ?? byCode;
+  const message = adviseByMessage(`${code} ${said}`) ?? byCode;
   const detail = [code, said].filter((part) => part !== '').join(': ') || 'no reason given';
-  return new PlaceError(
-    sentence === undefined
+  return new ObjectStoreError(
+    message === undefined
       ? `${place} cannot be used: the store returned ${status} (${detail}).`
-      : `${place} cannot be used: ${sentence} (${status}, ${detail}).`,
+      : `${place} cannot be used: ${message} (${status}, ${detail}).`,
   );
 }
 

@@ -2,7 +2,7 @@
  * Parses the pages of a bucket listing, in the format of Amazon S3 and in that of the Cloud Storage XML API. A listing
  * decides whether deleted data is gone, so a page that is cut off or cannot be continued is an error, never the end.
  */
-import { PlaceError, type StoredFile } from './place.ts';
+import { ObjectStoreError, type StoredFile } from './place.ts';
 
 /** Query parameters. */
 export type ListingQuery = Readonly<Record<string, string>>;
@@ -66,7 +66,8 @@ export async function* listAllPages<Item>(
   const seen = new Set<string>();
   for (let after: ListingQuery | null = {}; after !== null;) {
     const marker = JSON.stringify(after);
-    if (seen.has(marker)) throw new PlaceError(`${store} returned the same page of a listing twice. Check that store.`);
+    if (seen.has(marker))
+      throw new ObjectStoreError(`${store} returned the same page of a listing twice. Check that store.`);
     seen.add(marker);
     const page: ListingPage<Item> | null = await fetchPage(after);
     yield* page?.items ?? [];
@@ -76,15 +77,17 @@ export async function* listAllPages<Item>(
 
 function requireWhole(xml: string, store: string): void {
   if (!/(?:<\/List\w+>|<List\w+[^<>]*\/>)\s*$/.test(xml))
-    throw new PlaceError(
+    throw new ObjectStoreError(
       `${store} returned an incomplete or invalid listing. Check that store, and any proxy in front of it.`,
     );
 }
 
 const isTruncated = (xml: string): boolean => textIn(xml, 'IsTruncated').trim().toLowerCase() === 'true';
 
-const withoutMarker = (store: string): PlaceError =>
-  new PlaceError(`${store} returned a truncated listing without a continuation marker, so not all files can be found.`);
+const withoutMarker = (store: string): ObjectStoreError =>
+  new ObjectStoreError(
+    `${store} returned a truncated listing without a continuation marker, so not all files can be found.`,
+  );
 
 /** Each format maps query parameters to elements. Returns the values of the first format whose first element is not empty. */
 function firstPresent(xml: string, ...formats: readonly Readonly<Record<string, string>>[]): ListingQuery | null {

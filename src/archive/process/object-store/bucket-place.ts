@@ -12,11 +12,11 @@ import { BucketClient, type BucketRequest, type BucketResponse } from './bucket-
 import { listAllPages, type ObjectVersion, parseObjectPage, parseVersionPage } from './bucket-listing.ts';
 import { Drafts } from './drafts.ts';
 import {
-  type ArchivePlace,
+  type ObjectStore,
   ColdStorageError,
   type LocalFile,
   markerKey,
-  PlaceError,
+  ObjectStoreError,
   type StoredFile,
 } from './place.ts';
 
@@ -31,7 +31,7 @@ interface VersionSearch {
   readonly mayHaveVersions: (status: number) => Promise<boolean>;
 }
 
-export class BucketPlace implements ArchivePlace {
+export class BucketPlace implements ObjectStore {
   readonly name: string;
   /** Ends with a slash, or is empty. */
   readonly #prefix: string;
@@ -141,11 +141,11 @@ export class BucketPlace implements ArchivePlace {
     for (const version of versions)
       if (version.isDeleteMarker && !keys.has(version.key)) await this.#deleteVersion(version);
     if (left.some(({ selector }) => selector === null))
-      throw new PlaceError(
+      throw new ObjectStoreError(
         `${this.name} lists old versions of files without a version ID, so they cannot be deleted. Delete them with the store's own tools.`,
       );
     if (left.length > 0)
-      throw new PlaceError(
+      throw new ObjectStoreError(
         `${this.name} refuses to delete ${left.length} old ${left.length === 1 ? 'version of a file' : 'versions of files'}. Allow s3:DeleteObjectVersion. With Object Lock, they stay until their lock ends.`,
       );
   }
@@ -166,7 +166,7 @@ export class BucketPlace implements ArchivePlace {
       const xml = Buffer.from(response.body).toString();
       if (response.ok) return parseVersionPage(xml, this.name);
       if (Object.keys(after).length === 0 && !(await mayHaveVersions(response.status))) return null;
-      throw new PlaceError(
+      throw new ObjectStoreError(
         `${this.name} refuses to list old versions of files (${response.status}). Allow s3:ListBucketVersions and s3:DeleteObjectVersion.`,
       );
     });
@@ -206,7 +206,7 @@ export class BucketPlace implements ArchivePlace {
         head.headers.get('etag')?.replaceAll('"', '') === file.md5 ||
         (await this.#hashOf(key, file.bytes)) === file.sha256);
     if (!isRight)
-      throw new PlaceError(
+      throw new ObjectStoreError(
         `${this.name} has stored ${key} with other bytes than it was sent. Check that store. The file will be sent again.`,
       );
   }

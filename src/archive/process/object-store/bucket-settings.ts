@@ -2,9 +2,9 @@
 import { readFile } from 'node:fs/promises';
 import { isIP } from 'node:net';
 import { partition } from '@aws-sdk/core/client';
-import { errorOf } from '../../../common/errors.ts';
+import { toError } from '../../../common/errors.ts';
 import type { AwsConfig } from './aws-config.ts';
-import { PlaceError } from './place.ts';
+import { ObjectStoreError } from './place.ts';
 
 export interface BucketSettings {
   readonly region: string;
@@ -36,7 +36,7 @@ export async function readCaBundle(config: AwsConfig): Promise<string | null> {
   const path = readSetting(config, 'ca_bundle');
   if (path === undefined) return null;
   return readFile(path, 'utf8').catch((error: unknown) => {
-    throw new PlaceError(`AWS_CA_BUNDLE cannot be read: ${errorOf(error).message}.`);
+    throw new ObjectStoreError(`AWS_CA_BUNDLE cannot be read: ${toError(error).message}.`);
   });
 }
 
@@ -51,7 +51,7 @@ function parseChoice<Choice extends string>(
 ): Choice | undefined {
   const choice = choices.find((one) => one.toLowerCase() === value?.toLowerCase());
   if (value !== undefined && choice === undefined)
-    throw new PlaceError(`${name} is ${JSON.stringify(value)}, but must be one of ${choices.join(', ')}.`);
+    throw new ObjectStoreError(`${name} is ${JSON.stringify(value)}, but must be one of ${choices.join(', ')}.`);
   return choice;
 }
 
@@ -73,7 +73,7 @@ function resolveBase(bucket: string, region: string, config: AwsConfig): string 
   const isVirtual = style === 'virtual' || (style !== 'path' && custom === undefined && !bucket.includes('.'));
   if (!isVirtual) return `${url.origin}${path}/${bucket}/`;
   if (isIP(url.hostname) !== 0 || url.hostname.startsWith('['))
-    throw new PlaceError(
+    throw new ObjectStoreError(
       `Virtual-hosted addressing needs a host name in AWS_ENDPOINT_URL, but ${url.hostname} is an IP address.`,
     );
   return `${url.protocol}//${bucket}.${url.host}${path}/`;
@@ -81,7 +81,7 @@ function resolveBase(bucket: string, region: string, config: AwsConfig): string 
 
 function buildAwsEndpoint(region: string, config: AwsConfig): URL {
   if (!/^[a-z\d-]+$/i.test(region))
-    throw new PlaceError(`AWS_REGION is ${JSON.stringify(region)}, but must be a region such as eu-west-1.`);
+    throw new ObjectStoreError(`AWS_REGION is ${JSON.stringify(region)}, but must be a region such as eu-west-1.`);
   const isOn = (name: string): boolean => readSetting(config, name)?.toLowerCase() === 'true';
   const service = `s3${isOn('use_fips_endpoint') ? '-fips' : ''}${isOn('use_dualstack_endpoint') ? '.dualstack' : ''}`;
   return new URL(`https://${service}.${region}.${partition(region).dnsSuffix}`);
@@ -90,11 +90,11 @@ function buildAwsEndpoint(region: string, config: AwsConfig): URL {
 function parseEndpoint(text: string): URL {
   // The value is not repeated in this error, because it may contain a secret.
   if (text.includes('@'))
-    throw new PlaceError(
+    throw new ObjectStoreError(
       'AWS_ENDPOINT_URL must not contain credentials. Set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY instead.',
     );
   if (!/^https?:\/\//i.test(text) || !URL.canParse(text))
-    throw new PlaceError(
+    throw new ObjectStoreError(
       `AWS_ENDPOINT_URL is ${text}, which is not a URL. Use for example https://s3.example.com:9000.`,
     );
   return new URL(text);
@@ -109,6 +109,6 @@ function resolveEncryption({ variable }: AwsConfig): BucketSettings['encryption'
   ]);
   if (keyId === undefined) return chosen === undefined ? {} : { 'x-amz-server-side-encryption': chosen };
   if (chosen === 'AES256')
-    throw new PlaceError('AWS_SSE_KMS_KEY_ID needs AWS_SERVER_SIDE_ENCRYPTION=aws:kms, not AES256.');
+    throw new ObjectStoreError('AWS_SSE_KMS_KEY_ID needs AWS_SERVER_SIDE_ENCRYPTION=aws:kms, not AES256.');
   return { 'x-amz-server-side-encryption': chosen ?? 'aws:kms', 'x-amz-server-side-encryption-aws-kms-key-id': keyId };
 }

@@ -4,7 +4,7 @@
  */
 import { readFile } from 'node:fs/promises';
 import { Readable } from 'node:stream';
-import { errorOf } from '../../../common/errors.ts';
+import { toError } from '../../../common/errors.ts';
 import { type AwsConfig, cleanValue } from './aws-config.ts';
 import { maskSecrets } from './bucket-errors.ts';
 import { UnreachableError } from './place.ts';
@@ -72,7 +72,7 @@ export function findCredentialSource(context: SourceContext): CredentialSource {
 }
 
 function describeFailure(error: unknown): string {
-  const { name, message, cause } = errorOf(error);
+  const { name, message, cause } = toError(error);
   // These errors quote a response or a command line, which may contain credentials.
   if (/JSON|Command failed/.test(message))
     return message.includes('Command failed') ? 'its credential_process failed' : 'the response is not valid JSON';

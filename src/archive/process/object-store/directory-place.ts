@@ -4,14 +4,14 @@
 import { mkdir, open, readdir, rename, rm, stat, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { syncDirectory } from '../../../platform/real/slot-file.ts';
-import { diskErrorOf, ignoreAbsent } from '../../../platform/real/system-error.ts';
+import { toDiskError, ignoreAbsent } from '../../../platform/real/system-error.ts';
 import { Drafts } from './drafts.ts';
-import { type ArchivePlace, type LocalFile, markerKey, PlaceError, type StoredFile } from './place.ts';
+import { type ObjectStore, type LocalFile, markerKey, ObjectStoreError, type StoredFile } from './place.ts';
 
 /** The folder of files that are still being written. */
 export const unfinished = 'unfinished';
 
-export class DirectoryPlace implements ArchivePlace {
+export class DirectoryPlace implements ObjectStore {
   readonly name: string;
   readonly #unfinished: string;
   readonly #drafts: Drafts;
@@ -81,7 +81,7 @@ export class DirectoryPlace implements ArchivePlace {
   async checkAvailable(): Promise<void> {
     const names = (await this.#tried(async () => readdir(this.name).catch(ignoreAbsent))) ?? [];
     if (!names.includes(markerKey) && !names.includes('spans'))
-      throw new PlaceError(`${this.name} contains no archive. Mount its disk, or correct --archive.`);
+      throw new ObjectStoreError(`${this.name} contains no archive. Mount its disk, or correct --archive.`);
   }
 
   async *list(prefix: string): AsyncGenerator<StoredFile, void, undefined> {
@@ -103,7 +103,7 @@ export class DirectoryPlace implements ArchivePlace {
     try {
       return await call();
     } catch (error) {
-      throw diskErrorOf(error, this.name, 'directory for the archive');
+      throw toDiskError(error, this.name, 'directory for the archive');
     }
   }
 }

@@ -17,7 +17,7 @@ export interface StoredFile {
   readonly bytes: number;
 }
 
-export interface ArchivePlace {
+export interface ObjectStore {
   /** As the operator gave it. */
   readonly name: string;
   /** A path on this machine for a new file, until `put` takes it. */
@@ -47,12 +47,12 @@ export interface ArchivePlace {
 }
 
 /** One sentence that says what is wrong with the place, and what to do. */
-export class PlaceError extends Error {
+export class ObjectStoreError extends Error {
   override readonly name = 'PlaceError';
 }
 
 /** The store sent no response, or there are no credentials for it. */
-export class UnreachableError extends PlaceError {}
+export class UnreachableError extends ObjectStoreError {}
 
 /** The object must be restored from an archival storage class before it can be read. */
-export class ColdStorageError extends PlaceError {}
+export class ColdStorageError extends ObjectStoreError {}

@@ -9,7 +9,7 @@
  */
 import { createHash } from 'node:crypto';
 import { performance } from 'node:perf_hooks';
-import { errorOf } from '../../../common/errors.ts';
+import { toError } from '../../../common/errors.ts';
 import { MiB } from '../../../common/units.ts';
 import { fullSha256 } from '../../../platform/digest.ts';
 import { realClock } from '../../../platform/real/clock.ts';
@@ -19,11 +19,11 @@ import {
   ArchiveFileError,
   type ArchiveListener,
   type FileFault,
-  skippedFilesOf,
+  listSkippedFiles,
 } from '../../../common/archive-faults.ts';
 import { filterKey, spansKey } from '../../file-name.ts';
 import { BlockDigests, blockBytes, digestBytes } from './block-digests.ts';
-import { type ArchivePlace, ColdStorageError, UnreachableError } from './place.ts';
+import { type ObjectStore, ColdStorageError, UnreachableError } from './place.ts';
 
 export interface Checksum {
   readonly bytes: number;
@@ -66,7 +66,7 @@ export interface VerifiedFilesOptions {
 }
 
 export class VerifiedFiles {
-  readonly place: ArchivePlace;
+  readonly place: ObjectStore;
   readonly #options: VerifiedFilesOptions;
   readonly #digests: BlockDigests;
   readonly #limitDownloads = new Semaphore({ clock: realClock, permits: downloadsAtOnce }).limiter();
@@ -74,7 +74,7 @@ export class VerifiedFiles {
   readonly #hashing = new Map<string, Promise<Buffer>>();
   readonly #recentFaults = new Map<string, { readonly error: ArchiveFileError; readonly untilMs: number }>();
 
-  constructor(place: ArchivePlace, options: VerifiedFilesOptions = {}) {
+  constructor(place: ObjectStore, options: VerifiedFilesOptions = {}) {
     this.place = place;
     this.#options = options;
     this.#digests = new BlockDigests(options.digestDirectory ?? null);
@@ -86,7 +86,7 @@ export class VerifiedFiles {
     for (const check of [() => this.#hashBlocks(spansObject(file)), () => this.copy(filterObject(file), () => {})])
       await check().catch((error: unknown) => {
         if (!(error instanceof ArchiveFileError)) throw error;
-        faults.push(...skippedFilesOf(error));
+        faults.push(...listSkippedFiles(error));
       });
     return faults;
   }
@@ -178,14 +178,14 @@ export class VerifiedFiles {
       if (error instanceof UnreachableError) throw error;
       if (error instanceof ColdStorageError) throw faultError(key, 'cold', 'the store requires a restore request');
       await this.place.checkAvailable();
-      throw faultError(key, 'unreadable', describeReadError(errorOf(error)));
+      throw faultError(key, 'unreadable', describeReadError(toError(error)));
     }
     if (bytes === null) await this.place.checkAvailable();
     return bytes;
   }
 
   async #fail(object: RecordedObject, error: unknown): Promise<never> {
-    const [fault] = skippedFilesOf(error);
+    const [fault] = listSkippedFiles(error);
     if (!(error instanceof ArchiveFileError) || fault === undefined) throw error;
     // The next read verifies the whole file, and so reports when it is intact again.
     await this.#digests.delete(object);

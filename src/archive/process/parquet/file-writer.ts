@@ -3,7 +3,7 @@ import { createHash } from 'node:crypto';
 import { type FileHandle, open, rm } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { MiB } from '../../../common/units.ts';
-import { diskErrorOf } from '../../../platform/real/system-error.ts';
+import { toDiskError } from '../../../platform/real/system-error.ts';
 import { arrowStreamOf } from './arrow-table.ts';
 import { FilterBuilder } from '../../filter-file.ts';
 import { LeafBuilder } from '../../proofs/trace-leaves.ts';
@@ -66,7 +66,7 @@ export async function writeFile(
   } catch (error) {
     await rm(path, { force: true });
     throw error instanceof Error && 'syscall' in error
-      ? diskErrorOf(error, dirname(path), 'directory for the archive')
+      ? toDiskError(error, dirname(path), 'directory for the archive')
       : error;
   } finally {
     await file?.close();

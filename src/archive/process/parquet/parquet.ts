@@ -2,7 +2,7 @@
 import { readFile } from 'node:fs/promises';
 import type { ReadableStream } from 'node:stream/web';
 import type * as ParquetWasm from 'parquet-wasm/esm';
-import { errorOf } from '../../../common/errors.ts';
+import { toError } from '../../../common/errors.ts';
 import { parquetWasm } from '../../../common/own-files.ts';
 
 type Library = typeof ParquetWasm;
@@ -51,7 +51,7 @@ export async function parquetOf(tables: Iterable<Uint8Array>): Promise<Buffer> {
       }
     } catch (error) {
       // The library would leave out these rows.
-      failures.push(errorOf(error));
+      failures.push(toError(error));
       throw error;
     }
   }

@@ -6,7 +6,7 @@ import { type Data, type RecordBatch, tableFromIPC } from 'apache-arrow';
 import type * as ParquetWasm from 'parquet-wasm/esm';
 import { nsPerUs } from '../../../common/units.ts';
 import { none, type Scope, ScopeTable } from '../../../store/blocks/scope-table.ts';
-import type { ErasedTraces } from '../../../store/erased-traces.ts';
+import type { TombstoneSet } from '../../../store/erased-traces.ts';
 import { parquetLibrary } from './parquet.ts';
 import type { Piece, PlacedSpan } from './row-groups.ts';
 import { SpanColumns } from './span-columns.ts';
@@ -32,7 +32,7 @@ const others = ['Timestamp', 'StartNanos', 'Duration', 'SpanAttributes', 'Form',
 /** All spans of the file but those of the traces `without`. */
 export async function* storedSpans(
   file: Blob,
-  without: Pick<ErasedTraces, 'has'>,
+  without: Pick<TombstoneSet, 'has'>,
 ): AsyncGenerator<Piece, void, undefined> {
   const { ParquetFile } = await parquetLibrary();
   const parquet = await ParquetFile.fromFile(file);
@@ -79,7 +79,7 @@ class StoredBatch {
     return column;
   }
 
-  *spans(without: Pick<ErasedTraces, 'has'>): Generator<PlacedSpan, void, undefined> {
+  *spans(without: Pick<TombstoneSet, 'has'>): Generator<PlacedSpan, void, undefined> {
     const columns = this.#columns;
     const [form, exact, resource, scope] = ['Form', 'Exact', 'ResourcePart', 'ScopePart'].map((name) =>
       this.#text(name),

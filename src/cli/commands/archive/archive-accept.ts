@@ -4,13 +4,13 @@ import { acceptTimeoutMs } from '../../../archive/file-acceptance.ts';
 import type { FileInspection } from '../../../archive/archive-integrity.ts';
 import { filterKey, spansKey } from '../../../archive/file-name.ts';
 import { archiveAcceptSettings } from '../../../config/command-flags.ts';
-import { askCluster, askMember } from '../../client/ask-cluster.ts';
+import { requestCluster, askMember } from '../../client/ask-cluster.ts';
 import { command, CommandError } from '../../command.ts';
-import { fetchJson, patienceMs } from '../../client/fetch-json.ts';
+import { fetchJson, timeoutMs } from '../../client/fetch-json.ts';
 import { formatTable } from '../../output/table.ts';
 
 const path = '/api/v1/cluster/archive/accept';
-const silenceMs = acceptTimeoutMs + patienceMs;
+const silenceMs = acceptTimeoutMs + timeoutMs;
 
 export const archiveAccept = command({
   command: 'accept <file>',
@@ -45,7 +45,7 @@ export const archiveAccept = command({
 
 /** Falls back to `url`, which may be a gateway, if the leader cannot be reached directly. */
 async function findLeader(url: string): Promise<string> {
-  const status = await askCluster(url);
+  const status = await requestCluster(url);
   const { id, http } = status.members.find((member) => member.id === status.leader) ?? {};
   if (id === undefined || id === status.id || http == null) return url;
   return askMember({ id, http }, status.clusterId).then(

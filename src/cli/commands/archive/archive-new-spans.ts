@@ -4,7 +4,7 @@
  */
 import { rangeInName } from '../../../archive/file-name.ts';
 import { claimPlace, markerOf, placeAt } from '../../../archive/process/object-store/open-place.ts';
-import type { ArchivePlace } from '../../../archive/process/object-store/place.ts';
+import type { ObjectStore } from '../../../archive/process/object-store/place.ts';
 import { writeFiles } from '../../../archive/process/range-writer.ts';
 import { hourMs, MiB } from '../../../common/units.ts';
 import { realCodec } from '../../../platform/real/codec.ts';
@@ -57,7 +57,7 @@ export async function addNewSpans(url: string, to: string): Promise<void> {
 }
 
 /** The entry after which this run begins; null: with the first one. Throws PlaceError if the place is not meant for this cluster. */
-async function goOn(url: string, place: ArchivePlace): Promise<LogIndex | null> {
+async function goOn(url: string, place: ObjectStore): Promise<LogIndex | null> {
   const { base, entries } = await logAfter(url, null);
   // One entry has to be read: otherwise the request would not end.
   for await (const _ of entries) break;
@@ -72,7 +72,7 @@ async function goOn(url: string, place: ArchivePlace): Promise<LogIndex | null> 
 }
 
 /** The last log entry whose spans the archive has; null: it has none. */
-async function endOfArchive(place: ArchivePlace): Promise<LogIndex | null> {
+async function endOfArchive(place: ObjectStore): Promise<LogIndex | null> {
   const marker = await markerOf(place);
   if (marker === null) return null;
   const epoch = epochOf(marker.cluster);
@@ -94,7 +94,7 @@ interface Added {
 }
 
 /** Adds a file with what comes next. */
-async function addFile(url: string, place: ArchivePlace, after: LogIndex | null): Promise<Added> {
+async function addFile(url: string, place: ObjectStore, after: LogIndex | null): Promise<Added> {
   const { headers, base, entries } = await logAfter(url, after);
   let last = base.position.index;
   async function* untilFileEnds(): AsyncGenerator<Entry, void, undefined> {

@@ -2,7 +2,7 @@
 import { describeFault, uniqueFaults } from '../../../common/archive-faults.ts';
 import type { ArchiveStatus } from '../../../archive/archive-status.ts';
 import { formatAge } from '../../../config/flag-values.ts';
-import { askCluster, askMember, type ClusterStatus } from '../../client/ask-cluster.ts';
+import { requestCluster, askMember, type ClusterStatus } from '../../client/ask-cluster.ts';
 import { repairAdvice } from '../../client/fetch-json.ts';
 import { shortTime } from '../../output/local-time.ts';
 
@@ -25,7 +25,7 @@ export async function askAllMembers(url: string, status: ClusterStatus): Promise
 
 /** See `mergeArchiveStatus`. */
 export async function askArchive(url: string): Promise<ArchiveStatus | null> {
-  const status = await askCluster(url);
+  const status = await requestCluster(url);
   const reports = await askAllMembers(url, status);
   return mergeArchiveStatus(
     status,

@@ -8,7 +8,7 @@ import { manualPage } from '../../../common/own-files.ts';
 import type { Hold, SkippedFile } from '../../../store/log/archive-record.ts';
 import { askArchive } from './archive-status.ts';
 import { command, CommandError } from '../../command.ts';
-import { fetchJson, RefusalError } from '../../client/fetch-json.ts';
+import { fetchJson, ApiRequestError } from '../../client/fetch-json.ts';
 import { formatCount } from '../data/inherited-state.ts';
 import { ProgressBar } from '../../output/progress-bar.ts';
 
@@ -25,7 +25,7 @@ export const archiveTakeOver = command({
   run: async ({ url, yes, 'accept-loss': acceptLoss, 'in-place': inPlace }) => {
     const fetchPreview = async (): Promise<TakeOverPreview> =>
       (await fetchJson(url, `${path}?acceptLoss=${acceptLoss}&inPlace=${inPlace}`).catch((error: unknown) => {
-        if (!(error instanceof RefusalError && error.said.code === 'no-such-path')) throw error;
+        if (!(error instanceof ApiRequestError && error.said.code === 'no-such-path')) throw error;
         throw new CommandError(
           `The node at ${url} cannot take over an archive. Upgrade all nodes to Quorate 0.7.0 or newer.`,
         );

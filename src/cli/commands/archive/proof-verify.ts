@@ -4,7 +4,7 @@ import { type CheckpointAt, checkpointsIn } from '../../../archive/proofs/checkp
 import { countDistinctSpans, decodeProofs, verifyProofs } from '../../../archive/proofs/proof-set.ts';
 import type { ProvenPart } from '../../../archive/proofs/trace-proof.ts';
 import { proofSettings } from '../../../config/command-flags.ts';
-import { errorOf } from '../../../common/errors.ts';
+import { toError } from '../../../common/errors.ts';
 import { textOf } from '../../../platform/file-text.ts';
 import { resourceSpansWith } from '../../../otlp/regroup-spans.ts';
 import { mergeTrace } from '../../../otlp/trace-merge.ts';
@@ -36,7 +36,7 @@ export const proofVerify = command({
     try {
       parts = verifyProofs(proofs, checkpoints);
     } catch (error) {
-      throw new CommandError(`${file} proves nothing: ${errorOf(error).message}.`);
+      throw new CommandError(`${file} proves nothing: ${toError(error).message}.`);
     }
     const proven = parts.flatMap(({ checkpoint, ...part }) => (checkpoint === null ? [] : [{ ...part, checkpoint }]));
     if (proven.length === 0)
@@ -83,11 +83,11 @@ function describeGuarantee(proven: readonly ProvenPart[], checkpoints: readonly 
 
 async function read<Found>(path: string, decode: (text: string) => Found): Promise<Found> {
   const text = await readFile(path).then(textOf, (error: unknown) => {
-    throw new CommandError(`${path} cannot be read: ${errorOf(error).message}.`);
+    throw new CommandError(`${path} cannot be read: ${toError(error).message}.`);
   });
   try {
     return decode(text);
   } catch (error) {
-    throw new CommandError(`${path} cannot be trusted: ${errorOf(error).message}.`);
+    throw new CommandError(`${path} cannot be trusted: ${toError(error).message}.`);
   }
 }

@@ -9,7 +9,7 @@ import { dayMs } from '../../../common/units.ts';
 import { certificateSettings } from '../../../config/command-flags.ts';
 import { ConfigError } from '../../../config/settings.ts';
 import { textOf } from '../../../platform/file-text.ts';
-import { diskErrorOf } from '../../../platform/real/system-error.ts';
+import { toDiskError } from '../../../platform/real/system-error.ts';
 import type { KeyPair } from './certificate-authority.ts';
 import { command, CommandError } from '../../command.ts';
 import { formatTable } from '../../output/table.ts';
@@ -69,7 +69,7 @@ export async function createCertificates({ ca: directory, nodes, clients }: Cert
   const known = await authorityIn(directory);
   const authority = known ?? (await createAuthority(validFor(authorityDays)));
   await mkdir(directory, { recursive: true, mode: 0o700 }).catch((error: unknown) => {
-    throw diskErrorOf(error, directory, '--ca');
+    throw toDiskError(error, directory, '--ca');
   });
   if (known === null) await writePair(directory, 'ca', authority);
   const wanted = [

@@ -1,7 +1,7 @@
 /** `quorate login` and `quorate logout`: people sign in at the identity provider, and all commands then act for them. */
 import { nodeAccess } from '../../../config/command-flags.ts';
 import { command, CommandError } from '../../command.ts';
-import { fetchJson, RefusalError } from '../../client/fetch-json.ts';
+import { fetchJson, ApiRequestError } from '../../client/fetch-json.ts';
 import { shortTime } from '../../output/local-time.ts';
 import { printAll } from '../../output/print.ts';
 import { keepSession, type Session, sessionAt } from '../../client/sessions.ts';
@@ -15,7 +15,7 @@ interface Begun {
 }
 
 /** A node waits 20 s for the person before it answers. */
-const patienceMs = 60_000;
+const timeoutMs = 60_000;
 
 export const login = command({
   command: 'login',
@@ -24,7 +24,7 @@ export const login = command({
   examples: { '$0 login --url https://traces.example.com': '' },
   run: async ({ url }) => {
     const begun = (await fetchJson(url, '/sign-in/device', { body: {} }).catch((error: unknown) => {
-      if (!(error instanceof RefusalError) || error.said.code !== 'no-such-path') throw error;
+      if (!(error instanceof ApiRequestError) || error.said.code !== 'no-such-path') throw error;
       throw new CommandError(`Nobody can sign in at ${url}: its nodes need --oidc.`);
     })) as Begun;
     const { device, userCode, address, addressWithCode } = begun;
@@ -33,7 +33,7 @@ export const login = command({
     ]);
     let answer: Session | { readonly session: null };
     do {
-      const signal = AbortSignal.timeout(patienceMs);
+      const signal = AbortSignal.timeout(timeoutMs);
       answer = (await fetchJson(url, '/sign-in/device/session', { body: { device }, signal })) as typeof answer;
     } while (answer.session === null);
     keepSession(url, answer);

@@ -1,6 +1,6 @@
 /** `quorate cluster add`, `replace` and `remove`: change the members while the cluster works. */
 import { leavingSettings, nodeAccess } from '../../../config/command-flags.ts';
-import { askCluster } from '../../client/ask-cluster.ts';
+import { requestCluster } from '../../client/ask-cluster.ts';
 import { command } from '../../command.ts';
 import { fetchJson, type FetchOptions } from '../../client/fetch-json.ts';
 import { uncopiedText } from './uncopied.ts';
@@ -59,7 +59,7 @@ async function change(url: string, path: string, request: FetchOptions, done: st
 
 /** Names what is given up with a member that leaves before it has copied everything. */
 async function tellLoss(url: string, leaving: string): Promise<void> {
-  const { members } = await askCluster(url);
+  const { members } = await requestCluster(url);
   const { uncopied } = members.find(({ id }) => id === leaving) ?? {};
   const text = uncopiedText(leaving, uncopied);
   if (text !== null)

@@ -1,9 +1,9 @@
 /** `quorate cluster mode`: switches what an acknowledged export means, while the cluster works. */
 import { nodeAccess } from '../../../config/command-flags.ts';
 import { type Mode, modes } from '../../../raft/types.ts';
-import { askCluster, type ClusterStatus } from '../../client/ask-cluster.ts';
+import { requestCluster, type ClusterStatus } from '../../client/ask-cluster.ts';
 import { command, CommandError } from '../../command.ts';
-import { fetchJson, RefusalError } from '../../client/fetch-json.ts';
+import { fetchJson, ApiRequestError } from '../../client/fetch-json.ts';
 import { uncopiedText } from './uncopied.ts';
 import { manualPage } from '../../../common/own-files.ts';
 
@@ -11,9 +11,9 @@ const meanings: Readonly<Record<Mode, string>> = {
   cp: 'an acknowledged export is on the disks of a majority of the nodes, and every lookup finds it',
   ap: 'an acknowledged export is on the disk of the node that took it, and the others get it soon',
 };
-const lookEveryMs = 250;
+const pollIntervalMs = 250;
 /** A line about what is left is worth reading only if it takes this long. */
-const patienceMs = 1_000;
+const timeoutMs = 1_000;
 
 export const clusterMode = command({
   command: 'mode <mode>',
@@ -25,8 +25,8 @@ export const clusterMode = command({
     const mode = modes.find((one) => one === argv['mode']);
     if (mode === undefined)
       throw new CommandError(`${JSON.stringify(argv['mode'])} is not a mode. Use ${modes.join(' or ')}.`);
-    const { modeEpoch } = await askCluster(url).catch((error: unknown) => {
-      throw error instanceof RefusalError && error.said.code === 'forbidden'
+    const { modeEpoch } = await requestCluster(url).catch((error: unknown) => {
+      throw error instanceof ApiRequestError && error.said.code === 'forbidden'
         ? new CommandError(`${error.message} A switch of the mode needs the roles read and admin.`)
         : error;
     });
@@ -46,15 +46,15 @@ async function whenFollowed(url: string, epoch: number): Promise<ClusterStatus> 
   const sinceMs = performance.now();
   let told = '';
   for (;;) {
-    const status = await askCluster(url);
+    const status = await requestCluster(url);
     const left = votersOf(status).filter(
       ({ id, connected, modeEpoch }) => connected && ((modeEpoch ?? 0) < epoch || status.unsettled?.includes(id)),
     );
     if (left.length === 0 || status.modeEpoch > epoch) return status;
     const line = left.map(({ id, uncopied }) => uncopiedText(id, uncopied) ?? `${id} follows`).join('; ');
-    if (performance.now() - sinceMs > patienceMs && line !== told) process.stdout.write(`${(told = line)}\n`);
+    if (performance.now() - sinceMs > timeoutMs && line !== told) process.stdout.write(`${(told = line)}\n`);
     await new Promise((resolve) => {
-      setTimeout(resolve, lookEveryMs);
+      setTimeout(resolve, pollIntervalMs);
     });
   }
 }

@@ -21,7 +21,7 @@ export const clusterOkToStop = command({
       process.stdout.write(`All nodes may stop within ${seconds(forMs)}. Told: ${nodes.join(', ')}\n`);
       return;
     }
-    const untilMs = performance.now() + waitMs;
+    const deadlineMs = performance.now() + waitMs;
     let told = '';
     for (;;) {
       const { id, okToStop, reason, forMs } = await ask(url, {});
@@ -29,7 +29,7 @@ export const clusterOkToStop = command({
         process.stdout.write(`${id} may stop within ${seconds(forMs)}: ${reason}\n`);
         return;
       }
-      if (performance.now() + askEveryMs > untilMs)
+      if (performance.now() + askEveryMs > deadlineMs)
         throw new CommandError(
           `${id} should not stop now: ${reason}. To shut down the whole cluster, run \`quorate cluster ok-to-stop --all\`.`,
         );

@@ -4,9 +4,9 @@ import { formatAge, formatBytes } from '../../../config/flag-values.ts';
 import type { RetentionStatus } from '../../../replication/maintenance/expiry.ts';
 import type { MemberStatus } from '../../../replication/membership/status.ts';
 import { archiveText, differencesText, mergeArchiveStatus } from '../archive/archive-status.ts';
-import { askCluster, askMember, type ClusterStatus, WrongNodeError } from '../../client/ask-cluster.ts';
+import { requestCluster, askMember, type ClusterStatus, WrongNodeError } from '../../client/ask-cluster.ts';
 import { command } from '../../command.ts';
-import { RefusalError } from '../../client/fetch-json.ts';
+import { ApiRequestError } from '../../client/fetch-json.ts';
 import { isWithheldFrom } from '../../client/node-access.ts';
 import { formatTable } from '../../output/table.ts';
 import { uncopiedText } from './uncopied.ts';
@@ -28,9 +28,9 @@ export const clusterStatus = command({
   settings: nodeAccess,
   epilogue: columnsExplained,
   run: async ({ url }) => {
-    const status = await askCluster(url);
+    const status = await requestCluster(url);
     const { told, silent, isWrong } = await askMembers(status);
-    const faults = silent.map((sentence) => `\n\n${sentence}`).join('');
+    const faults = silent.map((message) => `\n\n${message}`).join('');
     process.stdout.write(`${renderStatus(withMatches(status, told), told)}${faults}\n`);
     if (status.leader === null || isWrong) process.exitCode = 1;
   },
@@ -58,7 +58,7 @@ async function askMembers(status: ClusterStatus): Promise<Answers> {
       silent.push(
         error instanceof WrongNodeError
           ? error.message
-          : error instanceof RefusalError && isWithheldFrom(http)
+          : error instanceof ApiRequestError && isWithheldFrom(http)
             ? `${id} does not say how it is: this command does not send your session to ${http}, where others could read it. Sign in there, too (\`quorate login --url ${http}\`), or start the nodes with TLS.`
             : `${id} is connected to ${status.id}, but does not answer this command at ${http}. If this machine cannot reach that address, start ${id} with --advertise HOST.`,
       );

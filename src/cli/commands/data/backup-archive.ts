@@ -5,13 +5,13 @@
 import { readFile, rename, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { syncDirectory } from '../../../platform/real/slot-file.ts';
-import { diskErrorOf, ignoreAbsent } from '../../../platform/real/system-error.ts';
+import { toDiskError, ignoreAbsent } from '../../../platform/real/system-error.ts';
 import type { Entry } from '../../../raft/types.ts';
-import { DamagedError } from '../../../store/damaged.ts';
+import { CorruptionError } from '../../../store/damaged.ts';
 import { decodeJournal } from '../../../store/log/journal-chain.ts';
-import { askCluster } from '../../client/ask-cluster.ts';
+import { requestCluster } from '../../client/ask-cluster.ts';
 import { CommandError } from '../../command.ts';
-import { fetchAnswer, RefusalError } from '../../client/fetch-json.ts';
+import { fetchAnswer, ApiRequestError } from '../../client/fetch-json.ts';
 
 const fileName = 'archive';
 
@@ -20,11 +20,11 @@ export async function backUpJournal(url: string, directory: string): Promise<voi
   const response = await fetchAnswer(url, '/api/v1/cluster/archive/journal', {
     accept: 'application/octet-stream',
   }).catch((error: unknown) => {
-    if (error instanceof RefusalError && error.said.code === 'no-such-path') return null;
+    if (error instanceof ApiRequestError && error.said.code === 'no-such-path') return null;
     throw error;
   });
   if (response === null) {
-    if ((await askCluster(url)).archive != null)
+    if ((await requestCluster(url)).archive != null)
       process.stdout.write(
         'This node runs Quorate 0.6.0 or older, so the backup may lack legal holds and the list of archived files. Upgrade it, and back up again.\n',
       );
@@ -37,7 +37,7 @@ export async function backUpJournal(url: string, directory: string): Promise<voi
     await rename(`${path}.new`, path);
     await syncDirectory(directory);
   } catch (error) {
-    throw diskErrorOf(error, directory, '--to');
+    throw toDiskError(error, directory, '--to');
   }
 }
 
@@ -48,7 +48,7 @@ export async function readBackupJournal(directory: string): Promise<readonly Ent
   try {
     return bytes === undefined ? [] : decodeJournal(bytes, path);
   } catch (error) {
-    if (!(error instanceof DamagedError)) throw error;
+    if (!(error instanceof CorruptionError)) throw error;
     throw new CommandError(
       `${error.message}. Delete that file: the next \`quorate backup\` writes it again, and a restore without it reports what is missing.`,
     );

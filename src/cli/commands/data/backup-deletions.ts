@@ -6,16 +6,16 @@
  */
 import { readFile, rename, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { errorOf } from '../../../common/errors.ts';
+import { toError } from '../../../common/errors.ts';
 import { traceIdBytes } from '../../../otlp/constants.ts';
 import { type BackupFile, openFile } from '../../offline/backup-file.ts';
 import { BackupCleaner } from '../../offline/clean-backup.ts';
 import { realCodec } from '../../../platform/real/codec.ts';
 import { syncDirectory } from '../../../platform/real/slot-file.ts';
-import { diskErrorOf, ignoreAbsent } from '../../../platform/real/system-error.ts';
+import { toDiskError, ignoreAbsent } from '../../../platform/real/system-error.ts';
 import { isSameLineage } from '../../../raft/cluster-epoch.ts';
 import type { LogIndex } from '../../../raft/types.ts';
-import { DamagedError } from '../../../store/damaged.ts';
+import { CorruptionError } from '../../../store/damaged.ts';
 import {
   decodeDeletions,
   type DeletionList,
@@ -24,7 +24,7 @@ import {
 } from '../../../store/log/deletion-list.ts';
 import { addFile, filesOf } from './backup-directory.ts';
 import { CommandError } from '../../command.ts';
-import { fetchAnswer, RefusalError } from '../../client/fetch-json.ts';
+import { fetchAnswer, ApiRequestError } from '../../client/fetch-json.ts';
 
 const fileName = 'deletions';
 
@@ -41,7 +41,7 @@ export async function readDeletions(path: string): Promise<ReturnType<typeof dec
 /** What the backup knows of deletions; null: there was none when it was made. Throws CommandError. */
 export const deletionsOf = (directory: string): ReturnType<typeof readDeletions> =>
   readDeletions(join(directory, fileName)).catch((error: unknown) => {
-    if (!(error instanceof DamagedError)) throw error;
+    if (!(error instanceof CorruptionError)) throw error;
     throw new CommandError(
       `${error.message}. Delete that file: the next \`quorate backup\` writes it again. Without the cluster, restore with --deletions FILE.`,
     );
@@ -60,14 +60,14 @@ async function replaceFile(path: string, bytes: Uint8Array): Promise<void> {
 
 const writeDeletions = (path: string, list: DeletionList, isClean: boolean): Promise<void> =>
   replaceFile(path, encodeDeletions(list, isClean)).catch((error: unknown) => {
-    throw diskErrorOf(error, path, 'directory');
+    throw toDiskError(error, path, 'directory');
   });
 
 /** All deletions of the cluster. A node of an earlier version knows of none. */
 async function fetchDeletions(url: string): Promise<DeletionList | null> {
   const accept = 'application/octet-stream';
   const answer = await fetchAnswer(url, '/api/v1/deletions/traces', { accept }).catch((error: unknown) => {
-    if (error instanceof RefusalError && error.said.code === 'no-such-path') return null;
+    if (error instanceof ApiRequestError && error.said.code === 'no-such-path') return null;
     throw error;
   });
   return answer && decodeDeletions(answer.body, `the list of deletions from ${url}`);
@@ -78,7 +78,7 @@ export async function exportDeletions(url: string, path: string): Promise<void> 
   const list = await fetchDeletions(url);
   if (list === null) throw new CommandError(`The node at ${url} runs an earlier version, which cannot delete traces.`);
   await replaceFile(path, encodeDeletions(list)).catch((error: unknown) => {
-    throw new CommandError(`${path} cannot be written (${errorOf(error).message}). Give another file to --export.`);
+    throw new CommandError(`${path} cannot be written (${toError(error).message}). Give another file to --export.`);
   });
   const traces = list.parts.reduce((sum, { traceIds }) => sum + traceIds.length / traceIdBytes, 0);
   process.stdout.write(`${path} has the ids of ${traces.toLocaleString('en-GB')} deleted traces.\n`);
@@ -127,14 +127,14 @@ async function cleanFiles(
   const cleaner = new BackupCleaner(list, realCodec);
   const files = await filesOf(directory);
   let written = 0;
-  let damage: DamagedError | null = null;
+  let damage: CorruptionError | null = null;
   for (const [at, file] of files.entries()) {
     progress(at, files.length);
     if (!isNew && cleanTo !== null && file.last <= cleanTo) continue;
     try {
       if (await cleanFile(directory, cleaner, file, files[at - 1] ?? null)) written += 1;
     } catch (error) {
-      if (!(error instanceof DamagedError)) throw error;
+      if (!(error instanceof CorruptionError)) throw error;
       damage ??= error;
     }
   }

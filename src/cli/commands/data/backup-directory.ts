@@ -8,13 +8,13 @@ import { join } from 'node:path';
 import { MiB } from '../../../common/units.ts';
 import { type BackupFile, type FileRange, inOrder, nameOfFile, rangeOfFile } from '../../offline/backup-file.ts';
 import { syncDirectory } from '../../../platform/real/slot-file.ts';
-import { diskErrorOf } from '../../../platform/real/system-error.ts';
+import { toDiskError } from '../../../platform/real/system-error.ts';
 import { CommandError } from '../../command.ts';
-import { patienceMs } from '../../client/fetch-json.ts';
+import { timeoutMs } from '../../client/fetch-json.ts';
 
 const readBytes = MiB;
 /** A command that still runs has written to its file since. */
-const abandonedMs = 4 * patienceMs;
+const abandonedMs = 4 * timeoutMs;
 
 /** The files of the backup, in order. Throws CommandError. */
 export async function filesOf(directory: string): Promise<readonly BackupFile[]> {
@@ -77,7 +77,7 @@ export async function addFile(
     await rename(partial, join(directory, nameOfFile(range)));
     await syncDirectory(directory);
   } catch (error) {
-    throw error instanceof Error && 'syscall' in error ? diskErrorOf(error, directory, '--to') : error;
+    throw error instanceof Error && 'syscall' in error ? toDiskError(error, directory, '--to') : error;
   } finally {
     for (const signal of ['SIGINT', 'SIGTERM']) process.off(signal, interrupted);
     await rm(partial, { force: true });
@@ -90,13 +90,13 @@ async function begin(directory: string, partial: string): Promise<FileHandle> {
     const found = await stat(partial).catch(() => null);
     if (found !== null && Date.now() - found.mtimeMs > abandonedMs) await rm(partial, { force: true });
   } catch (error) {
-    throw diskErrorOf(error, directory, '--to');
+    throw toDiskError(error, directory, '--to');
   }
   try {
     return await open(partial, 'wx');
   } catch (error) {
     if (!(error instanceof Error && 'code' in error && error.code === 'EEXIST'))
-      throw diskErrorOf(error, directory, '--to');
+      throw toDiskError(error, directory, '--to');
     throw new CommandError(
       `Another \`quorate backup\` writes to ${directory}. Wait until it has ended. If it was killed, try again in a minute.`,
     );

@@ -7,14 +7,14 @@ import { resolve } from 'node:path';
 import { MiB } from '../../../common/units.ts';
 import { backupSettings } from '../../../config/command-flags.ts';
 import { checkFile, type FileRange } from '../../offline/backup-file.ts';
-import { DamagedError } from '../../../store/damaged.ts';
-import { positionOf } from '../../../store/log/entry.ts';
+import { CorruptionError } from '../../../store/damaged.ts';
+import { getPosition } from '../../../store/log/entry.ts';
 import { readPiece } from '../../../store/log/log-piece.ts';
 import { backUpJournal, readBackupJournal } from './backup-archive.ts';
 import { addFile, filesOf, someFilesOf } from './backup-directory.ts';
 import { beginChanges, cleanBackup, cleanEndedBackup, deletionsOf } from './backup-deletions.ts';
 import { command, CommandError } from '../../command.ts';
-import { fetchPieces, RefusalError } from '../../client/fetch-json.ts';
+import { fetchPieces, ApiRequestError } from '../../client/fetch-json.ts';
 import { ProgressBar } from '../../output/progress-bar.ts';
 
 const syncBytes = 8 * MiB;
@@ -50,7 +50,7 @@ const backupVerify = command({
         bytes += checked.bytes;
         ({ endTimeMs } = checked);
       } catch (error) {
-        if (!(error instanceof DamagedError)) throw error;
+        if (!(error instanceof CorruptionError)) throw error;
         damaged += 1;
         bar.clear();
         process.stdout.write(`${error.message}\n`);
@@ -158,7 +158,7 @@ async function addPiece(url: string, to: string, progress: (bytes: number) => vo
         );
       let end = base.position;
       for await (const entry of entries) {
-        end = positionOf(entry);
+        end = getPosition(entry);
         added = { ...added, endTimeMs: entry.timeMs };
       }
       if (end.index === base.position.index) return null;
@@ -194,7 +194,7 @@ async function download(
     }
     return { headers, bytes };
   } catch (error) {
-    if (error instanceof RefusalError && error.said.code === 'expired')
+    if (error instanceof ApiRequestError && error.said.code === 'expired')
       throw new GapError(
         `The backup in ${to} ends with entry ${after}, and the cluster has deleted entries after it: they have expired. Keep that backup as it is, and begin another one with --to EMPTY.`,
       );

@@ -13,7 +13,7 @@ import { ProgressBar } from '../../output/progress-bar.ts';
 
 const attemptsMax = 10;
 const retryMs = 1_000;
-const patienceMs = 30_000;
+const timeoutMs = 30_000;
 
 export const exportSpans = command({
   command: 'export',
@@ -46,7 +46,7 @@ async function send(url: string, request: Uint8Array): Promise<void> {
       method: 'POST',
       headers: { ...(await authorization(url)), 'content-type': 'application/x-protobuf', accept: 'application/json' },
       body: Buffer.from(request),
-      signal: AbortSignal.timeout(patienceMs),
+      signal: AbortSignal.timeout(timeoutMs),
     }).catch((error: unknown) => error);
     if (answer instanceof Response) {
       await answer.arrayBuffer();

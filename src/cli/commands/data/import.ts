@@ -5,9 +5,9 @@
 import { globSync, statSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { importSettings } from '../../../config/command-flags.ts';
-import { askCluster } from '../../client/ask-cluster.ts';
+import { requestCluster } from '../../client/ask-cluster.ts';
 import { command, CommandError, wordsOf } from '../../command.ts';
-import { RefusalError } from '../../client/fetch-json.ts';
+import { ApiRequestError } from '../../client/fetch-json.ts';
 import { awayMsMax, type File, ImportRun } from '../../import/import-run.ts';
 import { RunningStore } from '../../import/running-store.ts';
 import { headersIn, StoreClient } from '../../import/store-client.ts';
@@ -72,9 +72,10 @@ function filesAt(path: string): readonly File[] {
 /** null if this client may not ask for it, or if a gateway has several clusters. Throws CommandError if no node answers. */
 async function clusterIdOf(url: string): Promise<string | null> {
   try {
-    return (await askCluster(url)).clusterId ?? null;
+    return (await requestCluster(url)).clusterId ?? null;
   } catch (error) {
-    if (error instanceof RefusalError && ['forbidden', 'no-such-path'].includes(String(error.said.code))) return null;
+    if (error instanceof ApiRequestError && ['forbidden', 'no-such-path'].includes(String(error.said.code)))
+      return null;
     throw error;
   }
 }

@@ -9,7 +9,7 @@ import { addressIn, formatAddress } from '../../../platform/pipe.ts';
 import { withDirectoryCopy } from '../../../platform/real/directory-copy.ts';
 import { RealPipeNetwork } from '../../../platform/real/pipe.ts';
 import { openRealPlatform } from '../../../platform/real/platform.ts';
-import { asNodeId, type LogPosition, nodeIdOf } from '../../../raft/types.ts';
+import { asNodeId, type LogPosition, toNodeId } from '../../../raft/types.ts';
 import { type CarryOver, planCarryOver } from '../../offline/compliance-state.ts';
 import { recoverDirectory } from '../../offline/recover-directory.ts';
 import { planRecovery, type RecoveryPlan } from '../../offline/recovery-plan.ts';
@@ -61,7 +61,7 @@ function readCopy(directory: string): Promise<Source> {
 }
 
 const positionText = ({ term, index }: LogPosition): string => `${term}/${index}`;
-const nameOf = ({ replica }: RecoverySource): string => (replica === null ? '?' : nodeIdOf(replica));
+const nameOf = ({ replica }: RecoverySource): string => (replica === null ? '?' : toNodeId(replica));
 
 function report(
   sources: readonly RecoverySource[],
@@ -85,7 +85,7 @@ function report(
   });
   const header = ['NODE', 'INCARNATION', 'TERM', 'PROMISED', 'LOG END', 'WRITTEN AT', 'COMMIT', 'MISSING', 'DIRECTORY'];
   const given = new Set(sources.map(({ replica }) => replica));
-  const members = voters.map((voter) => `${nodeIdOf(voter)}${given.has(voter) ? '' : ' (not given)'}`);
+  const members = voters.map((voter) => `${toNodeId(voter)}${given.has(voter) ? '' : ' (not given)'}`);
   const lines = [
     `cluster ${chosen.clusterId}; PROMISED is the last log entry that a node confirmed to the others, LOG END the last one on its disk, both as term/index`,
     '',
@@ -114,7 +114,7 @@ const describeLaterChanges = ({ archive }: CarryOver): string =>
  * a running node, because a paused node accepts connections, too.
  */
 async function assertNobodyAnswers(plan: RecoveryPlan, { cluster }: RecoverSettings): Promise<void> {
-  const nodes = [...new Set(plan.voters.map(nodeIdOf))];
+  const nodes = [...new Set(plan.voters.map(toNodeId))];
   const addresses = nodes.map((node) => {
     const address = cluster?.get(node) ?? addressIn(plan.addresses[node] ?? '');
     if (address == null)
@@ -140,7 +140,7 @@ async function assertNobodyAnswers(plan: RecoveryPlan, { cluster }: RecoverSetti
 async function carryOut(chosen: RecoverySource, carried: CarryOver): Promise<void> {
   const platform = await openRealPlatform({ dataDir: chosen.where });
   const { clusterId, replica, kept } = await recoverDirectory(platform, chosen, carried);
-  const node = nodeIdOf(replica);
+  const node = toNodeId(replica);
   process.stdout.write(
     `${node} is now the only node of cluster ${clusterId}. It has every log entry up to ${kept.index}. ${nextSteps(node, chosen.where)}`,
   );

@@ -3,7 +3,7 @@ import type { FileFault } from '../../../common/archive-faults.ts';
 import type { VerificationPage } from '../../../archive/archive-integrity.ts';
 import { acceptTimeoutMs } from '../../../archive/file-acceptance.ts';
 import { askAllMembers } from '../archive/archive-status.ts';
-import { askCluster } from '../../client/ask-cluster.ts';
+import { requestCluster } from '../../client/ask-cluster.ts';
 import { CommandError } from '../../command.ts';
 import { fetchJson, repairAdvice } from '../../client/fetch-json.ts';
 import { ProgressBar } from '../../output/progress-bar.ts';
@@ -25,7 +25,7 @@ const nothing = { files: 0, bytes: 0, faults: [] };
 
 /** Returns null if the cluster has no archive files. Throws CommandError if the cluster cannot be asked at all. */
 export async function verifyArchive(url: string): Promise<ArchiveVerdict | null> {
-  const status = await askCluster(url);
+  const status = await requestCluster(url);
   const { archive = null } = status;
   if (archive === null || (archive.files === 0 && archive.archivedTo === 0)) return null;
   const reports = await askAllMembers(url, status);

@@ -1,7 +1,7 @@
 /** Compares the data of the nodes of a running cluster at one log index, by digests that each node computes. */
 import { setTimeout as delay } from 'node:timers/promises';
 import type { MemberStatus } from '../../../replication/membership/status.ts';
-import { askCluster, askMember, WrongNodeError } from '../../client/ask-cluster.ts';
+import { requestCluster, askMember, WrongNodeError } from '../../client/ask-cluster.ts';
 import { CommandError } from '../../command.ts';
 import { fetchJson } from '../../client/fetch-json.ts';
 import { formatTable } from '../../output/table.ts';
@@ -32,12 +32,12 @@ const defaultPatienceMs = 20_000;
 const retryMs = 500;
 
 /** Throws CommandError when the cluster cannot be asked at all. */
-export async function compareCluster(url: string, patienceMs = defaultPatienceMs): Promise<ClusterVerdict> {
-  const status = await askCluster(url);
+export async function compareCluster(url: string, timeoutMs = defaultPatienceMs): Promise<ClusterVerdict> {
+  const status = await requestCluster(url);
   const { appliedIndex: index, clusterId } = status;
   // A node that is only named in --cluster, and is no member, has no data.
   const members = status.members.filter(({ voter, learner }) => voter || learner);
-  const deadlineMs = performance.now() + patienceMs;
+  const deadlineMs = performance.now() + timeoutMs;
   const askAll = (): Promise<Answer[]> =>
     Promise.all(
       members.map(async (member) => ({ ...member, ...(await ask(member, { index, clusterId, deadlineMs })) })),

@@ -9,7 +9,7 @@ import { verifyWorker } from '../../../common/own-files.ts';
 import { DiskError } from '../../../platform/disk-error.ts';
 import { withDirectoryCopy } from '../../../platform/real/directory-copy.ts';
 import { checkLevelFiles, levelBytes } from '../../../platform/real/level-files.ts';
-import { ownStores } from '../../../replication/ap/own-log.ts';
+import { localStores } from '../../../replication/ap/own-log.ts';
 import type { Finding } from '../../../store/finding.ts';
 import type { VerifiedDirectory } from '../../offline/verify-directory.ts';
 import { command, CommandError } from '../../command.ts';
@@ -80,7 +80,7 @@ async function verifyData(data: string, json: boolean): Promise<void> {
 /** Checks all checksums in the files of LevelDB, before LevelDB opens them. */
 async function checkFiles(path: string, bar: ProgressBar): Promise<Finding[]> {
   const findings: Finding[] = [];
-  for (const store of ['log', 'index', ownStores.log]) {
+  for (const store of ['log', 'index', localStores.log]) {
     const total = await levelBytes(`${path}/${store}`);
     let done = 0;
     const read = (bytes: number): void => bar.show(`files of the ${store}`, (done += bytes), total);

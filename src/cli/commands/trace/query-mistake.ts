@@ -1,5 +1,5 @@
 /** Shows where the mistake in a query is, from what the node said of it. */
-import { RefusalError } from '../../client/fetch-json.ts';
+import { ApiRequestError } from '../../client/fetch-json.ts';
 import { clean, columnsOf, fit } from '../../output/terminal-text.ts';
 
 /** Characters of a long query that are shown before the mistake. */
@@ -17,7 +17,7 @@ export function tellMistake(query: string, error: unknown): void {
 
 /** The query and a line of carets under its wrong part, and then what is wrong; null if `error` does not say where. */
 function renderMistake(query: string, error: unknown, width: number): string | null {
-  if (!(error instanceof RefusalError)) return null;
+  if (!(error instanceof ApiRequestError)) return null;
   const { position, length, message = 'The query has a mistake', suggestion } = error.said;
   if (typeof position !== 'number') return null;
   const end = position + (typeof length === 'number' ? length : 1);

@@ -3,7 +3,7 @@ import { servicesSettings } from '../../../config/command-flags.ts';
 import { formatAge } from '../../../config/flag-values.ts';
 import { countedText, formatDuration } from '../../../common/format.ts';
 import {
-  type CountedDurations,
+  type DurationHistogram,
   fromDoublingBuckets,
   joinedDurations,
   withinNs,
@@ -39,7 +39,7 @@ interface Series {
   /** For each step: `[k]` calls took more than 2^(k-1) and at most 2^k nanoseconds. `[0]`: at most one. */
   readonly durations: readonly (readonly number[])[];
   /** The same, more finely. Nodes before version 0.4.0 do not send it. */
-  readonly fineDurations?: readonly (CountedDurations | null)[];
+  readonly fineDurations?: readonly (DurationHistogram | null)[];
 }
 
 /** What a row takes besides the name and the bars. */

@@ -7,12 +7,12 @@ import { deleteSettings, type Given } from '../../../config/command-flags.ts';
 import { ConfigError } from '../../../config/settings.ts';
 import type { DeletablePart, DeletableTraces, DeletionGap, DeletionResult } from '../../../common/http-answers.ts';
 import { limits } from '../../../common/limits.ts';
-import { notATraceId, traceIdIn } from '../../../otlp/trace-id.ts';
+import { notATraceId, extractTraceId } from '../../../otlp/trace-id.ts';
 import { TraceIdList } from '../../../service/trace-id-list.ts';
 import { ask } from '../../output/ask-user.ts';
 import { command, CommandError } from '../../command.ts';
 import { counted, tracesText } from './deletions.ts';
-import { brokenOff, fetchJson, fetchLines, patienceMs } from '../../client/fetch-json.ts';
+import { brokenOff, fetchJson, fetchLines, timeoutMs } from '../../client/fetch-json.ts';
 import { shortTime } from '../../output/local-time.ts';
 import { ProgressBar } from '../../output/progress-bar.ts';
 import { tellMistake } from './query-mistake.ts';
@@ -23,7 +23,7 @@ type DeleteSettings = Given<typeof deleteSettings>;
 
 const path = '/api/v1/deletions';
 /** While a node reads the archive, it has nothing to say. The log has to take the ids of all traces. */
-const silenceMs = patienceMs + limits.archiveSearchMs;
+const silenceMs = timeoutMs + limits.archiveSearchMs;
 
 const examples = `Examples:
   quorate trace delete 4bf92f3577b34da6a3ce929d0e0e4736          at once
@@ -45,7 +45,7 @@ export const traceDelete = command({
       throw new ConfigError(
         '--from, --to and --confirm need --where. With a trace id, the whole trace is deleted at once.',
       );
-    const traceId = traceIdIn(given ?? '');
+    const traceId = extractTraceId(given ?? '');
     if (traceId === null)
       throw new CommandError(`${JSON.stringify(given)} ${notATraceId}. For a condition, use --where.`);
     const { url, ticket } = settings;

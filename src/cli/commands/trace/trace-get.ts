@@ -6,7 +6,7 @@ import type { UsualCalls } from '../../../common/http-answers.ts';
 import { clientSettings } from '../../../config/command-flags.ts';
 import { encodingJson } from '../../../otlp/json/json-encode.ts';
 import { readingSpans, type ReadSpan } from '../../../otlp/read-trace.ts';
-import { notATraceId, traceIdIn } from '../../../otlp/trace-id.ts';
+import { notATraceId, extractTraceId } from '../../../otlp/trace-id.ts';
 import { formatQuery } from '../../../query/language/format-query.ts';
 import { spanKinds } from '../../../query/language/query-words.ts';
 import { queryString } from '../../client/trace-pages.ts';
@@ -30,7 +30,7 @@ export const traceGet = command({
   settings: clientSettings,
   run: async ({ url, consistency, format, json }, argv) => {
     const given = String(argv['trace-id']);
-    const traceId = traceIdIn(given);
+    const traceId = extractTraceId(given);
     if (traceId === null) throw new CommandError(`${JSON.stringify(given)} ${notATraceId}.`);
     await showTrace(url, { traceId, consistency, format: json ? 'json' : format });
   },
@@ -53,7 +53,7 @@ export async function showTrace(url: string, { traceId, consistency, format }: S
         ? `The node at ${url} has no span of trace ${traceId}. Other nodes may have some: ask without --consistency stale.`
         : `No span of trace ${traceId} was found. Check the trace id; the trace may also have expired. In mode ap, another node may have it already.`,
   });
-  const sentence =
+  const message =
     skippedFiles.length > 0
       ? `A part of this trace may be missing: ${describeFaults(skippedFiles)}. ${repairAdvice}`
       : missing && missingSentences[missing];
@@ -61,7 +61,7 @@ export async function showTrace(url: string, { traceId, consistency, format }: S
   if (format === 'json') {
     if (await printAll(encodingJson(trace))) await printAll(['\n']);
     // This goes to stderr, because programs read stdout.
-    if (sentence !== null) process.stderr.write(`${sentence}\n`);
+    if (message !== null) process.stderr.write(`${message}\n`);
     return;
   }
   const colour = wantsColour(process.stdout);
@@ -69,11 +69,11 @@ export async function showTrace(url: string, { traceId, consistency, format }: S
   const tree = renderTrace(trace, { width, colour });
   await printAll([`${tree}\n`]);
   const slowness = await slownessSentence(url, trace, consistency);
-  await printAll([slowness === null ? '' : `\n${slowness}\n`, sentence === null ? '' : `\n${sentence}\n`]);
+  await printAll([slowness === null ? '' : `\n${slowness}\n`, message === null ? '' : `\n${message}\n`]);
 }
 
 /** Nobody waits longer for it. */
-const patienceMs = 1_000;
+const timeoutMs = 1_000;
 
 /** Compares the root span of `trace` (TracesData bytes) with similar calls. Returns null if no baseline is available. */
 async function slownessSentence(url: string, trace: Uint8Array, consistency: string | null): Promise<string | null> {
@@ -91,7 +91,7 @@ async function slownessSentence(url: string, trace: Uint8Array, consistency: str
   const q = formatQuery({ traces: { kind: 'some', spans: operation }, lastMs: null });
   const path = `/api/v1/usual${queryString({ q, at: String(startNs).padStart(17, '0'), consistency })}`;
   try {
-    const answer = await fetchJson(url, path, { signal: AbortSignal.timeout(patienceMs) });
+    const answer = await fetchJson(url, path, { signal: AbortSignal.timeout(timeoutMs) });
     const { operations } = answer as { readonly operations: readonly UsualCalls[] };
     const usual = operations.find((one) => one.kind === spanKinds[kind] && one.to === '');
     if (usual === undefined || usual.calls < usualCallsMin) return null;

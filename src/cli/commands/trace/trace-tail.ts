@@ -29,7 +29,7 @@ export const traceTail = command({
   run: async ({ url, json }, argv) => {
     const query = wordsOf(argv, 'query').join(' ');
     // Programs read stdout, so everything that is no trace goes to stderr.
-    const tell = (sentence: string): void => void process.stderr.write(`${sentence}\n`);
+    const tell = (message: string): void => void process.stderr.write(`${message}\n`);
     const messages = followStream(url, '/api/v1/tail', { q: query }, tell) as AsyncGenerator<Tailed>;
     try {
       await printAll(json ? jsonLines(messages, tell) : rows(messages, tell));
@@ -41,7 +41,7 @@ export const traceTail = command({
 
 async function* jsonLines(
   messages: AsyncGenerator<Tailed>,
-  tell: (sentence: string) => void,
+  tell: (message: string) => void,
 ): AsyncGenerator<string, void, void> {
   for await (const message of messages) {
     for (const trace of message.traces) yield jsonLine(trace);
@@ -51,7 +51,7 @@ async function* jsonLines(
 
 async function* rows(
   messages: AsyncGenerator<Tailed>,
-  tell: (sentence: string) => void,
+  tell: (message: string) => void,
 ): AsyncGenerator<string, void, void> {
   const width = process.stdout.columns ?? widthWithoutTerminal;
   const table = new SearchTable({ width, colour: wantsColour(process.stdout), isShort: false });
@@ -67,7 +67,7 @@ async function* rows(
   }
 }
 
-function tellSkipped({ skipped, truncated }: Tailed, tell: (sentence: string) => void): void {
+function tellSkipped({ skipped, truncated }: Tailed, tell: (message: string) => void): void {
   if (truncated === true) tell('     ... more came than this node had time to look at');
   else if (skipped > 0) tell(`     ... ${count(skipped, 'more trace')}`);
 }

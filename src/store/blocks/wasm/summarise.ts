@@ -1,5 +1,5 @@
 /**
- * The part of `Summariser` that looks at every span and every attribute. It is AssemblyScript: TypeScript with the numbers of
+ * The part of `Summarizer` that looks at every span and every attribute. It is AssemblyScript: TypeScript with the numbers of
  * WebAssembly. `make install` compiles it. The same work takes twice the CPU time in JavaScript.
  *
  * A block takes these calls, in this order: `begin`; `addScope` for each of its scopes; `addFrame` for each frame; `countFew`;

@@ -1,11 +1,11 @@
 import { expect, test } from 'vitest';
-import { Attempts } from '../../../../src/api/auth/sign-in/attempts.ts';
+import { RateLimiter } from '../../../../src/api/auth/sign-in/attempts.ts';
 
 const proxy = '10.0.0.1';
 
 test('somebody behind a proxy uses up their own attempts, and nobody gets more by what they write', () => {
   let nowMs = 0;
-  const attempts = new Attempts({ monotonicMs: () => nowMs } as never, 3);
+  const attempts = new RateLimiter({ monotonicMs: () => nowMs } as never, 3);
   /** How many of these the node takes. */
   const taken = (remoteAddress: string, forwarded: readonly string[]): number =>
     forwarded.filter((one) => {

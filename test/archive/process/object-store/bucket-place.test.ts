@@ -95,9 +95,9 @@ test.for([
   ['InvalidAccessKeyId', '', 'does not know the key in AWS_ACCESS_KEY_ID'],
   ['AccessDenied', '', 'allow the credentials to list, read, write and delete in traces'],
   ['Strange', '<Message>It rains.</Message>', 'the store returned 403 (Strange: It rains)'],
-] as const)('%s is explained', async ([code, more, sentence]) => {
+] as const)('%s is explained', async ([code, more, message]) => {
   answers = [{ status: 403, body: `<Error><Code>${code}</Code>${more}</Error>` }];
-  await expect(place.read(key, 0, 1)).rejects.toThrow(sentence);
+  await expect(place.read(key, 0, 1)).rejects.toThrow(message);
   expect(requests).toHaveLength(1);
 });
 

@@ -2,7 +2,7 @@
 import { readdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest';
-import { type ArchiveEvent, type FileProblem, skippedFilesOf } from '../../../../src/common/archive-faults.ts';
+import { type ArchiveEvent, type FileProblem, listSkippedFiles } from '../../../../src/common/archive-faults.ts';
 import { filterKey, spansKey, traceInName } from '../../../../src/archive/file-name.ts';
 import { FilterReader } from '../../../../src/archive/filter-file.ts';
 import { blockBytes } from '../../../../src/archive/process/object-store/block-digests.ts';
@@ -17,7 +17,7 @@ import { type RecordedObject, VerifiedFiles } from '../../../../src/archive/proc
 import { fullSha256 } from '../../../../src/platform/digest.ts';
 import { realCodec } from '../../../../src/platform/real/codec.ts';
 import { asIndex } from '../../../../src/raft/types.ts';
-import { fingerprintOf } from '../../../../src/store/blocks/fingerprint.ts';
+import { computeFingerprint } from '../../../../src/store/blocks/fingerprint.ts';
 import type { ArchivedFile } from '../../../../src/store/log/archive-record.ts';
 import { fakeDuckDb } from '../../../support/archived-node.ts';
 import { directoryForTest } from '../../../support/for-test.ts';
@@ -137,15 +137,15 @@ describe.each(damages)('a filter that $name', ({ problem, apply }) => {
 
   test('hides no trace from lookups or holds, and is reported', async () => {
     const filter = new FilterReader(await readerOf(open()).filter(file), 'the filter');
-    const groups = [first, second, third].map((trace) => filter.groupsWithTrace(fingerprintOf(idOf(trace))));
+    const groups = [first, second, third].map((trace) => filter.groupsWithTrace(computeFingerprint(idOf(trace))));
     expect(groups).toEqual([[0], [0], []]);
     expect(reported()).toMatchObject([{ name: filterKey(file.name), problem }]);
     expect(await copyHeld(open())).toMatchObject([{ spans: 2 }]);
   });
 
   test('never gives a deletion or a proof other leaves than the log records', async () => {
-    const leaves = await readerOf(open()).leavesOf(file).catch(skippedFilesOf);
-    const cleaned = await deleteFirst(open()).catch(skippedFilesOf);
+    const leaves = await readerOf(open()).leavesOf(file).catch(listSkippedFiles);
+    const cleaned = await deleteFirst(open()).catch(listSkippedFiles);
     const fault = [{ name: filterKey(file.name), problem }];
     if (leaves instanceof Uint8Array) expect(cleaned).toMatchObject([{ spans: 3, tree: file.tree }]);
     else expect(leaves).toMatchObject(fault);

@@ -9,8 +9,8 @@ import { storedSpans } from '../../../../src/archive/process/parquet/stored-span
 import { limits } from '../../../../src/common/limits.ts';
 import { mergeTrace } from '../../../../src/otlp/trace-merge.ts';
 import { walkExport } from '../../../../src/otlp/walk.ts';
-import { fingerprintOf } from '../../../../src/store/blocks/fingerprint.ts';
-import { traceSetOf } from '../../../../src/store/erased-traces.ts';
+import { computeFingerprint } from '../../../../src/store/blocks/fingerprint.ts';
+import { toTraceSet } from '../../../../src/store/erased-traces.ts';
 import { directoryForTest } from '../../../support/for-test.ts';
 import { OtlpWorkload } from '../../../support/otlp-workload.ts';
 import { blockOf, spansOf } from '../made-blocks.ts';
@@ -44,7 +44,7 @@ test('each trace comes back byte for byte, and the filter names its row groups',
   const file = bytesOf(path);
   const filter = new FilterReader(written?.filter ?? Buffer.alloc(0), 'the filter');
   for (const id of bodies.flatMap(traceIdsOf).slice(0, 12)) {
-    const groups = filter.groupsWithTrace(fingerprintOf(id));
+    const groups = filter.groupsWithTrace(computeFingerprint(id));
     const found = await readTrace(file, id, groups);
     expect(mergeTrace([found ?? Buffer.alloc(0)], id)).toEqual(mergeTrace(bodies, id));
   }
@@ -80,7 +80,7 @@ test('a file is written again without some traces, and the others come back byte
   const erased = new Set(ids.filter((_, n) => n % 3 === 0));
   const left = storedSpans(
     await openAsBlob(before),
-    traceSetOf(Buffer.concat([...erased].map((id) => Buffer.from(id, 'hex')))),
+    toTraceSet(Buffer.concat([...erased].map((id) => Buffer.from(id, 'hex')))),
   );
   const written = await writeFile(after, left, { groupSpans: 500 });
 
@@ -88,7 +88,7 @@ test('a file is written again without some traces, and the others come back byte
   const filter = new FilterReader(written?.filter ?? Buffer.alloc(0), 'the filter');
   for (const id of ids.slice(0, 30)) {
     const bytes = Buffer.from(id, 'hex');
-    const groups = filter.groupsWithTrace(fingerprintOf(bytes));
+    const groups = filter.groupsWithTrace(computeFingerprint(bytes));
     const found = await readTrace(file, bytes, erased.has(id) ? [0, 1] : groups);
     if (erased.has(id)) expect([found, groups]).toEqual([null, []]);
     else expect(mergeTrace([found ?? Buffer.alloc(0)], bytes)).toEqual(mergeTrace(bodies, bytes));
@@ -97,7 +97,7 @@ test('a file is written again without some traces, and the others come back byte
 
   // Without any of them, the file is the same as before.
   const same = join(directory, 'same');
-  await writeFile(same, storedSpans(await openAsBlob(before), traceSetOf(Buffer.alloc(0))), { groupSpans: 500 });
+  await writeFile(same, storedSpans(await openAsBlob(before), toTraceSet(Buffer.alloc(0))), { groupSpans: 500 });
   expect(readFileSync(same).equals(readFileSync(before))).toBe(true);
   expect(
     await writeFile(join(directory, 'nothing'), storedSpans(await openAsBlob(before), { has: () => true })),

@@ -9,7 +9,7 @@ import {
   spansOfBlocks,
 } from '../../../../src/archive/process/parquet/row-groups.ts';
 import { realCodec as codec } from '../../../../src/platform/real/codec.ts';
-import { type Fingerprint, fingerprintOf } from '../../../../src/store/blocks/fingerprint.ts';
+import { type Fingerprint, computeFingerprint } from '../../../../src/store/blocks/fingerprint.ts';
 import { smallExport } from '../../../support/otlp-workload.ts';
 import { SeededRandom } from '../../../support/seeded-random.ts';
 import { blockOf, streamOf } from '../made-blocks.ts';
@@ -55,7 +55,7 @@ test('the row groups of some traces do not hold the others in memory', async () 
   const random = new SeededRandom(2);
   const [large, small] = [mib, 0].map((noiseBytes) => smallExport(random, { spans: 1, noiseBytes }));
   const block = blockOf(Buffer.concat([large?.body ?? raw, small?.body ?? raw]));
-  const meant = fingerprintOf(Buffer.from(small?.traceId ?? '', 'hex'));
+  const meant = computeFingerprint(Buffer.from(small?.traceId ?? '', 'hex'));
   const takes = (trace: Fingerprint): boolean => trace === meant;
   const [group] = await groupsOf([block], takes);
   expect(group?.rows.map((row) => row.raw.buffer.byteLength < 1_000)).toEqual([true]);

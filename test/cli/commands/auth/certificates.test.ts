@@ -39,7 +39,7 @@ test.each([
     ['--ca', join(directory, 'n1'), '--node', 'n1=a'],
     'does not hold both ca.crt and ca.key',
   ],
-])('refuses %s', async (_, args, sentence) => {
+])('refuses %s', async (_, args, message) => {
   const { code, stderr } = await create(...args);
-  expect({ code, stderr }).toEqual({ code: 1, stderr: expect.stringContaining(sentence) as string });
+  expect({ code, stderr }).toEqual({ code: 1, stderr: expect.stringContaining(message) as string });
 });

@@ -98,8 +98,8 @@ test.each(
     ],
     [['backup', 'verify', join(directory, 'nowhere')], /cannot be read/],
   ]),
-)('%j is refused', async (words, sentence) => {
-  expect(await run(words)).toMatchObject({ code: 1, stderr: expect.stringMatching(sentence) });
+)('%j is refused', async (words, message) => {
+  expect(await run(words)).toMatchObject({ code: 1, stderr: expect.stringMatching(message) });
 });
 
 test('two commands do not write to one backup', async () => {
@@ -113,10 +113,10 @@ test.each(
     ['a file', 'file', 'is a file, but a directory is needed there: move the file, or choose another --to'],
     ['a place in a file', 'file/monday', 'or choose another --to'],
   ]),
-)('a backup into %s says so', async (_what, place, sentence) => {
+)('a backup into %s says so', async (_what, place, message) => {
   writeFileSync(join(directory, 'file'), 'old');
   const { code, stderr } = await run(['backup', '--url', node.url, '--to', join(directory, place)]);
-  expect({ code, stderr }).toEqual({ code: 1, stderr: expect.stringContaining(sentence) });
+  expect({ code, stderr }).toEqual({ code: 1, stderr: expect.stringContaining(message) });
   expect(stderr).not.toMatch(/Another|--data/);
 });
 

@@ -54,9 +54,9 @@ async function cluster(answers: readonly (Answer | readonly Answer[])[], refusal
 async function faultsOf(
   answers: readonly (Answer | readonly Answer[])[],
   refusals = 0,
-  patienceMs?: number,
+  timeoutMs?: number,
 ): Promise<(string | null)[]> {
-  const verdict = await compareCluster(await cluster(answers, refusals), patienceMs);
+  const verdict = await compareCluster(await cluster(answers, refusals), timeoutMs);
   const faults = verdict.nodes.map(({ fault }) => fault);
   expect(verdict.sound).toBe(faults.every((fault) => fault === null));
   expect(renderVerdict(verdict)).toMatch(

@@ -14,7 +14,7 @@ import { decodeEntry, encodeEntry, sealEntry } from '../../../../src/store/log/e
 import { bucketKey, openRecord, sealRecord } from '../../../../src/store/index/index-records.ts';
 import { entryKey } from '../../../../src/store/log/log-keys.ts';
 import { decodePostings, encodePostings } from '../../../../src/store/index/postings.ts';
-import type { KeyValue } from '../../../../src/platform/key-value.ts';
+import type { KeyValueStore } from '../../../../src/platform/key-value.ts';
 import { reindexDirectory } from '../../../../src/cli/offline/reindex-directory.ts';
 import { verifyDirectory } from '../../../../src/cli/offline/verify-directory.ts';
 import { OneNode } from '../../../api/one-node.ts';
@@ -100,7 +100,7 @@ function hurt(store: 'log' | 'index', suffix: string, how: FileDamage['how'], ex
 }
 
 /** Changes records as no disk would, with checksums that fit. */
-async function rewrite(store: 'log' | 'index', change: (keyValue: KeyValue) => Promise<void>): Promise<void> {
+async function rewrite(store: 'log' | 'index', change: (keyValue: KeyValueStore) => Promise<void>): Promise<void> {
   const options = { compression: false, writeBufferBytes: 4 * 1024 * 1024, dataDir: data };
   const keyValue = await openLevel(join(data, store), options);
   await change(keyValue);
@@ -262,7 +262,7 @@ describe('verify --data', () => {
 
 describe('reindex', () => {
   const lines: string[] = [];
-  const note = (_: object, sentence: string): void => void lines.push(sentence);
+  const note = (_: object, message: string): void => void lines.push(message);
   const logger: Logger = { debug: note, info: note, warn: note, error: note };
 
   /** The node starts on it, finds everything, and makes no index again. */

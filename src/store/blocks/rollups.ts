@@ -8,7 +8,7 @@ import type { Labels } from './series-labels.ts';
 export { coarseBucketOf, fineBucketOf, fineBuckets } from '../../common/duration-buckets.ts';
 
 /** What the spans of a series have in common. */
-export interface RowLabels extends Labels {
+export interface RollupLabels extends Labels {
   /** `service.version`; empty: none. */
   readonly version: string;
   /** What a call went to, or where a message came from: see `calledAddress`. Empty: nowhere, or no attribute says it. */
@@ -18,7 +18,7 @@ export interface RowLabels extends Labels {
 }
 
 /** The spans of a series that started in the same minute. */
-export interface SpanRow {
+export interface Rollup {
   /** Since the Unix epoch. */
   readonly minute: number;
   /** Its place in `labels`. */
@@ -30,9 +30,9 @@ export interface SpanRow {
   readonly counts: Uint32Array;
 }
 
-export interface SpanRows {
+export interface Rollups {
   /** null: spans with any labels, which are those of services with very long names (long-service.ts). */
-  readonly labels: readonly (RowLabels | null)[];
+  readonly labels: readonly (RollupLabels | null)[];
   /** A row is only valid until the next one is read. */
-  readonly rows: Iterable<SpanRow>;
+  readonly rows: Iterable<Rollup>;
 }
