@@ -122,7 +122,7 @@ export class ReadViews {
         releases.push(
           await (kind === 'search' ? resources.searches : resources.archiveSearches).acquire(fresh.untilMs),
         );
-      const limiter = (isAggregation ? resources.lookupReads : resources.searchReads).until(fresh.untilMs);
+      const limiter = (isAggregation ? resources.lookupReads : resources.searchReads).limiter(fresh.untilMs);
       // Listed before pinning: otherwise a purge in between would make a stale window look clean.
       const unpurged = isAggregation ? await listUnpurged(fresh.group) : null;
       const { local, raftLog } = pinLogs(parts, fresh, { limiter, unpurged, releases });

@@ -238,7 +238,7 @@ describe('who may do what', () => {
       const claims = { issuer: 'https://login.example', isOfFirstIssuer: true, groupsClaim: 'groups', claims: {} };
       return group === undefined
         ? null
-        : Promise.resolve({ ...claims, name: token, groups: [group], untilMs: Number.POSITIVE_INFINITY });
+        : Promise.resolve({ ...claims, name: token, groups: [group], expiresAtMs: Number.POSITIVE_INFINITY });
     },
   };
   let url: string;

@@ -150,7 +150,7 @@ describe('trace index', () => {
     applyTo(index, someBlocks, 20);
     await machine.wait(index.flush());
     index.apply(asIndex(21), hashAt(21), { fingerprints: [traceOf(99)], summary: null }, weightAt(21));
-    const reads = new DiskReads(machine.platform.clock, 1).until(Infinity);
+    const reads = new DiskReads(machine.platform.clock, 1).limiter(Infinity);
     let end = (): void => undefined;
     void reads(() => new Promise<void>((resolve) => (end = resolve)));
     let answer: number[] | null = null;

@@ -148,7 +148,7 @@ describe('who is asked', () => {
   test('who waits for it keeps no place among the reads of the disk', async () => {
     const stage = await staged();
     stage.flip(5);
-    const reads = new DiskReads(stage.machine.platform.clock, 1).until(Infinity);
+    const reads = new DiskReads(stage.machine.platform.clock, 1).limiter(Infinity);
     const [damaged, whole] = [stage.read(5, Infinity, reads), stage.read(7, Infinity, reads)];
     await stage.runFor(fewMs);
     expect([damaged.ended, whole.ended]).toMatchObject([null, { hash: stage.entry(7).hash }]);
