@@ -19,23 +19,23 @@ type ShortcutTable = Readonly<Record<string, Readonly<Record<string, Shortcut>>>
  */
 export const commonShortcuts = {
   everywhere: {
-    box: { keys: ['/', 'Ctrl+k'], description: 'go to the box at the top' },
+    focusSearch: { keys: ['/', 'Ctrl+k'], description: 'go to the box at the top' },
     view: { keys: ['1', '2', '3', '4', '5', '6'], description: 'go to a view' },
     copyLink: { keys: ['y'], description: 'copy a link to what you see' },
     zone: { keys: ['u'], description: 'show times in UTC, or in your zone' },
     help: { keys: ['?'], description: 'show the keys' },
-    up: { keys: ['Escape'], description: 'close, or go one level up' },
+    back: { keys: ['Escape'], description: 'close, or go one level up' },
   },
   lists: {
-    down: { keys: ['j', 'ArrowDown'], description: 'next row' },
-    rise: { keys: ['k', 'ArrowUp'], description: 'row before' },
+    nextRow: { keys: ['j', 'ArrowDown'], description: 'next row' },
+    previousRow: { keys: ['k', 'ArrowUp'], description: 'row before' },
     first: { keys: ['Home'], description: 'first row' },
     last: { keys: ['End'], description: 'last row' },
     pageDown: { keys: ['PageDown'], description: 'next page' },
     pageUp: { keys: ['PageUp'], description: 'page before' },
     open: { keys: ['Enter'], description: 'open the row' },
-    unfold: { keys: ['l', 'ArrowRight'], description: 'unfold, then go to the first row inside' },
-    fold: { keys: ['h', 'ArrowLeft'], description: 'fold, then go to the parent' },
+    expand: { keys: ['l', 'ArrowRight'], description: 'unfold, then go to the first row inside' },
+    collapse: { keys: ['h', 'ArrowLeft'], description: 'fold, then go to the parent' },
     mark: { keys: ['x'], description: 'mark the row' },
     preview: { keys: [' '], description: 'show a preview of the row' },
     chart: { keys: ['c'], description: 'go into the chart: arrows move, Shift and arrows choose, Enter opens' },
@@ -52,13 +52,13 @@ export const viewShortcuts = {
     widen: { keys: ['Shift+ArrowLeft', 'Shift+ArrowRight'], description: 'choose more of the time, or less' },
   },
   map: {
-    against: { keys: ['h', 'ArrowLeft'], description: 'go to a call from the left, then to its caller' },
-    along: { keys: ['l', 'ArrowRight'], description: 'go to a call to the right, then to what it calls' },
-    further: { keys: ['+', '='], description: 'show one more hop; on the whole map, zoom in' },
-    nearer: { keys: ['-'], description: 'show one hop less; on the whole map, zoom out' },
-    closer: { keys: ['w'], description: 'zoom in' },
-    farther: { keys: ['s'], description: 'zoom out' },
-    wholeMap: { keys: ['0'], description: 'zoom out until everything is there' },
+    moveLeft: { keys: ['h', 'ArrowLeft'], description: 'go to a call from the left, then to its caller' },
+    moveRight: { keys: ['l', 'ArrowRight'], description: 'go to a call to the right, then to what it calls' },
+    addHop: { keys: ['+', '='], description: 'show one more hop; on the whole map, zoom in' },
+    removeHop: { keys: ['-'], description: 'show one hop less; on the whole map, zoom out' },
+    zoomMapIn: { keys: ['w'], description: 'zoom in' },
+    zoomMapOut: { keys: ['s'], description: 'zoom out' },
+    fitMap: { keys: ['0'], description: 'zoom out until everything is there' },
     moveMap: {
       keys: ['Shift+ArrowLeft', 'Shift+ArrowRight', 'Shift+ArrowUp', 'Shift+ArrowDown'],
       description: 'move the map',
@@ -66,15 +66,15 @@ export const viewShortcuts = {
     table: { keys: ['t', 'T'], description: 'show the same as a table, or as a map' },
   },
   liveFeatures: {
-    hold: { keys: [' '], description: 'pause, or go on' },
+    pause: { keys: [' '], description: 'pause, or go on' },
     resume: { keys: ['r'], description: 'go on with the newest' },
-    lead: { keys: ['L'], description: 'make the chosen node the leader' },
+    transferLeadership: { keys: ['L'], description: 'make the chosen node the leader' },
   },
   trace: {
     flame: { keys: ['v'], description: 'as a flame graph, or as rows' },
     compare: { keys: ['b'], description: 'compare: with the median trace of this operation, or two marked ones' },
-    sameBefore: { keys: ['['], description: 'the previous trace of the same operation' },
-    sameAfter: { keys: [']'], description: 'the next trace of the same operation' },
+    previousTrace: { keys: ['['], description: 'the previous trace of the same operation' },
+    nextTrace: { keys: [']'], description: 'the next trace of the same operation' },
   },
 } as const satisfies ShortcutTable;
 
@@ -84,11 +84,11 @@ export const traceShortcuts = {
     previousMatch: { keys: ['N'], description: 'match before' },
     nextError: { keys: ['e'], description: 'what made the trace fail, then the next error' },
     previousError: { keys: ['E'], description: 'error before' },
-    waitPath: { keys: ['c'], description: 'show only where the time went' },
+    criticalPath: { keys: ['c'], description: 'show only where the time went' },
     groups: { keys: ['g'], description: 'fold or unfold repeated calls' },
-    unfoldAll: { keys: ['*'], description: 'unfold everything, or only what matters' },
+    expandAll: { keys: ['*'], description: 'unfold everything, or only what matters' },
     fit: { keys: ['f'], description: 'zoom to the selected span' },
-    whole: { keys: ['0'], description: 'show the whole time' },
+    resetZoom: { keys: ['0'], description: 'show the whole time' },
     zoomIn: { keys: ['w'], description: 'zoom in' },
     zoomOut: { keys: ['s'], description: 'zoom out' },
     panLeft: { keys: ['a'], description: 'go to earlier times' },
@@ -133,8 +133,8 @@ export function useRowShortcuts(
   extraHandlers: ShortcutHandlers,
 ): void {
   useShortcuts({
-    down: () => select(selectedRow + 1),
-    rise: () => select(selectedRow - 1),
+    nextRow: () => select(selectedRow + 1),
+    previousRow: () => select(selectedRow - 1),
     pageDown: () => select(selectedRow + rowsPerPage),
     pageUp: () => select(selectedRow - rowsPerPage),
     first: () => select(0),
@@ -187,7 +187,7 @@ export function installShortcuts(...tables: readonly ShortcutTable[]): void {
   });
 }
 
-const rowMoveActions: ReadonlySet<Action> = new Set(['down', 'rise', 'first', 'last', 'pageDown', 'pageUp']);
+const rowMoveActions: ReadonlySet<Action> = new Set(['nextRow', 'previousRow', 'first', 'last', 'pageDown', 'pageUp']);
 
 const isTextInput = (element: HTMLElement): boolean =>
   element.isContentEditable ||

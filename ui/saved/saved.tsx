@@ -28,7 +28,7 @@ function SavedTracePage({ saved, state }: { readonly saved: SavedTrace; readonly
   const inputRef = useRef<HTMLInputElement>(null);
   useShortcuts(
     {
-      box: () => inputRef.current?.select(),
+      focusSearch: () => inputRef.current?.select(),
       zone: () => updateSettings({ zone: settings.peek().zone === 'utc' ? 'local' : 'utc' }),
       help: () => (isHelpOpen.value = true),
     },

@@ -100,14 +100,14 @@ const suggestStoredValues = async (typed: string): Promise<Suggestion[]> =>
     .filter(({ condition }) => !condition.startsWith('service:'))
     .map(({ condition }) => ({
       text: `${condition} `,
-      about: condition.startsWith('operation:') ? 'an operation' : 'a value',
+      description: condition.startsWith('operation:') ? 'an operation' : 'a value',
     }));
 
 /** Suggests the saved searches whose names match `typed`, or all of them if it is empty. */
 export const suggestSavedSearches = (saved: readonly SavedSearch[], typed: string): Suggestion[] =>
   saved
     .filter(({ name }) => typed === '' || name?.toLowerCase().includes(typed.toLowerCase()) === true)
-    .map(({ q, name }) => ({ text: q, about: name ?? 'searched before' }));
+    .map(({ q, name }) => ({ text: q, description: name ?? 'searched before' }));
 
 /** Returns completions for `word`. The whole `query` is needed because operation names depend on its service. */
 export async function getSuggestions(query: string, word: Word): Promise<Suggestion[]> {
@@ -123,7 +123,7 @@ async function suggestConditions(query: string, word: Word): Promise<Suggestion[
   const suggestValues = (names: readonly string[], description: string): Suggestion[] =>
     rankMatches(names, typed).map((name) => ({
       text: `${field}${operator}${formatQueryValue(name)} `,
-      about: description,
+      description,
     }));
   const service = /(?:^|[\s({])service[:=]("?)([^\s"]+)\1/.exec(query)?.[2] ?? null;
   let suggestions: Suggestion[];
@@ -136,7 +136,7 @@ async function suggestConditions(query: string, word: Word): Promise<Suggestion[
       ...(typedWord === ''
         ? []
         : rankMatches(serviceConditions, typedWord).filter((text) => text.slice(8).includes(typedWord))
-      ).map((text) => ({ text: `${text} `, about: 'a service' })),
+      ).map((text) => ({ text: `${text} `, description: 'a service' })),
       ...(typedWord === ''
         ? []
         : rankMatches(
@@ -145,11 +145,11 @@ async function suggestConditions(query: string, word: Word): Promise<Suggestion[
           )
       ).map((name) => ({
         text: `${formatQueryKey(name)}=`,
-        about: 'an attribute',
+        description: 'an attribute',
       })),
       ...(typedWord === '' ? [] : await suggestStoredValues(typedWord)),
       ...(/\w/.test(typedWord)
-        ? [{ text: `*=${formatQueryValue(word.text.replaceAll('"', ''))} `, about: 'in any attribute' }]
+        ? [{ text: `*=${formatQueryValue(word.text.replaceAll('"', ''))} `, description: 'in any attribute' }]
         : []),
     ];
   } else if (field === 'service') suggestions = suggestValues(await fetchServices(), 'a service');
@@ -164,7 +164,7 @@ async function suggestConditions(query: string, word: Word): Promise<Suggestion[
     if (service === null)
       return (await suggestStoredValues(typed))
         .filter(({ text }) => text.startsWith('operation:'))
-        .map(({ text, description }) => ({ text: text.replace('operation:', field + operator), about: description }))
+        .map(({ text, description }) => ({ text: text.replace('operation:', field + operator), description }))
         .slice(0, maxSuggestions);
     const path = `/api/v1/services/${encodeURIComponent(service)}/operations`;
     const { operations } = await getCachedJson<{ operations: readonly { name: string }[] }>(path);

@@ -31,7 +31,7 @@ export function Shell() {
   }, [title]);
   useShortcuts(
     {
-      box: focusSearchBox,
+      focusSearch: focusSearchBox,
       view: (key) => {
         const route = navRoutes[Number(key) - 1];
         if (route !== undefined) navigate(route.path);

@@ -60,7 +60,7 @@ export function getMinimapHeight(trace: Pick<Trace, 'depth'> | undefined): numbe
 }
 
 interface MinimapTheme {
-  readonly colours: readonly string[];
+  readonly colors: readonly string[];
   readonly palette: Palette;
 }
 
@@ -133,7 +133,7 @@ function drawCells(
   ctx: CanvasRenderingContext2D,
   cells: MinimapCells,
   height: number,
-  { colours, palette }: MinimapTheme,
+  { colors, palette }: MinimapTheme,
 ): void {
   const { width, levels, service, errors } = cells;
   const levelHeight = Math.min(6, (height - errorHeight - 6) / levels);
@@ -143,7 +143,7 @@ function drawCells(
       let to = from + 1;
       while (to < width && service[level * width + to] === cell) to += 1;
       if (cell !== emptyCell) {
-        ctx.fillStyle = colours[cell - 1] ?? palette.quiet;
+        ctx.fillStyle = colors[cell - 1] ?? palette.quiet;
         ctx.fillRect(from, 3 + level * levelHeight, to - from, levelHeight - (levelHeight > 3 ? 1 : 0));
       }
       from = to;

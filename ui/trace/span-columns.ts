@@ -111,9 +111,13 @@ export class SpanColumns {
 
   /** Returns the first span with this ID, or -1. */
   find(high: number, low: number): number {
-    const { idHigh, idLow, before } = this.#columns;
+    const { idHigh, idLow, before: previousInSlot } = this.#columns;
     let earliest = -1;
-    for (let next = this.#slotHeads[hashToSlot(high, low)] as number; next !== 0; next = before[next - 1] as number)
+    for (
+      let next = this.#slotHeads[hashToSlot(high, low)] as number;
+      next !== 0;
+      next = previousInSlot[next - 1] as number
+    )
       if (idHigh[next - 1] === high && idLow[next - 1] === low) earliest = next - 1;
     return earliest;
   }
@@ -199,9 +203,9 @@ export class SpanColumns {
       } else reader.skip(tag);
     }
     const slot = hashToSlot(idHigh, idLow);
-    const before = this.#slotHeads[slot] as number;
+    const previousInSlot = this.#slotHeads[slot] as number;
     const columns = this.#columns;
-    for (let next = before; next !== 0; next = columns.before[next - 1] as number)
+    for (let next = previousInSlot; next !== 0; next = columns.before[next - 1] as number)
       if (
         columns.idHigh[next - 1] === idHigh &&
         columns.idLow[next - 1] === idLow &&
@@ -212,7 +216,7 @@ export class SpanColumns {
     const span = this.#count;
     this.#count += 1;
     this.#slotHeads[slot] = this.#count;
-    target.before[span] = before;
+    target.before[span] = previousInSlot;
     target.envelope[span] = envelope;
     target.start[span] = start;
     target.end[span] = end;
@@ -233,10 +237,10 @@ export class SpanColumns {
   }
 
   #grow(): Columns {
-    const before = this.#columns;
+    const previousInSlot = this.#columns;
     this.#columns = createColumns((name) => {
-      const column = new Uint32Array(before[name].length * 2);
-      column.set(before[name]);
+      const column = new Uint32Array(previousInSlot[name].length * 2);
+      column.set(previousInSlot[name]);
       return column;
     });
     return this.#columns;

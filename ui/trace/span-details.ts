@@ -55,7 +55,7 @@ export function decodeSpanDetails(columns: SpanColumns, span: number): SpanDetai
     scope: `${getString(scopeMessage, 'name')} ${getString(scopeMessage, 'version')}`.trim(),
     events: getMessages(decoded, 'events').map((event) => ({
       name: getString(event, 'name'),
-      atNs: (event['timeUnixNano'] as bigint | undefined) ?? 0n,
+      timeNs: (event['timeUnixNano'] as bigint | undefined) ?? 0n,
       attributes: decodeAttributes(event),
     })),
     links: getMessages(decoded, 'links').map((link) => ({

@@ -50,7 +50,7 @@ export function TraceActions({ id, loaded, reader }: TraceActionsProps) {
     withErrorToast(() => openRelated('after')),
     withErrorToast(() => openRelated('typical')),
   ];
-  useShortcuts({ sameBefore: before, sameAfter: after, compare });
+  useShortcuts({ previousTrace: before, nextTrace: after, compare });
   return (
     <>
       <span role="group" aria-label="Others like this trace">

@@ -198,14 +198,14 @@ export class TraceState {
     this.#expansion.value = { ...expansion, open, openGroups };
   }
 
-  unfold(): void {
+  expand(): void {
     const cursor = this.cursor.peek();
     const isOpen = this.rows.peek()?.isOpen[cursor] ?? null;
     if (isOpen === false) this.toggle(cursor, true);
     else if (isOpen === true) this.selectRow(cursor + 1, 1);
   }
 
-  fold(): void {
+  collapse(): void {
     const cursor = this.cursor.peek();
     const rows = this.rows.peek();
     if (rows === null || cursor === none) return;

@@ -12,31 +12,31 @@ interface ShortcutOptions {
 
 export function useTraceShortcuts(state: TraceState, { getRowsPerPage, leave }: ShortcutOptions): void {
   useShortcuts({
-    down: () => state.move(1),
-    rise: () => state.move(-1),
+    nextRow: () => state.move(1),
+    previousRow: () => state.move(-1),
     pageDown: () => state.move(getRowsPerPage()),
     pageUp: () => state.move(-getRowsPerPage()),
     first: () => state.selectRow(0),
     last: () => state.selectRow(Infinity, -1),
     open: () => state.toggle(state.cursor.peek()),
-    unfold: () => state.unfold(),
-    fold: () => state.fold(),
+    unfold: () => state.expand(),
+    fold: () => state.collapse(),
     nextMatch: () => void state.nextMatch(1),
     previousMatch: () => void state.nextMatch(-1),
     nextError: () => state.nextError(1),
     previousError: () => state.nextError(-1),
-    waitPath: () => state.toggleFilter('path'),
+    criticalPath: () => state.toggleFilter('path'),
     onlyMatches: () => state.toggleFilter('matches'),
     groups: () => state.toggleGroups(),
     times: () => state.toggleTimes(),
-    unfoldAll: () => state.toggleFilter('all'),
+    expandAll: () => state.toggleFilter('all'),
     fit: () => state.fit(),
-    whole: () => state.showRange(state.fullRange),
+    resetZoom: () => state.showRange(state.fullRange),
     zoomIn: () => state.zoom(0.6),
     zoomOut: () => state.zoom(1 / 0.6),
     panLeft: () => state.pan(-0.25),
     panRight: () => state.pan(0.25),
-    up: () => {
+    back: () => {
       if (state.selected.peek() !== none) state.select(none);
       else if (state.filter.peek() !== null) replaceParameters({ show: null });
       else if (state.isZoomed.peek()) state.showRange(state.fullRange);

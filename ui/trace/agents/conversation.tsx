@@ -85,8 +85,8 @@ function StepList({ state, leave, header, run, trace }: StepListProps) {
     else select(matchingSteps.findLast((stepIndex) => stepIndex < current) ?? matchingSteps.at(-1));
   };
   useShortcuts({
-    down: () => move(1),
-    rise: () => move(-1),
+    nextRow: () => move(1),
+    previousRow: () => move(-1),
     first: () => move(-Infinity),
     last: () => move(Infinity),
     open: () => toggle(current),
@@ -94,7 +94,7 @@ function StepList({ state, leave, header, run, trace }: StepListProps) {
     previousMatch: () => nextMatch(-1),
     nextError: () => state.nextError(1),
     previousError: () => state.nextError(-1),
-    up: () => (selected === none ? leave() : state.select(none)),
+    back: () => (selected === none ? leave() : state.select(none)),
   });
 
   const renderSteps = (parentStep: number) => (

@@ -38,7 +38,7 @@ function parseLokiLines(value: unknown): LogLine[] | null {
   if (!Array.isArray(result) || result.some((stream) => !Array.isArray(getField(stream, 'values')))) return null;
   return result
     .flatMap((stream) => getField(stream, 'values') as readonly unknown[])
-    .flatMap((line) => (Array.isArray(line) ? [{ atNs: parseTime(line[0]), text: toPlainText(line[1] ?? '') }] : []));
+    .flatMap((line) => (Array.isArray(line) ? [{ timeNs: parseTime(line[0]), text: toPlainText(line[1] ?? '') }] : []));
 }
 
 /** Returns the first array of objects, depth first. An empty array is a valid result. */

@@ -63,24 +63,24 @@ export function ClusterView() {
     setSelectedRow(Math.min(Math.max(row, 0), members.length - 1));
   };
   useShortcuts({
-    down: () => select(selectedRow + 1),
-    rise: () => select(selectedRow - 1),
+    nextRow: () => select(selectedRow + 1),
+    previousRow: () => select(selectedRow - 1),
     first: () => select(0),
     last: () => select(members.length - 1),
     mark: () => {
       const member = members[selectedRow];
       if (member !== undefined) toggle(member.id);
     },
-    hold: () => setFrozen(frozen === null && history.value !== null ? live : null),
+    pause: () => setFrozen(frozen === null && history.value !== null ? live : null),
     resume: () => setFrozen(null),
-    lead: () => {
+    transferLeadership: () => {
       const member = members[selectedRow];
       if (snapshot === null || member === undefined) return;
       const blocker = getTransferBlocker(snapshot.status, member);
       if (blocker === null) setIsConfirming(true);
       else showToast(blocker);
     },
-    ...(isConfirming ? { up: () => setIsConfirming(false) } : {}),
+    ...(isConfirming ? { back: () => setIsConfirming(false) } : {}),
   });
   if (snapshot === null)
     return (

@@ -55,7 +55,7 @@ export function describeFailureImpact(
 ): FailureImpact {
   const { hasMajority, spare, missing, alive, failed } = evaluateQuorum(voterSets, down);
   const names = joinNames(failed);
-  const [they, are] = failed.length === 1 ? ['it', 'is'] : ['they', 'are'];
+  const [pronoun, verb] = failed.length === 1 ? ['it', 'is'] : ['they', 'are'];
   if (failed.length === 0)
     return {
       isHealthy: true,
@@ -82,7 +82,7 @@ export function describeFailureImpact(
     return {
       isHealthy: hasMajority,
       writes: `They go on at every node that is left.${hasMajority ? '' : ' The spans stay on the disk of that node until a majority is back.'}`,
-      reads: `They show what the asked node has. Spans that only ${joinNames(failed, 'or')} has are missing until ${they} ${are} back.`,
+      reads: `They show what the asked node has. Spans that only ${joinNames(failed, 'or')} has are missing until ${pronoun} ${verb} back.`,
       remedy,
     };
   if (!hasMajority)

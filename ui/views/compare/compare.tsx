@@ -87,7 +87,7 @@ function Comparison({ ids, a, b, children }: ComparisonProps) {
   }, [cursor, expanded]);
   useRowShortcuts(cursor, select, {
     open: () => activateRow(cursor),
-    up: () => (expanded === null ? navigate(`/ui/trace/${ids[0]}`) : replaceParameters({ line: null })),
+    back: () => (expanded === null ? navigate(`/ui/trace/${ids[0]}`) : replaceParameters({ line: null })),
   });
   const maxDeltaNs = Math.max(1, Math.abs(lines[0]?.deltaNs ?? 0));
   const getRowProps = (index: number) => ({

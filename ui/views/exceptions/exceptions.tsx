@@ -58,7 +58,7 @@ export function ExceptionsView() {
       const row = rows[selectedRow];
       if (row !== undefined) navigate(buildTracesLink(buildExceptionQuery(row)));
     },
-    up: () => {
+    back: () => {
       if (find !== '') replaceParameters({ find: null });
       else navigate(service === null ? buildServicesLink() : buildServiceLink(service));
     },

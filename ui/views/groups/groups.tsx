@@ -79,7 +79,7 @@ export function GroupsView() {
       const query = rows[selectedRow]?.group.query ?? null;
       if (query !== null) navigate(buildTracesLink(query));
     },
-    up: () => navigate(q === '' ? '/ui/' : buildTracesLink(q)),
+    back: () => navigate(q === '' ? '/ui/' : buildTracesLink(q)),
     ...(value === null ? {} : { copyLink: () => copyPeriodLink(value.answer.fromMs, getEndMs(value.answer)) }),
   });
   return (
@@ -150,7 +150,7 @@ function buildRows({ groups, others, without }: GroupsAnswer, order: GroupOrder)
   return [
     ...groups
       .toSorted(groupOrders[order])
-      .map((group) => ({ id: `=${group.value}`, value: group.value, words: 'empty', group })),
+      .map((group) => ({ id: `=${group.value}`, value: group.value, fallbackLabel: 'empty', group })),
     ...createExtraRow('others', 'other values', others),
     ...createExtraRow('without', 'without it', without),
   ];

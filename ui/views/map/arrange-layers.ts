@@ -77,7 +77,7 @@ function swapAdjacent(layer: readonly LayoutVertex[]): readonly LayoutVertex[] {
   for (let index = 1; index < next.length; index += 1) {
     const [a, b] = next.slice(index - 1, index + 1) as [LayoutVertex, LayoutVertex];
     const gain = (['predecessors', 'successors'] as const).flatMap((side) =>
-      a[side].flatMap((left) => b[side].map((right) => Math.sign(left.at - right.at))),
+      a[side].flatMap((left) => b[side].map((right) => Math.sign(left.position - right.position))),
     );
     if (gain.reduce<number>((sum, delta) => sum + delta, 0) > 0) [next[index - 1], next[index]] = [b, a];
   }

@@ -66,9 +66,9 @@ export function MapGraph({
     else current.scrollIntoView({ block: 'nearest', inline: 'nearest' });
   }, [key, map]);
   useShortcuts({
-    closer: () => viewport.current?.zoomIn(),
-    farther: () => viewport.current?.zoomOut(),
-    wholeMap: () => viewport.current?.zoomToFit(),
+    zoomMapIn: () => viewport.current?.zoomIn(),
+    zoomMapOut: () => viewport.current?.zoomOut(),
+    fitMap: () => viewport.current?.zoomToFit(),
     moveMap: (press) =>
       viewport.current?.pan(
         Number(press.endsWith('Right')) - Number(press.endsWith('Left')),

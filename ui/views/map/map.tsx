@@ -132,21 +132,21 @@ export function MapView() {
     ...(subgraph === null || isTable
       ? {}
       : {
-          further: () => (subgraph.center === null ? triggerAction('closer') : setHops(hops + 1)),
-          nearer: () => (subgraph.center === null ? triggerAction('farther') : setHops(hops - 1)),
+          addHop: () => (subgraph.center === null ? triggerAction('zoomMapIn') : setHops(hops + 1)),
+          removeHop: () => (subgraph.center === null ? triggerAction('zoomMapOut') : setHops(hops - 1)),
         }),
     ...(find !== ''
-      ? { up: () => replaceParameters({ find: null }) }
+      ? { back: () => replaceParameters({ find: null }) }
       : centerName !== undefined
-        ? { up: () => navigate(buildCenterLink(null)) }
+        ? { back: () => navigate(buildCenterLink(null)) }
         : {}),
     ...(isTable || selection === null
       ? {}
       : {
-          against: () => move('left'),
-          along: () => move('right'),
-          down: () => move('down'),
-          rise: () => move('up'),
+          moveLeft: () => move('left'),
+          moveRight: () => move('right'),
+          nextRow: () => move('down'),
+          previousRow: () => move('up'),
           open: () => {
             if ('name' in selection) centerOn(selection.name);
             else if (edge !== undefined) navigate(buildEdgeLink(edge));
@@ -273,13 +273,13 @@ function MapToolbar({ center, hops, isTable }: MapToolbarProps) {
       )}
       {isTable ? null : (
         <>
-          <button onClick={() => triggerAction('farther')}>
+          <button onClick={() => triggerAction('zoomMapOut')}>
             smaller <kbd aria-hidden="true">s</kbd>
           </button>
-          <button onClick={() => triggerAction('closer')}>
+          <button onClick={() => triggerAction('zoomMapIn')}>
             larger <kbd aria-hidden="true">w</kbd>
           </button>
-          <button onClick={() => triggerAction('wholeMap')}>
+          <button onClick={() => triggerAction('fitMap')}>
             fit <kbd aria-hidden="true">0</kbd>
           </button>
         </>

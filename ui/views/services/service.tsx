@@ -133,7 +133,7 @@ export function ServiceView({ path }: ViewProps) {
     later: () => moveCursor(1),
     widen: (press) => moveCursor(press === 'Shift+ArrowLeft' ? -1 : 1, true),
     ...(rates === null ? {} : { open: () => navigate(tracesHref) }),
-    up: () => {
+    back: () => {
       if (cursor.value !== null) cursor.value = null;
       else if (find !== '') replaceParameters({ find: null });
       else if (parameters['op'] === undefined) navigate(buildServicesLink());

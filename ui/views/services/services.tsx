@@ -74,7 +74,7 @@ export function ServicesView() {
   });
   useRowShortcuts(selectedRow, select, {
     open,
-    ...(find === '' ? {} : { up: () => replaceParameters({ find: null }) }),
+    ...(find === '' ? {} : { back: () => replaceParameters({ find: null }) }),
     ...(value === null ? {} : { copyLink: () => copyPeriodLink(value.fromMs, value.fromMs + value.lengthMs) }),
   });
   return (

@@ -33,14 +33,14 @@ export function findDeployments({ values }: VersionLifetimes, stepMs: number): C
   );
   return [
     ...deployed.map(({ value, firstMs }) => ({
-      at: firstMs,
+      atMs: firstMs,
       label: truncateMiddle(value, maxLabelLength),
       text: `version ${value} came`,
     })),
     ...rolledBack.map(({ value, lastMs }) => ({
-      at: lastMs,
+      atMs: lastMs,
       label: `${truncateMiddle(value, maxLabelLength)} went`,
       text: `version ${value} went`,
     })),
-  ].toSorted((a, b) => a.at - b.at);
+  ].toSorted((a, b) => a.atMs - b.atMs);
 }

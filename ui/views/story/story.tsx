@@ -59,7 +59,7 @@ function Story({ parameters }: StoryProps) {
       const trace = traces[selectedRow];
       if (trace !== undefined) navigate(buildTraceLink(trace));
     },
-    up: () => navigate(listHref),
+    back: () => navigate(listHref),
   });
   const next = value?.next ?? null;
   const ids = traces.map(({ traceId }) => traceId);

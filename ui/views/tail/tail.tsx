@@ -69,7 +69,7 @@ export function TailView() {
   const isNodeDown = clusterError.value?.code === 'no-answer';
   // Put the cursor in the URL, so that another node can resume without a gap.
   useEffect(() => replaceParameters({ after: isNodeDown ? resumeCursor.peek() : null }), [isNodeDown]);
-  useShortcuts({ hold: () => (frozen === null ? pause() : resume()), resume });
+  useShortcuts({ pause: () => (frozen === null ? pause() : resume()), resume });
 
   if (error instanceof ApiError && error.position !== null)
     return (

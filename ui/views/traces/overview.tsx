@@ -20,8 +20,8 @@ import { buildSpanHeadline } from './span-headline.ts';
 import { getRootDurationNs } from './trace-duration.ts';
 import { type TraceGroup, isExplanationOpen, useExplanation, ExplanationSummary } from './explanation.tsx';
 
-const WhyTable = lazy(async () => (await import('./explanation-table.tsx')).ExplanationTable);
-const Releases = lazy(async () => (await import('./release-markers.tsx')).ReleaseMarkers);
+const ExplanationTable = lazy(async () => (await import('./explanation-table.tsx')).ExplanationTable);
+const ReleaseMarkers = lazy(async () => (await import('./release-markers.tsx')).ReleaseMarkers);
 
 /** Fewer steps would make the cells too wide. */
 const minSteps = 6;
@@ -152,7 +152,7 @@ export function Overview({ histogram, isStale, criteria, search, hasFailed }: Ov
             onSelect={selectArea}
           >
             {service === null ? null : (
-              <Releases
+              <ReleaseMarkers
                 service={service}
                 fromMs={displayed.fromMs}
                 toMs={displayed.fromMs + displayed.stepMs * displayed.counts.length}
@@ -164,7 +164,7 @@ export function Overview({ histogram, isStale, criteria, search, hasFailed }: Ov
       {!isExplanationOpen() ? null : explanation === null ? (
         <p class="quiet appears">Comparing some of these traces with others</p>
       ) : (
-        <WhyTable key={JSON.stringify(explanation.parameters)} {...explanation} criteria={criteria} />
+        <ExplanationTable key={JSON.stringify(explanation.parameters)} {...explanation} criteria={criteria} />
       )}
     </>
   );

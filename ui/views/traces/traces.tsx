@@ -45,8 +45,8 @@ import { type RequestState, useRequest } from '../../shared/use-request.ts';
 import { useSearch } from './use-search.ts';
 
 /** Loaded lazily, because they are rarely shown. */
-const Misspelt = lazy(async () => (await import('./did-you-mean.tsx')).DidYouMean);
-const ArchiveOffer = lazy(async () => (await import('./archive-search-button.tsx')).ArchiveSearchButton);
+const DidYouMean = lazy(async () => (await import('./did-you-mean.tsx')).DidYouMean);
+const ArchiveSearchButton = lazy(async () => (await import('./archive-search-button.tsx')).ArchiveSearchButton);
 const FirstRun = lazy(async () => (await import('../send/send.tsx')).FirstRun);
 
 /** Up to two traces, marked for comparison. */
@@ -73,11 +73,11 @@ function getCriteriaFromUrl(): SearchCriteria {
 /** A trace, or one of its spans. */
 interface Row {
   readonly trace: RankedTrace;
-  readonly listed: ListedSpan | null;
+  readonly listedSpan: ListedSpan | null;
 }
 
-const buildRowLink = ({ trace, listed }: Row): string =>
-  listed === null ? `/ui/trace/${trace.traceId}` : buildSpanLink(listed);
+const buildRowLink = ({ trace, listedSpan }: Row): string =>
+  listedSpan === null ? `/ui/trace/${trace.traceId}` : buildSpanLink(listedSpan);
 
 export function TracesView() {
   const criteria = getCriteriaFromUrl();
@@ -98,13 +98,13 @@ export function TracesView() {
   const order = getSelectedOrder();
   const rows = useMemo((): readonly Row[] => {
     if (search === null) return [];
-    if (isSpans) return getListedSpans(search).map((listed) => ({ trace: listed.trace, listed }));
+    if (isSpans) return getListedSpans(search).map((listedSpan) => ({ trace: listedSpan.trace, listed: listedSpan }));
     return sortTraces(search.traces, order).map((trace) => ({ trace, listed: null }));
   }, [search?.traces, search?.end, order, isSpans]);
   const slowness = useSlowTraces(isSpans ? null : search);
   const columns = useMemo(() => parseColumns(criteria), [criteria.columns]);
   const getBarWidth = useMemo(
-    () => createBarScale(rows.map(({ trace, listed }) => Number((listed?.span ?? trace).durationNs))),
+    () => createBarScale(rows.map(({ trace, listedSpan }) => Number((listedSpan?.span ?? trace).durationNs))),
     [rows],
   );
   const last = parseLastCondition(q);
@@ -139,7 +139,7 @@ export function TracesView() {
     singleSpans: () => replaceParameters({ as: isSpans ? null : 'spans' }),
     compare,
     preview: () => (isPreviewOpen.value = !isPreviewOpen.peek()),
-    ...(isPreviewOpen.value ? { up: () => (isPreviewOpen.value = false) } : {}),
+    ...(isPreviewOpen.value ? { back: () => (isPreviewOpen.value = false) } : {}),
     groupBy: () => navigate(buildGroupsLink('service', criteria)),
     resume: () => startSearch(criteria),
     copyLink: () => {
@@ -197,7 +197,7 @@ export function TracesView() {
       <div class="listed">
         <div class={isSpans ? 'rows spans' : 'rows'}>
           {columns.length === 0 || rows[0] === undefined ? null : (
-            <ColumnHeaders columns={columns} startNs={(rows[0].listed?.span ?? rows[0].trace).startNs} />
+            <ColumnHeaders columns={columns} startNs={(rows[0].listedSpan?.span ?? rows[0].trace).startNs} />
           )}
           <ol
             ref={list}
@@ -205,7 +205,7 @@ export function TracesView() {
             style={getColumnStyle(columns)}
             aria-label={`${isSpans ? 'Spans' : 'Traces'}, ${orderLabels[order]}`}
           >
-            {rows.map(({ trace, listed }, row) => {
+            {rows.map(({ trace, listedSpan }, row) => {
               const { traceId } = trace;
               const rowProps = {
                 getBarWidth,
@@ -213,10 +213,10 @@ export function TracesView() {
                 isMarked: markedTraceIds.value.includes(traceId),
                 columns,
               };
-              return listed === null ? (
+              return listedSpan === null ? (
                 <TraceRow key={traceId} trace={trace} slowness={slowness.get(traceId)} {...rowProps} />
               ) : (
-                <SpanRow key={`${traceId} ${listed.span.spanId}`} listed={listed} {...rowProps} />
+                <SpanRow key={`${traceId} ${listedSpan.span.spanId}`} listedSpan={listedSpan} {...rowProps} />
               );
             })}
           </ol>
@@ -243,11 +243,11 @@ function ListFooter({ search, rowCount }: { readonly search: SearchState | null;
       {describeSearchCoverage(search, rowCount, settings.value.zone)}{' '}
       {end.next === null ? null : <button onClick={loadNextPage}>search further back</button>}{' '}
       {end.expired === true && criteria.isArchive !== true && criteria.order === 'newest' ? (
-        <ArchiveOffer criteria={criteria} />
+        <ArchiveSearchButton criteria={criteria} />
       ) : null}{' '}
       {traces.length === 0 && end.next === null ? (
         <>
-          <Misspelt query={search.criteria.q} />{' '}
+          <DidYouMean query={search.criteria.q} />{' '}
           <button onClick={focusSearchBox}>
             change the query <kbd aria-hidden="true">/</kbd>
           </button>
@@ -299,12 +299,18 @@ function TracePreview({ trace }: { readonly trace: FoundTrace }) {
 }
 
 /** A row of the span list: start, operation, duration and status. */
-function SpanRow({ listed, getBarWidth, isCurrent, isMarked, columns }: RowProps & { readonly listed: ListedSpan }) {
-  const { service, name, startNs, durationNs, failed } = listed.span;
+function SpanRow({
+  listedSpan,
+  getBarWidth,
+  isCurrent,
+  isMarked,
+  columns,
+}: RowProps & { readonly listedSpan: ListedSpan }) {
+  const { service, name, startNs, durationNs, failed } = listedSpan.span;
   const spanDurationNs = Number(durationNs);
   return (
     <li class={isMarked ? 'marked' : ''} {...(isCurrent ? { 'aria-current': 'true' as const } : {})}>
-      <a href={buildSpanLink(listed)}>
+      <a href={buildSpanLink(listedSpan)}>
         <StartTime startNs={startNs} zone={settings.value.zone} />
         <span class="what">
           <span class="quiet">
@@ -312,7 +318,7 @@ function SpanRow({ listed, getBarWidth, isCurrent, isMarked, columns }: RowProps
           </span>{' '}
           <bdi>{name || '(no name)'}</bdi>
         </span>
-        <ColumnValues columns={columns} values={listed.span.columns} />
+        <ColumnValues columns={columns} values={listedSpan.span.columns} />
         <span class="number">{formatDuration(spanDurationNs)}</span>
         <span
           class="strip"

@@ -73,7 +73,7 @@ function ConversationList({ q, isFailed, isSortedByCost }: ConversationListProps
       const row = rows[selectedRow];
       if (row !== undefined) navigate(row.href);
     },
-    up: () => (q === '' ? navigate('/ui/') : replaceParameters({ q: null })),
+    back: () => (q === '' ? navigate('/ui/') : replaceParameters({ q: null })),
   });
   const next = value?.next ?? null;
   // Without prices, conversations are ranked by tokens.

@@ -43,7 +43,7 @@ export function UsageView({ kind }: { readonly kind: UsageGrouping }) {
           : buildUsageQuery({ kind: value.kind, value: row.value, q: value.q });
       if (query !== null) navigate(buildTracesLink(query));
     },
-    up: () => (q === '' ? navigate('/ui/') : replaceParameters({ q: null })),
+    back: () => (q === '' ? navigate('/ui/') : replaceParameters({ q: null })),
     ...(value === null ? {} : { copyLink: () => copyPeriodLink(value.answer.fromMs, getEndMs(value.answer)) }),
   });
   const searchedTo = value?.answer.searchedTo ?? null;
