@@ -1,5 +1,5 @@
 /** Marks deployments and rollbacks on the chart of a search for one service. */
-import './releases.css';
+import './release-markers.css';
 import { getJson } from '../../api.ts';
 import { formatClock, toNs } from '../../format.ts';
 import { useRequest } from '../../shared/use-request.ts';
