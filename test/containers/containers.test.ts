@@ -9,7 +9,7 @@ import { OtlpWorkload, smallExport } from '../support/otlp-workload.ts';
 import { eventually, QuorateClient } from '../support/quorate-client.ts';
 import { SeededRandom } from '../support/seeded-random.ts';
 import { Traffic } from '../support/traffic.ts';
-import { Bootstrap } from '../system/bootstrap-process.ts';
+import { BootstrapProcess } from '../system/bootstrap-process.ts';
 import { ContainerCluster } from './container-cluster.ts';
 import { buildImage, buildPrometheusImage, buildReleaseImage } from './images.ts';
 
@@ -207,7 +207,7 @@ describe.skipIf(!canRun)('containers', () => {
     const environment = { PROMETHEUS_IMAGE: buildPrometheusImage() };
     const compose = ['--file', 'cluster/compose.yaml'];
     onTestFinished(() => void execFileSync('docker-compose', [...compose, 'down', '--volumes'], { stdio: 'ignore' }));
-    const running = new Bootstrap(['--docker'], environment);
+    const running = new BootstrapProcess(['--docker'], environment);
     const query = async (): Promise<boolean> => {
       const answer = await fetch('http://127.0.0.1:9090/api/v1/query?query=sum(up{job="quorate"})').catch(() => null);
       return answer !== null && (await answer.text()).includes('"3"]');

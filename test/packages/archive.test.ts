@@ -8,7 +8,7 @@ import { version } from '../../src/common/version.ts';
 import { smallExport } from '../support/otlp-workload.ts';
 import { eventually, QuorateClient } from '../support/quorate-client.ts';
 import { SeededRandom } from '../support/seeded-random.ts';
-import { Bootstrap, freeBase } from '../system/bootstrap-process.ts';
+import { BootstrapProcess, findFreeBasePort } from '../system/bootstrap-process.ts';
 import { archiveSettings, checkArchiveSearch } from './archive-search.ts';
 import { dist, firstLook, temporaryDirectory } from './packages.ts';
 
@@ -43,7 +43,7 @@ test('the archive for this processor runs three nodes', async () => {
 });
 
 test('the archive for this processor searches archived traces with its own DuckDB', async () => {
-  const [port, data] = [await freeBase(), temporaryDirectory()];
+  const [port, data] = [await findFreeBasePort(), temporaryDirectory()];
   const args = [
     'start',
     '--id',
@@ -54,7 +54,7 @@ test('the archive for this processor searches archived traces with its own DuckD
     join(data, 'archive'),
     ...addressFlags(port),
   ];
-  const node = new Bootstrap(
+  const node = new BootstrapProcess(
     args,
     { PATH: '/usr/bin:/bin', ...archiveSettings },
     join(unpack(here), 'bin/quorate'),
@@ -85,7 +85,7 @@ function arm64Libraries(): string {
 
 test.skipIf(!canEmulate)('the archive for arm64 takes an export and answers a lookup', async () => {
   const lib = join(unpack('arm64'), 'lib');
-  const port = await freeBase();
+  const port = await findFreeBasePort();
   const words = [join(lib, 'quorate.js'), 'start', '--id', 'n1', '--data', temporaryDirectory(), ...addressFlags(port)];
   const node = spawn(emulator, ['-L', arm64Libraries(), join(lib, 'node'), ...words], { stdio: 'ignore' });
   const ended = once(node, 'exit');

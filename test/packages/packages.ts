@@ -8,7 +8,7 @@ import { GrpcClient } from '../support/grpc-client.ts';
 import { eventually } from '../support/quorate-client.ts';
 import { SeededRandom } from '../support/seeded-random.ts';
 import { version } from '../../src/common/version.ts';
-import { Bootstrap, freeBase } from '../system/bootstrap-process.ts';
+import { BootstrapProcess, findFreeBasePort } from '../system/bootstrap-process.ts';
 
 export const dist = join(import.meta.dirname, '../../dist');
 export const npmPackage = join(dist, `quorate-${version}.tgz`);
@@ -25,13 +25,13 @@ export function temporaryDirectory(): string {
  * @param environment all that the program gets
  */
 export async function firstLook(program: string, environment: Readonly<Record<string, string>>): Promise<void> {
-  const base = await freeBase();
+  const base = await findFreeBasePort();
   const data = temporaryDirectory();
-  const running = new Bootstrap(['dev', '--base-port', String(base), '--data', data], environment, program, {});
+  const running = new BootstrapProcess(['dev', '--base-port', String(base), '--data', data], environment, program, {});
   onTestFinished(async () => void (await running.stop()));
-  await running.printed(/Three nodes are running/);
+  await running.waitForOutput(/Three nodes are running/);
   const urls = [1, 11, 21].map((above) => `http://127.0.0.1:${base + above}`);
-  expect(running.text).toContain(`Web UI    http://localhost:${base + 1}/\n`);
+  expect(running.output).toContain(`Web UI    http://localhost:${base + 1}/\n`);
   const nodes = running.nodes;
   expect(nodes).toHaveLength(3);
 

@@ -1,4 +1,4 @@
-/** Spans of agents, with 10,000 attributes or a value of 3 MiB: a node takes them all, in the memory that it was given. */
+/** A node accepts agent spans with 10,000 attributes or a 3 MiB value, and stays within its memory budget. */
 import { readFileSync } from 'node:fs';
 import { setTimeout as delay } from 'node:timers/promises';
 import { afterAll, beforeAll, expect, test } from 'vitest';
@@ -8,69 +8,69 @@ import { metric } from '../support/metrics.ts';
 import { bytesField, messageField } from '../support/protobuf-writer.ts';
 
 const MiB = 1 << 20;
-const admissionBytesMax = 24 * MiB;
-/** What a node needs beside its requests: the process itself, blocks on their way, and memory that was not collected yet. */
-const ownBytesMax = 300 * MiB;
+const maxAdmissionBytes = 24 * MiB;
+/** Memory that a node needs besides its requests: the runtime, in-flight blocks, and uncollected garbage. */
+const maxOverheadBytes = 300 * MiB;
 const clients = 16;
 const spansPerExport = 4;
 
 let cluster: TestCluster;
 beforeAll(async () => {
-  const settings = { QUORATE_REQUEST_BYTES_MAX: '16MiB', QUORATE_ADMISSION_BYTES_MAX: `${admissionBytesMax}` };
+  const settings = { QUORATE_REQUEST_BYTES_MAX: '16MiB', QUORATE_ADMISSION_BYTES_MAX: `${maxAdmissionBytes}` };
   cluster = await TestCluster.start({ nodes: 1, settings });
 });
 afterAll(async () => cluster.stop());
 
-const prompt = Buffer.from(attributeOf(bytesField(1, 'word '.repeat((3 * MiB) / 5))));
-const parts = Buffer.concat(
+const promptAttribute = Buffer.from(attributeOf(bytesField(1, 'word '.repeat((3 * MiB) / 5))));
+const manyAttributes = Buffer.concat(
   Array.from({ length: 10_000 }, (_, index) =>
     messageField(9, [bytesField(1, `llm.messages.${index}`), bytesField(2, bytesField(1, 'part'))]),
   ),
 );
 
-test('all are stored, and no more memory is used than was allowed', async () => {
+test('stores all large agent spans without exceeding the memory budget', async () => {
   const [node] = cluster.nodes;
   if (node === undefined) throw new Error('there is no node');
-  let highest = 0;
-  const sampling = setInterval(() => (highest = Math.max(highest, anonymousBytes(node.process?.pid))), 20);
-  let refusals = 0;
+  let peakBytes = 0;
+  const sampler = setInterval(() => (peakBytes = Math.max(peakBytes, readAnonymousRssBytes(node.process?.pid))), 20);
+  let rejections = 0;
   const send = async (client: number): Promise<void> => {
     const spans = Array.from({ length: spansPerExport }, (_, n) =>
       messageField(2, [
         bytesField(1, Buffer.alloc(16, client + 1)),
         bytesField(2, Buffer.alloc(8, n + 1)),
-        n === 0 ? parts : prompt,
+        n === 0 ? manyAttributes : promptAttribute,
       ]),
     );
     const body = new Uint8Array(messageField(1, [messageField(2, spans)]));
     for (;;) {
-      const answer = await fetch(`${node.http}/v1/traces`, {
+      const response = await fetch(`${node.http}/v1/traces`, {
         method: 'POST',
         headers: { 'content-type': 'application/x-protobuf' },
         body,
       });
-      const text = await answer.text();
-      if (answer.status === 200) {
+      const text = await response.text();
+      if (response.status === 200) {
         expect(text).toBe('');
         return;
       }
-      expect(answer.status).toBe(503);
-      refusals += 1;
+      expect(response.status).toBe(503);
+      rejections += 1;
       await delay(100);
     }
   };
   try {
     await Promise.all(Array.from({ length: clients }, async (_, client) => send(client)));
   } finally {
-    clearInterval(sampling);
+    clearInterval(sampler);
   }
   expect(await metric(node.http, 'quorate_otlp_spans_accepted_total')).toBe(clients * spansPerExport);
-  console.log(`at most ${(highest / MiB).toFixed(0)} MiB; ${refusals} exports were refused at first`);
-  expect(refusals).toBeGreaterThan(0);
-  expect(highest).toBeLessThan(ownBytesMax + 2 * admissionBytesMax);
+  console.log(`at most ${(peakBytes / MiB).toFixed(0)} MiB; ${rejections} exports were refused at first`);
+  expect(rejections).toBeGreaterThan(0);
+  expect(peakBytes).toBeLessThan(maxOverheadBytes + 2 * maxAdmissionBytes);
 });
 
-function anonymousBytes(pid: number | undefined): number {
+function readAnonymousRssBytes(pid: number | undefined): number {
   const status = readFileSync(`/proc/${pid}/status`, 'utf8');
   return Number(/^RssAnon:\s+(\d+) kB/m.exec(status)?.[1] ?? 0) * 1024;
 }

@@ -12,14 +12,14 @@ import { directoryForTest } from '../support/for-test.ts';
 import { traceIdOf } from '../support/json-spans.ts';
 import { eventually } from '../support/quorate-client.ts';
 
-test('the first alert is repeated until the webhook accepts it', async () => {
+test('retries the first alert until the webhook accepts it', async () => {
   const node = await OneNode.start();
   onTestFinished(() => node.stop());
-  const [failures, accepted] = [[500, 429], [] as string[]];
+  const [failureStatuses, accepted] = [[500, 429], [] as string[]];
   const webhook = createServer((request, response) => {
     void text(request).then((body) => {
-      if (failures.length === 0) accepted.push(body);
-      response.writeHead(failures.shift() ?? 200).end();
+      if (failureStatuses.length === 0) accepted.push(body);
+      response.writeHead(failureStatuses.shift() ?? 200).end();
     });
   });
   await once(webhook.listen(0, '127.0.0.1'), 'listening');

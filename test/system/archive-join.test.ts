@@ -1,4 +1,7 @@
-/** A gateway with two cells that have an archive, and one that has none: searches go through both archives, and end with their client. */
+/**
+ * A gateway in front of two cells with an archive and one without. Searches cover both archives, and are canceled when
+ * the client disconnects.
+ */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
@@ -15,11 +18,11 @@ let traceIds: readonly (readonly string[])[];
 
 beforeAll(async () => {
   const archived = await Promise.all(
-    duckdbs.map((duckdb, at) =>
-      archivedNode({ place: join(directory, `archive-${at}`), duckdb }, { seed: at + 1, traces: 2 }),
+    duckdbs.map((duckdb, index) =>
+      archivedNode({ place: join(directory, `archive-${index}`), duckdb }, { seed: index + 1, traces: 2 }),
     ),
   );
-  traceIds = archived.map((one) => one.traceIds);
+  traceIds = archived.map((cell) => cell.traceIds);
   cells = await JoinedCells.of([...archived.map(({ node }) => node), await OneNode.start()]);
 }, 200_000);
 afterAll(async () => cells.stop());
@@ -27,12 +30,12 @@ afterAll(async () => cells.stop());
 const search = (signal: AbortSignal | null = null, url = cells.url): Promise<Response> =>
   fetch(`${url}/api/v1/traces?archive=true&q=service:small`, { signal });
 
-test('a search joins what the archives have, and a lookup finds it', async () => {
-  duckdbs.forEach((path, at) => fakeDuckDb(path, traceIds[at] ?? []));
+test('a search merges the results of both archives, and lookups find the traces', async () => {
+  duckdbs.forEach((path, index) => fakeDuckDb(path, traceIds[index] ?? []));
   expect(await (await fetch(`${cells.url}/api/v1/traces/archived`)).json()).toMatchObject({ hasArchive: true });
-  const answer = await search();
-  const text = await answer.text();
-  expect([answer.status, text]).toEqual([200, expect.stringContaining('"traces"') as string]);
+  const response = await search();
+  const text = await response.text();
+  expect([response.status, text]).toEqual([200, expect.stringContaining('"traces"') as string]);
   const { traces } = JSON.parse(text) as { readonly traces: readonly { readonly traceId: string }[] };
   expect(traces.map(({ traceId }) => traceId).toSorted()).toEqual(traceIds.flat().toSorted());
   for (const trace of traces) expect(trace).toMatchObject({ archived: true, spans: 2 });
@@ -41,14 +44,14 @@ test('a search joins what the archives have, and a lookup finds it', async () =>
 }, 60_000);
 
 test.each(['a node', 'a gateway'])(
-  'a search that is cancelled at %s ends DuckDB',
-  async (asked) => {
-    const programs = asked === 'a node' ? duckdbs.slice(0, 1) : duckdbs;
+  'canceling a search sent to %s terminates DuckDB',
+  async (target) => {
+    const programs = target === 'a node' ? duckdbs.slice(0, 1) : duckdbs;
     for (const path of programs) silentDuckDb(path);
-    const client = new AbortController();
-    const url = asked === 'a node' ? cells.nodes[0]?.url : cells.url;
-    const answer = search(client.signal, url).catch((error: unknown) => error);
-    const pids = (): number[] => programs.map((path) => Number(readFileSync(`${path}.pid`, 'utf8')));
+    const controller = new AbortController();
+    const url = target === 'a node' ? cells.nodes[0]?.url : cells.url;
+    const response = search(controller.signal, url).catch((error: unknown) => error);
+    const readPids = (): number[] => programs.map((path) => Number(readFileSync(`${path}.pid`, 'utf8')));
     const isRunning = (pid: number): boolean => {
       try {
         return pid > 0 && process.kill(pid, 0);
@@ -58,14 +61,14 @@ test.each(['a node', 'a gateway'])(
     };
     await eventually('DuckDB runs', async () => {
       try {
-        return pids().every(isRunning);
+        return readPids().every(isRunning);
       } catch {
         return false;
       }
     });
-    client.abort();
-    await answer;
-    await eventually('DuckDB has ended', async () => !pids().some(isRunning));
+    controller.abort();
+    await response;
+    await eventually('DuckDB has ended', async () => !readPids().some(isRunning));
   },
   60_000,
 );

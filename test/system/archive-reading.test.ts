@@ -1,4 +1,4 @@
-/** The process in which a node reads its archive: traces by their id, and what it says when something is missing. */
+/** The child process that reads the archive for a node: lookups by trace ID, error reporting, and shutdown. */
 import { execFile } from 'node:child_process';
 import { existsSync, readdirSync, readFileSync, renameSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
@@ -21,38 +21,45 @@ import { eventually } from '../support/quorate-client.ts';
 import { SeededRandom } from '../support/seeded-random.ts';
 
 const directory = directoryForTest('archive-reading', afterAll);
-const place = join(directory, 'archive');
+const location = join(directory, 'archive');
 const random = new SeededRandom(1);
 const { traceId, body } = smallExport(random, { spans: 3 });
 const id = Buffer.from(traceId, 'hex');
-const reader = new ReadingProcess({ place, duckdb: join(directory, 'duckdb'), directory: join(directory, 'node') });
+const reader = new ReadingProcess({
+  place: location,
+  duckdb: join(directory, 'duckdb'),
+  directory: join(directory, 'node'),
+});
 afterAll(async () => reader.close());
 
-async function archived(exports: readonly Uint8Array[]): Promise<ArchivedFile> {
-  const entries = exports.map((one, at) => ({
-    ...entryAfter(emptyLog, { payload: blockOf(one, at) }),
-    index: asIndex(at + 1),
+async function writeArchiveFile(exports: readonly Uint8Array[]): Promise<ArchivedFile> {
+  const entries = exports.map((request, position) => ({
+    ...entryAfter(emptyLog, { payload: blockOf(request, position) }),
+    index: asIndex(position + 1),
   }));
   const range = { epoch: '687f40c2', keep: [], first: asIndex(1), last: asIndex(entries.length), cleanTo: asIndex(0) };
-  const [file] = await writeFiles(new DirectoryPlace(place), realCodec, { ...range, entries: () => streamOf(entries) });
+  const [file] = await writeFiles(new DirectoryPlace(location), realCodec, {
+    ...range,
+    entries: () => streamOf(entries),
+  });
   if (file === undefined) throw new Error('the exports have spans');
   return file;
 }
 
-test('a trace comes back as it was sent, and a filter that the node has answers for the archive', async () => {
-  const file = await archived([body, smallExport(random, { spans: 5 }).body]);
-  const [found] = await reader.placesOf(id, [file]);
-  expect(found).toEqual({ file, groups: [0] });
+test('returns a trace as it was sent, and rules out files with locally cached filters', async () => {
+  const file = await writeArchiveFile([body, smallExport(random, { spans: 5 }).body]);
+  const [match] = await reader.placesOf(id, [file]);
+  expect(match).toEqual({ file, groups: [0] });
 
-  renameSync(place, `${place}-away`);
+  renameSync(location, `${location}-away`);
   expect(await reader.placesOf(Buffer.alloc(16, 7), [file])).toEqual([]);
   await expect(reader.readTrace(id, [{ file, groups: [0] }])).rejects.toMatchObject({ code: 'unavailable' });
-  renameSync(`${place}-away`, place);
-  expect(mergeTrace(await reader.readTrace(id, found === undefined ? [] : [found]), id)).toEqual(
+  renameSync(`${location}-away`, location);
+  expect(mergeTrace(await reader.readTrace(id, match === undefined ? [] : [match]), id)).toEqual(
     mergeTrace([body], id),
   );
 
-  // A filter that was lost comes from the archive again.
+  // A filter that is missing from the cache is fetched from the archive again.
   rmSync(join(directory, 'node/filters'), { recursive: true });
   expect(await reader.placesOf(id, [file])).toHaveLength(1);
 
@@ -63,74 +70,80 @@ test('a trace comes back as it was sent, and a filter that the node has answers 
   });
 });
 
-test('a file that was replaced by another valid one is rejected by name', async () => {
+test('rejects a file that was replaced by another valid file, and reports its name', async () => {
   const others = Array.from({ length: 20 }, () => smallExport(random, { spans: 5 }).body);
-  const file = await archived([...others, body]);
-  const [found] = await reader.placesOf(id, [file]);
-  const fewer = await archived([body]);
-  renameSync(join(place, spansKey(fewer.name)), join(place, spansKey(file.name)));
-  await expect(reader.readTrace(id, found === undefined ? [] : [found])).rejects.toMatchObject({
+  const file = await writeArchiveFile([...others, body]);
+  const [match] = await reader.placesOf(id, [file]);
+  const smallerFile = await writeArchiveFile([body]);
+  renameSync(join(location, spansKey(smallerFile.name)), join(location, spansKey(file.name)));
+  await expect(reader.readTrace(id, match === undefined ? [] : [match])).rejects.toMatchObject({
     code: 'damaged',
     details: { skippedFiles: [{ name: spansKey(file.name), problem: 'truncated' }] },
   });
 });
 
-test('16 lookups at once are answered by one process, which takes no memory for each', async () => {
-  const many = Array.from({ length: 40 }, () => smallExport(random, { spans: 500 }).body);
-  const file = await archived([...many, body]);
-  const [found] = await reader.placesOf(id, [file]);
-  const places = found === undefined ? [] : [found];
-  const all = await Promise.all(Array.from({ length: 16 }, () => reader.readTrace(id, places)));
-  for (const one of all) expect(mergeTrace(one, id)).toEqual(mergeTrace([body], id));
+test('one process serves 16 concurrent lookups', async () => {
+  const otherExports = Array.from({ length: 40 }, () => smallExport(random, { spans: 500 }).body);
+  const file = await writeArchiveFile([...otherExports, body]);
+  const [match] = await reader.placesOf(id, [file]);
+  const matches = match === undefined ? [] : [match];
+  const results = await Promise.all(Array.from({ length: 16 }, () => reader.readTrace(id, matches)));
+  for (const spans of results) expect(mergeTrace(spans, id)).toEqual(mergeTrace([body], id));
 });
 
 test.runIf(process.platform === 'linux')(
-  'a process that dies ends its lookups with an error, not the node, and the next one works',
+  'a crash of the process fails its pending lookups, and the next lookup starts a new process',
   async () => {
-    const file = await archived([body]);
-    const places = [{ file, groups: [0] }];
-    await reader.readTrace(id, places);
-    const pid = await readingProcess();
+    const file = await writeArchiveFile([body]);
+    const matches = [{ file, groups: [0] }];
+    await reader.readTrace(id, matches);
+    const pid = await findReaderPid();
     process.kill(pid, 'SIGKILL');
-    // The event loop stands still, so the node does not know yet that the process is dead, and each message fails by itself.
+    // Block the event loop, so that the node has not yet observed the exit and each IPC message fails individually.
     while (!readFileSync(`/proc/${pid}/stat`, 'utf8').includes(') Z '));
-    const lost = await Promise.allSettled(Array.from({ length: 16 }, () => reader.readTrace(id, places)));
-    for (const one of lost) expect(one).toMatchObject({ status: 'rejected', reason: { code: 'unavailable' } });
+    const results = await Promise.allSettled(Array.from({ length: 16 }, () => reader.readTrace(id, matches)));
+    for (const result of results) expect(result).toMatchObject({ status: 'rejected', reason: { code: 'unavailable' } });
     await eventually('a new process', async () =>
-      reader.readTrace(id, places).then(
-        (found) => found.length === 1,
+      reader.readTrace(id, matches).then(
+        (spans) => spans.length === 1,
         () => false,
       ),
     );
   },
 );
 
-test.runIf(process.platform === 'linux')('after Ctrl+C, the process and its files end with the node', async () => {
-  const program = join(directory, 'silent');
-  silentDuckDb(program);
-  const own = join(directory, 'stopped');
-  const stopped = new ReadingProcess({ place, duckdb: program, directory: own });
-  const file = await archived([body]);
-  const { signal } = new AbortController();
-  const ended = stopped.propose({ files: [file], where: 'true', most: 1, signal }).then(
-    () => null,
-    (error: unknown) => error,
-  );
-  await eventually('DuckDB', async () => existsSync(`${program}.pid`) && readFileSync(`${program}.pid`).length > 0);
-  const pid = await readingProcess(own);
-  process.kill(pid, 'SIGINT');
-  // The node has its own signal, and closes a little later.
-  await new Promise((resolve) => setTimeout(resolve, 100));
-  await stopped.close();
-  expect(await ended).toMatchObject({ code: 'unavailable' });
-  const duckdb = Number(readFileSync(`${program}.pid`, 'utf8'));
-  await eventually('the end of both', async () => ![pid, duckdb].some((one) => existsSync(`/proc/${one}`)));
-  expect(readdirSync(join(own, 'searches'))).toEqual([]);
-});
+test.runIf(process.platform === 'linux')(
+  'after Ctrl+C, the process exits with the node and its temporary files are removed',
+  async () => {
+    const program = join(directory, 'silent');
+    silentDuckDb(program);
+    const nodeDirectory = join(directory, 'stopped');
+    const stoppingReader = new ReadingProcess({ place: location, duckdb: program, directory: nodeDirectory });
+    const file = await writeArchiveFile([body]);
+    const { signal } = new AbortController();
+    const outcome = stoppingReader.propose({ files: [file], where: 'true', most: 1, signal }).then(
+      () => null,
+      (error: unknown) => error,
+    );
+    await eventually('DuckDB', async () => existsSync(`${program}.pid`) && readFileSync(`${program}.pid`).length > 0);
+    const pid = await findReaderPid(nodeDirectory);
+    process.kill(pid, 'SIGINT');
+    // The node receives the signal too, and closes the reader slightly later.
+    await new Promise((resolve) => setTimeout(resolve, 100));
+    await stoppingReader.close();
+    expect(await outcome).toMatchObject({ code: 'unavailable' });
+    const duckdb = Number(readFileSync(`${program}.pid`, 'utf8'));
+    await eventually(
+      'both processes to exit',
+      async () => ![pid, duckdb].some((child) => existsSync(`/proc/${child}`)),
+    );
+    expect(readdirSync(join(nodeDirectory, 'searches'))).toEqual([]);
+  },
+);
 
-/** The id of the process that reads for the node with this directory. */
-async function readingProcess(own = join(directory, 'node')): Promise<number> {
+/** Returns the PID of the reader process of the node with the given directory. */
+async function findReaderPid(nodeDirectory = join(directory, 'node')): Promise<number> {
   const { stdout } = await promisify(execFile)('ps', ['-o', 'pid=,args=', '--ppid', String(process.pid)]);
-  const line = stdout.split('\n').find((one) => one.includes(join(own, 'searches'))) ?? '';
+  const line = stdout.split('\n').find((row) => row.includes(join(nodeDirectory, 'searches'))) ?? '';
   return Number.parseInt(line, 10);
 }

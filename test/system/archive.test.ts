@@ -1,4 +1,7 @@
-/** Nodes with --archive, killed again and again: each acknowledged span is in one file, and every node would write the same files. */
+/**
+ * Nodes with `--archive` are killed repeatedly. Each acknowledged span is in exactly one file, and every node would
+ * write identical files.
+ */
 import { globSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
@@ -13,33 +16,33 @@ import { smallExport, type SmallExport } from '../support/otlp-workload.ts';
 import { eventually, type QuorateClient } from '../support/quorate-client.ts';
 import { SeededRandom } from '../support/seeded-random.ts';
 
-interface Archived {
+interface ClusterStatus {
   readonly archive: { readonly spans: number; readonly archivedTo: number; readonly lagMs: number };
   readonly clusterId: string;
 }
 
-async function statusOf({ url }: QuorateClient): Promise<Archived> {
-  return (await (await fetch(`${url}/api/v1/cluster`)).json()) as Archived;
+async function fetchStatus({ url }: QuorateClient): Promise<ClusterStatus> {
+  return (await (await fetch(`${url}/api/v1/cluster`)).json()) as ClusterStatus;
 }
 
-const filesIn = (place: string): string[] =>
-  globSync('{spans,filters}/**/*.{parquet,filter}', { cwd: place }).toSorted();
+const listFiles = (location: string): string[] =>
+  globSync('{spans,filters}/**/*.{parquet,filter}', { cwd: location }).toSorted();
 
 test(
-  'leaders are killed, and each acknowledged span is archived once, byte for byte',
+  'archives each acknowledged span exactly once, byte for byte, while leaders are killed',
   { timeout: 180_000 },
   async () => {
     const directory = directoryForTest('archived');
-    const place = join(directory, 'archive');
-    const settings = { QUORATE_ARCHIVE: place, QUORATE_ARCHIVE_EVERY: '3s' };
+    const location = join(directory, 'archive');
+    const settings = { QUORATE_ARCHIVE: location, QUORATE_ARCHIVE_EVERY: '3s' };
     const cluster = await clusterForTest({ settings });
     const random = new SeededRandom(5);
     const acked: SmallExport[] = [];
     for (let round = 0; round < 3; round += 1) {
       for (let sent = 0; sent < 60; sent += 1) {
-        const one = smallExport(random, { spans: 2 });
-        const { outcome } = await random.pick(cluster.clients).export(one.body);
-        if (outcome === 'ok') acked.push(one);
+        const request = smallExport(random, { spans: 2 });
+        const { outcome } = await random.pick(cluster.clients).export(request.body);
+        if (outcome === 'ok') acked.push(request);
       }
       const { id } = await cluster.leader();
       await cluster.node(id).kill('SIGKILL');
@@ -50,49 +53,49 @@ test(
     await eventually(
       'an archive with all spans',
       async () =>
-        (await Promise.all(cluster.clients.map(statusOf))).every(({ archive }) => archive.spans >= 2 * acked.length),
+        (await Promise.all(cluster.clients.map(fetchStatus))).every(({ archive }) => archive.spans >= 2 * acked.length),
       { timeoutMs: 60_000 },
     );
 
-    const files = globSync('spans/**/*.parquet', { cwd: place }).map((name) => {
-      const { buffer } = new Uint8Array(readFileSync(join(place, name)));
+    const files = globSync('spans/**/*.parquet', { cwd: location }).map((name) => {
+      const { buffer } = new Uint8Array(readFileSync(join(location, name)));
       return { byteLength: buffer.byteLength, slice: async (from: number, to?: number) => buffer.slice(from, to) };
     });
     for (const { traceId, body } of acked) {
       const id = Buffer.from(traceId, 'hex');
-      const found = (await Promise.all(files.map((file) => readTrace(file, id, [0])))).filter(
+      const copies = (await Promise.all(files.map((file) => readTrace(file, id, [0])))).filter(
         (spans) => spans !== null,
       );
-      expect(found).toHaveLength(1);
-      expect(mergeTrace(found, id)).toEqual(mergeTrace([body], id));
+      expect(copies).toHaveLength(1);
+      expect(mergeTrace(copies, id)).toEqual(mergeTrace([body], id));
     }
 
-    // Another node writes the same ranges of its own log.
+    // Archiving the same ranges from a follower's log must produce identical files.
     const follower = cluster.others((await cluster.leader()).id)[0] as QuorateClient;
-    const again = join(directory, 'again');
-    const worker = archiveProcess({ place: again, directory: join(directory, 'drafts') });
+    const secondLocation = join(directory, 'again');
+    const worker = archiveProcess({ place: secondLocation, directory: join(directory, 'drafts') });
     try {
-      const { clusterId } = await statusOf(follower);
+      const { clusterId } = await fetchStatus(follower);
       const entries: Entry[] = [];
       const { body } = await fetch(`${follower.url}/api/v1/log`);
       for await (const entry of (await readPiece(body as unknown as AsyncIterable<Uint8Array>)).entries)
         entries.push(entry);
-      for (const name of globSync('spans/**/*.parquet', { cwd: place }).toSorted()) {
+      for (const name of globSync('spans/**/*.parquet', { cwd: location }).toSorted()) {
         const range = rangeInName(name.replace('.parquet', ''));
         if (range === null) throw new Error(`${name} names no range`);
-        const within = entries.filter(
+        const blocksInRange = entries.filter(
           ({ index, kind }) => kind === 'block' && index >= range.first && index <= range.last,
         );
         const blocks = async function* (): AsyncGenerator<readonly Entry[]> {
-          yield within;
+          yield blocksInRange;
         };
         await worker.write({ ...range, cluster: clusterId, isNew: true, keep: [], blocks, around: blocks });
       }
     } finally {
       await worker.close();
     }
-    expect(filesIn(again)).toEqual(filesIn(place));
-    for (const name of filesIn(place))
-      expect(readFileSync(join(again, name)).equals(readFileSync(join(place, name))), name).toBe(true);
+    expect(listFiles(secondLocation)).toEqual(listFiles(location));
+    for (const name of listFiles(location))
+      expect(readFileSync(join(secondLocation, name)).equals(readFileSync(join(location, name))), name).toBe(true);
   },
 );

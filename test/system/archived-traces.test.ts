@@ -1,4 +1,7 @@
-/** Traces that the log no longer has: a lookup finds them in the archive by itself, for every client, as far as its token may see them. */
+/**
+ * Lookups of traces that have expired from the log fall back to the archive, on every API and within the client's
+ * permissions.
+ */
 import { chmodSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
@@ -12,49 +15,49 @@ import { SeededRandom } from '../support/seeded-random.ts';
 import { trimLog } from '../support/trim-log.ts';
 
 const directory = directoryForTest('archived-traces', afterAll);
-const place = join(directory, 'archive');
+const location = join(directory, 'archive');
 const duckdb = join(directory, 'duckdb');
-const archive = { place, everyMs: 1_000, keep: [], duckdb };
+const archive = { place: location, everyMs: 1_000, keep: [], duckdb };
 const random = new SeededRandom(4);
 const protobuf = 'application/x-protobuf';
 
 let node: OneNode;
-/** With spans in three files and in the log; in the archive alone. */
-let late: string;
-let old: string;
+/** `lateTraceId` has spans in three files and in the log. `oldTraceId` is only in the archive. */
+let lateTraceId: string;
+let oldTraceId: string;
 
 async function store(traceId?: string): Promise<string> {
   const { traceId: id, body } = smallExport(random, { spans: 2, ...(traceId === undefined ? {} : { traceId }) });
   const headers = { 'content-type': protobuf };
-  const answer = await fetch(`${node.url}/v1/traces`, { method: 'POST', headers, body: new Uint8Array(body) });
-  expect(answer.status).toBe(200);
+  const response = await fetch(`${node.url}/v1/traces`, { method: 'POST', headers, body: new Uint8Array(body) });
+  expect(response.status).toBe(200);
   return id;
 }
 
 interface Status {
   readonly archive: { readonly files: number; readonly spans: number; readonly archivedTo: number };
 }
-const archiveStatus = async (): Promise<Status['archive']> =>
+const fetchArchiveStatus = async (): Promise<Status['archive']> =>
   ((await (await fetch(`${node.url}/api/v1/cluster`)).json()) as Status).archive;
 
-/** Resolves with the last entry of the archive once it has so many spans. */
-async function archived(spans: number): Promise<number> {
-  await eventually('a file', async () => (await archiveStatus()).spans >= spans, { timeoutMs: 90_000 });
-  return (await archiveStatus()).archivedTo;
+/** Waits until the archive holds at least `spans` spans, and returns the last archived index. */
+async function waitUntilArchived(spans: number): Promise<number> {
+  await eventually('a file', async () => (await fetchArchiveStatus()).spans >= spans, { timeoutMs: 90_000 });
+  return (await fetchArchiveStatus()).archivedTo;
 }
 
 beforeAll(async () => {
   node = await OneNode.start({ archive });
-  late = await store();
-  old = await store();
-  await archived(4);
-  await store(late);
-  await archived(6);
-  await store(late);
-  const end = await archived(8);
-  await store(late);
+  lateTraceId = await store();
+  oldTraceId = await store();
+  await waitUntilArchived(4);
+  await store(lateTraceId);
+  await waitUntilArchived(6);
+  await store(lateTraceId);
+  const archivedTo = await waitUntilArchived(8);
+  await store(lateTraceId);
   await node.end();
-  await trimLog(node.data, end);
+  await trimLog(node.data, archivedTo);
   node = await OneNode.start({ archive }, node.data);
 }, 300_000);
 afterAll(async () => node.stop());
@@ -63,101 +66,110 @@ async function get(path: string, headers: Readonly<Record<string, string>> = {})
   return fetch(node.url + path, { headers });
 }
 
-/** In all pages: a slow machine needs more than one. */
-async function spansOf(path: string, headers: Readonly<Record<string, string>> = {}): Promise<number> {
+/** Counts the spans on all pages, because a slow machine returns more than one. */
+async function countSpans(path: string, headers: Readonly<Record<string, string>> = {}): Promise<number> {
   let spans = 0;
   for (let after: string | undefined = ''; after !== undefined;) {
-    const answer: Response = await get(after === '' ? path : `${path}?after=${after}`, {
+    const response: Response = await get(after === '' ? path : `${path}?after=${after}`, {
       accept: protobuf,
       ...headers,
     });
-    [, after] = /[?&]after=([^&>]+)/.exec(answer.headers.get('link') ?? '') ?? [];
-    expect([answer.status, answer.headers.get('quorate-partial')]).toEqual([200, after === undefined ? null : 'page']);
-    spans += readTrace(new Uint8Array(await answer.arrayBuffer())).length;
+    [, after] = /[?&]after=([^&>]+)/.exec(response.headers.get('link') ?? '') ?? [];
+    expect([response.status, response.headers.get('quorate-partial')]).toEqual([
+      200,
+      after === undefined ? null : 'page',
+    ]);
+    spans += readTrace(new Uint8Array(await response.arrayBuffer())).length;
   }
   return spans;
 }
 
-test('a trace with late spans in three files and a part in the log is whole, for every client', async () => {
-  expect((await archiveStatus()).files).toBeGreaterThanOrEqual(3);
-  expect(await spansOf(`/api/v1/traces/${late}`)).toBe(8);
-  expect(await spansOf(`/api/v1/traces/${old}`)).toBe(2);
-  expect(await spansOf(`/tempo/api/traces/${late}`)).toBe(8);
-  const { data } = (await (await get(`/jaeger/api/traces/${late}`)).json()) as {
+test('every API returns the complete trace when its spans are in three files and in the log', async () => {
+  expect((await fetchArchiveStatus()).files).toBeGreaterThanOrEqual(3);
+  expect(await countSpans(`/api/v1/traces/${lateTraceId}`)).toBe(8);
+  expect(await countSpans(`/api/v1/traces/${oldTraceId}`)).toBe(2);
+  expect(await countSpans(`/tempo/api/traces/${lateTraceId}`)).toBe(8);
+  const { data } = (await (await get(`/jaeger/api/traces/${lateTraceId}`)).json()) as {
     readonly data: readonly { readonly spans: readonly object[] }[];
   };
   expect(data.map(({ spans }) => spans.length)).toEqual([8]);
   expect((await get(`/api/v1/traces/${'ab'.repeat(16)}`)).status).toBe(404);
 }, 60_000);
 
-test('a search of the archive says what it would read, and what to install', async () => {
-  const reach = (await (await get('/api/v1/traces/archived')).json()) as { readonly files: number };
-  expect(reach).toMatchObject({ hasArchive: true, files: (await archiveStatus()).files });
-  const refusal = await get('/api/v1/traces?archive=true');
-  expect([refusal.status, await refusal.text()]).toEqual([409, expect.stringContaining('needs DuckDB') as string]);
+test('reports what an archive search would read, and that DuckDB must be installed', async () => {
+  const coverage = (await (await get('/api/v1/traces/archived')).json()) as { readonly files: number };
+  expect(coverage).toMatchObject({ hasArchive: true, files: (await fetchArchiveStatus()).files });
+  const rejection = await get('/api/v1/traces?archive=true');
+  expect([rejection.status, await rejection.text()]).toEqual([409, expect.stringContaining('needs DuckDB') as string]);
 }, 60_000);
 
-test('what DuckDB proposes is checked: a trace that is nowhere is left out', async () => {
-  // It names each trace that it is asked for, and one that is nowhere.
+test('verifies the candidates from DuckDB, and omits a trace that does not exist', async () => {
+  // The fake DuckDB always returns one existing trace and one that does not exist.
   writeFileSync(
     duckdb,
-    `#!/bin/sh\ncat >/dev/null\necho ${old},1750000000000000\necho ${'cd'.repeat(16)},1750000000000000\n`,
+    `#!/bin/sh\ncat >/dev/null\necho ${oldTraceId},1750000000000000\necho ${'cd'.repeat(16)},1750000000000000\n`,
   );
   chmodSync(duckdb, 0o755);
-  const found = (await (await get('/api/v1/traces?archive=true&q=service:small')).json()) as {
+  const result = (await (await get('/api/v1/traces?archive=true&q=service:small')).json()) as {
     readonly traces: readonly { readonly traceId: string; readonly spans: number; readonly archived?: boolean }[];
   };
-  expect(found.traces).toContainEqual(expect.objectContaining({ traceId: old, spans: 2, archived: true }));
-  expect(found.traces).toHaveLength(2);
+  expect(result.traces).toContainEqual(expect.objectContaining({ traceId: oldTraceId, spans: 2, archived: true }));
+  expect(result.traces).toHaveLength(2);
 }, 60_000);
 
-test('a client that may read another service learns nothing', async () => {
+test('returns 404 to a client that may read only another service', async () => {
   await node.end();
   const auth = join(directory, 'auth.json');
   const entry = tokenEntry('mail', ['read'], { services: ['mail'] });
   writeFileSync(auth, JSON.stringify({ tokens: [entry] }));
   node = await OneNode.start({ archive, auth }, node.data);
-  const answer = await get(`/api/v1/traces/${late}`, { authorization: `Bearer ${testToken('mail')}` });
-  expect(answer.status).toBe(404);
+  const response = await get(`/api/v1/traces/${lateTraceId}`, { authorization: `Bearer ${testToken('mail')}` });
+  expect(response.status).toBe(404);
   await node.end();
   node = await OneNode.start({ archive }, node.data);
 }, 60_000);
 
-test('while the archive is away, an answer is a part, and never "not found"', async () => {
-  renameSync(place, `${place}-away`);
-  const [part, none] = await Promise.all([get(`/api/v1/traces/${late}`), get(`/api/v1/traces/${old}`)]);
-  expect([part.status, part.headers.get('quorate-partial')]).toEqual([200, 'expired, archive']);
-  expect([none.status, await none.text()]).toEqual([503, expect.stringContaining('the archive may') as string]);
-  renameSync(`${place}-away`, place);
-  expect(await spansOf(`/api/v1/traces/${late}`)).toBe(8);
+test('returns a partial result or 503, never 404, while the archive is unavailable', async () => {
+  renameSync(location, `${location}-away`);
+  const [partial, unavailable] = await Promise.all([
+    get(`/api/v1/traces/${lateTraceId}`),
+    get(`/api/v1/traces/${oldTraceId}`),
+  ]);
+  expect([partial.status, partial.headers.get('quorate-partial')]).toEqual([200, 'expired, archive']);
+  expect([unavailable.status, await unavailable.text()]).toEqual([
+    503,
+    expect.stringContaining('the archive may') as string,
+  ]);
+  renameSync(`${location}-away`, location);
+  expect(await countSpans(`/api/v1/traces/${lateTraceId}`)).toBe(8);
 }, 60_000);
 
-test('a node whose index was built again, and knows nothing of what expired, still answers whole', async () => {
+test('returns the complete trace after an index rebuild has lost the record of what expired', async () => {
   await node.end();
   rmSync(join(node.data, 'index'), { recursive: true });
   node = await OneNode.start({ archive }, node.data);
-  expect(await spansOf(`/api/v1/traces/${late}`)).toBe(8);
+  expect(await countSpans(`/api/v1/traces/${lateTraceId}`)).toBe(8);
 }, 60_000);
 
-test('later pages of a search of the archive have no spans that came after the first page', async () => {
+test('later pages of an archive search exclude spans stored after the first page', async () => {
   interface Page {
     readonly traces: readonly { readonly traceId: string; readonly spans: number }[];
     readonly next: string | null;
   }
-  // No span starts later than that.
-  const proposals = [old, late].map((id) => `echo ${id},1750000001000000\n`);
-  writeFileSync(duckdb, `#!/bin/sh\ncat >/dev/null\n${proposals.join('')}`);
-  const page = async (after: string): Promise<Page> =>
+  // This timestamp is an upper bound on the start times of all spans.
+  const candidates = [oldTraceId, lateTraceId].map((id) => `echo ${id},1750000001000000\n`);
+  writeFileSync(duckdb, `#!/bin/sh\ncat >/dev/null\n${candidates.join('')}`);
+  const fetchPage = async (after: string): Promise<Page> =>
     (await (await get(`/api/v1/traces?archive=true&q=service:small&limit=1${after}`)).json()) as Page;
-  const first = await page('');
+  const first = await fetchPage('');
   const spans = new Map([
-    [old, 2],
-    [late, 8],
+    [oldTraceId, 2],
+    [lateTraceId, 8],
   ]);
-  const [found] = first.traces;
-  expect(found?.spans).toBe(spans.get(found?.traceId ?? ''));
-  const other = found?.traceId === old ? late : old;
-  await store(other);
-  const second = await page(`&after=${first.next}`);
-  expect(second.traces).toMatchObject([{ traceId: other, spans: spans.get(other) }]);
+  const [result] = first.traces;
+  expect(result?.spans).toBe(spans.get(result?.traceId ?? ''));
+  const otherTraceId = result?.traceId === oldTraceId ? lateTraceId : oldTraceId;
+  await store(otherTraceId);
+  const second = await fetchPage(`&after=${first.next}`);
+  expect(second.traces).toMatchObject([{ traceId: otherTraceId, spans: spans.get(otherTraceId) }]);
 }, 60_000);

@@ -1,4 +1,7 @@
-/** All three disks are lost under load: a backup from running nodes becomes a cluster that has every span (docs/backup.md). */
+/**
+ * After all three disks are lost under load, a backup taken from running nodes restores every span that it covers
+ * (docs/backup.md).
+ */
 import { cpSync, existsSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
@@ -8,16 +11,16 @@ import { smallExport } from '../support/otlp-workload.ts';
 import { eventually, type QuorateClient } from '../support/quorate-client.ts';
 import { SeededRandom } from '../support/seeded-random.ts';
 
-interface Sent {
+interface SentSpan {
   readonly traceId: string;
   readonly spanId: string;
-  /** By the clock of this machine; Infinity: it was not. */
+  /** Wall-clock time of the acknowledgement, or Infinity if there was none. */
   ackedMs: number;
 }
 
-/** Writes through each node without a pause, and notes what was acknowledged, and when. */
+/** Writes continuously through every node, and records when each span was acknowledged. */
 class Writers {
-  readonly sent: Sent[] = [];
+  readonly sent: SentSpan[] = [];
   #stopped = false;
   readonly #running: Promise<void>[];
 
@@ -30,8 +33,8 @@ class Writers {
   }
 
   async more(count: number): Promise<void> {
-    const enough = this.acked + count;
-    await eventually(`${count} more acks`, async () => this.acked >= enough, { timeoutMs: 60_000 });
+    const target = this.acked + count;
+    await eventually(`${count} more acks`, async () => this.acked >= target, { timeoutMs: 60_000 });
   }
 
   async stop(): Promise<void> {
@@ -43,21 +46,21 @@ class Writers {
     for (let traceId = '', count = 0; !this.#stopped; count += 1) {
       if (count % 50 === 0) traceId = random.bytes(16).toString('hex');
       const { body, spanIds } = smallExport(random, { spans: 1, traceId, noiseBytes: 2_000 });
-      const sent: Sent = { traceId, spanId: spanIds[0] ?? '', ackedMs: Infinity };
+      const sent: SentSpan = { traceId, spanId: spanIds[0] ?? '', ackedMs: Infinity };
       this.sent.push(sent);
       if ((await client.export(body)).outcome === 'ok') sent.ackedMs = Date.now();
     }
   }
 }
 
-async function spansIn(client: QuorateClient, sent: readonly Sent[]): Promise<Set<string>> {
-  const found = new Set<string>();
-  for (const traceId of new Set(sent.map((one) => one.traceId)))
-    for (const spanId of await client.spanIds(traceId)) found.add(spanId);
-  return found;
+async function fetchSpanIds(client: QuorateClient, sent: readonly SentSpan[]): Promise<Set<string>> {
+  const storedSpanIds = new Set<string>();
+  for (const traceId of new Set(sent.map((span) => span.traceId)))
+    for (const spanId of await client.spanIds(traceId)) storedSpanIds.add(spanId);
+  return storedSpanIds;
 }
 
-test('a backup of a cluster under load is restored after all disks are lost', { timeout: 300_000 }, async () => {
+test('restores a backup taken under load after all disks are lost', { timeout: 300_000 }, async () => {
   const cluster = await clusterForTest();
   const backup = join(cluster.directory, 'backup');
   const backUp = async (id: string) => run(['backup', '--url', cluster.client(id).url, '--to', backup]);
@@ -75,23 +78,27 @@ test('a backup of a cluster under load is restored after all disks are lost', { 
   const files = readdirSync(backup);
   expect(files).toHaveLength(3);
   const { stdout } = await run(['backup', 'verify', backup]);
-  const [, until = ''] = /^The backup is intact: entries 1 to \d+, written until ([^,]+), 3 files, /.exec(stdout) ?? [];
+  const [, cutoff = ''] =
+    /^The backup is intact: entries 1 to \d+, written until ([^,]+), 3 files, /.exec(stdout) ?? [];
 
-  // One flipped bit is named with its file and entry, and is not restored.
-  const broken = join(cluster.directory, 'broken');
-  cpSync(backup, broken, { recursive: true });
+  // A flipped bit is reported with its file and entry, and prevents the restore.
+  const corruptBackup = join(cluster.directory, 'broken');
+  cpSync(backup, corruptBackup, { recursive: true });
   const name = files.toSorted().at(-1) ?? '';
-  const bytes = readFileSync(join(broken, name));
+  const bytes = readFileSync(join(corruptBackup, name));
   const middle = bytes.length >> 1;
   bytes.writeUInt8(bytes.readUInt8(middle) ^ 4, middle);
-  writeFileSync(join(broken, name), bytes);
+  writeFileSync(join(corruptBackup, name), bytes);
   const [n1] = cluster.nodes;
   if (n1 === undefined) throw new Error('there is a node');
-  const damage = new RegExp(`^entry \\d+ of ${name} is damaged: `, 'm');
-  expect(await run(['backup', 'verify', broken])).toMatchObject({ code: 1, stdout: expect.stringMatching(damage) });
-  expect(await run(['restore', '--from', broken, '--data', n1.data])).toMatchObject({
+  const corruptionMessage = new RegExp(`^entry \\d+ of ${name} is damaged: `, 'm');
+  expect(await run(['backup', 'verify', corruptBackup])).toMatchObject({
     code: 1,
-    stderr: expect.stringMatching(damage),
+    stdout: expect.stringMatching(corruptionMessage),
+  });
+  expect(await run(['restore', '--from', corruptBackup, '--data', n1.data])).toMatchObject({
+    code: 1,
+    stderr: expect.stringMatching(corruptionMessage),
   });
   expect(existsSync(n1.data) ? readdirSync(n1.data) : []).toEqual([]);
 
@@ -105,12 +112,12 @@ test('a backup of a cluster under load is restored after all disks are lost', { 
   await n1.start();
 
   const first = cluster.client('n1');
-  const found = await spansIn(first, writers.sent);
-  const due = writers.sent.filter(({ ackedMs }) => ackedMs < Date.parse(until));
-  expect(due.length).toBeGreaterThan(200);
-  expect(due.filter(({ spanId }) => !found.has(spanId))).toEqual([]);
+  const storedSpanIds = await fetchSpanIds(first, writers.sent);
+  const expected = writers.sent.filter(({ ackedMs }) => ackedMs < Date.parse(cutoff));
+  expect(expected.length).toBeGreaterThan(200);
+  expect(expected.filter(({ spanId }) => !storedSpanIds.has(spanId))).toEqual([]);
 
-  // The others join empty, and the backup goes on with the new cluster.
+  // A new node joins with an empty disk, and the same backup continues from the new cluster.
   await cluster.retire('n2');
   await cluster.retire('n3');
   await cluster.newcomer('n4');
@@ -119,7 +126,7 @@ test('a backup of a cluster under load is restored after all disks are lost', { 
     return status === 200 || JSON.stringify(answer).includes('is a member already');
   });
   await cluster.node('n4').waitUntilReady();
-  expect(await spansIn(cluster.client('n4'), writers.sent)).toEqual(found);
+  expect(await fetchSpanIds(cluster.client('n4'), writers.sent)).toEqual(storedSpanIds);
   expect(await backUp('n4')).toMatchObject({ code: 0, stderr: '', stdout: expect.stringContaining('and read back') });
   expect(await run(['backup', 'verify', backup])).toMatchObject({ code: 0 });
 });

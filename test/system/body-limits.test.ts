@@ -18,9 +18,11 @@ const MiB = 1 << 20;
 /** A process exits if its heap exceeds this. Parsing 5 MiB of nested brackets takes more. */
 const heapCap = ['env', 'NODE_OPTIONS=--max-old-space-size=128'];
 
-const nest = (bytes: number): string => '['.repeat(bytes / 2) + ']'.repeat(bytes / 2);
+const createNestedJson = (bytes: number): string => '['.repeat(bytes / 2) + ']'.repeat(bytes / 2);
 /** Each size is just within the limit of some route, so the size limit alone does not reject the body. */
-const bodies = [limits.jsonBodyBytesMax, limits.translatedBytesMax, 16 * MiB].map((bytes) => Buffer.from(nest(bytes)));
+const bodies = [limits.jsonBodyBytesMax, limits.translatedBytesMax, 16 * MiB].map((bytes) =>
+  Buffer.from(createNestedJson(bytes)),
+);
 const contentTypes = ['application/json', 'application/json; charset=utf-8', 'text/plain'];
 
 let provider: IdentityProvider;
@@ -65,7 +67,7 @@ afterAll(async () => {
   await cluster.stop();
 });
 
-/** Returns the status, or 413 if the server closed the connection instead of reading the whole body. */
+/** Returns the HTTP status, or 413 if the server closed the connection before reading the entire body. */
 function send(url: string, method: string, contentType: string, body: Buffer): Promise<number> {
   const headers = { 'content-type': contentType, 'content-length': body.length };
   return new Promise((resolve, reject) => {

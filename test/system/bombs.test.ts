@@ -1,6 +1,6 @@
 /**
- * Requests made to hurt, eight at a time, against the leader of three real nodes: its memory stays within its bound, it goes
- * on leading, and what others send and ask meanwhile is answered.
+ * Sends decompression and parser bombs, eight at a time, to the leader of three real nodes. The leader must stay within
+ * its memory bound and keep its leadership, and other clients must still be served.
  */
 import { readFileSync } from 'node:fs';
 import { gzipSync, zstdCompressSync } from 'node:zlib';
@@ -14,13 +14,13 @@ import { bytesField, messageField } from '../support/protobuf-writer.ts';
 import { SeededRandom } from '../support/seeded-random.ts';
 
 const MiB = 1 << 20;
-const atOnce = 8;
+const concurrency = 8;
 const rounds = 2;
 /**
- * What a node may hold beside the admission budget: the process itself, blocks on their way, and what the collector of
- * garbage has not come to yet, which is as much again.
+ * Allows 300 MiB for the runtime and in-flight blocks, plus twice the admission budget, because uncollected garbage can
+ * be as large as the budget.
  */
-const memoryBytesMax = 300 * MiB + 2 * limits.admissionBytesMax;
+const maxMemoryBytes = 300 * MiB + 2 * limits.admissionBytesMax;
 
 let cluster: TestCluster;
 beforeAll(async () => {
@@ -28,106 +28,112 @@ beforeAll(async () => {
 });
 afterAll(async () => cluster.stop());
 
-const repeated = (text: string | Uint8Array, bytes: number): Buffer => Buffer.alloc(bytes, text);
-const jsonAround = (spans: string): string => `{"resourceSpans":[{"scopeSpans":[{"spans":[${spans}]}]}]}`;
-const almostAll = 60 * MiB;
+const repeatToSize = (text: string | Uint8Array, bytes: number): Buffer => Buffer.alloc(bytes, text);
+const wrapInJsonExport = (spans: string): string => `{"resourceSpans":[{"scopeSpans":[{"spans":[${spans}]}]}]}`;
+const nearLimitBytes = 60 * MiB;
 
-/** A 4xx is as good an answer as a 200: what matters is that there is one, and what it costs. */
+/** A 4xx is as acceptable as a 200. Only the presence of a response and its memory cost matter. */
 const bombs: [string, Record<string, string>, () => Buffer][] = [
   ['gzip of 1 GiB of zeros', { 'content-encoding': 'gzip' }, () => gzipSync(Buffer.alloc(1024 * MiB))],
   ['zstd of 1 GiB of zeros', { 'content-encoding': 'zstd' }, () => zstdCompressSync(Buffer.alloc(1024 * MiB))],
   [
     'gzip of empty spans',
     { 'content-encoding': 'gzip' },
-    () => gzipSync(nestedSpans(repeated(Buffer.of(0x12, 0), almostAll))),
+    () => gzipSync(wrapInProtobufExport(repeatToSize(Buffer.of(0x12, 0), nearLimitBytes))),
   ],
-  ['60 MiB of empty spans', {}, () => nestedSpans(repeated(Buffer.of(0x12, 0), almostAll))],
-  ['60 MiB of empty resources', {}, () => repeated(Buffer.of(0x0a, 0), almostAll)],
+  ['60 MiB of empty spans', {}, () => wrapInProtobufExport(repeatToSize(Buffer.of(0x12, 0), nearLimitBytes))],
+  ['60 MiB of empty resources', {}, () => repeatToSize(Buffer.of(0x0a, 0), nearLimitBytes)],
   [
     '60 MiB of unknown varints in a span',
     {},
-    () => Buffer.from(exportOf(spanFields(repeated(Buffer.of(0x50, 1), almostAll)))),
+    () => Buffer.from(exportOf(spanFields(repeatToSize(Buffer.of(0x50, 1), nearLimitBytes)))),
   ],
   [
     '4 MiB of empty attributes in each span',
     {},
     () =>
       Buffer.from(
-        exportOf(...Array.from({ length: 14 }, () => spanFields(repeated(Buffer.of(0x4a, 0), 4 * MiB - 100)))),
+        exportOf(...Array.from({ length: 14 }, () => spanFields(repeatToSize(Buffer.of(0x4a, 0), 4 * MiB - 100)))),
       ),
   ],
-  ['60 MiB of unknown fields', {}, () => repeated(Buffer.of(0x50, 1), almostAll)],
-  ['60 MiB of [', { 'content-type': 'application/json' }, () => repeated('[', almostAll)],
+  ['60 MiB of unknown fields', {}, () => repeatToSize(Buffer.of(0x50, 1), nearLimitBytes)],
+  ['60 MiB of [', { 'content-type': 'application/json' }, () => repeatToSize('[', nearLimitBytes)],
   [
     '60 MiB of [ in an unknown field',
     { 'content-type': 'application/json' },
-    () => Buffer.from(`{"x":${'['.repeat(almostAll)}`),
+    () => Buffer.from(`{"x":${'['.repeat(nearLimitBytes)}`),
   ],
   [
     '60 MiB of empty objects as spans',
     { 'content-type': 'application/json' },
-    () => Buffer.from(jsonAround(`{}${',{}'.repeat(20 * MiB)}`)),
+    () => Buffer.from(wrapInJsonExport(`{}${',{}'.repeat(20 * MiB)}`)),
   ],
   [
     '60 MiB of JSON attributes',
     { 'content-type': 'application/json' },
-    () => Buffer.from(jsonAround(`{"attributes":[{}${',{}'.repeat(20 * MiB)}]}`)),
+    () => Buffer.from(wrapInJsonExport(`{"attributes":[{}${',{}'.repeat(20 * MiB)}]}`)),
   ],
   [
     '60 MiB of one JSON string',
     { 'content-type': 'application/json' },
-    () => Buffer.from(jsonAround(`{"name":"${'\\u0041'.repeat(10 * MiB)}"}`)),
+    () => Buffer.from(wrapInJsonExport(`{"name":"${'\\u0041'.repeat(10 * MiB)}"}`)),
   ],
 ];
 
-function nestedSpans(spans: Uint8Array): Buffer {
+function wrapInProtobufExport(spans: Uint8Array): Buffer {
   return messageField(1, [bytesField(2, spans)]);
 }
 
-test.each(bombs)('%s', { timeout: 120_000 }, async (name, headers, make) => {
+test.each(bombs)('%s', { timeout: 120_000 }, async (name, headers, createBody) => {
   const leader = await cluster.leader();
   const node = cluster.node(leader.id);
-  const body = new Uint8Array(make());
+  const body = new Uint8Array(createBody());
   await metric(node.http, 'quorate_event_loop_delay_p99_seconds');
-  let highest = 0;
-  const sampling = setInterval(() => (highest = Math.max(highest, anonymousBytes(node.process?.pid ?? 0))), 20);
+  let peakBytes = 0;
+  const sampler = setInterval(
+    () => (peakBytes = Math.max(peakBytes, readAnonymousRssBytes(node.process?.pid ?? 0))),
+    20,
+  );
   const statuses = new Map<number | 'busy', number>();
   const send = async (): Promise<void> => {
     for (let round = 0; round < rounds; round += 1) {
-      const answer = await fetch(`${node.http}/v1/traces`, {
+      const response = await fetch(`${node.http}/v1/traces`, {
         method: 'POST',
         headers: { 'content-type': 'application/x-protobuf', ...headers },
         body,
       });
-      await answer.arrayBuffer();
-      const status = answer.headers.has('quorate-busy') ? 'busy' : answer.status;
+      await response.arrayBuffer();
+      const status = response.headers.has('quorate-busy') ? 'busy' : response.status;
       statuses.set(status, (statuses.get(status) ?? 0) + 1);
     }
   };
-  const throwing = Promise.all(Array.from({ length: atOnce }, send));
-  // Meanwhile others send through another node and read through the third.
-  const [through, from] = cluster.others(leader.id);
+  const bombsSent = Promise.all(Array.from({ length: concurrency }, send));
+  // Meanwhile, other clients write through the second node and read through the third.
+  const [writer, reader] = cluster.others(leader.id);
   const random = new SeededRandom(7);
   for (let n = 0; n < 5; n += 1) {
-    const { body: good, traceId, spanIds } = smallExport(random, { spans: 2 });
-    expect(await through?.export(good)).toMatchObject({ outcome: 'ok' });
-    expect((await from?.spanIds(traceId))?.toSorted()).toEqual([...spanIds].toSorted());
+    const { body: validBody, traceId, spanIds } = smallExport(random, { spans: 2 });
+    expect(await writer?.export(validBody)).toMatchObject({ outcome: 'ok' });
+    expect((await reader?.spanIds(traceId))?.toSorted()).toEqual([...spanIds].toSorted());
   }
-  await throwing;
-  clearInterval(sampling);
-  const delay = await metric(node.http, 'quorate_event_loop_delay_p99_seconds');
-  const answers = [...statuses].map(([status, times]) => `${times} x ${status}`).join(', ');
+  await bombsSent;
+  clearInterval(sampler);
+  const loopDelaySeconds = await metric(node.http, 'quorate_event_loop_delay_p99_seconds');
+  const statusSummary = [...statuses].map(([status, count]) => `${count} x ${status}`).join(', ');
   console.log(
-    `${name}: ${answers}; at most ${(highest / MiB).toFixed(0)} MiB; loop delay p99 ${(delay * 1e3).toFixed(0)} ms`,
+    `${name}: ${statusSummary}; at most ${(peakBytes / MiB).toFixed(0)} MiB; loop delay p99 ${(loopDelaySeconds * 1e3).toFixed(0)} ms`,
   );
   expect([...statuses.keys()].filter((status) => ![200, 400, 413, 'busy'].includes(status))).toEqual([]);
   expect(await cluster.leader()).toEqual(leader);
-  expect(highest).toBeLessThan(memoryBytesMax);
+  expect(peakBytes).toBeLessThan(maxMemoryBytes);
 });
 
-/** Anonymous and shared memory of a process; LevelDB's mapped files are the kernel's to take back. */
-function anonymousBytes(pid: number): number {
+/**
+ * Returns the anonymous and shared resident memory of a process. LevelDB's mapped files are excluded, because the
+ * kernel can reclaim them.
+ */
+function readAnonymousRssBytes(pid: number): number {
   const status = readFileSync(`/proc/${pid}/status`, 'utf8');
-  const kib = (name: string): number => Number(new RegExp(`^${name}:\\s+(\\d+) kB`, 'm').exec(status)?.[1] ?? 0);
-  return (kib('RssAnon') + kib('RssShmem')) * 1024;
+  const readKiB = (name: string): number => Number(new RegExp(`^${name}:\\s+(\\d+) kB`, 'm').exec(status)?.[1] ?? 0);
+  return (readKiB('RssAnon') + readKiB('RssShmem')) * 1024;
 }

@@ -1,4 +1,4 @@
-/** `cluster/bootstrap`, or `quorate dev`, as a child process of a test. */
+/** Runs `cluster/bootstrap` or `quorate dev` as a child process of a test. */
 import { spawn } from 'node:child_process';
 import type { ChildProcess } from 'node:child_process';
 import { readFileSync } from 'node:fs';
@@ -7,11 +7,11 @@ import { isPortTaken } from '../../cluster/local-ports.ts';
 
 const root = join(import.meta.dirname, '../..');
 
-export class Bootstrap {
+export class BootstrapProcess {
   readonly process: ChildProcess;
-  readonly ended: Promise<number | null>;
-  text = '';
-  #onText: () => void = () => undefined;
+  readonly exited: Promise<number | null>;
+  output = '';
+  #onOutput: () => void = () => undefined;
 
   constructor(
     args: readonly string[],
@@ -24,43 +24,42 @@ export class Bootstrap {
       env: { ...inherited, ...environment },
     });
     for (const stream of [this.process.stdout, this.process.stderr]) {
-      stream?.setEncoding('utf8').on('data', (text: string) => {
-        this.text += text;
-        this.#onText();
+      stream?.setEncoding('utf8').on('data', (output: string) => {
+        this.output += output;
+        this.#onOutput();
       });
     }
-    this.ended = new Promise((resolve) => this.process.once('close', (code) => resolve(code)));
+    this.exited = new Promise((resolve) => this.process.once('close', (code) => resolve(code)));
   }
 
-  /** Resolves when it has printed `pattern`. */
-  async printed(pattern: RegExp): Promise<void> {
-    const seen = new Promise<void>((resolve) => {
-      this.#onText = () => {
-        if (pattern.test(this.text)) resolve();
+  /** Resolves when the output matches `pattern`. Rejects if the process exits first. */
+  async waitForOutput(pattern: RegExp): Promise<void> {
+    const matched = new Promise<void>((resolve) => {
+      this.#onOutput = () => {
+        if (pattern.test(this.output)) resolve();
       };
-      this.#onText();
+      this.#onOutput();
     });
-    const over = this.ended.then(() => {
-      if (!pattern.test(this.text)) throw new Error(`it ended without ${String(pattern)}:\n${this.text}`);
+    const exitedWithoutMatch = this.exited.then(() => {
+      if (!pattern.test(this.output)) throw new Error(`it ended without ${String(pattern)}:\n${this.output}`);
     });
-    await Promise.race([seen, over]);
+    await Promise.race([matched, exitedWithoutMatch]);
   }
 
-  /** Process ids of its nodes. */
   get nodes(): number[] {
     const pid = this.process.pid;
     return readFileSync(`/proc/${pid}/task/${pid}/children`, 'utf8').trim().split(' ').map(Number);
   }
 
-  /** Ctrl-C, once. Resolves with its exit code. */
+  /** Sends one SIGINT, like Ctrl-C, and resolves with the exit code. */
   stop(): Promise<number | null> {
     if (this.process.exitCode === null) this.process.kill('SIGINT');
-    return this.ended;
+    return this.exited;
   }
 }
 
-/** A base port with room above it for five nodes. */
-export async function freeBase(): Promise<number> {
+/** Returns a base port above which the ports of five nodes are free. */
+export async function findFreeBasePort(): Promise<number> {
   for (let base = 20_000 + (process.pid % 1_000) * 10; ; base += 50) {
     const ports = [0, 1, 2, 3, 4].flatMap((index) => [base + 10 * index + 1, base + 10 * index + 2]);
     const taken = await Promise.all(ports.map(isPortTaken));

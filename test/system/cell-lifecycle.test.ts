@@ -17,10 +17,10 @@ import { eventually } from '../support/quorate-client.ts';
 import { unpackRelease } from '../support/release.ts';
 import { trimLog } from '../support/trim-log.ts';
 
-const createSettings = (place: string): Settings => ({
-  QUORATE_ARCHIVE: place,
+const createSettings = (location: string): Settings => ({
+  QUORATE_ARCHIVE: location,
   QUORATE_ARCHIVE_EVERY: '1s',
-  QUORATE_DUCKDB: `${place}-duckdb`,
+  QUORATE_DUCKDB: `${location}-duckdb`,
   QUORATE_ARCHIVE_PROOFS: 'true',
 });
 
@@ -66,12 +66,13 @@ test('per-service retention rules apply to whole traces, although their spans ar
     for (const traceId of traceIds) {
       const { resourceSpans } = createExport([traceId]) as { readonly resourceSpans: readonly object[] };
       const resource = { attributes: [{ key: 'service.name', value: { stringValue } }] };
-      await store(url, { resourceSpans: resourceSpans.map((one) => ({ ...one, resource })) });
+      await store(url, { resourceSpans: resourceSpans.map((resourceSpan) => ({ ...resourceSpan, resource })) });
     }
   await eventually(
     'all spans in the archives',
     async () => (await fetchArchive(a)).spans + (await fetchArchive(b)).spans >= 2 * traceIds.length,
-    // With rules, a file waits a minute. If the exports fall into two periods, the second file waits for the first, and then a minute more.
+    // With retention rules, a file is delayed by a minute. If the exports span two periods, the second file waits for
+    // the first and then for another minute.
     { timeoutMs: 300_000 },
   );
   expect(globSync('*/spans/*', { cwd: directory }).toSorted()).toEqual(['a/spans/keep=400d', 'b/spans/keep=400d']);
@@ -159,55 +160,55 @@ test('a retired cell shrinks to one node, whose archive stays readable, provable
 test.each([
   ['0.6.0', 0],
   ['0.5.0', 2],
-] as const)(
-  'a cell that runs %s is named, and neither a hold nor a deletion reports success',
-  async (release, spansLeft) => {
-    const { program, remove } = unpackRelease(release);
-    onTestFinished(remove);
-    const directory = directoryForTest('old-cell');
-    const [current, old] = await Promise.all([
-      clusterForTest({ nodes: 1, extendDeadlines: true, settings: createSettings(join(directory, 'current')) }),
-      clusterForTest({ nodes: 1, program, settings: { QUORATE_ARCHIVE: join(directory, 'old') } }),
-    ]);
-    for (const cluster of [old, current])
-      await eventually('an archive', async () => (await fetchArchive(cluster)).holdsBack);
-    const url = await startGateway({ current: ['write', getUrl(current)], old: ['write', getUrl(old)] });
-    const [split, whole] = [createTraceId(), createTraceId()];
-    await store(getUrl(current), createExport([split, whole]));
-    await store(getUrl(old), createExport([split], { 'user.id': 'ada' }));
+] as const)('reports a cell that runs %s, and fails both a hold and a deletion', async (release, remainingSpans) => {
+  const { program, remove } = unpackRelease(release);
+  onTestFinished(remove);
+  const directory = directoryForTest('old-cell');
+  const [current, old] = await Promise.all([
+    clusterForTest({ nodes: 1, extendDeadlines: true, settings: createSettings(join(directory, 'current')) }),
+    clusterForTest({ nodes: 1, program, settings: { QUORATE_ARCHIVE: join(directory, 'old') } }),
+  ]);
+  for (const cluster of [old, current])
+    await eventually('an archive', async () => (await fetchArchive(cluster)).holdsBack);
+  const url = await startGateway({ current: ['write', getUrl(current)], old: ['write', getUrl(old)] });
+  const [split, unsplit] = [createTraceId(), createTraceId()];
+  await store(getUrl(current), createExport([split, unsplit]));
+  await store(getUrl(old), createExport([split], { 'user.id': 'ada' }));
 
-    expect(await run(['trace', 'hold', whole, '--ticket', 'case 12', '--url', url])).toMatchObject({
-      code: 1,
-      stderr: expect.stringMatching(/cell old: .*older version/),
-    });
-    const { code, stdout, stderr } = await run([
-      'trace',
-      'delete',
-      '--where',
-      'user.id=ada',
-      '--confirm',
-      '1',
-      '--url',
-      url,
-    ]);
-    expect([code, stdout + stderr]).toEqual([1, expect.stringMatching(/cell old.*older/)]);
-    expect(await countSpans(url, split)).toBe(spansLeft);
-  },
-);
+  expect(await run(['trace', 'hold', unsplit, '--ticket', 'case 12', '--url', url])).toMatchObject({
+    code: 1,
+    stderr: expect.stringMatching(/cell old: .*older version/),
+  });
+  const { code, stdout, stderr } = await run([
+    'trace',
+    'delete',
+    '--where',
+    'user.id=ada',
+    '--confirm',
+    '1',
+    '--url',
+    url,
+  ]);
+  expect([code, stdout + stderr]).toEqual([1, expect.stringMatching(/cell old.*older/)]);
+  expect(await countSpans(url, split)).toBe(remainingSpans);
+});
 
 test('a flipped bit in the archive of one cell is reported by lookups and deletions through the gateway', async () => {
   const directory = directoryForTest('corrupt-cell');
-  const [place, duckdb] = [join(directory, 'archive'), join(directory, 'duckdb')];
-  const [intact, { node: damaged, traceIds }] = await Promise.all([OneNode.start(), archivedNode({ place, duckdb })]);
-  onTestFinished(async () => void (await Promise.all([intact.stop(), damaged.stop()])));
+  const [location, duckdb] = [join(directory, 'archive'), join(directory, 'duckdb')];
+  const [intact, { node: corrupt, traceIds }] = await Promise.all([
+    OneNode.start(),
+    archivedNode({ place: location, duckdb }),
+  ]);
+  onTestFinished(async () => void (await Promise.all([intact.stop(), corrupt.stop()])));
   const [traceId = ''] = traceIds;
   fakeDuckDb(duckdb, traceIds);
-  const [name = ''] = globSync('spans/**/*.parquet', { cwd: place });
-  const bytes = readFileSync(join(place, name));
+  const [name = ''] = globSync('spans/**/*.parquet', { cwd: location });
+  const bytes = readFileSync(join(location, name));
   bytes.writeUInt8(bytes.readUInt8(100) ^ 1, 100);
-  writeFileSync(join(place, name), bytes);
+  writeFileSync(join(location, name), bytes);
   await store(intact.url, createExport([traceId]));
-  const url = await startGateway({ a: ['write', intact.url], b: ['read', damaged.url] });
+  const url = await startGateway({ a: ['write', intact.url], b: ['read', corrupt.url] });
 
   const { status, headers } = await fetch(`${url}/api/v1/traces/${traceId}`);
   expect([status, headers.get('quorate-skipped-files')]).toEqual([200, `${name}; problem=corrupt`]);

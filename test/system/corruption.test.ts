@@ -1,7 +1,7 @@
 /**
- * The corruption table (rules A3, A4, F3; invariant X9), row by row: three nodes under load, one of them stopped, damaged
- * and started again. In every row nothing that was acknowledged is lost, no ready node answers with anything wrong or
- * smaller, the others serve meanwhile, and the damaged node does what the row says and nothing else.
+ * Runs each row of the corruption table (rules A3, A4, F3; invariant X9): one of three nodes is stopped, corrupted and
+ * restarted under load. In every row, no acknowledged span is lost, no ready node returns a wrong or incomplete trace,
+ * the other nodes keep serving, and the corrupted node shows exactly the outcomes that the row lists.
  */
 import { cpSync, mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -21,16 +21,16 @@ import { corruptionRows, type CorruptionRow, type Outcome } from './corruption/r
 
 const victim = 'n3';
 const others = ['n1', 'n2'];
-const restMs = 30;
-/** How often it may end before it ends in a sentence, or not any more. */
-const crashesMax = 4;
+const readIntervalMs = 30;
+/** Maximum number of aborts before the node must either stay up or exit with an error message. */
+const maxCrashes = 4;
 
 let directory: string;
-/** All spans of the traces that every row begins with. */
+/** Span IDs by trace ID, for the traces that are stored before each row runs. */
 const stored = new Map<string, Set<string>>();
 
-/** Nodes on copies of directories, with a client each. */
-class Stage {
+/** A cluster on copied data directories, with a client for each node. */
+class Fixture {
   readonly cluster: LocalCluster;
   readonly clients: readonly QuorateClient[];
   readonly lines: string[];
@@ -41,10 +41,10 @@ class Stage {
     this.clients = cluster.nodes.map(({ id, http }) => new QuorateClient({ id, url: http }));
   }
 
-  static async prepare(data: string): Promise<Stage> {
+  static async prepare(data: string): Promise<Fixture> {
     const lines: string[] = [];
     const onLine = (id: string, line: string): unknown => id === victim && lines.push(line);
-    return new Stage(await LocalCluster.prepare({ data, onLine }), lines);
+    return new Fixture(await LocalCluster.prepare({ data, onLine }), lines);
   }
 
   get ids(): readonly string[] {
@@ -56,9 +56,9 @@ class Stage {
   }
 
   client(id: string): QuorateClient {
-    const found = this.clients.find((client) => client.id === id);
-    if (found === undefined) throw new Error(`there is no node ${id}`);
-    return found;
+    const match = this.clients.find((client) => client.id === id);
+    if (match === undefined) throw new Error(`there is no node ${id}`);
+    return match;
   }
 
   async start(ids: readonly string[]): Promise<void> {
@@ -71,101 +71,110 @@ class Stage {
   }
 }
 
-/** Writes `count` exports one after the other through each of the nodes; one of `noteEvery` is of a trace that will be read. */
-async function fill(stage: Stage, ids: readonly string[], count: number, noteEvery = 5): Promise<void> {
+/**
+ * Writes `count` exports sequentially through each node. Every `trackEvery`-th export includes a trace that is read
+ * back later.
+ */
+async function fill(fixture: Fixture, ids: readonly string[], count: number, trackEvery = 5): Promise<void> {
   const write = async (id: string): Promise<void> => {
     const random = new SeededRandom(stored.size + count + Number(id.slice(1)));
     for (let written = 0; written < count; written += 1) {
-      // Traces that nobody reads, so that a flush of the index is larger than a block of LevelDB's log.
+      // Filler traces that are never read. They make an index flush larger than a block of LevelDB's write-ahead log.
       const bodies = Array.from({ length: 4 }, () => smallExport(random, { spans: 1 }).body);
-      const noted = written % noteEvery === 0 ? exportOfStored(random) : null;
-      if (noted !== null) bodies.push(noted.body);
-      const { outcome, why } = await stage.client(id).export(Buffer.concat(bodies));
+      const tracked = written % trackEvery === 0 ? createTrackedExport(random) : null;
+      if (tracked !== null) bodies.push(tracked.body);
+      const { outcome, why } = await fixture.client(id).export(Buffer.concat(bodies));
       if (outcome !== 'ok') throw new Error(`${id}: ${why}`);
-      const spans = stored.get(noted?.traceId ?? '');
-      for (const span of noted?.spanIds ?? []) spans?.add(span);
+      const spans = stored.get(tracked?.traceId ?? '');
+      for (const span of tracked?.spanIds ?? []) spans?.add(span);
     }
   };
   await Promise.all(ids.map(write));
 }
 
-/** One trace for each bucket of the index, so that who reads them all reads every part of it. */
-function exportOfStored(random: SeededRandom): SmallExport {
-  const traceId = stored.size < bucketCount ? idOfNewBucket(random) : random.pick([...stored.keys()]);
+/**
+ * Creates an export for a tracked trace. There is one trace per index bucket, so reading all of them covers the entire
+ * index.
+ */
+function createTrackedExport(random: SeededRandom): SmallExport {
+  const traceId = stored.size < bucketCount ? createIdInUnusedBucket(random) : random.pick([...stored.keys()]);
   if (!stored.has(traceId)) stored.set(traceId, new Set());
   return smallExport(random, { spans: 2, traceId });
 }
 
-function idOfNewBucket(random: SeededRandom): string {
-  const bucket = (id: string): number => bucketOf(computeFingerprint(Buffer.from(id, 'hex')));
-  const taken = new Set([...stored.keys()].map(bucket));
+function createIdInUnusedBucket(random: SeededRandom): string {
+  const toBucket = (id: string): number => bucketOf(computeFingerprint(Buffer.from(id, 'hex')));
+  const taken = new Set([...stored.keys()].map(toBucket));
   for (;;) {
     const { traceId } = smallExport(random, { spans: 1 });
-    if (!taken.has(bucket(traceId))) return traceId;
+    if (!taken.has(toBucket(traceId))) return traceId;
   }
 }
 
-/** Three stopped nodes: the log and the index of each have a table and a write-ahead log, that of the index several flushes. */
+/**
+ * Prepares three stopped nodes. Each log and index has a table and a write-ahead log, and the index's write-ahead log
+ * holds several flushes.
+ */
 beforeAll(async () => {
   directory = mkdtempSync(join(tmpdir(), 'quorate-corruption-'));
-  const stage = await Stage.prepare(join(directory, 'before'));
+  const fixture = await Fixture.prepare(join(directory, 'before'));
   try {
     const all = [...others, victim];
-    await stage.start(all);
-    // All of the traces, for the window of the index that becomes its largest table.
-    await fill(stage, all, Math.ceil(bucketCount / all.length), 1);
-    await stage.cluster.stop();
-    await stage.start(all);
-    await fill(stage, all, 20);
-    await stage.victim.stop();
-    cpSync(stage.victim.data, join(directory, 'earlier'), { recursive: true });
-    await stage.start([victim]);
-    await fill(stage, all, Math.ceil((2.2 * limits.indexFlushEntries) / all.length));
-    await stage.victim.stop();
-    await fill(stage, others, 50);
+    await fixture.start(all);
+    // Write every tracked trace into the window that becomes the largest table of the index.
+    await fill(fixture, all, Math.ceil(bucketCount / all.length), 1);
+    await fixture.cluster.stop();
+    await fixture.start(all);
+    await fill(fixture, all, 20);
+    await fixture.victim.stop();
+    cpSync(fixture.victim.data, join(directory, 'earlier'), { recursive: true });
+    await fixture.start([victim]);
+    await fill(fixture, all, Math.ceil((2.2 * limits.indexFlushEntries) / all.length));
+    await fixture.victim.stop();
+    await fill(fixture, others, 50);
   } finally {
-    await stage.stop();
+    await fixture.stop();
   }
 }, 300_000);
 
 afterAll(() => rmSync(directory, { recursive: true, force: true }));
 
-/** Reads what is stored through any node, again and again; what it answers must be all of it. */
+/** Continuously reads the tracked traces through every node, and records incomplete or wrong responses. */
 class Reader {
-  readonly faults: string[] = [];
-  readonly #stage: Stage;
+  readonly violations: string[] = [];
+  readonly #fixture: Fixture;
   #stopped = false;
   readonly #running: Promise<void>[];
 
-  constructor(stage: Stage) {
-    this.#stage = stage;
-    this.#running = stage.clients.map((client, n) => this.#read(client, new SeededRandom(n)));
+  constructor(fixture: Fixture) {
+    this.#fixture = fixture;
+    this.#running = fixture.clients.map((client, n) => this.#read(client, new SeededRandom(n)));
   }
 
   async #read(client: QuorateClient, random: SeededRandom): Promise<void> {
     while (!this.#stopped) {
       const trace = random.pick([...stored.keys()]);
       const spans = await client.spanIds(trace).catch(() => null);
-      if (spans !== null) this.#judge(client, trace, spans);
-      await delay(restMs);
+      if (spans !== null) this.#checkResponse(client, trace, spans);
+      await delay(readIntervalMs);
     }
   }
 
-  #judge({ id }: QuorateClient, trace: string, spans: readonly string[]): void {
-    const whole = stored.get(trace) ?? new Set();
-    if (spans.length !== whole.size || !spans.every((span) => whole.has(span)))
-      this.faults.push(`${id} answered ${spans.length} of ${whole.size} spans of ${trace}`);
+  #checkResponse({ id }: QuorateClient, trace: string, spans: readonly string[]): void {
+    const expected = stored.get(trace) ?? new Set();
+    if (spans.length !== expected.size || !spans.every((span) => expected.has(span)))
+      this.violations.push(`${id} answered ${spans.length} of ${expected.size} spans of ${trace}`);
   }
 
-  /** Every trace through these nodes, which must answer in the end. */
+  /** Reads every trace through the given nodes, retrying until each responds. */
   async readAll(ids: readonly string[]): Promise<void> {
-    await Promise.all(ids.map(async (id) => this.#readAllFrom(this.#stage.client(id))));
+    await Promise.all(ids.map(async (id) => this.#readAllFrom(this.#fixture.client(id))));
   }
 
   async #readAllFrom(client: QuorateClient): Promise<void> {
     for (const trace of stored.keys()) {
       const spans = await eventually(`${trace} from ${client.id}`, () => client.spanIds(trace).catch(() => undefined));
-      this.#judge(client, trace, spans);
+      this.#checkResponse(client, trace, spans);
     }
   }
 
@@ -175,63 +184,65 @@ class Reader {
   }
 }
 
-const signs: readonly (readonly [Outcome, RegExp])[] = [
+const outcomePatterns: readonly (readonly [Outcome, RegExp])[] = [
   ['repaired', /a damaged log entry was repaired/],
   ['recovering', /lost log entries that it had confirmed/],
   ['rebuilt', /the index is rebuilt from the log/],
   ['new incarnation', /the file hard-state is lost or unreadable/],
 ];
 
-/** What the damaged node came to. */
-function outcomesOf(stage: Stage, end: string | null): readonly Outcome[] {
-  const seen = signs.flatMap(([outcome, sign]) => (stage.lines.some((line) => sign.test(line)) ? [outcome] : []));
-  if (end === 'exit code 1') return [...seen, 'refuses'];
-  if (end !== null) throw new Error(`${victim} ended with ${end}:\n${stage.lines.join('\n')}`);
-  return seen.length === 0 ? ['no trace'] : seen;
+/** Derives the outcomes from the corrupted node's log output and exit status. */
+function detectOutcomes(fixture: Fixture, exitStatus: string | null): readonly Outcome[] {
+  const seen = outcomePatterns.flatMap(([outcome, pattern]) =>
+    fixture.lines.some((line) => pattern.test(line)) ? [outcome] : [],
+  );
+  if (exitStatus === 'exit code 1') return [...seen, 'exits'];
+  if (exitStatus !== null) throw new Error(`${victim} ended with ${exitStatus}:\n${fixture.lines.join('\n')}`);
+  return seen.length === 0 ? ['unaffected'] : seen;
 }
 
-async function damaged(row: CorruptionRow): Promise<void> {
+async function runRow(row: CorruptionRow): Promise<void> {
   const data = mkdtempSync(join(directory, 'row-'));
   cpSync(join(directory, 'before'), data, { recursive: true });
-  const earlier = { itself: join(directory, 'earlier'), other: join(directory, 'before', 'n1') };
-  const stage = await Stage.prepare(data);
+  const sources = { olderCopy: join(directory, 'earlier'), otherNode: join(directory, 'before', 'n1') };
+  const fixture = await Fixture.prepare(data);
   onTestFinished(async () => {
-    await stage.stop();
+    await fixture.stop();
     rmSync(data, { recursive: true });
   });
-  if (row.remembered === true) {
-    await stage.start(stage.ids);
-    await eventually('a leader', async () => (await stage.client('n1').cluster())?.leader);
-    await stage.victim.stop();
-    stage.lines.length = 0;
-  } else await stage.start(others);
-  row.inflict(stage.victim.data, earlier);
+  if (row.isKnownToPeers === true) {
+    await fixture.start(fixture.ids);
+    await eventually('a leader', async () => (await fixture.client('n1').cluster())?.leader);
+    await fixture.victim.stop();
+    fixture.lines.length = 0;
+  } else await fixture.start(others);
+  row.inflict(fixture.victim.data, sources);
 
-  const traffic = new Traffic(stage, 1);
+  const traffic = new Traffic(fixture, 1);
   traffic.start();
-  const reader = new Reader(stage);
+  const reader = new Reader(fixture);
   await traffic.moreAcks(20, others);
-  let end: string | null = null;
-  const spawn = (startsLeft: number): void => {
-    stage.victim.spawn();
-    void stage.victim.ended.then((how) => {
-      if (how === 'SIGABRT' && startsLeft > 0) spawn(startsLeft - 1);
-      else end = how;
+  let exitStatus: string | null = null;
+  const spawn = (remainingRestarts: number): void => {
+    fixture.victim.spawn();
+    void fixture.victim.ended.then((status) => {
+      if (status === 'SIGABRT' && remainingRestarts > 0) spawn(remainingRestarts - 1);
+      else exitStatus = status;
     });
   };
-  spawn(row.mayCrash === true ? crashesMax : 0);
-  await eventually(`the end of what ${victim} makes of it`, async () => end ?? stage.victim.isReady(), {
+  spawn(row.mayCrash === true ? maxCrashes : 0);
+  await eventually(`${victim} to become ready or exit`, async () => exitStatus ?? fixture.victim.isReady(), {
     timeoutMs: 60_000,
   });
-  const serving = end === null ? stage.ids : others;
+  const serving = exitStatus === null ? fixture.ids : others;
   await traffic.moreAcks(20, others);
   if (serving.length > others.length) await traffic.moreAcks(20, [victim]);
   await reader.readAll(serving);
   await reader.stop();
   await traffic.finish(serving);
-  expect(reader.faults).toEqual([]);
-  expect(outcomesOf(stage, end), stage.lines.join('\n')).toEqual(row.outcomes);
-  for (const message of row.says) expect(stage.lines.join('\n')).toContain(message);
+  expect(reader.violations).toEqual([]);
+  expect(detectOutcomes(fixture, exitStatus), fixture.lines.join('\n')).toEqual(row.outcomes);
+  for (const message of row.messages) expect(fixture.lines.join('\n')).toContain(message);
 }
 
-test.each(corruptionRows)('$part: $damage: $outcomes', damaged);
+test.each(corruptionRows)('$part: $damage: $outcomes', runRow);

@@ -17,9 +17,9 @@ import { SeededRandom } from '../support/seeded-random.ts';
 import { hangTimeoutMs } from '../support/timeouts.ts';
 
 const rounds = 6;
-const exportsMax = 20_000;
-const patience = { timeoutMs: hangTimeoutMs };
-const damagePattern = /damaged|corrupt|cannot be opened|empty --data/;
+const maxExports = 20_000;
+const waitOptions = { timeoutMs: hangTimeoutMs };
+const corruptionPattern = /damaged|corrupt|cannot be opened|empty --data/;
 
 /** Exports and deletes traces through random nodes. Requests may fail, because nodes are killed meanwhile. */
 class Workload {
@@ -33,14 +33,14 @@ class Workload {
 
   async #run(cluster: TestCluster, random: SeededRandom): Promise<void> {
     const traceIds: string[] = [];
-    for (let sent = 1; sent <= exportsMax && !this.#isStopped; sent += 1) {
+    for (let sent = 1; sent <= maxExports && !this.#isStopped; sent += 1) {
       const client = random.pick(cluster.clients);
       const { body, traceId } = smallExport(random, { spans: 2, noiseBytes: 16_000 });
       if ((await client.export(body)).outcome === 'ok') this.counts.stored = traceIds.push(traceId);
       if (sent % 20 === 0 && traceIds.length > 0) {
         // Some of these are still in the log, and others only in the archive.
-        const order = { traceId: random.pick(traceIds.slice(-200)) };
-        const response = await client.admin('POST', '/api/v1/deletions', order).catch(() => null);
+        const request = { traceId: random.pick(traceIds.slice(-200)) };
+        const response = await client.admin('POST', '/api/v1/deletions', request).catch(() => null);
         if (response !== null && response.status < 300) this.counts.deleted += 1;
       }
       await delay(20);
@@ -74,15 +74,15 @@ test.each([
         ...{ QUORATE_ARCHIVE: join(directory, 'archive'), QUORATE_ARCHIVE_EVERY: '3s' },
       }),
     });
-    const damageReports: string[] = [];
+    const corruptionReports: string[] = [];
     const spawn = (node: LocalNode): void => {
       node.spawn();
       for (const stream of [node.process?.stdout, node.process?.stderr])
         stream?.on('data', (bytes: Buffer) => {
-          damageReports.push(
+          corruptionReports.push(
             ...String(bytes)
               .split('\n')
-              .filter((line) => damagePattern.test(line)),
+              .filter((line) => corruptionPattern.test(line)),
           );
         });
     };
@@ -90,13 +90,13 @@ test.each([
     try {
       for (let round = 0; round < rounds; round += 1) {
         const goal = workload.counts.stored + random.between(20, 80);
-        await eventually('more acknowledged exports', async () => workload.counts.stored >= goal, patience);
-        // Only the leader archives. One of the victims also crashes often enough to check its tables at the start.
+        await eventually('more acknowledged exports', async () => workload.counts.stored >= goal, waitOptions);
+        // Only the leader archives. One node is also killed often enough to trigger the table check at startup.
         const node = cluster.node(round % 2 === 0 ? (await cluster.leader()).id : 'n1');
         await delay(random.below(1_000));
         await killAndVerify(node);
         if (round % 3 === 1) rmSync(join(node.data, 'index'), { recursive: true, force: true });
-        // The second kill falls into the recovery of LevelDB, the rebuild of the index, or the catch-up.
+        // The second kill interrupts LevelDB recovery, the index rebuild, or catch-up.
         spawn(node);
         await (random.below(2) === 0 ? node.waitUntilReady() : delay(random.between(500, 3_000)));
         await killAndVerify(node);
@@ -105,11 +105,11 @@ test.each([
       }
       const isTrimmed = async (): Promise<boolean> =>
         ((await cluster.client('n1').cluster())?.retention.trimmedTo ?? 0) > 0;
-      await eventually('a trim, which waits for the archive', isTrimmed, patience);
+      await eventually('a trim, which waits for the archive', isTrimmed, waitOptions);
     } finally {
       await workload.stop();
     }
-    expect(damageReports).toEqual([]);
+    expect(corruptionReports).toEqual([]);
     expect(workload.counts.deleted).toBeGreaterThan(0);
     // The comparison covers the archive, and can be inconclusive while a trim or a deletion spreads.
     const verifyCluster = async (): Promise<unknown> => run(['verify', '--url', cluster.client('n1').url]);

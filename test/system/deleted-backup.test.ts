@@ -1,4 +1,7 @@
-/** A deleted trace leaves the archive and the backup, and an older copy of the backup does not bring it back (docs/deletion.md). */
+/**
+ * A deleted trace is purged from the archive and the backup, and restoring an older backup does not resurrect it
+ * (docs/deletion.md).
+ */
 import { cpSync, existsSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
@@ -9,7 +12,7 @@ import { wordsStored } from '../support/stored-bytes.ts';
 import { Traffic } from '../support/traffic.ts';
 import { exportWithWord } from '../support/word-in-span.ts';
 
-const [secret, other] = ['Ada-Lovelace-4711', 'Charles-Babbage-12'];
+const [secret, harmless] = ['Ada-Lovelace-4711', 'Charles-Babbage-12'];
 const [deleted, kept] = ['1'.repeat(32), '2'.repeat(32)];
 
 async function quorate(...args: readonly string[]): Promise<string> {
@@ -19,73 +22,72 @@ async function quorate(...args: readonly string[]): Promise<string> {
 }
 
 test(
-  'a deleted trace is in no file of the archive and of the backup, and stays away',
+  'a deleted trace is purged from the archive and the backup, and stays deleted after a restore',
   { timeout: 400_000 },
   async () => {
-    const place = join(directoryForTest('deleted-archive'), 'archive');
-    const settings = { QUORATE_ARCHIVE: place, QUORATE_ARCHIVE_EVERY: '3s' };
+    const location = join(directoryForTest('deleted-archive'), 'archive');
+    const settings = { QUORATE_ARCHIVE: location, QUORATE_ARCHIVE_EVERY: '3s' };
     const cluster = await clusterForTest({ nodes: 1, settings });
     const [node] = cluster.nodes;
     const [client] = cluster.clients;
     if (node === undefined || client === undefined) throw new Error('there is a node');
     const { url } = client;
-    const [backup, old, list] = ['backup', 'old', 'list'].map((name) => join(cluster.directory, name)) as [
-      string,
-      string,
-      string,
-    ];
+    const [backup, oldBackup, deletionList] = ['backup', 'old', 'list'].map((name) =>
+      join(cluster.directory, name),
+    ) as [string, string, string];
 
-    for (const body of [exportWithWord(deleted, secret), exportWithWord(kept, other)])
+    for (const body of [exportWithWord(deleted, secret), exportWithWord(kept, harmless)])
       expect(await client.export(body)).toMatchObject({ outcome: 'ok' });
     await quorate('backup', '--url', url, '--to', backup);
-    cpSync(backup, old, { recursive: true });
-    // The directory comes with the first file.
-    const archived = async (): Promise<boolean> =>
-      existsSync(place) && (await wordsStored(place, [secret, other])).length === 2;
-    await eventually('both are archived', archived, { timeoutMs: 60_000 });
+    cpSync(backup, oldBackup, { recursive: true });
+    // The directory is created with the first file.
+    const areBothArchived = async (): Promise<boolean> =>
+      existsSync(location) && (await wordsStored(location, [secret, harmless])).length === 2;
+    await eventually('both are archived', areBothArchived, { timeoutMs: 60_000 });
 
     await quorate('trace', 'delete', deleted, '--url', url);
-    const isClean = async (): Promise<boolean> =>
+    const isArchivePurged = async (): Promise<boolean> =>
       /archive .*clean since/.test(await quorate('deletions', '1', '--url', url));
-    await eventually('the archive is clean', isClean, { timeoutMs: 90_000 });
-    expect(await wordsStored(place, [secret, other])).toEqual([other]);
+    await eventually('the archive to be purged', isArchivePurged, { timeoutMs: 90_000 });
+    expect(await wordsStored(location, [secret, harmless])).toEqual([harmless]);
     expect(await quorate('backup', '--url', url, '--to', backup)).toContain('Deleted traces were taken out of a file');
-    expect(await wordsStored(backup, [secret, other])).toEqual([other]);
+    expect(await wordsStored(backup, [secret, harmless])).toEqual([harmless]);
     await quorate('backup', 'verify', backup);
-    await quorate('deletions', '--export', list, '--url', url);
+    await quorate('deletions', '--export', deletionList, '--url', url);
 
     await node.kill('SIGKILL');
-    for (const from of [
+    for (const sourceFlags of [
       ['--from', backup],
-      ['--from', old, '--deletions', list],
+      ['--from', oldBackup, '--deletions', deletionList],
     ]) {
       rmSync(node.data, { recursive: true });
-      await quorate('restore', '--data', node.data, ...from);
+      await quorate('restore', '--data', node.data, ...sourceFlags);
       await node.start();
       expect([await client.spanIds(deleted), await client.spanIds(kept)]).toMatchObject([[], [kept.slice(16)]]);
-      const hasCleaned = async (): Promise<boolean> => /n1 +clean/.test(await quorate('deletions', '1', '--url', url));
-      await eventually('the restored node is clean', hasCleaned, { timeoutMs: 90_000 });
+      const isNodePurged = async (): Promise<boolean> =>
+        /n1 +clean/.test(await quorate('deletions', '1', '--url', url));
+      await eventually('the restored node to be purged', isNodePurged, { timeoutMs: 90_000 });
       expect(await node.stop()).toBe('exit code 0');
-      expect(await wordsStored(node.data, [secret, other])).toEqual([other]);
+      expect(await wordsStored(node.data, [secret, harmless])).toEqual([harmless]);
     }
   },
 );
 
-test('under load, while leaders are killed, it leaves all nodes, the archive and the backup', async () => {
-  const place = join(directoryForTest('deleted-under-load'), 'archive');
-  const cluster = await clusterForTest({ settings: { QUORATE_ARCHIVE: place, QUORATE_ARCHIVE_EVERY: '3s' } });
+test('a deleted trace is purged from all nodes, the archive and the backup while leaders are killed under load', async () => {
+  const location = join(directoryForTest('deleted-under-load'), 'archive');
+  const cluster = await clusterForTest({ settings: { QUORATE_ARCHIVE: location, QUORATE_ARCHIVE_EVERY: '3s' } });
   const client = cluster.client('n1');
   const { url } = client;
   const backup = join(cluster.directory, 'backup');
-  const patience = { timeoutMs: 180_000, everyMs: 200 };
+  const waitOptions = { timeoutMs: 180_000, everyMs: 200 };
   const traffic = new Traffic(cluster, 42);
   traffic.start();
-  const body = Buffer.concat([exportWithWord(deleted, secret), exportWithWord(kept, other)]);
+  const body = Buffer.concat([exportWithWord(deleted, secret), exportWithWord(kept, harmless)]);
   await eventually('an ack', async () => (await client.export(body)).outcome === 'ok');
   await eventually('a backup', async () => (await run(['backup', '--url', url, '--to', backup])).code === 0);
-  const files = join(place, 'spans');
+  const files = join(location, 'spans');
   const isArchived = async (): Promise<boolean> => existsSync(files) && (await wordsStored(files, [secret])).length > 0;
-  await eventually('it is archived', isArchived, patience);
+  await eventually('the trace to be archived', isArchived, waitOptions);
   expect(await wordsStored(backup, [secret])).toEqual([secret]);
 
   await eventually('a deletion', async () => {
@@ -100,12 +102,12 @@ test('under load, while leaders are killed, it leaves all nodes, the archive and
   }
   await traffic.finish();
   await eventually(
-    'all is clean',
+    'all copies to be purged',
     async () => /nowhere/.test((await run(['deletions', '--url', url])).stdout),
-    patience,
+    waitOptions,
   );
   await quorate('backup', '--url', url, '--to', backup);
   for (const node of cluster.nodes) expect(await node.stop()).toBe('exit code 0');
-  for (const copy of [place, backup, ...cluster.nodes.map(({ data }) => data)])
-    expect([copy, await wordsStored(copy, [secret, other])]).toEqual([copy, [other]]);
+  for (const copy of [location, backup, ...cluster.nodes.map(({ data }) => data)])
+    expect([copy, await wordsStored(copy, [secret, harmless])]).toEqual([copy, [harmless]]);
 });

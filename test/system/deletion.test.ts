@@ -1,4 +1,7 @@
-/** Deleted traces leave every disk, whatever happens meanwhile, and also if an older release stored them (docs/deletion.md). */
+/**
+ * Deleted traces are purged from every disk despite concurrent failures, even if an older release stored them
+ * (docs/deletion.md).
+ */
 import { rmSync } from 'node:fs';
 import { expect, onTestFinished, test } from 'vitest';
 import { thisVersion } from '../../cluster/local-process.ts';
@@ -18,12 +21,12 @@ import { wordsStored } from '../support/stored-bytes.ts';
 import { Traffic } from '../support/traffic.ts';
 import { exportWithWord } from '../support/word-in-span.ts';
 
-const patience = { timeoutMs: 60_000 };
+const waitOptions = { timeoutMs: 60_000 };
 
 const send = async (client: QuorateClient, body: Buffer): Promise<void> =>
-  void (await eventually('an ack', async () => (await client.export(body)).outcome === 'ok', patience));
+  void (await eventually('an ack', async () => (await client.export(body)).outcome === 'ok', waitOptions));
 
-/** Deletes a trace through a node. A leader may die meanwhile, so the command may have to be given again. */
+/** Deletes a trace through a node. Retries, because the leader may be killed meanwhile. */
 async function deleteTrace(client: QuorateClient, traceId: string): Promise<void> {
   await eventually(
     `trace ${traceId} is deleted`,
@@ -31,38 +34,43 @@ async function deleteTrace(client: QuorateClient, traceId: string): Promise<void
       await run(['trace', 'delete', traceId, '--url', client.url]);
       return (await client.spanIds(traceId).catch(() => undefined))?.length === 0;
     },
-    patience,
+    waitOptions,
   );
 }
 
-/** Resolves when `quorate deletions` says that all nodes are clean of so many deletions. */
-async function areClean({ clients, ids }: TestCluster, deletions: number): Promise<void> {
-  // Not by its text: nodes that became clean in different minutes have a line each.
-  const states = async (): Promise<string[]> => {
+/** Waits until `quorate deletions` reports that all nodes have purged the first `deletions` deletions. */
+async function waitUntilPurged({ clients, ids }: TestCluster, deletions: number): Promise<void> {
+  // Use JSON, because the text output splits nodes that finished in different minutes across lines.
+  const fetchStates = async (): Promise<string[]> => {
     const { stdout } = await run(['deletions', '--json', '--url', clients[0]?.url ?? '']);
-    const all = (JSON.parse(stdout) as { deletions: Deletion[] }).deletions.filter((one) => one.deletion <= deletions);
+    const all = (JSON.parse(stdout) as { deletions: Deletion[] }).deletions.filter(
+      (record) => record.deletion <= deletions,
+    );
     return all.flatMap(({ nodes }) => nodes.map(({ id, state }) => `${id} ${state}`).toSorted());
   };
   const clean = Array.from({ length: deletions }, () => ids.map((id) => `${id} clean`)).flat();
-  await expect.poll(states, { timeout: patience.timeoutMs }).toEqual(clean);
+  await expect.poll(fetchStates, { timeout: waitOptions.timeoutMs }).toEqual(clean);
 }
 
-/** No read of any node finds the words, all nodes say that they are clean, and then no file of a stopped node has them. */
-async function expectForgotten(cluster: TestCluster, words: Readonly<Record<string, string>>): Promise<void> {
+/**
+ * Asserts that no node returns the traces and that all report them as purged. Then stops the nodes and checks that no
+ * file contains the marker words.
+ */
+async function expectPurged(cluster: TestCluster, markers: Readonly<Record<string, string>>): Promise<void> {
   for (const client of cluster.clients)
-    for (const [traceId, word] of Object.entries(words)) {
+    for (const [traceId, marker] of Object.entries(markers)) {
       for (const consistency of ['linearizable', 'stale'] as const)
         expect(await client.spanIds(traceId, consistency)).toEqual([]);
-      expect((await client.search(`user.name=${word}`)).traces).toEqual([]);
+      expect((await client.search(`user.name=${marker}`)).traces).toEqual([]);
     }
-  await areClean(cluster, Object.keys(words).length);
+  await waitUntilPurged(cluster, Object.keys(markers).length);
   for (const node of cluster.nodes) expect(await node.stop()).toBe('exit code 0');
   for (const { id, data } of cluster.nodes)
-    expect([id, ...(await wordsStored(data, Object.values(words)))]).toEqual([id]);
+    expect([id, ...(await wordsStored(data, Object.values(markers)))]).toEqual([id]);
 }
 
-/** A stopped node loses the first block that traces were taken out of. */
-async function loseRewritten(dataDir: string): Promise<void> {
+/** Removes the first block that a purge has rewritten from the log of a stopped node. */
+async function dropRewrittenBlock(dataDir: string): Promise<void> {
   const log = await (await openRealPlatform({ dataDir })).disk.openKeyValue('log');
   const entries = await log.range({ gte: entryKey(0), lt: entriesEnd });
   const [key] = entries.find(([, record]) => decodeEntry(record).rewritten !== undefined) ?? [];
@@ -71,23 +79,23 @@ async function loseRewritten(dataDir: string): Promise<void> {
   await log.close();
 }
 
-test('two traces are deleted under load while leaders are killed: nothing is left of them, and it stays so', async () => {
+test('two traces deleted under load while leaders are killed are purged everywhere, and stay deleted', async () => {
   const cluster = await clusterForTest();
   const random = new SeededRandom(40);
   const [early, fresh] = ['1'.repeat(32), '2'.repeat(32)];
-  const words = { [early]: 'Ada-Lovelace-4711', [fresh]: 'Grace-Hopper-1906' };
+  const markers = { [early]: 'Ada-Lovelace-4711', [fresh]: 'Grace-Hopper-1906' };
   const traffic = new Traffic(cluster, 40);
   traffic.start();
   const [first = cluster.client('n1')] = cluster.clients;
   const large = smallExport(random, { spans: 500, noiseBytes: 300 });
-  await send(first, Buffer.concat([exportWithWord(early, words[early] ?? ''), large.body]));
-  for (let at = 0; at < 5; at += 1) await send(first, smallExport(random, { spans: 2, traceId: early }).body);
+  await send(first, Buffer.concat([exportWithWord(early, markers[early] ?? ''), large.body]));
+  for (let index = 0; index < 5; index += 1) await send(first, smallExport(random, { spans: 2, traceId: early }).body);
   await traffic.moreAcks(300);
 
-  // A client that does not know of the deletion, and sends its spans again and again.
-  let isOver = false;
+  // This client is unaware of the deletion and keeps resending its spans.
+  let isDone = false;
   const sending = (async () => {
-    while (!isOver) await random.pick(cluster.clients).export(exportWithWord(fresh, words[fresh] ?? ''), 3_000);
+    while (!isDone) await random.pick(cluster.clients).export(exportWithWord(fresh, markers[fresh] ?? ''), 3_000);
   })();
   for (const traceId of [early, fresh]) {
     const { id } = await cluster.leader();
@@ -98,31 +106,31 @@ test('two traces are deleted under load while leaders are killed: nothing is lef
     await deleted;
     await cluster.node(id).start();
   }
-  // While the nodes clean their files.
+  // Kill the leader again while the nodes are purging.
   const { id } = await cluster.leader();
   await cluster.node(id).kill('SIGKILL');
   await cluster.node(id).start();
-  isOver = true;
+  isDone = true;
   await sending;
   await traffic.finish();
   expect(await first.spanIds(large.traceId)).toHaveLength(500);
-  await expectForgotten(cluster, words);
+  await expectPurged(cluster, markers);
 
   expect((await run(['reindex', '--data', cluster.node('n1').data])).code).toBe(0);
-  await loseRewritten(cluster.node('n2').data);
+  await dropRewrittenBlock(cluster.node('n2').data);
   rmSync(cluster.node('n3').data, { recursive: true });
   await cluster.startAll();
   for (const client of cluster.clients) {
-    for (const [traceId, word] of Object.entries(words))
+    for (const [traceId, marker] of Object.entries(markers))
       await eventually(
-        'the answer that the span was not stored',
-        async () => /^200 .*deleted/s.test((await client.export(exportWithWord(traceId, word))).why),
-        patience,
+        'the span to be rejected as deleted',
+        async () => /^200 .*deleted/s.test((await client.export(exportWithWord(traceId, marker))).why),
+        waitOptions,
       );
     expect(await client.spanIds(large.traceId)).toHaveLength(500);
   }
   expect(await run(['verify', '--url', first.url])).toMatchObject({ code: 0 });
-  await expectForgotten(cluster, words);
+  await expectPurged(cluster, markers);
   for (const { data } of cluster.nodes)
     expect(await run(['verify', '--data', data])).toMatchObject({
       code: 0,
@@ -130,26 +138,27 @@ test('two traces are deleted under load while leaders are killed: nothing is lef
     });
 });
 
-test('a trace that the release a611b5d stored is deleted after the upgrade, and all others stay as they were, byte for byte', async () => {
+test('deletes a trace stored by release a611b5d after an upgrade, and leaves all other traces byte for byte unchanged', async () => {
   const { program, remove } = unpackRelease('a611b5d');
   onTestFinished(remove);
   const cluster = await clusterForTest({ program });
   const random = new SeededRandom(41);
-  const [secret, word] = ['1'.repeat(32), 'Ada-Lovelace-4711'];
+  const [secret, marker] = ['1'.repeat(32), 'Ada-Lovelace-4711'];
   const [first = cluster.client('n1')] = cluster.clients;
   const others: string[] = [];
-  for (let at = 0; at < 40; at += 1) {
+  for (let index = 0; index < 40; index += 1) {
     const { traceId, body } = smallExport(random, { spans: random.between(1, 30), noiseBytes: 100 });
     others.push(traceId);
-    await send(first, at % 10 === 5 ? Buffer.concat([body, exportWithWord(secret, word)]) : body);
+    await send(first, index % 10 === 5 ? Buffer.concat([body, exportWithWord(secret, marker)]) : body);
   }
-  const bytesOf = async ({ url }: QuorateClient, traceId: string): Promise<string> => {
-    const answer = await fetch(`${url}/api/v1/traces/${traceId}`, { headers: { accept: 'application/x-protobuf' } });
-    expect(answer.status).toBe(200);
-    return Buffer.from(await answer.arrayBuffer()).toString('hex');
+  const fetchTraceHex = async ({ url }: QuorateClient, traceId: string): Promise<string> => {
+    const response = await fetch(`${url}/api/v1/traces/${traceId}`, { headers: { accept: 'application/x-protobuf' } });
+    expect(response.status).toBe(200);
+    return Buffer.from(await response.arrayBuffer()).toString('hex');
   };
-  const allOf = (client: QuorateClient): Promise<string[]> => Promise.all(others.map((id) => bytesOf(client, id)));
-  const before = await allOf(first);
+  const fetchAllTraces = (client: QuorateClient): Promise<string[]> =>
+    Promise.all(others.map((id) => fetchTraceHex(client, id)));
+  const before = await fetchAllTraces(first);
   expect(await first.spanIds(secret)).not.toEqual([]);
 
   for (const node of cluster.nodes) {
@@ -157,15 +166,17 @@ test('a trace that the release a611b5d stored is deleted after the upgrade, and 
     node.program = thisVersion;
     await node.start();
   }
-  const isRaised = async (): Promise<boolean> => {
-    const states = await Promise.all(cluster.clients.map((client) => client.cluster()));
-    return states.every((state) => (state as { formatLevel?: number } | undefined)?.formatLevel === formatRange.newest);
+  const isLevelRaised = async (): Promise<boolean> => {
+    const fetchStates = await Promise.all(cluster.clients.map((client) => client.cluster()));
+    return fetchStates.every(
+      (state) => (state as { formatLevel?: number } | undefined)?.formatLevel === formatRange.newest,
+    );
   };
-  await eventually(`format level ${formatRange.newest} on every node`, isRaised, patience);
+  await eventually(`format level ${formatRange.newest} on every node`, isLevelRaised, waitOptions);
   await deleteTrace(first, secret);
-  await areClean(cluster, 1);
-  for (const client of cluster.clients) expect(await allOf(client)).toEqual(before);
-  await expectForgotten(cluster, { [secret]: word });
+  await waitUntilPurged(cluster, 1);
+  for (const client of cluster.clients) expect(await fetchAllTraces(client)).toEqual(before);
+  await expectPurged(cluster, { [secret]: marker });
   for (const { data } of cluster.nodes)
     expect(await run(['verify', '--data', data])).toMatchObject({ code: 0, stderr: '' });
 });

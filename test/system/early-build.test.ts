@@ -1,6 +1,6 @@
 /**
- * The build that calls itself 0.2.0-dev has formats with numbers of its own. This version opens its data directories
- * whole, and does not form one cluster with it (docs/upgrade.md).
+ * The 0.2.0-dev build uses its own format numbers. The current version opens its data directories without loss, but
+ * cannot form a cluster with it (docs/upgrade.md).
  */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -20,7 +20,7 @@ import { addRawSpans, type RawSpans } from '../support/raw-spans.ts';
 import { unpackRelease } from '../support/release.ts';
 import { SeededRandom } from '../support/seeded-random.ts';
 
-const old = unpackEarlyBuild();
+const oldProgram = unpackEarlyBuild();
 
 function unpackEarlyBuild(): string {
   const { program, remove } = unpackRelease('862e87b');
@@ -28,46 +28,46 @@ function unpackEarlyBuild(): string {
   return program;
 }
 
-async function rawSpansOf(client: QuorateClient, traceId: string): Promise<RawSpans> {
+async function fetchRawSpans(client: QuorateClient, traceId: string): Promise<RawSpans> {
   const headers = { accept: 'application/x-protobuf' };
-  const answer = await fetch(`${client.url}/api/v1/traces/${traceId}`, { headers });
+  const response = await fetch(`${client.url}/api/v1/traces/${traceId}`, { headers });
   const spans: RawSpans = new Map();
-  if (answer.status === 200) addRawSpans(spans, Buffer.from(await answer.arrayBuffer()));
+  if (response.status === 200) addRawSpans(spans, Buffer.from(await response.arrayBuffer()));
   return spans;
 }
 
-/** The level rises once all members have met. */
-const raised = (client: QuorateClient): Promise<unknown> =>
+/** Waits for the newest format level, which is reached once all members have connected. */
+const waitForNewestFormat = (client: QuorateClient): Promise<unknown> =>
   eventually(`format level ${formatRange.newest}`, async () => {
     const state = (await client.cluster()) as { readonly formatLevel?: number } | undefined;
     return state?.formatLevel === formatRange.newest;
   });
 
-async function tracesFound(client: QuorateClient, q: string): Promise<ReadonlySet<string>> {
-  const found = new Set<string>();
+async function searchTraceIds(client: QuorateClient, q: string): Promise<ReadonlySet<string>> {
+  const traceIds = new Set<string>();
   let after: string | null = null;
   do {
     const page = await client.search(q, { after });
-    for (const { traceId } of page.traces) found.add(traceId);
+    for (const { traceId } of page.traces) traceIds.add(traceId);
     after = page.next;
   } while (after !== null);
-  return found;
+  return traceIds;
 }
 
-test('all that 0.2.0-dev stored is there, byte for byte, once all nodes run this version', async () => {
-  const cluster = await TestCluster.start({ program: old, settings: { QUORATE_RETENTION: '2s' } });
+test('preserves everything that 0.2.0-dev stored, byte for byte, after all nodes are upgraded', async () => {
+  const cluster = await TestCluster.start({ program: oldProgram, settings: { QUORATE_RETENTION: '2s' } });
   onTestFinished(() => cluster.stop());
   const nodes = [...cluster.nodes];
   const clients = [...cluster.clients];
   const [n1] = clients as [QuorateClient];
   const random = new SeededRandom(3);
 
-  // First a log that is trimmed, and whose members change.
+  // Start with a log that has been trimmed and contains membership changes.
   await eventually('a trimmed log', async () => {
     await n1.export(smallExport(random, { spans: 5, noiseBytes: 40_000 }).body);
     return ((await n1.cluster())?.retention.trimmedTo ?? 0) > 0;
   });
-  await cluster.newcomer('n4', old);
+  await cluster.newcomer('n4', oldProgram);
   await changeMembers(n1, 'POST', members, { id: 'n4' });
   await cluster.node('n4').waitUntilReady();
   await changeMembers(n1, 'DELETE', `${members}/n4`);
@@ -77,35 +77,36 @@ test('all that 0.2.0-dev stored is there, byte for byte, once all nodes run this
   await Promise.all(nodes.map((node) => node.start()));
 
   const sent: RawSpans = new Map();
-  const send = async (at: number, body: Buffer): Promise<void> => {
-    await eventually('an ack', async () => (await clients[at % clients.length]?.export(body))?.outcome === 'ok');
+  const send = async (index: number, body: Buffer): Promise<void> => {
+    await eventually('an ack', async () => (await clients[index % clients.length]?.export(body))?.outcome === 'ok');
     addRawSpans(sent, body);
   };
   const checkAll = async (): Promise<void> => {
-    for (const [at, [traceId, spans]] of [...sent].entries()) {
-      const found = await rawSpansOf(clients[at % clients.length] ?? n1, traceId);
-      expect(found.get(traceId)).toEqual(spans);
+    for (const [index, [traceId, spans]] of [...sent].entries()) {
+      const actual = await fetchRawSpans(clients[index % clients.length] ?? n1, traceId);
+      expect(actual.get(traceId)).toEqual(spans);
     }
-    // Some traces of the first minute have not expired, either.
+    // Check only for inclusion, because some traces from the first phase have not expired.
     for (const client of clients) {
-      const found = await tracesFound(client, '');
-      expect([...sent.keys()].filter((traceId) => !found.has(traceId))).toEqual([]);
+      const actual = await searchTraceIds(client, '');
+      expect([...sent.keys()].filter((traceId) => !actual.has(traceId))).toEqual([]);
     }
   };
-  // Several services, events, links and errors; then a span of nearly a megabyte, and a trace in many exports.
+  // Send several services with events, links and errors, then a span of nearly 1 MB, then a trace split across many
+  // exports.
   const workload = new OtlpWorkload({ seed: 5, batches: 20, spansPerBatch: 512, startMs: Date.now() });
-  for (let at = 0; at < 40; at += 1) await send(at, Buffer.from(workload.body(at)));
+  for (let index = 0; index < 40; index += 1) await send(index, Buffer.from(workload.body(index)));
   await send(1, smallExport(random, { spans: 1, noiseBytes: 700_000 }).body);
   const { traceId } = smallExport(random, { spans: 1 });
-  for (let at = 0; at < 20; at += 1) await send(at, smallExport(random, { spans: 50, traceId }).body);
+  for (let index = 0; index < 20; index += 1) await send(index, smallExport(random, { spans: 50, traceId }).body);
 
-  // One of them crashes.
+  // One node crashes instead of stopping cleanly.
   await nodes[2]?.kill();
   for (const node of nodes) {
     await node.stop();
     node.program = thisVersion;
   }
-  // The first starts are cut off at any moment.
+  // Interrupt the first starts at random points.
   for (const node of nodes) {
     for (let start = 0; start < 4; start += 1) {
       node.spawn();
@@ -114,7 +115,7 @@ test('all that 0.2.0-dev stored is there, byte for byte, once all nodes run this
     }
   }
   await Promise.all(nodes.map((node) => node.start()));
-  await raised(n1);
+  await waitForNewestFormat(n1);
   await checkAll();
   await send(2, Buffer.from(workload.body(40)));
 
@@ -124,12 +125,12 @@ test('all that 0.2.0-dev stored is there, byte for byte, once all nodes run this
   await checkAll();
 });
 
-test('0.2.0-dev and this version do not form one cluster, and say so; nothing is lost when nodes are upgraded one by one', async () => {
+test('0.2.0-dev and this version report that they cannot form a cluster, and a node-by-node upgrade loses nothing', async () => {
   const directory = directoryForTest('early-build');
   const cluster = await LocalCluster.prepare({ data: directory });
   onTestFinished(async () => void (await cluster.stop()));
   const [n1, n2, n3] = cluster.nodes as [LocalNode, LocalNode, LocalNode];
-  for (const node of cluster.nodes) node.program = old;
+  for (const node of cluster.nodes) node.program = oldProgram;
   await cluster.startAll();
   const random = new SeededRandom(8);
   const sent: string[] = [];
@@ -164,11 +165,11 @@ test('0.2.0-dev and this version do not form one cluster, and say so; nothing is
   onTestFinished(() => client.close());
   for (const traceId of sent) expect(await client.spanIds(traceId)).toHaveLength(2);
 
-  // There is no way back, and the attempt changes nothing.
-  await raised(client);
+  // A downgrade fails, and leaves the data unchanged.
+  await waitForNewestFormat(client);
   await n1.stop();
   const before = readFileSync(join(n1.data, 'hard-state'));
-  n1.program = old;
+  n1.program = oldProgram;
   await expect(n1.start()).rejects.toThrow(
     `was written by a newer version (hard-state format 3); start Quorate ${formatReleases[formatRange.newest]} or newer`,
   );

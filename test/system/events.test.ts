@@ -1,4 +1,7 @@
-/** Events while leaders and the broker are killed: nobody who listens misses a span, and NATS has each event once. */
+/**
+ * Event delivery while leaders and the broker are killed: subscribers miss no span, and NATS receives each event
+ * exactly once.
+ */
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -12,15 +15,15 @@ import { smallExport } from '../support/otlp-workload.ts';
 import { eventually, type QuorateClient } from '../support/quorate-client.ts';
 import { SeededRandom } from '../support/seeded-random.ts';
 
-/** `KILL_SECONDS=300` for longer. */
+/** Set `KILL_SECONDS=300` for a longer run. */
 const seconds = Number(process.env['KILL_SECONDS'] ?? 60);
-const betweenKillsMs = 4_000;
+const killIntervalMs = 4_000;
 const sleep = (ms: number): Promise<void> => new Promise((resolve) => setTimeout(resolve, ms));
 
-/** Reads events from one node after the other, and goes on where it was. */
-class Listener {
+/** Streams events from randomly chosen nodes, and resumes from its last position after each disconnect. */
+class Subscriber {
   readonly events = new Map<string, HeardEvent>();
-  breaks = 0;
+  disconnects = 0;
   readonly #stop = new AbortController();
   readonly #running: Promise<void>;
 
@@ -29,18 +32,18 @@ class Listener {
   }
 
   async #run(clients: readonly QuorateClient[], random: SeededRandom): Promise<void> {
-    let place = '0';
+    let position = '0';
     while (!this.#stop.signal.aborted) {
       const url = `${random.pick(clients).url}/api/v1/events`;
       try {
-        for await (const { place: reached, event } of listen(url, { after: place, signal: this.#stop.signal })) {
+        for await (const { place: reached, event } of listen(url, { after: position, signal: this.#stop.signal })) {
           if (event !== null) this.events.set(event.id, event);
-          place = reached;
-          // Now and then it changes the node without need.
+          position = reached;
+          // Occasionally switch nodes even without a failure.
           if (random.below(200) === 0) break;
         }
       } catch {
-        this.breaks += 1;
+        this.disconnects += 1;
         await sleep(100);
       }
     }
@@ -52,13 +55,13 @@ class Listener {
   }
 }
 
-/** All events that a node has, by asking again and again. */
-async function allOf({ url }: QuorateClient): Promise<string[]> {
+/** Returns the IDs of all events on a node, following the pagination links. */
+async function fetchEventIds({ url }: QuorateClient): Promise<string[]> {
   const ids: string[] = [];
   for (let path = '/api/v1/events?after=0'; ;) {
-    const answer = await fetch(url + path);
-    const events = (await answer.json()) as HeardEvent[];
-    const next = /<(.+)>/.exec(answer.headers.get('link') ?? '')?.[1] ?? '';
+    const response = await fetch(url + path);
+    const events = (await response.json()) as HeardEvent[];
+    const next = /<(.+)>/.exec(response.headers.get('link') ?? '')?.[1] ?? '';
     ids.push(...events.map(({ id }) => id));
     if (next === path) return ids;
     path = next;
@@ -66,7 +69,7 @@ async function allOf({ url }: QuorateClient): Promise<string[]> {
 }
 
 test(
-  `leaders and the broker are killed in turns for ${seconds} s: no span is missed, and the stream has each event once`,
+  `no span is missed and the stream has each event once while leaders and the broker are killed for ${seconds} s`,
   { timeout: (seconds + 240) * 1_000 },
   async () => {
     const directory = mkdtempSync(join(tmpdir(), 'quorate-nats-'));
@@ -81,21 +84,21 @@ test(
       await broker.kill();
       rmSync(directory, { recursive: true, force: true });
     });
-    const listener = new Listener(cluster.clients, new SeededRandom(1));
+    const subscriber = new Subscriber(cluster.clients, new SeededRandom(1));
     const acked = new Set<string>();
-    let isOver = false;
+    let isDone = false;
     const write = async (client: QuorateClient, random: SeededRandom): Promise<void> => {
-      while (!isOver) {
+      while (!isDone) {
         const { traceId, body } = smallExport(random, { spans: 3 });
         if ((await client.export(body)).outcome === 'ok') acked.add(traceId);
         else await sleep(50);
       }
     };
-    const writing = cluster.clients.map(async (client, at) => write(client, new SeededRandom(10 + at)));
+    const writing = cluster.clients.map(async (client, index) => write(client, new SeededRandom(10 + index)));
 
     let kills = 0;
     for (const endMs = performance.now() + seconds * 1_000; performance.now() < endMs; kills += 1) {
-      await sleep(betweenKillsMs);
+      await sleep(killIntervalMs);
       if (kills % 2 === 0) {
         const { id } = await cluster.leader();
         await cluster.node(id).kill('SIGKILL');
@@ -107,14 +110,14 @@ test(
         await broker.start();
       }
     }
-    isOver = true;
+    isDone = true;
     await Promise.all(writing);
 
     const [client] = cluster.clients as [QuorateClient];
-    const expected = await allOf(client);
-    const lastSequence = async (): Promise<number> => (await manager.streams.info('EVENTS')).state.last_seq;
-    // What the client asks before it is connected again gets no answer.
-    const hasAll = async (): Promise<boolean> => (await lastSequence()) >= expected.length;
+    const expected = await fetchEventIds(client);
+    const fetchLastSequence = async (): Promise<number> => (await manager.streams.info('EVENTS')).state.last_seq;
+    // Requests fail until the NATS client has reconnected.
+    const hasAll = async (): Promise<boolean> => (await fetchLastSequence()) >= expected.length;
     await eventually('all events in the stream', async () => hasAll().catch(() => false), { timeoutMs: 60_000 });
     const published: string[] = [];
     const consumer = await jetstream(admin).consumers.get('EVENTS');
@@ -125,19 +128,19 @@ test(
       expect(published.length).toBeGreaterThan(before);
     }
     expect(published).toEqual(expected);
-    expect(await lastSequence()).toBe(expected.length);
+    expect(await fetchLastSequence()).toBe(expected.length);
 
-    await eventually('all events heard', async () => listener.events.size >= expected.length);
-    await listener.stop();
-    expect([...listener.events.keys()].toSorted()).toEqual(expected.toSorted());
-    const heard = new Set([...listener.events.values()].flatMap(({ data }) => data.traceIds));
-    expect([...acked].filter((traceId) => !heard.has(traceId))).toEqual([]);
-    expect(Math.min(kills, listener.breaks, acked.size)).toBeGreaterThan(1);
+    await eventually('the subscriber to receive all events', async () => subscriber.events.size >= expected.length);
+    await subscriber.stop();
+    expect([...subscriber.events.keys()].toSorted()).toEqual(expected.toSorted());
+    const receivedTraceIds = new Set([...subscriber.events.values()].flatMap(({ data }) => data.traceIds));
+    expect([...acked].filter((traceId) => !receivedTraceIds.has(traceId))).toEqual([]);
+    expect(Math.min(kills, subscriber.disconnects, acked.size)).toBeGreaterThan(1);
     console.log(`${kills} kills, ${acked.size} acknowledged exports, ${expected.length} events`);
   },
 );
 
-test('a stream keeps exports while the cluster has no majority, and the nodes take them afterwards', async () => {
+test('a stream buffers exports while the cluster has no quorum, and the nodes ingest them afterward', async () => {
   const directory = mkdtempSync(join(tmpdir(), 'quorate-nats-'));
   const broker = await NatsServer.start(directory);
   const admin = await connect({ servers: broker.address });
@@ -159,8 +162,8 @@ test('a stream keeps exports while the cluster has no majority, and the nodes ta
   const stream = jetstream(admin);
   await stream.publish('otel.spans', 'no export');
   for (const { body } of sent) await stream.publish('otel.spans', body);
-  const left = async (): Promise<number> => (await manager.streams.info('SPANS')).state.messages;
-  expect(await left()).toBeGreaterThanOrEqual(sent.length);
+  const countPending = async (): Promise<number> => (await manager.streams.info('SPANS')).state.messages;
+  expect(await countPending()).toBeGreaterThanOrEqual(sent.length);
 
   await cluster.startAll();
   for (const { traceId, spanIds } of sent)
@@ -169,5 +172,5 @@ test('a stream keeps exports while the cluster has no majority, and the nodes ta
       async () => (await cluster.client(first).spanIds(traceId)).length === spanIds.length,
       { timeoutMs: 60_000 },
     );
-  await eventually('the stream to be empty but for what is no export', async () => (await left()) <= 1);
+  await eventually('only the invalid message to remain in the stream', async () => (await countPending()) <= 1);
 });

@@ -1,7 +1,6 @@
 /**
- * Loaded with --import before the command: puts a stand-in for src/node.ts in its place, which serves /readyz and does
- * what the environment variable FAKE says: `fail-start`, `fail-later`, `fail-stop`, `never-stop`, `slow-import`, or
- * nothing special.
+ * Preloaded with `--import`, this module replaces src/node.ts with a fake that serves /readyz. The environment variable
+ * FAKE selects a failure mode: `fail-start`, `fail-later`, `fail-stop`, `never-stop` or `slow-import`.
  */
 import { readdir, readFile } from 'node:fs/promises';
 import { createServer } from 'node:http';
@@ -14,19 +13,19 @@ registerHooks({
     specifier === '../node.ts' ? { url: import.meta.url, shortCircuit: true } : next(specifier, context),
 });
 
-// As long as everything is still being loaded: no signal is heard by Node.js.
+// Simulate slow module loading, during which Node.js cannot handle signals.
 if (process.env['FAKE'] === 'slow-import') {
   process.stdout.write('loading\n');
   Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 2_000);
 }
 
 export async function startNode(config: NodeConfig): Promise<RunningNode> {
-  const behaviour = process.env['FAKE'];
-  if (behaviour === 'fail-start')
+  const behavior = process.env['FAKE'];
+  if (behavior === 'fail-start')
     throw new Error('Data directory /x is used by another process:\n stop that one first.');
   process.stdout.write(`id ${config.id} retention ${config.retention.ageMs}\n`);
-  // Before it serves: who waits until it is ready has read this line.
-  process.stdout.write(`threads ${await poolThreads()}\n`);
+  // Print this before listening, so that a test that waits for readiness has already received the line.
+  process.stdout.write(`threads ${await countPoolThreads()}\n`);
   const server = createServer((_request, response) => response.end());
   await new Promise<void>((resolve) => server.listen(config.http.port, config.http.host, resolve));
   return {
@@ -34,19 +33,19 @@ export async function startNode(config: NodeConfig): Promise<RunningNode> {
     grpc: config.grpc,
     peer: config.peer,
     failed: new Promise((resolve) => {
-      if (behaviour === 'fail-later') setTimeout(() => resolve(new Error('The disk refused a write: mend it.')), 100);
+      if (behavior === 'fail-later') setTimeout(() => resolve(new Error('The disk refused a write: mend it.')), 100);
     }),
     reread: async () => undefined,
     stop: async () => {
-      if (behaviour === 'never-stop') await new Promise(() => undefined);
-      if (behaviour === 'fail-stop') throw new Error('The log could not be closed.');
+      if (behavior === 'never-stop') await new Promise(() => undefined);
+      if (behavior === 'fail-stop') throw new Error('The log could not be closed.');
       server.close();
     },
   };
 }
 
-/** Threads of libuv's pool as the kernel names them; asking starts the pool. */
-async function poolThreads(): Promise<number> {
+/** Counts the threads of libuv's pool by their kernel names. The first read starts the pool. */
+async function countPoolThreads(): Promise<number> {
   await readFile('/proc/self/stat');
   const tasks = await readdir('/proc/self/task');
   const names = await Promise.all(tasks.map((task) => readFile(`/proc/self/task/${task}/comm`, 'utf8')));

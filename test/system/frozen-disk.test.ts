@@ -1,6 +1,7 @@
 /**
- * The disk of the leader hangs: not an error, no answer at all, and the process lives (fsfreeze on a disk of its own). Writes go on
- * through the others; whatever the frozen node still answers is right; thawed, it serves again and lacks nothing.
+ * The leader's disk hangs without returning errors (`fsfreeze` on a dedicated loop device), while its process stays
+ * alive. Writes continue through the other nodes, and any response from the frozen node is correct. Once thawed, it
+ * catches up and serves again.
  */
 import { mkdtempSync, readdirSync, rmSync, statSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -14,42 +15,44 @@ import { eventually } from '../support/quorate-client.ts';
 import { Traffic } from '../support/traffic.ts';
 
 const rounds = 2;
-/** Longer than any deadline of a write. */
+/** Longer than the write deadline. */
 const frozenMs = limits.writeDeadlineMs + 1_000;
 
-/** When the files of the hard state were last written. */
-function promisedAt(data: string): number[] {
+/** Returns the modification times of the hard state files. */
+function readHardStateMtimes(data: string): number[] {
   const files = readdirSync(data).filter((name) => name.startsWith('hard-state'));
   expect(files).not.toEqual([]);
   return files.map((name) => statSync(join(data, name)).mtimeMs);
 }
 
-/** A cluster whose nodes have a disk each. */
-async function onDisks(ids: readonly string[]): Promise<{ cluster: TestCluster; disk: (id: string) => LoopDisk }> {
+/** Starts a cluster in which each node has its own loop device. */
+async function startOnLoopDisks(
+  ids: readonly string[],
+): Promise<{ cluster: TestCluster; disk: (id: string) => LoopDisk }> {
   const directory = mkdtempSync(join(tmpdir(), 'quorate-disks-'));
   const disks = new Map<string, LoopDisk>();
-  // Runs last: the nodes have ended by then.
+  // Registered first, so it runs last, after the nodes have exited.
   onTestFinished(() => {
     for (const disk of disks.values()) disk.unmount();
     rmSync(directory, { recursive: true });
   });
   for (const id of ids) disks.set(id, new LoopDisk(directory, id));
   const disk = (id: string): LoopDisk => {
-    const found = disks.get(id);
-    if (found === undefined) throw new Error(`${id} has no disk`);
-    return found;
+    const loopDisk = disks.get(id);
+    if (loopDisk === undefined) throw new Error(`${id} has no disk`);
+    return loopDisk;
   };
   const cluster = await TestCluster.start({ nodes: ids.length, data: (id) => disk(id).data });
   onTestFinished(async () => {
-    // A process that waits for a frozen disk cannot end.
-    for (const one of disks.values()) one.thaw();
+    // A process that is blocked on a frozen disk cannot exit.
+    for (const loopDisk of disks.values()) loopDisk.thaw();
     await cluster.stop();
   });
   return { cluster, disk };
 }
 
-test('the disk of the leader frozen under load, and thawed: the others go on, nothing is lost', async () => {
-  const { cluster, disk } = await onDisks(['n1', 'n2', 'n3']);
+test("the other nodes keep serving and nothing is lost while the leader's disk is frozen under load", async () => {
+  const { cluster, disk } = await startOnLoopDisks(['n1', 'n2', 'n3']);
   const traffic = new Traffic(cluster, 21);
   traffic.start();
   for (let round = 0; round < rounds; round += 1) {
@@ -58,11 +61,11 @@ test('the disk of the leader frozen under load, and thawed: the others go on, no
     const others = cluster.others(frozen).map(({ id }) => id);
     disk(frozen).freeze();
     try {
-      const promised = promisedAt(cluster.node(frozen).data);
+      const mtimes = readHardStateMtimes(cluster.node(frozen).data);
       await delay(frozenMs);
       await Promise.all(others.map(async (id) => traffic.moreAcks(30, [id])));
-      // Nothing was acknowledged on the strength of this disk: it took no promise.
-      expect(promisedAt(cluster.node(frozen).data)).toEqual(promised);
+      // The hard state is unchanged, so no acknowledgement relied on this disk.
+      expect(readHardStateMtimes(cluster.node(frozen).data)).toEqual(mtimes);
     } finally {
       disk(frozen).thaw();
     }

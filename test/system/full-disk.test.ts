@@ -1,6 +1,7 @@
 /**
- * A foreign file fills the disk of the leader, under load (rules A5, G3): acknowledgements stop there and go on elsewhere,
- * reads go on everywhere, and when the file is gone the node takes data again, by itself. Needs the right to mount a tmpfs.
+ * An unrelated file fills the leader's disk under load (rules A5, G3). That node stops acknowledging while the others
+ * continue, and reads work everywhere. Once the file is removed, the node accepts writes again automatically. Requires
+ * permission to mount a tmpfs.
  */
 import { execFileSync } from 'node:child_process';
 import { existsSync, mkdirSync, mkdtempSync, rmSync, statfsSync, statSync } from 'node:fs';
@@ -17,17 +18,19 @@ import { SeededRandom } from '../support/seeded-random.ts';
 import { Traffic } from '../support/traffic.ts';
 
 const MiB = 2 ** 20;
-/** With it the marks are 32 MiB for data and 16 MiB for the reserve, and the ballast has 16 MiB. */
+/**
+ * At this size, the free-space thresholds are 32 MiB for data and 16 MiB for the reserve, and the ballast is 16 MiB.
+ */
 const diskMiB = 256;
 const ballastBytes = 16 * MiB;
 const victim = 'n1';
 const others = ['n2', 'n3'];
 
-/** Three nodes, the first on a small disk of its own, and whoever starts a node again that has ended. */
-class Stage {
+/** Three nodes, the first on its own small disk. Nodes that exit are restarted, as by a supervisor. */
+class Fixture {
   readonly directory = mkdtempSync(join(tmpdir(), 'quorate-full-disk-'));
-  /** How the victim ended each time, without being told to. */
-  readonly ends: string[] = [];
+  /** The exit status of every unexpected exit. */
+  readonly exits: string[] = [];
   readonly lines: string[] = [];
   readonly #disk = join(this.directory, victim);
   #cluster: LocalCluster | null = null;
@@ -39,15 +42,15 @@ class Stage {
     mkdirSync(this.#disk);
     execFileSync('mount', ['-t', 'tmpfs', '-o', `size=${diskMiB}m`, 'tmpfs', this.#disk]);
     this.#mounted = true;
-    const onDeath = (node: LocalNode, end: string): void => {
-      this.ends.push(`${node.id}: ${end}`);
+    const onDeath = (node: LocalNode, exitStatus: string): void => {
+      this.exits.push(`${node.id}: ${exitStatus}`);
       setTimeout(() => !this.#stopped && node.process === null && node.spawn(), 200);
     };
     const onLine = (id: string, line: string): unknown => id === victim && this.lines.push(line);
     this.#cluster = await LocalCluster.prepare({ data: this.directory, onDeath, onLine });
     this.#clients = this.#cluster.nodes.map(({ id, http }) => new QuorateClient({ id, url: http }));
     await this.#cluster.startAll();
-    await eventually('the ballast', async () => this.ballast === ballastBytes, { timeoutMs: 60_000 });
+    await eventually('the ballast', async () => this.ballastBytes === ballastBytes, { timeoutMs: 60_000 });
   }
 
   get ids(): readonly string[] {
@@ -59,9 +62,9 @@ class Stage {
   }
 
   client(id: string): QuorateClient {
-    const found = this.#clients.find((client) => client.id === id);
-    if (found === undefined) throw new Error(`there is no node ${id}`);
-    return found;
+    const match = this.#clients.find((client) => client.id === id);
+    if (match === undefined) throw new Error(`there is no node ${id}`);
+    return match;
   }
 
   get victim(): LocalNode {
@@ -69,9 +72,9 @@ class Stage {
     return this.#cluster.node(victim);
   }
 
-  get ballast(): number {
+  get ballastBytes(): number {
     const path = join(this.victim.data, 'ballast');
-    // Real bytes, not a hole.
+    // Count allocated bytes, so that a sparse file does not pass.
     return existsSync(path) ? Math.min(statSync(path).size, statSync(path).blocks * 512) : 0;
   }
 
@@ -83,33 +86,39 @@ class Stage {
   }
 
   /**
-   * Fills it to the last byte until the victim ends of that. It looks at its space now and then, and writes no more once it has
-   * seen that there is none: the file is deleted then, and comes back in the middle of its writes.
+   * Fills the disk completely until a failed write makes the victim exit. The node polls its free space and stops
+   * writing once it detects a full disk. If that happens first, the filler is removed and recreated during later
+   * writes.
    */
-  async fillUntilItEnds(): Promise<void> {
+  async fillUntilExit(): Promise<void> {
     await eventually(
-      `${victim} to meet the end of its disk in a write`,
+      `${victim} to run out of disk space during a write`,
       async () => {
-        const ended = this.victim.ended.then(() => true);
-        this.fillTo(0);
+        const exited = this.victim.ended.then(() => true);
+        this.fillDisk(0);
         const write = async (): Promise<void> => {
           while ((await this.exportThroughVictim())?.status === 200);
         };
-        const refused = Promise.all(Array.from({ length: 8 }, write)).then(async () => delay(1_000, false));
-        if (await Promise.race([ended, refused])) return true;
-        this.removeForeignFiles();
-        await eventually('it to take data again', async () => (await this.exportThroughVictim())?.status === 200);
+        const rejected = Promise.all(Array.from({ length: 8 }, write)).then(async () => delay(1_000, false));
+        if (await Promise.race([exited, rejected])) return true;
+        this.removeFillerFiles();
+        await eventually(
+          'the victim to accept exports again',
+          async () => (await this.exportThroughVictim())?.status === 200,
+        );
         return false;
       },
       { timeoutMs: 120_000 },
     );
   }
 
-  /** A foreign file that leaves so much free. At once: nobody sees it grow. */
-  fillTo(freeBytes: number): void {
+  /**
+   * Allocates a filler file that leaves `freeBytes` free. It is allocated in one step, so the node never sees it grow.
+   */
+  fillDisk(freeBytes: number): void {
     const { bavail, bsize } = statfsSync(this.#disk);
     const path = join(this.#disk, `foreign-${Date.now()}`);
-    // The node writes meanwhile: what cannot be had any more is not needed.
+    // The node writes concurrently, so retry with a smaller size if the space is no longer available.
     for (let bytes = bavail * bsize - freeBytes; bytes > 0; bytes -= 64 * 1024) {
       try {
         execFileSync('fallocate', ['-l', `${bytes}`, path], { stdio: 'ignore' });
@@ -120,19 +129,19 @@ class Stage {
     }
   }
 
-  removeForeignFiles(): void {
+  removeFillerFiles(): void {
     execFileSync('find', [this.#disk, '-maxdepth', '1', '-name', 'foreign-*', '-delete']);
   }
 
-  /** The status of an export through the victim, and what it says; null when nobody answers. */
+  /** Exports a span through the victim. Returns null if there is no response. */
   async exportThroughVictim(): Promise<{ status: number; retryAfter: string | undefined; text: string } | null> {
     const http = new HttpClient(this.victim.http);
     const { body } = smallExport(new SeededRandom(Date.now()), { spans: 1 });
     const headers = { 'content-type': 'application/x-protobuf' };
     try {
-      const answer = await http.send({ method: 'POST', path: '/v1/traces', headers, body, timeoutMs: 8_000 });
-      const retryAfter = answer.headers['retry-after'];
-      return { status: answer.status, retryAfter, text: answer.body.toString('latin1') };
+      const response = await http.send({ method: 'POST', path: '/v1/traces', headers, body, timeoutMs: 8_000 });
+      const retryAfter = response.headers['retry-after'];
+      return { status: response.status, retryAfter, text: response.body.toString('latin1') };
     } catch {
       return null;
     } finally {
@@ -152,98 +161,98 @@ class Stage {
   }
 }
 
-async function startStage(): Promise<Stage> {
-  const stage = new Stage();
-  onTestFinished(async () => stage.stop());
-  await stage.start();
-  return stage;
+async function startFixture(): Promise<Fixture> {
+  const fixture = new Fixture();
+  onTestFinished(async () => fixture.stop());
+  await fixture.start();
+  return fixture;
 }
 
-/** The victim refuses data, for want of space, in words. */
-async function refusesData(stage: Stage): Promise<void> {
-  const answer = await eventually('a refusal for want of space', async () => {
-    const said = await stage.exportThroughVictim();
-    return said?.text.includes('free disk space') === true && said;
+/** Asserts that the victim rejects exports with a message about free disk space. */
+async function expectExportsRejected(fixture: Fixture): Promise<void> {
+  const response = await eventually('a rejection because of low disk space', async () => {
+    const attempt = await fixture.exportThroughVictim();
+    return attempt?.text.includes('free disk space') === true && attempt;
   });
-  expect(answer).toMatchObject({ status: 503, retryAfter: undefined });
-  expect(answer.text).toMatch(
+  expect(response).toMatchObject({ status: 503, retryAfter: undefined });
+  expect(response.text).toMatch(
     /the disk of this node has \S+ MiB free \(\S+ %\), and the node refuses exports below \S+ MiB/,
   );
 }
 
-test('filled below 5 %: the leader makes room and refuses data, reads go on; with space it takes data again', async () => {
-  const stage = await startStage();
-  const traffic = new Traffic(stage, 1);
+test('with little free space, the leader steps down, rejects exports and serves reads until space is freed', async () => {
+  const fixture = await startFixture();
+  const traffic = new Traffic(fixture, 1);
   traffic.start();
-  await stage.makeLeader();
+  await fixture.makeLeader();
   await traffic.moreAcks(50);
-  stage.fillTo(24 * MiB);
-  await refusesData(stage);
-  const rest = others.map((id) => stage.client(id));
-  expect(others).toContain((await eventually('another leader', async () => agreedLeader(rest))).id);
+  fixture.fillDisk(24 * MiB);
+  await expectExportsRejected(fixture);
+  const otherClients = others.map((id) => fixture.client(id));
+  expect(others).toContain((await eventually('another leader', async () => agreedLeader(otherClients))).id);
   await traffic.moreAcks(100, others);
 
   const { body, traceId, spanIds } = smallExport(new SeededRandom(7), { spans: 3 });
-  expect((await stage.client('n2').export(body)).outcome).toBe('ok');
-  expect((await stage.client(victim).spanIds(traceId)).toSorted()).toEqual(spanIds.toSorted());
-  await refusesData(stage);
+  expect((await fixture.client('n2').export(body)).outcome).toBe('ok');
+  expect((await fixture.client(victim).spanIds(traceId)).toSorted()).toEqual(spanIds.toSorted());
+  await expectExportsRejected(fixture);
 
-  stage.removeForeignFiles();
+  fixture.removeFillerFiles();
   await traffic.moreAcks(50, [victim]);
-  await stage.makeLeader();
+  await fixture.makeLeader();
   await traffic.moreAcks(100);
   await traffic.finish();
-  expect(stage.ends).toEqual([]);
+  expect(fixture.exits).toEqual([]);
 }, 300_000);
 
-test('filled to the last byte, twice: no crash loop, nothing lost, and with space it comes back by itself', async () => {
-  const stage = await startStage();
-  const traffic = new Traffic(stage, 2);
+test('a disk that fills completely twice causes no crash loop or data loss, and the node recovers when space is freed', async () => {
+  const fixture = await startFixture();
+  const traffic = new Traffic(fixture, 2);
   traffic.start();
-  await stage.makeLeader();
+  await fixture.makeLeader();
   await traffic.moreAcks(50);
   const { body, traceId, spanIds } = smallExport(new SeededRandom(8), { spans: 3 });
-  expect((await stage.client(victim).export(body)).outcome).toBe('ok');
-  await stage.fillUntilItEnds();
+  expect((await fixture.client(victim).export(body)).outcome).toBe('ok');
+  await fixture.fillUntilExit();
   await traffic.moreAcks(100, others);
-  await refusesData(stage);
-  // It ended, was started again, and opened what it has with its ballast.
-  const ends = stage.ends.length;
-  expect(ends).toBeGreaterThan(0);
-  expect(stage.lines.join('\n')).toMatch(/could not be written, because the disk is full/);
-  expect(stage.lines.join('\n')).toContain('deletes its ballast file');
+  await expectExportsRejected(fixture);
+  // The node exited, was restarted, and deleted its ballast to open its data.
+  const exitCount = fixture.exits.length;
+  expect(exitCount).toBeGreaterThan(0);
+  expect(fixture.lines.join('\n')).toMatch(/could not be written, because the disk is full/);
+  expect(fixture.lines.join('\n')).toContain('deletes its ballast file');
   await traffic.moreAcks(200, others);
-  expect(stage.ends).toHaveLength(ends);
-  for (const end of stage.ends) expect(end).toBe('n1: exit code 1');
-  // What it has, it gives, though it lives on its ballast.
-  expect((await stage.client(victim).spanIds(traceId, 'stale')).toSorted()).toEqual(spanIds.toSorted());
+  expect(fixture.exits).toHaveLength(exitCount);
+  for (const exitStatus of fixture.exits) expect(exitStatus).toBe('n1: exit code 1');
+  // The node still serves its data from the space that the ballast freed.
+  expect((await fixture.client(victim).spanIds(traceId, 'stale')).toSorted()).toEqual(spanIds.toSorted());
 
-  // Now that space, too; and the process is killed: it cannot be opened any more.
-  stage.fillTo(0);
-  await stage.victim.kill('SIGKILL');
-  if (stage.ballast > 0) rmSync(join(stage.victim.data, 'ballast'));
-  stage.fillTo(0);
-  stage.victim.spawn();
-  await stage.victim.waitForLine('This node goes on by itself once');
+  // Fill that space too and kill the process, so that the node cannot reopen its data.
+  fixture.fillDisk(0);
+  await fixture.victim.kill('SIGKILL');
+  if (fixture.ballastBytes > 0) rmSync(join(fixture.victim.data, 'ballast'));
+  fixture.fillDisk(0);
+  fixture.victim.spawn();
+  await fixture.victim.waitForLine('This node goes on by itself once');
   await traffic.moreAcks(200, others);
   await delay(3_000);
-  expect(stage.ends).toHaveLength(ends);
-  expect(stage.victim.process).not.toBeNull();
+  expect(fixture.exits).toHaveLength(exitCount);
+  expect(fixture.victim.process).not.toBeNull();
 
-  stage.removeForeignFiles();
-  await stage.victim.waitUntilReady();
+  fixture.removeFillerFiles();
+  await fixture.victim.waitUntilReady();
   await traffic.moreAcks(50, [victim]);
   await traffic.finish();
-  expect(stage.ends).toHaveLength(ends);
-  await eventually('the ballast again', async () => stage.ballast === ballastBytes, { timeoutMs: 60_000 });
+  expect(fixture.exits).toHaveLength(exitCount);
+  await eventually('the ballast again', async () => fixture.ballastBytes === ballastBytes, { timeoutMs: 60_000 });
 }, 300_000);
 
-test('a node that waits for space stops when it is told to', async () => {
-  const stage = await startStage();
-  await stage.victim.stop();
-  rmSync(join(stage.victim.data, 'ballast'));
-  stage.fillTo(0);
-  stage.victim.spawn();
-  await stage.victim.waitForLine('This node goes on by itself once');
-  expect(await stage.victim.stop()).toBe('exit code 0');
+test('a node that is waiting for disk space stops cleanly on request', async () => {
+  const fixture = await startFixture();
+  await fixture.victim.stop();
+  rmSync(join(fixture.victim.data, 'ballast'));
+  fixture.fillDisk(0);
+  fixture.victim.spawn();
+  await fixture.victim.waitForLine('This node goes on by itself once');
+  expect(await fixture.victim.stop()).toBe('exit code 0');
 }, 300_000);

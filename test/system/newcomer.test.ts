@@ -7,13 +7,13 @@ import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, it } from 'vitest';
-import { Bootstrap, freeBase } from './bootstrap-process.ts';
+import { BootstrapProcess, findFreeBasePort } from './bootstrap-process.ts';
 
 const root = join(import.meta.dirname, '../..');
 const readme = readFileSync(join(root, 'README.md'), 'utf8');
 
 let data: string;
-let bootstrap: Bootstrap | undefined;
+let bootstrap: BootstrapProcess | undefined;
 beforeEach(() => {
   data = mkdtempSync(join(tmpdir(), 'quorate-newcomer-'));
 });
@@ -49,11 +49,11 @@ function shell(script: string, environment: Record<string, string> = {}): Promis
 }
 
 it('write one thing, read it back from another node, stop, start again, read it again', async () => {
-  const base = await freeBase();
+  const base = await findFreeBasePort();
   const start = async (): Promise<void> => {
     const words = ['dev', '--base-port', String(base), '--data', data];
-    bootstrap = new Bootstrap(words, {}, join(root, 'bin/quorate'));
-    await bootstrap.printed(/Three nodes are running/);
+    bootstrap = new BootstrapProcess(words, {}, join(root, 'bin/quorate'));
+    await bootstrap.waitForOutput(/Three nodes are running/);
   };
   await start();
   const answer = await shell(command('now=$(date', '\n\nbin/quorate trace get', base));

@@ -10,7 +10,7 @@ import { promisify } from 'node:util';
 import { expect, onTestFinished, test } from 'vitest';
 import { directoryForTest } from '../support/for-test.ts';
 import { eventually } from '../support/quorate-client.ts';
-import { freeBase } from './bootstrap-process.ts';
+import { findFreeBasePort } from './bootstrap-process.ts';
 
 const root = join(import.meta.dirname, '../..');
 const run = promisify(execFile);
@@ -38,7 +38,7 @@ test('its command starts a node, which survives a reload and stops cleanly', asy
     Array.from(text.matchAll(new RegExp(`^${name}=(.*)$`, 'gm')), ([, value = '']) =>
       value.replaceAll('%i', 'n1').replaceAll(/%[SC]/g, directory),
     );
-  const base = await freeBase();
+  const base = await findFreeBasePort();
   const [program = '', ...words] = values('ExecStart')[0]?.split(' ') ?? [];
   const node = spawn(program, words, {
     stdio: ['ignore', 'ignore', 'inherit'],

@@ -10,7 +10,7 @@ import { TestAuthority, trustForTests, writeCertificates } from '../support/cert
 import { type Settings, TestCluster } from '../support/cluster.ts';
 import { smallExport } from '../support/otlp-workload.ts';
 import { eventually, QuorateClient } from '../support/quorate-client.ts';
-import { Bootstrap, freeBase } from './bootstrap-process.ts';
+import { BootstrapProcess, findFreeBasePort } from './bootstrap-process.ts';
 import { run } from '../cli/run-quorate.ts';
 import { SeededRandom } from '../support/seeded-random.ts';
 import { Traffic } from '../support/traffic.ts';
@@ -233,13 +233,19 @@ test('a running cluster changes to TLS, node by node and under load: nothing ack
 
 test('cluster/bootstrap --tls starts a cluster with TLS, and prints a command that reaches it', async () => {
   const directory = mkdtempSync(join(tmpdir(), 'quorate-bootstrap-'));
-  const bootstrap = new Bootstrap(['--tls', '--data', directory, '--base-port', String(await freeBase())]);
+  const bootstrap = new BootstrapProcess([
+    '--tls',
+    '--data',
+    directory,
+    '--base-port',
+    String(await findFreeBasePort()),
+  ]);
   onTestFinished(async () => {
     await bootstrap.stop();
     rmSync(directory, { recursive: true });
   });
-  await bootstrap.printed(/bin\/quorate cluster status .*\n/);
-  const commands = Array.from(bootstrap.text.matchAll(/bin\/quorate (.*)\n/g), ([, command = '']) => command);
+  await bootstrap.waitForOutput(/bin\/quorate cluster status .*\n/);
+  const commands = Array.from(bootstrap.output.matchAll(/bin\/quorate (.*)\n/g), ([, command = '']) => command);
   expect(commands).toHaveLength(2);
   const [found, status] = await Promise.all(commands.map(async (command) => run(command.split(' '))));
   expect(found).toMatchObject({ code: 0 });

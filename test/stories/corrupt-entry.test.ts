@@ -1,4 +1,7 @@
-/** A bit flips in the log of a node: it notices, fetches the entry from another node, and holds the same as the others again. */
+/**
+ * After a bit flips in its log, a node detects the corruption, fetches the entry from a peer, and matches the other
+ * nodes again.
+ */
 import { execFileSync } from 'node:child_process';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
@@ -9,24 +12,24 @@ import { corruptionRows } from '../system/corruption/rows.ts';
 
 const quorate = join(import.meta.dirname, '../../bin/quorate');
 
-test('a damaged entry is repaired from another node', async () => {
+test('repairs a corrupt entry from another node', async () => {
   const cluster = await clusterForTest({ extendDeadlines: true });
   const random = new SeededRandom(5);
-  // LevelDB gives up a block of 32 KiB for one bit: there have to be many, or the end of the log is lost with it.
+  // One flipped bit makes LevelDB discard a 32 KiB block. The log must span many blocks, or its tail is lost too.
   const written = Array.from({ length: 40 }, () => smallExport(random, { spans: 1, noiseBytes: 10_000 }));
   for (const { body } of written) expect(await cluster.client('n1').export(body)).toMatchObject({ outcome: 'ok' });
 
-  const damaged = cluster.node('n3');
-  await damaged.stop();
-  const bitInLog = corruptionRows.find(({ damage }) => damage === 'one bit in the write-ahead log');
-  if (bitInLog === undefined) throw new Error('the corruption table has no such row');
-  bitInLog.inflict(damaged.data, { itself: '', other: '' });
-  await damaged.start({ ready: false });
-  for (const message of bitInLog.says) await damaged.waitForLine(message);
-  await damaged.waitUntilReady();
+  const victim = cluster.node('n3');
+  await victim.stop();
+  const bitFlip = corruptionRows.find(({ damage }) => damage === 'one bit in the write-ahead log');
+  if (bitFlip === undefined) throw new Error('the corruption table has no such row');
+  bitFlip.inflict(victim.data, { olderCopy: '', otherNode: '' });
+  await victim.start({ ready: false });
+  for (const message of bitFlip.messages) await victim.waitForLine(message);
+  await victim.waitUntilReady();
 
   for (const { traceId, spanIds } of written) expect(await cluster.client('n3').spanIds(traceId)).toEqual(spanIds);
-  expect(execFileSync(quorate, ['verify', '--url', damaged.http], { encoding: 'utf8' })).toMatch(
+  expect(execFileSync(quorate, ['verify', '--url', victim.http], { encoding: 'utf8' })).toMatch(
     /^3 nodes at entry \d+: equal\./,
   );
 });

@@ -1,4 +1,4 @@
-/** An archive whose directory is away: an operator skips a file, and then ends the archive. */
+/** While the archive directory is unavailable, an operator skips a file and then stops archiving. */
 import { mkdirSync, renameSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
@@ -9,24 +9,25 @@ import { smallExport } from '../support/otlp-workload.ts';
 import { eventually } from '../support/quorate-client.ts';
 import { SeededRandom } from '../support/seeded-random.ts';
 
-const says = async (cluster: TestCluster, words: readonly string[], text: string): Promise<string> => {
-  let last = '';
+/** Runs the command until its output contains `text`, and returns that output. */
+const waitForOutput = async (cluster: TestCluster, args: readonly string[], text: string): Promise<string> => {
+  let output = '';
   await eventually(
-    `"${text}" in \`quorate ${words.join(' ')}\``,
+    `"${text}" in \`quorate ${args.join(' ')}\``,
     async () => {
-      last = (await run([...words, '--url', cluster.clients[0]?.url ?? ''])).stdout;
-      return last.includes(text);
+      output = (await run([...args, '--url', cluster.clients[0]?.url ?? ''])).stdout;
+      return output.includes(text);
     },
     { timeoutMs: 40_000 },
   ).catch((error: unknown) => {
-    throw new Error(`it says: ${last}`, { cause: error });
+    throw new Error(`last output: ${output}`, { cause: error });
   });
-  return last;
+  return output;
 };
 
-test('a file is skipped, then the archive is stopped, and nothing is held back', { timeout: 180_000 }, async () => {
-  const place = join(directoryForTest('given-up'), 'archive');
-  const settings = { QUORATE_ARCHIVE: place, QUORATE_ARCHIVE_EVERY: '2s' };
+test('skipping a file and stopping the archive both unblock retention', { timeout: 180_000 }, async () => {
+  const location = join(directoryForTest('given-up'), 'archive');
+  const settings = { QUORATE_ARCHIVE: location, QUORATE_ARCHIVE_EVERY: '2s' };
   const cluster = await clusterForTest({ settings });
   const [first, second] = cluster.clients;
   if (first === undefined || second === undefined) throw new Error('there are three nodes');
@@ -36,29 +37,29 @@ test('a file is skipped, then the archive is stopped, and nothing is held back',
     expect(outcome).toBe('ok');
   };
   await send();
-  await says(cluster, ['archive'], '1 file,');
+  await waitForOutput(cluster, ['archive'], '1 file,');
 
-  renameSync(place, `${place}-away`);
-  mkdirSync(place);
+  renameSync(location, `${location}-away`);
+  mkdirSync(location);
   await send();
-  await says(cluster, ['archive'], 'Mount its disk, or correct the place');
+  await waitForOutput(cluster, ['archive'], 'Mount its disk, or correct the place');
   const { url } = second;
   expect((await run(['archive', 'skip', '--url', url])).stdout).toContain('Nothing was changed: add --yes');
   expect((await run(['archive', 'stop', '--yes', '--url', url])).stderr).toContain('first restart all nodes without');
   expect(await run(['archive', 'skip', '--yes', '--url', url])).toMatchObject({ code: 0 });
-  await says(cluster, ['archive'], 'Nothing expires before it is archived.');
+  await waitForOutput(cluster, ['archive'], 'Nothing expires before it is archived.');
   expect((await run(['archive', 'skip', '--yes', '--url', url])).stderr).toContain('no file is due');
 
   await send();
   for (const node of cluster.nodes) {
     await node.stop();
-    const { QUORATE_ARCHIVE: _, QUORATE_ARCHIVE_EVERY: __, ...others } = node.environment;
-    node.environment = others;
+    const { QUORATE_ARCHIVE: _, QUORATE_ARCHIVE_EVERY: __, ...remainingSettings } = node.environment;
+    node.environment = remainingSettings;
     await node.start();
-    if (node.id === 'n1') await says(cluster, ['cluster', 'status'], '--archive differs: n1 has none; n2 /');
+    if (node.id === 'n1') await waitForOutput(cluster, ['cluster', 'status'], '--archive differs: n1 has none; n2 /');
   }
-  expect(await says(cluster, ['cluster', 'status'], 'ALARM')).toContain('`quorate archive stop`');
+  expect(await waitForOutput(cluster, ['cluster', 'status'], 'ALARM')).toContain('`quorate archive stop`');
   expect(await run(['archive', 'stop', '--yes', '--url', url])).toMatchObject({ code: 0 });
-  expect(await says(cluster, ['cluster', 'status'], 'Nothing more is archived')).not.toContain('ALARM');
+  expect(await waitForOutput(cluster, ['cluster', 'status'], 'Nothing more is archived')).not.toContain('ALARM');
   expect((await run(['archive', 'stop', '--yes', '--url', url])).stderr).toContain('nothing is archived');
 });
