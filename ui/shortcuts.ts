@@ -65,7 +65,7 @@ export const viewShortcuts = {
     },
     table: { keys: ['t', 'T'], description: 'show the same as a table, or as a map' },
   },
-  liveFeatures: {
+  live: {
     pause: { keys: [' '], description: 'pause, or go on' },
     resume: { keys: ['r'], description: 'go on with the newest' },
     transferLeadership: { keys: ['L'], description: 'make the chosen node the leader' },

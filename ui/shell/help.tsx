@@ -13,7 +13,7 @@ const groupNames: Readonly<Record<ShortcutGroup, string>> = {
   charts: 'In charts',
   map: 'On the map',
   trace: 'In a trace',
-  liveFeatures: 'In live views',
+  live: 'In live views',
 };
 const keyNames: Readonly<Record<string, string>> = {
   ArrowDown: '↓',

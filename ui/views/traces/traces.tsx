@@ -99,7 +99,7 @@ export function TracesView() {
   const rows = useMemo((): readonly Row[] => {
     if (search === null) return [];
     if (isSpans) return getListedSpans(search).map((listedSpan) => ({ trace: listedSpan.trace, listed: listedSpan }));
-    return sortTraces(search.traces, order).map((trace) => ({ trace, listed: null }));
+    return sortTraces(search.traces, order).map((trace) => ({ trace, listedSpan: null }));
   }, [search?.traces, search?.end, order, isSpans]);
   const slowness = useSlowTraces(isSpans ? null : search);
   const columns = useMemo(() => parseColumns(criteria), [criteria.columns]);
