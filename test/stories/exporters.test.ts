@@ -1,10 +1,13 @@
-/** OpenTelemetry's own exporters over HTTP and gRPC: each node has what they report as exported, once, whoever leads. */
+/**
+ * OpenTelemetry's official HTTP and gRPC exporters: every node has each exported span exactly once, across a leader
+ * change.
+ */
 import { expect, test } from 'vitest';
 import { clusterForTest } from '../support/for-test.ts';
 import type { QuorateClient } from '../support/quorate-client.ts';
 import { SdkSender, senderKinds } from '../support/sdk-sender.ts';
 
-test('stock exporters over HTTP and gRPC do not notice that the leader is killed', async () => {
+test('stock HTTP and gRPC exporters see no errors when the leader is killed', async () => {
   const cluster = await clusterForTest({ extendDeadlines: true });
   const leader = await cluster.leader();
   const [survivor] = cluster.others(leader.id).map(({ id }) => cluster.node(id));
@@ -14,18 +17,18 @@ test('stock exporters over HTTP and gRPC do not notice that the leader is killed
     for (let n = 0; n < 5; n += 1) await Promise.all(senders.map(async (sender) => sender.exportBatch()));
   };
   await exportBatches();
-  const meanwhile = exportBatches();
+  const inFlight = exportBatches();
   await cluster.node(leader.id).kill('SIGKILL');
-  await meanwhile;
+  await inFlight;
   await Promise.all(senders.map(async (sender) => sender.stop()));
   await cluster.startAll();
 
   const exported = senders.flatMap(({ acked }) => [...acked]);
   expect(exported.length).toBeGreaterThan(0);
-  const lookUpAll = async (client: QuorateClient): Promise<void> => {
+  const expectAllStored = async (client: QuorateClient): Promise<void> => {
     for (const [traceId, spanIds] of exported)
       expect((await client.spanIds(traceId)).toSorted()).toEqual([...spanIds].toSorted());
   };
-  await Promise.all(cluster.clients.map(lookUpAll));
+  await Promise.all(cluster.clients.map(expectAllStored));
   expect(senders.map(({ kind, failures }) => [kind, failures])).toEqual(senderKinds.map((kind) => [kind, 0]));
 });

@@ -1,9 +1,12 @@
-/** The leader is killed under load: each survivor goes on, the killed node comes back, and no acknowledged span is missing. */
+/**
+ * The leader is killed under load. The survivors keep serving, the killed node rejoins, and no acknowledged span is
+ * lost.
+ */
 import { expect, test } from 'vitest';
 import { clusterForTest } from '../support/for-test.ts';
 import { Traffic } from '../support/traffic.ts';
 
-test('the leader is killed: each survivor acknowledges again, and the history is linearizable', async () => {
+test('both survivors resume acknowledging after the leader is killed, and the history is linearizable', async () => {
   const cluster = await clusterForTest();
   const traffic = new Traffic(cluster, 1);
   traffic.start();

@@ -1,4 +1,4 @@
-/** A lookup that starts after an acknowledgement sees the spans, on whichever node it is asked. */
+/** A lookup that starts after an acknowledgement returns the spans, on any node. */
 import { expect, test } from 'vitest';
 import { clusterForTest } from '../support/for-test.ts';
 import { smallExport } from '../support/otlp-workload.ts';
@@ -6,7 +6,7 @@ import { SeededRandom } from '../support/seeded-random.ts';
 
 const exportsPerNode = 20;
 
-test('what any node has acknowledged, every node finds at once', async () => {
+test('every node immediately returns spans that any node has acknowledged', async () => {
   const cluster = await clusterForTest({ extendDeadlines: true });
   const random = new SeededRandom(2);
   const { traceId } = smallExport(random, { spans: 1 });
@@ -16,8 +16,8 @@ test('what any node has acknowledged, every node finds at once', async () => {
       const { body, spanIds } = smallExport(random, { spans: 1, traceId });
       expect(await writer.export(body)).toMatchObject({ outcome: 'ok' });
       acked.push(...spanIds);
-      const found = await Promise.all(cluster.clients.map(async (reader) => reader.spanIds(traceId)));
-      for (const spans of found) expect(spans.toSorted()).toEqual(acked.toSorted());
+      const results = await Promise.all(cluster.clients.map(async (reader) => reader.spanIds(traceId)));
+      for (const spans of results) expect(spans.toSorted()).toEqual(acked.toSorted());
     }
   }
 });

@@ -1,11 +1,11 @@
-/** A member is added and another removed while clients write: nobody restarts, and no acknowledged span is missing. */
+/** One member is added and another removed under load. No node restarts, and no acknowledged span is lost. */
 import { expect, test } from 'vitest';
 import { clusterForTest } from '../support/for-test.ts';
 import { changeMembers, members } from '../support/members.ts';
 import { eventually } from '../support/quorate-client.ts';
 import { Traffic } from '../support/traffic.ts';
 
-test('a member is added, and the leader removed: the new cluster of three has all spans', async () => {
+test('the cluster keeps all spans when a member is added and the leader is removed', async () => {
   const cluster = await clusterForTest();
   const traffic = new Traffic(cluster, 4);
   traffic.start();
@@ -19,7 +19,7 @@ test('a member is added, and the leader removed: the new cluster of three has al
 
   const leader = await cluster.leader();
   await changeMembers(cluster.others(leader.id)[0] ?? added, 'DELETE', `${members}/${leader.id}`);
-  await eventually(`${leader.id} is no member`, async () => !(await cluster.node(leader.id).isReady()));
+  await eventually(`${leader.id} to leave the cluster`, async () => !(await cluster.node(leader.id).isReady()));
   expect(await cluster.retire(leader.id)).toBe('exit code 0');
   expect((await cluster.leader()).term).toBeGreaterThan(leader.term);
   await traffic.moreAcks(20);

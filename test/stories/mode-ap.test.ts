@@ -1,4 +1,6 @@
-/** Mode AP with real processes: one survivor of three serves alone, and what it took is never lost. */
+/**
+ * AP mode with real processes: a single survivor of three keeps serving, and the spans it acknowledged are never lost.
+ */
 import { execFile } from 'node:child_process';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
@@ -11,29 +13,29 @@ import { SeededRandom } from '../support/seeded-random.ts';
 const quorate = join(import.meta.dirname, '../../bin/quorate');
 const run = async (...args: string[]): Promise<string> => (await promisify(execFile)(quorate, args)).stdout;
 
-test('two of three are killed: the third takes writes and answers reads, also after its own kill; then all have all', async () => {
+test('a lone survivor serves writes and reads across its own crash, and its spans eventually reach all nodes', async () => {
   const cluster = await clusterForTest({ extendDeadlines: true, settings: { QUORATE_MODE: 'ap' } });
   const [n1, n2, n3] = cluster.clients as [QuorateClient, QuorateClient, QuorateClient];
   const random = new SeededRandom(15);
   const exports = Array.from({ length: 4 }, () => smallExport(random, { spans: 2 }));
-  const [together, alone, again, last] = exports as [
+  const [beforeKills, whileAlone, afterRestart, inCpMode] = exports as [
     (typeof exports)[0],
     (typeof exports)[0],
     (typeof exports)[0],
     (typeof exports)[0],
   ];
-  expect(await n3.export(together.body)).toMatchObject({ outcome: 'ok', mode: 'ap' });
-  await eventually('a copy on n1', async () => (await n1.spanIds(together.traceId, 'stale')).length === 2);
+  expect(await n3.export(beforeKills.body)).toMatchObject({ outcome: 'ok', mode: 'ap' });
+  await eventually('a copy on n1', async () => (await n1.spanIds(beforeKills.traceId, 'stale')).length === 2);
 
   for (const { id } of [n1, n2]) await cluster.node(id).kill('SIGKILL');
-  expect(await n3.export(alone.body)).toMatchObject({ outcome: 'ok', mode: 'ap' });
+  expect(await n3.export(whileAlone.body)).toMatchObject({ outcome: 'ok', mode: 'ap' });
   await cluster.node('n3').kill('SIGKILL');
   await cluster.node('n3').start();
-  expect(await n3.export(again.body)).toMatchObject({ outcome: 'ok', mode: 'ap' });
-  for (const { traceId, spanIds } of [together, alone, again])
+  expect(await n3.export(afterRestart.body)).toMatchObject({ outcome: 'ok', mode: 'ap' });
+  for (const { traceId, spanIds } of [beforeKills, whileAlone, afterRestart])
     expect(new Set(await n3.spanIds(traceId, 'stale'))).toEqual(new Set(spanIds));
 
-  // Its disk does not come back either, but what it took does.
+  // Keep n3 down, and recover its unreplicated spans from its disk with `quorate export`.
   await cluster.node('n3').kill('SIGKILL');
   const { data } = cluster.node('n3');
   expect(await run('verify', '--data', data)).toMatch(/^[23] blocks of spans may be on this disk alone/m);
@@ -43,10 +45,10 @@ test('two of three are killed: the third takes writes and answers reads, also af
   expect(await run('cluster', 'mode', 'cp', '--url', n2.url)).toMatch(
     /^The cluster is in mode cp now: .*\n.*n3 cannot be reached/,
   );
-  expect(await n2.export(last.body)).toMatchObject({ outcome: 'ok', mode: 'cp' });
+  expect(await n2.export(inCpMode.body)).toMatchObject({ outcome: 'ok', mode: 'cp' });
   for (const { traceId, spanIds } of exports) expect(new Set(await n2.spanIds(traceId))).toEqual(new Set(spanIds));
 
-  // It comes back after all: sent twice, shown once.
+  // When n3 rejoins, it replicates the same spans again. Each must be returned only once.
   await cluster.node('n3').start();
   for (const client of cluster.clients)
     for (const { traceId, spanIds } of exports)

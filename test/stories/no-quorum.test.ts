@@ -1,4 +1,6 @@
-/** Without a majority a node says so inside its deadline; with one again it goes on by itself. */
+/**
+ * Without a quorum, a node returns an error within its deadline. It resumes automatically when the quorum is restored.
+ */
 import { expect, onTestFinished, test } from 'vitest';
 import { limits } from '../../src/common/limits.ts';
 import { isDeep } from '../support/depth.ts';
@@ -9,49 +11,49 @@ import { eventually } from '../support/quorate-client.ts';
 import { SeededRandom } from '../support/seeded-random.ts';
 import { hangTimeoutMs } from '../support/timeouts.ts';
 
-test('two of three killed: writes and linearizable reads answer 503 in time, stale reads answer; then back', async () => {
+test('without a quorum, writes and linearizable reads return 503 in time and stale reads succeed, until a node rejoins', async () => {
   const cluster = await clusterForTest();
   const random = new SeededRandom(7);
   const acked = smallExport(random, { spans: 2 });
   const { id: leader } = await cluster.leader();
-  const alone = random.pick(cluster.others(leader));
+  const survivor = random.pick(cluster.others(leader));
   // These nodes have the real deadlines, so a request may time out on a busy machine.
-  await eventually('an ack', async () => (await alone.export(acked.body)).outcome === 'ok');
-  expect(await eventually('a lookup', () => alone.spanIds(acked.traceId).catch(() => undefined))).toHaveLength(2);
-  const killed = cluster.others(alone.id);
+  await eventually('an ack', async () => (await survivor.export(acked.body)).outcome === 'ok');
+  expect(await eventually('a lookup', () => survivor.spanIds(acked.traceId).catch(() => undefined))).toHaveLength(2);
+  const killed = cluster.others(survivor.id);
   await Promise.all(killed.map(async ({ id }) => cluster.node(id).kill('SIGKILL')));
 
-  const http = new HttpClient(alone.url);
+  const http = new HttpClient(survivor.url);
   onTestFinished(() => http.close());
   // Only the deep tier bounds the response time, because it runs one file at a time. test/service checks it in simulated time.
   const timeoutMs = isDeep ? Math.max(limits.writeDeadlineMs, limits.readDeadlineMs) + 2_000 : hangTimeoutMs;
-  const refused = smallExport(random, { spans: 1, traceId: acked.traceId });
+  const rejected = smallExport(random, { spans: 1, traceId: acked.traceId });
   const headers = { 'content-type': 'application/x-protobuf' };
   const [write, read] = await Promise.all([
-    http.send({ method: 'POST', path: '/v1/traces', headers, body: refused.body, timeoutMs }),
+    http.send({ method: 'POST', path: '/v1/traces', headers, body: rejected.body, timeoutMs }),
     http.send({ path: `/api/v1/traces/${acked.traceId}`, timeoutMs }),
   ]);
   expect(write.status).toBe(503);
-  // Exporters without a time back off by themselves, and try longer.
+  // Without Retry-After, exporters use their own backoff and keep retrying for longer.
   expect(write.headers['retry-after']).toBeUndefined();
   expect(write.headers['content-type']).toContain('application/x-protobuf');
-  // google.rpc.Status: code 14, UNAVAILABLE, is field 1.
+  // Field 1 of google.rpc.Status is the code, and 14 is UNAVAILABLE.
   expect([...write.body.subarray(0, 2)]).toEqual([8, 14]);
   expect(read.status).toBe(503);
   expect(Number(read.headers['retry-after'])).toBeGreaterThan(0);
   expect(JSON.parse(read.body.toString('utf8'))).toMatchObject({
     error: { code: expect.any(String), message: expect.any(String) },
   });
-  expect(new Set(await alone.spanIds(acked.traceId, 'stale', hangTimeoutMs))).toEqual(new Set(acked.spanIds));
-  expect(await alone.isReady()).toBe(false);
+  expect(new Set(await survivor.spanIds(acked.traceId, 'stale', hangTimeoutMs))).toEqual(new Set(acked.spanIds));
+  expect(await survivor.isReady()).toBe(false);
 
-  const back = random.pick(killed);
-  await cluster.node(back.id).start();
-  const written = await eventually('an ack once there are two', async () => {
-    const answer = await alone.export(refused.body);
-    return answer.outcome === 'ok' && answer;
+  const restarted = random.pick(killed);
+  await cluster.node(restarted.id).start();
+  const written = await eventually('an ack after the quorum is restored', async () => {
+    const response = await survivor.export(rejected.body);
+    return response.outcome === 'ok' && response;
   });
   expect(written.outcome).toBe('ok');
-  const found = await eventually('a lookup', () => back.spanIds(acked.traceId).catch(() => undefined));
-  expect(new Set(found)).toEqual(new Set([...acked.spanIds, ...refused.spanIds]));
+  const spanIds = await eventually('a lookup', () => restarted.spanIds(acked.traceId).catch(() => undefined));
+  expect(new Set(spanIds)).toEqual(new Set([...acked.spanIds, ...rejected.spanIds]));
 });

@@ -1,10 +1,10 @@
-/** A node that lost its disk takes its old place by itself, has every span again, and counts for the majority. */
+/** A node that lost its disk rejoins automatically, regains every span, and counts toward the quorum. */
 import { rmSync } from 'node:fs';
 import { expect, test } from 'vitest';
 import { clusterForTest } from '../support/for-test.ts';
 import { Traffic } from '../support/traffic.ts';
 
-test('a wiped disk is replaced: the node comes back with all spans, and then another may fail', async () => {
+test('a node with a wiped disk rejoins with all spans, after which another node may fail', async () => {
   const cluster = await clusterForTest();
   const traffic = new Traffic(cluster, 3);
   traffic.start();
@@ -16,7 +16,7 @@ test('a wiped disk is replaced: the node comes back with all spans, and then ano
   await wiped.start();
   await traffic.moreAcks(20, [wiped.id]);
 
-  // Without the other follower nothing is acknowledged unless the new disk has it.
+  // With the other follower down, every acknowledgement depends on the new disk.
   await other.kill('SIGKILL');
   await traffic.moreAcks(20, [wiped.id]);
   await other.start();

@@ -12,7 +12,7 @@ import { checkHistory } from '../support/history.ts';
 import { metric } from '../support/metrics.ts';
 import { eventually, type QuorateClient } from '../support/quorate-client.ts';
 import { Traffic } from '../support/traffic.ts';
-import { WrongClocks } from './wrong-clock.ts';
+import { FakeClocks } from './fake-clocks.ts';
 
 const withoutClockGuard = {
   file: 'src/replication/maintenance/clock-guard.ts',
@@ -20,8 +20,8 @@ const withoutClockGuard = {
   replace: 'const judgedMs = now.wallMs;',
 };
 
-async function start(options: TestClusterOptions): Promise<{ cluster: TestCluster; clocks: WrongClocks }> {
-  const clocks = new WrongClocks();
+async function start(options: TestClusterOptions): Promise<{ cluster: TestCluster; clocks: FakeClocks }> {
+  const clocks = new FakeClocks();
   onTestFinished(() => clocks.remove());
   const cluster = await clusterForTest({ ...options, wrapper: clocks.wrapper });
   return { cluster, clocks };
@@ -39,7 +39,7 @@ const fetchTrimIndex = async (client: QuorateClient): Promise<number> =>
   (await client.cluster())?.retention.trimmedTo ?? 0;
 
 /** Advances the leader's clock by eight days, and waits for its alarm. */
-async function jumpLeaderClock(cluster: TestCluster, clocks: WrongClocks): Promise<{ id: string; alarm: string }> {
+async function jumpLeaderClock(cluster: TestCluster, clocks: FakeClocks): Promise<{ id: string; alarm: string }> {
   const { id } = await cluster.leader();
   clocks.set(id, '+8d');
   const alarm = await eventually(

@@ -1,4 +1,4 @@
-/** Gateways and members that are killed at random: clients behind one address lose nothing that was acknowledged. */
+/** Gateways and members are killed at random. Clients behind a load balancer lose no acknowledged span. */
 import { setTimeout as delay } from 'node:timers/promises';
 import { expect, onTestFinished, test } from 'vitest';
 import type { LocalProcess } from '../../cluster/local-process.ts';
@@ -11,21 +11,23 @@ import { SdkSender, senderKinds } from '../support/sdk-sender.ts';
 import { SeededRandom } from '../support/seeded-random.ts';
 import { Traffic } from '../support/traffic.ts';
 
-/** KILL_SECONDS=300 for a longer run. */
+/** Set `KILL_SECONDS=300` for a longer run. */
 const killSeconds = Number(process.env['KILL_SECONDS'] ?? 30);
 const random = new SeededRandom(24);
 
-async function startBoth(
+async function startClusterAndGateways(
   settings: Settings = {},
 ): Promise<{ readonly cluster: TestCluster; readonly gateways: TestGateways }> {
   const cluster = await clusterForTest({ settings });
-  // A gateway that starts while n1 is down must know another member.
+  // List all members, because a gateway may start while n1 is down.
   const gateways = await TestGateways.start(3, ['--members', cluster.nodes.map(({ http }) => http).join()]);
   onTestFinished(async () => gateways.stop());
   return { cluster, gateways };
 }
 
-/** Kills one member or gateway after the other, and starts each again. A majority of both is always up. */
+/**
+ * Repeatedly kills and restarts one process of each group, so that a majority stays up. Returns the number of kills.
+ */
 async function killAtRandom(groups: readonly (readonly LocalProcess[])[], seconds: number): Promise<number> {
   const deadlineMs = performance.now() + seconds * 1_000;
   const kills = groups.map(async (group) => {
@@ -45,10 +47,10 @@ async function killAtRandom(groups: readonly (readonly LocalProcess[])[], second
 }
 
 test(
-  'stock exporters behind a balancer: every span that they report as exported is there, once',
+  'every span that stock exporters send through a load balancer is stored exactly once',
   { timeout: (killSeconds + 300) * 1_000 },
   async () => {
-    const { cluster, gateways } = await startBoth();
+    const { cluster, gateways } = await startClusterAndGateways();
     const address = { http: `http://${await gateways.balance('http')}`, grpc: await gateways.balance('grpc') };
     const senders = [...senderKinds, ...senderKinds].map((kind) => new SdkSender({ kind, ...address }));
     for (const sender of senders) sender.start();
@@ -56,20 +58,21 @@ test(
     await Promise.all(senders.map(async (sender) => sender.stop()));
 
     let [spans, lost, twice] = [0, 0, 0];
-    const left = senders.flatMap(({ acked }) => [...acked]);
+    const pending = senders.flatMap(({ acked }) => [...acked]);
     const readAll = async (reader: QuorateClient): Promise<void> => {
-      for (let next = left.pop(); next !== undefined; next = left.pop()) {
+      for (let next = pending.pop(); next !== undefined; next = pending.pop()) {
         const [traceId, spanIds] = next;
-        const found = await reader.spanIds(traceId);
+        const returned = await reader.spanIds(traceId);
         spans += spanIds.size;
-        lost += spanIds.difference(new Set(found)).size;
-        twice += found.length - new Set(found).size;
+        lost += spanIds.difference(new Set(returned)).size;
+        twice += returned.length - new Set(returned).size;
       }
     };
     await Promise.all([...gateways.clients, ...gateways.clients].map(readAll));
     const failures = senderKinds.map((kind) => {
-      const own = senders.filter((sender) => sender.kind === kind);
-      const sum = (read: (sender: SdkSender) => number): number => own.reduce((all, one) => all + read(one), 0);
+      const sendersOfKind = senders.filter((sender) => sender.kind === kind);
+      const sum = (read: (sender: SdkSender) => number): number =>
+        sendersOfKind.reduce((total, member) => total + read(member), 0);
       return `${kind} ${sum(({ failures: count }) => count)} of ${sum(({ batches }) => batches)}`;
     });
     console.log(
@@ -81,34 +84,35 @@ test(
   },
 );
 
-test('in mode AP, a client finds what it has just sent, through any gateway', async () => {
-  const { cluster, gateways } = await startBoth({ QUORATE_MODE: 'ap' });
+test('in AP mode, a client reads its own writes through any gateway', async () => {
+  const { cluster, gateways } = await startClusterAndGateways({ QUORATE_MODE: 'ap' });
   const [writer, reader] = gateways.clients as [QuorateClient, QuorateClient];
-  for (let left = 300; left > 0; left -= 1) {
+  for (let remaining = 300; remaining > 0; remaining -= 1) {
     const { body, traceId, spanIds } = smallExport(random, { spans: 2 });
     expect(await writer.export(body)).toMatchObject({ outcome: 'ok', mode: 'ap' });
     expect((await reader.spanIds(traceId, 'stale')).toSorted()).toEqual(spanIds.toSorted());
   }
-  // What the others have is found while a member is down, too.
+  // Replicated spans remain readable while a member is down.
   const { body, traceId } = smallExport(random, { spans: 1 });
   await writer.export(body);
-  await eventually('the copies', async () =>
-    (await Promise.all(cluster.clients.map((one) => one.spanIds(traceId, 'stale')))).every(
+  await eventually('replication to all members', async () =>
+    (await Promise.all(cluster.clients.map((client) => client.spanIds(traceId, 'stale')))).every(
       ({ length }) => length === 1,
     ),
   );
   await cluster.nodes[0]?.kill('SIGKILL');
-  for (let left = 50; left > 0; left -= 1) expect(await reader.spanIds(traceId, 'stale')).toHaveLength(1);
+  for (let remaining = 50; remaining > 0; remaining -= 1)
+    expect(await reader.spanIds(traceId, 'stale')).toHaveLength(1);
 });
 
-test('what clients see through gateways is linearizable', { timeout: (killSeconds + 300) * 1_000 }, async () => {
-  const { cluster, gateways } = await startBoth();
+test('the history observed through gateways is linearizable', { timeout: (killSeconds + 300) * 1_000 }, async () => {
+  const { cluster, gateways } = await startClusterAndGateways();
   const traffic = new Traffic(gateways, 24);
   traffic.start();
   await traffic.moreAcks(50);
   await killAtRandom([cluster.nodes, gateways.gateways], killSeconds);
   await eventually('all gateways', async () =>
-    (await Promise.all(gateways.clients.map((one) => one.isReady()))).every(Boolean),
+    (await Promise.all(gateways.clients.map((client) => client.isReady()))).every(Boolean),
   );
   await traffic.moreAcks(50);
   const counts = await traffic.finish();

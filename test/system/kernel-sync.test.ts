@@ -1,7 +1,8 @@
 /**
- * Acknowledged means synced, seen at the kernel. kill -9 cannot show a missing sync, because the page cache survives it:
- * so each node runs under strace, and between the start and the acknowledgement of every write a majority of nodes must
- * have synced first its log, then its hard state. With `sync: true` taken out of any one place the same check fails.
+ * Verifies at the system call level that acknowledged writes are synced. `kill -9` cannot reveal a missing sync,
+ * because the page cache survives it. Each node therefore runs under strace, and between the start and the
+ * acknowledgement of every write, a majority must sync first the log and then the hard state. Removing any one sync
+ * must fail the check.
  */
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -24,19 +25,19 @@ beforeEach(() => {
 afterEach(() => rmSync(directory, { recursive: true, force: true }));
 
 interface Run {
-  /** Before the first node started, and when all were ready. */
-  readonly foundedMs: readonly [number, number];
+  /** The interval from before the first node started until all nodes were ready. */
+  readonly bootstrapRangeMs: readonly [number, number];
   readonly acks: readonly { readonly startMs: number; readonly endMs: number }[];
   readonly stoppedMs: number;
   readonly syncs: readonly (readonly KernelSync[])[];
 }
 
 async function run(plant?: Plant): Promise<Run> {
-  const traceOf = (id: string): string => join(directory, `${id}.strace`);
+  const getStracePath = (id: string): string => join(directory, `${id}.strace`);
   const startedMs = Date.now();
   const cluster = await LocalCluster.start({
     data: directory,
-    wrapper: (id) => tracedInto(traceOf(id)),
+    wrapper: (id) => tracedInto(getStracePath(id)),
     ...(plant === undefined
       ? {}
       : { environment: { PLANT: JSON.stringify(plant), NODE_OPTIONS: `--import=${plantLoader}` } }),
@@ -49,26 +50,26 @@ async function run(plant?: Plant): Promise<Run> {
     for (let n = 0; n < writes; n += 1) {
       const client = clients[n % clients.length];
       const startMs = Date.now();
-      const answer = await client?.export(smallExport(random, { spans: 2 }).body);
-      expect(answer?.outcome, answer?.why).toBe('ok');
+      const response = await client?.export(smallExport(random, { spans: 2 }).body);
+      expect(response?.outcome, response?.why).toBe('ok');
       acks.push({ startMs, endMs: Date.now() + 1 });
     }
   } finally {
     await cluster.stop();
   }
   return {
-    foundedMs: [startedMs, readyMs],
+    bootstrapRangeMs: [startedMs, readyMs],
     acks,
     stoppedMs: acks.at(-1)?.endMs ?? readyMs,
-    syncs: cluster.nodes.map(({ id }) => kernelSyncs(traceOf(id))),
+    syncs: cluster.nodes.map(({ id }) => kernelSyncs(getStracePath(id))),
   };
 }
 
 const isLog = ({ path }: KernelSync): boolean => /\/log\/\d+\.log$/.test(path);
 const isHardState = ({ path }: KernelSync): boolean => path.endsWith('/hard-state');
 
-/** Nodes that synced their log and after it their hard state within [startMs, endMs]. */
-function nodesThatSynced({ syncs }: Run, { startMs, endMs }: { startMs: number; endMs: number }): number {
+/** Counts the nodes that synced their log and then their hard state within [startMs, endMs]. */
+function countSyncedNodes({ syncs }: Run, { startMs, endMs }: { startMs: number; endMs: number }): number {
   return syncs.filter((node) => {
     const within = node.filter((sync) => sync.endedMs >= startMs && sync.endedMs <= endMs);
     const log = within.find(isLog);
@@ -76,26 +77,26 @@ function nodesThatSynced({ syncs }: Run, { startMs, endMs }: { startMs: number; 
   }).length;
 }
 
-/** What a run did not sync, in words; empty when all is well. */
-function faults(result: Run): string[] {
+/** Describes each sync that is missing from a run. */
+function findMissingSyncs(result: Run): string[] {
   const missing = result.acks.flatMap((ack, n) =>
-    nodesThatSynced(result, ack) >= 2 ? [] : [`write ${n} was acknowledged before a majority synced`],
+    countSyncedNodes(result, ack) >= 2 ? [] : [`write ${n} was acknowledged before a majority synced`],
   );
-  const [from, to] = result.foundedMs;
+  const [from, to] = result.bootstrapRangeMs;
   result.syncs.forEach((node, n) => {
     if (!node.some((sync) => isLog(sync) && sync.endedMs >= from && sync.endedMs <= to))
-      missing.push(`node ${n + 1} was ready before it synced its founding record`);
+      missing.push(`node ${n + 1} was ready before it synced its bootstrap record`);
     if (!node.some((sync) => /\/index\/\d+\.log$/.test(sync.path)))
       missing.push(`node ${n + 1} never synced its index`);
   });
   return missing;
 }
 
-test('every acknowledgement comes after a majority synced log and hard state', async () => {
-  expect(faults(await run())).toEqual([]);
+test('a majority syncs the log and the hard state before every acknowledgement', async () => {
+  expect(findMissingSyncs(await run())).toEqual([]);
 });
 
-const dropped: [string, Plant][] = [
+const syncRemovals: [string, Plant][] = [
   [
     'the log',
     {
@@ -121,6 +122,6 @@ const dropped: [string, Plant][] = [
     },
   ],
 ];
-test.each(dropped)('without the sync of %s the check fails', async (_, plant) => {
-  expect(faults(await run(plant))).not.toEqual([]);
+test.each(syncRemovals)('the check fails if %s is not synced', async (_, plant) => {
+  expect(findMissingSyncs(await run(plant))).not.toEqual([]);
 });

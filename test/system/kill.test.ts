@@ -1,4 +1,4 @@
-/** kill -9 under load: an ack means the span survives any one process, and all of them at once. */
+/** `kill -9` under load: an acknowledged span survives the crash of any one process, or of all at once. */
 import { expect, test } from 'vitest';
 import { clusterForTest } from '../support/for-test.ts';
 import { eventually } from '../support/quorate-client.ts';
@@ -8,7 +8,7 @@ import { Traffic } from '../support/traffic.ts';
 const rounds = 20;
 
 test(
-  `kill -9 of the leader and of followers under load, ${rounds} rounds: every history is linearizable`,
+  `the history is linearizable across ${rounds} rounds of killing leaders and followers under load`,
   { timeout: 600_000 },
   async () => {
     const cluster = await clusterForTest();
@@ -37,7 +37,7 @@ test(
   },
 );
 
-test('all nodes killed at once, twice, and started again: nothing acked is missing', async () => {
+test('no acknowledged span is lost when all nodes are killed at once, twice', async () => {
   const cluster = await clusterForTest();
   const traffic = new Traffic(cluster, 3);
   traffic.start();
@@ -45,20 +45,20 @@ test('all nodes killed at once, twice, and started again: nothing acked is missi
     await traffic.moreAcks(200);
     await Promise.all(cluster.nodes.map(async (node) => node.kill('SIGKILL')));
     await cluster.startAll();
-    // Through every node by itself: each has to be a full member again.
+    // Require acks through each node, to prove that it is a full member again.
     await Promise.all(cluster.ids.map(async (id) => traffic.moreAcks(20, [id])));
   }
   const counts = await traffic.finish();
   expect(counts.acked).toBeGreaterThan(400);
 });
 
-test('a clean stop of all under load exits 0 and loses nothing that was acked', async () => {
+test('a graceful stop of all nodes under load exits with 0 and loses no acknowledged span', async () => {
   const cluster = await clusterForTest();
   const traffic = new Traffic(cluster, 4);
   traffic.start();
   await traffic.moreAcks(200);
-  const ends = await Promise.all(cluster.nodes.map(async (node) => node.stop()));
-  expect(ends).toEqual(['exit code 0', 'exit code 0', 'exit code 0']);
+  const exitStatuses = await Promise.all(cluster.nodes.map(async (node) => node.stop()));
+  expect(exitStatuses).toEqual(['exit code 0', 'exit code 0', 'exit code 0']);
   await cluster.startAll();
   await eventually('acks after the restart', async () => traffic.acks() > 250, { timeoutMs: 40_000 });
   await traffic.finish();

@@ -1,6 +1,6 @@
 /**
- * Plays the controller of a StatefulSet against real processes: it deletes pods as Kubernetes does, also several in the same
- * second, and starts each again some time later. Settings and `preStop` are those of cluster/k8s/statefulset.yaml.
+ * Emulates a StatefulSet controller against real processes: it deletes pods as Kubernetes does, sometimes several at
+ * once, and restarts each after a delay. The settings and the `preStop` hook come from cluster/k8s/statefulset.yaml.
  */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -17,16 +17,16 @@ import { eventually } from '../support/quorate-client.ts';
 import { SeededRandom } from '../support/seeded-random.ts';
 
 const manifest = join(import.meta.dirname, '../../cluster/k8s/statefulset.yaml');
-const set = parse(readFileSync(manifest, 'utf8')) as StatefulSet;
-/** A new pod first needs a machine, its volume and the image. */
-const placingMs = 1_500;
+const statefulSet = parse(readFileSync(manifest, 'utf8')) as StatefulSet;
+/** Simulated time to schedule a pod, attach its volume and pull the image. */
+const schedulingMs = 1_500;
 
-/** The settings of a pod, without those that give it its place in the cluster. */
-function settingsOf(id: string): Settings {
-  const { environment } = podOf(set, Number(id.slice(1)) - 1);
-  const { QUORATE_ID, QUORATE_CLUSTER, ...others } = environment;
+/** Returns a pod's settings, without its node ID and member list. */
+function getPodSettings(id: string): Settings {
+  const { environment } = podOf(statefulSet, Number(id.slice(1)) - 1);
+  const { QUORATE_ID, QUORATE_CLUSTER, ...settings } = environment;
   if (QUORATE_ID === undefined || QUORATE_CLUSTER === undefined) throw new Error('a pod needs an id and a cluster');
-  return others;
+  return settings;
 }
 
 class Controller {
@@ -36,53 +36,53 @@ class Controller {
     this.#cluster = cluster;
   }
 
-  /** Runs `preStop` in a pod, then stops it. Resolves when it has ended. */
+  /** Runs the `preStop` hook and `check`, then stops the pod and waits for it to exit. */
   async stop(node: LocalNode, check: () => Promise<void>): Promise<void> {
-    const [program, ...words] = podOf(set, 0).preStop;
+    const [program, ...args] = podOf(statefulSet, 0).preStop;
     expect(program).toBe('quorate');
-    const { code, stderr } = await run(words, { QUORATE_URL: node.http });
+    const { code, stderr } = await run(args, { QUORATE_URL: node.http });
     expect([code, stderr]).toEqual([0, '']);
     await check();
     expect(await node.stop()).toBe('exit code 0');
   }
 
-  /** Deletes a pod, and makes a new one in its place. Resolves when that is ready. */
+  /** Deletes and recreates a pod, and waits until it is ready. */
   async replace(node: LocalNode): Promise<void> {
     await this.stop(node, async () => {
-      for (const other of this.#cluster.nodes.filter((one) => one !== node)) {
+      for (const other of this.#cluster.nodes.filter((member) => member !== node)) {
         expect(other.process, `${other.id} runs when ${node.id} stops`).not.toBeNull();
         await eventually(`${other.id} to be ready when ${node.id} stops`, async () => other.isReady());
       }
     });
-    await delay(placingMs);
+    await delay(schedulingMs);
     await node.start();
   }
 }
 
-/** An application that writes all the time, to the next member when one fails. */
+/** Writes continuously, and fails over to the next member after an error. */
 class Writer {
   readonly acked = new Map<string, readonly string[]>();
   longestPauseMs = 0;
-  readonly #ended: Promise<void>;
+  readonly #running: Promise<void>;
   #stopped = false;
 
   constructor(cluster: TestCluster) {
-    this.#ended = this.#write(cluster);
+    this.#running = this.#write(cluster);
   }
 
   async stop(): Promise<void> {
     this.#stopped = true;
-    await this.#ended;
+    await this.#running;
   }
 
   async #write({ clients }: TestCluster): Promise<void> {
     const random = new SeededRandom(19);
     let ackedMs = performance.now();
-    for (let at = 0; !this.#stopped;) {
+    for (let clientIndex = 0; !this.#stopped;) {
       const { body, traceId, spanIds } = smallExport(random, { spans: 2 });
-      const answer = await clients[at % clients.length]?.export(body, 2_000);
-      if (answer?.outcome !== 'ok') {
-        at += 1;
+      const response = await clients[clientIndex % clients.length]?.export(body, 2_000);
+      if (response?.outcome !== 'ok') {
+        clientIndex += 1;
         continue;
       }
       this.acked.set(traceId, spanIds);
@@ -93,16 +93,16 @@ class Writer {
   }
 }
 
-test('writes go on while the controller replaces pods, however many at once', async () => {
-  const cluster = await clusterForTest({ settings: settingsOf });
+test('writes continue while the controller replaces any number of pods at once', async () => {
+  const cluster = await clusterForTest({ settings: getPodSettings });
   const controller = new Controller(cluster);
   const writer = new Writer(cluster);
   const replaceAll = async (...ids: readonly string[]): Promise<void> => {
     await Promise.all(ids.map(async (id) => controller.replace(cluster.node(id))));
   };
-  // A rolling update: the last pod first, and each when the one before is ready.
+  // A rolling update replaces the last pod first, and waits for each to become ready.
   for (const id of ['n3', 'n2', 'n1']) await replaceAll(id);
-  // Two in the same second, and an update that waits for no pod.
+  // Then replace two pods at once, and finally all three.
   await replaceAll('n1', 'n2');
   await replaceAll('n3', 'n2', 'n1');
   await writer.stop();
@@ -111,11 +111,11 @@ test('writes go on while the controller replaces pods, however many at once', as
     expect((await cluster.client('n1').spanIds(trace)).toSorted()).toEqual(spans.toSorted());
 });
 
-test('all pods stop at once if an operator says so, and start again at once', async () => {
-  const cluster = await clusterForTest({ settings: settingsOf });
+test('all pods can stop and restart at once after `ok-to-stop --all`', async () => {
+  const cluster = await clusterForTest({ settings: getPodSettings });
   const controller = new Controller(cluster);
-  const all = await run(['cluster', 'ok-to-stop', '--all'], { QUORATE_URL: cluster.node('n1').http });
-  expect(all.code).toBe(0);
+  const result = await run(['cluster', 'ok-to-stop', '--all'], { QUORATE_URL: cluster.node('n1').http });
+  expect(result.code).toBe(0);
   await Promise.all(cluster.nodes.map(async (node) => controller.stop(node, async () => undefined)));
   await cluster.startAll();
 });

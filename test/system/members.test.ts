@@ -1,4 +1,7 @@
-/** Members come, go and lose their disks under load; nothing else restarts, and every history is linearizable (rules B2, G4; invariant M5). */
+/**
+ * Membership changes and disk loss under load. No other node restarts, and the history is linearizable (rules B2, G4;
+ * invariant M5).
+ */
 import { rmSync } from 'node:fs';
 import { expect, test } from 'vitest';
 import { clusterForTest } from '../support/for-test.ts';
@@ -7,7 +10,7 @@ import { eventually } from '../support/quorate-client.ts';
 import { Traffic } from '../support/traffic.ts';
 
 test(
-  'added, replaced, removed, a disk replaced, the leader removed: nothing acked is missing anywhere',
+  'no acknowledged span is lost when members are added and replaced, a disk is wiped, and the leader is removed',
   { timeout: 600_000 },
   async () => {
     const cluster = await clusterForTest();
@@ -21,39 +24,39 @@ test(
     traffic.through(n4);
     await traffic.moreAcks(50, ['n4']);
 
-    const hurt = cluster.others((await cluster.leader()).id, 'n4')[0]?.id ?? '';
-    await cluster.node(hurt).kill('SIGKILL');
-    rmSync(cluster.node(hurt).data, { recursive: true });
-    await cluster.node(hurt).start();
-    await traffic.moreAcks(50, [hurt]);
+    const wiped = cluster.others((await cluster.leader()).id, 'n4')[0]?.id ?? '';
+    await cluster.node(wiped).kill('SIGKILL');
+    rmSync(cluster.node(wiped).data, { recursive: true });
+    await cluster.node(wiped).start();
+    await traffic.moreAcks(50, [wiped]);
 
     const n5 = await cluster.newcomer('n5');
     const leaving = cluster.others((await cluster.leader(cluster.others('n5'))).id, 'n4', 'n5')[0]?.id ?? '';
     await changeMembers(n4, 'POST', members, { id: 'n5', replaces: leaving });
     await cluster.node('n5').waitUntilReady();
-    await eventually(`${leaving} is no member`, async () => !(await cluster.node(leaving).isReady()));
+    await eventually(`${leaving} to leave the cluster`, async () => !(await cluster.node(leaving).isReady()));
     expect(await cluster.retire(leaving)).toBe('exit code 0');
     traffic.through(n5);
     await traffic.moreAcks(50, ['n5']);
 
-    const former = await cluster.leader();
-    await changeMembers(cluster.others(former.id)[0] ?? n5, 'DELETE', `${members}/${former.id}`);
-    await eventually(`${former.id} is no member`, async () => !(await cluster.node(former.id).isReady()));
-    expect(await cluster.retire(former.id)).toBe('exit code 0');
-    const next = await cluster.leader();
-    expect(next.term).toBeGreaterThan(former.term);
+    const oldLeader = await cluster.leader();
+    await changeMembers(cluster.others(oldLeader.id)[0] ?? n5, 'DELETE', `${members}/${oldLeader.id}`);
+    await eventually(`${oldLeader.id} to leave the cluster`, async () => !(await cluster.node(oldLeader.id).isReady()));
+    expect(await cluster.retire(oldLeader.id)).toBe('exit code 0');
+    const newLeader = await cluster.leader();
+    expect(newLeader.term).toBeGreaterThan(oldLeader.term);
     expect(cluster.ids.length).toBe(3);
 
-    // Three are left, two of which are a majority: one of them may go.
-    const last = cluster.others(next.id)[0]?.id ?? '';
-    await cluster.node(last).kill('SIGKILL');
+    // Three members remain, so the cluster tolerates the failure of one.
+    const victim = cluster.others(newLeader.id)[0]?.id ?? '';
+    await cluster.node(victim).kill('SIGKILL');
     await traffic.moreAcks(
       50,
-      cluster.others(last).map(({ id }) => id),
+      cluster.others(victim).map(({ id }) => id),
     );
-    // A node that joined once knows the members by its log.
-    await cluster.node(last).start();
-    await traffic.moreAcks(50, [last]);
+    // A node that has joined before reads the membership from its log.
+    await cluster.node(victim).start();
+    await traffic.moreAcks(50, [victim]);
     const counts = await traffic.finish();
     expect(counts.acked).toBeGreaterThan(500);
   },

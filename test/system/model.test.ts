@@ -4,7 +4,7 @@ import { thisVersion } from '../../cluster/local-process.ts';
 import { installDuckDb } from '../model/programs.ts';
 import { runSequence } from '../model/sequence.ts';
 
-/** These draw one node, three nodes in mode ap, and two cells. */
+/** These seeds generate a single node, three nodes in AP mode, and two cells. */
 const seeds = [1, 3, 5];
 
 test.each(seeds)('the deployment matches the model throughout sequence %i', async (seed) => {

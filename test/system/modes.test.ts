@@ -1,6 +1,6 @@
 /**
- * A cluster that is cut and healed under load while an operator switches its mode: nothing that was acknowledged is missing or
- * there twice, whatever its acknowledgement meant, and in the end all nodes hold the same.
+ * The network is repeatedly partitioned and healed under load while an operator switches between CP and AP mode. No
+ * span acknowledged in either mode is lost or duplicated, and all nodes converge.
  */
 import { execFile } from 'node:child_process';
 import { join } from 'node:path';
@@ -15,55 +15,55 @@ import { eventually, type QuorateClient } from '../support/quorate-client.ts';
 import { freshSeed, SeededRandom } from '../support/seeded-random.ts';
 
 const quorate = join(import.meta.dirname, '../../bin/quorate');
-const cuts = 50;
+const partitions = 50;
 const writersPerNode = 3;
 const exportsPerTrace = 40;
-/** Nobody listens here; see one-way-cuts.test.ts. */
-const nowhere = '127.0.0.1:1';
+/** An unused address, advertised so that peers cannot bypass the proxies. */
+const unusedAddress = '127.0.0.1:1';
 
-interface Acked {
+interface Ack {
   readonly node: string;
   readonly mode: string | undefined;
 }
 
 test(
-  `${cuts} cuts and heals under load, with switches between: no acked span is lost or doubled`,
+  `no acknowledged span is lost or duplicated across ${partitions} partitions and mode switches under load`,
   { timeout: 600_000 },
   async () => {
     const links = new LinkProxies();
     onTestFinished(() => links.close());
     const reach = async (from: string, to: string, address: string): Promise<string> =>
-      from === to ? nowhere : links.open(from, to, address);
+      from === to ? unusedAddress : links.open(from, to, address);
     const cluster = await clusterForTest({ reach, settings: { QUORATE_MODE: 'ap' } });
     const random = new SeededRandom(freshSeed);
-    /** By trace and span. */
-    const acked = new Map<string, Map<string, Acked>>();
-    let isOver = false;
+    /** Acknowledgements by trace ID and span ID. */
+    const acked = new Map<string, Map<string, Ack>>();
+    let isDone = false;
 
     const write = async (client: QuorateClient): Promise<void> => {
-      while (!isOver) {
+      while (!isDone) {
         const { traceId } = smallExport(random, { spans: 1 });
-        const spans = new Map<string, Acked>();
+        const spans = new Map<string, Ack>();
         acked.set(traceId, spans);
-        for (let sent = 0; sent < exportsPerTrace && !isOver; sent += 1) {
+        for (let sent = 0; sent < exportsPerTrace && !isDone; sent += 1) {
           const { body, spanIds } = smallExport(random, { spans: 2, traceId });
           const { outcome, mode } = await client.export(body, 3_000);
           if (outcome === 'ok') for (const spanId of spanIds) spans.set(spanId, { node: client.id, mode });
           if (outcome === 'ok' && mode === 'ap' && random.below(10) === 0) {
-            // The node that acknowledged shows it from now on.
-            const shown = new Set(await client.spanIds(traceId, 'stale', 10_000));
-            expect([...spans.keys()].filter((spanId) => !shown.has(spanId))).toEqual([]);
+            // The node that acknowledged a span must return it from then on.
+            const returned = new Set(await client.spanIds(traceId, 'stale', 10_000));
+            expect([...spans.keys()].filter((spanId) => !returned.has(spanId))).toEqual([]);
           }
           await delay(random.below(30));
         }
       }
     };
     const writers = cluster.clients.flatMap((client) => Array.from({ length: writersPerNode }, () => write(client)));
-    const failed = Promise.all(writers).then(() => undefined);
-    failed.catch(() => undefined);
+    const writersDone = Promise.all(writers).then(() => undefined);
+    writersDone.catch(() => undefined);
 
     const switches = { made: 0 };
-    for (let cut = 0; cut < cuts; cut += 1) {
+    for (let round = 0; round < partitions; round += 1) {
       const node = random.pick(cluster.ids);
       for (const { id } of random.below(4) === 0 ? [random.pick(cluster.others(node))] : cluster.others(node)) {
         links.cut(node, id, 'bytes');
@@ -80,26 +80,26 @@ test(
       links.heal();
       await delay(random.between(50, 800));
     }
-    isOver = true;
-    await failed;
+    isDone = true;
+    await writersDone;
     expect(switches.made).toBeGreaterThan(3);
 
     await eventually('a switch to cp', async () => {
       const { status } = await random.pick(cluster.clients).admin('POST', '/api/v1/cluster/mode', { mode: 'cp' });
       return status === 200;
     });
-    await eventually('all to be copied', async () => {
+    await eventually('all local logs to drain', async () => {
       const views = await Promise.all(cluster.clients.map(async (client) => client.cluster()));
       return views.every((view) => view?.mode === 'cp' && view.unsettled.length === 0);
     });
-    const all = [...acked.values()].flatMap((spans) => [...spans.values()]);
-    expect(all.filter(({ mode }) => mode === 'ap').length).toBeGreaterThan(200);
-    expect(all.filter(({ mode }) => mode === 'cp').length).toBeGreaterThan(50);
+    const allAcks = [...acked.values()].flatMap((spans) => [...spans.values()]);
+    expect(allAcks.filter(({ mode }) => mode === 'ap').length).toBeGreaterThan(200);
+    expect(allAcks.filter(({ mode }) => mode === 'cp').length).toBeGreaterThan(50);
     for (const client of cluster.clients) {
       for (const [traceId, spans] of acked) {
-        const shown = await client.spanIds(traceId);
-        expect(new Set(shown).size, `${traceId} on ${client.id} has a span twice`).toBe(shown.length);
-        const missing = [...spans].filter(([spanId]) => !shown.includes(spanId));
+        const returned = await client.spanIds(traceId);
+        expect(new Set(returned).size, `${traceId} on ${client.id} has a span twice`).toBe(returned.length);
+        const missing = [...spans].filter(([spanId]) => !returned.includes(spanId));
         expect(missing, `${traceId} on ${client.id}`).toEqual([]);
       }
     }

@@ -1,10 +1,13 @@
-/** Without a majority, and with one again, under load: what clients saw is linearizable. What they are told: test/stories. */
+/**
+ * The history stays linearizable when the quorum is lost and restored under load. test/stories/no-quorum.test.ts checks
+ * the error responses.
+ */
 import { expect, test } from 'vitest';
 import { clusterForTest } from '../support/for-test.ts';
 import { eventually } from '../support/quorate-client.ts';
 import { Traffic } from '../support/traffic.ts';
 
-test('no quorum and back under load: the history is linearizable', async () => {
+test('the history is linearizable when the quorum is lost and restored under load', async () => {
   const cluster = await clusterForTest();
   const traffic = new Traffic(cluster, 8);
   traffic.start();
@@ -14,9 +17,9 @@ test('no quorum and back under load: the history is linearizable', async () => {
     const killed =
       round === 0 ? cluster.others(leader) : [cluster.client(leader), ...cluster.others(leader).slice(0, 1)];
     await Promise.all(killed.map(async ({ id }) => cluster.node(id).kill('SIGKILL')));
-    const alone = cluster.others(...killed.map(({ id }) => id));
-    await eventually('the last node to say it cannot serve', async () =>
-      (await Promise.all(alone.map(async (client) => client.isReady()))).every((ready) => !ready),
+    const survivors = cluster.others(...killed.map(({ id }) => id));
+    await eventually('the last node to report that it is not ready', async () =>
+      (await Promise.all(survivors.map(async (client) => client.isReady()))).every((ready) => !ready),
     );
     await cluster.startAll();
     await Promise.all(cluster.ids.map(async (id) => traffic.moreAcks(10, [id])));

@@ -1,4 +1,7 @@
-/** A paused process is not a dead one: it comes back believing what it believed, a leader included. */
+/**
+ * Unlike a crashed process, a paused one resumes with stale state. A paused leader may still consider itself the
+ * leader.
+ */
 import { expect, test } from 'vitest';
 import { clusterForTest } from '../support/for-test.ts';
 import { smallExport } from '../support/otlp-workload.ts';
@@ -6,7 +9,7 @@ import { eventually } from '../support/quorate-client.ts';
 import { SeededRandom } from '../support/seeded-random.ts';
 import { Traffic } from '../support/traffic.ts';
 
-test('SIGSTOP of the leader for longer than an election, then SIGCONT: it hides nothing, five times over', async () => {
+test('the history is linearizable when the leader is paused for longer than an election, five times', async () => {
   const cluster = await clusterForTest();
   const traffic = new Traffic(cluster, 5);
   traffic.start();
@@ -16,8 +19,8 @@ test('SIGSTOP of the leader for longer than an election, then SIGCONT: it hides 
     await cluster.node(leader.id).kill('SIGSTOP');
     const others = cluster.others(leader.id);
     const successor = await eventually('a successor of the paused leader', async () => {
-      const now = await cluster.leader(others);
-      return now.id !== leader.id && now;
+      const current = await cluster.leader(others);
+      return current.id !== leader.id && current;
     });
     expect(successor.term).toBeGreaterThan(leader.term);
     await traffic.moreAcks(
@@ -25,14 +28,14 @@ test('SIGSTOP of the leader for longer than an election, then SIGCONT: it hides 
       others.map(({ id }) => id),
     );
     await cluster.node(leader.id).kill('SIGCONT');
-    // Readers of the paused node have requests in its socket: it answers them as soon as it wakes.
+    // Reads are queued in the paused node's socket, and it handles them as soon as it resumes.
     await traffic.moreAcks(20, [leader.id]);
   }
   const counts = await traffic.finish();
   expect(counts.linearizableReads).toBeGreaterThan(100);
 });
 
-test('a read asked of the deposed leader while it sleeps is answered with what was acked meanwhile, or not at all', async () => {
+test('a read sent to a paused, deposed leader either includes the spans acknowledged meanwhile or fails', async () => {
   const cluster = await clusterForTest();
   const random = new SeededRandom(6);
   const before = smallExport(random, { spans: 1 });
@@ -41,14 +44,14 @@ test('a read asked of the deposed leader while it sleeps is answered with what w
   await cluster.node(paused).kill('SIGSTOP');
   const others = cluster.others(paused);
   await eventually('a successor', async () => (await cluster.leader(others)).id !== paused);
-  const meanwhile = smallExport(random, { spans: 1, traceId: before.traceId });
-  expect(await random.pick(others).export(meanwhile.body)).toMatchObject({ outcome: 'ok' });
-  const asked = cluster
+  const duringPause = smallExport(random, { spans: 1, traceId: before.traceId });
+  expect(await random.pick(others).export(duringPause.body)).toMatchObject({ outcome: 'ok' });
+  const pendingRead = cluster
     .client(paused)
     .spanIds(before.traceId, 'linearizable', 20_000)
     .catch((error: unknown) => String(error));
   await cluster.node(paused).kill('SIGCONT');
-  const answer = await asked;
-  if (typeof answer === 'string') expect(answer).toContain('503');
-  else expect(new Set(answer)).toEqual(new Set([...before.spanIds, ...meanwhile.spanIds]));
+  const result = await pendingRead;
+  if (typeof result === 'string') expect(result).toContain('503');
+  else expect(new Set(result)).toEqual(new Set([...before.spanIds, ...duringPause.spanIds]));
 });

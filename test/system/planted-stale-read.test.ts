@@ -1,4 +1,4 @@
-/** The check that every history goes through is itself checked: stale reads of real nodes must turn it red. */
+/** Tests the linearizability checker itself: it must reject stale reads from real nodes. */
 import { expect, test } from 'vitest';
 import { clusterForTest } from '../support/for-test.ts';
 import { assertLinearizable, checkHistory, HistoryRecorder } from '../support/history.ts';
@@ -7,7 +7,7 @@ import { eventually } from '../support/quorate-client.ts';
 import { SeededRandom } from '../support/seeded-random.ts';
 import { Traffic } from '../support/traffic.ts';
 
-test('nodes whose reads do not ask the leader are found out by ordinary traffic', async () => {
+test('ordinary traffic detects nodes that serve reads without consulting the leader', async () => {
   const cluster = await clusterForTest({
     plant: {
       file: 'src/replication/replica/read-gate.ts',
@@ -24,36 +24,36 @@ test('nodes whose reads do not ask the leader are found out by ordinary traffic'
   expect(verdict.fault).toMatch(/^(stale read|lost ack|read went backwards)$/);
 });
 
-test('the stale answer of a node that was away, passed off as linearizable, is found out', async () => {
+test('detects a stale read from a lagging node that is recorded as linearizable', async () => {
   const cluster = await clusterForTest();
   const random = new SeededRandom(9);
   const { id: leader } = await cluster.leader();
-  const [away, present] = cluster.others(leader);
-  if (away === undefined || present === undefined) throw new Error('three nodes are needed');
+  const [lagging, upToDate] = cluster.others(leader);
+  if (lagging === undefined || upToDate === undefined) throw new Error('three nodes are needed');
   const first = smallExport(random, { spans: 1 });
   const second = smallExport(random, { spans: 1, traceId: first.traceId });
 
   const recorder = new HistoryRecorder(() => performance.now());
   for (const { body, spanIds } of [first, second]) {
     const adds = spanIds.map((span) => recorder.add('writer', first.traceId, span));
-    const { outcome } = await present.export(body);
+    const { outcome } = await upToDate.export(body);
     for (const add of adds) add.end(outcome);
     expect(outcome).toBe('ok');
-    if (body === first.body) await cluster.node(away.id).kill('SIGKILL');
+    if (body === first.body) await cluster.node(lagging.id).kill('SIGKILL');
   }
-  await Promise.all(cluster.others(away.id).map(async ({ id }) => cluster.node(id).kill('SIGKILL')));
-  // Alone, and with what it had: it cannot know of the second span.
-  cluster.node(away.id).spawn();
-  const read = recorder.read(`reader of ${away.id}`, first.traceId, 'linearizable');
+  await Promise.all(cluster.others(lagging.id).map(async ({ id }) => cluster.node(id).kill('SIGKILL')));
+  // The node restarts without peers, so it cannot learn about the second span.
+  cluster.node(lagging.id).spawn();
+  const read = recorder.read(`reader of ${lagging.id}`, first.traceId, 'linearizable');
   read.returned(
-    await eventually('a stale answer', async () => away.spanIds(first.traceId, 'stale').catch(() => undefined)),
+    await eventually('a stale read', async () => lagging.spanIds(first.traceId, 'stale').catch(() => undefined)),
   );
 
   const planted = recorder.history();
   const verdict = checkHistory(planted);
   expect(verdict).toMatchObject({ ok: false, fault: 'lost ack' });
   if (!verdict.ok) expect(verdict.explanation).toMatch(/reader of n\d .* lacks .*, acked to writer/);
-  // The same answer under its true name is legal.
+  // The same response is legal when it is recorded as a stale read.
   assertLinearizable(
     planted.map((operation) => (operation.kind === 'read' ? { ...operation, consistency: 'stale' } : operation)),
   );

@@ -1,4 +1,4 @@
-/** The way of an auditor through the commands: a checkpoint, a proof, and its check without a node. */
+/** An auditor's workflow on the command line: take a checkpoint, request a proof, and verify it offline. */
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, expect, test } from 'vitest';
@@ -12,10 +12,10 @@ import { SeededRandom } from '../support/seeded-random.ts';
 const directory = directoryForTest('proofs', afterAll);
 const [proof, checkpoints] = ['trace.proof', 'auditor.txt'].map((name) => join(directory, name)) as [string, string];
 
-test('a trace is proven after another one of its file was deleted, also once the node is gone', async () => {
+test('verifies a proof offline, even after another trace in the same file was deleted', async () => {
   const archive = { place: join(directory, 'archive'), everyMs: 1_000, keep: [], duckdb: null, proofs: true };
   const node = await OneNode.start({ archive });
-  const quorate = (...words: string[]): Promise<Outcome> => run(words, { QUORATE_URL: node.url, TZ: 'UTC' });
+  const quorate = (...args: string[]): Promise<Outcome> => run(args, { QUORATE_URL: node.url, TZ: 'UTC' });
   try {
     const random = new SeededRandom(5);
     const [kept, deleted] = [smallExport(random, { spans: 3 }), smallExport(random, { spans: 2 })];
@@ -25,13 +25,13 @@ test('a trace is proven after another one of its file was deleted, also once the
     const early = await quorate('trace', 'prove', kept.traceId);
     expect([early.code, early.stderr]).toEqual([1, expect.stringMatching(/can be proven from \d\d:\d\d on/)]);
 
-    const made = async (): Promise<boolean> => (await quorate('checkpoint')).code === 0;
-    await eventually('a file with proofs', made, { timeoutMs: 90_000 });
+    const hasCheckpoint = async (): Promise<boolean> => (await quorate('checkpoint')).code === 0;
+    await eventually('a file with proofs', hasCheckpoint, { timeoutMs: 90_000 });
     writeFileSync(checkpoints, (await quorate('checkpoint')).stdout);
     expect((await quorate('trace', 'delete', deleted.traceId)).code).toBe(0);
-    const isClean = async (): Promise<boolean> =>
+    const isPurged = async (): Promise<boolean> =>
       /archive +1 file, clean/.test((await quorate('deletions', '1')).stdout);
-    await eventually('the archive is clean', isClean, { timeoutMs: 90_000 });
+    await eventually('the archive to be purged', isPurged, { timeoutMs: 90_000 });
     expect((await quorate('trace', 'prove', deleted.traceId)).stderr).toContain('No span of trace');
     writeFileSync(proof, (await quorate('trace', 'prove', kept.traceId)).stdout);
   } finally {
@@ -41,9 +41,9 @@ test('a trace is proven after another one of its file was deleted, also once the
   const { code, stdout } = await verify();
   expect([code, stdout]).toEqual([0, expect.stringMatching(/3 spans, stored .*: unchanged since the checkpoint of/)]);
   expect(stdout).toMatch(/does not prove that the trace is complete/);
-  const whole = readFileSync(proof, 'utf8');
-  writeFileSync(proof, whole + whole);
+  const original = readFileSync(proof, 'utf8');
+  writeFileSync(proof, original + original);
   expect(await verify()).toMatchObject({ code: 1, stdout: '' });
-  writeFileSync(proof, whole.replace('"leaf":', '"leaf":1'));
+  writeFileSync(proof, original.replace('"leaf":', '"leaf":1'));
   expect(await verify()).toMatchObject({ code: 1, stderr: expect.stringContaining('it was changed or cut') });
 }, 300_000);

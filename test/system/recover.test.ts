@@ -1,4 +1,7 @@
-/** Two of three disks are lost under load: `quorate recover` makes the third a cluster that serves all it held (docs/recover.md). */
+/**
+ * After two of three disks are lost under load, `quorate recover` turns the third into a cluster that serves all its
+ * data (docs/recover.md).
+ */
 import { execFile } from 'node:child_process';
 import { cpSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
@@ -12,16 +15,16 @@ import { Traffic } from '../support/traffic.ts';
 
 const quorate = join(import.meta.dirname, '../../bin/quorate');
 
-function run(...words: readonly string[]): Promise<{ code: number; out: string; err: string }> {
+function run(...args: readonly string[]): Promise<{ code: number; out: string; err: string }> {
   return new Promise((resolve) => {
-    execFile(quorate, [...words], (error, out, err) =>
+    execFile(quorate, [...args], (error, out, err) =>
       resolve({ code: error === null ? 0 : Number(error.code ?? -1), out, err }),
     );
   });
 }
 
 test(
-  'the third serves every acked span, two new nodes join, a voter of before is refused',
+  'the recovered node serves every acknowledged span, admits two new nodes, and rejects a former voter',
   { timeout: 300_000 },
   async () => {
     const cluster = await clusterForTest();
@@ -30,7 +33,7 @@ test(
     await traffic.moreAcks(200);
     await traffic.stop();
 
-    // On every disk by the time that all have answered a linearizable read.
+    // Once every node has served a linearizable read, these spans are on every disk.
     const random = new SeededRandom(3);
     const sent = Array.from({ length: 20 }, () => smallExport(random, { spans: 2 }));
     for (const { body } of sent) expect(await cluster.client('n2').export(body)).toMatchObject({ outcome: 'ok' });
@@ -45,14 +48,14 @@ test(
       err: expect.stringContaining('in use'),
     });
     await n1.kill('SIGKILL');
-    const answered = await run('recover', '--data', n1.data, '--cluster', members, '--yes');
-    expect(answered).toMatchObject({
+    const whilePeersRun = await run('recover', '--data', n1.data, '--cluster', members, '--yes');
+    expect(whilePeersRun).toMatchObject({
       code: 1,
       err: expect.stringMatching(
         /^Nothing was changed\. n[23] still runs: something answers at its address 127\.0\.0\.1:\d+\. Stop it/,
       ),
     });
-    // A node that is paused may come back.
+    // A paused node counts as running, because it may resume.
     await n2.kill('SIGKILL');
     await n3.kill('SIGSTOP');
     expect(await run('recover', '--data', n1.data, '--cluster', members, '--yes')).toMatchObject({
@@ -68,13 +71,13 @@ test(
       code: 1,
       err: expect.stringContaining('The log does not say where n1 listens'),
     });
-    const dry = await run('recover', '--data', n1.data, '--cluster', members);
-    expect(dry.err).toBe('');
-    expect(dry.out).toMatch(/^n1 .*\n\nvoters: n1, n2 \(not given\), n3 \(not given\)\nlongest log: n1, /m);
-    expect(dry.out).toContain('may be lost: n2 and n3 could acknowledge spans without the given nodes');
-    expect(dry.out).toContain('Nothing was changed yet. To recover the cluster with the data of n1, run:');
-    const done = await run('recover', '--data', n1.data, '--cluster', members, '--yes');
-    expect(done.out).toMatch(/^n1 is now the only node of cluster [0-9a-f]{32}\.1\.[0-9a-f]{16}\. /m);
+    const dryRun = await run('recover', '--data', n1.data, '--cluster', members);
+    expect(dryRun.err).toBe('');
+    expect(dryRun.out).toMatch(/^n1 .*\n\nvoters: n1, n2 \(not given\), n3 \(not given\)\nlongest log: n1, /m);
+    expect(dryRun.out).toContain('may be lost: n2 and n3 could acknowledge spans without the given nodes');
+    expect(dryRun.out).toContain('Nothing was changed yet. To recover the cluster with the data of n1, run:');
+    const recovery = await run('recover', '--data', n1.data, '--cluster', members, '--yes');
+    expect(recovery.out).toMatch(/^n1 is now the only node of cluster [0-9a-f]{32}\.1\.[0-9a-f]{16}\. /m);
     expect(await run('recover', '--data', n1.data, '--cluster', members, '--yes')).toMatchObject({
       code: 1,
       err: 'Nothing was changed: n1 is the only voter of its cluster and lost nothing: start it, no recovery is needed.\n',
@@ -98,11 +101,11 @@ test(
     const counts = await traffic.finish();
     expect(counts.acked).toBeGreaterThan(200);
 
-    const old = new LocalNode({ ...n2.options, data: preserved, onDeath: () => undefined });
-    old.spawn();
-    onTestFinished(async () => old.kill('SIGKILL'));
-    expect(await old.ended).toBe('exit code 1');
-    expect(old.lastLines.join('\n')).toContain(
+    const formerVoter = new LocalNode({ ...n2.options, data: preserved, onDeath: () => undefined });
+    formerVoter.spawn();
+    onTestFinished(async () => formerVoter.kill('SIGKILL'));
+    expect(await formerVoter.ended).toBe('exit code 1');
+    expect(formerVoter.lastLines.join('\n')).toContain(
       'n1 refused this node: `quorate recover` or `quorate restore` continued the cluster with the data of n1, without n2',
     );
     expect(await first.isReady()).toBe(true);

@@ -1,4 +1,4 @@
-/** `--redact-prompts` applies to every way in which spans reach a node, in both modes. */
+/** `--redact-prompts` applies to every ingestion path, in both modes. */
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { jetstream, jetstreamManager } from '@nats-io/jetstream';
@@ -18,41 +18,42 @@ const redaction = { remove: [], hash: [], hashKey: new Uint8Array(0), cards: fal
 const paths = ['protobuf', 'json', 'grpc', 'zipkin', 'gateway', 'gateway-zipkin', 'import', 'jaeger', 'nats'] as const;
 type Path = (typeof paths)[number];
 
-const traceIdOf = (path: Path): string => String(paths.indexOf(path) + 1).padStart(32, '0');
+const getTraceId = (path: Path): string => String(paths.indexOf(path) + 1).padStart(32, '0');
 const spanId = 'ab'.repeat(8);
 
 /** The attribute that identifies a GenAI span comes last. The conversation is named after the path. */
-const attributesOf = (path: Path): [string, string][] => [
+const getAttributes = (path: Path): [string, string][] => [
   ['acme.question', `${marker}-${path}`],
   ['session.id', path],
   ['gen_ai.usage.input_tokens', '120'],
   ['gen_ai.operation.name', 'chat'],
 ];
 
-function otlpJson(path: Path): string {
+function createOtlpJson(path: Path): string {
   const nowNs = `${Date.now()}000000`;
   const span = {
-    ...{ traceId: traceIdOf(path), spanId, name: 'chat', startTimeUnixNano: nowNs, endTimeUnixNano: nowNs },
-    attributes: attributesOf(path).map(([key, stringValue]) => ({ key, value: { stringValue } })),
+    ...{ traceId: getTraceId(path), spanId, name: 'chat', startTimeUnixNano: nowNs, endTimeUnixNano: nowNs },
+    attributes: getAttributes(path).map(([key, stringValue]) => ({ key, value: { stringValue } })),
     status: { code: 2, message: marker },
   };
   return JSON.stringify({ resourceSpans: [{ scopeSpans: [{ spans: [span] }] }] });
 }
 
-const otlpProtobuf = (path: Path): Buffer => Buffer.from(exportFromJson(Buffer.from(otlpJson(path))).request);
+const createOtlpProtobuf = (path: Path): Buffer =>
+  Buffer.from(exportFromJson(Buffer.from(createOtlpJson(path))).request);
 
-function zipkinJson(path: Path): string {
+function createZipkinJson(path: Path): string {
   const timestamp = Date.now() * 1_000;
-  const tags = Object.fromEntries([['error', marker], ...attributesOf(path)]) as Record<string, string>;
+  const tags = Object.fromEntries([['error', marker], ...getAttributes(path)]) as Record<string, string>;
   const annotations = [{ timestamp, value: marker }];
-  return JSON.stringify([{ traceId: traceIdOf(path), id: spanId, name: 'chat', timestamp, tags, annotations }]);
+  return JSON.stringify([{ traceId: getTraceId(path), id: spanId, name: 'chat', timestamp, tags, annotations }]);
 }
 
-function jaegerJson(path: Path): string {
-  const [traceID, startTime] = [traceIdOf(path), Date.now() * 1_000];
+function createJaegerJson(path: Path): string {
+  const [traceID, startTime] = [getTraceId(path), Date.now() * 1_000];
   const span = {
     ...{ traceID, spanID: spanId, operationName: 'chat', startTime, duration: 1, processID: 'p1' },
-    tags: attributesOf(path).map(([key, value]) => ({ key, type: 'string', value })),
+    tags: getAttributes(path).map(([key, value]) => ({ key, type: 'string', value })),
     logs: [{ timestamp: startTime, fields: [{ key: 'event', type: 'string', value: marker }] }],
   };
   return JSON.stringify({ data: [{ traceID, spans: [span], processes: { p1: { serviceName: 'desk' } } }] });
@@ -79,22 +80,25 @@ test.each([
   try {
     const gateway = await OneGateway.start({ members: [node.url] });
     try {
-      await post(`${gateway.url}/v1/traces`, otlpProtobuf('gateway'));
-      await post(`${gateway.url}/zipkin/api/v2/spans`, zipkinJson('gateway-zipkin'));
+      await post(`${gateway.url}/v1/traces`, createOtlpProtobuf('gateway'));
+      await post(`${gateway.url}/zipkin/api/v2/spans`, createZipkinJson('gateway-zipkin'));
     } finally {
       await gateway.stop();
     }
-    await post(`${node.url}/v1/traces`, otlpProtobuf('protobuf'));
-    await post(`${node.url}/v1/traces`, otlpJson('json'));
-    await post(`${node.url}/zipkin/api/v2/spans`, zipkinJson('zipkin'));
+    await post(`${node.url}/v1/traces`, createOtlpProtobuf('protobuf'));
+    await post(`${node.url}/v1/traces`, createOtlpJson('json'));
+    await post(`${node.url}/zipkin/api/v2/spans`, createZipkinJson('zipkin'));
     const client = new GrpcClient(node.grpcAddress);
-    expect(await client.export(otlpProtobuf('grpc')).finally(() => client.close())).toMatchObject({ code: 0 });
-    for (const [name, content] of Object.entries({ otlp: otlpJson('import'), jaeger: jaegerJson('jaeger') })) {
+    expect(await client.export(createOtlpProtobuf('grpc')).finally(() => client.close())).toMatchObject({ code: 0 });
+    for (const [name, content] of Object.entries({
+      otlp: createOtlpJson('import'),
+      jaeger: createJaegerJson('jaeger'),
+    })) {
       const file = join(directory, `${name}.json`);
       writeFileSync(file, content);
       expect(await run(['import', file, '--url', node.url], { XDG_STATE_HOME: directory })).toMatchObject({ code: 0 });
     }
-    await jetstream(connection).publish('spans', otlpProtobuf('nats'));
+    await jetstream(connection).publish('spans', createOtlpProtobuf('nats'));
 
     const readTokens = async (): Promise<Record<string, number>> => {
       const response = await fetch(`${node.url}/api/v1/usage?q=last:1h&by=conversation`);
@@ -105,6 +109,6 @@ test.each([
   } finally {
     await node.end();
   }
-  const words = [marker, ...paths.map((path) => `${marker}-${path}`)];
-  expect(await wordsStored(node.data, words)).toEqual(config.redaction === null ? words : []);
+  const markers = [marker, ...paths.map((path) => `${marker}-${path}`)];
+  expect(await wordsStored(node.data, markers)).toEqual(config.redaction === null ? markers : []);
 });

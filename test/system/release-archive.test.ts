@@ -1,4 +1,4 @@
-/** What an earlier release archived and held stays found, held and unchanged after an upgrade. */
+/** The archive files and legal holds of an earlier release remain readable and unchanged after an upgrade. */
 import { execFile } from 'node:child_process';
 import { createHash } from 'node:crypto';
 import { globSync, readFileSync } from 'node:fs';
@@ -15,12 +15,12 @@ import { SeededRandom } from '../support/seeded-random.ts';
 import { trimLog } from '../support/trim-log.ts';
 
 test.each<Release>(['0.5.0', '0.7.0'])(
-  'an archive of %s keeps its traces and holds after the upgrade',
+  'an archive written by %s keeps its traces and holds after the upgrade',
   async (release) => {
     const { program, remove } = unpackRelease(release);
     onTestFinished(remove);
-    const place = join(directoryForTest('release-archive'), 'archive');
-    const settings = { QUORATE_ARCHIVE: place, QUORATE_ARCHIVE_EVERY: '1s' };
+    const location = join(directoryForTest('release-archive'), 'archive');
+    const settings = { QUORATE_ARCHIVE: location, QUORATE_ARCHIVE_EVERY: '1s' };
     const cluster = await clusterForTest({ nodes: 1, program, settings });
     const [node, client] = [cluster.node('n1'), cluster.client('n1')];
     const random = new SeededRandom(50);
@@ -29,39 +29,39 @@ test.each<Release>(['0.5.0', '0.7.0'])(
       await eventually('an ack', async () => (await client.export(body)).outcome === 'ok');
       return traceId;
     };
-    const archive = async (): Promise<{ readonly spans: number; readonly archivedTo: number }> =>
+    const fetchArchiveStatus = async (): Promise<{ readonly spans: number; readonly archivedTo: number }> =>
       (
         (await (await fetch(`${client.url}/api/v1/cluster`)).json()) as {
           archive: { spans: number; archivedTo: number };
         }
       ).archive;
-    const sums = (): Readonly<Record<string, string>> =>
+    const computeChecksums = (): Readonly<Record<string, string>> =>
       Object.fromEntries(
-        globSync('{spans,filters}/**/*.{parquet,filter}', { cwd: place }).map((name) => [
+        globSync('{spans,filters}/**/*.{parquet,filter}', { cwd: location }).map((name) => [
           name,
           createHash('sha256')
-            .update(readFileSync(join(place, name)))
+            .update(readFileSync(join(location, name)))
             .digest('hex'),
         ]),
       );
 
-    const old = await store();
-    await eventually('an archived trace', async () => (await archive()).spans >= 2, { timeoutMs: 60_000 });
-    await promisify(execFile)(program, ['trace', 'hold', old, '--ticket', 'case 12', '--url', client.url]);
-    const { archivedTo } = await archive();
+    const oldTraceId = await store();
+    await eventually('an archived trace', async () => (await fetchArchiveStatus()).spans >= 2, { timeoutMs: 60_000 });
+    await promisify(execFile)(program, ['trace', 'hold', oldTraceId, '--ticket', 'case 12', '--url', client.url]);
+    const { archivedTo } = await fetchArchiveStatus();
     await store();
     expect(await node.stop()).toBe('exit code 0');
     await trimLog(node.data, archivedTo);
-    const before = sums();
+    const before = computeChecksums();
     expect(Object.keys(before).length).toBeGreaterThan(1);
 
     node.program = thisVersion;
     await node.start();
-    expect(await run(['trace', 'get', old, '--url', client.url])).toMatchObject({ code: 0, stderr: '' });
+    expect(await run(['trace', 'get', oldTraceId, '--url', client.url])).toMatchObject({ code: 0, stderr: '' });
     expect((await run(['trace', 'holds', '--url', client.url])).stdout).toContain('case 12');
     await store();
-    await eventually('more files', async () => (await archive()).spans >= 4, { timeoutMs: 60_000 });
-    expect(sums()).toMatchObject(before);
+    await eventually('more files', async () => (await fetchArchiveStatus()).spans >= 4, { timeoutMs: 60_000 });
+    expect(computeChecksums()).toMatchObject(before);
   },
   240_000,
 );

@@ -1,4 +1,4 @@
-/** What Quorate 0.6.0 deleted stays deleted after an upgrade, and what it wrote again opens whole. */
+/** Traces deleted by Quorate 0.6.0 stay deleted after an upgrade, and the blocks that it rewrote remain readable. */
 import { expect, onTestFinished, test } from 'vitest';
 import { thisVersion } from '../../cluster/local-process.ts';
 import { run } from '../cli/run-quorate.ts';
@@ -7,7 +7,7 @@ import { eventually } from '../support/quorate-client.ts';
 import { unpackRelease } from '../support/release.ts';
 import { exportWithWord } from '../support/word-in-span.ts';
 
-test('a deletion of 0.6.0 goes on after the upgrade', async () => {
+test('a deletion made by 0.6.0 stays in effect after the upgrade', async () => {
   const { program, remove } = unpackRelease('0.6.0');
   onTestFinished(remove);
   const cluster = await clusterForTest({ nodes: 1, program });
@@ -18,9 +18,9 @@ test('a deletion of 0.6.0 goes on after the upgrade', async () => {
   expect(await run(['trace', 'delete', deleted, '--ticket', 'DSR-812', '--url', client.url])).toMatchObject({
     code: 0,
   });
-  const isClean = async (): Promise<boolean> =>
+  const isPurged = async (): Promise<boolean> =>
     /DSR-812 +nowhere/.test((await run(['deletions', '--url', client.url])).stdout);
-  await eventually('the node is clean', isClean, { timeoutMs: 60_000 });
+  await eventually('the node to be purged', isPurged, { timeoutMs: 60_000 });
   expect(await node.stop()).toBe('exit code 0');
   expect(await run(['verify', '--data', node.data])).toMatchObject({ code: 0, stderr: '' });
 
@@ -28,5 +28,5 @@ test('a deletion of 0.6.0 goes on after the upgrade', async () => {
   await node.start();
   expect((await client.export(exportWithWord(deleted, 'Ada'))).why).toMatch(/^200 .*deleted/s);
   expect([await client.spanIds(deleted), await client.spanIds(kept)]).toEqual([[], [kept.slice(16)]]);
-  await eventually('the node is clean again', isClean, { timeoutMs: 60_000 });
+  await eventually('the upgraded node to report the purge', isPurged, { timeoutMs: 60_000 });
 });

@@ -1,4 +1,4 @@
-/** Every node stopped and started again in turn, under load: clients that send once more, elsewhere, notice nothing. */
+/** During a rolling restart under load, clients that retry once on another node see no failures. */
 import { setTimeout as delay } from 'node:timers/promises';
 import { expect, test } from 'vitest';
 import type { TestCluster } from '../support/cluster.ts';
@@ -10,11 +10,11 @@ import { SeededRandom } from '../support/seeded-random.ts';
 
 const writersPerNode = 2;
 
-/** Clients of every node, each of which sends what was not acknowledged once more, to the next node. */
+/** Writers for every node. Each retries an unacknowledged export once, on the next node. */
 class RetryingClients {
   /** The spans of every acknowledged export, by trace. */
   readonly acked = new Map<string, readonly string[]>();
-  /** What was answered to exports that neither of two nodes took. */
+  /** The errors of exports that both nodes failed to acknowledge. */
   readonly failures: string[] = [];
   retried = 0;
   readonly #cluster: TestCluster;
@@ -28,9 +28,9 @@ class RetryingClients {
 
   start(): void {
     const { clients } = this.#cluster;
-    this.#running = clients.flatMap((first, at) =>
+    this.#running = clients.flatMap((first, index) =>
       Array.from({ length: writersPerNode }, async () =>
-        this.#write(first, clients[(at + 1) % clients.length] ?? first),
+        this.#write(first, clients[(index + 1) % clients.length] ?? first),
       ),
     );
   }
@@ -40,40 +40,40 @@ class RetryingClients {
     await Promise.all(this.#running);
   }
 
-  async moreAcks(more: number): Promise<void> {
-    const enough = this.acked.size + more;
-    await eventually(`${more} more acks`, async () => this.acked.size >= enough, { timeoutMs: 60_000 });
+  async waitForAcks(count: number): Promise<void> {
+    const target = this.acked.size + count;
+    await eventually(`${count} more acks`, async () => this.acked.size >= target, { timeoutMs: 60_000 });
   }
 
   async #write(first: QuorateClient, second: QuorateClient): Promise<void> {
     while (!this.#stopped) {
       const { body, traceId, spanIds } = smallExport(this.#random, { spans: 2 });
-      const once = await first.export(body);
-      const answer = once.outcome === 'ok' ? once : await second.export(body);
-      if (once.outcome !== 'ok') this.retried += 1;
-      if (answer.outcome === 'ok') this.acked.set(traceId, spanIds);
-      else this.failures.push(`${first.id}: ${once.why}; then ${second.id}: ${answer.why}`);
+      const firstAttempt = await first.export(body);
+      const response = firstAttempt.outcome === 'ok' ? firstAttempt : await second.export(body);
+      if (firstAttempt.outcome !== 'ok') this.retried += 1;
+      if (response.outcome === 'ok') this.acked.set(traceId, spanIds);
+      else this.failures.push(`${first.id}: ${firstAttempt.why}; then ${second.id}: ${response.why}`);
       await delay(this.#random.below(60));
     }
   }
 }
 
-test('a rolling restart of all nodes, the leader among them: no write fails twice, and all that was acked is on every node', async () => {
+test('during a rolling restart, no write fails twice and every acknowledged span reaches every node', async () => {
   const cluster = await clusterForTest();
   const clients = new RetryingClients(cluster);
   clients.start();
-  await clients.moreAcks(50);
-  let handedOver = 0;
-  // The leader first: whoever takes over is stopped as leader, too.
+  await clients.waitForAcks(50);
+  let transfers = 0;
+  // Restart the leader first, so that its successor is also stopped while it leads.
   for (const id of await limiter(cluster)) {
     expect(await cluster.node(id).stop()).toBe('exit code 0');
-    if (cluster.node(id).lastLines.some((line) => line.includes('handed over to a new leader'))) handedOver += 1;
-    await clients.moreAcks(30);
+    if (cluster.node(id).lastLines.some((line) => line.includes('handed over to a new leader'))) transfers += 1;
+    await clients.waitForAcks(30);
     await cluster.node(id).start();
-    await clients.moreAcks(30);
+    await clients.waitForAcks(30);
   }
   await clients.stop();
-  expect(handedOver).toBeGreaterThan(0);
+  expect(transfers).toBeGreaterThan(0);
   expect(clients.retried).toBeGreaterThan(0);
   expect(clients.failures).toEqual([]);
   for (const node of cluster.clients) {
@@ -82,32 +82,31 @@ test('a rolling restart of all nodes, the leader among them: no write fails twic
   }
 });
 
-/** The leader, then the others. */
 async function limiter(cluster: TestCluster): Promise<readonly string[]> {
   const leader = await cluster.leader();
   return [leader.id, ...cluster.others(leader.id).map(({ id }) => id)];
 }
 
-test('POST /api/v1/cluster/leader to any node makes the named one lead, without a redirect, while clients write', async () => {
+test('POST /api/v1/cluster/leader on any node transfers leadership under load, without a redirect', async () => {
   const cluster = await clusterForTest();
   const clients = new RetryingClients(cluster);
   clients.start();
-  for (const asked of cluster.clients) {
-    // On a machine that is too busy somebody may be elected at the same time: then the answer says so, and it is asked again.
-    const [before, answer] = await eventually('another leader', async () => {
+  for (const client of cluster.clients) {
+    // On an overloaded machine, a concurrent election can make the transfer fail, so retry.
+    const [before, response] = await eventually('another leader', async () => {
       const leader = await cluster.leader();
-      const { status, body } = await makeLeader(asked.url, cluster.others(leader.id)[0]?.id ?? '');
+      const { status, body } = await transferLeadership(client.url, cluster.others(leader.id)[0]?.id ?? '');
       return status === 200 && ([leader, JSON.parse(body.toString()) as { leader: string; term: number }] as const);
     });
-    expect(answer.leader).toBe(cluster.others(before.id)[0]?.id);
-    expect(answer.term).toBeGreaterThan(before.term);
-    await clients.moreAcks(20);
+    expect(response.leader).toBe(cluster.others(before.id)[0]?.id);
+    expect(response.term).toBeGreaterThan(before.term);
+    await clients.waitForAcks(20);
   }
   await clients.stop();
   expect(clients.failures).toEqual([]);
 });
 
-async function makeLeader(url: string, to: string): Promise<HttpAnswer> {
+async function transferLeadership(url: string, to: string): Promise<HttpAnswer> {
   const http = new HttpClient(url);
   const body = Buffer.from(JSON.stringify({ to }));
   const headers = { 'content-type': 'application/json' };

@@ -1,6 +1,7 @@
 /**
- * From released versions to this one and back, node by node and with writers on all of them (rule B4): nothing acked is
- * missing, whichever versions are mixed. What an old binary says of a newer format level: test/replication/membership/format-upgrade.test.ts.
+ * Rolling upgrades from released versions and back, with writers on all nodes (rule B4). No acknowledged span is lost
+ * in any mix of versions. test/replication/membership/format-upgrade.test.ts covers how an old binary reports a newer
+ * format level.
  */
 import { expect, onTestFinished, test } from 'vitest';
 import { thisVersion } from '../../cluster/local-process.ts';
@@ -11,18 +12,18 @@ import { type Release, unpackRelease } from '../support/release.ts';
 import { Traffic } from '../support/traffic.ts';
 
 test.each<Release>(['0.2.0', 'a611b5d', '0.3.1', '0.4.0', '0.5.0', '0.6.0', '0.7.0'])(
-  'a rolling upgrade from %s under load, rolled back before the last node, and done again; then a member is added',
+  'upgrades from %s under load, rolls back before the last node, upgrades again, and adds a member',
   { timeout: 600_000 },
   async (release) => {
-    const { program: old, remove } = unpackRelease(release);
+    const { program: oldProgram, remove } = unpackRelease(release);
     onTestFinished(remove);
-    const cluster = await TestCluster.start({ program: old });
+    const cluster = await TestCluster.start({ program: oldProgram });
     onTestFinished(() => cluster.stop());
     const traffic = new Traffic(cluster, 21);
     traffic.start();
     await traffic.moreAcks(100);
 
-    /** Stops a node as operators do, and starts another version on what it left. */
+    /** Stops a node gracefully, and starts another version on its data. */
     const restartAs = async (id: string, program: string): Promise<void> => {
       const node = cluster.node(id);
       expect(await node.stop()).toBe('exit code 0');
@@ -32,28 +33,28 @@ test.each<Release>(['0.2.0', 'a611b5d', '0.3.1', '0.4.0', '0.5.0', '0.6.0', '0.7
       await node.start();
       await traffic.moreAcks(20, [id]);
     };
-    /** The leader last: the others are asked for votes by it, and have to follow it, as long as possible. */
-    const leaderLast = async (): Promise<readonly string[]> => {
+    /** Lists the leader last, so that upgraded nodes vote for and follow the other version for as long as possible. */
+    const listLeaderLast = async (): Promise<readonly string[]> => {
       const leader = await cluster.leader();
       return [...cluster.others(leader.id).map(({ id }) => id), leader.id];
     };
 
-    const [first = '', second = '', last = ''] = await leaderLast();
+    const [first = '', second = '', last = ''] = await listLeaderLast();
     for (const id of [first, second]) await restartAs(id, thisVersion);
-    // Once with an old leader, and once with a new one.
+    // Run the mixed cluster under both an old and a new leader.
     await eventually('a leader that runs this version', async () => {
       const leader = await cluster.leader();
       if (leader.id !== last) return true;
-      await restartAs(last, old);
+      await restartAs(last, oldProgram);
       return false;
     });
     await traffic.moreAcks(100);
-    const toAp = (id: string): Promise<{ status: number }> =>
+    const switchToAp = (id: string): Promise<{ status: number }> =>
       cluster.client(id).admin('POST', '/api/v1/cluster/mode', { mode: 'ap' });
-    if (release === '0.2.0') expect((await toAp(second)).status).toBe(409);
-    for (const id of [second, first]) await restartAs(id, old);
+    if (release === '0.2.0') expect((await switchToAp(second)).status).toBe(409);
+    for (const id of [second, first]) await restartAs(id, oldProgram);
     await traffic.moreAcks(100);
-    for (const id of await leaderLast()) await restartAs(id, thisVersion);
+    for (const id of await listLeaderLast()) await restartAs(id, thisVersion);
     await eventually(`format level ${formatRange.newest} on every node`, async () => {
       const states = await Promise.all(cluster.clients.map((client) => client.cluster()));
       return states.every(
@@ -72,6 +73,6 @@ test.each<Release>(['0.2.0', 'a611b5d', '0.3.1', '0.4.0', '0.5.0', '0.6.0', '0.7
     const counts = await traffic.finish();
     expect(counts.acked).toBeGreaterThan(400);
     expect(counts.linearizableReads).toBeGreaterThan(100);
-    expect((await toAp(second)).status).toBe(200);
+    expect((await switchToAp(second)).status).toBe(200);
   },
 );

@@ -1,4 +1,7 @@
-/** Searches of a cluster of real processes: exact pages while the leader is killed, and blocks of an earlier version. */
+/**
+ * Search on a cluster of real processes: exact pagination while the leader is killed, and blocks written by an earlier
+ * version.
+ */
 import { setTimeout as delay } from 'node:timers/promises';
 import { expect, onTestFinished, test } from 'vitest';
 import { thisVersion } from '../../cluster/local-process.ts';
@@ -8,17 +11,17 @@ import { eventually, type QuorateClient, type SearchPage } from '../support/quor
 import { unpackRelease } from '../support/release.ts';
 import { SeededRandom } from '../support/seeded-random.ts';
 
-const walkers = 5;
-const walksEach = 3;
+const readers = 5;
+const scansPerReader = 3;
 
-/** Exports traces through all nodes, and keeps the ids of those that were acknowledged. */
+/** Exports traces through all nodes, and records the IDs of the acknowledged ones. */
 class Writers {
   readonly acked: string[] = [];
   #stopped = false;
-  readonly #working: Promise<void>[];
+  readonly #running: Promise<void>[];
 
   constructor(clients: readonly QuorateClient[]) {
-    this.#working = clients.map((client, number) => this.#write(client, new SeededRandom(number)));
+    this.#running = clients.map((client, index) => this.#write(client, new SeededRandom(index)));
   }
 
   async #write(client: QuorateClient, random: SeededRandom): Promise<void> {
@@ -26,20 +29,20 @@ class Writers {
       const { body, traceId } = smallExport(random, { spans: 2 });
       if ((await client.export(body)).outcome === 'ok') this.acked.push(traceId);
       else await delay(20);
-      // Each walk covers all traces so far. At full speed, the writers would outpace the walkers on a slow machine.
+      // Each scan covers all traces so far. At full speed, the writers would outpace the readers on a slow machine.
       if (this.acked.length > 1_500) await delay(200);
     }
   }
 
   async stop(): Promise<void> {
     this.#stopped = true;
-    await Promise.all(this.#working);
+    await Promise.all(this.#running);
   }
 }
 
-/** Walks through all pages, each from the next node that answers. */
-async function walk(clients: readonly QuorateClient[], random: SeededRandom): Promise<string[]> {
-  const found: string[] = [];
+/** Returns the trace IDs of all pages, fetching each page from a random node. */
+async function paginate(clients: readonly QuorateClient[], random: SeededRandom): Promise<string[]> {
+  const traceIds: string[] = [];
   let after: string | null = null;
   do {
     const before: string | null = after;
@@ -49,14 +52,14 @@ async function walk(clients: readonly QuorateClient[], random: SeededRandom): Pr
         .search('service:small', { limit: random.between(20, 200), after: before })
         .catch(() => undefined),
     );
-    found.push(...page.traces.map(({ traceId }) => traceId));
+    traceIds.push(...page.traces.map(({ traceId }) => traceId));
     after = page.next;
   } while (after !== null);
-  return found;
+  return traceIds;
 }
 
 test(
-  'the leader is killed while five clients walk through pages: no trace twice, none missing',
+  'five paginating clients see no duplicate or missing traces while the leader is killed',
   { timeout: 300_000 },
   async () => {
     const cluster = await TestCluster.start();
@@ -65,21 +68,21 @@ test(
     onTestFinished(() => writers.stop());
     await eventually('traces to search', async () => writers.acked.length > 1_000);
 
-    let walking = walkers;
-    const walks = Array.from({ length: walkers }, async (_, number) => {
-      const random = new SeededRandom(100 + number);
-      for (let round = 0; round < walksEach; round += 1) {
-        const due = [...writers.acked];
-        const found = await walk(cluster.clients, random);
-        const seen = new Set(found);
-        expect(found.length - seen.size, 'traces that came twice').toBe(0);
-        expect(due.filter((traceId) => !seen.has(traceId))).toEqual([]);
+    let activeReaders = readers;
+    const scans = Array.from({ length: readers }, async (_, index) => {
+      const random = new SeededRandom(100 + index);
+      for (let round = 0; round < scansPerReader; round += 1) {
+        const expected = [...writers.acked];
+        const traceIds = await paginate(cluster.clients, random);
+        const seen = new Set(traceIds);
+        expect(traceIds.length - seen.size, 'duplicate traces').toBe(0);
+        expect(expected.filter((traceId) => !seen.has(traceId))).toEqual([]);
       }
-      walking -= 1;
+      activeReaders -= 1;
     });
     let kills = 0;
     const killing = (async () => {
-      while (walking > 0) {
+      while (activeReaders > 0) {
         const { id } = await cluster.leader();
         await cluster.node(id).kill();
         kills += 1;
@@ -88,41 +91,45 @@ test(
         await delay(500);
       }
     })();
-    await Promise.all(walks);
+    await Promise.all(scans);
     await killing;
     expect(kills).toBeGreaterThan(1);
   },
 );
 
-test('spans that 0.2.0 stored are found at once, and summarised in the background', { timeout: 300_000 }, async () => {
-  const { program: old, remove } = unpackRelease('0.2.0');
-  onTestFinished(remove);
-  const cluster = await TestCluster.start({ program: old });
-  onTestFinished(() => cluster.stop());
-  const workload = new OtlpWorkload({ seed: 5, batches: 20, spansPerBatch: 512, startMs: 1_750_000_000_000 });
-  const [first, ...others] = cluster.clients;
-  if (first === undefined) throw new Error('the cluster has nodes');
-  for (let round = 0; round < 10; round += 1)
-    await Promise.all(Array.from({ length: 8 }, (_, at) => first.export(workload.body(8 * round + at))));
-  const random = new SeededRandom(9);
-  const { body, traceId } = smallExport(random, { spans: 2 });
-  expect((await first.export(body)).outcome).toBe('ok');
+test(
+  'spans stored by 0.2.0 are searchable immediately, and are summarized in the background',
+  { timeout: 300_000 },
+  async () => {
+    const { program: oldProgram, remove } = unpackRelease('0.2.0');
+    onTestFinished(remove);
+    const cluster = await TestCluster.start({ program: oldProgram });
+    onTestFinished(() => cluster.stop());
+    const workload = new OtlpWorkload({ seed: 5, batches: 20, spansPerBatch: 512, startMs: 1_750_000_000_000 });
+    const [first, ...others] = cluster.clients;
+    if (first === undefined) throw new Error('the cluster has nodes');
+    for (let round = 0; round < 10; round += 1)
+      await Promise.all(Array.from({ length: 8 }, (_, offset) => first.export(workload.body(8 * round + offset))));
+    const random = new SeededRandom(9);
+    const { body, traceId } = smallExport(random, { spans: 2 });
+    expect((await first.export(body)).outcome).toBe('ok');
 
-  for (const node of cluster.nodes) await node.stop();
-  for (const node of cluster.nodes) node.program = thisVersion;
-  await Promise.all(cluster.nodes.map((node) => node.start()));
-  const everything = await walkAll(first, 'service:payment error');
-  expect(everything.length).toBeGreaterThan(20);
-  expect((await walkAll(first, 'service:small')).map(({ traceId: id }) => id)).toEqual([traceId]);
-  for (const client of [first, ...others]) {
-    await eventually('the end of the summaries', async () => (await summarisedFrom(client)) === null, {
-      timeoutMs: 60_000,
-    });
-    expect(await walkAll(client, 'service:payment error')).toEqual(everything);
-  }
-});
+    for (const node of cluster.nodes) await node.stop();
+    for (const node of cluster.nodes) node.program = thisVersion;
+    await Promise.all(cluster.nodes.map((node) => node.start()));
+    const initialResults = await searchAllPages(first, 'service:payment error');
+    expect(initialResults.length).toBeGreaterThan(20);
+    expect((await searchAllPages(first, 'service:small')).map(({ traceId: id }) => id)).toEqual([traceId]);
+    for (const client of [first, ...others]) {
+      await eventually('all blocks to be summarized', async () => (await fetchSummaryStart(client)) === null, {
+        timeoutMs: 60_000,
+      });
+      expect(await searchAllPages(client, 'service:payment error')).toEqual(initialResults);
+    }
+  },
+);
 
-async function walkAll(client: QuorateClient, q: string): Promise<SearchPage['traces'][number][]> {
+async function searchAllPages(client: QuorateClient, q: string): Promise<SearchPage['traces'][number][]> {
   const traces: SearchPage['traces'][number][] = [];
   let after: string | null = null;
   do {
@@ -133,8 +140,8 @@ async function walkAll(client: QuorateClient, q: string): Promise<SearchPage['tr
   return traces;
 }
 
-/** The time from which on the blocks of a node are summarised; null: all. */
-async function summarisedFrom(client: QuorateClient): Promise<number | null> {
-  const answer = await fetch(`${client.url}/api/v1/services`);
-  return ((await answer.json()) as { readonly summarisedFrom: number | null }).summarisedFrom;
+/** Returns the time from which the node's blocks are summarized, or null if all are. */
+async function fetchSummaryStart(client: QuorateClient): Promise<number | null> {
+  const response = await fetch(`${client.url}/api/v1/services`);
+  return ((await response.json()) as { readonly summarisedFrom: number | null }).summarisedFrom;
 }

@@ -1,4 +1,4 @@
-/** `quorate start` as a process: how it ends, and what it says then. The node itself is a stand-in (fake-node.ts). */
+/** The signal handling, exit codes and error output of `quorate start`, with a fake node (fake-node.ts). */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, describe, expect, it } from 'vitest';
@@ -27,28 +27,29 @@ async function prepare(fake: string, wrapper: readonly string[] = []): Promise<L
   });
   return node;
 }
-const sentences = ({ lastLines }: LocalNode): readonly string[] => lastLines.filter((line) => !line.startsWith('{'));
+const getPlainLines = ({ lastLines }: LocalNode): readonly string[] =>
+  lastLines.filter((line) => !line.startsWith('{'));
 
 describe('quorate start', () => {
-  it('SIGTERM: finishes what is in flight, exit code 0', async () => {
+  it('shuts down gracefully on SIGTERM, with exit code 0', async () => {
     const running = await prepare('well-behaved');
     await running.start();
     expect(await running.stop()).toBe('exit code 0');
     expect(running.lastLines.join('\n')).toContain('"msg":"this node has stopped"');
   });
 
-  it.each(['SIGINT', 'SIGHUP'] as const)('%s does the same', async (signal) => {
+  it.each(['SIGINT', 'SIGHUP'] as const)('shuts down gracefully on %s', async (signal) => {
     const running = await prepare('well-behaved');
     await running.start();
     await running.kill(signal);
     expect(await running.ended).toBe('exit code 0');
   });
 
-  it('a node that nohup started outlives its terminal', async () => {
+  it('ignores SIGHUP when started by nohup', async () => {
     const running = await prepare('well-behaved', ['nohup']);
     await running.start();
     await running.kill('SIGHUP');
-    // Whoever answers has had the signal.
+    // A process that responds has already received the signal.
     for (const _ of [1, 2]) expect(await running.isReady()).toBe(true);
     await running.kill('SIGTERM');
     expect(await running.waitForLine('is stopping')).toContain('"signal":"SIGTERM"');
@@ -59,19 +60,22 @@ describe('quorate start', () => {
   it.each([
     ['bin/quorate', thisVersion, []],
     ['the command of the image', join(import.meta.dirname, '../../src/cli/quorate.ts'), [pinnedNode]],
-  ])('%s as process 1 of a container is stopped even while it is still being loaded', async (_name, program, by) => {
-    const running = await prepare('slow-import', ['unshare', '--pid', '--fork', ...by]);
-    running.program = program;
-    running.spawn();
-    await running.waitForLine('loading');
-    const parent = running.process?.pid;
-    const first = Number(readFileSync(`/proc/${parent}/task/${parent}/children`, 'utf8'));
-    process.kill(first, 'SIGTERM');
-    // 128 and the number of the signal; a container that is told to stop counts as stopped.
-    expect(await running.ended).toBe('exit code 143');
-  });
+  ])(
+    '%s stops on SIGTERM as PID 1 of a container, even while it is still loading',
+    async (_name, program, interpreter) => {
+      const running = await prepare('slow-import', ['unshare', '--pid', '--fork', ...interpreter]);
+      running.program = program;
+      running.spawn();
+      await running.waitForLine('loading');
+      const parent = running.process?.pid;
+      const initPid = Number(readFileSync(`/proc/${parent}/task/${parent}/children`, 'utf8'));
+      process.kill(initPid, 'SIGTERM');
+      // 128 plus the signal number, which container runtimes treat as a requested stop.
+      expect(await running.ended).toBe('exit code 143');
+    },
+  );
 
-  it('a second signal ends it at once, exit code 1', async () => {
+  it('exits immediately with code 1 on a second signal', async () => {
     const running = await prepare('never-stop');
     await running.start();
     await running.kill('SIGTERM');
@@ -80,21 +84,21 @@ describe('quorate start', () => {
     expect(await running.ended).toBe('exit code 1');
   });
 
-  it('a start that fails is one sentence on one line, exit code 1', async () => {
+  it('reports a startup failure on one line, with exit code 1', async () => {
     const running = await prepare('fail-start');
     running.spawn();
     expect(await running.ended).toBe('exit code 1');
-    expect(sentences(running)).toEqual(['Data directory /x is used by another process: stop that one first.']);
+    expect(getPlainLines(running)).toEqual(['Data directory /x is used by another process: stop that one first.']);
   });
 
-  it('a node that cannot go on says why, exit code 1', async () => {
+  it('reports a fatal error, with exit code 1', async () => {
     const running = await prepare('fail-later');
     await running.start();
     expect(await running.ended).toBe('exit code 1');
-    expect(sentences(running)).toContain('The disk refused a write: mend it.');
+    expect(getPlainLines(running)).toContain('The disk refused a write: mend it.');
   });
 
-  it('a stop that fails is not a clean one', async () => {
+  it('exits with code 1 if the shutdown fails', async () => {
     const running = await prepare('fail-stop');
     await running.start();
     expect(await running.stop()).toBe('exit code 1');
@@ -107,15 +111,15 @@ describe('quorate start', () => {
   });
 });
 
-describe('a local node', () => {
-  it('that stops before it is ready is named, with its last lines', async () => {
+describe('LocalNode', () => {
+  it('reports the name and last output of a node that exits before it is ready', async () => {
     const running = await prepare('fail-start');
     await expect(running.start()).rejects.toThrow(
       /^n1 stopped before it was ready \(exit code 1\); its last lines:\n[^]*Data directory \/x is used/,
     );
   });
 
-  it('that never gets ready is given up at the deadline, and is still there to look at', async () => {
+  it('times out if the node never becomes ready, and leaves it running for inspection', async () => {
     const running = await prepare('well-behaved');
     running.spawn();
     await running.waitForLine('threads');
@@ -125,10 +129,13 @@ describe('a local node', () => {
     expect(await running.stop()).toBe('exit code 0');
   });
 
-  it('is told from one that died by itself', async () => {
+  it('calls onDeath for a crash, but not for a requested kill', async () => {
     const deaths: string[] = [];
     const running = await prepare('fail-later');
-    const other = new LocalNode({ ...running.options, onDeath: (dead, end) => deaths.push(`${dead.id}: ${end}`) });
+    const other = new LocalNode({
+      ...running.options,
+      onDeath: (dead, exitStatus) => deaths.push(`${dead.id}: ${exitStatus}`),
+    });
     node = other;
     await other.start();
     await other.ended;

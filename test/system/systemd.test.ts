@@ -1,6 +1,6 @@
 /**
- * The service of cluster/systemd/, as far as it can be tried without systemd as process 1: systemd reads it and finds little to
- * attack, and its command starts a node that survives a reload and stops cleanly.
+ * Tests the unit in cluster/systemd/ as far as possible without systemd as PID 1. It passes systemd's validation and
+ * security analysis, and its command starts a node that survives a reload and stops cleanly.
  */
 import { execFile, spawn } from 'node:child_process';
 import { once } from 'node:events';
@@ -15,7 +15,7 @@ import { findFreeBasePort } from './bootstrap-process.ts';
 const root = join(import.meta.dirname, '../..');
 const run = promisify(execFile);
 
-/** The service, installed where this repository is instead of in /opt. */
+/** Writes a copy of the unit that refers to this repository instead of /opt. */
 function install(): { directory: string; service: string; text: string } {
   const directory = directoryForTest('systemd');
   const text = readFileSync(join(root, 'cluster/systemd/quorate@.service'), 'utf8').replaceAll('/opt/quorate', root);
@@ -24,40 +24,41 @@ function install(): { directory: string; service: string; text: string } {
   return { directory, service, text };
 }
 
-test('systemd accepts every line, and the exposure is below 3 of 10', async () => {
+test('systemd accepts the unit, and rates its exposure below 3 of 10', async () => {
   const { service } = install();
   const { stderr } = await run('systemd-analyze', ['verify', service]);
-  // It may also speak about other services of this machine.
+  // The output may also mention other units on this machine.
   expect(stderr).not.toContain('quorate@n1.service');
   await run('systemd-analyze', ['security', '--offline=yes', '--threshold=30', '--no-pager', service]);
 });
 
-test('its command starts a node, which survives a reload and stops cleanly', async () => {
+test('ExecStart starts a node that survives a reload and stops cleanly', async () => {
   const { directory, text } = install();
-  const values = (name: string): string[] =>
+  const getDirective = (name: string): string[] =>
     Array.from(text.matchAll(new RegExp(`^${name}=(.*)$`, 'gm')), ([, value = '']) =>
       value.replaceAll('%i', 'n1').replaceAll(/%[SC]/g, directory),
     );
   const base = await findFreeBasePort();
-  const [program = '', ...words] = values('ExecStart')[0]?.split(' ') ?? [];
-  const node = spawn(program, words, {
+  const [program = '', ...args] = getDirective('ExecStart')[0]?.split(' ') ?? [];
+  const node = spawn(program, args, {
     stdio: ['ignore', 'ignore', 'inherit'],
     env: {
       PATH: process.env['PATH'],
-      ...Object.fromEntries(values('Environment').map((line) => line.split('='))),
+      ...Object.fromEntries(getDirective('Environment').map((line) => line.split('='))),
       QUORATE_CLUSTER: `n1=127.0.0.1:${base + 2}`,
       QUORATE_HTTP: `127.0.0.1:${base + 1}`,
       QUORATE_GRPC: `127.0.0.1:${base}`,
     },
   });
-  const ended = once(node, 'exit');
+  const exited = once(node, 'exit');
   onTestFinished(() => void node.kill('SIGKILL'));
   const isReady = async (): Promise<boolean> => (await fetch(`http://127.0.0.1:${base + 1}/readyz`)).ok;
   await eventually('readiness', async () => isReady().catch(() => false));
-  const [reload = ''] = values('ExecReload');
+  const [reload = ''] = getDirective('ExecReload');
   await run('sh', ['-c', reload], { env: { MAINPID: String(node.pid) } });
-  // The signals arrive in this order. If the first one stopped the node, the second one would end it at once, with code 1.
+  // The signals arrive in order. If the reload had started a shutdown, SIGTERM would be the second signal and cause
+  // exit code 1.
   expect(await isReady()).toBe(true);
   node.kill('SIGTERM');
-  expect(await ended).toEqual([0, null]);
+  expect(await exited).toEqual([0, null]);
 });

@@ -1,4 +1,7 @@
-/** A restored or recovered cluster keeps its holds and deletions, and takes over the archive, also from Quorate 0.6.0 (docs/recover.md). */
+/**
+ * A restored or recovered cluster keeps its holds and deletions, and takes over the archive, even from Quorate 0.6.0
+ * (docs/recover.md).
+ */
 import { execFileSync } from 'node:child_process';
 import { globSync, readFileSync, renameSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
@@ -19,8 +22,8 @@ import { wordsStored } from '../support/stored-bytes.ts';
 import { trimLog } from '../support/trim-log.ts';
 import { exportWithWord } from '../support/word-in-span.ts';
 
-const idOf = (trace: number): string => String(trace).repeat(32);
-const wordOf = (trace: number): string => `Ada-Lovelace-${trace}`;
+const toTraceId = (trace: number): string => String(trace).repeat(32);
+const toMarker = (trace: number): string => `Ada-Lovelace-${trace}`;
 const polling = { everyMs: 200 };
 
 async function quorate(...args: readonly string[]): Promise<string> {
@@ -83,13 +86,13 @@ class ArchivingNode {
     return (await this.get<{ archive: ArchiveStatus & OwnershipStatus }>('/api/v1/cluster')).archive;
   }
 
-  async heldTraces(): Promise<readonly string[]> {
+  async listHeldTraces(): Promise<readonly string[]> {
     const { holds } = await this.get<{ holds: readonly { traceId: string }[] }>('/api/v1/cluster/holds');
     return holds.map(({ traceId }) => traceId).toSorted();
   }
 
   async send(...traces: readonly number[]): Promise<void> {
-    const body = Buffer.concat(traces.map((trace) => exportWithWord(idOf(trace), wordOf(trace))));
+    const body = Buffer.concat(traces.map((trace) => exportWithWord(toTraceId(trace), toMarker(trace))));
     await eventually('an acknowledgement', async () => (await this.client.export(body)).outcome === 'ok');
   }
 
@@ -119,7 +122,7 @@ class ArchivingNode {
   }
 
   async hold(trace: number): Promise<void> {
-    const body = { traceId: idOf(trace), ticket: 'case 12' };
+    const body = { traceId: toTraceId(trace), ticket: 'case 12' };
     await eventually(
       'a hold',
       async () => (await this.client.admin('POST', '/api/v1/cluster/holds', body)).status === 200,
@@ -127,19 +130,20 @@ class ArchivingNode {
   }
 
   delete(trace: number): Promise<{ readonly status: number }> {
-    return this.client.admin('POST', '/api/v1/deletions', { traceId: idOf(trace) });
+    return this.client.admin('POST', '/api/v1/deletions', { traceId: toTraceId(trace) });
   }
 
-  async readable(...traces: readonly number[]): Promise<readonly number[]> {
-    const found: number[] = [];
-    for (const trace of traces) if ((await this.client.lookUp(idOf(trace))).spanIds.length > 0) found.push(trace);
-    return found;
+  async filterReadable(...traces: readonly number[]): Promise<readonly number[]> {
+    const readableTraces: number[] = [];
+    for (const trace of traces)
+      if ((await this.client.lookUp(toTraceId(trace))).spanIds.length > 0) readableTraces.push(trace);
+    return readableTraces;
   }
 }
 
-async function waitUntilErased(location: string, trace: number): Promise<void> {
+async function waitUntilPurged(location: string, trace: number): Promise<void> {
   // A file can vanish while it is being read.
-  const find = (): Promise<unknown> => wordsStored(join(location, 'spans'), [wordOf(trace)]).catch(() => null);
+  const find = (): Promise<unknown> => wordsStored(join(location, 'spans'), [toMarker(trace)]).catch(() => null);
   await expect.poll(find, { interval: 200 }).toEqual([]);
 }
 
@@ -150,7 +154,7 @@ test('a restored cluster only reads the archive until it takes over from a clust
   await previous.send(1);
   await previous.hold(1);
   await previous.archive(2, 3);
-  // The entries that name the first file and the hold have expired by the time of the first backup.
+  // The entries that record the first file and the hold have expired by the time of the first backup.
   await previous.archive(4);
   await previous.trim();
   await previous.run('backup', '--to', backup);
@@ -159,17 +163,17 @@ test('a restored cluster only reads the archive until it takes over from a clust
   await previous.archive(5, 6);
   await previous.hold(5);
   await previous.delete(2);
-  await waitUntilErased(location, 2);
+  await waitUntilPurged(location, 2);
   await previous.archive(7);
   await previous.waitUntilPublished(location);
   const before = snapshot(location);
 
   const [restored, output] = await ArchivingNode.restore(location, '--from', backup);
   expect(output).toContain('1 legal hold');
-  expect(await restored.heldTraces()).toEqual([idOf(1)]);
+  expect(await restored.listHeldTraces()).toEqual([toTraceId(1)]);
   // The file of trace 3 was rewritten after the backup, so that lookup fails instead of finding nothing.
   const lookUp = async (trace: number): Promise<number> =>
-    (await fetch(`${restored.client.url}/api/v1/traces/${idOf(trace)}`)).status;
+    (await fetch(`${restored.client.url}/api/v1/traces/${toTraceId(trace)}`)).status;
   expect([await lookUp(4), await lookUp(3)]).toEqual([200, 503]);
   expect(await restored.delete(1)).toMatchObject({ status: 409 });
   await restored.delete(4);
@@ -180,18 +184,18 @@ test('a restored cluster only reads the archive until it takes over from a clust
   await eventually('a file is overdue', isOverdue, polling);
   expect(await restored.run('archive')).toContain('quorate archive take-over');
   const plan = await restored.run('archive', 'take-over');
-  expect(plan).toContain(idOf(5));
+  expect(plan).toContain(toTraceId(5));
   expect(plan).toContain('1 trace that the previous cluster deleted');
   expect(snapshot(location)).toEqual(before);
 
   await restored.run('archive', 'take-over', '--yes');
-  expect(await restored.heldTraces()).toEqual([idOf(1), idOf(5)]);
-  expect(await restored.readable(1, 2, 3, 4, 5, 6, 7, 8)).toEqual([1, 3, 5, 6, 7, 8]);
+  expect(await restored.listHeldTraces()).toEqual([toTraceId(1), toTraceId(5)]);
+  expect(await restored.filterReadable(1, 2, 3, 4, 5, 6, 7, 8)).toEqual([1, 3, 5, 6, 7, 8]);
   await restored.delete(6);
-  for (const trace of [4, 6]) await waitUntilErased(location, trace);
+  for (const trace of [4, 6]) await waitUntilPurged(location, trace);
   await restored.archive(9);
-  expect(await restored.readable(1, 3, 5, 7, 8, 9)).toEqual([1, 3, 5, 7, 8, 9]);
-  await restored.run('trace', 'prove', idOf(7));
+  expect(await restored.filterReadable(1, 3, 5, 7, 8, 9)).toEqual([1, 3, 5, 7, 8, 9]);
+  await restored.run('trace', 'prove', toTraceId(7));
   await restored.node.stop();
 
   // Losing the marker does not let the previous cluster return.
@@ -209,7 +213,7 @@ test('a restored cluster only reads the archive until it takes over from a clust
   expect(Object.keys(snapshot(location))).toContain('quorate-archive.json');
 });
 
-test('a take-over from a running 0.6.0 cluster moves the files out of its reach', async () => {
+test('a take-over from a running 0.6.0 cluster renames the files, so that the old cluster cannot modify them', async () => {
   const directory = directoryForTest('take-over-old');
   const [location, backup] = [join(directory, 'archive'), join(directory, 'backup')];
   const previous = await ArchivingNode.start(location, { program: unpackOldRelease() });
@@ -221,19 +225,19 @@ test('a take-over from a running 0.6.0 cluster moves the files out of its reach'
   await previous.run('backup', '--to', backup);
   await previous.archive(5);
 
-  const refused = await run(['restore', '--from', backup, '--data', join(directory, 'data')]);
-  expect(refused).toMatchObject({ code: 1, stderr: expect.stringContaining('legal holds') as string });
+  const rejected = await run(['restore', '--from', backup, '--data', join(directory, 'data')]);
+  expect(rejected).toMatchObject({ code: 1, stderr: expect.stringContaining('legal holds') as string });
   const [restored, output] = await ArchivingNode.restore(location, '--from', backup, '--accept-loss');
   expect(output).toMatch(/may be lost: .*legal holds/);
   expect(await restored.run('archive', 'take-over', '--yes')).toContain('will be copied to a new name');
-  expect(await restored.readable(1, 2, 3, 4, 5)).toEqual([1, 2, 3, 4, 5]);
+  expect(await restored.filterReadable(1, 2, 3, 4, 5)).toEqual([1, 2, 3, 4, 5]);
   await restored.waitUntilPublished(location);
   await restored.node.stop();
 
   const before = snapshot(location);
   await previous.send(6);
   // Unlike a deletion of one trace, a list of IDs is accepted without a lookup.
-  const list = { headers: { 'content-type': 'application/octet-stream' }, body: Buffer.from(idOf(2), 'hex') };
+  const list = { headers: { 'content-type': 'application/octet-stream' }, body: Buffer.from(toTraceId(2), 'hex') };
   const deletion = await fetch(`${previous.client.url}/api/v1/deletions?spans=1`, { method: 'POST', ...list });
   expect(deletion.status).toBe(200);
   const isFenced = async (): Promise<boolean> =>
@@ -243,8 +247,8 @@ test('a take-over from a running 0.6.0 cluster moves the files out of its reach'
 
   await restored.node.start();
   await restored.delete(3);
-  await waitUntilErased(location, 3);
-  expect(await restored.readable(1, 2, 3, 4, 5)).toEqual([1, 2, 4, 5]);
+  await waitUntilPurged(location, 3);
+  expect(await restored.filterReadable(1, 2, 3, 4, 5)).toEqual([1, 2, 4, 5]);
 });
 
 test('a cluster that 0.6.0 recovered regains its archive and its holds', async () => {
@@ -272,7 +276,7 @@ test('a cluster that 0.6.0 recovered regains its archive and its holds', async (
   recovered.node.program = program;
   await recovered.node.start();
   await eventually('0.6.0 begins another archive', async () => (await recovered.status()).holdsBack);
-  expect(await recovered.heldTraces()).toEqual([]);
+  expect(await recovered.listHeldTraces()).toEqual([]);
   await recovered.node.stop();
   recovered.node.program = current;
   await recovered.node.start();
@@ -284,8 +288,8 @@ test('a cluster that 0.6.0 recovered regains its archive and its holds', async (
   const files = Object.keys(snapshot(location));
   expect(await recovered.run('archive', 'take-over', '--in-place', '--yes')).not.toContain('No checksum');
   expect(Object.keys(snapshot(location))).toEqual(expect.arrayContaining(files));
-  expect(await recovered.heldTraces()).toEqual([idOf(1), idOf(5)]);
+  expect(await recovered.listHeldTraces()).toEqual([toTraceId(1), toTraceId(5)]);
   await recovered.delete(2);
-  await waitUntilErased(location, 2);
-  expect(await recovered.readable(1, 2, 3, 4)).toEqual([1, 3, 4]);
+  await waitUntilPurged(location, 2);
+  expect(await recovered.filterReadable(1, 2, 3, 4)).toEqual([1, 3, 4]);
 });

@@ -1,4 +1,4 @@
-/** TLS on a cluster of real processes: new authorities, impostors, and the way from a cluster without TLS to one with it. */
+/** TLS on a cluster of real processes: CA rotation, impersonation, and migration from plaintext. */
 import { cpSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -17,7 +17,7 @@ import { Traffic } from '../support/traffic.ts';
 
 const ids = ['n1', 'n2', 'n3'];
 
-/** The directories of the certificates of each node. */
+/** Manages a certificate directory for each node. */
 class Certificates {
   readonly #directory = mkdtempSync(join(tmpdir(), 'quorate-certificates-'));
   readonly #pairs = new Map<string, KeyPair>();
@@ -26,25 +26,25 @@ class Certificates {
     rmSync(this.#directory, { recursive: true });
   }
 
-  of(id: string): string {
+  getDirectory(id: string): string {
     return join(this.#directory, id);
   }
 
-  /** New certificates for all nodes. */
+  /** Issues new certificates for all nodes. */
   async issue(authority: TestAuthority): Promise<void> {
     for (const id of ids) this.#pairs.set(id, await authority.node(id));
   }
 
   write(trusted: string): void {
-    for (const [id, pair] of this.#pairs) writeCertificates(this.of(id), pair, trusted);
+    for (const [id, pair] of this.#pairs) writeCertificates(this.getDirectory(id), pair, trusted);
   }
 
   settings(id: string): Settings {
-    return { QUORATE_TLS: this.of(id), QUORATE_PEER_TLS: this.of(id) };
+    return { QUORATE_TLS: this.getDirectory(id), QUORATE_PEER_TLS: this.getDirectory(id) };
   }
 }
 
-async function certificatesOf(authority: TestAuthority): Promise<Certificates> {
+async function createCertificates(authority: TestAuthority): Promise<Certificates> {
   const certificates = new Certificates();
   onTestFinished(() => certificates.remove());
   await certificates.issue(authority);
@@ -52,10 +52,10 @@ async function certificatesOf(authority: TestAuthority): Promise<Certificates> {
   return certificates;
 }
 
-/** Clients that never send anything twice. Half of their requests open a connection of their own. */
+/** Clients that never retry. Half of them open a new connection for each request. */
 class StrictClients {
   readonly failures: string[] = [];
-  done = 0;
+  completed = 0;
   readonly #random = new SeededRandom(3);
   readonly #running: Promise<void>[];
   #isStopped = false;
@@ -65,8 +65,8 @@ class StrictClients {
   }
 
   async more(requests: number): Promise<void> {
-    const enough = this.done + requests;
-    await eventually(`${requests} more requests`, async () => this.done >= enough, { timeoutMs: 60_000 });
+    const target = this.completed + requests;
+    await eventually(`${requests} more requests`, async () => this.completed >= target, { timeoutMs: 60_000 });
   }
 
   async stop(): Promise<void> {
@@ -74,16 +74,16 @@ class StrictClients {
     await Promise.all(this.#running);
   }
 
-  async #work({ id, http: url }: LocalNode, isKept: boolean): Promise<void> {
+  async #work({ id, http: url }: LocalNode, reusesConnection: boolean): Promise<void> {
     let client = new QuorateClient({ id, url });
     while (!this.#isStopped) {
       const { body, traceId, spanIds } = smallExport(this.#random, { spans: 2 });
-      const { outcome, why } = await client.export(body);
-      const found = await client.spanIds(traceId).catch(String);
-      if (outcome !== 'ok' || found.length !== spanIds.length)
-        this.failures.push(`${id}: ${why}, then ${String(found)}`);
-      this.done += 1;
-      if (isKept) continue;
+      const { outcome, why: reason } = await client.export(body);
+      const result = await client.spanIds(traceId).catch(String);
+      if (outcome !== 'ok' || result.length !== spanIds.length)
+        this.failures.push(`${id}: ${reason}, then ${String(result)}`);
+      this.completed += 1;
+      if (reusesConnection) continue;
       client.close();
       client = new QuorateClient({ id, url });
     }
@@ -91,44 +91,47 @@ class StrictClients {
   }
 }
 
-/** Makes a node look at its files, and waits until it uses them. */
-async function reread(node: LocalNode): Promise<void> {
-  const reports = (): string[] =>
+/** Makes a node reload its certificates, and waits until it has done so. */
+async function reloadCertificates(node: LocalNode): Promise<void> {
+  const getReloadLines = (): string[] =>
     ['--tls', '--peer-tls'].map(
       (flag) => node.lastLines.findLast((line) => line.includes(`the certificates of ${flag} have`)) ?? '',
     );
-  const before = reports();
+  const before = getReloadLines();
   await node.kill('SIGHUP');
-  await eventually(`${node.id} uses the new files`, async () => reports().every((line, at) => line !== before[at]));
+  await eventually(`${node.id} uses the new files`, async () =>
+    getReloadLines().every((line, index) => line !== before[index]),
+  );
 }
 
-test('the authority is replaced in three steps under load: no request fails, and nobody is elected', async () => {
-  const [old, next] = [await TestAuthority.create(), await TestAuthority.create()];
-  trustForTests(old, next);
-  const certificates = await certificatesOf(old);
+test('rotating the CA in three steps under load causes no failed request and no election', async () => {
+  const [oldCa, newCa] = [await TestAuthority.create(), await TestAuthority.create()];
+  trustForTests(oldCa, newCa);
+  const certificates = await createCertificates(oldCa);
   const cluster = await TestCluster.start({ settings: (id) => certificates.settings(id) });
   onTestFinished(() => cluster.stop());
   const before = await cluster.leader();
-  const [restarted, ...served] = cluster.nodes.toSorted((node) => (node.id === before.id ? 1 : -1));
+  const [restarted, ...stableNodes] = cluster.nodes.toSorted((node) => (node.id === before.id ? 1 : -1));
   if (restarted === undefined) throw new Error('there is no node');
-  const clients = new StrictClients(served);
+  const clients = new StrictClients(stableNodes);
   await clients.more(50);
-  const both = old.certificate + next.certificate;
+  const bundle = oldCa.certificate + newCa.certificate;
   const steps = [
-    async () => certificates.write(both),
+    async () => certificates.write(bundle),
     async () => {
-      await certificates.issue(next);
-      certificates.write(both);
+      await certificates.issue(newCa);
+      certificates.write(bundle);
     },
-    async () => certificates.write(next.certificate),
+    async () => certificates.write(newCa.certificate),
   ];
   for (const step of steps) {
     await step();
     for (const node of cluster.nodes) {
-      await reread(node);
+      await reloadCertificates(node);
       await clients.more(10);
     }
-    // Open connections between nodes go on. So one node connects again to all others, and they to it.
+    // Existing peer connections are unaffected by a reload, so restart one node to force new handshakes in both
+    // directions.
     await restarted.stop();
     await restarted.start();
     await clients.more(50);
@@ -138,19 +141,19 @@ test('the authority is replaced in three steps under load: no request fails, and
   expect(await cluster.leader()).toEqual(before);
 });
 
-test('whoever has the data of n1 and a valid certificate of n2 is not n1, also after n1 has moved', async () => {
+test('rejects an impostor with the data of n1 and the certificate of n2, even after n1 changes its address', async () => {
   const authority = await TestAuthority.create();
   trustForTests(authority);
-  const certificates = await certificatesOf(authority);
+  const certificates = await createCertificates(authority);
   const cluster = await TestCluster.start({ settings: (id) => certificates.settings(id) });
   onTestFinished(() => cluster.stop());
   const n1 = cluster.node('n1');
   await n1.stop();
 
-  /** n1 with other addresses. */
-  const elsewhere = async (data: string, settings: Settings): Promise<LocalNode> => {
+  /** Creates a node with the ID n1 on new addresses. */
+  const createRelocatedN1 = async (data: string, settings: Settings): Promise<LocalNode> => {
     const { nodes } = await LocalCluster.prepare({ data: cluster.directory, nodes: 1 });
-    const [{ options: { grpc, http, peer } } = raise()] = nodes;
+    const [{ options: { grpc, http, peer } } = throwMissingNode()] = nodes;
     const members = {
       cluster: `n1=${peer},${ids
         .slice(1)
@@ -161,53 +164,55 @@ test('whoever has the data of n1 and a valid certificate of n2 is not n1, also a
     onTestFinished(async () => void (await node.stop()));
     return node;
   };
-  const why = 'it says that it is n1, but its certificate is for n2';
-  const assertRefused = async (impostor: LocalNode): Promise<void> => {
+  const reason = 'it says that it is n1, but its certificate is for n2';
+  const assertRejected = async (impostor: LocalNode): Promise<void> => {
     impostor.spawn();
-    const isRefused = async (): Promise<boolean> =>
-      impostor.lastLines.some((line) => line.includes(`refused this node: ${why}`));
-    await eventually('the refusal', isRefused);
+    const isRejected = async (): Promise<boolean> =>
+      impostor.lastLines.some((line) => line.includes(`refused this node: ${reason}`));
+    await eventually('the rejection', isRejected);
     expect(await impostor.isReady()).toBe(false);
     await impostor.stop();
   };
 
   const stolen = join(cluster.directory, 'stolen');
   cpSync(n1.data, stolen, { recursive: true });
-  // Without --peer-san, a node with a certificate of another one does not even start.
-  const impostor = await elsewhere(stolen, { ...certificates.settings('n2'), QUORATE_PEER_SAN: 'n2' });
-  const noticed = Promise.all(['n2', 'n3'].map((id) => cluster.node(id).waitForLine(`this node refused n1: ${why}`)));
-  await assertRefused(impostor);
-  await noticed;
+  // Without --peer-san, a node with another node's certificate fails at startup.
+  const impostor = await createRelocatedN1(stolen, { ...certificates.settings('n2'), QUORATE_PEER_SAN: 'n2' });
+  const loggedByPeers = Promise.all(
+    ['n2', 'n3'].map((id) => cluster.node(id).waitForLine(`this node refused n1: ${reason}`)),
+  );
+  await assertRejected(impostor);
+  await loggedByPeers;
 
-  const moved = await elsewhere(n1.data, certificates.settings('n1'));
+  const moved = await createRelocatedN1(n1.data, certificates.settings('n1'));
   await moved.start();
-  await assertRefused(impostor);
+  await assertRejected(impostor);
   expect(await moved.isReady()).toBe(true);
 });
 
-test('a node whose certificate the others do not trust waits until they do', async () => {
-  const [old, next] = [await TestAuthority.create(), await TestAuthority.create()];
-  trustForTests(old, next);
-  const certificates = await certificatesOf(old);
+test('a node with an untrusted certificate waits until its peers trust it', async () => {
+  const [oldCa, newCa] = [await TestAuthority.create(), await TestAuthority.create()];
+  trustForTests(oldCa, newCa);
+  const certificates = await createCertificates(oldCa);
   const cluster = await TestCluster.start({ settings: (id) => certificates.settings(id) });
   onTestFinished(() => cluster.stop());
   const n3 = cluster.node('n3');
   await n3.stop();
-  const both = old.certificate + next.certificate;
-  writeCertificates(certificates.of('n3'), await next.node('n3'), both);
+  const bundle = oldCa.certificate + newCa.certificate;
+  writeCertificates(certificates.getDirectory('n3'), await newCa.node('n3'), bundle);
   n3.spawn();
   await Promise.all(['n1', 'n2'].map((id) => n3.waitForLine(`${id} refused this node: the certificate for n3`)));
   for (const id of ['n1', 'n2']) {
-    writeFileSync(join(certificates.of(id), 'ca.crt'), both);
-    await reread(cluster.node(id));
+    writeFileSync(join(certificates.getDirectory(id), 'ca.crt'), bundle);
+    await reloadCertificates(cluster.node(id));
   }
   await n3.waitUntilReady();
 });
 
-test('a running cluster changes to TLS, node by node and under load: nothing acked is missing', async () => {
+test('migrates a running cluster to TLS node by node under load, without losing acknowledged spans', async () => {
   const authority = await TestAuthority.create();
   trustForTests(authority);
-  const certificates = await certificatesOf(authority);
+  const certificates = await createCertificates(authority);
   const cluster = await TestCluster.start();
   onTestFinished(() => cluster.stop());
   const traffic = new Traffic(cluster, 17);
@@ -225,13 +230,13 @@ test('a running cluster changes to TLS, node by node and under load: nothing ack
   // The clients of this test still connect without TLS.
   await restartAll({ QUORATE_TLS_MODE: 'prefer' });
   await traffic.finish();
-  const secure = new StrictClients(cluster.nodes);
-  await secure.more(50);
-  await secure.stop();
-  expect(secure.failures).toEqual([]);
+  const tlsClients = new StrictClients(cluster.nodes);
+  await tlsClients.more(50);
+  await tlsClients.stop();
+  expect(tlsClients.failures).toEqual([]);
 });
 
-test('cluster/bootstrap --tls starts a cluster with TLS, and prints a command that reaches it', async () => {
+test('cluster/bootstrap --tls starts a cluster with TLS, and prints commands that connect to it', async () => {
   const directory = mkdtempSync(join(tmpdir(), 'quorate-bootstrap-'));
   const bootstrap = new BootstrapProcess([
     '--tls',
@@ -247,11 +252,11 @@ test('cluster/bootstrap --tls starts a cluster with TLS, and prints a command th
   await bootstrap.waitForOutput(/bin\/quorate cluster status .*\n/);
   const commands = Array.from(bootstrap.output.matchAll(/bin\/quorate (.*)\n/g), ([, command = '']) => command);
   expect(commands).toHaveLength(2);
-  const [found, status] = await Promise.all(commands.map(async (command) => run(command.split(' '))));
-  expect(found).toMatchObject({ code: 0 });
+  const [result, status] = await Promise.all(commands.map(async (command) => run(command.split(' '))));
+  expect(result).toMatchObject({ code: 0 });
   expect(status).toMatchObject({ code: 0, stdout: expect.stringContaining('https://localhost:') });
 });
 
-function raise(): never {
+function throwMissingNode(): never {
   throw new Error('there is no node');
 }

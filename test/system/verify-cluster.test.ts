@@ -1,4 +1,7 @@
-/** `quorate verify --url` on real nodes: equal whatever their windows are, and a node that is down is a fault. */
+/**
+ * `quorate verify --url` on real nodes: replicas compare equal regardless of their window boundaries, and a node that
+ * is down fails the check.
+ */
 import { execFile } from 'node:child_process';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
@@ -15,7 +18,7 @@ function verify(url: string): Promise<{ code: number; stdout: string }> {
   });
 }
 
-test('nodes under load, restarted at different times, hold the same; a stopped one cannot be compared', async () => {
+test('nodes restarted at different times under load compare equal, and a stopped node cannot be compared', async () => {
   const cluster = await clusterForTest();
   const traffic = new Traffic(cluster, 1);
   traffic.start();
@@ -25,12 +28,12 @@ test('nodes under load, restarted at different times, hold the same; a stopped o
     await traffic.moreAcks(10, ['n1']);
     await cluster.node(id).start();
   }
-  const under = await verify(cluster.node('n1').http);
-  expect(under.stdout).toMatch(/^3 nodes at entry \d+: equal\./);
-  expect(under.code).toBe(0);
+  const underLoad = await verify(cluster.node('n1').http);
+  expect(underLoad.stdout).toMatch(/^3 nodes at entry \d+: equal\./);
+  expect(underLoad.code).toBe(0);
   await traffic.finish();
   await cluster.node('n3').stop();
-  const without = await verify(cluster.node('n1').http);
-  expect(without.stdout).toMatch(/n3 .*could not be compared/);
-  expect(without.code).toBe(1);
+  const withNodeDown = await verify(cluster.node('n1').http);
+  expect(withNodeDown.stdout).toMatch(/n3 .*could not be compared/);
+  expect(withNodeDown.code).toBe(1);
 });

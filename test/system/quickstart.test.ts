@@ -1,6 +1,6 @@
 /**
- * The README's first screen, as it stands there: `quorate dev`, one export by curl, the trace read back through another
- * node, cluster status, Ctrl-C; and after a second start on the same data the trace is still there.
+ * Runs the README's quick start verbatim: `quorate dev`, an export with curl, a lookup through another node, the
+ * cluster status, and Ctrl-C. The trace must survive a restart.
  */
 import { execFile } from 'node:child_process';
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
@@ -22,19 +22,19 @@ afterEach(async () => {
   rmSync(data, { recursive: true });
 });
 
-/** The part of the README's script between two texts, with the ports of this test. */
-function command(from: string, to: string, base: number): string {
+/** Returns the part of the README's script from `from` to `to`, rewritten to use the ports of this test. */
+function extractCommand(from: string, to: string, base: number): string {
   const start = readme.indexOf(from);
   const end = readme.indexOf(to, start);
   if (start < 0 || end < 0) throw new Error(`the README has no ${from}`);
   const script = readme.slice(start, end);
   return script.replaceAll(
     /127\.0\.0\.1:43(\d)8/g,
-    (_, ten: string) => `127.0.0.1:${base + 10 * (Number(ten) - 1) + 1}`,
+    (_, tensDigit: string) => `127.0.0.1:${base + 10 * (Number(tensDigit) - 1) + 1}`,
   );
 }
 
-function shell(script: string, environment: Record<string, string> = {}): Promise<string> {
+function runShell(script: string, environment: Record<string, string> = {}): Promise<string> {
   return new Promise((resolve, reject) => {
     execFile(
       'bash',
@@ -48,28 +48,28 @@ function shell(script: string, environment: Record<string, string> = {}): Promis
   });
 }
 
-it('write one thing, read it back from another node, stop, start again, read it again', async () => {
+it('the quick start stores a trace that another node returns, before and after a restart', async () => {
   const base = await findFreeBasePort();
   const start = async (): Promise<void> => {
-    const words = ['dev', '--base-port', String(base), '--data', data];
-    bootstrap = new BootstrapProcess(words, {}, join(root, 'bin/quorate'));
+    const args = ['dev', '--base-port', String(base), '--data', data];
+    bootstrap = new BootstrapProcess(args, {}, join(root, 'bin/quorate'));
     await bootstrap.waitForOutput(/Three nodes are running/);
   };
   await start();
-  const answer = await shell(command('now=$(date', '\n\nbin/quorate trace get', base));
-  expect(JSON.parse(answer)).toEqual({});
+  const response = await runShell(extractCommand('now=$(date', '\n\nbin/quorate trace get', base));
+  expect(JSON.parse(response)).toEqual({});
 
-  const lookUp = command('bin/quorate trace get', 'bin/quorate cluster status', base);
-  const tree = await shell(lookUp);
+  const lookupCommand = extractCommand('bin/quorate trace get', 'bin/quorate cluster status', base);
+  const tree = await runShell(lookupCommand);
   expect(tree).toMatch(
     /^trace 4bf92f3577b34da6a3ce929d0e0e4736\n1 span, 1 service, 120 ms, [^]*\n\nshop {2}GET \/checkout +120 ms +█+\n$/,
   );
 
-  const status = await shell('bin/quorate cluster status', { QUORATE_URL: `http://127.0.0.1:${base + 1}` });
+  const status = await runShell('bin/quorate cluster status', { QUORATE_URL: `http://127.0.0.1:${base + 1}` });
   expect(status).toMatch(/^mode cp, leader n[123], term \d+, commit \d+, format level \d+, as n1 sees it$/m);
   expect(status.match(/ (leader|follower) +(not )?ready +yes /g)).toHaveLength(3);
 
   expect(await bootstrap?.stop()).toBe(0);
   await start();
-  expect(await shell(lookUp)).toBe(tree);
+  expect(await runShell(lookupCommand)).toBe(tree);
 });

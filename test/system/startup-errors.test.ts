@@ -1,4 +1,4 @@
-/** What must not start, or must not go on, says so in one sentence that tells what to do, and harms nothing. */
+/** A node that cannot safely start or continue prints one actionable error message, and damages no data. */
 import { execFileSync } from 'node:child_process';
 import { cpSync, mkdirSync, mkdtempSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -11,107 +11,110 @@ import { QuorateClient } from '../support/quorate-client.ts';
 import { SeededRandom } from '../support/seeded-random.ts';
 
 let directory: string;
-const open: { stop(): Promise<unknown> }[] = [];
+const running: { stop(): Promise<unknown> }[] = [];
 const mounts: string[] = [];
 beforeEach(() => {
   directory = mkdtempSync(join(tmpdir(), 'quorate-refusal-'));
 });
 afterEach(async () => {
-  await Promise.all(open.splice(0).map((each) => each.stop()));
+  await Promise.all(running.splice(0).map((resource) => resource.stop()));
   for (const path of mounts.splice(0)) execFileSync('umount', [path]);
   rmSync(directory, { recursive: true, force: true });
 });
 
 async function startCluster(name = 'cluster'): Promise<LocalCluster> {
   const cluster = await LocalCluster.start({ data: join(directory, name) });
-  open.push(cluster);
+  running.push(cluster);
   return cluster;
 }
 
-/** How a node ended by itself, and its last words that are not a line of log. */
-async function endOf(node: LocalNode): Promise<{ end: string; sentences: readonly string[] }> {
-  open.push(node);
+/** Waits for the node to exit, and returns its exit status and its final output other than JSON log lines. */
+async function waitForExit(node: LocalNode): Promise<{ exitStatus: string; messages: readonly string[] }> {
+  running.push(node);
   if (node.process === null) node.spawn();
-  const end = await node.ended;
-  return { end, sentences: node.lastLines.filter((line) => !line.startsWith('{')) };
+  const exitStatus = await node.ended;
+  return { exitStatus, messages: node.lastLines.filter((line) => !line.startsWith('{')) };
 }
 
-/** A single-node cluster of its own on ports nobody uses. */
-async function lone(data: string): Promise<LocalNode> {
+/** Prepares a single-node cluster on free ports. */
+async function prepareSingleNode(data: string): Promise<LocalNode> {
   const { nodes } = await LocalCluster.prepare({ data: join(directory, 'unused'), nodes: 1 });
   const [node] = nodes;
   if (node === undefined) throw new Error('no node');
   return new LocalNode({ ...node.options, data });
 }
 
-test('a data directory that is in use', async () => {
+test('rejects a data directory that is in use', async () => {
   const cluster = await startCluster();
-  const { end, sentences } = await endOf(await lone(cluster.node('n1').data));
-  expect(end).toBe('exit code 1');
-  expect(sentences).toHaveLength(1);
-  expect(sentences[0]).toMatch(/in use by another process: stop that process, or choose another --data/);
+  const { exitStatus, messages } = await waitForExit(await prepareSingleNode(cluster.node('n1').data));
+  expect(exitStatus).toBe('exit code 1');
+  expect(messages).toHaveLength(1);
+  expect(messages[0]).toMatch(/in use by another process: stop that process, or choose another --data/);
   expect(await cluster.node('n1').isReady()).toBe(true);
 });
 
-test('a port that is taken', async () => {
+test('rejects a port that is in use', async () => {
   const cluster = await startCluster();
   const busy = cluster.node('n1');
-  const http = new LocalNode({ ...(await lone(join(directory, 'a'))).options, http: busy.http.replace('http://', '') });
-  const first = await endOf(http);
+  const http = new LocalNode({
+    ...(await prepareSingleNode(join(directory, 'a'))).options,
+    http: busy.http.replace('http://', ''),
+  });
+  const first = await waitForExit(http);
   expect(first).toEqual({
-    end: 'exit code 1',
-    sentences: [expect.stringMatching(/^--http .* is in use by another program\. Stop that program/)],
+    exitStatus: 'exit code 1',
+    messages: [expect.stringMatching(/^--http .* is in use by another program\. Stop that program/)],
   });
-  const free = await lone(join(directory, 'b'));
+  const free = await prepareSingleNode(join(directory, 'b'));
   const peer = new LocalNode({ ...free.options, peer: busy.peer, members: { cluster: `n1=${busy.peer}` } });
-  const second = await endOf(peer);
+  const second = await waitForExit(peer);
   expect(second).toEqual({
-    end: 'exit code 1',
-    sentences: [expect.stringMatching(/^--peer .* is in use by another program\. Stop that program/)],
+    exitStatus: 'exit code 1',
+    messages: [expect.stringMatching(/^--peer .* is in use by another program\. Stop that program/)],
   });
 });
 
-test('a node id that is not in --cluster', async () => {
-  const node = await lone(join(directory, 'x'));
-  const { end, sentences } = await endOf(new LocalNode({ ...node.options, id: 'n9' }));
-  expect(end).toBe('exit code 78');
-  expect(sentences).toEqual([expect.stringMatching(/--id.*"n9" is not in --cluster/)]);
+test('rejects a node ID that is not in --cluster', async () => {
+  const node = await prepareSingleNode(join(directory, 'x'));
+  const { exitStatus, messages } = await waitForExit(new LocalNode({ ...node.options, id: 'n9' }));
+  expect(exitStatus).toBe('exit code 78');
+  expect(messages).toEqual([expect.stringMatching(/--id.*"n9" is not in --cluster/)]);
 });
 
-test("another cluster's data: the stray node stops, the others go on", async () => {
+test("a node with another cluster's data exits, and the other nodes keep serving", async () => {
   const cluster = await startCluster('ours');
   const other = await startCluster('theirs');
   await other.stop();
   const n3 = cluster.node('n3');
   await n3.stop();
-  const { end, sentences } = await endOf(new LocalNode({ ...n3.options, data: other.node('n3').data }));
-  expect(end).toBe('exit code 1');
-  expect(sentences).toEqual([expect.stringMatching(/belongs to cluster [0-9a-f]{32}.*correct --cluster or --data/)]);
+  const { exitStatus, messages } = await waitForExit(new LocalNode({ ...n3.options, data: other.node('n3').data }));
+  expect(exitStatus).toBe('exit code 1');
+  expect(messages).toEqual([expect.stringMatching(/belongs to cluster [0-9a-f]{32}.*correct --cluster or --data/)]);
   const client = new QuorateClient({ id: 'n1', url: cluster.node('n1').http });
   expect((await client.export(smallExport(new SeededRandom(1), { spans: 1 }).body)).outcome).toBe('ok');
   await n3.start();
 });
 
-test("another node's directory, and a log beside a hard state of another cluster", async () => {
+test("rejects another node's directory, and a hard state from another cluster", async () => {
   const cluster = await startCluster('ours');
   const other = await startCluster('theirs');
   await Promise.all([cluster.stop(), other.stop()]);
   const n1 = cluster.node('n1');
-  const swapped = await endOf(new LocalNode({ ...n1.options, data: cluster.node('n2').data }));
+  const swapped = await waitForExit(new LocalNode({ ...n1.options, data: cluster.node('n2').data }));
   expect(swapped).toEqual({
-    end: 'exit code 1',
-    sentences: [expect.stringMatching(/^--data is the data directory of n2, not of n1: correct --id or --data/)],
+    exitStatus: 'exit code 1',
+    messages: [expect.stringMatching(/^--data is the data directory of n2, not of n1: correct --id or --data/)],
   });
 
   cpSync(join(other.node('n1').data, 'hard-state'), join(n1.data, 'hard-state'));
-  const mixed = await endOf(n1);
+  const mixed = await waitForExit(n1);
   expect(mixed).toEqual({
-    end: 'exit code 1',
-    sentences: [expect.stringMatching(/^--data holds files of two clusters .*: restore the whole directory/)],
+    exitStatus: 'exit code 1',
+    messages: [expect.stringMatching(/^--data holds files of two clusters .*: restore the whole directory/)],
   });
 });
 
-function mounted(name: string, options: string): string {
+function mountTmpfs(name: string, options: string): string {
   const path = join(directory, name);
   mkdirSync(path);
   execFileSync('mount', ['-t', 'tmpfs', '-o', options, 'tmpfs', path]);
@@ -119,33 +122,33 @@ function mounted(name: string, options: string): string {
   return path;
 }
 
-test('a disk that is full, one that cannot be written, and a file in the place of the directory', async () => {
-  const full = mounted('full', 'size=64m');
+test('waits on a full disk, and rejects a read-only disk and a data path that is a file', async () => {
+  const full = mountTmpfs('full', 'size=64m');
   expect(() => writeFileSync(join(full, 'foreign'), Buffer.alloc(1 << 27))).toThrow('ENOSPC');
-  const onFull = await lone(join(full, 'n1'));
-  open.push(onFull);
+  const onFull = await prepareSingleNode(join(full, 'n1'));
+  running.push(onFull);
   onFull.spawn();
   await onFull.waitForLine('the disk is full: free disk space. This node goes on by itself once 4.0 MiB are free');
   rmSync(join(full, 'foreign'));
   await onFull.waitUntilReady();
 
-  const readOnly = mounted('read-only', 'ro');
-  const onReadOnly = await endOf(await lone(join(readOnly, 'n1')));
+  const readOnly = mountTmpfs('read-only', 'ro');
+  const onReadOnly = await waitForExit(await prepareSingleNode(join(readOnly, 'n1')));
   expect(onReadOnly).toEqual({
-    end: 'exit code 1',
-    sentences: [expect.stringMatching(/cannot be written|read-only/i)],
+    exitStatus: 'exit code 1',
+    messages: [expect.stringMatching(/cannot be written|read-only/i)],
   });
 
   const file = join(directory, 'file');
   writeFileSync(file, 'not a directory');
-  const onFile = await endOf(await lone(file));
+  const onFile = await waitForExit(await prepareSingleNode(file));
   expect(onFile).toEqual({
-    end: 'exit code 1',
-    sentences: [expect.stringMatching(/is a file.*choose a directory for --data/)],
+    exitStatus: 'exit code 1',
+    messages: [expect.stringMatching(/is a file.*choose a directory for --data/)],
   });
 });
 
-test('two of three emptied: they do not erase the third, and say what helps (rule B1, invariant W1)', async () => {
+test('two wiped nodes of three do not erase the third, and suggest recovery (rule B1, invariant W1)', async () => {
   const cluster = await startCluster();
   const clients = cluster.nodes.map(({ id, http }) => new QuorateClient({ id, url: http }));
   const { body, traceId, spanIds } = smallExport(new SeededRandom(2), { spans: 3 });
