@@ -1,6 +1,6 @@
 /**
- * Three nodes in containers, for one test: a volume for each, a network of their own, a read-only root and at most 512 MB.
- * Nothing of it is left after the test. Cuts are made by the firewall inside a container, as root.
+ * Three nodes in containers on a private network, each with a volume, a read-only root and 512 MB of memory. Everything
+ * is removed after the test. Partitions are firewall rules in a container's network namespace, which requires root.
  */
 import { execFileSync } from 'node:child_process';
 import { GenericContainer, getContainerRuntimeClient, Network, Wait } from 'testcontainers';
@@ -13,7 +13,7 @@ const memoryGiB = 0.5;
 const httpPort = 4318;
 const startTimeoutMs = 180_000;
 
-/** A container as compose.yaml has them. */
+/** A container with the same restrictions as those in compose.yaml. */
 class NodeContainer extends GenericContainer {
   constructor(image: string) {
     super(image);
@@ -22,7 +22,7 @@ class NodeContainer extends GenericContainer {
   }
 }
 
-export interface End {
+export interface ContainerExit {
   readonly exitCode: number;
   readonly oomKilled: boolean;
 }
@@ -61,16 +61,16 @@ export class ContainerCluster {
   }
 
   client(id: string): QuorateClient {
-    const client = this.clients.find((one) => one.id === id);
+    const client = this.clients.find((candidate) => candidate.id === id);
     if (client === undefined) throw new Error(`there is no node ${id}`);
     return client;
   }
 
-  #volume(id: string): string {
+  #getVolumeName(id: string): string {
     return `${this.#network.getName()}-${id}`;
   }
 
-  /** Starts a new container on the volume of this node, and resolves when it is ready. */
+  /** Starts a new container on the node's volume, and resolves when it is ready. */
   async run(id: string, image: string): Promise<void> {
     const container = await new NodeContainer(image)
       .withNetwork(this.#network)
@@ -79,24 +79,24 @@ export class ContainerCluster {
         QUORATE_ID: id,
         QUORATE_CLUSTER: this.ids.map((other) => `${other}=${other}:4319`).join(','),
       })
-      .withBindMounts([{ source: this.#volume(id), target: '/data' }])
+      .withBindMounts([{ source: this.#getVolumeName(id), target: '/data' }])
       .withExposedPorts({ container: httpPort, host: this.#ports[this.ids.indexOf(id)] ?? 0 })
-      // The usual look at the ports needs a shell in the image.
+      // The default port check requires a shell in the image.
       .withWaitStrategy(Wait.forHttp('/readyz', httpPort).forStatusCode(200))
       .withStartupTimeout(startTimeoutMs)
       .start();
     this.#running.set(id, container);
   }
 
-  #container(id: string): StartedTestContainer {
+  #getContainer(id: string): StartedTestContainer {
     const container = this.#running.get(id);
     if (container === undefined) throw new Error(`${id} does not run`);
     return container;
   }
 
-  /** `docker stop` and `docker rm`. The volume stays. */
-  async stop(id: string): Promise<End> {
-    const container = this.#docker.container.getById(this.#container(id).getId());
+  /** Stops and removes the container, but keeps its volume. */
+  async stop(id: string): Promise<ContainerExit> {
+    const container = this.#docker.container.getById(this.#getContainer(id).getId());
     await container.stop({ t: 30 });
     const { ExitCode: exitCode, OOMKilled: oomKilled } = (await container.inspect()).State;
     await container.remove();
@@ -104,33 +104,33 @@ export class ContainerCluster {
     return { exitCode, oomKilled };
   }
 
-  addressOf(id: string): string {
-    return this.#container(id).getIpAddress(this.#network.getName());
+  getAddress(id: string): string {
+    return this.#getContainer(id).getIpAddress(this.#network.getName());
   }
 
-  /** Drops all packets between this node and the others. Clients still reach it. */
-  cut(id: string): void {
-    for (const other of this.ids.filter((one) => one !== id)) {
-      this.#firewall(id, '--append', 'INPUT', '--source', this.addressOf(other), '--jump', 'DROP');
-      this.#firewall(id, '--append', 'OUTPUT', '--destination', this.addressOf(other), '--jump', 'DROP');
+  /** Drops all packets between the node and its peers. Clients can still reach it. */
+  isolate(id: string): void {
+    for (const other of this.ids.filter((peer) => peer !== id)) {
+      this.#runIptables(id, '--append', 'INPUT', '--source', this.getAddress(other), '--jump', 'DROP');
+      this.#runIptables(id, '--append', 'OUTPUT', '--destination', this.getAddress(other), '--jump', 'DROP');
     }
   }
 
   heal(id: string): void {
-    this.#firewall(id, '--flush');
+    this.#runIptables(id, '--flush');
   }
 
-  #firewall(id: string, ...rule: readonly string[]): void {
+  #runIptables(id: string, ...rule: readonly string[]): void {
     const format = ['--format', '{{.State.Pid}}'];
-    const pid = execFileSync('docker', ['inspect', ...format, this.#container(id).getId()], { encoding: 'utf8' });
+    const pid = execFileSync('docker', ['inspect', ...format, this.#getContainer(id).getId()], { encoding: 'utf8' });
     execFileSync('nsenter', ['--target', pid.trim(), '--net', 'iptables', ...rule]);
   }
 
-  /** Removes containers, volumes and network. */
+  /** Removes the containers, volumes and network. */
   async remove(): Promise<void> {
     for (const client of this.clients) client.close();
     await Promise.all([...this.#running.values()].map(async (container) => container.stop({ timeout: 0 })));
-    for (const id of this.ids) execFileSync('docker', ['volume', 'rm', '--force', this.#volume(id)]);
+    for (const id of this.ids) execFileSync('docker', ['volume', 'rm', '--force', this.#getVolumeName(id)]);
     await this.#network.stop();
   }
 }

@@ -1,4 +1,7 @@
-/** The container image, and what only containers show: a cut network, other addresses, a limit of memory, a new image (docs/containers.md). */
+/**
+ * The container image, and scenarios that need containers: real partitions, address changes, a memory limit, and image
+ * upgrades (docs/containers.md).
+ */
 import { execFileSync, spawnSync } from 'node:child_process';
 import { beforeAll, describe, expect, onTestFinished, test } from 'vitest';
 import { freePorts } from '../../cluster/local-ports.ts';
@@ -13,12 +16,12 @@ import { BootstrapProcess } from '../system/bootstrap-process.ts';
 import { ContainerCluster } from './container-cluster.ts';
 import { buildImage, buildPrometheusImage, buildReleaseImage } from './images.ts';
 
-const clean = { exitCode: 0, oomKilled: false };
-/** Of load: so long, and at most so many exports of 512 spans. */
+const cleanExit = { exitCode: 0, oomKilled: false };
+/** The load test ends after this time, or after `maxExports` exports of 512 spans. */
 const loadMs = 20_000;
-const exportsMax = 20_000;
-const works = (command: string, word: string): boolean => spawnSync(command, [word]).status === 0;
-const canRun = process.getuid?.() === 0 && works('apt-get', '--version') && works('docker', 'info');
+const maxExports = 20_000;
+const succeeds = (command: string, arg: string): boolean => spawnSync(command, [arg]).status === 0;
+const canRun = process.getuid?.() === 0 && succeeds('apt-get', '--version') && succeeds('docker', 'info');
 if (!canRun)
   console.log(
     'The tests of containers are skipped: they need root on Debian and a Docker engine (`make test-containers`).',
@@ -30,17 +33,17 @@ describe.skipIf(!canRun)('containers', () => {
     image = buildImage();
   });
 
-  const start = async (of = image): Promise<ContainerCluster> => {
-    const cluster = await ContainerCluster.start(of);
+  const start = async (nodeImage = image): Promise<ContainerCluster> => {
+    const cluster = await ContainerCluster.start(nodeImage);
     onTestFinished(async () => cluster.remove());
     return cluster;
   };
 
-  test('the image has at most 110 MB compressed, no shell and no root', () => {
+  test('the image is under 110 MB compressed, has no shell, and runs as non-root', () => {
     const bytes = execFileSync('bash', ['-o', 'pipefail', '-c', `docker save ${image} | gzip --fast | wc --bytes`]);
     expect(Number(bytes)).toBeLessThan(110_000_000);
-    const run = (...words: readonly string[]): string =>
-      spawnSync('docker', ['run', '--rm', '--read-only', ...words], { encoding: 'utf8' }).stderr;
+    const run = (...args: readonly string[]): string =>
+      spawnSync('docker', ['run', '--rm', '--read-only', ...args], { encoding: 'utf8' }).stderr;
     expect(run('--entrypoint', 'sh', image)).toContain('not found');
     expect(run('--entrypoint', 'quorate', image, 'ready')).toContain('No node answers at http://127.0.0.1:4318');
     expect(execFileSync('docker', ['inspect', '--format', '{{.Config.User}}', image], { encoding: 'utf8' })).toBe(
@@ -48,7 +51,7 @@ describe.skipIf(!canRun)('containers', () => {
     );
   });
 
-  test('a node with a read-only root searches its archive with the DuckDB of the image', async () => {
+  test('a node with a read-only root searches its archive with the bundled DuckDB', async () => {
     const [ports] = await freePorts(1);
     const settings = {
       ...archiveSettings,
@@ -58,7 +61,7 @@ describe.skipIf(!canRun)('containers', () => {
       QUORATE_ARCHIVE: '/data/archive',
     };
     const variables = Object.entries(settings).map(([key, value]) => `--env=${key}=${value}`);
-    const words = [
+    const args = [
       'run',
       '--rm',
       '--detach',
@@ -68,33 +71,34 @@ describe.skipIf(!canRun)('containers', () => {
       ...variables,
       image,
     ];
-    const name = execFileSync('docker', words, { encoding: 'utf8' }).trim();
+    const name = execFileSync('docker', args, { encoding: 'utf8' }).trim();
     onTestFinished(() => void spawnSync('docker', ['rm', '--force', '--volumes', name]));
     await checkArchiveSearch(`http://127.0.0.1:${ports?.http}`);
   });
 
-  test('`quorate dev` runs with a read-only root, and its ports are reached from outside', async () => {
+  test('`quorate dev` runs with a read-only root, and its published ports are reachable', async () => {
     const [ports] = await freePorts(1);
     const publish = ['--publish', `127.0.0.1:${ports?.http}:4318`, '--publish', `127.0.0.1:${ports?.grpc}:4317`];
-    const words = ['run', '--rm', '--detach', '--read-only', ...publish, image, 'dev', '--sample'];
-    const name = execFileSync('docker', words, { encoding: 'utf8' }).trim();
-    const logs = (): string => execFileSync('docker', ['logs', name], { encoding: 'utf8' });
+    const args = ['run', '--rm', '--detach', '--read-only', ...publish, image, 'dev', '--sample'];
+    const name = execFileSync('docker', args, { encoding: 'utf8' }).trim();
+    const readLogs = (): string => execFileSync('docker', ['logs', name], { encoding: 'utf8' });
     onTestFinished(() => void spawnSync('docker', ['rm', '--force', '--volumes', name]));
-    await eventually('three nodes', async () => logs().includes('Three nodes are running'), { timeoutMs: 60_000 });
-    expect(logs()).toContain('Web UI    http://localhost:4318/');
-    const traces = async (): Promise<string> => (await fetch(`http://127.0.0.1:${ports?.http}/api/v1/traces`)).text();
-    await eventually('a trace of the sample', async () => (await traces()).includes('POST /checkout'));
+    await eventually('three nodes', async () => readLogs().includes('Three nodes are running'), { timeoutMs: 60_000 });
+    expect(readLogs()).toContain('Web UI    http://localhost:4318/');
+    const fetchTraces = async (): Promise<string> =>
+      (await fetch(`http://127.0.0.1:${ports?.http}/api/v1/traces`)).text();
+    await eventually('a trace of the sample', async () => (await fetchTraces()).includes('POST /checkout'));
     const grpc = new GrpcClient(`127.0.0.1:${ports?.grpc}`);
     onTestFinished(() => grpc.close());
     const { body, traceId } = smallExport(new SeededRandom(9), { spans: 1 });
     expect(await grpc.export(body)).toMatchObject({ code: 0 });
     expect((await fetch(`http://127.0.0.1:${ports?.http}/api/v1/traces/${traceId}`)).status).toBe(200);
     expect(await (await fetch(`http://127.0.0.1:${ports?.http}/ui/`)).text()).toContain('<script');
-    // Process 1 gets the signal, and all nodes stop: the exit code is 0.
+    // PID 1 receives the signal and stops all nodes, with exit code 0.
     execFileSync('docker', ['stop', '--time', '30', name]);
   });
 
-  test('a real cut: in mode cp the minority refuses, in mode ap both sides take spans, and nothing is lost', async () => {
+  test('during a partition, the minority rejects spans in CP mode, both sides accept them in AP mode, and none are lost', async () => {
     const cluster = await start();
     const random = new SeededRandom(1);
     const sent: { readonly traceId: string; readonly spanIds: readonly string[] }[] = [];
@@ -104,7 +108,7 @@ describe.skipIf(!canRun)('containers', () => {
       if (outcome === 'ok') sent.push({ traceId, spanIds });
       return outcome === 'ok' ? outcome : why;
     };
-    const toMode = async (mode: string): Promise<void> => {
+    const switchMode = async (mode: string): Promise<void> => {
       await eventually(`mode ${mode}`, async () => {
         await cluster.client('n1').admin('POST', '/api/v1/cluster/mode', { mode });
         const views = await Promise.all(cluster.clients.map(async (client) => client.cluster()));
@@ -112,35 +116,35 @@ describe.skipIf(!canRun)('containers', () => {
       });
     };
 
-    cluster.cut('n3');
-    await eventually('a majority that takes spans', async () => (await send('n1')) === 'ok');
+    cluster.isolate('n3');
+    await eventually('the majority to accept spans', async () => (await send('n1')) === 'ok');
     expect(await send('n2')).toBe('ok');
     expect(await send('n3')).toMatch(/^503 /);
     cluster.heal('n3');
     await eventually('n3 is back', async () => (await send('n3')) === 'ok');
 
-    await toMode('ap');
-    cluster.cut('n3');
+    await switchMode('ap');
+    cluster.isolate('n3');
     for (let count = 0; count < 20; count += 1) for (const id of cluster.ids) expect(await send(id)).toBe('ok');
     cluster.heal('n3');
-    await toMode('cp');
+    await switchMode('cp');
     for (const client of cluster.clients)
       for (const { traceId, spanIds } of sent)
         expect((await client.spanIds(traceId)).toSorted()).toEqual(spanIds.toSorted());
   });
 
-  test('two members come back at other addresses', async () => {
+  test('two members rejoin with new IP addresses', async () => {
     const cluster = await start();
     const traffic = new Traffic(cluster, 3);
     traffic.start();
     await traffic.moreAcks(50);
-    const addressNow = (id: string): string => cluster.addressOf(id);
-    // Docker gives away the lowest free address, so both get another one if the node with the higher one starts first.
-    const moved = ['n2', 'n3'].toSorted((a, b) => addressNow(b).localeCompare(addressNow(a)));
-    const before = moved.map(addressNow);
-    for (const id of moved) expect(await cluster.stop(id)).toEqual(clean);
+    const getAddress = (id: string): string => cluster.getAddress(id);
+    // Docker assigns the lowest free address, so the two swap addresses if the node with the higher one starts first.
+    const moved = ['n2', 'n3'].toSorted((a, b) => getAddress(b).localeCompare(getAddress(a)));
+    const before = moved.map(getAddress);
+    for (const id of moved) expect(await cluster.stop(id)).toEqual(cleanExit);
     for (const id of moved) await cluster.run(id, image);
-    expect(moved.map(addressNow)).toEqual(before.toReversed());
+    expect(moved.map(getAddress)).toEqual(before.toReversed());
     await traffic.moreAcks(50, ['n2']);
     await traffic.moreAcks(50, ['n3']);
     await traffic.finish();
@@ -153,33 +157,33 @@ describe.skipIf(!canRun)('containers', () => {
     let next = 0;
     let deadlineMs = 0;
     const send = async (): Promise<void> => {
-      while (performance.now() < deadlineMs && next < exportsMax) {
+      while (performance.now() < deadlineMs && next < maxExports) {
         const index = next++;
         const { outcome } = await cluster.client(cluster.ids[index % 3] ?? '').export(workload.body(index));
         if (outcome === 'ok') acked.push(index);
       }
     };
-    const large = new SeededRandom(4).bytes(16).toString('hex');
+    const largeTraceId = new SeededRandom(4).bytes(16).toString('hex');
     for (let part = 0; part < 5; part += 1) {
-      const { body } = smallExport(new SeededRandom(part), { spans: 20_000, traceId: large });
+      const { body } = smallExport(new SeededRandom(part), { spans: 20_000, traceId: largeTraceId });
       await eventually(
         'a part of the large trace',
         async () => (await cluster.client('n2').export(body)).outcome === 'ok',
         { timeoutMs: 60_000 },
       );
     }
-    // A busy node may refuse this, so the reader goes on until it has the trace once at least.
+    // A busy node may reject the read, so continue until the trace has been returned at least once.
     const read = async (): Promise<void> => {
       for (let hasTrace = false; performance.now() < deadlineMs || !hasTrace;) {
-        const answer = await fetch(`${cluster.client('n2').url}/api/v1/traces/${large}`);
-        hasTrace ||= (await answer.arrayBuffer()).byteLength > 20_000_000;
+        const response = await fetch(`${cluster.client('n2').url}/api/v1/traces/${largeTraceId}`);
+        hasTrace ||= (await response.arrayBuffer()).byteLength > 20_000_000;
       }
     };
     deadlineMs = performance.now() + loadMs;
     await Promise.all([read(), ...Array.from({ length: 24 }, send)]);
     expect(acked.length).toBeGreaterThan(100);
 
-    for (const id of cluster.ids) expect(await cluster.stop(id)).toEqual(clean);
+    for (const id of cluster.ids) expect(await cluster.stop(id)).toEqual(cleanExit);
     await Promise.all(cluster.ids.map(async (id) => cluster.run(id, image)));
     for (const index of acked) {
       const { traceId, spanId } = workload.ids(index, 0);
@@ -194,7 +198,7 @@ describe.skipIf(!canRun)('containers', () => {
     traffic.start();
     for (const id of cluster.ids) {
       await traffic.moreAcks(50);
-      expect(await cluster.stop(id)).toEqual(clean);
+      expect(await cluster.stop(id)).toEqual(cleanExit);
       await cluster.run(id, image);
     }
     await traffic.moreAcks(50);
@@ -203,19 +207,19 @@ describe.skipIf(!canRun)('containers', () => {
     expect(await cluster.client('n1').cluster()).toMatchObject({ formatLevel: formatRange.newest });
   });
 
-  test('cluster/bootstrap --docker: three nodes behind a gateway, and Prometheus sees them', async () => {
+  test('cluster/bootstrap --docker starts three nodes behind a gateway, and Prometheus scrapes them', async () => {
     const environment = { PROMETHEUS_IMAGE: buildPrometheusImage() };
     const compose = ['--file', 'cluster/compose.yaml'];
     onTestFinished(() => void execFileSync('docker-compose', [...compose, 'down', '--volumes'], { stdio: 'ignore' }));
     const running = new BootstrapProcess(['--docker'], environment);
-    const query = async (): Promise<boolean> => {
-      const answer = await fetch('http://127.0.0.1:9090/api/v1/query?query=sum(up{job="quorate"})').catch(() => null);
-      return answer !== null && (await answer.text()).includes('"3"]');
+    const areAllScraped = async (): Promise<boolean> => {
+      const response = await fetch('http://127.0.0.1:9090/api/v1/query?query=sum(up{job="quorate"})').catch(() => null);
+      return response !== null && (await response.text()).includes('"3"]');
     };
-    await eventually('three nodes in Prometheus', query, { timeoutMs: 120_000, everyMs: 500 });
+    await eventually('three nodes in Prometheus', areAllScraped, { timeoutMs: 120_000, everyMs: 500 });
     const gateway = new QuorateClient({ id: 'gateway', url: 'http://127.0.0.1:4348' });
     const { body, traceId, spanIds } = smallExport(new SeededRandom(6), { spans: 2 });
-    await eventually('a gateway that takes spans', async () => (await gateway.export(body)).outcome === 'ok', {
+    await eventually('the gateway to accept spans', async () => (await gateway.export(body)).outcome === 'ok', {
       timeoutMs: 120_000,
     });
     expect((await gateway.spanIds(traceId)).toSorted()).toEqual(spanIds.toSorted());

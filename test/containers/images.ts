@@ -1,6 +1,6 @@
 /**
- * The images of these tests. Where they run, no image can be fetched. So their base is made of Debian's packages with the C and C++
- * libraries; the base that Dockerfile names has the same.
+ * Builds the images for these tests. The test environment cannot pull images, so the base image is assembled from
+ * Debian's C and C++ library packages, which the base in Dockerfile also provides.
  */
 import { execFileSync, spawnSync } from 'node:child_process';
 import { copyFileSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
@@ -9,9 +9,9 @@ import { dirname, join } from 'node:path';
 import { type Release, unpackRelease } from '../support/release.ts';
 
 const root = join(import.meta.dirname, '../..');
-const base = 'quorate-test-base';
+const baseImage = 'quorate-test-base';
 
-function shell(script: string, directory = root): string {
+function runShell(script: string, directory = root): string {
   return execFileSync('bash', ['-euo', 'pipefail', '-c', script], {
     cwd: directory,
     encoding: 'utf8',
@@ -19,11 +19,11 @@ function shell(script: string, directory = root): string {
   });
 }
 
-/** Makes an image of the files of Debian packages. `options` are those of `docker import`. */
-function buildFrom(name: string, packages: string, options = ''): void {
+/** Builds an image from the files of Debian packages. `options` are passed to `docker import`. */
+function buildFromPackages(name: string, packages: string, options = ''): void {
   const directory = mkdtempSync(join(tmpdir(), 'quorate-base-'));
   try {
-    shell(
+    runShell(
       `apt-get download libc6 ${packages}
        for package in *.deb; do dpkg --extract "$package" root; done
        tar --directory=root --create . | docker import ${options} - ${name}`,
@@ -34,15 +34,16 @@ function buildFrom(name: string, packages: string, options = ''): void {
   }
 }
 
-/** Builds the image of this version as users do, and gives its name. */
+/** Builds the image of the current version with `make image`, and returns its name. */
 export function buildImage(): string {
-  if (spawnSync('docker', ['image', 'inspect', base]).status !== 0) buildFrom(base, 'libgcc-s1 libstdc++6');
-  shell(`make image BASE=${base}`);
+  if (spawnSync('docker', ['image', 'inspect', baseImage]).status !== 0)
+    buildFromPackages(baseImage, 'libgcc-s1 libstdc++6');
+  runShell(`make image BASE=${baseImage}`);
   return 'quorate';
 }
 
-/** It runs as the user of today's image, which gets its volume. */
-const releaseImage = `FROM ${base}
+/** Runs as the same user as the current image, which later takes over the volume. */
+const releaseDockerfile = `FROM ${baseImage}
 COPY node package.json LICENSE /opt/quorate/
 COPY lib /opt/quorate/lib
 COPY --chown=65532:65532 data /data
@@ -53,7 +54,9 @@ ENTRYPOINT ["/opt/quorate/node", "/opt/quorate/lib/main.js"]
 CMD ["start"]
 `;
 
-/** Builds an image of a released version, and gives its name. `buildImage` comes first. */
+/**
+ * Builds an image of a released version, and returns its name. Call `buildImage` first, which creates the base image.
+ */
 export function buildReleaseImage(release: Release): string {
   const image = `quorate-test:${release}`;
   const { program, remove } = unpackRelease(release);
@@ -61,17 +64,17 @@ export function buildReleaseImage(release: Release): string {
   try {
     mkdirSync(join(context, 'data'));
     copyFileSync(process.execPath, join(context, 'node'));
-    writeFileSync(join(context, 'Dockerfile'), releaseImage);
-    shell(`docker build --tag ${image} ${context}`);
+    writeFileSync(join(context, 'Dockerfile'), releaseDockerfile);
+    runShell(`docker build --tag ${image} ${context}`);
   } finally {
     remove();
   }
   return image;
 }
 
-/** Builds an image that does what the one named in compose.yaml does, and gives its name. */
+/** Builds a substitute for the Prometheus image in compose.yaml, and returns its name. */
 export function buildPrometheusImage(): string {
   const image = 'quorate-test-prometheus';
-  buildFrom(image, 'prometheus', `--change 'ENTRYPOINT ["/usr/bin/prometheus"]'`);
+  buildFromPackages(image, 'prometheus', `--change 'ENTRYPOINT ["/usr/bin/prometheus"]'`);
   return image;
 }

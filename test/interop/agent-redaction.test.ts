@@ -15,10 +15,10 @@ import { expect, onTestFinished, test } from 'vitest';
 import { usageKeys } from '../../src/query/analysis/agent-usage.ts';
 import { OneNode } from '../api/one-node.ts';
 import { wordsStored } from '../support/stored-bytes.ts';
-import { appEnvironment } from './agents/agent-apps.ts';
+import { createAppEnvironment } from './agents/agent-apps.ts';
 import { type ContentKind, markedApps, marker, markers } from './agents/marked-apps.ts';
 import { MarkedModel } from './agents/marked-model.ts';
-import { modelName } from './agents/played-model.ts';
+import { modelName } from './agents/mock-model.ts';
 
 const run = promisify(execFile);
 const redaction = { remove: [], hash: [], hashKey: new Uint8Array(0), cards: false, prompts: true };
@@ -58,7 +58,7 @@ test.for(markedApps)('$sdk', async ({ sdk, prepare, env, unsent = [] }, { skip }
   const redacting = await OneNode.start({ redaction }, join(home, 'redacting'));
   try {
     const otlpUrl = await startTee([plain, redacting]);
-    const environment = { ...appEnvironment({ service: sdk, modelUrl: model.url, otlpUrl }), HOME: home, ...env };
+    const environment = { ...createAppEnvironment({ service: sdk, modelUrl: model.url, otlpUrl }), HOME: home, ...env };
     await run(program, args, { cwd, env: environment });
     expect(model.rejected).toEqual([]);
 

@@ -1,6 +1,6 @@
 /**
- * Real SDKs of agents, against a model that the test plays: their spans give the conversation, the tools and the tokens. SDKs give
- * their attributes new names every few months, and then this test fails first.
+ * Runs real agent SDKs against a mock model, and checks the conversation, tool calls and token usage derived from their
+ * spans. SDKs rename their attributes every few months, and this test is the first to detect it.
  */
 import { execFile } from 'node:child_process';
 import { promisify } from 'node:util';
@@ -10,8 +10,8 @@ import { readTrace } from '../../src/otlp/read-trace.ts';
 import { finish } from '../../src/platform/executor.ts';
 import { OneNode } from '../api/one-node.ts';
 import { stepText } from '../support/agents/step-text.ts';
-import { agentApps, appEnvironment } from './agents/agent-apps.ts';
-import { modelName, PlayedModel } from './agents/played-model.ts';
+import { agentApps, createAppEnvironment } from './agents/agent-apps.ts';
+import { modelName, MockModel } from './agents/mock-model.ts';
 
 const run = promisify(execFile);
 
@@ -21,34 +21,39 @@ beforeAll(async () => {
 });
 afterAll(async () => node.stop());
 
-const json = async (path: string): Promise<Record<string, unknown[]>> =>
+const fetchJson = async (path: string): Promise<Record<string, unknown[]>> =>
   (await (await fetch(node.url + path)).json()) as Record<string, unknown[]>;
 
 test.for(agentApps)('$sdk', async ({ sdk, prepare }, { skip }) => {
   const { command, cwd } = await prepare(skip);
-  const [program, ...words] = command;
-  const model = await PlayedModel.start();
+  const [program, ...args] = command;
+  const model = await MockModel.start();
   onTestFinished(() => model.stop());
-  await run(program, words, { cwd, env: appEnvironment({ service: sdk, modelUrl: model.url, otlpUrl: node.url }) });
-  expect(model.elsewhere).toEqual([]);
+  await run(program, args, {
+    cwd,
+    env: createAppEnvironment({ service: sdk, modelUrl: model.url, otlpUrl: node.url }),
+  });
+  expect(model.rejected).toEqual([]);
 
   const q = encodeURIComponent(`service:"${sdk}"`);
-  const { traces = [] } = await json(`/api/v1/traces?q=${q}`);
+  const { traces = [] } = await fetchJson(`/api/v1/traces?q=${q}`);
   const [{ traceId }, ...others] = traces as [{ traceId: string }];
   expect(others).toEqual([]);
-  const answer = await fetch(`${node.url}/api/v1/traces/${traceId}`, { headers: { accept: 'application/x-protobuf' } });
-  const { steps, tokens } = finish(new Conversation().reading(readTrace(new Uint8Array(await answer.arrayBuffer()))));
+  const response = await fetch(`${node.url}/api/v1/traces/${traceId}`, {
+    headers: { accept: 'application/x-protobuf' },
+  });
+  const { steps, tokens } = finish(new Conversation().reading(readTrace(new Uint8Array(await response.arrayBuffer()))));
   expect(steps.map(stepText)).toEqual([
     'system: You find orders.\nuser: Where is order 4711?\nassistant: find_order({"order":4711})',
     'find_order({"order":4711}) = {"city":"Lübeck","order":4711}',
     'assistant: Your order is in Lübeck.',
   ]);
 
-  const { calls, ...used } = model.used;
+  const { calls, ...used } = model.usage;
   expect(tokens).toEqual(used);
-  const usageBy = async (by: string): Promise<unknown[]> =>
-    (await json(`/api/v1/usage?q=${q}&by=${by}`))['usage'] ?? [];
-  expect(await usageBy('model')).toEqual([expect.objectContaining({ value: modelName, calls, ...used })]);
-  expect(await usageBy('conversation')).toEqual([expect.objectContaining({ value: `about ${sdk}`, calls })]);
-  expect(await usageBy('tool')).toEqual([expect.objectContaining({ value: 'find_order', calls: 1, errors: 0 })]);
+  const fetchUsage = async (by: string): Promise<unknown[]> =>
+    (await fetchJson(`/api/v1/usage?q=${q}&by=${by}`))['usage'] ?? [];
+  expect(await fetchUsage('model')).toEqual([expect.objectContaining({ value: modelName, calls, ...used })]);
+  expect(await fetchUsage('conversation')).toEqual([expect.objectContaining({ value: `about ${sdk}`, calls })]);
+  expect(await fetchUsage('tool')).toEqual([expect.objectContaining({ value: 'find_order', calls: 1, errors: 0 })]);
 });

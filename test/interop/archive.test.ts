@@ -1,4 +1,7 @@
-/** The archive with real peers: an S3 server holds it, and DuckDB and ClickHouse read it as docs/archive.md says. */
+/**
+ * The archive with real third-party software: an S3 server stores it, and DuckDB and ClickHouse read it as described in
+ * docs/archive.md.
+ */
 import { spawn } from 'node:child_process';
 import { createHash } from 'node:crypto';
 import { once } from 'node:events';
@@ -11,14 +14,14 @@ import { archivedNode } from '../support/archived-node.ts';
 import { directoryForTest } from '../support/for-test.ts';
 import { OtlpWorkload } from '../support/otlp-workload.ts';
 import { eventually } from '../support/quorate-client.ts';
-import { duckDb } from './duckdb.ts';
-import { install } from './peers.ts';
+import { installDuckDbCli } from './duckdb.ts';
+import { install } from './install.ts';
 import { startS3 } from './s3-server.ts';
 
 const directory = directoryForTest('archive-peers', afterAll);
 const spans = 1_500;
 
-async function nodeWithSpans(): Promise<OneNode> {
+async function startNodeWithSpans(): Promise<OneNode> {
   const node = await OneNode.start();
   onTestFinished(async () => node.stop());
   const workload = new OtlpWorkload({ seed: 3, batches: 1, spansPerBatch: spans, startMs: Date.now() - 60_000 });
@@ -28,11 +31,13 @@ async function nodeWithSpans(): Promise<OneNode> {
   return node;
 }
 
-/** The statements of the page, for this archive. */
-function documentedSql(archive: string): string[] {
+/** Returns the SQL statements in docs/archive.md, rewritten for the given archive. */
+function readDocumentedSql(archive: string): string[] {
   const page = readFileSync(new URL('../../docs/archive.md', import.meta.url), 'utf8');
   const blocks = Array.from(page.matchAll(/```sql\n(.*?)```/gs), ([, sql = '']) => sql);
-  return blocks.flatMap((sql) => sql.replaceAll('/archive/quorate', archive).split(';\n')).filter((one) => one !== '');
+  return blocks
+    .flatMap((sql) => sql.replaceAll('/archive/quorate', archive).split(';\n'))
+    .filter((statement) => statement !== '');
 }
 
 const duckdbScript = `
@@ -72,18 +77,18 @@ ask(sql)
 print(str(ask("SELECT count(), countIf(ServiceName = ''), sum(length(Events.Name)) > 0 FROM otel_traces", 'JSONCompactEachRow')).strip())
 `;
 
-async function python(packages: string, script: string, input: unknown): Promise<unknown> {
-  const running = spawn('python3', ['-c', script], { env: { ...process.env, PYTHONPATH: packages }, stdio: 'pipe' });
-  running.stdin.end(JSON.stringify(input));
-  let [said, errors] = ['', ''];
-  running.stdout.on('data', (text: Buffer) => (said += String(text)));
-  running.stderr.on('data', (text: Buffer) => (errors += String(text)));
-  const [code] = (await once(running, 'close')) as [number | null];
+async function runPython(packages: string, script: string, input: unknown): Promise<unknown> {
+  const child = spawn('python3', ['-c', script], { env: { ...process.env, PYTHONPATH: packages }, stdio: 'pipe' });
+  child.stdin.end(JSON.stringify(input));
+  let [output, errors] = ['', ''];
+  child.stdout.on('data', (text: Buffer) => (output += String(text)));
+  child.stderr.on('data', (text: Buffer) => (errors += String(text)));
+  const [code] = (await once(child, 'close')) as [number | null];
   expect({ code, errors: code === 0 ? '' : errors }).toEqual({ code: 0, errors: '' });
-  return JSON.parse(said.trim().split('\n').at(-1) ?? '');
+  return JSON.parse(output.trim().split('\n').at(-1) ?? '');
 }
 
-test('DuckDB and ClickHouse read the archive as the page says', async ({ skip }) => {
+test('DuckDB and ClickHouse read the archive with the documented SQL', async ({ skip }) => {
   const packages = await install(
     {
       name: 'duckdb-chdb',
@@ -92,27 +97,27 @@ test('DuckDB and ClickHouse read the archive as the page says', async ({ skip })
     },
     skip,
   );
-  const { url } = await nodeWithSpans();
+  const { url } = await startNodeWithSpans();
   const archive = join(directory, 'archive');
   expect(await runQuorate(['archive', 'write', '--url', url, '--to', archive])).toMatchObject({ code: 0, stderr: '' });
 
-  const sql = documentedSql(archive);
-  const forClickhouse = sql.filter((one) => one.includes('INFILE'));
-  const forDuckdb = sql.filter((one) => !one.includes('INFILE'));
+  const sql = readDocumentedSql(archive);
+  const forClickhouse = sql.filter((statement) => statement.includes('INFILE'));
+  const forDuckdb = sql.filter((statement) => !statement.includes('INFILE'));
   expect([forClickhouse.length, forDuckdb.length]).toEqual([1, 4]);
-  const answers = (await python(packages, duckdbScript, [archive, ...forDuckdb])) as number[];
-  const [all, ofCustomer = 0, failedDays = 0, ofTrace, copied, left, before] = answers;
-  expect({ all, copied, left }).toEqual({ all: spans, copied: 1, left: 0 });
-  expect(Math.min(ofCustomer, failedDays)).toBeGreaterThan(0);
-  expect(ofTrace).toBe(before);
-  expect(await python(packages, clickhouseScript, forClickhouse)).toEqual([spans, 0, 1]);
+  const counts = (await runPython(packages, duckdbScript, [archive, ...forDuckdb])) as number[];
+  const [all, customerRows = 0, failedDays = 0, traceRows, copied, remaining, before] = counts;
+  expect({ all, copied, left: remaining }).toEqual({ all: spans, copied: 1, left: 0 });
+  expect(Math.min(customerRows, failedDays)).toBeGreaterThan(0);
+  expect(traceRows).toBe(before);
+  expect(await runPython(packages, clickhouseScript, forClickhouse)).toEqual([spans, 0, 1]);
 });
 
-test('an S3 server takes the archive, and mistakes are explained', async ({ skip }) => {
+test('writes the archive to an S3 server, and explains configuration errors', async ({ skip }) => {
   const { endpoint, client, environment } = await startS3(join(directory, 'minio'), skip);
-  const { url } = await nodeWithSpans();
-  const write = (changes: Readonly<Record<string, string>> = {}): Promise<Outcome> =>
-    runQuorate(['archive', 'write', '--url', url, '--to', 's3://traces/quorate'], { ...environment, ...changes });
+  const { url } = await startNodeWithSpans();
+  const write = (overrides: Readonly<Record<string, string>> = {}): Promise<Outcome> =>
+    runQuorate(['archive', 'write', '--url', url, '--to', 's3://traces/quorate'], { ...environment, ...overrides });
   expect(await write()).toMatchObject({ code: 1, stderr: expect.stringContaining('the bucket traces does not exist') });
   expect((await client.fetch(`${endpoint}/traces`, { method: 'PUT' })).status).toBe(200);
   expect(await write({ AWS_SECRET_ACCESS_KEY: 'wrong' })).toMatchObject({
@@ -125,8 +130,8 @@ test('an S3 server takes the archive, and mistakes are explained', async ({ skip
   expect(list.match(/<Key>[^<]*\.parquet<\/Key>/g)).toHaveLength(1);
 });
 
-test('a node finds old traces on an S3 server, by their ids and with DuckDB', async ({ skip }) => {
-  const duckdb = await duckDb(skip);
+test('a node finds archived traces on an S3 server, by ID and with DuckDB', async ({ skip }) => {
+  const duckdb = await installDuckDbCli(skip);
   const { endpoint, client, environment } = await startS3(join(directory, 'minio-reads'), skip);
   expect((await client.fetch(`${endpoint}/traces`, { method: 'PUT' })).status).toBe(200);
   for (const [name, value] of Object.entries(environment)) vi.stubEnv(name, value);
@@ -134,23 +139,23 @@ test('a node finds old traces on an S3 server, by their ids and with DuckDB', as
   const { node, traceIds } = await archivedNode({ place: 's3://traces/quorate', duckdb }, { traces: 3 });
   onTestFinished(async () => node.stop());
   const [traceId = ''] = traceIds;
-  const found = await fetch(`${node.url}/api/v1/traces/${traceId}`);
-  expect([found.status, found.headers.get('quorate-partial'), await found.text()]).toEqual([
+  const lookup = await fetch(`${node.url}/api/v1/traces/${traceId}`);
+  expect([lookup.status, lookup.headers.get('quorate-partial'), await lookup.text()]).toEqual([
     200,
     null,
     expect.stringContaining('step 1') as string,
   ]);
   const search = async (q: string): Promise<readonly { readonly traceId: string }[]> => {
-    const answer = await fetch(`${node.url}/api/v1/traces?${new URLSearchParams({ archive: 'true', q }).toString()}`);
-    const text = await answer.text();
-    expect([answer.status, text]).toEqual([200, expect.anything()]);
+    const response = await fetch(`${node.url}/api/v1/traces?${new URLSearchParams({ archive: 'true', q }).toString()}`);
+    const text = await response.text();
+    expect([response.status, text]).toEqual([200, expect.anything()]);
     return (JSON.parse(text) as { readonly traces: readonly { readonly traceId: string }[] }).traces;
   };
   expect((await search('service:small n=1')).map((trace) => trace.traceId).toSorted()).toEqual(traceIds.toSorted());
   expect(await search('service:small n=7')).toEqual([]);
 });
 
-test('a deletion reaches the old versions in a bucket, and names those that Object Lock keeps', async ({ skip }) => {
+test('a deletion removes old object versions, and reports those that Object Lock retains', async ({ skip }) => {
   const { endpoint, client, environment } = await startS3(join(directory, 'minio-versions'), skip);
   const bucket = `${endpoint}/traces`;
   const withLock = { 'x-amz-bucket-object-lock-enabled': 'true' };
@@ -159,13 +164,13 @@ test('a deletion reaches the old versions in a bucket, and names those that Obje
   onTestFinished(() => void vi.unstubAllEnvs());
   const { node, traceIds } = await archivedNode({ place: 's3://traces/quorate', duckdb: null }, { traces: 3 });
   onTestFinished(async () => node.stop());
-  const versions = async (): Promise<string[]> => {
+  const listVersions = async (): Promise<string[]> => {
     const list = await (await client.fetch(`${bucket}?versions&prefix=quorate%2Fspans%2F`)).text();
-    const found = list.matchAll(/<Version>.*?<Key>([^<]*)<.*?<VersionId>([^<]*)</gs);
-    return Array.from(found, ([, key, id]) => `${key}?versionId=${id}`);
+    const matches = list.matchAll(/<Version>.*?<Key>([^<]*)<.*?<VersionId>([^<]*)</gs);
+    return Array.from(matches, ([, key, id]) => `${key}?versionId=${id}`);
   };
-  const before = await versions();
-  const lock = async (status: 'ON' | 'OFF'): Promise<void> => {
+  const before = await listVersions();
+  const setLegalHold = async (status: 'ON' | 'OFF'): Promise<void> => {
     const body = `<LegalHold><Status>${status}</Status></LegalHold>`;
     const headers = { 'content-md5': createHash('md5').update(body).digest('base64') };
     for (const version of before)
@@ -173,16 +178,20 @@ test('a deletion reaches the old versions in a bucket, and names those that Obje
         200,
       );
   };
-  const says = (text: RegExp): Promise<boolean> =>
-    eventually(String(text), async () => text.test((await runQuorate(['deletions', '1', '--url', node.url])).stdout), {
-      timeoutMs: 120_000,
-    });
-  await lock('ON');
+  const waitForStatus = (pattern: RegExp): Promise<boolean> =>
+    eventually(
+      String(pattern),
+      async () => pattern.test((await runQuorate(['deletions', '1', '--url', node.url])).stdout),
+      {
+        timeoutMs: 120_000,
+      },
+    );
+  await setLegalHold('ON');
   expect(await runQuorate(['trace', 'delete', traceIds[0] ?? '', '--url', node.url])).toMatchObject({ code: 0 });
-  await says(/archive +still being cleaned.*refuses to delete 1 old version.*Object Lock/);
-  await lock('OFF');
-  await says(/archive +1 file, clean since/);
-  const after = await versions();
+  await waitForStatus(/archive +still being cleaned.*refuses to delete 1 old version.*Object Lock/);
+  await setLegalHold('OFF');
+  await waitForStatus(/archive +1 file, clean since/);
+  const after = await listVersions();
   expect(before.filter((version) => !after.includes(version))).toHaveLength(1);
   for (const traceId of traceIds.slice(1))
     expect((await fetch(`${node.url}/api/v1/traces/${traceId}`)).status).toBe(200);

@@ -1,4 +1,7 @@
-/** The Helm chart gives the objects of cluster/k8s, and a release can be changed as docs/kubernetes.md says. */
+/**
+ * The Helm chart renders the same objects as cluster/k8s, and a release can be changed as described in
+ * docs/kubernetes.md.
+ */
 import { execFileSync, spawnSync } from 'node:child_process';
 import { mkdtempSync, readdirSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -16,51 +19,51 @@ const chart = join(directory, readdirSync(directory)[0] ?? '');
 afterAll(() => rmSync(directory, { recursive: true }));
 const allComponents = ['--set=gateways=2,tls=true,monitoring=true'];
 
-/** By kind and name. The order of variables means nothing. */
-const sorted = (manifests: readonly Manifest[]): Record<string, Manifest> => {
+/** Indexes the manifests by kind and name, and sorts their environment variables, whose order is irrelevant. */
+const normalize = (manifests: readonly Manifest[]): Record<string, Manifest> => {
   const text = JSON.stringify(manifests, (name, value: unknown) =>
     name === 'env' ? (value as { name: string }[]).toSorted((a, b) => a.name.localeCompare(b.name)) : value,
   );
   const all = JSON.parse(text) as Manifest[];
-  return Object.fromEntries(all.map((one) => [`${one.kind} ${one.metadata.name}`, one]));
+  return Object.fromEntries(all.map((manifest) => [`${manifest.kind} ${manifest.metadata.name}`, manifest]));
 };
 
-function template(helm: string, ...args: readonly string[]): string {
+function renderChart(helm: string, ...args: readonly string[]): string {
   const { status, stdout, stderr } = spawnSync(helm, ['template', ...args], { encoding: 'utf8' });
   if (status !== 0) throw new Error(stderr);
   return stdout;
 }
 
-test('the chart gives the objects of cluster/k8s', async ({ skip }) => {
+test('the chart renders the same objects as cluster/k8s', async ({ skip }) => {
   const programs = await installKubernetes(skip);
   const [helm, kubectl] = [join(programs, 'helm'), join(programs, 'kubectl')];
   const plain = manifestsIn(spawnSync(kubectl, ['kustomize', folder], { encoding: 'utf8' }).stdout);
-  expect(sorted(manifestsIn(template(helm, 'quorate', chart)))).toEqual(sorted(plain));
-  const all = sorted(withAllComponents(kubectl));
-  expect(sorted(manifestsIn(template(helm, 'quorate', chart, ...allComponents)))).toEqual(all);
-  // Two releases in one namespace have nothing in common.
-  const other = template(helm, 'traces', chart, ...allComponents);
-  expect(sorted(manifestsIn(other.replaceAll('traces-quorate', 'quorate')))).toEqual(all);
+  expect(normalize(manifestsIn(renderChart(helm, 'quorate', chart)))).toEqual(normalize(plain));
+  const all = normalize(withAllComponents(kubectl));
+  expect(normalize(manifestsIn(renderChart(helm, 'quorate', chart, ...allComponents)))).toEqual(all);
+  // Two releases in one namespace share no objects.
+  const other = renderChart(helm, 'traces', chart, ...allComponents);
+  expect(normalize(manifestsIn(other.replaceAll('traces-quorate', 'quorate')))).toEqual(all);
   const names = manifestsIn(other).map(({ metadata }) => metadata.name);
   expect(names.filter((name) => !name.startsWith('traces-quorate'))).toEqual([]);
 });
 
-test('settings reach the nodes as they were written, and misspelt ones are refused', async ({ skip }) => {
+test('passes settings to the nodes verbatim, and rejects misspelled ones', async ({ skip }) => {
   const helm = join(await installKubernetes(skip), 'helm');
   const settings = { 'retention-bytes': 40_000_000_000, 'events-max': 30, 'service-graph': true, redact: 'a "b"' };
-  const objects = manifestsIn(template(helm, 'quorate', chart, `--set-json=settings=${JSON.stringify(settings)}`));
-  const set = objects.find(({ kind }) => kind === 'StatefulSet') as StatefulSet;
-  expect(podOf(set, 0).environment).toMatchObject({
+  const objects = manifestsIn(renderChart(helm, 'quorate', chart, `--set-json=settings=${JSON.stringify(settings)}`));
+  const statefulSet = objects.find(({ kind }) => kind === 'StatefulSet') as StatefulSet;
+  expect(podOf(statefulSet, 0).environment).toMatchObject({
     QUORATE_RETENTION_BYTES: '40000000000',
     QUORATE_EVENTS_MAX: '30',
     QUORATE_SERVICE_GRAPH: 'true',
     QUORATE_REDACT: 'a "b"',
   });
-  expect(() => template(helm, 'quorate', chart, '--set=settings.retentoin=7d')).toThrow("'retentoin' not allowed");
-  expect(() => template(helm, 'quorate', chart, '--set=replicas=4')).toThrow('must be one of 3, 5');
+  expect(() => renderChart(helm, 'quorate', chart, '--set=settings.retentoin=7d')).toThrow("'retentoin' not allowed");
+  expect(() => renderChart(helm, 'quorate', chart, '--set=replicas=4')).toThrow('must be one of 3, 5');
 });
 
-test('a cluster of the manifests becomes a release, grows, shrinks and goes, and its volumes stay', async ({
+test('Helm adopts a cluster created from the manifests, then scales and uninstalls it while keeping its volumes', async ({
   skip,
 }) => {
   const { kubectl, helm } = await startKubernetes(await installKubernetes(skip));
@@ -71,7 +74,7 @@ test('a cluster of the manifests becomes a release, grows, shrinks and goes, and
   };
   const list = (kind: string): string[] => run(kubectl, 'get', kind, '--output=name').trim().split('\n');
   const volumes = (count: number): string[] =>
-    Array.from({ length: count }, (_, at) => `persistentvolumeclaim/data-quorate-${at}`);
+    Array.from({ length: count }, (_, index) => `persistentvolumeclaim/data-quorate-${index}`);
   const [uid, generation] = ['uid', 'generation'].map(
     (field) => (): string => run(kubectl, 'get', 'statefulset', 'quorate', `--output=jsonpath={.metadata.${field}}`),
   ) as [() => string, () => string];
@@ -79,7 +82,7 @@ test('a cluster of the manifests becomes a release, grows, shrinks and goes, and
   run(kubectl, 'apply', `--kustomize=${folder}`);
   const before = [uid(), generation()];
   run(helm, 'install', 'quorate', chart, '--take-ownership', '--server-side=false');
-  // Kubernetes sees no difference, so it replaces no pod.
+  // The StatefulSet is unchanged, so Kubernetes replaces no pod.
   expect([uid(), generation()]).toEqual(before);
   await eventually('the volumes of three members', async () => list('pvc').length === 3);
 
@@ -91,7 +94,7 @@ test('a cluster of the manifests becomes a release, grows, shrinks and goes, and
   expect(uid()).toBe(before[0]);
 
   run(helm, 'uninstall', 'quorate');
-  await eventually('the end of the pods', async () => list('pod').join('') === '');
+  await eventually('the pods to be deleted', async () => list('pod').join('') === '');
   expect(list('pvc')).toEqual(volumes(5));
 
   run(helm, 'install', 'quorate', chart);
@@ -132,9 +135,9 @@ test('members and gateways get variables, volumes, scheduling and authentication
     serviceAccount: { create: true, automountToken: true, annotations: { 'eks.amazonaws.com/role-arn': 'role' } },
   };
   const flags = Object.entries(values).map(([name, value]) => `--set-json=${name}=${JSON.stringify(value)}`);
-  const objects = sorted(manifestsIn(template(join(programs, 'helm'), 'quorate', chart, ...flags)));
+  const objects = normalize(manifestsIn(renderChart(join(programs, 'helm'), 'quorate', chart, ...flags)));
   const including = (...items: readonly unknown[]): unknown => expect.arrayContaining([...items]);
-  const workload = (token: string, more: object): object => {
+  const workload = (token: string, extraSpec: object): object => {
     const variables = { QUORATE_AUTH: '/secret/auth', QUORATE_OIDC: '/secret/oidc', QUORATE_TOKEN_FILE: token };
     const container = {
       env: including(...values.env, ...Object.entries(variables).map(([name, value]) => ({ name, value }))),
@@ -142,7 +145,7 @@ test('members and gateways get variables, volumes, scheduling and authentication
       volumeMounts: including(...values.volumeMounts, { name: 'secret', mountPath: '/secret', readOnly: true }),
     };
     const volumes = including(...values.volumes, { name: 'secret', secret: { secretName: 'files' } });
-    const spec = { ...shared, ...more, automountServiceAccountToken: true, volumes, containers: [container] };
+    const spec = { ...shared, ...extraSpec, automountServiceAccountToken: true, volumes, containers: [container] };
     return { spec: { template: { metadata: { annotations: values.podAnnotations }, spec } } };
   };
   expect(objects).toMatchObject({
@@ -155,9 +158,9 @@ test('members and gateways get variables, volumes, scheduling and authentication
   expect(helm(['install', 'quorate', chart, ...flags])).toMatchObject({ status: 0, stderr: '' });
 });
 
-test('on OpenShift, no pod asks for a fixed user or group', async ({ skip }) => {
+test('renders pods without a fixed user or group, for OpenShift', async ({ skip }) => {
   const ids = ['runAsUser', 'runAsGroup', 'fsGroup'].map((name) => `podSecurityContext.${name}=null`);
-  const text = template(
+  const text = renderChart(
     join(await installKubernetes(skip), 'helm'),
     'quorate',
     chart,
@@ -167,10 +170,10 @@ test('on OpenShift, no pod asks for a fixed user or group', async ({ skip }) => 
   expect(text).not.toContain('65532');
 });
 
-test('without the values that 0.6.0 lacks, as with --reuse-values, the objects are the same', async ({ skip }) => {
+test('renders the same objects without the values added after 0.6.0, as with --reuse-values', async ({ skip }) => {
   const helm = join(await installKubernetes(skip), 'helm');
   const absent = '--set=serviceAccount=null,podSecurityContext=null,gatewaySettings=null,env=null,volumes=null';
-  expect(template(helm, 'quorate', chart, ...allComponents, absent)).toBe(
-    template(helm, 'quorate', chart, ...allComponents),
+  expect(renderChart(helm, 'quorate', chart, ...allComponents, absent)).toBe(
+    renderChart(helm, 'quorate', chart, ...allComponents),
   );
 });

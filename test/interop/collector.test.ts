@@ -1,4 +1,7 @@
-/** A stock OpenTelemetry Collector, with the settings in docs/integrations.md: spans pass it, and with a queue on disk it keeps them. */
+/**
+ * A stock OpenTelemetry Collector with the configuration in docs/integrations.md forwards spans, and its persistent
+ * queue preserves them.
+ */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
@@ -11,12 +14,12 @@ import { OneNode } from '../api/one-node.ts';
 import { type JsonMap, movedToNow, sendInput } from '../support/corpus.ts';
 import { freePort } from '../../cluster/local-ports.ts';
 import { eventually } from '../support/quorate-client.ts';
-import { install, type Skip } from './peers.ts';
+import { install, type Skip } from './install.ts';
 
 const version = '0.164.0';
 const module = 'go.opentelemetry.io/collector';
-/** Only what the settings name: the whole distribution takes many minutes to compile. */
-const build = `
+/** Includes only the components in use, because the full distribution takes many minutes to compile. */
+const builderConfig = `
 dist: { name: otelcol, output_path: ., version: ${version} }
 receivers: [{ gomod: ${module}/receiver/otlpreceiver v${version} }]
 processors: [{ gomod: ${module}/processor/batchprocessor v${version} }]
@@ -46,14 +49,14 @@ const installCollector = async (skip: Skip): Promise<string> =>
       name: `opentelemetry-collector-${version}-storage`,
       command: 'sh',
       args: ['-c', `GOBIN=$PWD go install ${module}/cmd/builder@v${version} && ./builder --config build.yaml`],
-      files: { 'build.yaml': build },
+      files: { 'build.yaml': builderConfig },
       timeoutMs: 900_000,
     },
     skip,
   );
 
-/** Both blocks of settings on the page, as files, with ports of this test. */
-function documentedSettings(port: number, exportTo: string): [settings: string, queue: string] {
+/** Writes both documented configuration blocks to files, with the ports of this test, and returns their paths. */
+function writeDocumentedSettings(port: number, exportTo: string): [settings: string, queue: string] {
   const page = readFileSync(new URL('../../docs/integrations.md', import.meta.url), 'utf8');
   const [, section = ''] = /## OpenTelemetry Collector(.*?)\n## /s.exec(page) ?? [];
   const blocks = Array.from(section.matchAll(/```yaml\n(.*?)```/gs), ([, block = '']) => block);
@@ -66,23 +69,23 @@ function documentedSettings(port: number, exportTo: string): [settings: string, 
   );
   expect(settings + queue).not.toMatch(/:431[78]\b|10\.0\.0\.1|\/var\/lib/);
   const files: [string, string] = [join(directory, 'settings.yaml'), join(directory, 'queue.yaml')];
-  // Its own metrics would need a port that another Collector may have.
+  // Disable the Collector's own metrics, whose port another Collector may be using.
   writeFileSync(files[0], settings.replace('service:\n', 'service:\n  telemetry: { metrics: { level: none } }\n'));
   writeFileSync(files[1], queue);
   return files;
 }
 
-/** Starts the Collector, and waits until it takes spans. */
-async function run(peer: string, files: readonly string[], port: number) {
-  const words = files.flatMap((file) => ['--config', file]);
-  const collector = spawn(join(peer, 'otelcol'), words, { stdio: ['ignore', 'pipe', 'pipe'] });
+/** Starts the Collector, and waits until it accepts requests. */
+async function startCollector(installDirectory: string, files: readonly string[], port: number) {
+  const args = files.flatMap((file) => ['--config', file]);
+  const collector = spawn(join(installDirectory, 'otelcol'), args, { stdio: ['ignore', 'pipe', 'pipe'] });
   let log = '';
   for (const output of [collector.stdout, collector.stderr])
     output.on('data', (text: Buffer) => (log += text.toString()));
-  const hasEnded = once(collector, 'exit');
+  const exited = once(collector, 'exit');
   const stop = async (signal: 'SIGTERM' | 'SIGKILL'): Promise<string> => {
     collector.kill(signal);
-    await hasEnded;
+    await exited;
     return log;
   };
   onTestFinished(async () => void (await stop('SIGKILL')));
@@ -91,47 +94,49 @@ async function run(peer: string, files: readonly string[], port: number) {
   return { url, stop };
 }
 
-async function arrived(node: OneNode): Promise<void> {
+async function waitForSpans(node: OneNode): Promise<void> {
   await eventually(
     'the spans',
     async () => {
-      const answer = await fetch(`${node.url}/jaeger/api/services`);
-      const { data } = (await answer.json()) as JsonMap;
+      const response = await fetch(`${node.url}/jaeger/api/services`);
+      const { data } = (await response.json()) as JsonMap;
       return ['frontend', 'payment', 'café/支付 +%'].every((name) => (data as string[]).includes(name));
     },
     { timeoutMs: 60_000 },
   );
 }
 
-test('the Collector sends what it gets to Quorate', async ({ skip }) => {
-  const peer = await installCollector(skip);
+test('the Collector forwards spans to Quorate', async ({ skip }) => {
+  const installDirectory = await installCollector(skip);
   const node = await startNode();
   const port = await freePort();
-  const [settings] = documentedSettings(port, node.grpcAddress);
-  const collector = await run(peer, [settings], port);
+  const [settings] = writeDocumentedSettings(port, node.grpcAddress);
+  const collector = await startCollector(installDirectory, [settings], port);
   await sendInput(collector.url, movedToNow());
-  await arrived(node);
+  await waitForSpans(node);
   const log = await collector.stop('SIGTERM');
   expect(log).toContain('Shutdown complete');
   expect(log.split('\n').filter((line) => /\t(?:error|warn)\t/.test(line))).toEqual([]);
 });
 
-test('with its queue on disk, it keeps spans while no node answers, also if it is killed', async ({ skip }) => {
-  const peer = await installCollector(skip);
-  const [port, later] = [await freePort(), await freePort()];
-  const files = documentedSettings(port, `127.0.0.1:${later}`);
-  const killed = await run(peer, files, port);
+test('the persistent queue preserves spans while no node is reachable, even if the Collector is killed', async ({
+  skip,
+}) => {
+  const installDirectory = await installCollector(skip);
+  const [port, proxyPort] = [await freePort(), await freePort()];
+  const files = writeDocumentedSettings(port, `127.0.0.1:${proxyPort}`);
+  const killed = await startCollector(installDirectory, files, port);
   await sendInput(killed.url, movedToNow());
   await killed.stop('SIGKILL');
 
   const node = await startNode();
   const [host = '', grpcPort = ''] = node.grpcAddress.split(':');
-  const road = createServer(
+  const proxy = createServer(
     (client) => void pipeline(client, connect(Number(grpcPort), host), client, () => undefined),
   );
-  road.listen(later, '127.0.0.1');
-  onTestFinished(() => void road.close());
-  const collector = await run(peer, files, port);
-  await arrived(node);
+  proxy.listen(proxyPort, '127.0.0.1');
+  onTestFinished(() => void proxy.close());
+  const collector = await startCollector(installDirectory, files, port);
+  await waitForSpans(node);
   await collector.stop('SIGTERM');
 });

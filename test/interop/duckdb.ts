@@ -1,9 +1,9 @@
-/** DuckDB's command line, as its makers publish it. */
+/** Installs the official DuckDB command-line client. */
 import { join } from 'node:path';
-import { install, type Skip } from './peers.ts';
+import { install, type Skip } from './install.ts';
 
-/** The path of the program. Calls `skip` with the reason if it cannot be installed. */
-export async function duckDb(skip: Skip): Promise<string> {
+/** Returns the path of the executable. Calls `skip` with the reason if it cannot be installed. */
+export async function installDuckDbCli(skip: Skip): Promise<string> {
   const directory = await install(
     {
       name: 'duckdb-cli-2.0.1',

@@ -1,15 +1,16 @@
 /**
- * Applications with OpenTelemetry's official exporters, which are set up by OTEL_* variables alone. Each makes SPANS spans, one a
- * second from START on (ms since 1970), with the names s0, s1, s2... At the second BURST it makes 4 MB of spans more, named `burst`. Then it shuts its SDK down and ends.
+ * Applications that use OpenTelemetry's official exporters, configured only by OTEL_* variables. Each creates SPANS
+ * spans named s0, s1 and so on, one per second from START (Unix time in milliseconds). At second BURST, it adds 4 MB of
+ * spans named `burst`. It then shuts down its SDK and exits.
  */
 import { join } from 'node:path';
-import { install, type Skip } from './peers.ts';
+import { install, type Skip } from './install.ts';
 
 export interface ExporterApp {
   readonly language: string;
-  /** Protocols that its exporter speaks. */
+  /** Protocols that the exporter supports. */
   readonly protocols: readonly ('http/protobuf' | 'http/json' | 'grpc')[];
-  /** Installs the app, and returns how to start it. Skips the test if a registry or a tool is missing. */
+  /** Installs the app, and returns its command. Skips the test if a registry or a tool is unavailable. */
   readonly prepare: (skip: Skip) => Promise<Command>;
 }
 
@@ -143,15 +144,15 @@ fn main() {
 }
 `;
 
-type Command = readonly [program: string, ...words: string[]];
+type Command = readonly [program: string, ...args: string[]];
 
-/** A Java program of one file. `needs`: what it takes from Maven, as GROUP:NAME:VERSION. */
+/** Prepares a single-file Java program. `artifacts` are its Maven dependencies, as GROUP:NAME:VERSION. */
 export async function prepareJava(
-  { name, app, needs }: { readonly name: string; readonly app: string; readonly needs: readonly string[] },
+  { name, app, artifacts }: { readonly name: string; readonly app: string; readonly artifacts: readonly string[] },
   skip: Skip,
 ): Promise<Command> {
-  const dependencies = needs.map((one) => {
-    const [group, artifact, version] = one.split(':');
+  const dependencies = artifacts.map((coordinates) => {
+    const [group, artifact, version] = coordinates.split(':');
     return `<dependency><groupId>${group}</groupId><artifactId>${artifact}</artifactId><version>${version}</version></dependency>`;
   });
   const project = `<project>
@@ -160,8 +161,8 @@ export async function prepareJava(
   <dependencies>${dependencies.join('')}</dependencies>
 </project>`;
   const args = ['-q', 'dependency:copy-dependencies', '-DoutputDirectory=jars'];
-  const peer = await install({ name, command: 'mvn', args, files: { 'App.java': app, 'pom.xml': project } }, skip);
-  return ['java', '-cp', join(peer, 'jars/*'), join(peer, 'App.java')];
+  const directory = await install({ name, command: 'mvn', args, files: { 'App.java': app, 'pom.xml': project } }, skip);
+  return ['java', '-cp', join(directory, 'jars/*'), join(directory, 'App.java')];
 }
 
 export const exporterApps: readonly ExporterApp[] = [
@@ -176,8 +177,8 @@ export const exporterApps: readonly ExporterApp[] = [
     prepare: async (skip) => {
       const packages = 'opentelemetry-distro opentelemetry-exporter-otlp opentelemetry-exporter-zipkin-json';
       const args = ['-c', `python3 -m venv . && bin/pip install -q ${packages}`];
-      const peer = await install({ name: 'opentelemetry-python', command: 'sh', args }, skip);
-      return [join(peer, 'bin/opentelemetry-instrument'), join(peer, 'bin/python'), '-c', python];
+      const directory = await install({ name: 'opentelemetry-python', command: 'sh', args }, skip);
+      return [join(directory, 'bin/opentelemetry-instrument'), join(directory, 'bin/python'), '-c', python];
     },
   },
   {
@@ -185,8 +186,11 @@ export const exporterApps: readonly ExporterApp[] = [
     protocols: ['http/protobuf', 'grpc'],
     prepare: async (skip) => {
       const args = ['-c', 'go mod init app && go mod tidy && go build -o app .'];
-      const peer = await install({ name: 'opentelemetry-go-3', command: 'sh', args, files: { 'main.go': go } }, skip);
-      return [join(peer, 'app')];
+      const directory = await install(
+        { name: 'opentelemetry-go-3', command: 'sh', args, files: { 'main.go': go } },
+        skip,
+      );
+      return [join(directory, 'app')];
     },
   },
   {
@@ -194,8 +198,8 @@ export const exporterApps: readonly ExporterApp[] = [
     protocols: ['http/protobuf', 'grpc'],
     prepare: async (skip) => {
       const names = ['opentelemetry-sdk-extension-autoconfigure', 'opentelemetry-exporter-otlp'];
-      const needs = names.map((name) => `io.opentelemetry:${name}:1.55.0`);
-      return prepareJava({ name: 'opentelemetry-java-4', app: java, needs }, skip);
+      const artifacts = names.map((name) => `io.opentelemetry:${name}:1.55.0`);
+      return prepareJava({ name: 'opentelemetry-java-4', app: java, artifacts }, skip);
     },
   },
   {
@@ -209,11 +213,11 @@ export const exporterApps: readonly ExporterApp[] = [
         `cargo init -q --name app && cargo add -q ${packages} && cargo add -q ${otlp} && cargo build -q`,
       ];
       const files = { 'main.rs': rust };
-      const peer = await install(
+      const directory = await install(
         { name: 'opentelemetry-rust-3', command: 'sh', args, files, timeoutMs: 900_000 },
         skip,
       );
-      return [join(peer, 'target/debug/app')];
+      return [join(directory, 'target/debug/app')];
     },
   },
 ];

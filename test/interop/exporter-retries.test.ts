@@ -1,7 +1,7 @@
 /**
- * What the official exporters lose when a node is busy, when it restarts, and during two minutes without a majority. All run at the
- * same time, and know one node only. The test prints what the table in docs/otlp.md is made of, and fails if a busy or a
- * restarting node costs another exporter spans.
+ * Measures how many spans the official exporters lose when a node is busy, when it restarts, and during two minutes
+ * without a quorum. All exporters run concurrently against a single node. The test prints the data for the table in
+ * docs/otlp.md, and fails if a busy or restarting node causes loss for an exporter that is not known to be lossy.
  */
 import { spawn } from 'node:child_process';
 import { createHash } from 'node:crypto';
@@ -14,27 +14,27 @@ import { expect, onTestFinished, test } from 'vitest';
 import { TestCluster } from '../support/cluster.ts';
 import type { JsonMap } from '../support/corpus.ts';
 import { exporterApps } from './exporter-apps.ts';
-import { readExporters, runReadExporter } from './read-exporters.ts';
+import { emulatedExporters, runEmulatedExporter } from './emulated-exporters.ts';
 
-/** Until the slowest application has started. */
+/** Time for the slowest application to start. */
 const warmUpMs = 15_000;
-// Seconds after that.
-const restartAt = 12;
-const burstAt = 30;
-const outageAt = 50;
+// The schedule, in seconds after the warm-up.
+const restartSecond = 12;
+const burstSecond = 30;
+const outageSecond = 50;
 const outageSeconds = 120;
-const spans = outageAt + outageSeconds + 20;
+const spans = outageSecond + outageSeconds + 20;
 
-/** Those that send nothing again, or not for as long as a node takes to start. */
-const impatient = [
+/** Exporters that do not retry, or that give up before a node can restart. */
+const knownLossy = [
   ...['.NET (read)', 'C++ (read)', 'PHP (read)'],
   ...['JavaScript, grpc', 'Rust, grpc', 'Rust, http/protobuf'],
 ];
 
 const sha256 = (text: string): string => createHash('sha256').update(text).digest('hex');
 
-/** Each application is a client of its own, which is over its limit for some seconds after its burst. */
-function authFile(names: readonly string[]): string {
+/** Gives each application its own rate-limited token, whose limit the burst exceeds for a few seconds. */
+function createAuthJson(names: readonly string[]): string {
   const tokens = names.map((name) => ({
     name,
     sha256: sha256(name),
@@ -48,7 +48,7 @@ function authFile(names: readonly string[]): string {
 interface Target {
   readonly url: string;
   readonly grpc: string;
-  /** Its token, and the name of its service. */
+  /** Used as both the token and the service name. */
   readonly client: string;
 }
 
@@ -57,10 +57,10 @@ interface Sender {
   readonly run: (target: Target, startMs: number) => Promise<void>;
 }
 
-const clientOf = (name: string): string => name.replaceAll(/[^\w.]+/g, '-');
+const toClientName = (name: string): string => name.replaceAll(/[^\w.]+/g, '-');
 
 async function runApp(
-  [program, ...words]: readonly [string, ...string[]],
+  [program, ...args]: readonly [string, ...string[]],
   protocol: string,
   { url, grpc, client }: Target,
   startMs: number,
@@ -69,7 +69,7 @@ async function runApp(
     ...process.env,
     START: String(startMs),
     SPANS: String(spans),
-    BURST: String(burstAt),
+    BURST: String(burstSecond),
     OTEL_SERVICE_NAME: client,
     OTEL_TRACES_EXPORTER: 'otlp',
     OTEL_METRICS_EXPORTER: 'none',
@@ -79,17 +79,17 @@ async function runApp(
     OTEL_EXPORTER_OTLP_TRACES_ENDPOINT: protocol === 'grpc' ? `http://${grpc}` : url,
     OTEL_EXPORTER_OTLP_HEADERS: `authorization=Bearer%20${client}`,
   };
-  const app = spawn(program, words, { env, stdio: 'ignore' });
+  const app = spawn(program, args, { env, stdio: 'ignore' });
   onTestFinished(() => void app.kill('SIGKILL'));
   await once(app, 'exit');
 }
 
-test('what the official exporters lose', { timeout: 1_200_000 }, async () => {
+test('only known lossy exporters drop spans when a node is busy or restarts', { timeout: 1_200_000 }, async () => {
   const missing: string[] = [];
-  const senders: Sender[] = readExporters.map((exporter) => ({
+  const senders: Sender[] = emulatedExporters.map((exporter) => ({
     name: `${exporter.language} (read)`,
     run: async ({ url, client }, startMs) =>
-      runReadExporter(exporter, { url, token: client, service: client }, { startMs, spans, burst: burstAt }),
+      runEmulatedExporter(exporter, { url, token: client, service: client }, { startMs, spans, burst: burstSecond }),
   }));
   for (const { language, protocols, prepare } of exporterApps) {
     const command = await prepare((reason) => {
@@ -106,38 +106,38 @@ test('what the official exporters lose', { timeout: 1_200_000 }, async () => {
   const directory = mkdtempSync(join(tmpdir(), 'quorate-exporters-'));
   onTestFinished(() => rmSync(directory, { recursive: true }));
   const auth = join(directory, 'auth.json');
-  writeFileSync(auth, authFile(senders.map(({ name }) => clientOf(name))));
+  writeFileSync(auth, createAuthJson(senders.map(({ name }) => toClientName(name))));
   const cluster = await TestCluster.start({ settings: { QUORATE_AUTH: auth } });
   onTestFinished(async () => cluster.stop());
   const [node, ...others] = cluster.nodes;
   if (node === undefined) throw new Error('no node');
 
   const startMs = Date.now() + warmUpMs;
-  const until = async (second: number): Promise<void> => sleep(startMs + second * 1_000 - Date.now());
+  const sleepUntil = async (second: number): Promise<void> => sleep(startMs + second * 1_000 - Date.now());
   const running = senders.map(async ({ name, run }) =>
-    run({ url: `${node.http}/v1/traces`, grpc: node.grpc, client: clientOf(name) }, startMs),
+    run({ url: `${node.http}/v1/traces`, grpc: node.grpc, client: toClientName(name) }, startMs),
   );
 
-  await until(restartAt);
+  await sleepUntil(restartSecond);
   await node.stop();
   await node.start();
-  await until(outageAt);
+  await sleepUntil(outageSecond);
   for (const other of others) await other.kill('SIGSTOP');
-  await until(outageAt + outageSeconds);
+  await sleepUntil(outageSecond + outageSeconds);
   for (const other of others) await other.kill('SIGCONT');
   await Promise.all(running);
 
   const rows = await Promise.all(
     senders.map(async ({ name }) => {
-      const answer = await fetch(`${node.http}/jaeger/api/services/${clientOf(name)}/operations`);
-      const stored = new Set(((await answer.json()) as JsonMap)['data'] as string[]);
-      const lost = (from: number, to: number): number =>
+      const response = await fetch(`${node.http}/jaeger/api/services/${toClientName(name)}/operations`);
+      const stored = new Set(((await response.json()) as JsonMap)['data'] as string[]);
+      const countLost = (from: number, to: number): number =>
         Array.from({ length: to - from }, (_, n) => `s${from + n}`).filter((span) => !stored.has(span)).length;
       return {
         name,
-        restart: lost(0, burstAt - 5),
-        busy: lost(burstAt - 5, outageAt - 10),
-        outage: lost(outageAt - 10, spans),
+        restart: countLost(0, burstSecond - 5),
+        busy: countLost(burstSecond - 5, outageSecond - 10),
+        outage: countLost(outageSecond - 10, spans),
       };
     }),
   );
@@ -151,7 +151,7 @@ test('what the official exporters lose', { timeout: 1_200_000 }, async () => {
     ].join('\n'),
   );
 
-  const losing = rows.filter(({ restart, busy }) => restart + busy > 0).map(({ name }) => name);
-  expect(losing.filter((name) => !impatient.includes(name))).toEqual([]);
-  expect(rows.length).toBeGreaterThan(readExporters.length + 2);
+  const lossy = rows.filter(({ restart, busy }) => restart + busy > 0).map(({ name }) => name);
+  expect(lossy.filter((name) => !knownLossy.includes(name))).toEqual([]);
+  expect(rows.length).toBeGreaterThan(emulatedExporters.length + 2);
 });

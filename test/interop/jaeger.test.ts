@@ -1,4 +1,4 @@
-/** A stock Jaeger that keeps its traces in Quorate: written to over OTLP, and searched through its own API. */
+/** A stock Jaeger with Quorate as its storage backend. Spans are written over OTLP and queried through Jaeger's API. */
 import { spawn } from 'node:child_process';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -8,7 +8,7 @@ import { OneNode } from '../api/one-node.ts';
 import { type JsonMap, movedToNow, sendInput } from '../support/corpus.ts';
 import { freePort } from '../../cluster/local-ports.ts';
 import { eventually } from '../support/quorate-client.ts';
-import { install } from './peers.ts';
+import { install } from './install.ts';
 
 const module = 'github.com/jaegertracing/jaeger/cmd/jaeger';
 const version = '1.75.0';
@@ -24,8 +24,8 @@ afterAll(async () => {
   rmSync(directory, { recursive: true });
 });
 
-/** As docs/integrations.md says, with ports of its own. */
-const configuration = (ports: { readonly otlp: number; readonly http: number; readonly grpc: number }): string => `
+/** The configuration from docs/integrations.md, with the given ports. */
+const createConfig = (ports: { readonly otlp: number; readonly http: number; readonly grpc: number }): string => `
 service:
   extensions: [jaeger_storage, jaeger_query]
   pipelines:
@@ -48,12 +48,12 @@ exporters:
   jaeger_storage_exporter: { trace_storage: quorate }
 `;
 
-test('a stock Jaeger writes to Quorate, and finds it all again', async ({ skip }) => {
-  const peer = await install(
+test('a stock Jaeger stores traces in Quorate and queries them', async ({ skip }) => {
+  const installDirectory = await install(
     {
       name: `jaeger-${version}`,
       command: 'sh',
-      // `go install` alone refuses a module whose go.mod replaces others, as this one does.
+      // Plain `go install` rejects modules whose go.mod has replace directives, as this one does.
       args: ['-c', `go mod init peer && go get -tool ${module}@v${version} && GOBIN=$PWD go install tool`],
       // Jaeger has two thousand packages to compile.
       timeoutMs: 900_000,
@@ -62,41 +62,41 @@ test('a stock Jaeger writes to Quorate, and finds it all again', async ({ skip }
   );
   const ports = { otlp: await freePort(), http: await freePort(), grpc: await freePort() };
   const file = join(directory, 'jaeger.yaml');
-  writeFileSync(file, configuration(ports));
-  const jaeger = spawn(join(peer, 'jaeger'), ['--config', file], { stdio: ['ignore', 'pipe', 'pipe'] });
+  writeFileSync(file, createConfig(ports));
+  const jaeger = spawn(join(installDirectory, 'jaeger'), ['--config', file], { stdio: ['ignore', 'pipe', 'pipe'] });
   let log = '';
   for (const output of [jaeger.stdout, jaeger.stderr]) output.on('data', (text: Buffer) => (log += text.toString()));
   try {
     const url = `http://127.0.0.1:${ports.http}/api`;
-    const ask = async (path: string): Promise<readonly JsonMap[]> => {
-      const answer = await fetch(url + path);
-      expect(answer.status, `${path}\n${log}`).toBe(200);
-      return ((await answer.json()) as { readonly data: readonly JsonMap[] }).data;
+    const query = async (path: string): Promise<readonly JsonMap[]> => {
+      const response = await fetch(url + path);
+      expect(response.status, `${path}\n${log}`).toBe(200);
+      return ((await response.json()) as { readonly data: readonly JsonMap[] }).data;
     };
     await eventually('Jaeger', async () => (await fetch(`${url}/services`).catch(() => null))?.status === 200, {
       timeoutMs: 60_000,
     });
     // Jaeger waits for the storage before it acknowledges.
     await sendInput(`http://127.0.0.1:${ports.otlp}`, movedToNow());
-    expect(await ask('/services')).toEqual(expect.arrayContaining(['frontend', 'payment', 'café/支付 +%']));
-    expect(await ask('/services/frontend/operations')).toEqual(expect.arrayContaining(['GET /checkout', 'POST']));
-    const found = await ask('/traces?service=frontend&operation=GET%20%2Fcheckout&limit=20');
-    expect(found.map(({ traceID }) => traceID as string).toSorted()).toEqual([
+    expect(await query('/services')).toEqual(expect.arrayContaining(['frontend', 'payment', 'café/支付 +%']));
+    expect(await query('/services/frontend/operations')).toEqual(expect.arrayContaining(['GET /checkout', 'POST']));
+    const traces = await query('/traces?service=frontend&operation=GET%20%2Fcheckout&limit=20');
+    expect(traces.map(({ traceID }) => traceID as string).toSorted()).toEqual([
       '01a0000000000000000000000000001a',
       '01b0000000000000000000000000001b',
       '02a0000000000000000000000000002a',
     ]);
     const tags = encodeURIComponent('{"user.id":"u-17"}');
-    expect(await ask(`/traces?service=frontend&tags=${tags}&minDuration=200ms&limit=20`)).toHaveLength(1);
-    const [trace] = await ask('/traces/02a0000000000000000000000000002a');
+    expect(await query(`/traces?service=frontend&tags=${tags}&minDuration=200ms&limit=20`)).toHaveLength(1);
+    const [trace] = await query('/traces/02a0000000000000000000000000002a');
     expect(trace?.['spans']).toHaveLength(3);
-    expect(await ask('/dependencies?endTs=' + String(Date.now() + 60_000))).toEqual(
+    expect(await query('/dependencies?endTs=' + String(Date.now() + 60_000))).toEqual(
       expect.arrayContaining([expect.objectContaining({ parent: 'frontend', child: 'checkout' })]),
     );
     expect((await fetch(`${url}/traces/abcdef`)).status).toBe(404);
     // This Jaeger is built without its UI.
-    const noise = log.split('\n').filter((line) => /\t(?:error|warn)\t/.test(line) && !line.includes('ui assets'));
-    expect(noise).toEqual([]);
+    const warnings = log.split('\n').filter((line) => /\t(?:error|warn)\t/.test(line) && !line.includes('ui assets'));
+    expect(warnings).toEqual([]);
   } finally {
     jaeger.kill('SIGKILL');
   }

@@ -1,4 +1,6 @@
-/** A real Kubernetes without machines, and Helm: it makes pods and volumes, and runs none of them. */
+/**
+ * A real Kubernetes control plane without worker nodes, plus Helm. It creates pod and volume objects, but runs nothing.
+ */
 import { spawn, spawnSync } from 'node:child_process';
 import { generateKeyPairSync } from 'node:crypto';
 import { once } from 'node:events';
@@ -8,41 +10,41 @@ import { join } from 'node:path';
 import { onTestFinished } from 'vitest';
 import { freePort } from '../../cluster/local-ports.ts';
 import { eventually } from '../support/quorate-client.ts';
-import { install, type Skip } from './peers.ts';
+import { install, type Skip } from './install.ts';
 
 const version = '1.34.3';
 const packages = `kubernetes-server=${version} kubernetes-client=${version} kubernetes-helm=4.2.0 etcd`;
 
-interface Output {
+interface CommandResult {
   readonly status: number | null;
   readonly stdout: string;
   readonly stderr: string;
 }
-export type Command = (args: readonly string[], input?: string) => Output;
+export type Command = (args: readonly string[], input?: string) => CommandResult;
 
-/** Where `kubectl` and `helm` are. */
+/** Returns the directory that contains `kubectl` and `helm`. */
 export async function installKubernetes(skip: Skip): Promise<string> {
   const script = `micromamba create --yes --prefix "$PWD" --override-channels --channel conda-forge ${packages}`;
   return join(await install({ name: `kubernetes-${version}-helm`, command: 'sh', args: ['-c', script] }, skip), 'bin');
 }
 
-/** Both commands talk to this server. It ends with the test. */
+/** Starts a control plane that stops when the test ends, and returns commands that connect to it. */
 export async function startKubernetes(
   programs: string,
 ): Promise<{ readonly kubectl: Command; readonly helm: Command }> {
   const directory = mkdtempSync(join(tmpdir(), 'quorate-kubernetes-'));
   onTestFinished(() => rmSync(directory, { recursive: true }));
   const start = (name: string, ...flags: readonly string[]): void => {
-    const running = spawn(join(programs, name), flags, { cwd: directory, stdio: 'ignore' });
+    const child = spawn(join(programs, name), flags, { cwd: directory, stdio: 'ignore' });
     onTestFinished(async () => {
-      const hasEnded = once(running, 'exit');
-      if (running.kill('SIGKILL')) await hasEnded;
+      const exited = once(child, 'exit');
+      if (child.kill('SIGKILL')) await exited;
     });
   };
 
-  const [store, storePeer, api] = [await freePort(), await freePort(), await freePort()];
-  const url = `http://127.0.0.1:${store}`;
-  const peerUrl = `http://127.0.0.1:${storePeer}`;
+  const [etcdPort, etcdPeerPort, apiPort] = [await freePort(), await freePort(), await freePort()];
+  const url = `http://127.0.0.1:${etcdPort}`;
+  const peerUrl = `http://127.0.0.1:${etcdPeerPort}`;
   start(
     'etcd',
     `--listen-client-urls=${url}`,
@@ -57,7 +59,7 @@ export async function startKubernetes(
   start(
     'kube-apiserver',
     `--etcd-servers=${url}`,
-    `--secure-port=${api}`,
+    `--secure-port=${apiPort}`,
     '--bind-address=127.0.0.1',
     '--cert-dir=certificates',
     '--token-auth-file=tokens',
@@ -67,7 +69,7 @@ export async function startKubernetes(
     '--service-account-signing-key-file=key',
   );
   const kubeconfig = join(directory, 'kubeconfig');
-  const cluster = { server: `https://127.0.0.1:${api}`, 'insecure-skip-tls-verify': true };
+  const cluster = { server: `https://127.0.0.1:${apiPort}`, 'insecure-skip-tls-verify': true };
   writeFileSync(
     kubeconfig,
     JSON.stringify({
@@ -78,7 +80,7 @@ export async function startKubernetes(
     }),
     { mode: 0o600 },
   );
-  const command =
+  const createCommand =
     (name: string): Command =>
     (args, input = '') =>
       spawnSync(join(programs, name), args, {
@@ -86,7 +88,7 @@ export async function startKubernetes(
         input,
         env: { HOME: directory, KUBECONFIG: kubeconfig },
       });
-  const [kubectl, helm] = [command('kubectl'), command('helm')];
+  const [kubectl, helm] = [createCommand('kubectl'), createCommand('helm')];
   await eventually('the API', async () => kubectl(['get', 'namespace', 'default']).status === 0, {
     timeoutMs: 120_000,
     everyMs: 500,

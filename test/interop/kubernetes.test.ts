@@ -1,23 +1,23 @@
-/** The API server of a real Kubernetes takes the manifests of cluster/k8s, without a warning. */
+/** A real Kubernetes API server accepts the manifests in cluster/k8s without warnings. */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { folder, manifestsIn, withAllComponents } from '../cluster/kustomize.ts';
 import { installKubernetes, startKubernetes } from './kubernetes-api.ts';
 
-/** Without their operators, the API does not know these kinds. */
-const ofOperators = /^(?:cert-manager\.io|monitoring\.coreos\.com)\//;
+/** API groups that are unknown unless their operators are installed. */
+const operatorApiGroups = /^(?:cert-manager\.io|monitoring\.coreos\.com)\//;
 
-test('the API of Kubernetes takes the manifests', async ({ skip }) => {
+test('the Kubernetes API server accepts the manifests', async ({ skip }) => {
   const programs = await installKubernetes(skip);
   const { kubectl } = await startKubernetes(programs);
   const sidecar = manifestsIn(readFileSync(join(folder, 'sidecar.yaml'), 'utf8'));
   const items = [...withAllComponents(join(programs, 'kubectl')), ...sidecar].filter(
-    ({ apiVersion }) => !ofOperators.test(apiVersion),
+    ({ apiVersion }) => !operatorApiGroups.test(apiVersion),
   );
   const list = JSON.stringify({ apiVersion: 'v1', kind: 'List', items });
   const apply = ['apply', '--server-side', '--dry-run=server', '--validate=strict', '--filename=-'];
   expect(kubectl(apply, list)).toMatchObject({ status: 0, stderr: '' });
-  const misspelt = list.replace('"podManagementPolicy"', '"podManagementPolicies"');
-  expect(kubectl(apply, misspelt).stderr).toContain('podManagementPolicies');
+  const misspelled = list.replace('"podManagementPolicy"', '"podManagementPolicies"');
+  expect(kubectl(apply, misspelled).stderr).toContain('podManagementPolicies');
 });

@@ -22,7 +22,7 @@ import { RecordingClient } from './linearizability/recording-client.ts';
 import { Workload } from './linearizability/workload.ts';
 
 /** Only a cluster that has stopped making progress reaches this timeout. */
-const wait = { timeoutMs: 120_000, everyMs: 50 };
+const waitOptions = { timeoutMs: 120_000, everyMs: 50 };
 const operationKinds: readonly OperationKind[] = ['export', 'lookup', 'search', 'delete'];
 const faultKinds = ['kill', 'pause', 'partition'] as const;
 const roles = ['leader', 'follower'] as const;
@@ -100,11 +100,11 @@ test('stale lookups and searches on a partitioned node are rejected', async ({ s
   const check = await buildChecker(skip);
   const fixture = await startCluster();
   const { cluster, client } = fixture;
-  const { id: leader } = await agreedLeader(cluster.clients, wait.timeoutMs);
+  const { id: leader } = await agreedLeader(cluster.clients, waitOptions.timeoutMs);
   const random = new SeededRandom(freshSeed);
   const isolated = random.pick(cluster.others(leader)).id;
   const [firstSpan, secondSpan] = ['1'.repeat(16), '2'.repeat(16)];
-  // One trace for each combination, so that each stale read must be rejected by itself.
+  // Use one trace for each combination, so that each stale read must be rejected independently.
   const cases = (['lookup', 'search'] as const).flatMap((read) =>
     (['export', 'delete'] as const).map((missed) => ({ read, missed, trace: random.bytes(16).toString('hex') })),
   );
@@ -147,7 +147,7 @@ test('exports, lookups, searches and deletions are linearizable under kills, pau
         operationKinds.every((kind) => (counts[`${node} ${kind}`] ?? 0) >= progressPerNode[kind]),
       );
     };
-    await eventually(`every kind of operation to succeed on ${nodes.join(', ')}`, hasProgressed, wait);
+    await eventually(`every kind of operation to succeed on ${nodes.join(', ')}`, hasProgressed, waitOptions);
   };
 
   const faults: string[] = [];
@@ -155,7 +155,7 @@ test('exports, lookups, searches and deletions are linearizable under kills, pau
   try {
     await waitForProgress(cluster.ids);
     for (const { kind, role } of createSchedule(random)) {
-      const leader = await agreedLeader(cluster.clients, wait.timeoutMs);
+      const leader = await agreedLeader(cluster.clients, waitOptions.timeoutMs);
       terms.add(leader.term);
       const follower = random.pick(cluster.others(leader.id)).id;
       const victim = role === 'leader' ? leader.id : follower;
@@ -185,7 +185,7 @@ test('exports, lookups, searches and deletions are linearizable under kills, pau
       await waitForProgress(cluster.ids);
       faults.push(`${kind} ${role}`);
     }
-    terms.add((await agreedLeader(cluster.clients, wait.timeoutMs)).term);
+    terms.add((await agreedLeader(cluster.clients, waitOptions.timeoutMs)).term);
     await workload.stop();
     workload.assertHealthy();
 
@@ -267,7 +267,7 @@ function retry(send: () => Promise<Operation | null>): Promise<Operation> {
     return operation !== null && operation.outcome !== 'unknown' && operation;
   };
   // The long interval limits the number of indeterminate writes in the history of the trace.
-  return eventually('a definite response', attempt, { ...wait, everyMs: 1_000 });
+  return eventually('a definite response', attempt, { ...waitOptions, everyMs: 1_000 });
 }
 
 function tally(keys: readonly string[]): Record<string, number> {

@@ -1,4 +1,4 @@
-/** A real S3 server on this machine, until the test ends. */
+/** Runs a real S3 server (MinIO) on localhost until the test ends. */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdirSync } from 'node:fs';
@@ -7,39 +7,39 @@ import { AwsClient } from 'aws4fetch';
 import { onTestFinished } from 'vitest';
 import { freePort } from '../../cluster/local-ports.ts';
 import { eventually } from '../support/quorate-client.ts';
-import { install, type Skip } from './peers.ts';
+import { install, type Skip } from './install.ts';
 
 interface S3Server {
   readonly endpoint: string;
   readonly client: AwsClient;
-  /** Variables with which Quorate finds it. */
+  /** Environment variables that point Quorate at the server. */
   readonly environment: Readonly<Record<string, string>>;
 }
 
-/** `data`: a directory that does not exist yet. */
+/** `data` must be a directory that does not exist yet. */
 export async function startS3(data: string, skip: Skip): Promise<S3Server> {
   const script = 'micromamba create --yes --prefix "$PWD" --override-channels --channel conda-forge minio-server';
   const programs = await install({ name: 'minio', command: 'sh', args: ['-c', script] }, skip);
-  const [port, console] = [await freePort(), await freePort()];
+  const [port, consolePort] = [await freePort(), await freePort()];
   const keys = { accessKeyId: 'quorate', secretAccessKey: 'quorate-secret' };
   mkdirSync(data);
   const server = spawn(
     join(programs, 'bin/minio'),
-    ['server', data, '--address', `127.0.0.1:${port}`, '--console-address', `127.0.0.1:${console}`],
+    ['server', data, '--address', `127.0.0.1:${port}`, '--console-address', `127.0.0.1:${consolePort}`],
     {
       env: { ...process.env, MINIO_ROOT_USER: keys.accessKeyId, MINIO_ROOT_PASSWORD: keys.secretAccessKey },
       stdio: 'ignore',
     },
   );
   onTestFinished(async () => {
-    const ended = once(server, 'exit');
-    if (server.kill('SIGKILL')) await ended;
+    const exited = once(server, 'exit');
+    if (server.kill('SIGKILL')) await exited;
   });
   const endpoint = `http://127.0.0.1:${port}`;
   const client = new AwsClient({ ...keys, service: 's3', region: 'us-east-1', retries: 0 });
-  // It says that it lives before it takes requests.
-  const answers = async (): Promise<boolean> => (await client.fetch(endpoint).catch(() => null))?.ok === true;
-  await eventually('the S3 server answers', answers, { timeoutMs: 60_000 });
+  // The server reports itself as live before it accepts requests, so probe with a real request.
+  const isReady = async (): Promise<boolean> => (await client.fetch(endpoint).catch(() => null))?.ok === true;
+  await eventually('the S3 server', isReady, { timeoutMs: 60_000 });
 
   const environment = {
     AWS_ENDPOINT_URL: endpoint,

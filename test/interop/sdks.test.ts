@@ -1,4 +1,7 @@
-/** OpenTelemetry's SDKs and Zipkin's reporters, set up as docs/integrations.md says: spans arrive, and logs have nothing to say. */
+/**
+ * OpenTelemetry SDKs and Zipkin reporters, configured as in docs/integrations.md, deliver their spans without logging
+ * anything.
+ */
 import { execFile } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { promisify } from 'node:util';
@@ -16,8 +19,8 @@ beforeAll(async () => {
 });
 afterAll(async () => node.stop());
 
-/** The settings on the page, for this node. */
-function documentedSettings(): Record<string, string> {
+/** Returns the documented environment variables, rewritten for the test node. */
+function readDocumentedSettings(): Record<string, string> {
   const page = readFileSync(new URL('../../docs/integrations.md', import.meta.url), 'utf8');
   const [, block = ''] = /## OpenTelemetry's SDKs.*?```sh\n(.*?)```/s.exec(page) ?? [];
   const settings = [...block.matchAll(/(OTEL_\w+)=(\S+)/g)].map(([, name = '', value = '']): [string, string] => [
@@ -28,16 +31,16 @@ function documentedSettings(): Record<string, string> {
   return Object.fromEntries(settings);
 }
 
-const namesOf = async (service: string): Promise<unknown> => {
-  const answer = await fetch(`${node.url}/jaeger/api/services/${service}/operations`);
-  return ((await answer.json()) as JsonMap)['data'];
+const fetchSpanNames = async (service: string): Promise<unknown> => {
+  const response = await fetch(`${node.url}/jaeger/api/services/${service}/operations`);
+  return ((await response.json()) as JsonMap)['data'];
 };
 
 test.for(exporterApps)('$language', async ({ language, prepare }, { skip }) => {
-  const [program, ...words] = await prepare(skip);
-  const env = { ...process.env, ...documentedSettings(), ...oneSpan, OTEL_SERVICE_NAME: language };
-  expect(await run(program, words, { env })).toEqual({ stdout: '', stderr: '' });
-  expect(await namesOf(language)).toEqual(['s0']);
+  const [program, ...args] = await prepare(skip);
+  const env = { ...process.env, ...readDocumentedSettings(), ...oneSpan, OTEL_SERVICE_NAME: language };
+  expect(await run(program, args, { env })).toEqual({ stdout: '', stderr: '' });
+  expect(await fetchSpanNames(language)).toEqual(['s0']);
   if (language !== 'Python') return;
 
   const zipkin = {
@@ -45,8 +48,8 @@ test.for(exporterApps)('$language', async ({ language, prepare }, { skip }) => {
     OTEL_TRACES_EXPORTER: 'zipkin_json',
     OTEL_EXPORTER_ZIPKIN_ENDPOINT: `${node.url}/zipkin/api/v2/spans`,
   };
-  expect(await run(program, words, { env: { ...env, ...zipkin } })).toEqual({ stdout: '', stderr: '' });
-  expect(await namesOf('zipkin-python')).toEqual(['s0']);
+  expect(await run(program, args, { env: { ...env, ...zipkin } })).toEqual({ stdout: '', stderr: '' });
+  expect(await fetchSpanNames('zipkin-python')).toEqual(['s0']);
 });
 
 const braveApp = `
@@ -68,15 +71,15 @@ class App {
 }
 `;
 
-test("Zipkin's reporter for Java", async ({ skip }) => {
+test("Zipkin's Java reporter delivers a span", async ({ skip }) => {
   const reporter = (name: string): string => `io.zipkin.reporter2:${name}:3.5.1`;
-  const needs = [
+  const artifacts = [
     'io.zipkin.brave:brave:6.3.0',
     reporter('zipkin-reporter-brave'),
     reporter('zipkin-sender-urlconnection'),
   ];
-  const [program, ...words] = await prepareJava({ name: 'zipkin-brave', app: braveApp, needs }, skip);
+  const [program, ...args] = await prepareJava({ name: 'zipkin-brave', app: braveApp, artifacts }, skip);
   const env = { ...process.env, ZIPKIN_ENDPOINT: `${node.url}/zipkin/api/v2/spans` };
-  expect(await run(program, words, { env })).toEqual({ stdout: '', stderr: '' });
-  expect(await namesOf('brave')).toEqual(['from brave']);
+  expect(await run(program, args, { env })).toEqual({ stdout: '', stderr: '' });
+  expect(await fetchSpanNames('brave')).toEqual(['from brave']);
 });

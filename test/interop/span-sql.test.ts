@@ -1,4 +1,7 @@
-/** SQL that a search makes of its conditions: it passes every span that a plain scan finds, in files as the archive has them. */
+/**
+ * The SQL generated from search conditions selects every span that a naive scan matches, on files in the archive's
+ * format.
+ */
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -14,30 +17,30 @@ import { RandomLog } from '../query/random-log.ts';
 import { spanConditionOf } from '../query/random-query.ts';
 import { simCodec } from '../sim/platform/codec.ts';
 import { SeededRandom } from '../support/seeded-random.ts';
-import { duckDb } from './duckdb.ts';
+import { installDuckDbCli } from './duckdb.ts';
 
 const seeds = 4;
 const queries = 100;
-/** DuckDB keeps up to 3 MB for each of them until the last one is answered, and a search of the archive has 150 MB. */
-const queriesAtOnce = 20;
-const startOf = ({ startTimeUnixNano = '0' }: NaiveSpan): bigint => BigInt(startTimeUnixNano);
+/** DuckDB holds up to 3 MB per query until the entire batch completes, and an archive search is limited to 150 MB. */
+const queriesPerBatch = 20;
+const getStartNs = ({ startTimeUnixNano = '0' }: NaiveSpan): bigint => BigInt(startTimeUnixNano);
 
-interface Asked {
+interface Query {
   readonly condition: SpanCondition;
   readonly time: TimeRangeNs;
 }
 
-function askedOf(random: SeededRandom, spans: readonly NaiveSpan[]): Asked {
-  const some = (): bigint => startOf(random.pick(spans)) + BigInt(random.below(2));
-  const ends = [random.below(3) === 0 ? some() : 0n, random.below(3) === 0 ? some() : (1n << 64n) - 1n];
-  const [fromNs = 0n, toNs = 0n] = ends.toSorted((a, b) => (a < b ? -1 : 1));
+function generateQuery(random: SeededRandom, spans: readonly NaiveSpan[]): Query {
+  const pickTimeNs = (): bigint => getStartNs(random.pick(spans)) + BigInt(random.below(2));
+  const bounds = [random.below(3) === 0 ? pickTimeNs() : 0n, random.below(3) === 0 ? pickTimeNs() : (1n << 64n) - 1n];
+  const [fromNs = 0n, toNs = 0n] = bounds.toSorted((a, b) => (a < b ? -1 : 1));
   return { condition: spanConditionOf(random, random.pick(spans), 2), time: { fromNs, toNs } };
 }
 
 test.for(['bundled', 'installed'])(
-  'in the %s DuckDB, SQL proposes every matching trace and omits many others',
+  'in the %s DuckDB, the SQL selects every matching trace and excludes many others',
   async (build, { skip }) => {
-    const program = build === 'bundled' ? null : await duckDb(skip);
+    const program = build === 'bundled' ? null : await installDuckDbCli(skip);
     const directory = mkdtempSync(join(tmpdir(), 'quorate-span-sql-'));
     const count = { expected: 0, proposed: 0, stored: 0 };
     try {
@@ -52,35 +55,35 @@ test.for(['bundled', 'installed'])(
           await writeFile(file, spansOfBlocks(blocks(), { codec: simCodec, takes: null }), { groupSpans: 64 }),
         ).not.toBeNull();
         const traces = log.traces(0, log.entries.length);
-        const asked = Array.from({ length: queries }, () => askedOf(random, traces.flat()));
-        const select = asked.map(
+        const generated = Array.from({ length: queries }, () => generateQuery(random, traces.flat()));
+        const statements = generated.map(
           ({ condition, time }, query) =>
             `SELECT DISTINCT ${query} AS query, TraceId FROM '${file}' WHERE ${spanSql(condition, time)}`,
         );
         const signal = AbortSignal.timeout(60_000);
-        const found = new Set<string>();
-        for (let from = 0; from < queries; from += queriesAtOnce) {
-          const sql = select.slice(from, from + queriesAtOnce).join(' UNION ALL ');
+        const candidates = new Set<string>();
+        for (let from = 0; from < queries; from += queriesPerBatch) {
+          const sql = statements.slice(from, from + queriesPerBatch).join(' UNION ALL ');
           for (const [query, traceId] of await askDuckDb({ program, sql, directory, signal }))
-            found.add(`${query} ${traceId}`);
+            candidates.add(`${query} ${traceId}`);
         }
-        for (const [query, { condition, time }] of asked.entries()) {
-          const isMet = (span: NaiveSpan): boolean =>
-            startOf(span) >= time.fromNs && startOf(span) <= time.toNs && naiveMatches(span, condition);
-          const expected = traces.filter((trace) => trace.some(isMet)).map(([span]) => `${query} ${span?.traceId}`);
+        for (const [query, { condition, time }] of generated.entries()) {
+          const matches = (span: NaiveSpan): boolean =>
+            getStartNs(span) >= time.fromNs && getStartNs(span) <= time.toNs && naiveMatches(span, condition);
+          const expected = traces.filter((trace) => trace.some(matches)).map(([span]) => `${query} ${span?.traceId}`);
           expect(
-            expected.filter((one) => !found.has(one)),
+            expected.filter((key) => !candidates.has(key)),
             spanSql(condition, time),
           ).toEqual([]);
           count.expected += expected.length;
         }
-        count.proposed += found.size;
+        count.proposed += candidates.size;
         count.stored += queries * traces.length;
       }
     } finally {
       rmSync(directory, { recursive: true, force: true });
     }
-    // Most of what it proposes matches.
+    // The SQL must exclude more than half of the traces that do not match.
     expect(count.proposed, JSON.stringify(count)).toBeLessThan(count.expected + (count.stored - count.expected) / 2);
     expect(count.expected).toBeGreaterThan(0);
   },

@@ -1,4 +1,4 @@
-/** Zipkin's own UI, each view opened, with Quorate behind it. */
+/** Opens each view of Zipkin Lens, Zipkin's own UI, with Quorate as the backend. */
 import { readFileSync } from 'node:fs';
 import { createServer, type Server } from 'node:http';
 import type { AddressInfo } from 'node:net';
@@ -8,9 +8,13 @@ import { afterAll, beforeAll, expect, test } from 'vitest';
 import { OneNode } from '../api/one-node.ts';
 import { TestBrowser } from '../support/browser.ts';
 import { movedToNow, sendInput } from '../support/corpus.ts';
-import { install } from './peers.ts';
+import { install } from './install.ts';
 
-const types: Readonly<Record<string, string>> = { '.js': 'text/javascript', '.css': 'text/css', '.html': 'text/html' };
+const contentTypes: Readonly<Record<string, string>> = {
+  '.js': 'text/javascript',
+  '.css': 'text/css',
+  '.html': 'text/html',
+};
 
 let node: OneNode;
 let browser: TestBrowser;
@@ -25,23 +29,23 @@ afterAll(async () => {
   await node.stop();
 });
 
-/** Serves the files of Lens under /zipkin/, and takes its questions to the node, as a proxy in front of both would. */
+/** Serves the Lens files under /zipkin/, and forwards API requests to the node, like a reverse proxy. */
 function serveLens(files: string): Server {
   return createServer((request, response) => {
     const path = request.url ?? '';
-    const isQuestion = path.startsWith('/zipkin/api/') || path === '/zipkin/config.json';
-    const answer = async (): Promise<void> => {
-      if (isQuestion) {
-        const got = await fetch(node.url + path);
-        response.writeHead(got.status, { 'content-type': got.headers.get('content-type') ?? '' });
-        response.end(Buffer.from(await got.arrayBuffer()));
+    const isApiRequest = path.startsWith('/zipkin/api/') || path === '/zipkin/config.json';
+    const respond = async (): Promise<void> => {
+      if (isApiRequest) {
+        const upstream = await fetch(node.url + path);
+        response.writeHead(upstream.status, { 'content-type': upstream.headers.get('content-type') ?? '' });
+        response.end(Buffer.from(await upstream.arrayBuffer()));
         return;
       }
       const name = extname(path) === '' ? 'index.html' : path.replace('/zipkin/', '');
-      response.writeHead(200, { 'content-type': types[extname(name)] ?? 'application/octet-stream' });
+      response.writeHead(200, { 'content-type': contentTypes[extname(name)] ?? 'application/octet-stream' });
       response.end(readFileSync(join(files, name)));
     };
-    answer().catch((error: unknown) => response.writeHead(500).end(String(error)));
+    respond().catch((error: unknown) => response.writeHead(500).end(String(error)));
   }).listen(0, '127.0.0.1');
 }
 
@@ -57,17 +61,21 @@ test('Lens shows services, a search, a trace and the dependencies', async ({ ski
   const server = serveLens(join(lens, 'zipkin-lens'));
   await new Promise((resolve) => server.once('listening', resolve));
   const url = `http://127.0.0.1:${(server.address() as AddressInfo).port}/zipkin`;
-  const see = async (path: string, texts: readonly string[], act?: (page: Page) => Promise<void>): Promise<void> => {
+  const expectView = async (
+    path: string,
+    texts: readonly string[],
+    act?: (page: Page) => Promise<void>,
+  ): Promise<void> => {
     const page = await browser.open(url + path, 'light');
     await act?.(page);
     for (const text of texts) await page.getByText(text).first().waitFor();
     await page.close();
   };
   const runQuery = (page: Page): Promise<void> => page.getByRole('button', { name: 'Run Query' }).click();
-  await see('/?serviceName=frontend', ['frontend: get /checkout'], runQuery);
-  await see('/traces/02a0000000000000000000000000002a', ['frontend: get /checkout', 'payment: charge']);
-  // The graph is a picture. The list beside it has its services.
-  await see('/dependency', ['payment'], async (page) => {
+  await expectView('/?serviceName=frontend', ['frontend: get /checkout'], runQuery);
+  await expectView('/traces/02a0000000000000000000000000002a', ['frontend: get /checkout', 'payment: charge']);
+  // The graph contains no searchable text, so check the service list next to it.
+  await expectView('/dependency', ['payment'], async (page) => {
     await runQuery(page);
     await page.getByRole('combobox').click();
   });

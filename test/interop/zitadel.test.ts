@@ -1,4 +1,6 @@
-/** Sign-in with a second provider: Zitadel's OpenID Connect server library, with the storage and pages of its example. */
+/**
+ * Sign-in with a second provider: Zitadel's OpenID Connect server library, using the storage and pages of its example.
+ */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { rmSync, writeFileSync } from 'node:fs';
@@ -12,10 +14,10 @@ import { Visitor } from '../support/identity-provider.ts';
 import { eventually } from '../support/quorate-client.ts';
 import { writeAuthFile } from '../support/secrets.ts';
 import { freePort, writeFiles } from '../support/signed-in.ts';
-import { install, type Skip } from './peers.ts';
+import { install, type Skip } from './install.ts';
 
 const version = 'v3.53.0';
-/** The example's own program listens on all interfaces, and has no client for the device flow. */
+/** Replaces the example's program, which listens on all interfaces and has no client for the device flow. */
 const program = `package main
 
 import (
@@ -42,7 +44,7 @@ func main() {
 }
 `;
 const account = { username: 'test-user@127.0.0.1', password: 'verysecure' };
-const person = 'test-user@zitadel.ch';
+const email = 'test-user@zitadel.ch';
 
 /** Starts the provider and a node that is its client, and returns their URLs. */
 async function start(clientId: string, skip: Skip): Promise<{ readonly url: string; readonly issuer: string }> {
@@ -68,7 +70,7 @@ async function start(clientId: string, skip: Skip): Promise<{ readonly url: stri
   // The provider's issuer ends with a slash, which this setting omits.
   const files = writeFiles(url, issuer, { clientId, clientSecretFile, scopes: 'openid email' });
   onTestFinished(() => rmSync(files.directory, { recursive: true }));
-  writeAuthFile(files.auth, { people: [{ person, roles: ['read'] }] });
+  writeAuthFile(files.auth, { people: [{ person: email, roles: ['read'] }] });
   const node = await OneNode.start({ auth: files.auth, oidc: files.oidc, http: { host: '127.0.0.1', port } });
   onTestFinished(() => node.stop());
   return { url, issuer };
@@ -80,13 +82,13 @@ const post = (visitor: Visitor, url: string, fields: Readonly<Record<string, str
 test('a browser signs in, although only the UserInfo endpoint has the email address', async ({ skip }) => {
   const { url, issuer } = await start('web', skip);
   const visitor = new Visitor('');
-  const login = await visitor.follow(`${url}/sign-in`, (at) => at.includes('/login/'));
+  const login = await visitor.follow(`${url}/sign-in`, (nextUrl) => nextUrl.includes('/login/'));
   const id = new URL(login.url).searchParams.get('authRequestID') ?? '';
   const accepted = await post(visitor, `${issuer}/login/username`, { id, ...account });
-  const end = await visitor.follow(new URL(accepted.headers.get('location') ?? '', issuer).href);
-  expect(end.url, await end.answer.text()).toBe(`${url}/ui/`);
+  const finalPage = await visitor.follow(new URL(accepted.headers.get('location') ?? '', issuer).href);
+  expect(finalPage.url, await finalPage.answer.text()).toBe(`${url}/ui/`);
   expect(await (await visitor.ask(`${url}/sign-in/session`)).json()).toMatchObject({
-    person: { name: person, roles: ['read'] },
+    person: { name: email, roles: ['read'] },
   });
 });
 
@@ -95,7 +97,7 @@ test('`quorate login` signs in with the device flow', async ({ skip }) => {
   const state = { XDG_STATE_HOME: directoryForTest('login') };
   const login = spawn(quorate, ['login', '--url', url], { env: { ...cleanEnvironment(), ...state } });
   onTestFinished(() => void login.kill());
-  const [errors, ended] = [text(login.stderr), once(login, 'close')];
+  const [errors, closed] = [text(login.stderr), once(login, 'close')];
   let output = '';
   login.stdout.on('data', (bytes) => (output += String(bytes)));
   await eventually('a user code', async () => output.includes('user_code=') || login.exitCode !== null);
@@ -105,7 +107,7 @@ test('`quorate login` signs in with the device flow', async ({ skip }) => {
     ...account,
   });
   await visitor.ask(`${issuer}/device/confirm?action=allowed`);
-  await ended;
-  expect([output, await errors]).toEqual([expect.stringContaining(person), '']);
+  await closed;
+  expect([output, await errors]).toEqual([expect.stringContaining(email), '']);
   expect(await run(['cluster', 'status', '--url', url], state)).toMatchObject({ code: 0 });
 });

@@ -2,13 +2,13 @@
 import { cpSync, mkdtempSync, rmSync, symlinkSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { duckDb } from '../interop/duckdb.ts';
+import { installDuckDbCli } from '../interop/duckdb.ts';
 
 const root = join(import.meta.dirname, '../..');
 
 /** Returns the path of DuckDB, which a deletion by condition needs to search the archive. It is installed on first use. */
 export const installDuckDb = (): Promise<string> =>
-  duckDb((reason) => {
+  installDuckDbCli((reason) => {
     throw new Error(reason);
   });
 

@@ -1,12 +1,12 @@
-/** What a package with DuckDB must do without anything else on the machine. */
+/** A shared check that a package with a bundled DuckDB can search its archive without other software. */
 import { expect } from 'vitest';
 import { getJson, sendSpans, toNs, traceIdOf } from '../support/json-spans.ts';
 import { eventually } from '../support/quorate-client.ts';
 
-/** The settings of a node whose spans soon remain only in its archive. */
+/** Settings under which spans quickly expire from the log and remain only in the archive. */
 export const archiveSettings = { QUORATE_ARCHIVE_EVERY: '1s', QUORATE_RETENTION: '1s' };
 
-/** Stores a trace, waits until only the archive has it, and then finds it there. */
+/** Stores a trace, waits until it has expired from the log, and asserts that an archive search finds it. */
 export async function checkArchiveSearch(url: string): Promise<void> {
   const span = {
     trace: 'archived',

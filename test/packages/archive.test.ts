@@ -1,4 +1,4 @@
-/** The archives for Linux. They run with an empty environment: without npm, a compiler, a network, or a Node.js of the machine. */
+/** The Linux tarballs. They run in an empty environment, without npm, a compiler, a network or a system Node.js. */
 import { execFileSync, spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
 import { existsSync, readFileSync } from 'node:fs';
@@ -10,20 +10,20 @@ import { eventually, QuorateClient } from '../support/quorate-client.ts';
 import { SeededRandom } from '../support/seeded-random.ts';
 import { BootstrapProcess, findFreeBasePort } from '../system/bootstrap-process.ts';
 import { archiveSettings, checkArchiveSearch } from './archive-search.ts';
-import { dist, firstLook, temporaryDirectory } from './packages.ts';
+import { dist, runSmokeTest, createTempDirectory } from './packages.ts';
 
-const here = process.arch === 'arm64' ? 'arm64' : 'amd64';
+const hostArch = process.arch === 'arm64' ? 'arm64' : 'amd64';
 
-/** Unpacks the archive, and returns its folder. */
+/** Unpacks the tarball, and returns its directory. */
 function unpack(arch: string): string {
-  const directory = temporaryDirectory();
+  const directory = createTempDirectory();
   const name = `quorate-${version}-linux-${arch}`;
   execFileSync('tar', ['-xzf', join(dist, `${name}.tar.gz`), '-C', directory]);
   return join(directory, name);
 }
 
-/** The flags of a single node that listens on three consecutive ports. */
-const addressFlags = (port: number): string[] => [
+/** Returns the address flags of a single node that listens on three consecutive ports. */
+const createAddressFlags = (port: number): string[] => [
   '--cluster',
   `n1=127.0.0.1:${port + 2}`,
   '--http',
@@ -32,18 +32,18 @@ const addressFlags = (port: number): string[] => [
   `127.0.0.1:${port}`,
 ];
 
-test('the archive for this processor runs three nodes', async () => {
-  const folder = unpack(here);
-  expect(existsSync(join(folder, 'docs/install.md'))).toBe(true);
-  expect(readFileSync(join(folder, 'lib/sbom.cdx.json'), 'utf8')).toContain(
+test('the tarball for the host architecture runs three nodes', async () => {
+  const directory = unpack(hostArch);
+  expect(existsSync(join(directory, 'docs/install.md'))).toBe(true);
+  expect(readFileSync(join(directory, 'lib/sbom.cdx.json'), 'utf8')).toContain(
     `"pkg:generic/node@${process.versions.node}"`,
   );
   // The launcher needs `readlink` and `dirname`.
-  await firstLook(join(folder, 'bin/quorate'), { PATH: '/usr/bin:/bin' });
+  await runSmokeTest(join(directory, 'bin/quorate'), { PATH: '/usr/bin:/bin' });
 });
 
-test('the archive for this processor searches archived traces with its own DuckDB', async () => {
-  const [port, data] = [await findFreeBasePort(), temporaryDirectory()];
+test('the tarball for the host architecture searches archived traces with its bundled DuckDB', async () => {
+  const [port, data] = [await findFreeBasePort(), createTempDirectory()];
   const args = [
     'start',
     '--id',
@@ -52,12 +52,12 @@ test('the archive for this processor searches archived traces with its own DuckD
     join(data, 'node'),
     '--archive',
     join(data, 'archive'),
-    ...addressFlags(port),
+    ...createAddressFlags(port),
   ];
   const node = new BootstrapProcess(
     args,
     { PATH: '/usr/bin:/bin', ...archiveSettings },
-    join(unpack(here), 'bin/quorate'),
+    join(unpack(hostArch), 'bin/quorate'),
     {},
   );
   onTestFinished(async () => void (await node.stop()));
@@ -66,12 +66,12 @@ test('the archive for this processor searches archived traces with its own DuckD
 
 const emulator = 'qemu-aarch64-static';
 const canEmulate =
-  here === 'amd64' && [emulator, 'apt-get'].every((tool) => spawnSync(tool, ['--version']).status === 0);
+  hostArch === 'amd64' && [emulator, 'apt-get'].every((tool) => spawnSync(tool, ['--version']).status === 0);
 if (!canEmulate) console.log(`The archive for arm64 is not run: that needs ${emulator} and Debian's packages.`);
 
-/** Unpacks Debian's C and C++ libraries for arm64, with lists of packages of its own, so that this machine keeps its own. */
-function arm64Libraries(): string {
-  const directory = temporaryDirectory();
+/** Unpacks Debian's C and C++ libraries for arm64. Uses separate package lists, so that the host's are unchanged. */
+function unpackArm64Libraries(): string {
+  const directory = createTempDirectory();
   const script = `
     mkdir -p lists/partial cache/archives/partial root
     options=(-qq -o APT::Architecture=arm64 -o APT::Architectures::=arm64 -o Dir::State::lists=$PWD/lists -o Dir::Cache=$PWD/cache
@@ -83,20 +83,28 @@ function arm64Libraries(): string {
   return join(directory, 'root');
 }
 
-test.skipIf(!canEmulate)('the archive for arm64 takes an export and answers a lookup', async () => {
+test.skipIf(!canEmulate)('the arm64 tarball accepts an export and serves a lookup', async () => {
   const lib = join(unpack('arm64'), 'lib');
   const port = await findFreeBasePort();
-  const words = [join(lib, 'quorate.js'), 'start', '--id', 'n1', '--data', temporaryDirectory(), ...addressFlags(port)];
-  const node = spawn(emulator, ['-L', arm64Libraries(), join(lib, 'node'), ...words], { stdio: 'ignore' });
-  const ended = once(node, 'exit');
+  const args = [
+    join(lib, 'quorate.js'),
+    'start',
+    '--id',
+    'n1',
+    '--data',
+    createTempDirectory(),
+    ...createAddressFlags(port),
+  ];
+  const node = spawn(emulator, ['-L', unpackArm64Libraries(), join(lib, 'node'), ...args], { stdio: 'ignore' });
+  const exited = once(node, 'exit');
   onTestFinished(() => void node.kill('SIGKILL'));
   const client = new QuorateClient({ id: 'n1', url: `http://127.0.0.1:${port + 1}` });
   onTestFinished(() => client.close());
   const { body, traceId, spanIds } = smallExport(new SeededRandom(3), { spans: 2 });
-  await eventually('an export that is taken', async () => (await client.export(body)).outcome === 'ok', {
+  await eventually('an acknowledged export', async () => (await client.export(body)).outcome === 'ok', {
     timeoutMs: 180_000,
   });
   expect((await client.spanIds(traceId)).toSorted()).toEqual(spanIds.toSorted());
   node.kill('SIGTERM');
-  expect(await ended).toEqual([0, null]);
+  expect(await exited).toEqual([0, null]);
 });

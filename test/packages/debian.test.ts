@@ -1,4 +1,4 @@
-/** The Debian package on a machine with systemd, which already runs two nodes of cluster/systemd/quorate@.service. */
+/** The Debian package on a systemd machine that already runs two nodes from cluster/systemd/quorate@.service. */
 import { execFileSync } from 'node:child_process';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
@@ -8,55 +8,56 @@ import { DebianMachine } from './debian-machine.ts';
 import { freePort } from '../../cluster/local-ports.ts';
 import { eventually, QuorateClient } from '../support/quorate-client.ts';
 import { Traffic } from '../support/traffic.ts';
-import { dist, firstLook, temporaryDirectory } from './packages.ts';
+import { dist, runSmokeTest, createTempDirectory } from './packages.ts';
 
 const ids = ['n1', 'n2', 'n3'];
 const arch = process.arch === 'arm64' ? 'arm64' : 'amd64';
 
-/** The package in dist/, the unpacked archive, and a newer package. */
+/** Returns the mounts for the package in dist/, a newer package, and the unpacked tarball. */
 function preparePackages(): Readonly<Record<string, string>> {
-  const folder = temporaryDirectory();
+  const directory = createTempDirectory();
   const archive = `quorate-${version}-linux-${arch}`;
-  execFileSync('tar', ['-xzf', join(dist, `${archive}.tar.gz`), '-C', folder]);
+  execFileSync('tar', ['-xzf', join(dist, `${archive}.tar.gz`), '-C', directory]);
   const environment = { ...process.env, VERSION: '99', DPKG_DEB_COMPRESSOR_TYPE: 'none' };
-  execFileSync(join(dist, '../packaging/deb.sh'), [join(folder, archive), arch, folder], { env: environment });
-  return { '/old': dist, '/new': folder, '/opt/quorate': join(folder, archive) };
+  execFileSync(join(dist, '../packaging/deb.sh'), [join(directory, archive), arch, directory], { env: environment });
+  return { '/old': dist, '/new': directory, '/opt/quorate': join(directory, archive) };
 }
 const oldPackage = `/old/quorate_${version.replace('-', '~')}_${arch}.deb`;
 const newPackage = `/new/quorate_99_${arch}.deb`;
 
-test('its program runs three nodes', async () => {
-  const folder = temporaryDirectory();
+test('the packaged executable runs three nodes', async () => {
+  const directory = createTempDirectory();
   const name = `quorate_${version.replace('-', '~')}_${arch}.deb`;
-  execFileSync('dpkg-deb', ['--extract', join(dist, name), folder]);
-  await firstLook(join(folder, 'usr/bin/quorate'), { PATH: '/usr/bin:/bin' });
+  execFileSync('dpkg-deb', ['--extract', join(dist, name), directory]);
+  await runSmokeTest(join(directory, 'usr/bin/quorate'), { PATH: '/usr/bin:/bin' });
 });
 
 const isRoot = process.getuid?.() === 0;
 if (!isRoot) console.log('The Debian package is not tried: that needs root.');
 
-test.skipIf(!isRoot)('a node from the Debian package: installed, upgraded under load, removed and purged', async () => {
+test.skipIf(!isRoot)('the package can be installed, upgraded under load, removed and purged', async () => {
   const machine = await DebianMachine.boot(preparePackages());
   const run = async (script: string): Promise<string> => {
     const { code, text } = await machine.run(script);
     expect(code, text).toBe(0);
     return text;
   };
-  const stateOf = async (service: string): Promise<string> =>
+  const getState = async (service: string): Promise<string> =>
     (await machine.run(`systemctl is-active ${service}`)).text;
-  const areActive = async (): Promise<void> => expect(await stateOf('quorate@n2 quorate@n3')).toBe('active\nactive\n');
+  const expectPeersActive = async (): Promise<void> =>
+    expect(await getState('quorate@n2 quorate@n3')).toBe('active\nactive\n');
 
   const ports = await Promise.all(Array.from({ length: 9 }, async () => freePort()));
-  const clients = ids.map((id, at) => new QuorateClient({ id, url: `http://127.0.0.1:${ports[at]}` }));
-  const settings = ids.map((id, at) =>
+  const clients = ids.map((id, index) => new QuorateClient({ id, url: `http://127.0.0.1:${ports[index]}` }));
+  const settings = ids.map((id, index) =>
     [
       `QUORATE_ID=${id}`,
-      `QUORATE_CLUSTER=${ids.map((one, of) => `${one}=127.0.0.1:${ports[6 + of]}`).join(',')}`,
-      `QUORATE_HTTP=127.0.0.1:${ports[at]}`,
-      `QUORATE_GRPC=127.0.0.1:${ports[3 + at]}`,
+      `QUORATE_CLUSTER=${ids.map((peer, peerIndex) => `${peer}=127.0.0.1:${ports[6 + peerIndex]}`).join(',')}`,
+      `QUORATE_HTTP=127.0.0.1:${ports[index]}`,
+      `QUORATE_GRPC=127.0.0.1:${ports[3 + index]}`,
     ].join('\n'),
   );
-  const isReady = async (): Promise<void> => {
+  const waitUntilReady = async (): Promise<void> => {
     for (const client of clients) await eventually(`${client.id} to be ready`, async () => client.isReady());
   };
 
@@ -64,27 +65,28 @@ test.skipIf(!isRoot)('a node from the Debian package: installed, upgraded under 
     echo '${settings[1]}' >/etc/quorate/n2.env; echo '${settings[2]}' >/etc/quorate/n3.env
     systemctl daemon-reload && systemctl start quorate@n2 quorate@n3`);
 
-  // Installing starts nothing. A node without settings says what is missing, and systemd does not try again.
+  // Installation does not start the service. An unconfigured node reports the missing setting, and systemd does not
+  // restart it.
   await run(`dpkg --install ${oldPackage}`);
-  expect(await stateOf('quorate')).toBe('inactive\n');
-  // The user lasts, although the running nodes have one with the same name.
+  expect(await getState('quorate')).toBe('inactive\n');
+  // The package creates a permanent user, although the running nodes have a dynamic user with the same name.
   await run('grep ^quorate: /etc/passwd');
   await run('systemctl start quorate');
-  await eventually('the end of the node', async () => (await stateOf('quorate')) === 'failed\n');
+  await eventually('the service to fail', async () => (await getState('quorate')) === 'failed\n');
   expect(await run('systemctl show --property=NRestarts,ExecMainStatus quorate')).toBe(
     'NRestarts=0\nExecMainStatus=78\n',
   );
   expect(await run('journalctl --unit=quorate --output=cat')).toContain('--id is missing');
   await run(`echo '${settings[0]}' >>/etc/quorate/quorate.env; systemctl enable --now quorate`);
-  await isReady();
+  await waitUntilReady();
 
-  // dpkg would ask about files that it knows as settings, and stop an upgrade that nobody watches.
+  // The package has no conffiles, because dpkg would prompt about them and block unattended upgrades.
   expect(await run("dpkg-query --show --showformat='${Conffiles}' quorate")).toBe('');
-  // The leader is upgraded, and waits until the others go on without it.
+  // Upgrade the leader. The upgrade must wait until the cluster can tolerate its restart.
   const traffic = new Traffic({ ids, clients }, 7);
   traffic.start();
   onTestFinished(async () => traffic.stop());
-  // This answers 409 if n1 is the leader already.
+  // This returns 409 if n1 is already the leader.
   await clients[0]?.admin('POST', '/api/v1/cluster/leader', { to: 'n1' });
   await eventually('n1 to lead', async () => (await clients[0]?.cluster())?.leader === 'n1');
   await traffic.moreAcks(100);
@@ -96,27 +98,27 @@ test.skipIf(!isRoot)('a node from the Debian package: installed, upgraded under 
   await run('systemctl start quorate@n3');
   expect(await upgrade).toContain('n1 may stop');
   expect(await run('systemctl show --property=MainPID quorate')).not.toBe(before);
-  await isReady();
+  await waitUntilReady();
 
-  // Nodes of the template get the user of the package when they start again. Their files follow.
-  await areActive();
+  // After a restart, nodes from the template unit run as the package's user, and their files change owner.
+  await expectPeersActive();
   for (const id of ['n2', 'n3']) await run(`systemctl stop quorate@${id}`);
   await run('systemctl start quorate@n2 quorate@n3');
-  await isReady();
+  await waitUntilReady();
   await traffic.moreAcks(100);
   await traffic.finish();
 
-  // The spans outlive the package.
-  const kept = 'The spans of this node are still in /var/lib/quorate/node.';
-  expect(await run('dpkg --remove quorate')).toContain(kept);
+  // Removing or purging the package keeps the spans.
+  const dataKeptMessage = 'The spans of this node are still in /var/lib/quorate/node.';
+  expect(await run('dpkg --remove quorate')).toContain(dataKeptMessage);
   expect(await clients[0]?.isReady()).toBe(false);
-  expect(await run('dpkg --purge quorate')).toContain(kept);
-  await areActive();
+  expect(await run('dpkg --purge quorate')).toContain(dataKeptMessage);
+  await expectPeersActive();
   expect(await run('ls /etc/quorate /var/log/quorate')).toBe(
     '/etc/quorate:\nn2.env\nn3.env\n\n/var/log/quorate:\nn2\nn3\n',
   );
   await run(`dpkg --install ${newPackage}; echo '${settings[0]}' >>/etc/quorate/quorate.env; systemctl start quorate`);
-  await isReady();
+  await waitUntilReady();
   await traffic.readAll(['n1']);
   traffic.check();
 });

@@ -1,4 +1,4 @@
-/** The npm package, installed without a network outside the checkout. */
+/** The npm package, installed offline and outside the checkout. */
 import { execFile, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
@@ -7,7 +7,7 @@ import { dirname, join } from 'node:path';
 import { promisify } from 'node:util';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { eventually } from '../support/quorate-client.ts';
-import { firstLook, isRunning, npmPackage } from './packages.ts';
+import { runSmokeTest, isRunning, npmPackage } from './packages.ts';
 
 const run = promisify(execFile);
 const root = join(import.meta.dirname, '../..');
@@ -16,21 +16,21 @@ const project = mkdtempSync(join(tmpdir(), 'quorate-npm-'));
 const environment = { PATH: `${dirname(process.execPath)}:/usr/bin:/bin`, HOME: project };
 const installed = join(project, 'node_modules/quorate');
 const program = join(project, 'node_modules/.bin/quorate');
-let saidByNpm = '';
+let npmOutput = '';
 
 async function install(...flags: readonly string[]): Promise<string> {
-  const words = ['install', '--offline', '--cache', join(project, 'cache'), '--no-fund', ...flags, npmPackage];
-  const { stdout, stderr } = await run('npm', words, { cwd: project });
+  const args = ['install', '--offline', '--cache', join(project, 'cache'), '--no-fund', ...flags, npmPackage];
+  const { stdout, stderr } = await run('npm', args, { cwd: project });
   return stdout + stderr;
 }
 beforeAll(async () => {
   writeFileSync(join(project, 'package.json'), '{ "type": "module" }');
-  saidByNpm = await install('--no-audit');
+  npmOutput = await install('--no-audit');
 });
 afterAll(() => rmSync(project, { recursive: true, force: true }));
 
-test('it brings no other package and no script, and says which libraries are in it', () => {
-  expect(saidByNpm).toMatch(/^\s*added 1 package in \S+\s*$/);
+test('has no dependencies or scripts, and lists its bundled libraries', () => {
+  expect(npmOutput).toMatch(/^\s*added 1 package in \S+\s*$/);
   const manifest = Object.keys(JSON.parse(readFileSync(join(installed, 'package.json'), 'utf8')) as object);
   expect(manifest.filter((field) => /dependencies|scripts/i.test(field))).toEqual([]);
   const { components } = JSON.parse(readFileSync(join(installed, 'lib/sbom.cdx.json'), 'utf8')) as {
@@ -39,54 +39,57 @@ test('it brings no other package and no script, and says which libraries are in 
   const names = components.map(({ name }) => name);
   expect(new Set(components.map(({ name, version }) => `${name}@${version}`)).size).toBe(names.length);
   expect(names).toEqual(expect.arrayContaining(['fastify', 'classic-level', 'leveldb', 'yargs', 'preact', 'ws']));
-  const licences = readFileSync(join(installed, 'lib/THIRD-PARTY.txt'), 'utf8');
-  for (const { name, version } of components) expect(licences).toContain(`${name} ${version} (`);
+  const licenses = readFileSync(join(installed, 'lib/THIRD-PARTY.txt'), 'utf8');
+  for (const { name, version } of components) expect(licenses).toContain(`${name} ${version} (`);
 });
 
-test('installed globally, it runs three nodes', async () => {
+test('runs three nodes when installed globally', async () => {
   const prefix = join(project, 'global');
   await install('--global', '--prefix', prefix);
-  await firstLook(join(prefix, 'bin/quorate'), environment);
+  await runSmokeTest(join(prefix, 'bin/quorate'), environment);
 });
 
-test('it says the same as the checkout, on every help page and in errors', async () => {
-  const saidBy = async (command: string, words: readonly string[]): Promise<string> => {
-    const outcome: unknown = await run(command, words, { env: environment }).catch((error: unknown) => error);
+test('prints the same help pages and errors as the checkout', async () => {
+  const captureOutput = async (command: string, args: readonly string[]): Promise<string> => {
+    const outcome: unknown = await run(command, args, { env: environment }).catch((error: unknown) => error);
     const { stdout, stderr } = outcome as { readonly stdout: string; readonly stderr: string };
-    // The package gives the whole path of a page, so lines break elsewhere.
+    // The package prints absolute paths to the docs, so its lines wrap differently.
     return (stdout + stderr).replaceAll(`${installed}/`, '').replaceAll(/\s+/g, ' ');
   };
-  const compare = async (...words: readonly string[]): Promise<string> => {
-    const [here, there] = await Promise.all([saidBy(join(root, 'bin/quorate'), words), saidBy(program, words)]);
-    expect(there, words.join(' ')).toBe(here);
-    return here;
+  const compare = async (...args: readonly string[]): Promise<string> => {
+    const [fromCheckout, fromPackage] = await Promise.all([
+      captureOutput(join(root, 'bin/quorate'), args),
+      captureOutput(program, args),
+    ]);
+    expect(fromPackage, args.join(' ')).toBe(fromCheckout);
+    return fromCheckout;
   };
-  const commandsOf = async (group: string): Promise<readonly string[]> => {
-    const help = await compare(...group.split(' ').filter((word) => word !== ''), '--help');
+  const listCommands = async (group: string): Promise<readonly string[]> => {
+    const help = await compare(...group.split(' ').filter((part) => part !== ''), '--help');
     const [, list = ''] = /Commands: (.*?) Options:/.exec(help) ?? [];
     return Array.from(list.matchAll(new RegExp(`quorate ${group}([a-z-]+) `, 'g')), ([, name]) => `${group}${name}`);
   };
-  const commands = await commandsOf('');
+  const commands = await listCommands('');
   expect(commands).toContain('dev');
-  const inGroups = await Promise.all(['cluster ', 'trace '].map(commandsOf));
-  expect(inGroups.flat().length).toBeGreaterThan(8);
-  for (const name of [...commands, ...inGroups.flat()]) await compare(...name.split(' '), '--help');
-  for (const words of [[], ['strat'], ['start', '--data', 'x'], ['--version']]) await compare(...words);
+  const subcommands = await Promise.all(['cluster ', 'trace '].map(listCommands));
+  expect(subcommands.flat().length).toBeGreaterThan(8);
+  for (const name of [...commands, ...subcommands.flat()]) await compare(...name.split(' '), '--help');
+  for (const args of [[], ['strat'], ['start', '--data', 'x'], ['--version']]) await compare(...args);
   expect(await compare('verify', '--data', '/nowhere')).toContain('/nowhere');
 });
 
-test('startCluster has the types on which other projects rely', async () => {
+test('the public types of startCluster are unchanged', async () => {
   await expect(readFileSync(join(installed, 'lib/index.d.ts'), 'utf8')).toMatchFileSnapshot('public-types.txt');
 });
 
-test('the test on the page about installing compiles and passes, and leaves no node, even if it is killed', async () => {
+test('the example test in docs/install.md compiles and passes, and a killed test leaves no node running', async () => {
   const page = readFileSync(join(installed, 'docs/install.md'), 'utf8');
   const [, example = ''] = /```ts\n(import assert[^]*?)```/.exec(page) ?? [];
   const file = join(project, 'example.test.ts');
   writeFileSync(file, example);
   symlinkSync(join(root, 'node_modules/@types'), join(project, 'node_modules/@types'));
   symlinkSync(join(root, 'node_modules/undici-types'), join(project, 'node_modules/undici-types'));
-  const checks = [
+  const compilerFlags = [
     '--noEmit',
     '--strict',
     '--module',
@@ -96,13 +99,13 @@ test('the test on the page about installing compiles and passes, and leaves no n
     '--lib',
     'es2024,esnext.disposable',
   ];
-  await run(join(root, 'node_modules/.bin/tsc'), [...checks, '--types', 'node', file], { cwd: project });
+  await run(join(root, 'node_modules/.bin/tsc'), [...compilerFlags, '--types', 'node', file], { cwd: project });
   await run(process.execPath, [file], { cwd: project });
 
-  const last = `console.log(cluster.nodes.length, 'nodes'); setInterval(() => undefined, 1_000);`;
+  const keepAlive = `console.log(cluster.nodes.length, 'nodes'); setInterval(() => undefined, 1_000);`;
   writeFileSync(
     file,
-    `import { startCluster } from 'quorate'; const cluster = await startCluster({ nodes: 3 }); ${last}`,
+    `import { startCluster } from 'quorate'; const cluster = await startCluster({ nodes: 3 }); ${keepAlive}`,
   );
   const killed = spawn(process.execPath, [file], { cwd: project, stdio: ['ignore', 'pipe', 'inherit'] });
   await once(killed.stdout, 'data');
@@ -110,7 +113,7 @@ test('the test on the page about installing compiles and passes, and leaves no n
   const nodes = children.trim().split(' ').map(Number);
   expect(nodes).toHaveLength(3);
   killed.kill('SIGKILL');
-  await eventually('no node is left', async () => !nodes.some(isRunning));
+  await eventually('all nodes to exit', async () => !nodes.some(isRunning));
 });
 
 test("the nodes of startCluster do not load the application's instrumentation", async () => {

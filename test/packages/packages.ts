@@ -1,4 +1,4 @@
-/** The packages in dist/ (`make test-packages` makes them), and what every one of them must be able to do. */
+/** The packages that `make test-packages` builds into dist/, and the smoke test that each must pass. */
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -13,48 +13,48 @@ import { BootstrapProcess, findFreeBasePort } from '../system/bootstrap-process.
 export const dist = join(import.meta.dirname, '../../dist');
 export const npmPackage = join(dist, `quorate-${version}.tgz`);
 
-/** A directory outside the checkout, until the test ends. */
-export function temporaryDirectory(): string {
+/** Creates a directory outside the checkout, which is removed when the test ends. */
+export function createTempDirectory(): string {
   const directory = mkdtempSync(join(tmpdir(), 'quorate-package-'));
   onTestFinished(() => rmSync(directory, { recursive: true, force: true }));
   return directory;
 }
 
 /**
- * `quorate dev`: three nodes take exports over HTTP and gRPC, answer on another node, serve the web UI, and all end at Ctrl-C.
- * @param environment all that the program gets
+ * Checks that `quorate dev` starts three nodes that accept exports over HTTP and gRPC, serve them from another node,
+ * serve the web UI, and exit on Ctrl-C. `environment` is the program's entire environment.
  */
-export async function firstLook(program: string, environment: Readonly<Record<string, string>>): Promise<void> {
+export async function runSmokeTest(program: string, environment: Readonly<Record<string, string>>): Promise<void> {
   const base = await findFreeBasePort();
-  const data = temporaryDirectory();
+  const data = createTempDirectory();
   const running = new BootstrapProcess(['dev', '--base-port', String(base), '--data', data], environment, program, {});
   onTestFinished(async () => void (await running.stop()));
   await running.waitForOutput(/Three nodes are running/);
-  const urls = [1, 11, 21].map((above) => `http://127.0.0.1:${base + above}`);
+  const urls = [1, 11, 21].map((offset) => `http://127.0.0.1:${base + offset}`);
   expect(running.output).toContain(`Web UI    http://localhost:${base + 1}/\n`);
   const nodes = running.nodes;
   expect(nodes).toHaveLength(3);
 
-  const [byHttp, byGrpc] = [7, 8].map((seed) => smallExport(new SeededRandom(seed), { spans: 3 }));
-  if (byHttp === undefined || byGrpc === undefined) throw new Error('no exports');
+  const [httpExport, grpcExport] = [7, 8].map((seed) => smallExport(new SeededRandom(seed), { spans: 3 }));
+  if (httpExport === undefined || grpcExport === undefined) throw new Error('no exports');
   const headers = { 'content-type': 'application/x-protobuf' };
-  expect((await fetch(`${urls[0]}/v1/traces`, { method: 'POST', headers, body: byHttp.body })).status).toBe(200);
+  expect((await fetch(`${urls[0]}/v1/traces`, { method: 'POST', headers, body: httpExport.body })).status).toBe(200);
   const grpc = new GrpcClient(`127.0.0.1:${base + 10}`);
-  expect(await grpc.export(byGrpc.body)).toMatchObject({ code: 0 });
+  expect(await grpc.export(grpcExport.body)).toMatchObject({ code: 0 });
   grpc.close();
-  for (const { traceId, spanIds } of [byHttp, byGrpc]) {
+  for (const { traceId, spanIds } of [httpExport, grpcExport]) {
     const trace = await (await fetch(`${urls[2]}/api/v1/traces/${traceId}`)).text();
     for (const id of spanIds) expect(trace).toContain(id);
   }
-  const found = await (await fetch(`${urls[1]}/api/v1/traces`)).text();
-  for (const { traceId } of [byHttp, byGrpc]) expect(found).toContain(traceId);
+  const searchResults = await (await fetch(`${urls[1]}/api/v1/traces`)).text();
+  for (const { traceId } of [httpExport, grpcExport]) expect(searchResults).toContain(traceId);
 
   const page = await (await fetch(`${urls[0]}/ui/`)).text();
   const [, script = ''] = /<script[^>]* src="([^"]+)"/.exec(page) ?? [];
   expect((await fetch(new URL(script, `${urls[0]}/ui/`))).headers.get('content-type')).toContain('text/javascript');
 
   expect(await running.stop()).toBe(0);
-  await eventually('no process is left', async () => nodes.every((pid) => !isRunning(pid)));
+  await eventually('all processes to exit', async () => nodes.every((pid) => !isRunning(pid)));
 }
 
 export function isRunning(pid: number): boolean {

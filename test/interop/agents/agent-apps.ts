@@ -1,18 +1,19 @@
 /**
- * Agents in three SDKs that people use, each with the instrumentation that its page names. All do the same: they are asked where an
- * order is, call a tool, and answer. MODEL_URL says where the model is, and OTEL_* where spans go.
+ * The same agent in three popular SDKs, each with the instrumentation that its documentation recommends. The agent is
+ * asked where an order is, calls a tool, and responds. MODEL_URL is the model's address, and OTEL_* configures the
+ * exporter.
  */
 import { join } from 'node:path';
-import { install, type Skip } from '../peers.ts';
+import { install, type Skip } from '../install.ts';
 
 export interface AgentApp {
   readonly sdk: string;
-  /** Installs the app, and returns how to start it, and in which directory. */
+  /** Installs the app, and returns its command and working directory. */
   readonly prepare: (skip: Skip) => Promise<{ readonly command: readonly [string, ...string[]]; readonly cwd: string }>;
 }
 
-/** Inherits nothing but PATH, because the environment of this machine can hold keys of real models. */
-export const appEnvironment = (app: {
+/** Inherits only PATH, because the host's environment may contain API keys for real models. */
+export const createAppEnvironment = (app: {
   readonly service: string;
   readonly modelUrl: string;
   readonly otlpUrl: string;
@@ -61,7 +62,7 @@ await generateText({
 await provider.shutdown();
 `;
 
-/** Sends the spans of a Python program, which ends with \`provider.shutdown()\`. */
+/** Sets up span export in a Python program, which must end with `provider.shutdown()`. */
 export const pythonProvider = `
 import os
 from opentelemetry import trace
@@ -135,15 +136,15 @@ const sharedPackages: PythonPackages = {
     ...['openinference-instrumentation-langchain==0.1.90', 'openinference-instrumentation-openai-agents==2.6.0'],
     ...['opentelemetry-instrumentation-langchain==0.62.4', 'opentelemetry-instrumentation-openai==0.62.4'],
     'openai-agents==0.28.0',
-    // Others do not fit the instrumentation, and then pip tries one version after the other, for minutes.
+    // Other versions conflict with the instrumentation, which makes pip backtrack for minutes.
     ...['opentelemetry-sdk==1.46.1', 'opentelemetry-exporter-otlp-proto-http==1.46.1'],
   ],
 };
 
-export const python =
+export const withPython =
   (program: string, { name, packages } = sharedPackages): AgentApp['prepare'] =>
   async (skip) => {
-    const quoted = packages.map((one) => `'${one}'`).join(' ');
+    const quoted = packages.map((specifier) => `'${specifier}'`).join(' ');
     const args = ['-c', `python3 -m venv . && bin/pip install -q --only-binary :all: ${quoted}`];
     const cwd = await install({ name, command: 'sh', args, timeoutMs: 900_000 }, skip);
     return { command: [join(cwd, 'bin/python'), '-c', program], cwd };
@@ -152,9 +153,9 @@ export const python =
 export const withAiSdk =
   (program: string): AgentApp['prepare'] =>
   async (skip) => {
-    const ours = ['ai@7.1.5', '@ai-sdk/openai@4.0.133', '@ai-sdk/otel@1.0.185'];
-    const exporter = ['api@1.9.1', 'sdk-trace-base@2.12.1', 'exporter-trace-otlp-proto@0.223.1'];
-    const packages = [...ours, ...exporter.map((one) => `@opentelemetry/${one}`)];
+    const sdkPackages = ['ai@7.1.5', '@ai-sdk/openai@4.0.133', '@ai-sdk/otel@1.0.185'];
+    const exporterPackages = ['api@1.9.1', 'sdk-trace-base@2.12.1', 'exporter-trace-otlp-proto@0.223.1'];
+    const packages = [...sdkPackages, ...exporterPackages.map((specifier) => `@opentelemetry/${specifier}`)];
     const args = ['install', '--prefix', '.', '--no-audit', '--no-fund', '--ignore-scripts', ...packages];
     const cwd = await install({ name: 'ai-sdk-7', command: 'npm', args }, skip);
     return { command: [process.execPath, '--input-type=module', '-e', program], cwd };
@@ -162,6 +163,6 @@ export const withAiSdk =
 
 export const agentApps: readonly AgentApp[] = [
   { sdk: 'AI SDK', prepare: withAiSdk(aiSdk) },
-  { sdk: 'pydantic-ai', prepare: python(pydanticAi) },
-  { sdk: 'LangGraph with OpenInference', prepare: python(langGraph) },
+  { sdk: 'pydantic-ai', prepare: withPython(pydanticAi) },
+  { sdk: 'LangGraph with OpenInference', prepare: withPython(langGraph) },
 ];

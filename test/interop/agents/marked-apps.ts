@@ -2,7 +2,7 @@
  * Agents in every SDK that docs/agents.md lists and that runs against an OpenAI-compatible model, with a marker word in all content.
  * Each answers two questions with one tool call. For the second, the tool throws and the model then rejects the request.
  */
-import { type AgentApp, python, pythonProvider, withAiSdk } from './agent-apps.ts';
+import { type AgentApp, withPython, pythonProvider, withAiSdk } from './agent-apps.ts';
 
 export const marker = 'zebrafinch';
 
@@ -20,7 +20,7 @@ export const markers = {
 } as const;
 export type ContentKind = keyof typeof markers;
 
-/** The second question contains this word, and the model passes it on to the tool. */
+/** The second question contains this word, and the model forwards it to the tool. */
 export const failureWord = 'misplaced';
 
 export interface MarkedApp extends AgentApp {
@@ -78,7 +78,7 @@ await provider.shutdown();
 `;
 
 /** `setup` defines `ask(question)`. It can use the function `find_order`. */
-const pythonApp = (setup: string, end = ''): string => `${pythonProvider}
+const createPythonApp = (setup: string, epilogue = ''): string => `${pythonProvider}
 import traceback
 conversation = os.environ["CONVERSATION"]
 
@@ -93,7 +93,7 @@ for question in ${questions}:
         ask(question)
     except Exception:
         traceback.print_exc()
-${end}
+${epilogue}
 provider.shutdown()
 `;
 
@@ -214,27 +214,27 @@ export const markedApps: readonly MarkedApp[] = [
     prepare: withAiSdk(aiSdk('new OpenTelemetry({ embedding: true, reranking: true })')),
   },
   { sdk: 'AI SDK, legacy format', prepare: withAiSdk(aiSdk('new LegacyOpenTelemetry()')) },
-  // The error of the tool ends the run.
-  { sdk: 'pydantic-ai', prepare: python(pythonApp(pydanticAi)), unsent: ['document', 'modelError'] },
+  // The tool's error ends the run.
+  { sdk: 'pydantic-ai', prepare: withPython(createPythonApp(pydanticAi)), unsent: ['document', 'modelError'] },
   {
     sdk: 'LangGraph with OpenInference',
-    prepare: python(pythonApp(openInference('langchain', 'LangChainInstrumentor') + langGraph)),
+    prepare: withPython(createPythonApp(openInference('langchain', 'LangChainInstrumentor') + langGraph)),
   },
-  { sdk: 'LangGraph with OpenLLMetry', prepare: python(pythonApp(openLlmetry + langGraph, openAiEmbedding)) },
+  { sdk: 'LangGraph with OpenLLMetry', prepare: withPython(createPythonApp(openLlmetry + langGraph, openAiEmbedding)) },
   {
     sdk: 'LangGraph with LangSmith',
-    prepare: python(pythonApp(`os.environ["LANGSMITH_ENDPOINT"] = url${langGraph}`, langSmithFlush)),
+    prepare: withPython(createPythonApp(`os.environ["LANGSMITH_ENDPOINT"] = url${langGraph}`, langSmithFlush)),
     env: { LANGSMITH_TRACING: 'true', LANGSMITH_OTEL_ENABLED: 'true', LANGSMITH_OTEL_ONLY: 'true' },
   },
   {
     sdk: 'OpenAI Agents with OpenInference',
-    prepare: python(pythonApp(openAiAgents)),
+    prepare: withPython(createPythonApp(openAiAgents)),
     unsent: ['document', 'toolError'],
   },
   {
     sdk: 'Strands',
     unsent: ['document'],
-    prepare: python(pythonApp(strands), {
+    prepare: withPython(createPythonApp(strands), {
       name: 'python-strands-1',
       packages: ['strands-agents[openai,otel]==1.70.0'],
     }),
@@ -242,7 +242,7 @@ export const markedApps: readonly MarkedApp[] = [
   {
     sdk: 'CrewAI with OpenInference',
     unsent: ['document'],
-    prepare: python(pythonApp(crewAi), {
+    prepare: withPython(createPythonApp(crewAi), {
       name: 'python-crewai-1',
       packages: [
         'crewai==1.15.44',

@@ -7,7 +7,7 @@ import { createServer, type IncomingMessage, type Server, type ServerResponse } 
 import type { AddressInfo } from 'node:net';
 import { json } from 'node:stream/consumers';
 import { failureWord, markers } from './marked-apps.ts';
-import { modelName } from './played-model.ts';
+import { modelName } from './mock-model.ts';
 
 interface ChatRequest {
   readonly messages: readonly { readonly role: string }[];

@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { directoryForTest } from '../../support/for-test.ts';
-import { install, type Skip } from '../peers.ts';
+import { install, type Skip } from '../install.ts';
 
 const run = promisify(execFile);
 const sourceDirectory = join(import.meta.dirname, 'checker');

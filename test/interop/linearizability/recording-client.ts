@@ -11,7 +11,7 @@ import type { Operation, OperationKind, Outcome } from './history.ts';
 const timeoutMs = 10_000;
 const retryableStatuses = new Set([429, 503]);
 /** A search lists at most this many spans of a trace. */
-const searchSpansMax = 20;
+const maxSearchSpans = 20;
 
 type Consistency = 'linearizable' | 'stale';
 type Result = Pick<Operation, 'outcome' | 'spans'>;
@@ -85,7 +85,7 @@ export class RecordingClient {
 
   /** Searches by attribute, because a search by trace ID could share its code path with lookups. */
   search(node: string, trace: string, consistency: Consistency = 'linearizable'): Promise<Operation | null> {
-    const query = new URLSearchParams({ q: `test.key=key-${trace}`, matching: String(searchSpansMax), consistency });
+    const query = new URLSearchParams({ q: `test.key=key-${trace}`, matching: String(maxSearchSpans), consistency });
     const request = { path: `/api/v1/traces?${query.toString()}`, timeoutMs };
     return this.#record({ node, trace, kind: 'search' }, request, null, (response) => {
       const { traces, next, truncated } = parseBody(response) as SearchBody;

@@ -10,13 +10,13 @@ import type { Operation } from './history.ts';
 import type { RecordingClient } from './recording-client.ts';
 
 const activeTraces = 3;
-/** A search must be able to list every span: see `searchSpansMax` in recording-client.ts. */
-const exportsPerTraceMax = 10;
-const deletionsPerTraceMax = 2;
+/** A search must be able to list every span: see `maxSearchSpans` in recording-client.ts. */
+const maxExportsPerTrace = 10;
+const maxDeletionsPerTrace = 2;
 /** Reads are paced by exports. Otherwise they would use up a trace before a slow disk has stored any of its spans. */
 const readsPerExport = 4;
-const readsPerTraceMax = readsPerExport * (exportsPerTraceMax + 1);
-const thinkTimeMsMax = 30;
+const maxReadsPerTrace = readsPerExport * (maxExportsPerTrace + 1);
+const maxThinkTimeMs = 30;
 const backoffMs = 100;
 
 interface Trace {
@@ -69,7 +69,7 @@ export class Workload {
           const operation = await request;
           if (operation === null || operation.outcome === 'unknown') await delay(backoffMs);
         }
-        await delay(this.#random.between(1, thinkTimeMsMax));
+        await delay(this.#random.between(1, maxThinkTimeMs));
       }
     } catch (error) {
       this.#error ??= error as Error;
@@ -77,7 +77,7 @@ export class Workload {
   }
 
   #export(node: string, { id, spanIds }: Trace): Promise<Operation | null> | null {
-    if (spanIds.length === exportsPerTraceMax) return null;
+    if (spanIds.length === maxExportsPerTrace) return null;
     // Exporters retry, so some spans are sent twice.
     const isRetry = spanIds.length > 0 && this.#random.below(8) === 0;
     const spanId = isRetry ? this.#random.pick(spanIds) : this.#random.bytes(8).toString('hex');
@@ -86,7 +86,7 @@ export class Workload {
   }
 
   #delete(node: string, trace: Trace): Promise<Operation | null> | null {
-    if (trace.spanIds.length < trace.deleteAfter || trace.deletions === deletionsPerTraceMax) return null;
+    if (trace.spanIds.length < trace.deleteAfter || trace.deletions === maxDeletionsPerTrace) return null;
     trace.deletions += 1;
     return this.#client.delete(node, trace.id);
   }
@@ -99,14 +99,14 @@ export class Workload {
 
   #pickTrace(): Trace {
     const trace = this.#random.pick(this.#active);
-    if (trace.reads < readsPerTraceMax) return trace;
+    if (trace.reads < maxReadsPerTrace) return trace;
     const replacement = this.#createTrace();
     this.#active[this.#active.indexOf(trace)] = replacement;
     return replacement;
   }
 
   #createTrace(): Trace {
-    const deleteAfter = this.#random.below(2) === 0 ? this.#random.between(1, exportsPerTraceMax - 3) : Infinity;
+    const deleteAfter = this.#random.below(2) === 0 ? this.#random.between(1, maxExportsPerTrace - 3) : Infinity;
     return { id: this.#random.bytes(16).toString('hex'), deleteAfter, spanIds: [], deletions: 0, reads: 0 };
   }
 }

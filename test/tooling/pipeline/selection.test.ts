@@ -84,7 +84,7 @@ it.each<[string, Stage, string, Relevance]>([
   [plants, 'deep', 'src/store/log/log-facts.ts', 'direct'],
   [plants, 'deep', 'test/sim/nemesis.ts', 'direct'],
   [plants, 'deep', 'docs/testing.md', 'none'],
-  ['test/interop/jaeger.test.ts', 'interop', 'test/interop/peers.ts', 'direct'],
+  ['test/interop/jaeger.test.ts', 'interop', 'test/interop/install.ts', 'direct'],
   ['test/interop/jaeger.test.ts', 'interop', 'src/api/jaeger/routes.ts', 'module'],
   ['test/interop/jaeger.test.ts', 'interop', 'src/api/zipkin/routes.ts', 'none'],
   ['test/system/archive.test.ts', 'deep', 'test/system/archive.test.ts', 'direct'],

@@ -1,6 +1,6 @@
 /**
- * A model that the test plays: it answers as OpenAI's API for chats does. First it calls the tool, then it says what the tool has
- * answered. It is the proxy of the agents, too, so it notices what they ask anybody else, and answers nothing there.
+ * A mock of OpenAI's chat completions API. It first requests a tool call, and then responds with the tool's result. It
+ * is also the HTTP proxy of the agents, and rejects and records their requests to other hosts.
  */
 import { once } from 'node:events';
 import { createServer, type IncomingMessage, type Server } from 'node:http';
@@ -9,36 +9,36 @@ import { json } from 'node:stream/consumers';
 
 export const modelName = 'opal-4';
 
-interface Asked {
+interface ChatRequest {
   readonly messages: readonly { readonly role: string; readonly content: unknown }[];
 }
 
-export class PlayedModel {
-  /** What it has counted. */
-  readonly used = { calls: 0, read: 0, cached: 0, written: 0 };
-  /** What others were asked for: `CONNECT api.example:443`. */
-  readonly elsewhere: string[] = [];
+export class MockModel {
+  /** Total usage that the model has reported. */
+  readonly usage = { calls: 0, read: 0, cached: 0, written: 0 };
+  /** Requests that were not for the model, such as `CONNECT api.example:443`. */
+  readonly rejected: string[] = [];
   readonly #server: Server;
 
   private constructor() {
     this.#server = createServer((request, response) => {
-      // A proxy gets whole addresses.
+      // Proxied requests have absolute URLs, so they never match this path.
       if (request.url !== '/v1/chat/completions') {
-        this.elsewhere.push(`${request.method} ${request.url}`);
+        this.rejected.push(`${request.method} ${request.url}`);
         response.writeHead(403).end();
         return;
       }
-      void this.#answer(request).then((answer) => {
-        response.writeHead(200, { 'content-type': 'application/json' }).end(JSON.stringify(answer));
+      void this.#complete(request).then((completion) => {
+        response.writeHead(200, { 'content-type': 'application/json' }).end(JSON.stringify(completion));
       });
     }).on('connect', ({ url = '' }, socket) => {
-      this.elsewhere.push(`CONNECT ${url}`);
+      this.rejected.push(`CONNECT ${url}`);
       socket.end('HTTP/1.1 403 Forbidden\r\n\r\n');
     });
   }
 
-  static async start(): Promise<PlayedModel> {
-    const model = new PlayedModel();
+  static async start(): Promise<MockModel> {
+    const model = new MockModel();
     model.#server.listen(0, '127.0.0.1');
     await once(model.#server, 'listening');
     return model;
@@ -53,16 +53,16 @@ export class PlayedModel {
     this.#server.closeAllConnections();
   }
 
-  async #answer(request: IncomingMessage): Promise<object> {
-    const { messages } = (await json(request)) as Asked;
+  async #complete(request: IncomingMessage): Promise<object> {
+    const { messages } = (await json(request)) as ChatRequest;
     const last = messages.at(-1);
     const isFirst = last?.role !== 'tool';
     const usage = { read: isFirst ? 120 : 180, cached: isFirst ? 0 : 100, written: isFirst ? 20 : 9 };
-    this.used.calls += 1;
-    for (const fact of ['read', 'cached', 'written'] as const) this.used[fact] += usage[fact];
+    this.usage.calls += 1;
+    for (const field of ['read', 'cached', 'written'] as const) this.usage[field] += usage[field];
     const call = { name: 'find_order', arguments: '{"order": 4711}' };
     return {
-      ...{ id: `chat-${this.used.calls}`, object: 'chat.completion', created: 1_798_000_000, model: modelName },
+      ...{ id: `chat-${this.usage.calls}`, object: 'chat.completion', created: 1_798_000_000, model: modelName },
       choices: [
         {
           index: 0,

@@ -1,6 +1,6 @@
 /**
- * Real clients and servers from the package registries, for `make interop`. They are installed once, into a directory for
- * temporary files. If a registry does not answer, or its tool is missing, the test says so and is skipped.
+ * Installs real clients and servers from the package registries for `make interop`, and caches them in the temporary
+ * directory. If a registry or package manager is unavailable, the test is skipped with a message.
  */
 import { execFile } from 'node:child_process';
 import { existsSync, mkdirSync, rmSync, writeFileSync } from 'node:fs';
@@ -10,29 +10,28 @@ import { promisify } from 'node:util';
 
 const run = promisify(execFile);
 const root = join(tmpdir(), 'quorate-interop');
-const installMs = 240_000;
+const defaultTimeoutMs = 240_000;
 
-interface Peer {
-  /** What is installed, with its version: it names the directory. */
+interface InstallSpec {
+  /** The name and version, used as the directory name. */
   readonly name: string;
-  /** The package manager, and how to call it in that directory. */
+  /** The install command, which runs in that directory. */
   readonly command: string;
   readonly args: readonly string[];
-  /** Files that it needs first. */
+  /** Files to write before the installation, by name. */
   readonly files?: Readonly<Record<string, string>>;
   readonly env?: Readonly<Record<string, string>>;
-  /** How long the installation may take. */
   readonly timeoutMs?: number;
 }
 
-/** Returns the directory of the peer. Calls `skip` with the reason if it cannot be installed. */
+/** Returns the installation directory. Calls `skip` with the reason if the installation fails. */
 export async function install(
-  { name, command, args, files = {}, env = {}, timeoutMs = installMs }: Peer,
+  { name, command, args, files = {}, env = {}, timeoutMs = defaultTimeoutMs }: InstallSpec,
   skip: Skip,
 ): Promise<string> {
   const directory = join(root, name);
-  const mark = join(directory, 'installed');
-  if (existsSync(mark)) return directory;
+  const markerFile = join(directory, 'installed');
+  if (existsSync(markerFile)) return directory;
   rmSync(directory, { recursive: true, force: true });
   mkdirSync(directory, { recursive: true });
   for (const [file, text] of Object.entries(files)) writeFileSync(join(directory, file), text);
@@ -49,13 +48,13 @@ export async function install(
       .split('\n')
       .slice(-1);
     const message = `${name} could not be installed, so its test is skipped: ${reason.slice(0, 300)}`;
-    // The report does not show why a test was skipped.
+    // The test report does not show why a test was skipped.
     process.stderr.write(`${message}\n`);
     skip(message);
   }
-  writeFileSync(mark, '');
+  writeFileSync(markerFile, '');
   return directory;
 }
 
-/** As vitest gives it to a test. It ends the test. */
+/** Vitest's `skip` function, which aborts the test. */
 export type Skip = (reason: string) => never;
