@@ -107,7 +107,7 @@ test('DuckDB and ClickHouse read the archive with the documented SQL', async ({ 
   expect([forClickhouse.length, forDuckdb.length]).toEqual([1, 4]);
   const counts = (await runPython(packages, duckdbScript, [archive, ...forDuckdb])) as number[];
   const [all, customerRows = 0, failedDays = 0, traceRows, copied, remaining, before] = counts;
-  expect({ all, copied, left: remaining }).toEqual({ all: spans, copied: 1, left: 0 });
+  expect({ all, copied, remaining }).toEqual({ all: spans, copied: 1, remaining: 0 });
   expect(Math.min(customerRows, failedDays)).toBeGreaterThan(0);
   expect(traceRows).toBe(before);
   expect(await runPython(packages, clickhouseScript, forClickhouse)).toEqual([spans, 0, 1]);

@@ -62,9 +62,9 @@ export class DebianMachine {
       if (container.exitCode === null) for (const child of listChildren()) process.kill(child, 'SIGKILL');
       await exited;
     });
-    const initPid = await eventually('the first process of the container', async () => listChildren().find(isSystemd));
+    const initPid = await eventually('the init process of the container', async () => listChildren().find(isSystemd));
     const machine = new DebianMachine(initPid);
-    await eventually('the end of the boot', async () =>
+    await eventually('the boot to finish', async () =>
       /^(running|degraded)$/m.test((await machine.run('systemctl is-system-running')).text),
     );
     return machine;

@@ -32,7 +32,7 @@ export async function runSmokeTest(program: string, environment: Readonly<Record
   await running.waitForOutput(/Three nodes are running/);
   const urls = [1, 11, 21].map((offset) => `http://127.0.0.1:${base + offset}`);
   expect(running.output).toContain(`Web UI    http://localhost:${base + 1}/\n`);
-  const nodes = running.nodes;
+  const nodes = running.nodePids;
   expect(nodes).toHaveLength(3);
 
   const [httpExport, grpcExport] = [7, 8].map((seed) => smallExport(new SeededRandom(seed), { spans: 3 }));

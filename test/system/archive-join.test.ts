@@ -59,7 +59,7 @@ test.each(['a node', 'a gateway'])(
         return false;
       }
     };
-    await eventually('DuckDB runs', async () => {
+    await eventually('DuckDB to start', async () => {
       try {
         return readPids().every(isRunning);
       } catch {
@@ -68,7 +68,7 @@ test.each(['a node', 'a gateway'])(
     });
     controller.abort();
     await response;
-    await eventually('DuckDB has ended', async () => !readPids().some(isRunning));
+    await eventually('DuckDB to exit', async () => !readPids().some(isRunning));
   },
   60_000,
 );

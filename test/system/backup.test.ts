@@ -32,7 +32,7 @@ class Writers {
     return this.sent.filter(({ ackedMs }) => ackedMs < Infinity).length;
   }
 
-  async more(count: number): Promise<void> {
+  async waitForAcks(count: number): Promise<void> {
     const target = this.acked + count;
     await eventually(`${count} more acks`, async () => this.acked >= target, { timeoutMs: 60_000 });
   }
@@ -67,10 +67,10 @@ test('restores a backup taken under load after all disks are lost', { timeout: 3
   const writers = new Writers(cluster.clients);
 
   for (const id of cluster.ids) {
-    await writers.more(100);
+    await writers.waitForAcks(100);
     expect(await backUp(id)).toMatchObject({ code: 0, stderr: '', stdout: expect.stringContaining('and read back') });
   }
-  await writers.more(100);
+  await writers.waitForAcks(100);
   await Promise.all(cluster.nodes.map(async (node) => node.kill('SIGKILL')));
   await writers.stop();
   for (const { data } of cluster.nodes) rmSync(data, { recursive: true });

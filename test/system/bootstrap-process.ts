@@ -46,7 +46,7 @@ export class BootstrapProcess {
     await Promise.race([matched, exitedWithoutMatch]);
   }
 
-  get nodes(): number[] {
+  get nodePids(): number[] {
     const pid = this.process.pid;
     return readFileSync(`/proc/${pid}/task/${pid}/children`, 'utf8').trim().split(' ').map(Number);
   }

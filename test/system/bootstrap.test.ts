@@ -32,7 +32,7 @@ describe('cluster/bootstrap', () => {
       }),
     );
     expect(running.output).toMatch(/^n2 \| threads \d+$/m);
-    const nodes = running.nodes;
+    const nodes = running.nodePids;
     expect(nodes).toHaveLength(3);
     running.process.kill('SIGINT');
     expect(await running.exited).toBe(0);
@@ -43,12 +43,12 @@ describe('cluster/bootstrap', () => {
   it('reports a node that crashes, and keeps the others running', async () => {
     const running = start(['--nodes', '4', '--base-port', String(await findFreeBasePort())]);
     await running.waitForOutput(/The cluster is ready/);
-    const [first = 0, ...others] = running.nodes;
+    const [first = 0, ...others] = running.nodePids;
     process.kill(first, 'SIGKILL');
     await running.waitForOutput(
       /n1 stopped by itself \(SIGKILL\)\. The other nodes go on\. Its last lines:\n.*threads/s,
     );
-    expect(running.nodes).toEqual(others);
+    expect(running.nodePids).toEqual(others);
     running.process.kill('SIGTERM');
     expect(await running.exited).toBe(0);
   });
@@ -119,9 +119,9 @@ it('`quorate dev` restarts a killed node, as documented in docs/install.md', asy
   const running = new BootstrapProcess(args, { NODE_OPTIONS: `--import=${loader}` }, thisVersion);
   bootstrap = running;
   await running.waitForOutput(/Three nodes are running/);
-  process.kill(running.nodes[0] ?? 0, 'SIGKILL');
+  process.kill(running.nodePids[0] ?? 0, 'SIGKILL');
   await running.waitForOutput(/n1 is back/);
-  expect(running.nodes).toHaveLength(3);
+  expect(running.nodePids).toHaveLength(3);
   expect(await running.stop()).toBe(0);
 });
 

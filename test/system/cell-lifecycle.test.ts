@@ -154,7 +154,7 @@ test('a retired cell shrinks to one node, whose archive stays readable, provable
   expect(await quorate('trace', 'release', traceId)).toMatchObject({ code: 0 });
   expect(await quorate(...deletion)).toMatchObject({ code: 0 });
   expect(await countSpans(url, traceId)).toBe(0);
-  await eventually('a clean archive', async () => (await fetchArchive(old)).spans === spans - 1);
+  await eventually('the archive to be purged', async () => (await fetchArchive(old)).spans === spans - 1);
 });
 
 test.each([

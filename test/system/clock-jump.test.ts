@@ -101,7 +101,7 @@ test('a jump of eight days with --retention 7d loses nothing, and raises an acti
   for (const client of cluster.clients) expect(await fetchTrimIndex(client)).toBe(0);
 
   clocks.set(id, '+0');
-  await eventually('the end of the alarm', async () => (await cluster.client(id).cluster())?.clockAlarm === null);
+  await eventually('the alarm to clear', async () => (await cluster.client(id).cluster())?.clockAlarm === null);
 });
 
 test('without the clock guard, the same jump loses acknowledged spans', async () => {

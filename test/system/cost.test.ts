@@ -47,13 +47,11 @@ beforeAll(async () => {
     const before = cluster.nodes.map(measureDiskUsage);
     const otlpBytes = (await send()).reduce((sum, bytes) => sum + bytes, 0);
     const after = cluster.nodes.map(measureDiskUsage);
-    const deadlineMs = Date.now();
+    const endMs = Date.now();
     // The strace output is complete only after the nodes have exited.
     return () =>
       cluster.nodes.map(({ id, data }, n) => {
-        const syncs = kernelSyncs(getStracePath(id)).filter(
-          ({ endedMs }) => endedMs >= startMs && endedMs < deadlineMs,
-        );
+        const syncs = kernelSyncs(getStracePath(id)).filter(({ endedMs }) => endedMs >= startMs && endedMs < endMs);
         const countSyncs = (prefix: string): number =>
           syncs.filter(({ path }) => path.startsWith(join(data, prefix))).length;
         const bytes = (kind: 'stored' | 'written'): number =>

@@ -236,7 +236,7 @@ test('an idle cluster does not republish its log after a busy subject evicts its
   await send(busy, 8);
   await eventually('a full stream', async () => (await fixture.manager.streams.info('EVENTS')).state.last_seq === 12);
   await send(quiet);
-  await eventually('one more', async () => (await fixture.manager.streams.info('EVENTS')).state.last_seq >= 13);
+  await eventually('one more event', async () => (await fixture.manager.streams.info('EVENTS')).state.last_seq >= 13);
   await new Promise((resolve) => setTimeout(resolve, 2_500));
   expect((await fixture.manager.streams.info('EVENTS')).state.last_seq).toBe(13);
 });

@@ -65,7 +65,7 @@ test('during a rolling restart, no write fails twice and every acknowledged span
   await clients.waitForAcks(50);
   let transfers = 0;
   // Restart the leader first, so that its successor is also stopped while it leads.
-  for (const id of await limiter(cluster)) {
+  for (const id of await listLeaderFirst(cluster)) {
     expect(await cluster.node(id).stop()).toBe('exit code 0');
     if (cluster.node(id).lastLines.some((line) => line.includes('handed over to a new leader'))) transfers += 1;
     await clients.waitForAcks(30);
@@ -82,7 +82,7 @@ test('during a rolling restart, no write fails twice and every acknowledged span
   }
 });
 
-async function limiter(cluster: TestCluster): Promise<readonly string[]> {
+async function listLeaderFirst(cluster: TestCluster): Promise<readonly string[]> {
   const leader = await cluster.leader();
   return [leader.id, ...cluster.others(leader.id).map(({ id }) => id)];
 }

@@ -64,7 +64,7 @@ class StrictClients {
     this.#running = nodes.flatMap((node) => [this.#work(node, false), this.#work(node, true)]);
   }
 
-  async more(requests: number): Promise<void> {
+  async waitForRequests(requests: number): Promise<void> {
     const target = this.completed + requests;
     await eventually(`${requests} more requests`, async () => this.completed >= target, { timeoutMs: 60_000 });
   }
@@ -114,7 +114,7 @@ test('rotating the CA in three steps under load causes no failed request and no 
   const [restarted, ...stableNodes] = cluster.nodes.toSorted((node) => (node.id === before.id ? 1 : -1));
   if (restarted === undefined) throw new Error('there is no node');
   const clients = new StrictClients(stableNodes);
-  await clients.more(50);
+  await clients.waitForRequests(50);
   const bundle = oldCa.certificate + newCa.certificate;
   const steps = [
     async () => certificates.write(bundle),
@@ -128,13 +128,13 @@ test('rotating the CA in three steps under load causes no failed request and no 
     await step();
     for (const node of cluster.nodes) {
       await reloadCertificates(node);
-      await clients.more(10);
+      await clients.waitForRequests(10);
     }
     // Existing peer connections are unaffected by a reload, so restart one node to force new handshakes in both
     // directions.
     await restarted.stop();
     await restarted.start();
-    await clients.more(50);
+    await clients.waitForRequests(50);
   }
   await clients.stop();
   expect(clients.failures).toEqual([]);
@@ -231,7 +231,7 @@ test('migrates a running cluster to TLS node by node under load, without losing 
   await restartAll({ QUORATE_TLS_MODE: 'prefer' });
   await traffic.finish();
   const tlsClients = new StrictClients(cluster.nodes);
-  await tlsClients.more(50);
+  await tlsClients.waitForRequests(50);
   await tlsClients.stop();
   expect(tlsClients.failures).toEqual([]);
 });

@@ -22,7 +22,7 @@ const declaredInputs: Readonly<Record<string, readonly string[]>> = {
   'test/interop/sdks': exporterInputs,
   'test/sim/': ['test/sim/', 'src/raft/', 'src/replication/'],
   'test/system/kubernetes': ['cluster/k8s/'],
-  'test/system/newcomer': ['README.md'],
+  'test/system/quickstart': ['README.md'],
   'test/system/promtool': ['cluster/prometheus/'],
   'test/system/release-': ['test/releases/'],
   'test/system/systemd': ['cluster/systemd/'],
