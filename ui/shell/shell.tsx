@@ -19,7 +19,7 @@ import { AuthBanner } from './auth-banner.tsx';
 import { Menu } from '../shared/menu.tsx';
 
 const getNavRoutes = (): Route[] =>
-  routes.filter(({ navLabel: placeholder, isVisible }) => placeholder !== undefined && isVisible?.value !== false);
+  routes.filter(({ navLabel, isVisible }) => navLabel !== undefined && isVisible?.value !== false);
 
 export function Shell() {
   const { path } = currentLocation.value;

@@ -66,7 +66,7 @@ const columnNames = [
   'endHigh',
   'endLow',
   // Hash chain: 1 + the index of the previous span in the same slot, or 0 at the end of the chain.
-  'before',
+  'previousInSlot',
 ] as const;
 type ColumnName = (typeof columnNames)[number];
 type Columns = Record<ColumnName, Uint32Array<ArrayBuffer>>;
@@ -111,7 +111,7 @@ export class SpanColumns {
 
   /** Returns the first span with this ID, or -1. */
   find(high: number, low: number): number {
-    const { idHigh, idLow, before: previousInSlot } = this.#columns;
+    const { idHigh, idLow, previousInSlot } = this.#columns;
     let earliest = -1;
     for (
       let next = this.#slotHeads[hashToSlot(high, low)] as number;
@@ -205,7 +205,7 @@ export class SpanColumns {
     const slot = hashToSlot(idHigh, idLow);
     const previousInSlot = this.#slotHeads[slot] as number;
     const columns = this.#columns;
-    for (let next = previousInSlot; next !== 0; next = columns.before[next - 1] as number)
+    for (let next = previousInSlot; next !== 0; next = columns.previousInSlot[next - 1] as number)
       if (
         columns.idHigh[next - 1] === idHigh &&
         columns.idLow[next - 1] === idLow &&
@@ -216,7 +216,7 @@ export class SpanColumns {
     const span = this.#count;
     this.#count += 1;
     this.#slotHeads[slot] = this.#count;
-    target.before[span] = previousInSlot;
+    target.previousInSlot[span] = previousInSlot;
     target.envelope[span] = envelope;
     target.start[span] = start;
     target.end[span] = end;
@@ -237,10 +237,10 @@ export class SpanColumns {
   }
 
   #grow(): Columns {
-    const previousInSlot = this.#columns;
+    const oldColumns = this.#columns;
     this.#columns = createColumns((name) => {
-      const column = new Uint32Array(previousInSlot[name].length * 2);
-      column.set(previousInSlot[name]);
+      const column = new Uint32Array(oldColumns[name].length * 2);
+      column.set(oldColumns[name]);
       return column;
     });
     return this.#columns;

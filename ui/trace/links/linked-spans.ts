@@ -42,9 +42,9 @@ interface LinkQuery {
 
 /** Returns the spans that link to the given span, earliest first. */
 export async function fetchIncomingLinks(query: LinkQuery, signal: AbortSignal): Promise<LinkedSpan[]> {
-  const { traceId, spanId, fromMs, toMs: deadlineMs } = query;
+  const { traceId, spanId, fromMs, toMs: endMs } = query;
   const q = `{ link:traceID = "${traceId}" && link:spanID = "${spanId}" } | select(name, resource.service.name)`;
-  const time = { start: toNs(fromMs), end: toNs(deadlineMs) };
+  const time = { start: toNs(fromMs), end: toNs(endMs) };
   const { traces } = await getJson<TempoSearchResponse>('/tempo/api/search', { q, ...time, limit: maxResults }, signal);
   return traces
     .flatMap(({ traceID, spanSets = [] }) =>

@@ -55,7 +55,7 @@ export function GroupsView() {
       by,
       answer: await getJson<GroupsAnswer>('/api/v1/groups', { ...parameters, ...period.getParameters() }, signal),
     }),
-    { isIncomplete: ({ answer: response }) => buildRows(response, 'calls').length === 0 && period.last !== null },
+    { isIncomplete: ({ response }) => buildRows(response, 'calls').length === 0 && period.last !== null },
   );
   const rows = useMemo(() => (value === null ? [] : buildRows(value.answer, order)), [value, order]);
   const attributeNames = useRequest('names', (signal) => getJson<AttributesResponse>('/api/v1/attributes', {}, signal));

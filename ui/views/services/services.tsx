@@ -46,9 +46,12 @@ export function ServicesView() {
       trimRates(await fetchRates('/api/v1/services', period.getParameters(), abortSignal), Date.now()),
     period.last === null ? {} : { pollIntervalMs, isIncomplete: ({ series }) => series.length === 0 },
   );
-  const { all: summaries, words: periodLabel } = useMemo(() => {
+  const { summaries, periodLabel } = useMemo(() => {
     const time = getEffectivePeriod(period, value?.firstMs ?? null);
-    return { all: value?.series.map((series) => summarizeSeries(series, time.ms)) ?? [], words: time.label };
+    return {
+      summaries: value?.series.map((series) => summarizeSeries(series, time.ms)) ?? [],
+      periodLabel: time.label,
+    };
   }, [value]);
   const term = find.toLowerCase();
   const rows = summaries.filter(({ name }) => name.toLowerCase().includes(term)).toSorted(seriesComparators[order]);

@@ -1,7 +1,7 @@
 /** The headline of the traces view: how many traces match, and how many of them failed. */
 import { type DurationRange, formatDurationRange, type Histogram, sumHistogram } from '../../charts/heatmap-grid.ts';
 import { pluralize, formatCount, type TimeZone, formatClock, toMs, toNs } from '../../format.ts';
-import { periodPresets as periods } from '../../shared/period.ts';
+import { periodPresets } from '../../shared/period.ts';
 import { countsTraces, parseLastCondition } from './search-period.ts';
 import { isCappedList, type SearchState, type SearchCriteria } from './search.ts';
 
@@ -122,5 +122,5 @@ export function describeSearchPeriod({ q, from, to }: SearchCriteria, zone: Time
     return `from ${formatClock(toMs(from), zone)} to ${formatClock(toMs(to) + 1, zone)}`;
   const last = parseLastCondition(q);
   if (last === null && to !== null && /^\d+$/.test(to)) return `in the hour before ${formatClock(toMs(to), zone)}`;
-  return `in the last ${last === null ? 'hour' : (periods[last as keyof typeof periods]?.words ?? last)}`;
+  return `in the last ${last === null ? 'hour' : (periodPresets[last as keyof typeof periodPresets]?.words ?? last)}`;
 }

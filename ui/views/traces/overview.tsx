@@ -6,7 +6,7 @@ import { type HeatmapArea, Heatmap, type HeatmapDot } from '../../charts/heatmap
 import { toMs, toNs } from '../../format.ts';
 import { lazy } from '../../shared/lazy.tsx';
 import { TimeRangePicker } from '../../shared/time-range-picker.tsx';
-import { periodPresets as periods, parseLengthMs, defaultPreset } from '../../shared/period.ts';
+import { periodPresets, parseLengthMs, defaultPreset } from '../../shared/period.ts';
 import { settings } from '../../settings.ts';
 import { showToast } from '../../shell/clipboard.ts';
 import { getDurationRange, buildTraceHeadline, presetLabels } from './headline.ts';
@@ -132,7 +132,7 @@ export function Overview({ histogram, isStale, criteria, search, hasFailed }: Ov
             </button>
           ))}
           <TimeRangePicker
-            displayed={{ from, to, lengthMs: parseLengthMs(last ?? defaultPreset) ?? periods[defaultPreset].ms }}
+            displayed={{ from, to, lengthMs: parseLengthMs(last ?? defaultPreset) ?? periodPresets[defaultPreset].ms }}
             onSelect={(range) => pushParameters({ q: setLastCondition(q, null) || null, ...clearedRange, ...range })}
           />
         </div>

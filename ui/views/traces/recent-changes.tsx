@@ -89,8 +89,8 @@ export function describeScanProgress(
 }
 
 /** Returns `since 12:57`, `since about 12:57` or `13:04 to 13:16, over`. */
-function formatChangePeriod({ sinceMs: [firstMs, lastMs], untilMs: deadlineMs, time }: Change, zone: TimeZone): string {
+function formatChangePeriod({ sinceMs: [firstMs, lastMs], untilMs, time }: Change, zone: TimeZone): string {
   // Use the same start as the linked search.
   const start = `${lastMs - firstMs > exactToleranceMs ? 'about ' : ''}${formatClock(toMs(time.from), zone)}`;
-  return deadlineMs === null ? `since ${start}` : `${start} to ${formatClock(deadlineMs, zone)}, over`;
+  return untilMs === null ? `since ${start}` : `${start} to ${formatClock(untilMs, zone)}, over`;
 }

@@ -98,7 +98,7 @@ export function TracesView() {
   const order = getSelectedOrder();
   const rows = useMemo((): readonly Row[] => {
     if (search === null) return [];
-    if (isSpans) return getListedSpans(search).map((listedSpan) => ({ trace: listedSpan.trace, listed: listedSpan }));
+    if (isSpans) return getListedSpans(search).map((listedSpan) => ({ trace: listedSpan.trace, listedSpan }));
     return sortTraces(search.traces, order).map((trace) => ({ trace, listedSpan: null }));
   }, [search?.traces, search?.end, order, isSpans]);
   const slowness = useSlowTraces(isSpans ? null : search);
