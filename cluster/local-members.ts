@@ -8,8 +8,8 @@ import { join } from 'node:path';
 import { storedState } from '../src/cli/offline/stored-state.ts';
 import { openRealPlatform } from '../src/platform/real/platform.ts';
 import { getVoterSets, listReplicas } from '../src/raft/configuration.ts';
-import { majority } from '../src/raft/quorum.ts';
-import { asNodeId, type ConfigurationAt, toNodeId, type ReplicaId, toReplicaId } from '../src/raft/types.ts';
+import { getQuorumSize } from '../src/raft/quorum.ts';
+import { asNodeId, type IndexedConfiguration, toNodeId, type ReplicaId, toReplicaId } from '../src/raft/types.ts';
 import { decodeBaseRecord } from '../src/store/log/base-record.ts';
 import { baseKey } from '../src/store/log/log-keys.ts';
 
@@ -19,7 +19,7 @@ export interface LocalData {
   /** The replica whose data this is. After a directory was emptied, its replica is a new one, and not the member. */
   readonly replica: ReplicaId | null;
   /** The newest configuration that the directory knows to be committed; null when it never belonged to a cluster. */
-  readonly newest: ConfigurationAt | null;
+  readonly newest: IndexedConfiguration | null;
 }
 
 export interface LocalMembers {
@@ -48,7 +48,7 @@ export function membersIn(found: readonly LocalData[]): LocalMembers | null {
     kept,
     lost: ids.filter((id) => !kept.includes(id)),
     hasMajority: getVoterSets(configuration).every(
-      (half) => half.filter((voter) => here.has(voter)).length >= majority(half.length),
+      (half) => half.filter((voter) => here.has(voter)).length >= getQuorumSize(half.length),
     ),
   };
 }

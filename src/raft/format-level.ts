@@ -1,26 +1,26 @@
 /**
- * The format level (rule B4) says which entries, messages and records every node of a cluster can read. Only an entry
- * of the log raises it, and only to a level that all members have announced.
+ * The format level (rule B4) defines which entries, messages and records every node of a cluster can read. Only a log
+ * entry raises it, and only to a level that all members have announced.
  *
- *   level = max(level of the founding, levels of the committed `format-level` entries)
+ *   level = max(level at bootstrap, levels of the committed `format-level` entries)
  *
- * The log holds an entry of a newer kind only after such a `format-level` entry, so no node ever gets an entry that it
- * cannot read. A raise takes effect when it is committed. A leader that has not learned of the commit yet uses the
- * lower level.
+ * An entry of a newer kind appears in the log only after the corresponding `format-level` entry, so no node ever
+ * receives an entry that it cannot read. A raise takes effect when it is committed. A leader that has not yet learned
+ * of the commit uses the lower level.
  */
 import { invariant } from './invariant.ts';
 import { type Entry, entryKinds, type LogIndex } from './types.ts';
 
-/** The levels that a binary can read. It writes the level that is in force in the cluster. */
+/** The range of levels that a binary can read. The binary always writes the cluster's current level. */
 export interface FormatRange {
   readonly oldest: number;
   readonly newest: number;
 }
 
-/** The levels that this version reads. */
+/** The levels that this version can read. */
 export const formatRange: FormatRange = { oldest: 1, newest: 6 };
 
-/** The first release that reads a level, by level (docs/upgrade.md). */
+/** The first release that can read each level (docs/upgrade.md). */
 export const formatReleases: Readonly<Record<number, string>> = {
   1: '0.2.0',
   2: '0.3.0',
@@ -30,26 +30,32 @@ export const formatReleases: Readonly<Record<number, string>> = {
   6: '0.7.0',
 };
 
-/** From this level on, a cluster can be in mode AP. */
+/** The lowest level that supports mode AP. */
 export const formatLevelOfModes: number = entryKinds.mode.formatLevel;
 
-/** From this level on, an entry may hold the blocks of several nodes, joined to one. */
-export const formatLevelOfJoinedBlocks = 2;
+/** The lowest level at which one entry may hold the merged blocks of several nodes. */
+export const formatLevelOfMergedBlocks = 2;
 
-/** From this level on, blocks say how many of their spans started in each minute (rollups.ts). */
-export const formatLevelOfRows = 3;
+/** The lowest level at which blocks contain rollups: span counts for each minute. */
+export const formatLevelOfRollups = 3;
 
-/** From this level on, traces can be deleted. */
+/** The lowest level that supports deleting traces. */
 export const formatLevelOfDeletion: number = entryKinds.erase.formatLevel;
 
-/** From this level on, files of the archive can have a hash tree. */
+/** The lowest level at which archive files can have a Merkle tree. */
 export const formatLevelOfProofs = 5;
 
-/** From this level on, a cluster can inherit and take over an archive, and every member respects the archive's fence. */
+/**
+ * The lowest level at which a cluster can inherit and take over an archive, and every member respects the archive's
+ * fence.
+ */
 export const formatLevelOfTakeOver = 6;
 
-/** The level that a node must read to take this entry. For a `format-level` entry, that is the new level. */
-export function levelOfEntry({ kind, payload }: Pick<Entry, 'kind' | 'payload'>): number {
+/**
+ * Returns the level that a node must support to accept the entry. For a `format-level` entry, this is the level that it
+ * sets.
+ */
+export function getRequiredFormatLevel({ kind, payload }: Pick<Entry, 'kind' | 'payload'>): number {
   return kind === 'format-level' ? decodeFormatLevel(payload) : entryKinds[kind].formatLevel;
 }
 
@@ -61,62 +67,62 @@ export function decodeFormatLevel(payload: Uint8Array): number {
   return level;
 }
 
-export interface FormatLevelAt {
+export interface FormatLevelRaise {
   readonly index: LogIndex;
   readonly level: number;
 }
 
-/** What a log says about the format level when it is opened. */
-export interface OpenedFormatLevel {
-  /** Known to be committed. */
+/** The format level state that is recovered when a log is opened. */
+export interface StoredFormatLevel {
+  /** The highest level that is known to be committed. */
   readonly level: number;
-  /** The highest level of any entry that was ever in this log. */
+  /** The highest level of any entry that this log has ever contained. */
   readonly written: number;
-  /** Raises that were found in the log, and may not be committed; ascending. */
-  readonly raises: readonly FormatLevelAt[];
+  /** The raises found in the log, in ascending order. They may be uncommitted. */
+  readonly raises: readonly FormatLevelRaise[];
 }
 
-/** The committed format level of one log, and the raises that are not committed yet. */
-export class FormatLevels {
+/** Tracks the committed format level of a log, and the raises that are not yet committed. */
+export class FormatLevelTracker {
   #level: number;
   #written: number;
-  /** Raises that are in the log and not committed, ascending. */
-  #pending: FormatLevelAt[];
+  /** The uncommitted raises in the log, in ascending order. */
+  #pending: FormatLevelRaise[];
 
-  constructor({ level, written, raises }: OpenedFormatLevel) {
+  constructor({ level, written, raises }: StoredFormatLevel) {
     this.#level = level;
     this.#pending = [...raises];
     this.#written = Math.max(level, written, ...raises.map((raise) => raise.level));
   }
 
-  /** The level in force: the highest committed one. */
+  /** The highest committed level. */
   get level(): number {
     return this.#level;
   }
   /**
-   * The highest level of any entry ever in this log. A truncation does not lower it: the disk may still hold the entry.
+   * The highest level of any entry that this log has ever contained. Truncation does not lower it, because the disk may
+   * still hold the entry.
    */
   get written(): number {
     return this.#written;
   }
-  /** Whether the log holds a raise that is not committed yet. */
-  get isPending(): boolean {
+  get hasPendingRaise(): boolean {
     return this.#pending.length > 0;
   }
 
-  /** Notes an entry that was appended to the log. */
+  /** Records an entry that was appended to the log. */
   append(entry: Pick<Entry, 'index' | 'kind' | 'payload'>): void {
-    const level = levelOfEntry(entry);
+    const level = getRequiredFormatLevel(entry);
     this.#written = Math.max(this.#written, level);
     if (entry.kind === 'format-level') this.#pending.push({ index: entry.index, level });
   }
 
-  /** Forgets the raises in the entries from `from` on, which were removed. */
+  /** Discards the raises at or above index `from`, whose entries were truncated. */
   truncate(from: LogIndex): void {
     this.#pending = this.#pending.filter(({ index }) => index < from);
   }
 
-  /** A base has replaced all entries. Its level is committed. */
+  /** Handles a snapshot that replaced all entries. The level of a snapshot is always committed. */
   install(level: number): void {
     this.#level = Math.max(this.#level, level);
     this.#written = Math.max(this.#written, level);

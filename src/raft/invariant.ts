@@ -1,8 +1,8 @@
-/** A broken invariant of the protocol. These checks stay on in production: a node that breaks an invariant stops. */
+/** A violated protocol invariant. These checks stay on in production: a node that violates an invariant stops. */
 export class InvariantError extends Error {
   override readonly name = 'InvariantError';
 }
 
-export function invariant(holds: boolean, message: string): asserts holds {
-  if (!holds) throw new InvariantError(message);
+export function invariant(condition: boolean, message: string): asserts condition {
+  if (!condition) throw new InvariantError(message);
 }

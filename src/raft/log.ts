@@ -1,19 +1,19 @@
 /**
- * What the Raft library knows of the log: terms, the last position, what is durable and what is committed. The payloads
- * are kept elsewhere.
+ * The Raft core's view of the log: terms, the last position, and the durable and commit indexes. Payloads are stored
+ * elsewhere.
  *
  *   base <= commit <= last,  durable <= last
  *
- * The newest configuration in the log is in force, committed or not. When a truncation removes it, the one before is in
- * force again (rule G4). On a follower, `commit` and the base may be ahead of `durable`: a majority can commit an entry
- * before this replica has it on its disk.
+ * The latest configuration in the log is in effect, whether or not it is committed. If it is truncated, the previous
+ * one takes effect again (rule G4). On a follower, `commit` and the base may be ahead of `durable`, because a majority
+ * can commit an entry before this replica has written it.
  */
-import { FormatLevels, type OpenedFormatLevel } from './format-level.ts';
+import { FormatLevelTracker, type StoredFormatLevel } from './format-level.ts';
 import { InvariantError, invariant } from './invariant.ts';
 import {
   asIndex,
   type Configuration,
-  type ConfigurationAt,
+  type IndexedConfiguration,
   type Entry,
   type EntryHash,
   type LogBase,
@@ -24,9 +24,9 @@ import {
   type TermRun,
 } from './types.ts';
 
-/** For this many of the newest entries, hash and size are remembered: for the windows and the hash chain. */
-const recentMax = 8_192;
-/** The size that is assumed for an entry whose real size is not remembered, for example after a restart. */
+/** The number of recent entries whose hash and size are kept, for flow control and for checking the hash chain. */
+const maxRecentEntries = 8_192;
+/** The size assumed for an entry whose actual size is unknown, for example after a restart. */
 const unknownEntryBytes = 64 * 1024;
 
 export class RaftLog {
@@ -34,47 +34,46 @@ export class RaftLog {
   #last: LogPosition;
   #commit: LogIndex;
   #durable: LogIndex;
-  /** Ascending in both fields; the last run reaches to `last`. */
+  /** In ascending order of both term and index. The last run extends to `last`. */
   #runs: TermRun[];
-  /** Ascending. The first one is committed, even when its index is beyond the end of this log. */
-  #configurations: ConfigurationAt[];
-  readonly #configurationIn: (payload: Uint8Array) => Configuration;
-  /** The format level in force, and the highest one that was ever written. */
-  readonly formatLevels: FormatLevels;
+  /** In ascending order. The first is always committed, even if its index is beyond the end of this log. */
+  #configurations: IndexedConfiguration[];
+  readonly #decodeConfiguration: (payload: Uint8Array) => Configuration;
+  readonly formatLevels: FormatLevelTracker;
   readonly #recent = new Map<LogIndex, { readonly hash: EntryHash; readonly bytes: number }>();
   #sequence = 0;
   #writes: LogWrite[] = [];
-  /** Truncations that are not written yet. No earlier write makes entries at or above them durable (bug e9). */
+  /** Truncations that are not yet on disk. An earlier write must not make entries at or above them durable (bug e9). */
   #truncations: { readonly sequence: number; readonly from: LogIndex }[] = [];
 
-  /** A log as it was found on disk: everything up to `last` is durable. */
-  constructor(opened: {
+  /** Restores the log from its stored state. Every entry up to `last` is durable. */
+  constructor(stored: {
     base: LogBase;
     last: LogPosition;
     runs: readonly TermRun[];
     commit: LogIndex;
-    configurations: readonly ConfigurationAt[];
-    formatLevel: OpenedFormatLevel;
-    /** Reads the payload of a configuration entry. */
-    configurationIn: (payload: Uint8Array) => Configuration;
+    configurations: readonly IndexedConfiguration[];
+    formatLevel: StoredFormatLevel;
+    /** Decodes the payload of a configuration entry. */
+    decodeConfiguration: (payload: Uint8Array) => Configuration;
   }) {
-    invariant(opened.configurations.length > 0, 'a log has a configuration from its base on');
-    this.#configurations = [...opened.configurations];
-    this.#configurationIn = opened.configurationIn;
-    this.formatLevels = new FormatLevels(opened.formatLevel);
-    this.#base = opened.base;
-    this.#last = opened.last;
-    this.#durable = opened.last.index;
-    this.#runs = [...opened.runs];
-    const { position } = opened.base;
-    this.#commit = asIndex(Math.max(position.index, Math.min(opened.commit, opened.last.index)));
+    invariant(stored.configurations.length > 0, 'a log has a configuration from its base on');
+    this.#configurations = [...stored.configurations];
+    this.#decodeConfiguration = stored.decodeConfiguration;
+    this.formatLevels = new FormatLevelTracker(stored.formatLevel);
+    this.#base = stored.base;
+    this.#last = stored.last;
+    this.#durable = stored.last.index;
+    this.#runs = [...stored.runs];
+    const { position } = stored.base;
+    this.#commit = asIndex(Math.max(position.index, Math.min(stored.commit, stored.last.index)));
     this.formatLevels.commitTo(this.#commit);
-    this.#recent.set(opened.last.index, { hash: opened.last.hash, bytes: unknownEntryBytes });
+    this.#recent.set(stored.last.index, { hash: stored.last.hash, bytes: unknownEntryBytes });
     this.#recent.set(position.index, { hash: position.hash, bytes: unknownEntryBytes });
     invariant(this.termAt(this.#last.index) === this.#last.term, 'term runs must reach to the last entry');
   }
 
-  /** The base: the log begins after it. */
+  /** The first entry of the log follows the base. */
   get base(): LogBase {
     return this.#base;
   }
@@ -88,25 +87,25 @@ export class RaftLog {
     return this.#durable;
   }
 
-  /** The configuration in force. */
-  get configuration(): ConfigurationAt {
+  /** The configuration in effect. */
+  get configuration(): IndexedConfiguration {
     const newest = this.#configurations.at(-1);
     invariant(newest !== undefined, 'a log has a configuration');
     return newest;
   }
-  /** The configuration that was in force at `index`, or the oldest one known. */
-  configurationAsOf(index: LogIndex): ConfigurationAt {
+  /** Returns the configuration that was in effect at `index`, or the oldest known one if `index` precedes it. */
+  configurationAsOf(index: LogIndex): IndexedConfiguration {
     const [first] = this.#configurations;
     invariant(first !== undefined, 'a log has a configuration');
-    return this.#configurations.findLast((at) => at.index <= index) ?? first;
+    return this.#configurations.findLast((candidate) => candidate.index <= index) ?? first;
   }
-  /** Forgets the configurations before the newest one that is committed and durable. */
-  #forgetConfigurations(): void {
-    const kept = this.configurationAsOf(asIndex(Math.min(this.#commit, this.#durable)));
-    this.#configurations.splice(0, this.#configurations.indexOf(kept));
+  /** Discards the configurations before the latest one that is both committed and durable. */
+  #pruneConfigurations(): void {
+    const oldestNeeded = this.configurationAsOf(asIndex(Math.min(this.#commit, this.#durable)));
+    this.#configurations.splice(0, this.#configurations.indexOf(oldestNeeded));
   }
 
-  /** The term of the entry at `index`; undefined outside [base, last]. */
+  /** Returns the term of the entry at `index`, or undefined outside [base, last]. */
   termAt(index: LogIndex): Term | undefined {
     const base = this.#base.position;
     if (index === base.index) return base.term;
@@ -118,19 +117,26 @@ export class RaftLog {
     return this.#recent.get(index)?.bytes ?? unknownEntryBytes;
   }
 
-  /** Whether the entries above `index` have `bytes` or more in total. */
-  weighsAbove(index: LogIndex, bytes: number): boolean {
-    let left = bytes;
-    for (let at = this.#last.index; at > index && left > 0; at = asIndex(at - 1)) left -= this.bytesAt(at);
-    return left <= 0;
+  /** Returns whether the entries above `index` total at least `bytes`. */
+  hasBytesAbove(index: LogIndex, bytes: number): boolean {
+    let remaining = bytes;
+    for (let current = this.#last.index; current > index && remaining > 0; current = asIndex(current - 1))
+      remaining -= this.bytesAt(current);
+    return remaining <= 0;
   }
 
-  /** Is a log that ends at (term, index) at least as up to date as one that ends at `tail`? (Thesis 3.6.1, bug e5.) */
-  static upToDate(candidate: { term: Term; index: LogIndex }, tail: { term: Term; index: LogIndex }): boolean {
+  /**
+   * Returns whether a log that ends at `candidate` is at least as up to date as one that ends at `tail` (thesis 3.6.1,
+   * bug e5).
+   */
+  static isUpToDate(candidate: { term: Term; index: LogIndex }, tail: { term: Term; index: LogIndex }): boolean {
     return candidate.term > tail.term || (candidate.term === tail.term && candidate.index >= tail.index);
   }
 
-  /** The largest index in [base, index] whose term is at most `term`: where two logs may still agree. */
+  /**
+   * Returns the largest index in [base, index] whose term is at most `term`: the last point at which two logs may
+   * match. This is `findConflictByTerm` in etcd/raft.
+   */
   lastIndexWithTermAtMost(index: LogIndex, term: Term): LogIndex {
     let candidate = Math.min(index, this.#last.index);
     for (const run of this.#runs.toReversed()) {
@@ -140,15 +146,15 @@ export class RaftLog {
     return asIndex(Math.max(candidate, this.#base.position.index));
   }
 
-  /** The leader's own append: entries follow `last` and chain to it. */
+  /** Appends entries on the leader. They must follow `last` and continue its hash chain. */
   append(entries: readonly Entry[]): void {
     this.#write(null, entries);
   }
 
   /**
-   * A follower's append (thesis 3.5). Returns null when this log has no entry (previousIndex, previousTerm). Otherwise
-   * returns the index up to which this log now equals the leader's. Truncates only at a true conflict, so a delayed
-   * append removes nothing (bug e13).
+   * Appends entries on a follower (thesis 3.5). Returns the index up to which this log now matches the leader's, or
+   * null if the log has no entry at `previousIndex` with `previousTerm`. Truncates only at an actual conflict, so a
+   * delayed append never removes entries (bug e13).
    */
   tryAppend(previousIndex: LogIndex, previousTerm: Term, entries: readonly Entry[]): LogIndex | null {
     entries.forEach((entry, offset) => {
@@ -158,16 +164,16 @@ export class RaftLog {
       );
     });
     const base = this.#base.position;
-    // Entries below the base are committed, so the leader has the same ones: skip them.
+    // Skip the entries below the base. They are committed, so they match the leader's.
     if (previousIndex < base.index)
       return this.tryAppend(base.index, base.term, entries.slice(base.index - previousIndex));
     if (this.termAt(previousIndex) !== previousTerm) return null;
     const matched = asIndex(previousIndex + entries.length);
     const firstNew = entries.findIndex((entry) => this.termAt(entry.index) !== entry.term);
     if (firstNew >= 0) {
-      const fresh = entries.slice(firstNew);
+      const newEntries = entries.slice(firstNew);
       const from = asIndex(previousIndex + 1 + firstNew);
-      this.#write(from <= this.#last.index ? from : null, fresh);
+      this.#write(from <= this.#last.index ? from : null, newEntries);
     }
     return matched;
   }
@@ -184,7 +190,7 @@ export class RaftLog {
     for (let index = from; index <= this.#last.index; index = asIndex(index + 1)) this.#recent.delete(index);
     while ((this.#runs.at(-1)?.first ?? 0) >= from) this.#runs.pop();
     this.#durable = asIndex(Math.min(this.#durable, from - 1));
-    // Keep the first one. It is committed, even when its index is beyond the end of this log.
+    // Always keep the first configuration. It is committed, even if its index is beyond the end of this log.
     while (this.#configurations.length > 1 && this.configuration.index >= from) this.#configurations.pop();
     this.formatLevels.truncate(from);
     this.#truncations.push({ sequence: this.#sequence, from });
@@ -192,8 +198,8 @@ export class RaftLog {
     const base = this.#base.position;
     const term = index === base.index ? base.term : this.#runs.at(-1)?.term;
     invariant(term !== undefined, `no term for entry ${index} below a truncation`);
-    // The hash of an entry from before the restart may be unknown. Then `#push` does not check the next entry against
-    // it.
+    // The hash of an entry from before a restart may be unknown. In that case `#push` skips the chain check for the
+    // next entry.
     this.#last = { index, term, hash: this.#recent.get(index)?.hash ?? ('' as EntryHash) };
   }
 
@@ -208,37 +214,38 @@ export class RaftLog {
     if (entry.term !== this.#last.term || this.#runs.length === 0)
       this.#runs.push({ term: entry.term, first: entry.index });
     this.#recent.set(entry.index, { hash: entry.hash, bytes: entry.payload.length });
-    this.#recent.delete(asIndex(Math.max(0, entry.index - recentMax)));
+    this.#recent.delete(asIndex(Math.max(0, entry.index - maxRecentEntries)));
     this.#last = { index: entry.index, term: entry.term, hash: entry.hash };
     this.formatLevels.append(entry);
     if (entry.kind === 'configuration' && entry.index > this.configuration.index)
       this.#configurations.push({
         index: entry.index,
-        configuration: this.#configurationIn(entry.payload),
+        configuration: this.#decodeConfiguration(entry.payload),
       });
   }
 
   /**
-   * The cluster has agreed that the log begins after `base` (rule E1). Entries up to there that are not on this
-   * replica's disk yet are written before the base is. A trim that is older than the current base changes nothing.
+   * Applies a committed trim (rule E1). Entries up to the new base that are not yet on disk are written before the base
+   * is. Does nothing if `base` is not newer than the current base.
    */
   trimTo(base: LogBase): void {
     const { index, term, hash } = base.position;
     if (index <= this.#base.position.index) return;
     invariant(index <= this.#commit, `entry ${index} is trimmed before it is committed`);
-    const known = this.#recent.get(index)?.hash ?? hash;
-    if (this.termAt(index) !== term || known !== hash)
+    const localHash = this.#recent.get(index)?.hash ?? hash;
+    if (this.termAt(index) !== term || localHash !== hash)
       throw new InvariantError(`entry ${index} is not the one that the cluster trims its log up to: the logs diverged`);
     this.#runs =
       index === this.#last.index
         ? []
-        : this.#runs.filter((_, at) => (this.#runs[at + 1]?.first ?? Infinity) > index + 1);
-    this.#beginAfter(base, false);
+        : this.#runs.filter((_, runIndex) => (this.#runs[runIndex + 1]?.first ?? Infinity) > index + 1);
+    this.#setBase(base, false);
   }
 
   /**
-   * The leader's base replaces this log, which ends before the base or has another entry there. Everything that the
-   * base says is committed. Uncommitted entries of this log are dropped, and so are their configurations (bug m8).
+   * Replaces the log with the leader's snapshot. The log either ends before `base` or has a conflicting entry there.
+   * Everything in the snapshot is committed. Uncommitted entries are discarded, along with their configurations (bug
+   * m8).
    */
   install(base: LogBase): void {
     const { position, configuration, configurationIndex, formatLevel } = base;
@@ -247,36 +254,36 @@ export class RaftLog {
     this.#commit = position.index;
     this.#runs = [];
     this.#recent.clear();
-    // Nothing counts as durable until the base is written, even if an earlier write completes.
+    // Nothing is durable until the base is written, even if an earlier write completes.
     this.#durable = asIndex(0);
     this.#truncations.push({ sequence: this.#sequence + 1, from: asIndex(1) });
-    // The first one is committed, even when its index was beyond the end of this log.
+    // The first configuration is committed, even if its index was beyond the end of this log.
     const [committed] = this.#configurations;
     const isNewer = committed !== undefined && committed.index > configurationIndex;
     this.#configurations = [isNewer ? committed : { index: configurationIndex, configuration }];
     this.formatLevels.install(formatLevel);
-    this.#beginAfter(base, true);
+    this.#setBase(base, true);
   }
 
-  #beginAfter(base: LogBase, replacesLog: boolean): void {
+  #setBase(base: LogBase, replacesLog: boolean): void {
     this.#base = base;
     const { index, hash } = base.position;
-    for (const below of this.#recent.keys()) if (below < index) this.#recent.delete(below);
+    for (const cachedIndex of this.#recent.keys()) if (cachedIndex < index) this.#recent.delete(cachedIndex);
     this.#recent.set(index, { hash, bytes: 0 });
     this.#sequence += 1;
     this.#writes.push({ sequence: this.#sequence, base, replacesLog });
   }
 
-  /** Raises the commit index. Never lowers it. */
+  /** Advances the commit index. Never lowers it. */
   commitTo(index: LogIndex): void {
     invariant(index <= this.#last.index, `commit ${index} is beyond the last entry ${this.#last.index} (bug e15)`);
     if (index <= this.#commit) return;
     this.#commit = index;
     this.formatLevels.commitTo(index);
-    this.#forgetConfigurations();
+    this.#pruneConfigurations();
   }
 
-  /** The writes since the last call, for the disk. */
+  /** Returns the disk writes that have been queued since the last call. */
   takeWrites(): readonly LogWrite[] {
     const writes = this.#writes;
     this.#writes = [];
@@ -287,12 +294,12 @@ export class RaftLog {
     return this.#writes.length > 0;
   }
 
-  /** The disk holds the log up to `index` as of write `sequence`, and the hard state that promises it. */
-  becameDurable(index: LogIndex, sequence: number): void {
+  /** Records that, as of write `sequence`, the log is on disk up to `index` and the hard state records that tail. */
+  markDurable(index: LogIndex, sequence: number): void {
     this.#truncations = this.#truncations.filter((truncation) => truncation.sequence > sequence);
-    const below = this.#truncations.map((truncation) => truncation.from - 1);
-    const durable = Math.min(index, this.#last.index, ...below);
+    const truncationBounds = this.#truncations.map((truncation) => truncation.from - 1);
+    const durable = Math.min(index, this.#last.index, ...truncationBounds);
     if (durable > this.#durable) this.#durable = asIndex(durable);
-    this.#forgetConfigurations();
+    this.#pruneConfigurations();
   }
 }

@@ -1,18 +1,19 @@
-/** The messages between replicas. Every message goes through `Raft.step`; there is no second path (bug e6). */
+/** The messages between replicas. Every message is handled by `Raft.step`, with no separate fast path (bug e6). */
 import type { BootId, Entry, LogBase, LogIndex, ReplicaId, Term } from './types.ts';
 
 interface Envelope {
   readonly from: ReplicaId;
   readonly to: ReplicaId;
-  /** The sender's term. A message leaves only when this term and the vote in it are durable. */
+  /** The sender's term. A message is sent only after this term and the sender's vote in it are durable. */
   readonly term: Term;
-  /** The sender's boot: a restarted peer starts a new replication session (rule B3). */
+  /** The sender's boot ID. A restarted peer starts a new replication session (rule B3). */
   readonly boot: BootId;
 }
 
 /**
- * Asks a voter whether it would vote for the sender in `term + 1`, and casts no vote (thesis 9.6). A receiver with a lower
- * term adopts that of the sender. Otherwise nodes with long logs and nodes with short ones could block each other for ever.
+ * PreVote (thesis 9.6): checks whether the receiver would vote for the sender in `term + 1`, without casting a vote. A
+ * receiver with a lower term adopts the sender's. Otherwise nodes with long logs and nodes with short logs could block
+ * each other forever.
  */
 export interface PreVote extends Envelope {
   readonly type: 'pre-vote';
@@ -22,7 +23,7 @@ export interface PreVote extends Envelope {
 export interface PreVoteReply extends Envelope {
   readonly type: 'pre-vote-reply';
   readonly granted: boolean;
-  /** The term asked for, so that a late reply cannot count for another campaign (bug l2). */
+  /** The term of the proposed campaign, so that a delayed reply cannot count toward another campaign (bug l2). */
   readonly campaignTerm: Term;
 }
 export interface Vote extends Envelope {
@@ -30,7 +31,8 @@ export interface Vote extends Envelope {
   readonly lastTerm: Term;
   readonly lastIndex: LogIndex;
   /**
-   * The old leader asked for this campaign, so a voter answers even while it still hears that leader (thesis 4.2.3).
+   * Whether this campaign is part of a leadership transfer. If so, voters respond even while they have an active leader
+   * (thesis 4.2.3).
    */
   readonly transfer: boolean;
 }
@@ -39,28 +41,29 @@ export interface VoteReply extends Envelope {
   readonly granted: boolean;
 }
 /**
- * Replication (thesis 3.5). The Raft library names a range of entries (`AppendRange`), and the driver reads them from
- * the log into `entries`. `entries` is empty in a probe, or when the message only tells the commit index.
+ * AppendEntries (thesis 3.5). The core emits only an `AppendRange`, and the driver reads that range from the log into
+ * `entries`. `entries` is empty in a probe, or if the message only carries the commit index.
  */
 export interface Append extends Envelope {
   readonly type: 'append';
   /**
-   * The replication session, echoed in replies. Acknowledgements of an earlier session do not count (bug e12, rule B3).
+   * The replication session, which replies echo. Acknowledgements from an earlier session are ignored (bug e12, rule
+   * B3).
    */
   readonly session: number;
   readonly previousIndex: LogIndex;
   readonly previousTerm: Term;
-  /** Consecutive, from `previousIndex` + 1 on. */
+  /** Consecutive entries, starting at `previousIndex` + 1. */
   readonly entries: readonly Entry[];
   readonly commit: LogIndex;
 }
-/** An append as the Raft library hands it out. Its entries, (previousIndex, lastIndex], are still in the log. */
+/** An append as the core emits it. The driver must load the entries in (previousIndex, lastIndex] from the log. */
 export type AppendRange = Omit<Append, 'entries'> & { readonly lastIndex: LogIndex };
 
 /**
- * For a follower that lacks entries which the leader no longer has: the follower's log continues from this base
- * (thesis 5, rule E1). The base holds no spans, so one small message is enough, and normal replication follows. The
- * follower answers as it would answer an append that ends at the base.
+ * InstallSnapshot (thesis 5, rule E1), for a follower whose missing entries have been trimmed. The base contains no
+ * spans, so it fits in one small message, and normal replication follows. The follower replies as it would to an append
+ * that ends at the base.
  */
 export interface Snapshot extends Envelope {
   readonly type: 'snapshot';
@@ -73,17 +76,20 @@ export interface AppendReply extends Envelope {
   readonly session: number;
   readonly result:
     | { readonly accepted: true; readonly match: LogIndex }
-    /** `rejected` is the previousIndex asked for; (hintIndex, hintTerm) is where the follower's log may match. */
+    /**
+     * `rejected` is the `previousIndex` of the request. The hint is the last position at which the follower's log may
+     * match.
+     */
     | { readonly accepted: false; readonly rejected: LogIndex; readonly hintIndex: LogIndex; readonly hintTerm: Term };
 }
 export interface Heartbeat extends Envelope {
   readonly type: 'heartbeat';
   readonly session: number;
-  /** The read round, chosen by the leader and echoed unchanged (rule D1, bug r2). */
+  /** The read round, which the leader chooses and the follower echoes unchanged (rule D1, bug r2). */
   readonly round: number;
-  /** min(match of the receiver, commit index). */
+  /** The minimum of the receiver's match index and the leader's commit index. */
   readonly commit: LogIndex;
-  /** Set if the message only tells the commit index: the receiver does not reply. Quorate 0.2 replies all the same. */
+  /** Set if the message only carries the commit index and needs no reply. Quorate 0.2 replies anyway. */
   readonly isNotice?: true;
 }
 export interface HeartbeatReply extends Envelope {
@@ -91,13 +97,16 @@ export interface HeartbeatReply extends Envelope {
   readonly session: number;
   readonly round: number;
 }
-/** The leader hands over: the receiver campaigns at once, if it holds the leader's whole log (thesis 3.10, rule G2). */
+/**
+ * Completes a leadership transfer. The receiver campaigns immediately if it holds the leader's whole log (thesis 3.10,
+ * rule G2).
+ */
 export interface TimeoutNow extends Envelope {
   readonly type: 'timeout-now';
-  /** The last index of the leader, which takes no proposals meanwhile. */
+  /** The leader's last index. The leader accepts no proposals during the transfer. */
   readonly lastIndex: LogIndex;
 }
-/** A follower asks the leader for a read index on behalf of its clients. */
+/** A follower's request for a read index, on behalf of its clients. */
 export interface ReadIndex extends Envelope {
   readonly type: 'read-index';
   readonly requestId: string;
@@ -105,7 +114,7 @@ export interface ReadIndex extends Envelope {
 export interface ReadIndexReply extends Envelope {
   readonly type: 'read-index-reply';
   readonly requestId: string;
-  /** Null when the sender does not lead, or cannot confirm that it still does. */
+  /** Null if the sender is not the leader, or cannot confirm that it still is. */
   readonly index: LogIndex | null;
 }
 
@@ -123,5 +132,5 @@ export type Message =
   | ReadIndex
   | ReadIndexReply;
 
-/** A message as the Raft library hands it out. */
+/** A message as the core emits it, before the driver loads the entries of an append. */
 export type OutgoingMessage = Exclude<Message, Append> | AppendRange;

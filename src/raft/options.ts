@@ -1,12 +1,12 @@
-/** The options of a `Raft`, its inputs and its outputs. */
-import type { OpenedFormatLevel } from './format-level.ts';
+/** The options, inputs and outputs of `Raft`. */
+import type { StoredFormatLevel } from './format-level.ts';
 import type { OutgoingMessage } from './message.ts';
-import type { Window } from './progress.ts';
+import type { InflightLimits } from './progress.ts';
 import type {
-  Ballot,
+  TermAndVote,
   BootId,
   Configuration,
-  ConfigurationAt,
+  IndexedConfiguration,
   Entry,
   EntryHash,
   EntryKind,
@@ -21,53 +21,55 @@ import type {
 export interface RaftOptions {
   readonly self: ReplicaId;
   readonly boot: BootId;
-  readonly ballot: Ballot;
-  /** The log as verified on disk. */
+  readonly termAndVote: TermAndVote;
+  /** The state of the log, as verified on disk. */
   readonly log: {
     readonly base: LogBase;
     readonly last: LogPosition;
     readonly runs: readonly TermRun[];
     readonly commit: LogIndex;
-    /** The configurations that may be in force: a committed one, then the later ones in the log. */
-    readonly configurations: readonly ConfigurationAt[];
-    readonly formatLevel: OpenedFormatLevel;
+    /** The configurations that may be in effect: a committed one, followed by all later ones in the log. */
+    readonly configurations: readonly IndexedConfiguration[];
+    readonly formatLevel: StoredFormatLevel;
   };
-  /** The most members that a cluster may have. A learner that is to replace a voter does not count. */
-  readonly membersMax: number;
-  /** The promised end of the log, if the disk lost it; otherwise null. A replica without it is recovering (rule A2). */
-  readonly lostTail: LogPosition | null;
-  /** Election timeouts are drawn from [min, max] ticks; a heartbeat goes out every tick. */
-  readonly electionTicksMin: number;
-  readonly electionTicksMax: number;
-  readonly window: Window;
-  readonly appendEntriesMax: number;
-  readonly appendBytesMax: number;
-  /** A leader takes no more proposals while this many payload bytes are not committed. */
-  readonly uncommittedBytesMax: number;
+  /** The maximum number of members. A learner that replaces a voter does not count. */
+  readonly maxMembers: number;
   /**
-   * A leader takes no more proposals while this many payload bytes are not on its own disk, even if they are committed.
+   * The durable tail recorded in the hard state, if the log no longer contains it, or else null. A replica with a lost
+   * tail is recovering (rule A2).
    */
-  readonly unsyncedBytesMax: number;
-  /** The wall clock. A leader writes it into every new entry, never lower than in the entry before (rule E3). */
+  readonly lostTail: LogPosition | null;
+  /** Election timeouts are drawn uniformly from [min, max] ticks. The leader sends a heartbeat on every tick. */
+  readonly minElectionTicks: number;
+  readonly maxElectionTicks: number;
+  readonly inflightLimits: InflightLimits;
+  readonly maxAppendEntries: number;
+  readonly maxAppendBytes: number;
+  /** The leader rejects proposals while this many payload bytes are uncommitted. */
+  readonly maxUncommittedBytes: number;
+  /** The leader rejects proposals while this many payload bytes are not on its own disk, even if they are committed. */
+  readonly maxUnsyncedBytes: number;
+  /**
+   * The wall clock. The leader timestamps each new entry with it, but never earlier than the previous entry (rule E3).
+   */
   readonly nowMs: () => number;
   readonly lastEntryTimeMs: number;
-  /** A uniform integer in [0, bound). */
+  /** Returns a uniformly distributed integer in [0, bound). */
   readonly randomBelow: (bound: number) => number;
-  /** The hash of an entry's header. */
-  readonly seal: (draft: Omit<Entry, 'hash'>) => EntryHash;
-  readonly payloadHashOf: (payload: Uint8Array) => EntryHash;
-  /** The payload of a configuration entry; `previous` is the index of the configuration in force before it. */
+  readonly hashHeader: (entry: Omit<Entry, 'hash'>) => EntryHash;
+  readonly hashPayload: (payload: Uint8Array) => EntryHash;
+  /** Encodes the payload of a configuration entry. `previous` is the index of the preceding configuration. */
   readonly encodeConfiguration: (configuration: Configuration, previous: LogIndex) => Uint8Array;
   readonly decodeConfiguration: (payload: Uint8Array) => Configuration;
 }
 
-/** The work for the driver. Each item is handed out once. */
+/** A batch of work for the driver. Each item is returned exactly once. */
 export interface Ready {
-  /** Set when the term or the vote changed. It must be durable before any of `messages` leaves. */
-  readonly ballot: Ballot | null;
+  /** Set if the term or the vote has changed. It must be durable before any of `messages` is sent. */
+  readonly termAndVote: TermAndVote | null;
   readonly writes: readonly LogWrite[];
   readonly messages: readonly OutgoingMessage[];
-  /** Answers to the reads of this replica. A null index means: ask again once there is a leader. */
+  /** The results of this replica's ReadIndex requests. If the index is null, retry once there is a leader. */
   readonly reads: readonly { readonly requestId: string; readonly index: LogIndex | null }[];
 }
 
@@ -75,25 +77,32 @@ export interface Proposal {
   readonly kind: EntryKind;
   readonly payload: Uint8Array;
   readonly payloadHash: EntryHash;
-  /** The replicas that wait until the entry is committed. Without them, all do. */
+  /** The replicas to notify as soon as the entry commits. Defaults to all replicas. */
   readonly senders?: readonly ReplicaId[];
 }
 
-/** The result of raising the format level. `busy`: a change of members or level, or a hand-over, is under way. */
+/**
+ * The result of raising the format level. `busy` means that a membership change, another raise or a leadership transfer
+ * is in progress.
+ */
 export type RaiseResult = 'appended' | 'not-leader' | 'busy';
 
-/** `busy`: too much is waiting already, or a hand-over is under way. Retry soon. */
+/** `busy` means that the backlog is full, or a leadership transfer is in progress. The caller should retry shortly. */
 export type ProposeResult = 'appended' | 'not-leader' | 'busy';
 
 /**
- * The result of a change of the configuration. `moved`: the change was meant for another configuration than the one in
- * force. `busy`: another change is under way, or this leader has committed nothing yet. `refused`: the change is not
- * possible, and `why` says the reason.
+ * The result of a configuration change.
+ * - `moved`: the change was based on a configuration that is no longer in effect.
+ * - `busy`: another change is in progress, or the leader has not yet committed an entry in its term.
+ * - `refused`: the change is invalid.
  */
 export type ChangeResult =
   | { readonly outcome: 'appended'; readonly index: LogIndex }
   | { readonly outcome: 'not-leader' | 'moved' | 'busy' }
-  | { readonly outcome: 'refused'; readonly why: string };
+  | { readonly outcome: 'refused'; readonly reason: string };
 
-/** `begun`: the target takes over within the shortest election timeout, or this replica goes on as leader. */
+/**
+ * `begun` means that the target takes over within the minimum election timeout, or else this replica remains the
+ * leader.
+ */
 export type TransferResult = 'begun' | 'not-leader' | 'leads-already' | 'not-a-voter' | 'under-way';

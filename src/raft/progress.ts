@@ -1,62 +1,67 @@
 /**
- * What a leader knows of one follower (thesis 3.5, 10.2.1).
+ * The leader's view of one follower (thesis 3.5, 10.2.1).
  *
  *   0 <= match < next
  *
- * `probe`: the leader does not know yet where the follower's log matches its own, and sends one append at a time.
- * `replicate`: the leader sends appends without waiting for replies, within a window of messages and bytes. All of this
- * belongs to one replication session: one term of the leader and one boot of the follower.
+ * In `probe`, the leader has not yet found where the follower's log matches its own, and sends one append at a time. In
+ * `replicate`, it pipelines appends, up to a limit on the messages and bytes in flight. A `Progress` belongs to one
+ * replication session: one term of the leader and one boot of the follower.
  */
 import { invariant } from './invariant.ts';
 import { asIndex, type BootId, type LogIndex } from './types.ts';
 
-export interface Window {
-  readonly messagesMax: number;
-  readonly bytesMax: number;
+export interface InflightLimits {
+  readonly maxMessages: number;
+  readonly maxBytes: number;
 }
 
 export class Progress {
-  readonly #window: Window;
+  readonly #inflightLimits: InflightLimits;
   state: 'probe' | 'replicate' = 'probe';
   match = asIndex(0);
   next: LogIndex;
-  /** Sent along with every append and heartbeat, echoed in the replies. */
+  /** Included in every append and heartbeat, and echoed in the replies. */
   session: number;
-  /** The boot that answered in this session; null until one does. */
+  /** The follower's boot ID in this session. Null until its first reply. */
   boot: BootId | null = null;
-  /** The follower has answered since the last check of the quorum. */
+  /** Whether the follower has replied since the last quorum check. */
   recentlyActive = false;
-  /** Highest read round echoed in this session (rule D1). */
-  roundEchoed = 0;
-  /** The commit index that the follower was last told. */
-  commitTold = asIndex(0);
-  /** The follower wants to hear at once when entries up to here are committed. */
-  awaits: LogIndex;
+  /** The highest read round that the follower has echoed in this session (rule D1). */
+  echoedRound = 0;
+  /** The last commit index that was sent to the follower. */
+  sentCommit = asIndex(0);
+  /** The follower is notified immediately when entries up to this index commit. */
+  awaitedIndex: LogIndex;
   #probeSent = false;
   #inflight: { readonly last: LogIndex; readonly bytes: number }[] = [];
   #inflightBytes = 0;
-  /** Answered heartbeats since the last acknowledgement. After two of them, appends in flight may be lost (bug l7). */
-  #quietHeartbeats = 0;
+  /**
+   * The number of heartbeat replies since the last acknowledgement. After two, the appends in flight may have been lost
+   * (bug l7).
+   */
+  #heartbeatsSinceAck = 0;
 
-  constructor(next: LogIndex, session: number, window: Window) {
+  constructor(next: LogIndex, session: number, inflightLimits: InflightLimits) {
     this.next = next;
-    this.awaits = asIndex(next - 1);
+    this.awaitedIndex = asIndex(next - 1);
     this.session = session;
-    this.#window = window;
+    this.#inflightLimits = inflightLimits;
   }
 
-  /** May an append with entries be sent now? */
+  /** Whether flow control currently forbids sending entries. */
   get paused(): boolean {
     if (this.state === 'probe') return this.#probeSent;
-    return this.#inflight.length >= this.#window.messagesMax || this.#inflightBytes >= this.#window.bytesMax;
+    return (
+      this.#inflight.length >= this.#inflightLimits.maxMessages || this.#inflightBytes >= this.#inflightLimits.maxBytes
+    );
   }
 
   get inflightMessages(): number {
     return this.#inflight.length;
   }
 
-  /** An append with entries up to `last` was sent (`last` = next - 1 for an empty probe). */
-  sent(last: LogIndex, bytes: number): void {
+  /** Records an append that ends at `last`. For an empty probe, `last` is `next` - 1. */
+  onAppendSent(last: LogIndex, bytes: number): void {
     if (this.state === 'probe') {
       this.#probeSent = true;
       return;
@@ -66,13 +71,16 @@ export class Progress {
     this.next = asIndex(last + 1);
   }
 
-  /** The follower's log equals this one up to `match`. A late acknowledgement never lowers `match`. */
-  acknowledged(match: LogIndex): boolean {
-    this.#quietHeartbeats = 0;
+  /**
+   * Records that the follower's log matches up to `match`, and returns whether the match index advanced. A delayed
+   * acknowledgement never lowers it.
+   */
+  onAppendAccepted(match: LogIndex): boolean {
+    this.#heartbeatsSinceAck = 0;
     while (this.#inflight[0] !== undefined && this.#inflight[0].last <= match) {
       this.#inflightBytes -= this.#inflight.shift()?.bytes ?? 0;
     }
-    if (this.state === 'probe') this.#startReplicating(match);
+    if (this.state === 'probe') this.#becomeReplicate(match);
     if (match <= this.match) return false;
     this.match = match;
     this.next = asIndex(Math.max(this.next, match + 1));
@@ -80,10 +88,10 @@ export class Progress {
   }
 
   /**
-   * The follower's log does not match at `rejected`, but may match at `candidate`. Returns false when the reply is
-   * late: it answers an append from before `match` was known, or another probe (bug l8).
+   * Records that the follower's log does not match at `rejected`, but may match at `candidate`. Returns false if the
+   * rejection is stale: it refers to an index that has since matched, or to an earlier probe (bug l8).
    */
-  refused(rejected: LogIndex, candidate: LogIndex): boolean {
+  onAppendRejected(rejected: LogIndex, candidate: LogIndex): boolean {
     if (this.state === 'replicate') {
       if (rejected <= this.match) return false;
       this.becomeProbe();
@@ -95,33 +103,31 @@ export class Progress {
     return true;
   }
 
-  /**
-   * The follower answered a heartbeat. Returns true when appends in flight may be lost, and the leader should probe.
-   */
-  heartbeatEchoed(): boolean {
+  /** Returns true if the appends in flight may have been lost, in which case the leader should probe. */
+  onHeartbeatReply(): boolean {
     this.#probeSent = false;
     if (this.#inflight.length === 0) return false;
-    this.#quietHeartbeats += 1;
-    return this.#quietHeartbeats >= 2;
+    this.#heartbeatsSinceAck += 1;
+    return this.#heartbeatsSinceAck >= 2;
   }
 
   becomeProbe(): void {
     this.state = 'probe';
     this.next = asIndex(this.match + 1);
-    this.#clear();
+    this.#resetInflight();
   }
 
-  #startReplicating(match: LogIndex): void {
+  #becomeReplicate(match: LogIndex): void {
     this.state = 'replicate';
     this.next = asIndex(Math.max(match, this.match) + 1);
-    this.#clear();
+    this.#resetInflight();
     invariant(this.match < this.next, 'match must stay below next');
   }
 
-  #clear(): void {
+  #resetInflight(): void {
     this.#probeSent = false;
     this.#inflight = [];
     this.#inflightBytes = 0;
-    this.#quietHeartbeats = 0;
+    this.#heartbeatsSinceAck = 0;
   }
 }

@@ -1,41 +1,46 @@
 /**
- * Counts majorities, for commits, votes and read rounds alike. There is only one way to count, so no second one can
- * disagree with it (bug e11).
+ * Quorum arithmetic for commits, votes and read rounds. All three share this implementation, so they cannot disagree
+ * (bug e11).
  */
 
-/** How many of `voters` make a majority. */
-export const majority = (voters: number): number => Math.floor(voters / 2) + 1;
+export const getQuorumSize = (voterCount: number): number => Math.floor(voterCount / 2) + 1;
 
-/** The largest value that a majority of `values` has reached: the value at the majority's place in descending order. */
-export function reachedByMajority(values: readonly number[]): number {
+/** Returns the largest value that a majority of `values` has reached. */
+export function getQuorumValue(values: readonly number[]): number {
   const descending = values.toSorted((left, right) => right - left);
-  return descending[majority(values.length) - 1] ?? 0;
+  return descending[getQuorumSize(values.length) - 1] ?? 0;
 }
 
-/** The largest value that a majority of each half has reached. */
-export function reachedByHalves<Voter>(
-  halves: readonly (readonly Voter[])[],
-  valueOf: (voter: Voter) => number,
+/** Returns the largest value that a majority of every voter set has reached. */
+export function getJointQuorumValue<Voter>(
+  voterSets: readonly (readonly Voter[])[],
+  getValue: (voter: Voter) => number,
 ): number {
-  return Math.min(...halves.map((voters) => reachedByMajority(voters.map(valueOf))));
+  return Math.min(...voterSets.map((voters) => getQuorumValue(voters.map(getValue))));
 }
 
 export type VoteResult = 'won' | 'lost' | 'pending';
 
-/** `votes` holds true for a granted vote and false for a refused one. A voter that has not answered is absent. */
+/**
+ * `votes` maps a voter to true if it granted its vote, and to false if it rejected the request. Voters that have not
+ * replied are absent.
+ */
 export function countVotes<Voter>(voters: readonly Voter[], votes: ReadonlyMap<Voter, boolean>): VoteResult {
   const granted = voters.filter((voter) => votes.get(voter) === true).length;
-  const refused = voters.filter((voter) => votes.get(voter) === false).length;
-  if (granted >= majority(voters.length)) return 'won';
-  return voters.length - refused < majority(voters.length) ? 'lost' : 'pending';
+  const rejected = voters.filter((voter) => votes.get(voter) === false).length;
+  if (granted >= getQuorumSize(voters.length)) return 'won';
+  return voters.length - rejected < getQuorumSize(voters.length) ? 'lost' : 'pending';
 }
 
-/** The same for a joint configuration: won when each half is won, lost when one half is lost. */
-export function countHalves<Voter>(
-  halves: readonly (readonly Voter[])[],
+/**
+ * Counts votes in a joint configuration. The election is won if it is won in every voter set, and lost if it is lost in
+ * any.
+ */
+export function countJointVotes<Voter>(
+  voterSets: readonly (readonly Voter[])[],
   votes: ReadonlyMap<Voter, boolean>,
 ): VoteResult {
-  const results = halves.map((voters) => countVotes(voters, votes));
+  const results = voterSets.map((voters) => countVotes(voters, votes));
   if (results.includes('lost')) return 'lost';
   return results.every((result) => result === 'won') ? 'won' : 'pending';
 }

@@ -1,24 +1,24 @@
 /**
- * The Raft state machine of one replica. Messages and ticks go in; `ready()` says what to write, send and answer. There
- * is no clock, no I/O and no await in it, and random numbers come from outside. Every message goes through `step`
- * (bug e6).
+ * The Raft state machine of one replica. Its inputs are messages and ticks, and `ready()` returns the resulting writes,
+ * messages and read results. It is synchronous and does no I/O; time and randomness are injected. Every message is
+ * handled by `step` (bug e6).
  *
- * Its rules:
- * - A replica votes once in a term.
- * - A leader only appends to its log. It counts copies only for entries of its own term; earlier entries commit with
- *   them.
- * - A message of term T leaves only after T and the vote in T are durable. The driver sees to this.
- * - A voter that lost entries judges candidates by the log that it promised, not by what is left of it (rule A2).
+ * Invariants:
+ * - A replica votes for at most one candidate in each term.
+ * - A leader only appends to its log. It commits by counting replicas only for entries of its own term, and earlier
+ *   entries commit with them.
+ * - A message of term T is sent only after T and the vote in T are durable. The driver enforces this.
+ * - A voter that has lost entries compares candidates with its lost tail, not with what remains of its log (rule A2).
  */
 import {
-  configurationAfter,
+  applyConfigurationChange,
   type ConfigurationChange,
-  decidersOf,
+  listVoters,
   getVoterSets,
   isJoint,
-  votes,
+  isVoter,
 } from './configuration.ts';
-import { encodeFormatLevel, levelOfEntry } from './format-level.ts';
+import { encodeFormatLevel, getRequiredFormatLevel } from './format-level.ts';
 import { InvariantError, invariant } from './invariant.ts';
 import { Leader } from './leader.ts';
 import { RaftLog } from './log.ts';
@@ -44,13 +44,13 @@ import type {
   Ready,
   TransferResult,
 } from './options.ts';
-import { countHalves } from './quorum.ts';
+import { countJointVotes } from './quorum.ts';
 import {
   asIndex,
   asTerm,
   type BootId,
   type Configuration,
-  type ConfigurationAt,
+  type IndexedConfiguration,
   type LogBase,
   type LogIndex,
   type LogPosition,
@@ -61,11 +61,14 @@ import {
 type Role =
   | { readonly name: 'follower'; leader: ReplicaId | null }
   | { readonly name: 'pre-candidate' | 'candidate'; readonly votes: Map<ReplicaId, boolean> }
-  | { readonly name: 'leader'; readonly leading: Leader };
+  | { readonly name: 'leader'; readonly leaderState: Leader };
 
-/** The wait after stalls grows at most this many times. */
-const stallsMax = 4;
-/** After a split vote, the candidate with the newest log waits this many ticks for late votes, then tries again. */
+/** The maximum number of consecutive stalls that increase the backoff. */
+const maxStalls = 4;
+/**
+ * After a split vote, the candidate with the most up-to-date log waits this many ticks for late votes, and then
+ * retries.
+ */
 const splitVoteTicks = 2;
 
 export class Raft {
@@ -73,29 +76,31 @@ export class Raft {
   readonly #log: RaftLog;
   #term: Term;
   #vote: ReplicaId | null;
-  #ballotChanged = false;
+  #hasTermOrVoteChanged = false;
   #role: Role = { name: 'follower', leader: null };
   #lostPromise: LogPosition | null;
-  /** Ticks since the leader was heard, or since the last check of the quorum as leader. */
-  #elapsed = 0;
+  /** Ticks since the last contact with the leader or, on the leader, since the last quorum check. */
+  #electionElapsed = 0;
   #electionTimeout = 0;
   /**
-   * Set when this replica was a candidate and met another one in its term. `isFirst`: of the known candidates, this
-   * replica is to try again first, once `#elapsed` reaches `again`.
+   * Set if this replica, as a candidate, received a vote request from a rival in the same term. If `retriesFirst` is
+   * true, it outranks all known rivals, and campaigns again when `#electionElapsed` reaches `retryAtTick`.
    */
-  #splitVote: { readonly again: number; readonly isFirst: boolean } | null = null;
-  /** How often this replica stepped down because it could not commit, and its commit index at that time (rule G2). */
+  #splitVote: { readonly retryAtTick: number; readonly retriesFirst: boolean } | null = null;
+  /** The number of times that this replica stepped down because it could not commit (rule G2). */
   #stalls = 0;
-  #stalledAt = asIndex(0);
+  #commitAtLastStall = asIndex(0);
   /**
-   * The index up to which this log is known to equal that of this term's leader. A leader never changes its own log, so
-   * this stays true until the term ends, even if this replica changes its role.
+   * The index up to which this log is known to match that of the current term's leader. A leader never rewrites its
+   * log, so the index stays valid until the term ends, even if this replica changes its role.
    */
-  #matched = asIndex(0);
-  /** The durable index that the leader was last told, and the newest replication session of that leader. */
-  #acknowledged = asIndex(0);
+  #matchIndex = asIndex(0);
+  /** The last durable index that was acknowledged to the leader, and that leader's latest replication session. */
+  #acknowledgedIndex = asIndex(0);
   #session = 0;
-  /** The highest index with which this term's leader answered a read: committed, but perhaps above `#matched`. */
+  /**
+   * The highest read index received from the current term's leader. It is committed, but may be above `#matchIndex`.
+   */
   #readIndex = asIndex(0);
   #lastEntryTimeMs: number;
   #messages: OutgoingMessage[] = [];
@@ -103,16 +108,16 @@ export class Raft {
 
   constructor(options: RaftOptions) {
     this.#options = options;
-    this.#log = new RaftLog({ ...options.log, configurationIn: options.decodeConfiguration });
-    this.#term = options.ballot.term;
-    this.#vote = options.ballot.vote;
+    this.#log = new RaftLog({ ...options.log, decodeConfiguration: options.decodeConfiguration });
+    this.#term = options.termAndVote.term;
+    this.#vote = options.termAndVote.vote;
     this.#lostPromise = options.lostTail;
     if (this.#log.last.term > this.#term) {
-      this.#setBallot(this.#log.last.term, null);
+      this.#setTermAndVote(this.#log.last.term, null);
     }
     this.#lastEntryTimeMs = options.lastEntryTimeMs;
-    this.#resetElection();
-    this.#maybeRecovered();
+    this.#resetElectionTimer();
+    this.#maybeFinishRecovery();
   }
 
   get term(): Term {
@@ -121,7 +126,7 @@ export class Raft {
   get role(): Role['name'] {
     return this.#role.name;
   }
-  /** The leader of this term, as far as this replica knows; otherwise null. */
+  /** The leader of the current term, or null if it is unknown. */
   get leader(): ReplicaId | null {
     if (this.#role.name === 'leader') return this.#options.self;
     return this.#role.name === 'follower' ? this.#role.leader : null;
@@ -132,7 +137,7 @@ export class Raft {
   get commit(): LogIndex {
     return this.#log.commit;
   }
-  /** The base: the log begins after it. */
+  /** The first entry of the log follows the base. */
   get base(): LogBase {
     return this.#log.base;
   }
@@ -142,84 +147,90 @@ export class Raft {
   get durable(): LogIndex {
     return this.#log.durable;
   }
-  /** The configuration in force: the newest in the log, committed or not. */
-  get configuration(): ConfigurationAt {
+  /** The configuration in effect: the latest in the log, whether or not it is committed. */
+  get configuration(): IndexedConfiguration {
     return this.#log.configuration;
   }
-  /** The configuration in force at `index`, which must be at least min(commit, durable). */
-  configurationAsOf(index: LogIndex): ConfigurationAt {
+  /** Returns the configuration in effect at `index`, which must be at least min(commit, durable). */
+  configurationAsOf(index: LogIndex): IndexedConfiguration {
     return this.#log.configurationAsOf(index);
   }
-  /** The format level in force, as far as this replica knows (rule B4). */
+  /** The highest format level that this replica knows to be committed (rule B4). */
   get formatLevel(): number {
     return this.#log.formatLevels.level;
   }
-  /** The highest level of any entry ever in this log. The hard state names it before the disk holds such an entry. */
+  /**
+   * The highest level of any entry that this log has ever contained. The hard state must record it before such an entry
+   * is written.
+   */
   get formatLevelWritten(): number {
     return this.#log.formatLevels.written;
   }
-  /** The promised end of the log that this replica has lost and not got back yet; otherwise null (rule A2). */
+  /** The durable tail that this replica has lost and not yet recovered, or null (rule A2). */
   get lostTail(): LogPosition | null {
     return this.#lostPromise;
   }
   get progress(): Leader['progress'] | null {
-    return this.#role.name === 'leader' ? this.#role.leading.progress : null;
+    return this.#role.name === 'leader' ? this.#role.leaderState.progress : null;
   }
-  /** While this leader hands over, the replica that is to take over; otherwise null. */
+  /** The target of the leadership transfer in progress, or null. */
   get transferTarget(): ReplicaId | null {
-    return this.#role.name === 'leader' ? this.#role.leading.transferTarget : null;
+    return this.#role.name === 'leader' ? this.#role.leaderState.transferTarget : null;
   }
   termAt(index: LogIndex): Term | undefined {
     return this.#log.termAt(index);
   }
 
-  /** One tick of time has passed. Missed ticks are not made up for (rule G1). */
+  /** Advances the logical clock by one tick. Missed ticks are not replayed (rule G1). */
   tick(): void {
-    this.#elapsed += 1;
+    this.#electionElapsed += 1;
     if (this.#role.name === 'leader') {
-      this.#role.leading.tick();
-      if (this.#role.leading.stalledTicks >= this.#stallTicksMax) return this.#stepDownStalled();
-      if (this.#elapsed < this.#options.electionTicksMin) return;
-      this.#elapsed = 0;
-      if (!this.#role.leading.checkQuorum()) this.#becomeFollower(this.#term, null);
+      this.#role.leaderState.tick();
+      if (this.#role.leaderState.stalledTicks >= this.#maxStalledTicks) return this.#stepDownStalled();
+      if (this.#electionElapsed < this.#options.minElectionTicks) return;
+      this.#electionElapsed = 0;
+      if (!this.#role.leaderState.checkQuorum()) this.#becomeFollower(this.#term, null);
       return;
     }
-    const again = this.#splitVote?.isFirst === true ? this.#splitVote.again : this.#electionTimeout;
-    if (this.#elapsed >= Math.min(again, this.#electionTimeout)) this.campaign();
-    else if (this.#role.name === 'pre-candidate') this.#askAgain(this.#role.votes);
-  }
-
-  /** Repeats the pre-vote request: it may be lost (paper 5.1), or came shortly before the voter gave its leader up. */
-  #askAgain(answers: ReadonlyMap<ReplicaId, boolean>): void {
-    this.#broadcastVoteRequest({ type: 'pre-vote' }, (voter) => answers.get(voter) !== true);
-  }
-
-  /** Two election timeouts. The time grows with every stall in a row, because large entries may need longer. */
-  get #stallTicksMax(): number {
-    return 2 * this.#options.electionTicksMax * (1 + this.#stallsNow);
-  }
-
-  /** How often in a row this replica has led without being able to commit. */
-  get #stallsNow(): number {
-    return this.#log.commit === this.#stalledAt ? this.#stalls : 0;
+    const retryAtTick = this.#splitVote?.retriesFirst === true ? this.#splitVote.retryAtTick : this.#electionTimeout;
+    if (this.#electionElapsed >= Math.min(retryAtTick, this.#electionTimeout)) this.campaign();
+    else if (this.#role.name === 'pre-candidate') this.#resendPreVotes(this.#role.votes);
   }
 
   /**
-   * Steps down although followers answer heartbeats. Either nothing commits: perhaps entries are lost only on the way
-   * from this replica. Or entries commit, but this replica's disk is too slow to take more. Another replica should
-   * lead, so this one waits longer than the others before it campaigns (rule G2, bug l3).
+   * Resends pre-vote requests. A request may have been lost (paper 5.1), or may have arrived just before the voter's
+   * leader timed out.
+   */
+  #resendPreVotes(replies: ReadonlyMap<ReplicaId, boolean>): void {
+    this.#broadcastVoteRequest({ type: 'pre-vote' }, (voter) => replies.get(voter) !== true);
+  }
+
+  /** Two election timeouts, extended after each consecutive stall because large entries may need longer. */
+  get #maxStalledTicks(): number {
+    return 2 * this.#options.maxElectionTicks * (1 + this.#consecutiveStalls);
+  }
+
+  /** The number of stalls since the commit index last advanced. */
+  get #consecutiveStalls(): number {
+    return this.#log.commit === this.#commitAtLastStall ? this.#stalls : 0;
+  }
+
+  /**
+   * Steps down even though followers reply to heartbeats. Either nothing commits, perhaps because appends from this
+   * replica are being lost, or this replica's disk is too slow to accept more entries. Another replica should lead, so
+   * this one backs off before it campaigns again (rule G2, bug l3).
    */
   #stepDownStalled(): void {
-    this.#stalls = Math.min(stallsMax, this.#stallsNow + 1);
-    this.#stalledAt = this.#log.commit;
+    this.#stalls = Math.min(maxStalls, this.#consecutiveStalls + 1);
+    this.#commitAtLastStall = this.#log.commit;
     this.#becomeFollower(this.#term, null);
   }
 
-  /** Starts a pre-vote, unless this replica must not lead. Does nothing on a leader (bug l2). */
+  /** Starts a pre-vote if this replica is eligible to lead. Does nothing on a leader (bug l2). */
   campaign(): void {
     if (this.#role.name === 'leader') return;
-    this.#resetElection();
-    if (!this.#mayLead) {
+    this.#resetElectionTimer();
+    if (!this.#canLead) {
       this.#role = { name: 'follower', leader: null };
       return;
     }
@@ -229,103 +240,108 @@ export class Raft {
   }
 
   /**
-   * A voter may lead, unless it lost entries that it had promised: others rely on them (rule A2). A replica may also lead
-   * while its removal is not committed: perhaps no other one has all entries that were committed before (thesis 4.2.2).
+   * A voter can lead unless it has lost durable entries, on which other replicas rely (rule A2). So can a replica whose
+   * removal is not yet committed, because it may be the only one that has all committed entries (thesis 4.2.2).
    */
-  get #mayLead(): boolean {
+  get #canLead(): boolean {
     const { self } = this.#options;
     const committed = this.#log.configurationAsOf(this.#log.commit).configuration;
-    return this.#lostPromise === null && (votes(this.configuration.configuration, self) || votes(committed, self));
+    return this.#lostPromise === null && (isVoter(this.configuration.configuration, self) || isVoter(committed, self));
   }
 
-  /** Begins a hand-over to `target` (thesis 3.10). */
+  /** Starts a leadership transfer to `target` (thesis 3.10). */
   transfer(target: ReplicaId): TransferResult {
-    return this.#role.name === 'leader' ? this.#role.leading.transfer(target) : 'not-leader';
+    return this.#role.name === 'leader' ? this.#role.leaderState.transfer(target) : 'not-leader';
   }
 
-  /** Appends proposals if this replica leads and has room. */
+  /** Appends the proposals if this replica is the leader and its backlog is not full. */
   propose(proposals: readonly Proposal[]): ProposeResult {
     if (this.#role.name !== 'leader') return 'not-leader';
     if (this.transferTarget !== null) return 'busy';
-    const { uncommittedBytesMax, unsyncedBytesMax } = this.#options;
-    if (this.#log.weighsAbove(this.#log.commit, uncommittedBytesMax)) return 'busy';
-    if (this.#log.weighsAbove(this.#log.durable, unsyncedBytesMax)) return 'busy';
-    this.#appendOwn(proposals);
-    this.#role.leading.replicate();
+    const { maxUncommittedBytes, maxUnsyncedBytes } = this.#options;
+    if (this.#log.hasBytesAbove(this.#log.commit, maxUncommittedBytes)) return 'busy';
+    if (this.#log.hasBytesAbove(this.#log.durable, maxUnsyncedBytes)) return 'busy';
+    this.#appendAsLeader(proposals);
+    this.#role.leaderState.replicate();
     return 'appended';
   }
 
-  #proposal(kind: Proposal['kind'], payload: Uint8Array): Proposal {
-    return { kind, payload, payloadHash: this.#options.payloadHashOf(payload) };
+  #createProposal(kind: Proposal['kind'], payload: Uint8Array): Proposal {
+    return { kind, payload, payloadHash: this.#options.hashPayload(payload) };
   }
 
   /**
-   * Begins a change of the members, if this replica leads and no change is under way. The change completes by itself,
-   * even under another leader (rule G4). `expected` is the index of the configuration that the change is meant for. So
-   * when two changes come at once, one of them gets `moved`.
+   * Starts a membership change if this replica is the leader and no other change is in progress. The change completes
+   * automatically, even under a new leader (rule G4). `expectedIndex` is the index of the configuration on which the
+   * change is based, so of two concurrent changes, one fails with `moved`.
    */
-  changeConfiguration(change: ConfigurationChange, expected: LogIndex): ChangeResult {
+  changeConfiguration(change: ConfigurationChange, expectedIndex: LogIndex): ChangeResult {
     if (this.#role.name !== 'leader') return { outcome: 'not-leader' };
     const { index, configuration } = this.configuration;
-    // Before this term's first commit there may be an unseen change by another leader (thesis 4.1, the bug of 2015).
+    // Until the first commit of this term, a change by another leader may exist that is not in this log (thesis 4.1,
+    // and its 2015 erratum).
     const isCommitted = index <= this.#log.commit && this.#log.termAt(this.#log.commit) === this.#term;
-    const isFree = !isJoint(configuration) && this.#role.leading.transferTarget === null;
-    // No member joins while the format level is being raised: nobody asked the new member which levels it can read.
-    if (!isCommitted || !isFree || this.#log.formatLevels.isPending) return { outcome: 'busy' };
-    if (expected !== index) return { outcome: 'moved' };
-    const next = configurationAfter(configuration, change, this.#options.membersMax);
-    if (typeof next === 'string') return { outcome: 'refused', why: next };
-    this.#appendConfiguration(this.#role.leading, next);
+    const isStable = !isJoint(configuration) && this.#role.leaderState.transferTarget === null;
+    // No member may join while the format level is being raised, because its supported levels were not checked for the
+    // raise.
+    if (!isCommitted || !isStable || this.#log.formatLevels.hasPendingRaise) return { outcome: 'busy' };
+    if (expectedIndex !== index) return { outcome: 'moved' };
+    const next = applyConfigurationChange(configuration, change, this.#options.maxMembers);
+    if (typeof next === 'string') return { outcome: 'refused', reason: next };
+    this.#appendConfiguration(this.#role.leaderState, next);
     return { outcome: 'appended', index: this.#log.last.index };
   }
 
   /**
-   * Raises the format level, if this replica leads and no other change is under way. The caller makes sure that every
-   * member of the configuration in force has announced the new level (rule B4).
+   * Raises the format level if this replica is the leader and no other change is in progress. The caller must ensure
+   * that every member of the current configuration has announced support for the new level (rule B4).
    */
   raiseFormatLevel(level: number): RaiseResult {
     if (this.#role.name !== 'leader') return 'not-leader';
     const { index, configuration } = this.configuration;
-    const isQuiet = index <= this.#log.commit && !isJoint(configuration) && this.transferTarget === null;
-    if (!isQuiet || this.#log.formatLevels.isPending) return 'busy';
+    const isStable = index <= this.#log.commit && !isJoint(configuration) && this.transferTarget === null;
+    if (!isStable || this.#log.formatLevels.hasPendingRaise) return 'busy';
     invariant(level > this.formatLevel, `format level ${level} would not raise ${this.formatLevel}`);
-    this.#appendOwn([this.#proposal('format-level', encodeFormatLevel(level))]);
-    this.#role.leading.replicate();
+    this.#appendAsLeader([this.#createProposal('format-level', encodeFormatLevel(level))]);
+    this.#role.leaderState.replicate();
     return 'appended';
   }
 
-  /** The trim that names `base` was applied: the log begins after `base` from now on (rule E1). */
+  /** Moves the base of the log. Call it after applying the trim entry that contains `base` (rule E1). */
   trimTo(base: LogBase): void {
     this.#log.trimTo(base);
   }
 
-  #appendConfiguration(leading: Leader, configuration: Configuration): void {
+  #appendConfiguration(leaderState: Leader, configuration: Configuration): void {
     const payload = this.#options.encodeConfiguration(configuration, this.configuration.index);
-    this.#appendOwn([this.#proposal('configuration', payload)]);
-    leading.configurationChanged();
-    leading.replicate();
+    this.#appendAsLeader([this.#createProposal('configuration', payload)]);
+    leaderState.onConfigurationChange();
+    leaderState.replicate();
   }
 
-  /** Continues a change of the members. Steps down once a committed change has taken this replica's vote away. */
-  #endLeadersTurn(leading: Leader): void {
-    const next = leading.transferTarget === null ? leading.nextConfiguration() : null;
-    if (next !== null) this.#appendConfiguration(leading, next);
-    leading.endTurn();
+  /**
+   * Advances any membership change, flushes the leader's pending messages, and steps down once this replica's removal
+   * is committed.
+   */
+  #flushLeader(leaderState: Leader): void {
+    const next = leaderState.transferTarget === null ? leaderState.nextConfiguration() : null;
+    if (next !== null) this.#appendConfiguration(leaderState, next);
+    leaderState.flush();
     const { index, configuration } = this.configuration;
-    if (index > this.#log.commit || votes(configuration, this.#options.self)) return;
-    leading.passOn();
+    if (index > this.#log.commit || isVoter(configuration, this.#options.self)) return;
+    leaderState.nominateSuccessor();
     this.#becomeFollower(this.#term, null);
   }
 
-  #appendOwn(proposals: readonly Proposal[]): void {
+  #appendAsLeader(proposals: readonly Proposal[]): void {
     let previous = this.#log.last;
     const entries = proposals.map((proposal) => {
       invariant(
-        proposal.kind === 'format-level' || levelOfEntry(proposal) <= this.formatLevel,
+        proposal.kind === 'format-level' || getRequiredFormatLevel(proposal) <= this.formatLevel,
         `a ${proposal.kind} entry at format level ${this.formatLevel}`,
       );
       this.#lastEntryTimeMs = Math.max(this.#lastEntryTimeMs, this.#options.nowMs());
-      const draft = {
+      const unhashed = {
         index: asIndex(previous.index + 1),
         term: this.#term,
         kind: proposal.kind,
@@ -334,25 +350,27 @@ export class Raft {
         payloadHash: proposal.payloadHash,
         payload: proposal.payload,
       };
-      const entry = { ...draft, hash: this.#options.seal(draft) };
+      const entry = { ...unhashed, hash: this.#options.hashHeader(unhashed) };
       previous = entry;
       return entry;
     });
     this.#log.append(entries);
     if (this.#role.name !== 'leader') return;
-    const isForAll = proposals.some(({ senders }) => senders === undefined);
-    this.#role.leading.awaited(isForAll ? null : new Set(proposals.flatMap(({ senders = [] }) => senders)));
+    const notifiesAll = proposals.some(({ senders }) => senders === undefined);
+    this.#role.leaderState.markAwaitingCommit(
+      notifiesAll ? null : new Set(proposals.flatMap(({ senders = [] }) => senders)),
+    );
   }
 
-  /** Asks for a read index. The answer comes with a later `ready()`. */
+  /** Requests a read index. A later `ready()` returns the result. */
   readIndex(requestId: string): void {
     switch (this.#role.name) {
       case 'leader':
-        this.#role.leading.read(requestId, this.#options.self);
+        this.#role.leaderState.read(requestId, this.#options.self);
         return;
       case 'follower':
         if (this.#role.leader !== null) {
-          this.#send({ ...this.#envelope(this.#role.leader), type: 'read-index', requestId });
+          this.#send({ ...this.#createEnvelope(this.#role.leader), type: 'read-index', requestId });
           return;
         }
         this.#reads.push({ requestId, index: null });
@@ -363,29 +381,29 @@ export class Raft {
     }
   }
 
-  /** The disk holds the log up to `index` as of write `sequence`, and the hard state that promises it. */
-  logDurable(index: LogIndex, sequence: number): void {
-    this.#log.becameDurable(index, sequence);
-    if (this.#role.name === 'leader') this.#role.leading.advanceCommit();
+  /** Reports that, as of write `sequence`, the log is on disk up to `index` and the hard state records that tail. */
+  onLogDurable(index: LogIndex, sequence: number): void {
+    this.#log.markDurable(index, sequence);
+    if (this.#role.name === 'leader') this.#role.leaderState.advanceCommit();
     this.#acknowledge(false);
-    this.#maybeRecovered();
+    this.#maybeFinishRecovery();
   }
 
-  /** The connection to `peer` broke. */
-  unreachable(peer: ReplicaId): void {
-    if (this.#role.name === 'leader') this.#role.leading.unreachable(peer);
+  /** Reports that the connection to `peer` has broken. */
+  reportUnreachable(peer: ReplicaId): void {
+    if (this.#role.name === 'leader') this.#role.leaderState.reportUnreachable(peer);
   }
 
   step(message: Message): void {
     invariant(message.to === this.#options.self, `a message for ${message.to} reached ${this.#options.self}`);
     if (message.term > this.#term) {
-      const asks = message.type === 'pre-vote' || (message.type === 'vote' && !message.transfer);
-      if (asks && this.#hearsLeader()) return;
-      const leads = message.type === 'append' || message.type === 'heartbeat' || message.type === 'snapshot';
-      this.#becomeFollower(message.term, leads ? message.from : null);
+      const isVoteRequest = message.type === 'pre-vote' || (message.type === 'vote' && !message.transfer);
+      if (isVoteRequest && this.#hasActiveLeader()) return;
+      const isFromLeader = message.type === 'append' || message.type === 'heartbeat' || message.type === 'snapshot';
+      this.#becomeFollower(message.term, isFromLeader ? message.from : null);
     }
     if (message.term < this.#term) {
-      this.#answerOldTerm(message);
+      this.#rejectStaleTerm(message);
       return;
     }
     switch (message.type) {
@@ -404,29 +422,29 @@ export class Raft {
       case 'snapshot':
         return this.#onSnapshot(message);
       case 'append-reply':
-        if (this.#role.name === 'leader') this.#role.leading.onAppendReply(message);
+        if (this.#role.name === 'leader') this.#role.leaderState.onAppendReply(message);
         return;
       case 'heartbeat-reply':
-        if (this.#role.name === 'leader') this.#role.leading.onHeartbeatReply(message);
+        if (this.#role.name === 'leader') this.#role.leaderState.onHeartbeatReply(message);
         return;
       case 'timeout-now':
         return this.#onTimeoutNow(message);
       case 'read-index':
         return this.#onReadIndex(message);
       case 'read-index-reply':
-        // The reader waits for the entry at this index. The next heartbeat would tell of its commit too late.
+        // The reader waits for the entry at this index, so commit it now instead of at the next heartbeat.
         this.#readIndex = asIndex(Math.max(message.index ?? 0, this.#readIndex));
-        this.#followCommit(this.#readIndex);
+        this.#advanceFollowerCommit(this.#readIndex);
         this.#reads.push({ requestId: message.requestId, index: message.index });
     }
   }
 
   /**
-   * Tells the sender of an old term the new one. Otherwise it would stay in the old term for ever (bug l1). The reply
-   * to an old leader names no session and no round, so it confirms nothing.
+   * Replies to a message from an older term with the current term. Otherwise the sender could stay in its term forever
+   * (bug l1). The reply to a deposed leader has no session and no round, so it confirms nothing.
    */
-  #answerOldTerm(message: Message): void {
-    const envelope = this.#envelope(message.from);
+  #rejectStaleTerm(message: Message): void {
+    const envelope = this.#createEnvelope(message.from);
     if (message.type === 'append' || message.type === 'heartbeat' || message.type === 'snapshot') {
       this.#send({ ...envelope, type: 'heartbeat-reply', session: 0, round: 0 });
     } else if (message.type === 'pre-vote') {
@@ -434,32 +452,35 @@ export class Raft {
     } else if (message.type === 'vote') {
       this.#send({ ...envelope, type: 'vote-reply', granted: false });
     } else if (message.type === 'read-index') {
-      this.#answerRead(message, null);
+      this.#respondToRead(message, null);
     } else if (message.type === 'read-index-reply') {
-      // Let the reader ask again, instead of waiting until its deadline (bug r8).
+      // Fail the read so that the reader retries, instead of waiting for its deadline (bug r8).
       this.#reads.push({ requestId: message.requestId, index: null });
     }
   }
 
   /**
-   * Whether it leads or heard its leader within the shortest election timeout. Then it gives no votes (thesis 4.2.3).
+   * Returns whether this replica is the leader, or has heard from the leader within the minimum election timeout. If
+   * so, it grants no votes (thesis 4.2.3).
    */
-  #hearsLeader(): boolean {
-    return this.leader !== null && this.#elapsed < this.#options.electionTicksMin;
+  #hasActiveLeader(): boolean {
+    return this.leader !== null && this.#electionElapsed < this.#options.minElectionTicks;
   }
 
   /**
-   * The end of the log by which candidates are judged: the promised one, if this replica lost a part of it (rule A2).
+   * Returns the position with which a candidate's log is compared: the lost tail if there is one, or else the last
+   * entry (rule A2).
    */
-  #voteTail(): LogPosition {
+  #getTailForVoting(): LogPosition {
     return this.#lostPromise ?? this.#log.last;
   }
 
   #onPreVote(message: PreVote): void {
     const granted =
-      !this.#hearsLeader() && RaftLog.upToDate({ term: message.lastTerm, index: message.lastIndex }, this.#voteTail());
+      !this.#hasActiveLeader() &&
+      RaftLog.isUpToDate({ term: message.lastTerm, index: message.lastIndex }, this.#getTailForVoting());
     this.#send({
-      ...this.#envelope(message.from),
+      ...this.#createEnvelope(message.from),
       type: 'pre-vote-reply',
       granted,
       campaignTerm: asTerm(message.term + 1),
@@ -473,42 +494,44 @@ export class Raft {
   }
 
   #onVote(message: Vote): void {
-    if (this.#role.name === 'candidate') this.#meetRival(message);
-    const free = this.#vote === null ? this.leader === null : this.#vote === message.from;
-    const granted = free && RaftLog.upToDate({ term: message.lastTerm, index: message.lastIndex }, this.#voteTail());
+    if (this.#role.name === 'candidate') this.#onRivalCandidate(message);
+    const canVote = this.#vote === null ? this.leader === null : this.#vote === message.from;
+    const granted =
+      canVote && RaftLog.isUpToDate({ term: message.lastTerm, index: message.lastIndex }, this.#getTailForVoting());
     if (granted) {
-      this.#setBallot(this.#term, message.from);
+      this.#setTermAndVote(this.#term, message.from);
       this.#role = { name: 'follower', leader: null };
-      this.#resetElection();
+      this.#resetElectionTimer();
     }
-    this.#send({ ...this.#envelope(message.from), type: 'vote-reply', granted });
+    this.#send({ ...this.#createEnvelope(message.from), type: 'vote-reply', granted });
   }
 
   /**
-   * Another candidate asks for votes in this term, so perhaps neither gets enough. Of the candidates that this replica
-   * knows, the one with the newest log tries again soon; among equals, the replica id decides. No other timeout
-   * changes. So a candidate that cannot win delays nobody, and a replica that could not commit still lets the others go
-   * first (rule G2).
+   * Handles a competing candidate in the same term, which may split the vote. Of the known candidates, the one with the
+   * most up-to-date log retries early, with ties broken by replica ID. No other timeout changes, so a candidate that
+   * cannot win delays no other replica, and a replica that stalled as leader keeps its backoff (rule G2).
    */
-  #meetRival({ from, lastTerm, lastIndex }: Vote): void {
-    if (this.#stallsNow > 0) return;
-    const own = this.#log.last;
-    const rival = { term: lastTerm, index: lastIndex };
-    const isAhead = RaftLog.upToDate(own, rival) && (!RaftLog.upToDate(rival, own) || this.#options.self > from);
-    const { again = this.#elapsed + splitVoteTicks, isFirst = true } = this.#splitVote ?? {};
-    this.#splitVote = { again, isFirst: isFirst && isAhead };
+  #onRivalCandidate({ from, lastTerm, lastIndex }: Vote): void {
+    if (this.#consecutiveStalls > 0) return;
+    const localTail = this.#log.last;
+    const rivalTail = { term: lastTerm, index: lastIndex };
+    const isAhead =
+      RaftLog.isUpToDate(localTail, rivalTail) &&
+      (!RaftLog.isUpToDate(rivalTail, localTail) || this.#options.self > from);
+    const { retryAtTick = this.#electionElapsed + splitVoteTicks, retriesFirst = true } = this.#splitVote ?? {};
+    this.#splitVote = { retryAtTick, retriesFirst: retriesFirst && isAhead };
   }
 
   /**
-   * This term's leader hands over. This replica campaigns only if its log ends at the index that the leader named. If
-   * its log is shorter, it would lose, and the cluster would have given up its leader for nothing. If its log is
-   * longer, the message is late: the leader has sent more entries since (thesis 3.10, rule G2, bug l10).
+   * Campaigns immediately, but only if this log ends exactly at the leader's last index. With a shorter log, this
+   * replica would lose the election and depose the leader for nothing. A longer log means that the message is stale,
+   * because the leader has since sent more entries (thesis 3.10, rule G2, bug l10).
    */
   #onTimeoutNow(message: TimeoutNow): void {
-    if (this.leader !== message.from || !this.#mayLead) return;
+    if (this.leader !== message.from || !this.#canLead) return;
     const { last, durable } = this.#log;
-    const holds = [this.#matched, durable, last.index].every((index) => index === message.lastIndex);
-    if (holds) this.#becomeCandidate({ transfer: true });
+    const isCaughtUp = [this.#matchIndex, durable, last.index].every((index) => index === message.lastIndex);
+    if (isCaughtUp) this.#becomeCandidate({ transfer: true });
   }
 
   #onVoteReply(message: VoteReply): void {
@@ -519,7 +542,7 @@ export class Raft {
 
   #countVotes(): void {
     if (this.#role.name !== 'pre-candidate' && this.#role.name !== 'candidate') return;
-    switch (countHalves(getVoterSets(this.configuration.configuration), this.#role.votes)) {
+    switch (countJointVotes(getVoterSets(this.configuration.configuration), this.#role.votes)) {
       case 'pending':
         return;
       case 'lost':
@@ -532,8 +555,8 @@ export class Raft {
   }
 
   #becomeCandidate({ transfer }: { readonly transfer: boolean }): void {
-    this.#setBallot(asTerm(this.#term + 1), this.#options.self);
-    this.#resetElection();
+    this.#setTermAndVote(asTerm(this.#term + 1), this.#options.self);
+    this.#resetElectionTimer();
     this.#role = { name: 'candidate', votes: new Map([[this.#options.self, true]]) };
     this.#broadcastVoteRequest({ type: 'vote', transfer });
     this.#countVotes();
@@ -541,77 +564,78 @@ export class Raft {
 
   #broadcastVoteRequest(
     request: Pick<PreVote, 'type'> | Pick<Vote, 'type' | 'transfer'>,
-    asks: (voter: ReplicaId) => boolean = () => true,
+    shouldSendTo: (voter: ReplicaId) => boolean = () => true,
   ): void {
     const { index: lastIndex, term: lastTerm } = this.#log.last;
-    for (const voter of decidersOf(this.configuration.configuration)) {
-      if (voter !== this.#options.self && asks(voter))
-        this.#send({ ...this.#envelope(voter), ...request, lastIndex, lastTerm });
+    for (const voter of listVoters(this.configuration.configuration)) {
+      if (voter !== this.#options.self && shouldSendTo(voter))
+        this.#send({ ...this.#createEnvelope(voter), ...request, lastIndex, lastTerm });
     }
   }
 
   #becomeLeader(): void {
-    const { self, boot, window, appendEntriesMax, appendBytesMax, unsyncedBytesMax } = this.#options;
-    const { electionTicksMin, electionTicksMax } = this.#options;
-    this.#elapsed = 0;
-    const leading = new Leader({
+    const { self, boot, inflightLimits, maxAppendEntries, maxAppendBytes, maxUnsyncedBytes } = this.#options;
+    const { minElectionTicks, maxElectionTicks } = this.#options;
+    this.#electionElapsed = 0;
+    const leaderState = new Leader({
       self,
       boot,
       term: this.#term,
       log: this.#log,
-      window,
-      appendEntriesMax,
-      appendBytesMax,
-      unsyncedBytesMax,
-      departingHeartbeats: 4 * electionTicksMax,
-      electionTicksMin,
+      inflightLimits,
+      maxAppendEntries,
+      maxAppendBytes,
+      maxUnsyncedBytes,
+      maxDepartingHeartbeats: 4 * maxElectionTicks,
+      minElectionTicks,
       send: (message) => this.#send(message),
-      answer: (read, index) => this.#answerRead(read, index),
+      respondToRead: (read, index) => this.#respondToRead(read, index),
     });
-    this.#role = { name: 'leader', leading };
-    // Opens the term: entries of earlier terms are not counted, but commit with this one (thesis 3.6.2, bug e1).
-    this.#appendOwn([this.#proposal('noop', new Uint8Array(0))]);
-    leading.replicate();
+    this.#role = { name: 'leader', leaderState };
+    // Entries from earlier terms cannot be committed by counting replicas, so they commit with this no-op (thesis
+    // 3.6.2, bug e1).
+    this.#appendAsLeader([this.#createProposal('noop', new Uint8Array(0))]);
+    leaderState.replicate();
   }
 
   #becomeFollower(term: Term, leader: ReplicaId | null): void {
-    const leading = this.#role.name === 'leader' ? this.#role.leading : null;
-    if (term > this.#term) this.#setBallot(term, null);
+    const leaderState = this.#role.name === 'leader' ? this.#role.leaderState : null;
+    if (term > this.#term) this.#setTermAndVote(term, null);
     this.#role = { name: 'follower', leader };
-    this.#resetElection();
-    leading?.abandonReads();
+    this.#resetElectionTimer();
+    leaderState?.abandonReads();
   }
 
-  #answerRead(read: { readonly requestId: string; readonly from: ReplicaId }, index: LogIndex | null): void {
+  #respondToRead(read: { readonly requestId: string; readonly from: ReplicaId }, index: LogIndex | null): void {
     if (read.from === this.#options.self) this.#reads.push({ requestId: read.requestId, index });
-    else this.#send({ ...this.#envelope(read.from), type: 'read-index-reply', requestId: read.requestId, index });
+    else this.#send({ ...this.#createEnvelope(read.from), type: 'read-index-reply', requestId: read.requestId, index });
   }
 
   #onReadIndex(message: ReadIndex): void {
-    if (this.#role.name === 'leader') this.#role.leading.read(message.requestId, message.from);
-    else this.#answerRead(message, null);
+    if (this.#role.name === 'leader') this.#role.leaderState.read(message.requestId, message.from);
+    else this.#respondToRead(message, null);
   }
 
-  /** A message of this term's leader arrived. */
-  #follow(message: Append | Heartbeat | Snapshot): void {
+  /** Follows the sender, which is the leader of the current term, and restarts the election timer. */
+  #recordLeaderContact(message: Append | Heartbeat | Snapshot): void {
     if (this.#role.name === 'leader')
       throw new InvariantError(`two leaders in term ${this.#term}: ${this.#options.self} and ${message.from}`);
-    const known = this.#role.name === 'follower' ? this.#role.leader : null;
+    const knownLeader = this.#role.name === 'follower' ? this.#role.leader : null;
     invariant(
-      known === null || known === message.from,
-      `two leaders in term ${this.#term}: ${known} and ${message.from}`,
+      knownLeader === null || knownLeader === message.from,
+      `two leaders in term ${this.#term}: ${knownLeader} and ${message.from}`,
     );
-    if (known === null) {
+    if (knownLeader === null) {
       this.#role = { name: 'follower', leader: message.from };
-      this.#resetElection();
-    } else this.#elapsed = 0;
+      this.#resetElectionTimer();
+    } else this.#electionElapsed = 0;
     this.#session = Math.max(this.#session, message.session);
   }
 
   #onAppend(message: Append): void {
-    this.#follow(message);
+    this.#recordLeaderContact(message);
     const matched = this.#log.tryAppend(message.previousIndex, message.previousTerm, message.entries);
-    const envelope = this.#envelope(message.from);
+    const envelope = this.#createEnvelope(message.from);
     if (matched === null) {
       const hintIndex = this.#log.lastIndexWithTermAtMost(
         asIndex(Math.min(message.previousIndex, this.#log.last.index)),
@@ -624,94 +648,99 @@ export class Raft {
     }
     const newest = message.entries.at(-1);
     if (newest !== undefined) this.#lastEntryTimeMs = Math.max(this.#lastEntryTimeMs, newest.timeMs);
-    this.#matched = asIndex(Math.max(matched, this.#matched));
-    this.#followCommit(message.commit);
+    this.#matchIndex = asIndex(Math.max(matched, this.#matchIndex));
+    this.#advanceFollowerCommit(message.commit);
     this.#acknowledge(true);
   }
 
-  /** Also takes a base that does not list this replica: a new member needs what came before it joined (bug m8). */
+  /**
+   * Accepts a snapshot even if its configuration omits this replica, because a new member needs the state from before
+   * it joined (bug m8).
+   */
   #onSnapshot(message: Snapshot): void {
-    this.#follow(message);
+    this.#recordLeaderContact(message);
     const { base } = message;
     const { index, term } = base.position;
     if (index > this.#log.commit && this.#log.termAt(index) !== term) {
       this.#log.install(base);
       this.#lastEntryTimeMs = Math.max(this.#lastEntryTimeMs, base.timeMs);
     }
-    // The base is committed, so up to there this log now equals the leader's.
-    this.#matched = asIndex(Math.max(index, this.#matched));
-    this.#followCommit(index);
+    // The base is committed, so this log now matches the leader's up to that index.
+    this.#matchIndex = asIndex(Math.max(index, this.#matchIndex));
+    this.#advanceFollowerCommit(index);
     this.#acknowledge(true);
   }
 
   #onHeartbeat(message: Heartbeat): void {
-    this.#follow(message);
-    this.#followCommit(message.commit);
+    this.#recordLeaderContact(message);
+    this.#advanceFollowerCommit(message.commit);
     if (message.isNotice === true) return;
     this.#send({
-      ...this.#envelope(message.from),
+      ...this.#createEnvelope(message.from),
       type: 'heartbeat-reply',
       session: message.session,
       round: message.round,
     });
   }
 
-  /** Follows the leader's commit index, but only as far as this log is known to equal the leader's (bug e15). */
-  #followCommit(commit: LogIndex): void {
-    const index = Math.min(Math.max(commit, this.#readIndex), this.#matched);
+  /** Adopts the leader's commit index, but only as far as this log is known to match the leader's (bug e15). */
+  #advanceFollowerCommit(commit: LogIndex): void {
+    const index = Math.min(Math.max(commit, this.#readIndex), this.#matchIndex);
     if (index > this.#log.commit) this.#log.commitTo(asIndex(index));
   }
 
   /**
-   * Tells the leader how much of its log is durable here. An append is acknowledged only when its entries are durable
-   * (rule C7, bug e16). `asked`: the leader expects an answer, even if nothing new is durable.
+   * Reports to the leader how much of its log is durable on this replica. An append is acknowledged only once its
+   * entries are durable (rule C7, bug e16). If `isReplyExpected` is set and all matched entries are durable, replies
+   * even if the index has not advanced.
    */
-  #acknowledge(asked: boolean): void {
+  #acknowledge(isReplyExpected: boolean): void {
     if (this.#role.name !== 'follower' || this.#role.leader === null) return;
-    const match = asIndex(Math.min(this.#matched, this.#log.durable));
-    if (match <= this.#acknowledged && !(asked && match === this.#matched)) return;
-    this.#acknowledged = match;
+    const match = asIndex(Math.min(this.#matchIndex, this.#log.durable));
+    if (match <= this.#acknowledgedIndex && !(isReplyExpected && match === this.#matchIndex)) return;
+    this.#acknowledgedIndex = match;
     const result = { accepted: true, match } as const;
-    this.#send({ ...this.#envelope(this.#role.leader), type: 'append-reply', session: this.#session, result });
-    this.#maybeRecovered();
+    this.#send({ ...this.#createEnvelope(this.#role.leader), type: 'append-reply', session: this.#session, result });
+    this.#maybeFinishRecovery();
   }
 
   /**
-   * Ends the recovery once this log is as good as the promised one: it is at least as up to date, or it equals the
-   * leader's up to the promised index (rule A2).
+   * Ends recovery once the durable log is at least as up to date as the lost tail, or matches the leader's log up to
+   * the index of the lost tail (rule A2).
    */
-  #maybeRecovered(): void {
+  #maybeFinishRecovery(): void {
     if (this.#lostPromise === null) return;
     const { durable } = this.#log;
-    const verified = { index: durable, term: this.#log.termAt(durable) ?? asTerm(0) };
-    const matched = Math.min(this.#matched, durable);
-    if (RaftLog.upToDate(verified, this.#lostPromise) || matched >= this.#lostPromise.index) this.#lostPromise = null;
+    const durableTail = { index: durable, term: this.#log.termAt(durable) ?? asTerm(0) };
+    const matched = Math.min(this.#matchIndex, durable);
+    if (RaftLog.isUpToDate(durableTail, this.#lostPromise) || matched >= this.#lostPromise.index)
+      this.#lostPromise = null;
   }
 
-  #setBallot(term: Term, vote: ReplicaId | null): void {
+  #setTermAndVote(term: Term, vote: ReplicaId | null): void {
     if (term === this.#term && vote === this.#vote) return;
     invariant(term > this.#term || this.#vote === null, 'a vote is never changed within its term (bug e4)');
     invariant(term >= this.#term, 'the term never goes back');
     if (term > this.#term) {
-      this.#matched = asIndex(0);
-      this.#acknowledged = asIndex(0);
+      this.#matchIndex = asIndex(0);
+      this.#acknowledgedIndex = asIndex(0);
       this.#session = 0;
       this.#readIndex = asIndex(0);
     }
     this.#term = term;
     this.#vote = vote;
-    this.#ballotChanged = true;
+    this.#hasTermOrVoteChanged = true;
   }
 
-  #resetElection(): void {
-    const { electionTicksMin, electionTicksMax, randomBelow } = this.#options;
-    this.#elapsed = 0;
+  #resetElectionTimer(): void {
+    const { minElectionTicks, maxElectionTicks, randomBelow } = this.#options;
+    this.#electionElapsed = 0;
     this.#splitVote = null;
-    const backOff = electionTicksMax * this.#stallsNow;
-    this.#electionTimeout = electionTicksMin + randomBelow(electionTicksMax - electionTicksMin + 1) + backOff;
+    const backoffTicks = maxElectionTicks * this.#consecutiveStalls;
+    this.#electionTimeout = minElectionTicks + randomBelow(maxElectionTicks - minElectionTicks + 1) + backoffTicks;
   }
 
-  #envelope(to: ReplicaId): { from: ReplicaId; to: ReplicaId; term: Term; boot: BootId } {
+  #createEnvelope(to: ReplicaId): { from: ReplicaId; to: ReplicaId; term: Term; boot: BootId } {
     return { from: this.#options.self, to, term: this.#term, boot: this.#options.boot };
   }
 
@@ -719,16 +748,16 @@ export class Raft {
     this.#messages.push(message);
   }
 
-  /** Returns the work that has come up since the last call. */
+  /** Returns the work that has accumulated since the last call. */
   ready(): Ready {
-    if (this.#role.name === 'leader') this.#endLeadersTurn(this.#role.leading);
+    if (this.#role.name === 'leader') this.#flushLeader(this.#role.leaderState);
     const ready: Ready = {
-      ballot: this.#ballotChanged ? { term: this.#term, vote: this.#vote } : null,
+      termAndVote: this.#hasTermOrVoteChanged ? { term: this.#term, vote: this.#vote } : null,
       writes: this.#log.takeWrites(),
       messages: this.#messages,
       reads: this.#reads,
     };
-    this.#ballotChanged = false;
+    this.#hasTermOrVoteChanged = false;
     this.#messages = [];
     this.#reads = [];
     return ready;

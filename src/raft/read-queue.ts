@@ -1,79 +1,83 @@
 /**
- * Reads that wait until the leader has confirmed that it still leads (thesis 6.4, rule D1).
+ * ReadIndex requests that are waiting for the leader to confirm its leadership (thesis 6.4, rule D1).
  *
- * A read joins the first round that is sent after the read arrived. It is confirmed once a majority has echoed that
- * round or a later one. The leader numbers the rounds and keeps the highest echo of each voter, so a late echo of an
- * earlier round confirms no newer read (bug r2).
+ * A read joins the first heartbeat round that is sent after it arrives, and is confirmed once a majority has echoed
+ * that round or a later one. The leader numbers the rounds and tracks each voter's highest echo, so a delayed echo of
+ * an earlier round cannot confirm a newer read (bug r2).
  */
 import type { LogIndex, ReplicaId } from './types.ts';
 
 export interface PendingRead {
   readonly requestId: string;
-  /** The replica that asked: the leader itself or a follower. */
+  /** The replica that requested the read: the leader itself or a follower. */
   readonly from: ReplicaId;
   readonly index: LogIndex;
   readonly round: number;
 }
 
-/** A leader holds at most this many waiting reads. It refuses any further read without delay (bug r8). */
-const pendingMax = 65_536;
+/** Reads beyond this limit are rejected immediately (bug r8). */
+const maxPendingReads = 65_536;
 
 export class ReadQueue {
-  /** The round that was sent last. */
+  /** The most recently started round. */
   round = 0;
-  #confirmed = 0;
-  /** Ascending in round. */
+  #confirmedRound = 0;
+  /** In ascending order of round. */
   #pending: PendingRead[] = [];
-  /** Reads that came before the first commit of the term; they have no index yet (bug r1). */
-  #early: { readonly requestId: string; readonly from: ReplicaId }[] = [];
+  /** Reads that arrived before the first commit of the term, and therefore have no index yet (bug r1). */
+  #awaitingFirstCommit: { readonly requestId: string; readonly from: ReplicaId }[] = [];
 
-  /** False when the queue is full. `index` is the commit index now, or null while nothing is committed in this term. */
+  /**
+   * Returns false if the queue is full. `index` is the current commit index, or null if nothing has been committed in
+   * this term.
+   */
   add(requestId: string, from: ReplicaId, index: LogIndex | null): boolean {
-    if (this.#pending.length + this.#early.length >= pendingMax) return false;
-    if (index === null) this.#early.push({ requestId, from });
+    if (this.#pending.length + this.#awaitingFirstCommit.length >= maxPendingReads) return false;
+    if (index === null) this.#awaitingFirstCommit.push({ requestId, from });
     else this.#pending.push({ requestId, from, index, round: this.round + 1 });
     return true;
   }
 
-  /** The term has its first commit. */
-  releaseEarly(index: LogIndex): void {
-    const early = this.#early;
-    this.#early = [];
-    for (const read of early) this.#pending.push({ ...read, index, round: this.round + 1 });
+  /** Assigns `index` to the reads that were waiting for the first commit of the term. */
+  onFirstCommit(index: LogIndex): void {
+    const reads = this.#awaitingFirstCommit;
+    this.#awaitingFirstCommit = [];
+    for (const read of reads) this.#pending.push({ ...read, index, round: this.round + 1 });
   }
 
-  /** Whether reads wait for a round that has not been sent, while no round is under way. */
-  get wantsRound(): boolean {
-    return this.#hasUnsent && this.#confirmed === this.round;
+  /** Whether reads are waiting for the next round, and no round is in flight. */
+  get needsRound(): boolean {
+    return this.#hasReadsForNextRound && this.#confirmedRound === this.round;
   }
 
   /**
-   * Starts the next round if reads wait for it, even while a round is under way: the messages of that one may be lost.
+   * Starts the next round if reads are waiting for it. Does so even while a round is in flight, because its messages
+   * may have been lost.
    */
   startRound(): boolean {
-    if (!this.#hasUnsent) return false;
+    if (!this.#hasReadsForNextRound) return false;
     this.round += 1;
     return true;
   }
 
-  get #hasUnsent(): boolean {
+  get #hasReadsForNextRound(): boolean {
     const newest = this.#pending.at(-1);
     return newest !== undefined && newest.round > this.round;
   }
 
-  /** A majority echoed `round`. Returns the reads that this confirms. */
+  /** Records that a majority has echoed `round`, and returns the reads that are now confirmed. */
   confirm(round: number): readonly PendingRead[] {
-    if (round <= this.#confirmed) return [];
-    this.#confirmed = round;
+    if (round <= this.#confirmedRound) return [];
+    this.#confirmedRound = round;
     const firstWaiting = this.#pending.findIndex((read) => read.round > round);
     return this.#pending.splice(0, firstWaiting < 0 ? this.#pending.length : firstWaiting);
   }
 
-  /** Returns all waiting reads, because the leader steps down. */
+  /** Removes and returns all pending reads. Called when the leader steps down. */
   abandon(): readonly { readonly requestId: string; readonly from: ReplicaId }[] {
-    const abandoned = [...this.#pending, ...this.#early];
+    const abandoned = [...this.#pending, ...this.#awaitingFirstCommit];
     this.#pending = [];
-    this.#early = [];
+    this.#awaitingFirstCommit = [];
     return abandoned;
   }
 }

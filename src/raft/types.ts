@@ -1,30 +1,29 @@
-/** The words of the Raft thesis as types. This file imports nothing, so every other file may import it. */
+/** The core types of Raft and of the replicated log. This file has no imports, so any file may import it. */
 
 declare const brand: unique symbol;
 type Branded<Base, Name extends string> = Base & { readonly [brand]: Name };
 
-/** A leader's term of office. 0 before the first election. */
+/** An election term. It is 0 before the first election. */
 export type Term = Branded<number, 'Term'>;
-/** A position in the log. The first entry has index 1; 0 is the empty log. */
+/** The index of a log entry. The first entry has index 1, and 0 denotes the empty log. */
 export type LogIndex = Branded<number, 'LogIndex'>;
 /** The name that an operator gives a node, for example `n1`. It survives a replaced disk. */
 export type NodeId = Branded<string, 'NodeId'>;
 /**
- * A replica: the node id and the incarnation of its data directory, `n1#0f3a...`. A node with a replaced disk is a new
- * replica (rule B2), because Raft is safe only if a voter never returns with less than it promised.
+ * The node ID and the incarnation of its data directory, as in `n1#0f3a...`. A node with a replaced disk is a new
+ * replica (rule B2), because Raft is safe only if a voter never loses its durable state.
  */
 export type ReplicaId = Branded<string, 'ReplicaId'>;
-/** One run of one process; random at every start. */
+/** Identifies one run of a process. It is chosen at random on every start. */
 export type BootId = Branded<string, 'BootId'>;
-/** The hash of an entry's header, which covers the payload's hash and the hash of the entry before it: 32 hex digits. */
+/** The hash of an entry's header, as 32 hex digits. It covers the payload's hash and the previous entry's hash. */
 export type EntryHash = Branded<string, 'EntryHash'>;
 
-export const asTerm = (value: number): Term => safeInteger(value) as Term;
-export const asIndex = (value: number): LogIndex => safeInteger(value) as LogIndex;
+export const asTerm = (value: number): Term => checkTermOrIndex(value) as Term;
+export const asIndex = (value: number): LogIndex => checkTermOrIndex(value) as LogIndex;
 export const asNodeId = (value: string): NodeId => value as NodeId;
 export const asBootId = (value: string): BootId => value as BootId;
 export const asHash = (value: string): EntryHash => value as EntryHash;
-/** Whether `text` may be a node id. */
 export const isNodeId = (text: string): boolean => /^[A-Za-z0-9][A-Za-z0-9._-]{0,62}$/.test(text);
 export const asReplicaId = (value: string): ReplicaId => value as ReplicaId;
 
@@ -37,7 +36,7 @@ export function toNodeId(replica: ReplicaId): NodeId {
 /** The `previousHash` of the first entry. */
 export const zeroHash = asHash('0'.repeat(32));
 
-function safeInteger(value: number): number {
+function checkTermOrIndex(value: number): number {
   if (!Number.isSafeInteger(value) || value < 0) throw new RangeError(`not a term or index: ${value}`);
   return value;
 }
@@ -69,33 +68,36 @@ export const entryKinds = {
 
 export type EntryKind = keyof typeof entryKinds;
 
-/** One entry of the replicated log. Immutable from the moment its leader sealed it. */
+/** An entry of the replicated log. Its header is immutable once the leader has hashed it. */
 export interface Entry {
   readonly index: LogIndex;
   readonly term: Term;
   readonly kind: EntryKind;
-  /** The leader's wall clock when it appended, ms since the epoch, never below the entry before (rule E3). */
+  /**
+   * The leader's wall clock at the time of the append, in Unix milliseconds. Never less than that of the previous entry
+   * (rule E3).
+   */
   readonly timeMs: number;
-  /** Hash of the entry before this one; `zeroHash` before index 1. */
+  /** The hash of the previous entry, or `zeroHash` at index 1. */
   readonly previousHash: EntryHash;
-  /** Hash of `payload` alone, so that a payload can be redacted later without breaking the chain (rule C5). */
+  /** The hash of `payload` alone, so that the payload can later be rewritten without breaking the chain (rule C5). */
   readonly payloadHash: EntryHash;
   readonly payload: Uint8Array;
-  /** Hash of the header: all of the above but `payload`. */
+  /** The hash of the header, which consists of all fields above except `payload`. */
   readonly hash: EntryHash;
-  /** Absent: the payload is the one that the leader sealed. */
+  /** Absent if the payload is still the one that the leader appended. */
   readonly rewritten?: RewrittenPayload;
 }
 
-/** Deleted traces were taken out of a payload. The header stays, and with it the hash chain. */
+/** Marks a payload from which deleted traces were purged. The header is unchanged, so the hash chain remains valid. */
 export interface RewrittenPayload {
-  /** The hash of the payload as it is now. */
+  /** The hash of the rewritten payload. */
   readonly payloadHash: EntryHash;
-  /** The newest `erase` entry whose traces it lacks. */
+  /** The index of the latest `erase` entry whose traces have been purged from the payload. */
   readonly cleanTo: LogIndex;
 }
 
-/** A position that identifies one entry and, through the hash chain, everything before it. */
+/** Identifies an entry and, through the hash chain, all entries before it. */
 export interface LogPosition {
   readonly index: LogIndex;
   readonly term: Term;
@@ -104,39 +106,43 @@ export interface LogPosition {
 
 export const emptyLog: LogPosition = { index: asIndex(0), term: asTerm(0), hash: zeroHash };
 
-/** What a replica must have on disk before it sends any message that depends on it (thesis figure 3.1). */
-export interface Ballot {
+/**
+ * The persistent state that must be on disk before a replica sends any message that depends on it (thesis figure 3.1).
+ */
+export interface TermAndVote {
   readonly term: Term;
-  /** The replica that got this replica's vote in `term`; null when none did. */
+  /** The candidate for which this replica voted in `term`, or null. */
   readonly vote: ReplicaId | null;
 }
 
-/** A replica that copies the log and has no vote until it has caught up (thesis 4.2.1). */
+/** A replica that receives the log, but does not vote until it has caught up (thesis 4.2.1). */
 export interface Learner {
   readonly replica: ReplicaId;
-  /** The voter that leaves when this one is promoted: a replaced disk or machine (rule B2). */
+  /** The voter to remove when this learner is promoted, because its disk or machine was replaced (rule B2). */
   readonly replaces: ReplicaId | null;
 }
 
 /** The members of the cluster (rule G4). */
 export interface Configuration {
   readonly voters: readonly ReplicaId[];
-  /** During a change, the voters from before it: their majority is needed, too (joint consensus, thesis 4.3). */
+  /**
+   * The previous voters during a membership change. A majority of them is also required (joint consensus, thesis 4.3).
+   */
   readonly outgoing: readonly ReplicaId[];
   readonly learners: readonly Learner[];
-  /** Where members that joined after the founding listen for other nodes, `host:port`. */
+  /** The peer address (`host:port`) of each member that joined after bootstrap. */
   readonly addresses: Readonly<Record<NodeId, string>>;
 }
 
-/** A configuration and the index of its entry; 0 for the configuration of the founding. */
-export interface ConfigurationAt {
+/** A configuration and the index of its entry. The bootstrap configuration has index 0. */
+export interface IndexedConfiguration {
   readonly index: LogIndex;
   readonly configuration: Configuration;
 }
 
 /**
- * The place of an own block in the own log of the node that took it. `start` grows with every start of that node,
- * `number` with every block (rules H2, H4).
+ * The position of a block in the local log of the node that accepted it. `start` increases each time the node starts,
+ * and `number` with each block (rules H2, H4).
  */
 export interface LocalPosition {
   readonly start: number;
@@ -144,91 +150,97 @@ export interface LocalPosition {
 }
 
 /**
- * What an acknowledgement means. `cp`: a majority of the nodes has the spans on disk. `ap`: this node has them on disk,
- * and the others get them soon.
+ * The durability that an acknowledgement guarantees. In `cp`, a majority of the nodes has the spans on disk. In `ap`,
+ * the receiving node has them on disk, and replicates them asynchronously.
  */
 export const modes = ['cp', 'ap'] as const;
 export type Mode = (typeof modes)[number];
 
-/** An entry, named by its index and hash: the entry after it, and what follows it in a journal, name the same hash. */
-export interface NamedEntry {
+/**
+ * A reference to an entry by index and hash. The next entry of the log, and the next entry of a journal, both contain
+ * this hash.
+ */
+export interface EntryRef {
   readonly index: LogIndex;
   readonly hash: EntryHash;
 }
 
-/** What the newest `archive` entry says. */
+/** The state of the archive, according to the latest `archive` entry. */
 export interface ArchiveState {
-  /** The epoch of the cluster that wrote it, as in ids of events. After a restore, it is another one, and the fact no longer counts. */
+  /**
+   * The epoch of the cluster that wrote the entry, as in event IDs. A restore changes the epoch, which invalidates this
+   * state.
+   */
   readonly epoch: string;
-  /** The entry itself. It names the one before it by its hash, so its own hash covers all of them. */
-  readonly newest: NamedEntry;
-  /** The log is archived up to this entry. */
+  /** The latest `archive` entry. These entries form a hash chain, so its hash covers all of them. */
+  readonly newest: EntryRef;
+  /** The log is archived up to and including this index. */
   readonly to: LogIndex;
-  /** Nothing above `to` expires. */
+  /** Whether retention is held back, so that no entry above `to` expires. */
   readonly holdsBack: boolean;
 }
 
-/** The newest `erase` entry. It names the one before it by its hash, so its own hash covers all of them. */
-export interface ErasedFact {
-  readonly newest: NamedEntry;
+/** Refers to the latest `erase` entry. These entries form a hash chain, so its hash covers all of them. */
+export interface TombstoneState {
+  readonly newest: EntryRef;
 }
 
 /**
- * What the log has decided for ever, up to some entry. Facts only grow, so the facts of a later entry are right for an
- * earlier one, too (rules H3, H9).
+ * State that is derived from the committed log and outlives trims. It only advances, so the metadata of a later entry
+ * is also valid for an earlier one (rules H3, H9).
  */
 export interface LogMetadata {
-  /** The epoch of the mode: even is CP, odd is AP. */
+  /** The number of the current mode: even for CP, odd for AP. */
   readonly modeEpoch: number;
-  /** The newest own block of each origin, and its index in the log. */
+  /** For each origin, the latest local block that has been replicated, and its index in the Raft log. */
   readonly early: Readonly<Record<string, LocalPosition & { readonly index: LogIndex }>>;
-  /** Absent: there never was an archive. */
+  /** Absent if the cluster has never had an archive. */
   readonly archive?: ArchiveState | undefined;
-  /** Absent: no trace was ever deleted. */
-  readonly erased?: ErasedFact | undefined;
+  /** Absent if no trace has ever been deleted. */
+  readonly erased?: TombstoneState | undefined;
 }
 
 /**
- * The base of a log: the last trimmed entry, and the state of the cluster at that entry (rule E1). A snapshot holds
- * nothing else: the spans below the base have expired on every node.
+ * The base of a log: the last trimmed entry, and the state of the cluster at that entry (rule E1). A snapshot contains
+ * nothing else, because the spans below the base have expired on every node.
  */
 export interface LogBase {
-  /** The last entry that was trimmed; `emptyLog` when none was. */
+  /** The last trimmed entry, or `emptyLog` if the log has never been trimmed. */
   readonly position: LogPosition;
-  /** Entry time at `position`; 0 for the empty log. */
+  /** The timestamp of the entry at `position`, or 0 for the empty log. */
   readonly timeMs: number;
   readonly configuration: Configuration;
-  /** The index of the configuration's entry, at or below `position`; 0 for the configuration of the founding. */
+  /** The index of the configuration's entry, at or below `position`. It is 0 for the bootstrap configuration. */
   readonly configurationIndex: LogIndex;
-  /** The format level in force (rule B4). */
+  /** The format level in effect (rule B4). */
   readonly formatLevel: number;
-  /** Absent: there are none yet. They may be newer than `position`. */
+  /** The log metadata, if there is any yet. It may be newer than `position`. */
   readonly facts?: LogMetadata | undefined;
 }
 
-/** Entries [first, next run's first) were made in `term`. */
+/** A run of entries with the same term, from `first` up to the start of the next run. */
 export interface TermRun {
   readonly term: Term;
   readonly first: LogIndex;
 }
 
-/** One change of the log on its way to the disk. Writes are applied in the order of their sequence. */
+/** A change to the log that the driver must persist. Writes are applied in the order of `sequence`. */
 export type LogWrite = AppendWrite | BaseWrite;
 
 export interface AppendWrite {
   readonly sequence: number;
-  /** Entries from here on are removed first. */
+  /** If set, the entries at and above this index are removed first. */
   readonly truncateFrom: LogIndex | null;
   readonly entries: readonly Entry[];
 }
 
-/** The log gets another base. */
+/** Sets a new base. */
 export interface BaseWrite {
   readonly sequence: number;
   readonly base: LogBase;
   /**
-   * True when the base was installed: no earlier entry belongs to the log any more. False when the log was trimmed: the
-   * entries above the base stay.
+   * True if the base comes from a snapshot, which discards all existing entries. False for a trim, which keeps the
+   * entries above the base.
    */
   readonly replacesLog: boolean;
 }

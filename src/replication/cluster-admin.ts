@@ -6,7 +6,14 @@ import type { ClusterPast } from './membership/cluster-history.ts';
 import { acksOf, memberStatuses, type ModeStatus, type StoreStatus } from './membership/status.ts';
 import type { StopAdvice } from './membership/stop-permits.ts';
 import type { DurationCounts } from '../platform/duration-counts.ts';
-import { asIndex, type ConfigurationAt, emptyLog, type EntryHash, type LogIndex, type NodeId } from '../raft/types.ts';
+import {
+  asIndex,
+  type IndexedConfiguration,
+  emptyLog,
+  type EntryHash,
+  type LogIndex,
+  type NodeId,
+} from '../raft/types.ts';
 import type { ReplicaStatus } from './replica/replica.ts';
 import type { WriteSummary } from './replica/write-times.ts';
 import { isAp } from '../store/log/log-facts.ts';
@@ -161,7 +168,7 @@ export class ClusterAdmin {
   }
 
   /** Asks the leader to change the members; see `Membership.change`. Rejects with `not-ready` without a replica. */
-  async changeMembers(change: MemberChange): Promise<ConfigurationAt> {
+  async changeMembers(change: MemberChange): Promise<IndexedConfiguration> {
     return this.#node.requireGroup().membership.change(change);
   }
 

@@ -4,7 +4,7 @@
  */
 import { toError } from '../common/errors.ts';
 import { Founder } from './membership/founding.ts';
-import { votersOnly } from '../raft/configuration.ts';
+import { createVoterConfiguration } from '../raft/configuration.ts';
 import type { LogBase, Mode, NodeId, TermRun } from '../raft/types.ts';
 import type { LogConsumer } from './replica/log-consumer.ts';
 import { CorruptEntryError } from '../store/damaged.ts';
@@ -136,7 +136,7 @@ export class GroupStart {
     if (log.base === null) {
       const { clusterId, voters, formatLevel, modeEpoch } = founding;
       const facts = modeEpoch === 0 ? {} : { facts: { modeEpoch, early: {} } };
-      await log.found({ clusterId, configuration: votersOnly(voters), formatLevel, ...facts });
+      await log.found({ clusterId, configuration: createVoterConfiguration(voters), formatLevel, ...facts });
     }
     await this.#writeFounded(founding);
     if (this.#stopped) return;

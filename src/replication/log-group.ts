@@ -19,7 +19,7 @@ import type { Peers } from './membership/peers.ts';
 import { StopPermits } from './membership/stop-permits.ts';
 import { waitUntil } from '../platform/pause.ts';
 import type { Platform } from '../platform/platform.ts';
-import { belongs, votes } from '../raft/configuration.ts';
+import { belongs, isVoter } from '../raft/configuration.ts';
 import type { FormatRange } from '../raft/format-level.ts';
 import {
   asIndex,
@@ -277,7 +277,7 @@ export class LogGroup {
     const { status, caughtUp } = this.replica;
     const { configuration } = status.configuration;
     // A learner is still catching up, and a node that was removed gets no new entries.
-    if (!votes(configuration, self)) {
+    if (!isVoter(configuration, self)) {
       // A node that was added learns of it from the log, so it must have that first.
       const isBehind = status.applied === 0 || (status.leader !== null && !caughtUp);
       return belongs(configuration, self) || isBehind

@@ -10,7 +10,7 @@ import { MemberAddresses } from './membership/member-addresses.ts';
 import { Peers, type Report } from './membership/peers.ts';
 import type { Platform } from '../platform/platform.ts';
 import { type FormatRange, formatRange } from '../raft/format-level.ts';
-import { asBootId, asIndex, type Entry, type NamedEntry, type NodeId, toReplicaId } from '../raft/types.ts';
+import { asBootId, asIndex, type Entry, type EntryRef, type NodeId, toReplicaId } from '../raft/types.ts';
 import { rewrittenEntry } from '../store/log/entry.ts';
 import { EraseJournal } from '../store/log/erase-journal.ts';
 import { Journal } from '../store/log/journal.ts';
@@ -80,7 +80,7 @@ export class RaftNode {
     const peers = new Peers({ node, clock, logger, addresses });
     const others = {
       peers: () => [...addresses.best.keys()].filter((peer) => peer !== node),
-      ask: (peer: NodeId, wanted: NamedEntry) => link.send(peer, { kind: 'fetch', ...wanted }),
+      ask: (peer: NodeId, wanted: EntryRef) => link.send(peer, { kind: 'fetch', ...wanted }),
     };
     const cleaned = (entry: Entry): Promise<Entry | null> => this.#cleaned(entry);
     const entries = new LogReader({ log, clock, logger, ...others, cleaned, fatal });
@@ -269,7 +269,7 @@ export class RaftNode {
    * Sends an entry to a peer whose own copy is damaged (rule A4). This node need not know that the entry is committed,
    * because the peer names it by its hash.
    */
-  async #give(node: NodeId, wanted: NamedEntry): Promise<void> {
+  async #give(node: NodeId, wanted: EntryRef): Promise<void> {
     const { log, entries, link } = this.parts;
     const entry = await entries.answer(wanted).catch(this.#fatal);
     if (entry === undefined || this.#stopped) return;

@@ -2,7 +2,7 @@
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { blocksAround } from '../../src/archive/traces-around.ts';
-import { votersOnly } from '../../src/raft/configuration.ts';
+import { createVoterConfiguration } from '../../src/raft/configuration.ts';
 import { asIndex, emptyLog, type Entry, type LogBase, type LogIndex } from '../../src/raft/types.ts';
 import { NotInLogError } from '../../src/store/log/block-log.ts';
 import { getPosition, weightOf } from '../../src/store/log/entry.ts';
@@ -34,7 +34,7 @@ class Node {
   base: LogBase = {
     position: emptyLog,
     timeMs: 0,
-    configuration: votersOnly([]),
+    configuration: createVoterConfiguration([]),
     configurationIndex: emptyLog.index,
     formatLevel: 1,
   };

@@ -5,11 +5,11 @@ import { join } from 'node:path';
 import { describe, expect, it, test } from 'vitest';
 import { portsAbove } from '../../cluster/local-cluster.ts';
 import { type LocalData, membersIn, readLocalData } from '../../cluster/local-members.ts';
-import { votersOnly } from '../../src/raft/configuration.ts';
+import { createVoterConfiguration } from '../../src/raft/configuration.ts';
 import { asIndex, asReplicaId, type Configuration, toNodeId } from '../../src/raft/types.ts';
 import { OneNode } from '../api/one-node.ts';
 
-const voters = (...replicas: string[]): Configuration => votersOnly(replicas.map(asReplicaId));
+const voters = (...replicas: string[]): Configuration => createVoterConfiguration(replicas.map(asReplicaId));
 const three = voters('n1#a', 'n2#b', 'n3#c');
 
 function data(replica: string, configuration: Configuration | null = three, index = 0): LocalData {

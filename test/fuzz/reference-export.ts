@@ -99,10 +99,10 @@ export function listReferenceSpans(request: Uint8Array, traces: TracesData): Ref
       if (scope.spans.length === 0) return;
       const inner = splitChildren(scopeOutline, outer.children[scopeIndex], 'spans');
       const shared = new SizeMetricsCollector();
-      shared.message(resource, 0);
-      shared.message(scope, 0);
+      shared.visitUnknownFields(resource, 0);
+      shared.visitUnknownFields(scope, 0);
       if (resource.resource) shared.visitWithAttributes(resource.resource);
-      for (const entity of resource.resource?.entityRefs ?? []) shared.message(entity, 0);
+      for (const entity of resource.resource?.entityRefs ?? []) shared.visitUnknownFields(entity, 0);
       if (scope.scope) shared.visitWithAttributes(scope.scope);
       const referenceScope = { resourceBytes: outer.rest, scopeBytes: inner.rest, shared };
       scope.spans.forEach((content, spanIndex) => {
@@ -121,7 +121,7 @@ export function measureSpan(span: SpanContent): SizeMetrics {
   collector.visitWithAttributes(span);
   for (const event of span.events) collector.visitWithAttributes(event);
   for (const link of span.links) collector.visitWithAttributes(link);
-  if (span.status) collector.message(span.status, 0);
+  if (span.status) collector.visitUnknownFields(span.status, 0);
   return collector;
 }
 
@@ -131,30 +131,30 @@ class SizeMetricsCollector implements SizeMetrics {
   keyBytes = 0;
 
   visitWithAttributes(visitUnknownFields: MessageWithAttributes): void {
-    this.message(visitUnknownFields, 0);
+    this.visitUnknownFields(visitUnknownFields, 0);
     this.attributes = Math.max(this.attributes, visitUnknownFields.attributes.length);
     for (const attribute of visitUnknownFields.attributes) this.#visitKeyValue(attribute, 0);
   }
 
-  message({ $unknowns }: ReferenceMessage, depth: number): void {
+  visitUnknownFields({ $unknowns }: ReferenceMessage, depth: number): void {
     for (const unknown of $unknowns ?? []) this.depth = Math.max(this.depth, depth + measureGroupDepth(unknown));
   }
 
   #visitKeyValue(keyValue: KeyValue, depth: number): void {
-    this.message(keyValue, depth);
+    this.visitUnknownFields(keyValue, depth);
     this.keyBytes = Math.max(this.keyBytes, keyValue.key.length);
     if (keyValue.value) this.#visitValue(keyValue.value, depth + 1);
   }
 
   #visitValue(value: AnyValue, depth: number): void {
     this.depth = Math.max(this.depth, depth);
-    this.message(value, depth);
+    this.visitUnknownFields(value, depth);
     if (value.arrayValue) {
-      this.message(value.arrayValue, depth);
+      this.visitUnknownFields(value.arrayValue, depth);
       for (const item of value.arrayValue.values) this.#visitValue(item, depth + 1);
     }
     if (value.kvlistValue) {
-      this.message(value.kvlistValue, depth);
+      this.visitUnknownFields(value.kvlistValue, depth);
       for (const item of value.kvlistValue.values) this.#visitKeyValue(item, depth);
     }
   }

@@ -20,7 +20,7 @@ export interface Configuration {
 
 interface Option {
   readonly weight: number;
-  readonly set: Partial<Configuration>;
+  readonly overrides: Partial<Configuration>;
   /** Whether the option can be drawn, given the options chosen for the earlier dimensions. */
   readonly requires?: (configuration: Configuration) => boolean;
 }
@@ -44,38 +44,38 @@ const hasArchive = (configuration: Configuration): boolean => configuration.hasA
  */
 export const dimensions: Readonly<Record<string, Readonly<Record<string, Option>>>> = {
   topology: {
-    'one-node': { weight: 10, set: {} },
-    'three-nodes': { weight: 4, set: { cells: [3] } },
-    'two-cells': { weight: 5, set: { cells: [1, 1] } },
-    'three-nodes-and-a-cell': { weight: 1, set: { cells: [3, 1] } },
+    'one-node': { weight: 10, overrides: {} },
+    'three-nodes': { weight: 4, overrides: { cells: [3] } },
+    'two-cells': { weight: 5, overrides: { cells: [1, 1] } },
+    'three-nodes-and-a-cell': { weight: 1, overrides: { cells: [3, 1] } },
   },
   mode: {
-    cp: { weight: 3, set: {} },
-    ap: { weight: 2, set: { mode: 'ap' } },
+    cp: { weight: 3, overrides: {} },
+    ap: { weight: 2, overrides: { mode: 'ap' } },
   },
   archive: {
-    none: { weight: 1, set: {} },
-    plain: { weight: 3, set: { hasArchive: true } },
-    proofs: { weight: 2, set: { hasArchive: true, hasProofs: true } },
+    none: { weight: 1, overrides: {} },
+    plain: { weight: 3, overrides: { hasArchive: true } },
+    proofs: { weight: 2, overrides: { hasArchive: true, hasProofs: true } },
   },
   retention: {
-    forever: { weight: 1, set: {} },
-    '150m': { weight: 6, set: { retentionHours: 2.5 } },
+    forever: { weight: 1, overrides: {} },
+    '150m': { weight: 6, overrides: { retentionHours: 2.5 } },
   },
   keep: {
-    forever: { weight: 1, set: {} },
-    uniform: { weight: 1, set: { keepDays: { '*': 10 } }, requires: hasArchive },
-    'by-service': { weight: 2, set: { keepDays: { payment: 400, '*': 10 } }, requires: hasArchive },
+    forever: { weight: 1, overrides: {} },
+    uniform: { weight: 1, overrides: { keepDays: { '*': 10 } }, requires: hasArchive },
+    'by-service': { weight: 2, overrides: { keepDays: { payment: 400, '*': 10 } }, requires: hasArchive },
   },
   redaction: {
-    none: { weight: 3, set: {} },
-    attributes: { weight: 2, set: { redactsAttributes: true } },
-    prompts: { weight: 1, set: { redactsPrompts: true } },
-    both: { weight: 1, set: { redactsAttributes: true, redactsPrompts: true } },
+    none: { weight: 3, overrides: {} },
+    attributes: { weight: 2, overrides: { redactsAttributes: true } },
+    prompts: { weight: 1, overrides: { redactsPrompts: true } },
+    both: { weight: 1, overrides: { redactsAttributes: true, redactsPrompts: true } },
   },
   auth: {
-    none: { weight: 3, set: {} },
-    tokens: { weight: 2, set: { hasAuth: true } },
+    none: { weight: 3, overrides: {} },
+    tokens: { weight: 2, overrides: { hasAuth: true } },
   },
 };
 
@@ -84,7 +84,7 @@ export function drawConfiguration(random: SeededRandom): { configuration: Config
   let configuration = defaults;
   const labels: string[] = [];
   for (const [dimension, options] of Object.entries(dimensions)) {
-    const [name, { set: overrides }] = pickWeighted(random, options, ({ weight, requires }) =>
+    const [name, { overrides }] = pickWeighted(random, options, ({ weight, requires }) =>
       requires?.(configuration) === false ? 0 : weight,
     );
     configuration = { ...configuration, ...overrides };

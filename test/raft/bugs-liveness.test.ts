@@ -176,7 +176,7 @@ describe('liveness', () => {
   });
 
   test('bug l7: a full window that was lost is found out by heartbeats', () => {
-    const { replica, term } = establishedLeader({ window: { messagesMax: 2, bytesMax: 1024 } });
+    const { replica, term } = establishedLeader({ inflightLimits: { maxMessages: 2, maxBytes: 1024 } });
     for (const text of ['a', 'b', 'c']) replica.propose(text);
     expect(sentOf(replica, 'append').filter(({ to }) => to === '2')).toHaveLength(2);
     replica.step(echo({ term, round: 0 }));
@@ -190,7 +190,7 @@ describe('liveness', () => {
   });
 
   test('bug l7: the window is bounded in bytes, too', () => {
-    const { replica } = establishedLeader({ window: { messagesMax: 100, bytesMax: 10 } });
+    const { replica } = establishedLeader({ inflightLimits: { maxMessages: 100, maxBytes: 10 } });
     for (const text of ['12345', '67890', 'next']) replica.propose(text);
     expect(sentOf(replica, 'append').filter(({ to }) => to === '2')).toHaveLength(2);
     expect(peer(replica, 2)).toMatchObject({ paused: true, inflightMessages: 2 });
@@ -224,7 +224,7 @@ describe('liveness', () => {
   });
 
   test('bug l12: a proposal is appended, refused for good or refused for now; nothing else', () => {
-    const { replica, term } = establishedLeader({ uncommittedBytesMax: 4 });
+    const { replica, term } = establishedLeader({ maxUncommittedBytes: 4 });
     expect(replica.propose('1234')).toBe('appended');
     expect(replica.propose('5')).toBe('busy');
     persist(replica);
@@ -272,7 +272,7 @@ describe('liveness', () => {
   });
 
   test('bug l4: a follower whose disk stalled for long is brought up to date by the same leader', () => {
-    const { replica, term } = establishedLeader({ window: { messagesMax: 2, bytesMax: 2 ** 24 } });
+    const { replica, term } = establishedLeader({ inflightLimits: { maxMessages: 2, maxBytes: 2 ** 24 } });
     for (const payload of ['a', 'b', 'c', 'd', 'e']) replica.propose(payload);
     persist(replica);
     replica.step(accepted({ from: '3', term, match: 6 }));

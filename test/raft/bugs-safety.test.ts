@@ -121,8 +121,8 @@ describe('elections and persistence', () => {
     replica.step(append({ term: 1, after: [0, 0], entries: first ?? [] }));
     replica.step(append({ term: 1, after: [1, 1], entries: second ?? [] }));
     replica.step(append({ term: 1, after: [2, 1], entries: third ?? [] }));
-    replica.raft.logDurable(replica.raft.last.index, 3);
-    replica.raft.logDurable(logOfTerms([1])[0]?.index ?? replica.raft.last.index, 1);
+    replica.raft.onLogDurable(replica.raft.last.index, 3);
+    replica.raft.onLogDurable(logOfTerms([1])[0]?.index ?? replica.raft.last.index, 1);
     expect(replica.raft.durable).toBe(3);
   });
 

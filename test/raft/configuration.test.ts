@@ -1,6 +1,11 @@
 /** What a change makes of a configuration, and which one is in force where (rule G4). */
 import { describe, expect, test } from 'vitest';
-import { configurationAfter, leaveJoint, promoted, votersOnly } from '../../src/raft/configuration.ts';
+import {
+  applyConfigurationChange,
+  leaveJoint,
+  promoteLearners,
+  createVoterConfiguration,
+} from '../../src/raft/configuration.ts';
 import { RaftLog } from '../../src/raft/log.ts';
 import {
   asHash,
@@ -14,7 +19,7 @@ import {
 } from '../../src/raft/types.ts';
 
 const named = (...names: readonly string[]): ReplicaId[] => names.map(asReplicaId);
-const three = votersOnly(named('n1#a', 'n2#b', 'n3#c'));
+const three = createVoterConfiguration(named('n1#a', 'n2#b', 'n3#c'));
 
 function after(active: Configuration, name: string, replaces: string | null, membersMax = 7): Configuration | string {
   const replica = asReplicaId(name);
@@ -24,7 +29,7 @@ function after(active: Configuration, name: string, replaces: string | null, mem
     replaces: replaces === null ? null : asReplicaId(replaces),
     addresses: {},
   } as const;
-  return configurationAfter(active, change, membersMax);
+  return applyConfigurationChange(active, change, membersMax);
 }
 
 function made(configuration: Configuration | string): Configuration {
@@ -58,7 +63,7 @@ describe('a learner', () => {
 
 test('several are promoted at once, each in its own place; whoever leaves counts until the end', () => {
   const waiting = made(after(made(after(three, 'n4#d', null)), 'n3#e', 'n3#c'));
-  const joint = promoted(waiting, waiting.learners);
+  const joint = promoteLearners(waiting, waiting.learners);
   expect(joint).toMatchObject({ voters: named('n1#a', 'n2#b', 'n3#e', 'n4#d'), outgoing: three.voters, learners: [] });
   expect(leaveJoint(joint)).toMatchObject({ voters: joint.voters, outgoing: [] });
 });
@@ -66,15 +71,15 @@ test('several are promoted at once, each in its own place; whoever leaves counts
 test('addresses are those of members', () => {
   const addresses = { n1: 'h1:1', n4: 'h4:1', n9: 'h9:1' } as Configuration['addresses'];
   const change = { kind: 'add', replica: asReplicaId('n4#d'), replaces: null, addresses } as const;
-  const grown = made(configurationAfter(three, change, 7));
+  const grown = made(applyConfigurationChange(three, change, 7));
   expect(grown.addresses).toEqual({ n1: 'h1:1', n4: 'h4:1' });
-  expect(made(configurationAfter(grown, { kind: 'remove', replica: asReplicaId('n4#d') }, 7)).addresses).toEqual({
+  expect(made(applyConfigurationChange(grown, { kind: 'remove', replica: asReplicaId('n4#d') }, 7)).addresses).toEqual({
     n1: 'h1:1',
   });
 });
 
 describe('in a log', () => {
-  const at = (index: number): Configuration => votersOnly(named(`n${index}#x`));
+  const at = (index: number): Configuration => createVoterConfiguration(named(`n${index}#x`));
   const entry = (index: number, term = 1): Entry => ({
     index: asIndex(index),
     term: asTerm(term),
@@ -99,7 +104,7 @@ describe('in a log', () => {
       commit: asIndex(0),
       configurations: [{ index: asIndex(first), configuration: at(first) }],
       formatLevel: { level: 1, written: 1, raises: [] },
-      configurationIn: ([index = 0]) => at(index),
+      decodeConfiguration: ([index = 0]) => at(index),
     });
 
   test('the newest counts, and a truncation takes it back', () => {
@@ -113,10 +118,10 @@ describe('in a log', () => {
   test('what the disk does not hold yet is remembered with what it does: the hard state needs the one it can vouch for', () => {
     const log = opened(0);
     log.append([entry(1), entry(2), entry(3)]);
-    log.becameDurable(asIndex(1), 1);
+    log.markDurable(asIndex(1), 1);
     log.commitTo(asIndex(3));
     expect(log.configurationAsOf(asIndex(1)).index).toBe(1);
-    log.becameDurable(asIndex(3), 1);
+    log.markDurable(asIndex(3), 1);
     expect(log.configurationAsOf(asIndex(3)).index).toBe(3);
   });
 

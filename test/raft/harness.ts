@@ -127,8 +127,11 @@ export class Harness {
     const options: ReplicaOptions = {
       ...defaultOptions,
       history: new Map(),
-      window: { ...defaultOptions.window, messagesMax: number('window', defaultOptions.window.messagesMax) },
-      appendEntriesMax: number('append-entries', defaultOptions.appendEntriesMax),
+      inflightLimits: {
+        ...defaultOptions.inflightLimits,
+        maxMessages: number('window', defaultOptions.inflightLimits.maxMessages),
+      },
+      maxAppendEntries: number('append-entries', defaultOptions.maxAppendEntries),
     };
     for (const id of voters) this.#replicas.set(id, new Replica(id, voters, diskFrom(settings), options));
     const spares = Array.from({ length: number('spares', 0) }, (_, at) => asReplicaId(`${count + at + 1}`));
@@ -279,7 +282,7 @@ export class Harness {
         expected === undefined ? null : asIndex(Number(expected)),
       );
       if (result.outcome !== 'appended')
-        this.#lines.push(`${replica.id}: ${result.outcome === 'refused' ? result.why : result.outcome}`);
+        this.#lines.push(`${replica.id}: ${result.outcome === 'refused' ? result.reason : result.outcome}`);
     });
   }
 

@@ -78,7 +78,7 @@ describe('5.2 followers', () => {
   });
 
   test('a leader speaks to every follower each tick: to one that is silent and one whose window is full, too', () => {
-    const replica = replicaWith(diskOf({}), 4, { window: { messagesMax: 1, bytesMax: 2 ** 20 } });
+    const replica = replicaWith(diskOf({}), 4, { inflightLimits: { maxMessages: 1, maxBytes: 2 ** 20 } });
     const term = makeLeader(replica, ['2', '3']);
     replica.step(accepted({ from: '2', term, match: 0 }));
     replica.propose('a');
@@ -316,7 +316,7 @@ describe('5.2 split votes', () => {
         bounds.add(bound);
         return draw;
       };
-      const replica = replicaWith(diskOf({}), 3, { electionTicksMin: min, electionTicksMax: max, randomBelow });
+      const replica = replicaWith(diskOf({}), 3, { minElectionTicks: min, maxElectionTicks: max, randomBelow });
       ticks(replica, min + draw - 1);
       expect(replica.raft.role).toBe('follower');
       ticks(replica, 1);
@@ -365,7 +365,7 @@ describe('5.2 split votes', () => {
     for (let seed = 0; seed < 200; seed += 1) {
       const randomBelow = randomFrom(seed);
       // Thesis 9.3: ten to twenty times as long as a message takes, which is a tick here.
-      const cluster = new SmallCluster(disks(5), () => ({ electionTicksMin: 10, electionTicksMax: 20, randomBelow }));
+      const cluster = new SmallCluster(disks(5), () => ({ minElectionTicks: 10, maxElectionTicks: 20, randomBelow }));
       allAtOnce(cluster);
       let tick = 0;
       while (cluster.leaders.length === 0 && tick < 1_000) {

@@ -1,9 +1,9 @@
 /** The small pure parts of the core against naive versions of themselves. */
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { votersOnly } from '../../src/raft/configuration.ts';
+import { createVoterConfiguration } from '../../src/raft/configuration.ts';
 import { RaftLog } from '../../src/raft/log.ts';
-import { countVotes, majority, reachedByMajority } from '../../src/raft/quorum.ts';
+import { countVotes, getQuorumSize, getQuorumValue } from '../../src/raft/quorum.ts';
 import { asIndex, asTerm, emptyLog, type Entry, type LogPosition } from '../../src/raft/types.ts';
 import { naiveReached, naiveVote } from './naive-quorum.ts';
 import { appendsOf, logOfTerms, runsOf, tailOf } from './replica.ts';
@@ -12,15 +12,15 @@ describe('quorum', () => {
   test('reachedByMajority is the largest value that more than half have reached', () => {
     fc.assert(
       fc.property(fc.array(fc.nat({ max: 8 }), { minLength: 1, maxLength: 9 }), (values) => {
-        expect(reachedByMajority(values)).toBe(naiveReached(values));
+        expect(getQuorumValue(values)).toBe(naiveReached(values));
       }),
     );
   });
 
   test('two majorities share a voter; one less would not', () => {
     for (let voters = 1; voters <= 9; voters += 1) {
-      expect(majority(voters) * 2).toBeGreaterThan(voters);
-      expect((majority(voters) - 1) * 2).toBeLessThanOrEqual(voters);
+      expect(getQuorumSize(voters) * 2).toBeGreaterThan(voters);
+      expect((getQuorumSize(voters) - 1) * 2).toBeLessThanOrEqual(voters);
     }
   });
 
@@ -64,16 +64,16 @@ const open = (entries: readonly Entry[], base: LogPosition = emptyLog, commit = 
     base: {
       position: base,
       timeMs: 0,
-      configuration: votersOnly([]),
+      configuration: createVoterConfiguration([]),
       configurationIndex: base.index,
       formatLevel: 1,
     },
     last: entries.length === 0 ? base : tailOf(entries),
     runs: runsOf(entries),
     commit: asIndex(commit),
-    configurations: [{ index: base.index, configuration: votersOnly([]) }],
+    configurations: [{ index: base.index, configuration: createVoterConfiguration([]) }],
     formatLevel: { level: 2, written: 2, raises: [] },
-    configurationIn: () => votersOnly([]),
+    decodeConfiguration: () => createVoterConfiguration([]),
   });
 
 describe('log', () => {
@@ -104,7 +104,7 @@ describe('log', () => {
     fc.assert(
       fc.property(position, position, (left, right) => {
         const rank = (at: typeof left): number => at.term * 100 + at.index;
-        expect(RaftLog.upToDate(left, right)).toBe(rank(left) >= rank(right));
+        expect(RaftLog.isUpToDate(left, right)).toBe(rank(left) >= rank(right));
       }),
       { numRuns: 500 },
     );
@@ -172,7 +172,7 @@ describe('log', () => {
           const done = pending.splice(0, writes).at(-1);
           if (done !== undefined) {
             disk = done.after;
-            log.becameDurable(asIndex(disk.length), done.sequence);
+            log.markDurable(asIndex(disk.length), done.sequence);
           }
           const common = memory.findIndex((entry, place) => disk[place]?.hash !== entry.hash);
           expect(log.durable).toBeLessThanOrEqual(common < 0 ? memory.length : common);

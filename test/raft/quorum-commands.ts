@@ -1,11 +1,11 @@
 /** The commands of scenarios that need no replicas: the core's majority arithmetic, each result compared with a naive one. */
-import { countHalves, reachedByHalves } from '../../src/raft/quorum.ts';
+import { countJointVotes, getJointQuorumValue } from '../../src/raft/quorum.ts';
 import { naiveReached, naiveVote } from './naive-quorum.ts';
 
 /** `1=5 2=3 3=_`: what each voter is known to hold durably; `_`, from whom nothing was heard, counts as 0. */
 export function commitIndexText(words: readonly string[]): string {
   const halves = halvesIn(words).map(matchesIn);
-  const core = reachedByHalves(halves, (match) => match);
+  const core = getJointQuorumValue(halves, (match) => match);
   return agreed(core, Math.min(...halves.map(naiveReached)));
 }
 
@@ -36,7 +36,7 @@ export function voteResultText(words: readonly string[]): string {
   );
   const naive = halves.map(naiveVote);
   const joint = naive.includes('lost') ? 'lost' : naive.includes('pending') ? 'pending' : 'won';
-  return agreed(countHalves(voters, cast), joint);
+  return agreed(countJointVotes(voters, cast), joint);
 }
 
 function votesIn(words: readonly string[]): (boolean | undefined)[] {

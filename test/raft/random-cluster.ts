@@ -39,8 +39,8 @@ export class RandomCluster {
     let draws = 0;
     const options: ReplicaOptions = {
       ...defaultOptions,
-      window: { messagesMax: 3, bytesMax: 2 ** 24 },
-      appendEntriesMax: 3,
+      inflightLimits: { maxMessages: 3, maxBytes: 2 ** 24 },
+      maxAppendEntries: 3,
       history: new Map(),
       randomBelow: (bound) => (draws = (draws * 7 + 3) % 101) % bound,
     };

@@ -2,7 +2,7 @@
 import { expect, test } from 'vitest';
 import { silentLogger } from '../../src/common/logger.ts';
 import type { KeyValueStore } from '../../src/platform/key-value.ts';
-import { votersOnly } from '../../src/raft/configuration.ts';
+import { createVoterConfiguration } from '../../src/raft/configuration.ts';
 import type { Message } from '../../src/raft/message.ts';
 import {
   asBootId,
@@ -27,7 +27,7 @@ import { logFollower } from '../support/log-follower.ts';
 import { Machine } from '../store/machine.ts';
 
 const [n1, n2, n3, n4] = ['n1#a', 'n2#b', 'n3#c', 'n4#d'].map(asReplicaId) as [never, never, never, never];
-const founding = votersOnly([n1, n2, n3]);
+const founding = createVoterConfiguration([n1, n2, n3]);
 const withLearner: Configuration = { ...founding, learners: [{ replica: n4, replaces: null }] };
 const fatal = (error: Error): void => {
   throw error;

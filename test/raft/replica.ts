@@ -4,10 +4,10 @@
  * It does what a driver does around the core: fills appends from its log, counts which ballot each message depends on,
  * keeps term, vote, promised tail and entries across a crash (rules A1, A2). It does nothing on its own.
  */
-import { type ConfigurationChange, votersOnly } from '../../src/raft/configuration.ts';
-import { decodeFormatLevel, formatRange, type OpenedFormatLevel } from '../../src/raft/format-level.ts';
+import { type ConfigurationChange, createVoterConfiguration } from '../../src/raft/configuration.ts';
+import { decodeFormatLevel, formatRange, type StoredFormatLevel } from '../../src/raft/format-level.ts';
 import type { Message } from '../../src/raft/message.ts';
-import type { Window } from '../../src/raft/progress.ts';
+import type { InflightLimits } from '../../src/raft/progress.ts';
 import { RaftLog } from '../../src/raft/log.ts';
 import type { ChangeResult, Proposal, ProposeResult, RaiseResult, TransferResult } from '../../src/raft/options.ts';
 import { Raft } from '../../src/raft/raft.ts';
@@ -17,9 +17,9 @@ import {
   asIndex,
   asReplicaId,
   asTerm,
-  type Ballot,
+  type TermAndVote,
   type Configuration,
-  type ConfigurationAt,
+  type IndexedConfiguration,
   emptyLog,
   type Entry,
   type EntryHash,
@@ -40,7 +40,7 @@ import { decodeTrim, encodeTrim } from '../../src/store/log/trim-record.ts';
  * installed instead, is here for the checks alone, and the core is not told of it.
  */
 export interface Disk {
-  ballot: Ballot;
+  ballot: TermAndVote;
   base: LogBase | null;
   entries: Entry[];
   promise: LogPosition;
@@ -56,33 +56,33 @@ export interface Sent {
 }
 
 export interface ReplicaOptions {
-  readonly window: Window;
-  readonly appendEntriesMax: number;
-  readonly appendBytesMax: number;
-  readonly uncommittedBytesMax: number;
-  readonly unsyncedBytesMax: number;
-  readonly electionTicksMin: number;
-  readonly electionTicksMax: number;
+  readonly inflightLimits: InflightLimits;
+  readonly maxAppendEntries: number;
+  readonly maxAppendBytes: number;
+  readonly maxUncommittedBytes: number;
+  readonly maxUnsyncedBytes: number;
+  readonly minElectionTicks: number;
+  readonly maxElectionTicks: number;
   readonly randomBelow: (bound: number) => number;
   /** Every entry that any replica of the cluster ever had. */
   readonly history?: Map<EntryHash, Entry>;
 }
 
 export const defaultOptions: ReplicaOptions = {
-  window: { messagesMax: 8, bytesMax: 2 ** 24 },
-  appendEntriesMax: 8,
-  appendBytesMax: 2 ** 20,
-  uncommittedBytesMax: 2 ** 26,
-  unsyncedBytesMax: 2 ** 26,
-  electionTicksMin: 3,
-  electionTicksMax: 6,
+  inflightLimits: { maxMessages: 8, maxBytes: 2 ** 24 },
+  maxAppendEntries: 8,
+  maxAppendBytes: 2 ** 20,
+  maxUncommittedBytes: 2 ** 26,
+  maxUnsyncedBytes: 2 ** 26,
+  minElectionTicks: 3,
+  maxElectionTicks: 6,
   // After 3 ticks a leader is no longer heard, after 4 a follower campaigns: scripts use the tick between.
   randomBelow: () => 1,
 };
 
 /** What the core asked for since somebody last looked. */
 export interface Outcome {
-  ballots: Ballot[];
+  ballots: TermAndVote[];
   writes: LogWrite[];
   sent: Sent[];
   reads: { requestId: string; index: LogIndex | null }[];
@@ -182,7 +182,7 @@ export class Replica {
   readonly #history: Map<EntryHash, Entry>;
   #applied = 0;
   #unwritten: LogWrite[] = [];
-  #ballot: Ballot | null = null;
+  #ballot: TermAndVote | null = null;
   #ballotsAsked = 0;
   #ballotsDurable = 0;
   outcome: Outcome = { ballots: [], writes: [], sent: [], reads: [] };
@@ -210,7 +210,7 @@ export class Replica {
   get unwritten(): readonly LogWrite[] {
     return this.#unwritten;
   }
-  get unwrittenBallot(): Ballot | null {
+  get unwrittenBallot(): TermAndVote | null {
     return this.#ballot;
   }
   /** May a message that depends on ballot number `ballot` not leave yet? */
@@ -259,7 +259,7 @@ export class Replica {
     const payload = encodeTrim({
       position: { index: entry.index, term: entry.term, hash: entry.hash },
       timeMs: entry.timeMs,
-      configuration: inForce?.configuration ?? votersOnly(this.voters),
+      configuration: inForce?.configuration ?? createVoterConfiguration(this.voters),
       configurationIndex: inForce?.index ?? emptyLog.index,
       formatLevel: this.raft.formatLevel,
     });
@@ -277,7 +277,7 @@ export class Replica {
     return result;
   }
   unreachable(peer: ReplicaId): void {
-    this.raft.unreachable(peer);
+    this.raft.reportUnreachable(peer);
     this.#drain();
   }
 
@@ -297,7 +297,7 @@ export class Replica {
     const sequence = this.#writeLog(count);
     if (sequence === null) return;
     this.#writeHardState();
-    this.raft.logDurable(asIndex(this.disk.entries.length), sequence);
+    this.raft.onLogDurable(asIndex(this.disk.entries.length), sequence);
     this.#drain();
   }
 
@@ -320,7 +320,7 @@ export class Replica {
     const tail = tailOf(entries);
     const lost = this.raft.lostTail;
     // A promise is never overwritten with a shorter log (rule A2), yet a longer one is promised before it is acked.
-    this.disk.promise = lost !== null && !RaftLog.upToDate(tail, lost) ? lost : tail;
+    this.disk.promise = lost !== null && !RaftLog.isUpToDate(tail, lost) ? lost : tail;
     // Not the end of the disk: while a truncation is pending, the disk still holds what the leader has replaced.
     this.disk.commit = asIndex(Math.min(this.raft.commit, this.raft.durable));
   }
@@ -342,7 +342,7 @@ export class Replica {
     const base = this.disk.base ?? foundingBase(this.voters);
     if (loseFrom !== undefined)
       this.disk.entries.length = Math.min(this.disk.entries.length, Math.max(base.position.index, loseFrom - 1));
-    const { ballot, entries, promise, commit } = this.disk;
+    const { ballot: termAndVote, entries, promise, commit } = this.disk;
     const held = entries.slice(base.position.index);
     this.#applied = base.position.index;
     this.#boots += 1;
@@ -355,7 +355,7 @@ export class Replica {
       ...this.#options,
       self: this.id,
       boot: asBootId(`${this.id}.${this.#boots}`),
-      ballot,
+      termAndVote,
       log: {
         base,
         last: held.at(-1) ?? base.position,
@@ -367,14 +367,14 @@ export class Replica {
         ],
         formatLevel: formatLevelIn(entries, this.disk.formatLevel ?? formatRange.newest),
       },
-      membersMax: 7,
+      maxMembers: 7,
       lostTail: kept ? null : promise,
       nowMs: () => 0,
       lastEntryTimeMs: 0,
-      seal,
+      hashHeader: seal,
       encodeConfiguration,
       decodeConfiguration: (payload) => decodeConfiguration(payload).configuration,
-      payloadHashOf: (payload) => testHash(decoder.decode(payload)),
+      hashPayload: (payload) => testHash(decoder.decode(payload)),
     });
     this.#drain();
   }
@@ -392,10 +392,10 @@ export class Replica {
 
   #takeReady(): void {
     const ready = this.raft.ready();
-    if (ready.ballot !== null) {
-      this.#ballot = ready.ballot;
+    if (ready.termAndVote !== null) {
+      this.#ballot = ready.termAndVote;
       this.#ballotsAsked += 1;
-      this.outcome.ballots.push(ready.ballot);
+      this.outcome.ballots.push(ready.termAndVote);
     }
     for (const write of ready.writes) {
       this.#applyWrite(this.entries, write);
@@ -444,20 +444,20 @@ export class Replica {
 const foundingBase = (voters: readonly ReplicaId[]): LogBase => ({
   position: emptyLog,
   timeMs: 0,
-  configuration: votersOnly(voters),
+  configuration: createVoterConfiguration(voters),
   configurationIndex: emptyLog.index,
   formatLevel: 1,
 });
 
-function configurationsIn(voters: readonly ReplicaId[], entries: readonly Entry[]): ConfigurationAt[] {
+function configurationsIn(voters: readonly ReplicaId[], entries: readonly Entry[]): IndexedConfiguration[] {
   const logged = entries
     .filter(({ kind }) => kind === 'configuration')
     .map(({ index, payload }) => ({ index, configuration: decodeConfiguration(payload).configuration }));
-  return [{ index: emptyLog.index, configuration: votersOnly(voters) }, ...logged];
+  return [{ index: emptyLog.index, configuration: createVoterConfiguration(voters) }, ...logged];
 }
 
 /** All of it: what is above the commit index, the log itself finds out. */
-function formatLevelIn(entries: readonly Entry[], founded: number): OpenedFormatLevel {
+function formatLevelIn(entries: readonly Entry[], founded: number): StoredFormatLevel {
   const raises = entries
     .filter(({ kind }) => kind === 'format-level')
     .map(({ index, payload }) => ({ index, level: decodeFormatLevel(payload) }));

@@ -56,7 +56,7 @@ export class UpToDateIsComplete implements Property {
     const tail = tailOf(candidate.entries);
     const behind = this.#replicas.filter(({ id, disk }) => {
       return (
-        id === candidate.id || [disk.promise, tailOf(disk.entries)].every((other) => RaftLog.upToDate(tail, other))
+        id === candidate.id || [disk.promise, tailOf(disk.entries)].every((other) => RaftLog.isUpToDate(tail, other))
       );
     });
     if (behind.length * 2 <= this.#replicas.length) return;

@@ -20,7 +20,7 @@ import {
 import { defaultOptions, diskOf, type Disk, type Replica, type ReplicaOptions } from './replica.ts';
 import { SmallCluster } from './small-cluster.ts';
 
-const { electionTicksMin, electionTicksMax } = defaultOptions;
+const { minElectionTicks: electionTicksMin, maxElectionTicks: electionTicksMax } = defaultOptions;
 /** Whoever draws this waits longest. */
 const longest = electionTicksMax - electionTicksMin;
 
@@ -186,7 +186,7 @@ describe('a leader vanishes, and another is elected within an election timeout a
     { voters: 3, isSlow: true, extra: 8 },
     { voters: 5, isSlow: true, extra: 8 },
   ])('$voters voters, slow messages: $isSlow', ({ voters, isSlow, extra }) => {
-    const options = { electionTicksMin: 6, electionTicksMax: 12 };
+    const options = { minElectionTicks: 6, maxElectionTicks: 12 };
     for (let seed = 0; seed < 300; seed += 1) {
       const randomBelow = randomFrom(seed);
       const disks: Disk[] = Array.from({ length: voters }, () => diskOf({}));
@@ -194,7 +194,7 @@ describe('a leader vanishes, and another is elected within an election timeout a
       expect(cluster.campaign(1 + (seed % voters))).toBe(true);
       cluster.tick(1 + (seed % 3));
       cluster.exchangeAll();
-      expect(electionTicks(cluster, isSlow), `seed ${seed}`).toBeLessThanOrEqual(options.electionTicksMax + extra);
+      expect(electionTicks(cluster, isSlow), `seed ${seed}`).toBeLessThanOrEqual(options.maxElectionTicks + extra);
     }
   });
 });

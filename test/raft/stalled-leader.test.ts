@@ -15,7 +15,7 @@ import {
 } from './core-fixture.ts';
 import { defaultOptions, type Replica, type ReplicaOptions } from './replica.ts';
 
-const patience = 2 * defaultOptions.electionTicksMax;
+const patience = 2 * defaultOptions.maxElectionTicks;
 
 /** Leads term 1 of three; its first entry is committed, and one tick has passed. */
 function leading(options: Partial<ReplicaOptions> = {}): ReturnType<typeof establishedLeader> {
@@ -80,7 +80,7 @@ test('lets the others go first: it waits longer than any of them before it campa
   replica.propose('a');
   heartbeatsFlow(replica, patience);
   const first = waits(replica);
-  expect(first).toBeGreaterThan(defaultOptions.electionTicksMax);
+  expect(first).toBeGreaterThan(defaultOptions.maxElectionTicks);
 
   const again = leading().replica;
   again.propose('a');
@@ -102,15 +102,15 @@ test('something was committed under another leader: all that is forgotten', () =
   replica.step(append({ from: '2', term: term + 1, after: [2, 1], commit: 2 }));
   expect(replica.raft).toMatchObject({ leader: '2', commit: 2 });
   replica.step(heartbeat({ from: '3', term: term + 2 }));
-  expect(waits(replica)).toBeLessThanOrEqual(defaultOptions.electionTicksMax);
+  expect(waits(replica)).toBeLessThanOrEqual(defaultOptions.maxElectionTicks);
 });
 
 describe('its own disk hangs, and the others commit', () => {
-  const unsyncedBytesMax = 4;
+  const maxUnsyncedBytes = 4;
 
   /** Leads term 1, and everybody holds its first entry; from here on its own disk is silent. */
   function leaderWithoutDisk(): ReturnType<typeof establishedLeader> {
-    return leading({ unsyncedBytesMax });
+    return leading({ maxUnsyncedBytes });
   }
 
   /** One more proposal, which both followers acknowledge at once. */
@@ -122,7 +122,7 @@ describe('its own disk hangs, and the others commit', () => {
 
   test('it goes on for as long as it takes something in', () => {
     const { replica, term } = leaderWithoutDisk();
-    for (let bytes = 1; bytes < unsyncedBytesMax; bytes += 1) {
+    for (let bytes = 1; bytes < maxUnsyncedBytes; bytes += 1) {
       heartbeatsFlow(replica, patience - 1);
       commitsOneMore(replica, term);
     }
@@ -132,18 +132,18 @@ describe('its own disk hangs, and the others commit', () => {
 
   test('once what waits for it has no more room, nothing is taken in, and two election timeouts later it makes room', () => {
     const { replica, term } = leaderWithoutDisk();
-    for (let bytes = 0; bytes < unsyncedBytesMax; bytes += 1) commitsOneMore(replica, term);
+    for (let bytes = 0; bytes < maxUnsyncedBytes; bytes += 1) commitsOneMore(replica, term);
     expect(replica.propose('x')).toBe('busy');
     heartbeatsFlow(replica, patience - 1);
     expect(replica.raft.role).toBe('leader');
     heartbeatsFlow(replica, 1);
     expect(replica.raft).toMatchObject({ role: 'follower', term, leader: null });
-    expect(waits(replica)).toBeGreaterThan(defaultOptions.electionTicksMax);
+    expect(waits(replica)).toBeGreaterThan(defaultOptions.maxElectionTicks);
   });
 
   test('a disk that is slow and gets on keeps its leader', () => {
     const { replica, term } = leaderWithoutDisk();
-    for (let bytes = 0; bytes < unsyncedBytesMax; bytes += 1) commitsOneMore(replica, term);
+    for (let bytes = 0; bytes < maxUnsyncedBytes; bytes += 1) commitsOneMore(replica, term);
     for (let time = 0; time < 5; time += 1) {
       heartbeatsFlow(replica, patience - 1);
       replica.persistLog(1);

@@ -60,7 +60,7 @@ describe('the leader', () => {
     const { replica } = establishedLeader();
     replica.transfer(two);
     expect(replica.propose('a')).toBe('busy');
-    tick(replica, defaultOptions.electionTicksMin - 1);
+    tick(replica, defaultOptions.minElectionTicks - 1);
     expect(replica.propose('a')).toBe('busy');
     tick(replica, 1);
     expect(replica.raft.transferTarget).toBeNull();
@@ -70,7 +70,7 @@ describe('the leader', () => {
   test('bug l10: reads and their rounds do not keep one that failed alive', () => {
     const { replica, term } = establishedLeader();
     replica.transfer(two);
-    for (let turn = 1; turn <= defaultOptions.electionTicksMin; turn += 1) {
+    for (let turn = 1; turn <= defaultOptions.minElectionTicks; turn += 1) {
       for (const from of ['2', '3']) {
         replica.read(`r${turn} ${from}`);
         replica.step(echo({ from, term, round: 2 * turn }));
@@ -114,7 +114,7 @@ describe('the leader', () => {
     replica.transfer(three);
     replica.step(heartbeat({ from: '2', term: term + 1 }));
     expect(replica.raft.transferTarget).toBeNull();
-    tick(replica, defaultOptions.electionTicksMax);
+    tick(replica, defaultOptions.maxElectionTicks);
     makeLeader(replica);
     expect(replica.raft.transferTarget).toBeNull();
     expect(replica.propose('a')).toBe('appended');

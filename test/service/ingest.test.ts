@@ -5,7 +5,7 @@ import { realCodec } from '../../src/platform/real/codec.ts';
 import type { Executor } from '../../src/platform/executor.ts';
 import type { ProposalOutcome } from '../../src/replication/replica/proposals.ts';
 import { QuorateError } from '../../src/common/errors.ts';
-import { formatLevelOfRows } from '../../src/raft/format-level.ts';
+import { formatLevelOfRollups } from '../../src/raft/format-level.ts';
 import { BlockReader } from '../../src/store/blocks/block-reader.ts';
 import { Ingest } from '../../src/service/ingest.ts';
 import { exportOf, spanFields } from '../otlp/bytes.ts';
@@ -27,7 +27,7 @@ function setUp() {
   };
   const proposals: ((outcome: ProposalOutcome) => void)[] = [];
   const payloads: Uint8Array[] = [];
-  const cluster = { formatLevel: formatLevelOfRows, lacksTombstones: false };
+  const cluster = { formatLevel: formatLevelOfRollups, lacksTombstones: false };
   const ingest = new Ingest({
     clock,
     codec: realCodec,
@@ -135,7 +135,7 @@ test('blocks have rows from the moment on in which the format level is raised (i
   const { ingest, proposals, payloads, cluster } = setUp();
   // Blocks of one frame have no summary.
   const spans = Array.from({ length: 20 }, () => spanFields(bytesField(5, 'n'.repeat(10_000))));
-  for (const level of [formatLevelOfRows - 1, formatLevelOfRows]) {
+  for (const level of [formatLevelOfRollups - 1, formatLevelOfRollups]) {
     cluster.formatLevel = level;
     const written = ingest.write(exportOf(...spans));
     await turns();

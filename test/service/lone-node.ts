@@ -1,7 +1,7 @@
 /** One node on a simulated machine, with a disk that an earlier run left and nobody else on its network. */
 import { type ClientLimits, limits } from '../../src/common/limits.ts';
 import { silentLogger } from '../../src/common/logger.ts';
-import { votersOnly } from '../../src/raft/configuration.ts';
+import { createVoterConfiguration } from '../../src/raft/configuration.ts';
 import { asIndex, asNodeId, asReplicaId, asTerm, emptyLog, type Entry } from '../../src/raft/types.ts';
 import { BlockLog } from '../../src/store/log/block-log.ts';
 import { type HardState, HardStateFile, hardStateSlots } from '../../src/store/log/hard-state.ts';
@@ -60,7 +60,7 @@ export class LoneNode {
       await hardState.write(state);
       const blockLog = await BlockLog.open({ keyValue: await disk.openKeyValue('log') });
       if (log !== null)
-        await blockLog.found({ clusterId: 'c1', configuration: votersOnly(log.voters), formatLevel: 1 });
+        await blockLog.found({ clusterId: 'c1', configuration: createVoterConfiguration(log.voters), formatLevel: 1 });
       if (log !== null && log.entries.length > 0) {
         blockLog.stage({ sequence: 1, truncateFrom: null, entries: log.entries });
         await blockLog.flush();

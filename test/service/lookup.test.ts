@@ -8,7 +8,7 @@ import type { Executor } from '../../src/platform/executor.ts';
 import { realClock } from '../../src/platform/real/clock.ts';
 import { realCodec } from '../../src/platform/real/codec.ts';
 import { openRealExecutor } from '../../src/platform/real/executor.ts';
-import { votersOnly } from '../../src/raft/configuration.ts';
+import { createVoterConfiguration } from '../../src/raft/configuration.ts';
 import { asIndex, emptyLog, type Entry, type LogIndex } from '../../src/raft/types.ts';
 import { BlockBuilder } from '../../src/store/blocks/block-builder.ts';
 import { encodeBaseRecord } from '../../src/store/log/base-record.ts';
@@ -504,7 +504,7 @@ describe('a store', () => {
       clusterId: 'c1',
       position: { index, term, hash },
       timeMs,
-      configuration: votersOnly(own),
+      configuration: createVoterConfiguration(own),
       configurationIndex: emptyLog.index,
     };
     const record = encodeBaseRecord({ ...base, formatLevel: 1 });

@@ -1,6 +1,6 @@
 /** A damaged disk can lose the base record of a trim that the index has already passed (rule F1). */
 import { expect, test } from 'vitest';
-import { votersOnly } from '../../src/raft/configuration.ts';
+import { createVoterConfiguration } from '../../src/raft/configuration.ts';
 import { asIndex, emptyLog, type Entry } from '../../src/raft/types.ts';
 import { BlockLog } from '../../src/store/log/block-log.ts';
 import { getPosition } from '../../src/store/log/entry.ts';
@@ -45,7 +45,7 @@ test.each([
   const trims = await machine.tell(async () => {
     const keyValue = await machine.platform.disk.openKeyValue('log');
     const log = await BlockLog.open({ keyValue });
-    await log.found({ clusterId: 'c1', configuration: votersOnly([]), formatLevel: 2 });
+    await log.found({ clusterId: 'c1', configuration: createVoterConfiguration([]), formatLevel: 2 });
     log.stage({ sequence: 1, truncateFrom: null, entries: entries.slice(0, entries.length - lost) });
     await log.flush();
     return (await BlockLog.open({ keyValue, promise, verifyBytes: 200 })).opened.trims;

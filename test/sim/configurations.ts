@@ -3,22 +3,28 @@
  * and which disks may be hurt, for the fault atlas.
  */
 import {
-  configurationAfter,
+  applyConfigurationChange,
   type ConfigurationChange,
   getVoterSets,
   isJoint,
   leaveJoint,
-  promoted,
+  promoteLearners,
 } from '../../src/raft/configuration.ts';
-import { type Configuration, type ConfigurationAt, type Entry, type NodeId, toNodeId } from '../../src/raft/types.ts';
+import {
+  type Configuration,
+  type IndexedConfiguration,
+  type Entry,
+  type NodeId,
+  toNodeId,
+} from '../../src/raft/types.ts';
 import { limits } from '../../src/common/limits.ts';
 import { decodeConfiguration } from '../../src/store/log/configuration-record.ts';
 import type { EntryOnDisk } from './disk-view.ts';
 
 export class Configurations {
   /** Ascending; empty until the cluster is founded. */
-  readonly #committed: ConfigurationAt[] = [];
-  readonly #written = new Map<string, ConfigurationAt>();
+  readonly #committed: IndexedConfiguration[] = [];
+  readonly #written = new Map<string, IndexedConfiguration>();
   /** Nodes of the founding, as long as nothing is known of their incarnations. */
   readonly #founders: readonly NodeId[];
   /** What operators asked for, which may still get into a log. */
@@ -36,7 +42,7 @@ export class Configurations {
   /** The configuration of the founding, as a replica has it. */
   founded(configuration: Configuration): void {
     if (this.#committed.length > 0) return;
-    this.#committed.push({ index: 0 as ConfigurationAt['index'], configuration });
+    this.#committed.push({ index: 0 as IndexedConfiguration['index'], configuration });
     this.#halves = null;
   }
 
@@ -73,7 +79,7 @@ export class Configurations {
   }
 
   /** The one in force at `index`, which is committed; null before the founding. */
-  asOf(index: number): ConfigurationAt | null {
+  asOf(index: number): IndexedConfiguration | null {
     return this.#committed.findLast((known) => known.index <= index) ?? null;
   }
 
@@ -132,7 +138,7 @@ export class Configurations {
 
 function changed(configuration: Configuration, change: ConfigurationChange | null): Configuration[] {
   if (change === null) return [];
-  const next = configurationAfter(configuration, change, limits.votersMax);
+  const next = applyConfigurationChange(configuration, change, limits.votersMax);
   return typeof next === 'string' ? [] : [next];
 }
 
@@ -140,7 +146,7 @@ function changed(configuration: Configuration, change: ConfigurationChange | nul
 function consequencesOf(configuration: Configuration): Configuration[] {
   const begun = isJoint(configuration) ? [configuration, leaveJoint(configuration)] : [configuration];
   const last = begun.at(-1) ?? configuration;
-  const some = subsetsOf(last.learners).map((learners) => promoted(last, learners));
+  const some = subsetsOf(last.learners).map((learners) => promoteLearners(last, learners));
   return [...begun, ...some, ...some.map(leaveJoint)];
 }
 

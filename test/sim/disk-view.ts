@@ -1,6 +1,6 @@
 /** What would be left on one simulated disk if its machine lost power now: read from the platter, not from the code under test. */
 import { localStores } from '../../src/replication/ap/own-log.ts';
-import { formatLevelOfRows, levelOfEntry } from '../../src/raft/format-level.ts';
+import { formatLevelOfRollups, getRequiredFormatLevel } from '../../src/raft/format-level.ts';
 import { asIndex, type Configuration, type Entry, type EntryKind, type LogIndex } from '../../src/raft/types.ts';
 import { BlockReader } from '../../src/store/blocks/block-reader.ts';
 import { type BaseRecord, decodeBaseRecord } from '../../src/store/log/base-record.ts';
@@ -226,7 +226,7 @@ function indexOf(key: ByteKey): LogIndex | null {
 /** Blocks of the level that brought rows also name their exports, and earlier ones do not. */
 function levelOf(entry: Pick<Entry, 'kind' | 'payload'>): number {
   const namesExports = entry.kind === 'block' && new BlockReader(entry.payload, simCodec).exportList.length > 0;
-  return namesExports ? formatLevelOfRows : levelOfEntry(entry);
+  return namesExports ? formatLevelOfRollups : getRequiredFormatLevel(entry);
 }
 
 function decoded(index: LogIndex, record: Uint8Array): EntryOnDisk | null {

@@ -3,7 +3,7 @@
  * test/system/early-build.test.ts.
  */
 import { expect, test } from 'vitest';
-import { votersOnly } from '../../src/raft/configuration.ts';
+import { createVoterConfiguration } from '../../src/raft/configuration.ts';
 import { asHash, asIndex, asReplicaId, emptyLog } from '../../src/raft/types.ts';
 import { computeFingerprint } from '../../src/store/blocks/fingerprint.ts';
 import { earlierTimesKey, sealRecord, timesKey, windowKey } from '../../src/store/index/index-records.ts';
@@ -16,7 +16,7 @@ import { encodeJsonRecord, toDataView } from '../../src/store/record.ts';
 import { traceIdOf } from './exports.ts';
 import { Machine } from './machine.ts';
 
-const configuration = votersOnly([asReplicaId('n1#00ff')]);
+const configuration = createVoterConfiguration([asReplicaId('n1#00ff')]);
 const position = { index: 40, term: 3, hash: 'ab'.repeat(16) };
 
 /** Both copies of a generation in the file `hard-state`. */

@@ -6,7 +6,7 @@ import type { FastifyInstance } from 'fastify';
 import { QuorateError } from '../../common/errors.ts';
 import { limits } from '../../common/limits.ts';
 import { getVoterSets, isJoint } from '../../raft/configuration.ts';
-import { type ConfigurationAt, toNodeId } from '../../raft/types.ts';
+import { type IndexedConfiguration, toNodeId } from '../../raft/types.ts';
 import type { StatusOptions } from '../api-options.ts';
 import { createRouter, type ResponseBody } from '../v1/route.ts';
 import { routes } from '../v1/routes.ts';
@@ -94,7 +94,7 @@ export async function clusterRoutes(
   serve(routes.getDigest, async ({ query }) => cluster.digest(query.index));
 }
 
-function formatMembership({ index, configuration }: ConfigurationAt): ResponseBody<typeof routes.addMember> {
+function formatMembership({ index, configuration }: IndexedConfiguration): ResponseBody<typeof routes.addMember> {
   const { voters, learners } = configuration;
   return {
     configurationIndex: index,

@@ -1,5 +1,5 @@
 /** Builds the entries that a recovery appends to the log of the previous cluster. */
-import { asIndex, emptyLog, type Entry, type EntryKind, type LogPosition, type NamedEntry } from '../../raft/types.ts';
+import { asIndex, emptyLog, type Entry, type EntryKind, type LogPosition, type EntryRef } from '../../raft/types.ts';
 import { hashPayload, sealEntry } from '../../store/log/entry.ts';
 import { encodeErase, type EraseRecord } from '../../store/log/erase-record.ts';
 
@@ -32,7 +32,7 @@ export class AppendedEntries {
 
   /** Starts a new journal of deletions with these parts, so the new cluster does not depend on entries that it may lack. */
   appendDeletions(parts: readonly EraseRecord[]): void {
-    let previous: NamedEntry = emptyLog;
+    let previous: EntryRef = emptyLog;
     for (const part of parts) previous = this.append('erase', encodeErase({ ...part, previous }));
   }
 }

@@ -70,7 +70,10 @@ export interface CarryOver extends CarriedState {
 export function planCarryOver(sources: readonly Source[], chosen: Source): CarryOver {
   const own = chosen.compliance;
   const others = sources.filter((source) => source !== chosen);
-  const current = [own, ...others.filter(({ end }) => RaftLog.upToDate(end, chosen.end)).map((one) => one.compliance)];
+  const current = [
+    own,
+    ...others.filter(({ end }) => RaftLog.isUpToDate(end, chosen.end)).map((one) => one.compliance),
+  ];
   // An older log may have released holds or uncommitted deletions, so it only fills gaps.
   const statesFor = (isComplete: boolean): readonly ComplianceState[] =>
     isComplete ? current : [own, ...others.map(({ compliance }) => compliance)];

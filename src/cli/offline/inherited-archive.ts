@@ -4,7 +4,7 @@
  * take-over adopts the rest.
  */
 import { keptFiles } from '../../archive/kept-files.ts';
-import { type ArchiveState, emptyLog, type LogIndex, type NamedEntry } from '../../raft/types.ts';
+import { type ArchiveState, emptyLog, type LogIndex, type EntryRef } from '../../raft/types.ts';
 import { epochOf } from '../../store/epoch.ts';
 import { toTraceSet } from '../../store/erased-traces.ts';
 import {
@@ -85,7 +85,7 @@ export function appendInheritance(
   const { chain, to, holdsBack, settings, holds } = archive;
   const common = { epoch: epochOf(cluster), to, holdsBack, settings };
   const isContinued = chain?.isComplete === true;
-  let previous: NamedEntry = (isContinued ? chain.entries.at(-1) : undefined) ?? emptyLog;
+  let previous: EntryRef = (isContinued ? chain.entries.at(-1) : undefined) ?? emptyLog;
   const { term, index } = appended.end;
   const holdsAsOf = archive.hasAllHolds ? { holdsAsOf: { term, index } } : {};
   const inherit = { what: 'inherit', cluster: previousCluster, atMs: Math.round(nowMs), ...holdsAsOf } as const;

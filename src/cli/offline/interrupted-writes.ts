@@ -6,7 +6,7 @@
  */
 import { DiskError } from '../../platform/disk-error.ts';
 import type { KeyValueStore } from '../../platform/key-value.ts';
-import type { Entry, LogIndex, NamedEntry } from '../../raft/types.ts';
+import type { Entry, LogIndex, EntryRef } from '../../raft/types.ts';
 import { CorruptionError } from '../../store/damaged.ts';
 import type { FlushRecord } from '../../store/index/index-records.ts';
 import { cleanToOf, decodeCleaning } from '../../store/log/cleaning-record.ts';
@@ -85,7 +85,7 @@ export async function isErasureUnfetched(node: StoredNode, index: LogIndex): Pro
 }
 
 /** An entry below the base has expired, and counts as held. */
-async function holds({ keyValue, log }: StoredNode, { index, hash }: NamedEntry): Promise<boolean> {
+async function holds({ keyValue, log }: StoredNode, { index, hash }: EntryRef): Promise<boolean> {
   const { position } = log.base;
   if (index < position.index) return true;
   return (index === position.index ? position : await readEntry(keyValue, index))?.hash === hash;

@@ -15,13 +15,13 @@
  */
 import type { KeyValueOperation } from '../../platform/key-value.ts';
 import type { Platform } from '../../platform/platform.ts';
-import { clusterAfterRecovery } from '../../raft/cluster-epoch.ts';
-import { votersOnly } from '../../raft/configuration.ts';
+import { deriveRecoveredClusterId } from '../../raft/cluster-epoch.ts';
+import { createVoterConfiguration } from '../../raft/configuration.ts';
 import {
   encodeFormatLevel,
   formatLevelOfDeletion,
   formatLevelOfTakeOver,
-  levelOfEntry,
+  getRequiredFormatLevel,
 } from '../../raft/format-level.ts';
 import {
   asIndex,
@@ -76,14 +76,14 @@ export async function recoverDirectory(
       throw new Error(`${expected.where} has changed in the meantime: run \`quorate recover\` again`);
     const unique = (): string => Buffer.from(random.bytes(16)).toString('hex');
     const old = requireBase(log);
-    const raises = log.opened.raises.map(levelOfEntry);
+    const raises = log.opened.raises.map(getRequiredFormatLevel);
     const level = Math.max(old.formatLevel, hardState.state?.formatLevel ?? 1, ...raises);
     if (source.unfinished === null) {
       const carried = given ?? {
         archive: (await readComplianceState(keyValue, old, log.last.index)).archive,
         deletions: null,
       };
-      const clusterId = clusterAfterRecovery(source.clusterId, unique().slice(0, 16));
+      const clusterId = deriveRecoveredClusterId(source.clusterId, unique().slice(0, 16));
       const nowMs = clock.nowMs();
       // The entries have a term of their own, above every term that this directory has seen.
       const term = asTerm(Math.max(log.last.term, source.state?.term ?? 0, source.state?.promised.term ?? 0) + 1);
@@ -93,7 +93,7 @@ export async function recoverDirectory(
       if (carried.archive !== null)
         appendInheritance(appended, carried.archive, { previousCluster: source.clusterId, cluster: clusterId, nowMs });
       const entry = appended.append('configuration', encodeRecovery(source, unique()));
-      const configuration = votersOnly(configurationIn(entry).voters);
+      const configuration = createVoterConfiguration(configurationIn(entry).voters);
       const base = { ...old, clusterId, configuration, facts: factsForNewCluster(old, carried) };
       await keyValue.batch(
         [
@@ -153,10 +153,14 @@ function encodeRecovery(source: RecoverySource, incarnation: string): Uint8Array
   const node = toNodeId(replica);
   const address = configuration.configuration.addresses[node];
   const addresses: Configuration['addresses'] = address === undefined ? {} : { [node]: address };
-  return encodeConfiguration({ ...votersOnly([toReplicaId(node, incarnation)]), addresses }, configuration.index, {
-    clusterId: source.clusterId,
-    replica,
-  });
+  return encodeConfiguration(
+    { ...createVoterConfiguration([toReplicaId(node, incarnation)]), addresses },
+    configuration.index,
+    {
+      clusterId: source.clusterId,
+      replica,
+    },
+  );
 }
 
 /** Step 2: writes the hard state of the new incarnation. It promises a log that ends with the recovery entry. */

@@ -2,9 +2,9 @@
  * Decides what `quorate recover` can do with some directories of a cluster that lost its quorum: which log is the
  * longest, what may be missing, and why a recovery is refused. Pure; it judges by rule A2.
  */
-import { decidersOf, getVoterSets } from '../../raft/configuration.ts';
+import { listVoters, getVoterSets } from '../../raft/configuration.ts';
 import { RaftLog } from '../../raft/log.ts';
-import { countHalves, majority } from '../../raft/quorum.ts';
+import { countJointVotes, getQuorumSize } from '../../raft/quorum.ts';
 import { type LogPosition, type NodeId, toNodeId, type ReplicaId } from '../../raft/types.ts';
 import type { RecoverySource } from './recovery-source.ts';
 
@@ -48,12 +48,12 @@ export function planRecovery<Source extends RecoverySource>(
     throw new Error(
       `${stranger.where} belongs to cluster ${stranger.clusterId}, but ${first.where} to ${first.clusterId}: give directories of one cluster`,
     );
-  const longest = sources.reduce((best, source) => (RaftLog.upToDate(best.end, source.end) ? best : source));
+  const longest = sources.reduce((best, source) => (RaftLog.isUpToDate(best.end, source.end) ? best : source));
   const chosen =
     keep === null ? longest : sources.find(({ replica }) => replica !== null && toNodeId(replica) === keep);
   if (chosen === undefined)
     throw new Error(`none of the given directories belongs to ${keep}: correct --keep or --data`);
-  const voters = [...new Set(sources.flatMap(({ configuration }) => decidersOf(configuration.configuration)))];
+  const voters = [...new Set(sources.flatMap(({ configuration }) => listVoters(configuration.configuration)))];
   const newest = sources.reduce((best, source) =>
     source.configuration.index > best.configuration.index ? source : best,
   );
@@ -87,7 +87,7 @@ function refusalOf(
       `the log of ${nameOf(chosen)} is damaged at entry ${hole.index} (${hole.reason}), and after a recovery no other node could repair it: ` +
       'add the directory of another node to --data, and keep that one'
     );
-  if (chosen !== longest && !RaftLog.upToDate(chosen.end, longest.end) && !acceptLoss)
+  if (chosen !== longest && !RaftLog.isUpToDate(chosen.end, longest.end) && !acceptLoss)
     return (
       `${nameOf(longest)} has a longer log (up to ${entryText(longest.end)}, that of ${nameOf(chosen)} up to ${entryText(chosen.end)}): ` +
       `keep ${nameOf(longest)}, or accept the loss with --accept-loss`
@@ -101,10 +101,10 @@ function canLead(candidate: RecoverySource, sources: readonly RecoverySource[]):
   for (const { replica, state, holdsPromise, end, holes } of sources) {
     if (replica === null || state === null) continue;
     const tail = holdsPromise ? end : state.promised;
-    votes.set(replica, holes.length === 0 && RaftLog.upToDate(candidate.end, tail));
+    votes.set(replica, holes.length === 0 && RaftLog.isUpToDate(candidate.end, tail));
   }
   if (candidate.replica === null || votes.get(candidate.replica) !== true) return false;
-  return countHalves(getVoterSets(candidate.configuration.configuration), votes) === 'won';
+  return countJointVotes(getVoterSets(candidate.configuration.configuration), votes) === 'won';
 }
 
 function lossesOf(sources: readonly RecoverySource[], chosen: RecoverySource): string[] {
@@ -112,8 +112,8 @@ function lossesOf(sources: readonly RecoverySource[], chosen: RecoverySource): s
   const losses: string[] = [];
   for (const source of sources) {
     const { state, holdsPromise, cut, holes } = source;
-    if (state !== null && !holdsPromise && !RaftLog.upToDate(end, state.promised)) {
-      const holder = sources.find((other) => other.holdsPromise && RaftLog.upToDate(other.end, state.promised));
+    if (state !== null && !holdsPromise && !RaftLog.isUpToDate(end, state.promised)) {
+      const holder = sources.find((other) => other.holdsPromise && RaftLog.isUpToDate(other.end, state.promised));
       losses.push(
         `${nameOf(source)} confirmed log entries up to ${entryText(state.promised)}, which ` +
           (holder === undefined ? 'no given directory has' : `${nameOf(holder)} has and ${nameOf(chosen)} has not`) +
@@ -127,7 +127,7 @@ function lossesOf(sources: readonly RecoverySource[], chosen: RecoverySource): s
         `${nameOf(source)} acknowledged ${source.ownBlocks} blocks of spans in mode ap that may be on its disk alone: after the recovery, ` +
           `send them with \`quorate export --data ${source.where}\``,
       );
-    if (source !== chosen && !RaftLog.upToDate(end, source.end))
+    if (source !== chosen && !RaftLog.isUpToDate(end, source.end))
       losses.push(
         `${nameOf(source)} has log entries up to ${entryText(source.end)}, ${nameOf(chosen)} only up to ${entryText(end)}: the later ones are lost`,
       );
@@ -135,7 +135,9 @@ function lossesOf(sources: readonly RecoverySource[], chosen: RecoverySource): s
   const given = new Set(sources.map(({ replica }) => replica));
   const away = getVoterSets(configuration.configuration)
     .map((voters) => voters.filter((voter) => !given.has(voter)))
-    .filter((absent, half) => absent.length >= majority(getVoterSets(configuration.configuration)[half]?.length ?? 0));
+    .filter(
+      (absent, half) => absent.length >= getQuorumSize(getVoterSets(configuration.configuration)[half]?.length ?? 0),
+    );
   for (const absent of away)
     losses.push(
       `${absent.map(toNodeId).join(' and ')} could acknowledge spans without the given nodes: ` +

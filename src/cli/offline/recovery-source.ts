@@ -6,7 +6,7 @@
 import { openOwnLog, localStores } from '../../replication/ap/own-log.ts';
 import type { Disk } from '../../platform/platform.ts';
 import { listReplicas } from '../../raft/configuration.ts';
-import type { Configuration, ConfigurationAt, LogPosition, ReplicaId } from '../../raft/types.ts';
+import type { Configuration, IndexedConfiguration, LogPosition, ReplicaId } from '../../raft/types.ts';
 import { BlockLog } from '../../store/log/block-log.ts';
 import { decodeConfiguration, type RecoveryMark } from '../../store/log/configuration-record.ts';
 import type { HardState } from '../../store/log/hard-state.ts';
@@ -31,7 +31,7 @@ export interface RecoverySource {
   /** Whether the log holds what the hard state promised (rule A2). */
   readonly holdsPromise: boolean;
   /** The newest configuration, committed or not. */
-  readonly configuration: ConfigurationAt;
+  readonly configuration: IndexedConfiguration;
   /** Blocks that the node acknowledged in mode ap, and that the others may lack. */
   readonly ownBlocks: number;
   /** The mark of an interrupted recovery of this directory, or null. */
@@ -86,8 +86,8 @@ export async function sourceOf(
     throw new Error(`${where} has no log to recover from (${why}): give the directory of another node`);
   }
   const decoded = opened.configurations.map(({ index, payload }) => ({ index, ...decodeConfiguration(payload) }));
-  const inBase: ConfigurationAt = { index: base.configurationIndex, configuration: base.configuration };
-  const known: readonly ConfigurationAt[] = [
+  const inBase: IndexedConfiguration = { index: base.configurationIndex, configuration: base.configuration };
+  const known: readonly IndexedConfiguration[] = [
     inBase,
     ...(state?.configuration ? [state.configuration] : []),
     ...decoded,

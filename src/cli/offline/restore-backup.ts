@@ -6,8 +6,8 @@
 import { limits } from '../../common/limits.ts';
 import type { KeyValueOperation } from '../../platform/key-value.ts';
 import type { Platform } from '../../platform/platform.ts';
-import { votersOnly } from '../../raft/configuration.ts';
-import { formatLevelOfDeletion, levelOfEntry } from '../../raft/format-level.ts';
+import { createVoterConfiguration } from '../../raft/configuration.ts';
+import { formatLevelOfDeletion, getRequiredFormatLevel } from '../../raft/format-level.ts';
 import { type Entry, type LogIndex, type NodeId, toReplicaId } from '../../raft/types.ts';
 import { type BaseRecord, encodeBaseRecord } from '../../store/log/base-record.ts';
 import type { DeletionList } from '../../store/log/deletion-list.ts';
@@ -75,7 +75,10 @@ export async function restoreBackup(options: RestoreOptions): Promise<Restored> 
     commit: end.index,
     modeEpoch,
     own: null,
-    configuration: { index: base.configurationIndex, configuration: votersOnly([toReplicaId(node, incarnation)]) },
+    configuration: {
+      index: base.configurationIndex,
+      configuration: createVoterConfiguration([toReplicaId(node, incarnation)]),
+    },
     formatLevel: level,
     formatLevelWritten: level,
   });
@@ -162,7 +165,7 @@ async function writeLog(
         if (entry.index <= base.position.index) continue;
         if (entry.index > end.index) break;
         facts.take(entry);
-        level = Math.max(level, levelOfEntry(entry));
+        level = Math.max(level, getRequiredFormatLevel(entry));
         state.take(entry);
         put(entry);
         if (bytes < limits.logBatchBytesMax) continue;

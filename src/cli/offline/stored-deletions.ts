@@ -1,6 +1,6 @@
 /** The deleted traces that a stopped node knows of: it keeps every `erase` entry for ever, also when the log is trimmed. */
 import type { KeyValueStore } from '../../platform/key-value.ts';
-import { asIndex, emptyLog, type Entry, type LogIndex, type NamedEntry } from '../../raft/types.ts';
+import { asIndex, emptyLog, type Entry, type LogIndex, type EntryRef } from '../../raft/types.ts';
 import { CorruptionError } from '../../store/damaged.ts';
 import type { BaseRecord } from '../../store/log/base-record.ts';
 import { decodeEntry } from '../../store/log/entry.ts';
@@ -24,7 +24,7 @@ export async function readStoredErasures(
 }
 
 /** That of the log, or else the newest one that was trimmed. A copy of an entry that was truncated may still be there, too. */
-async function newestErase(log: KeyValueStore, base: BaseRecord): Promise<NamedEntry> {
+async function newestErase(log: KeyValueStore, base: BaseRecord): Promise<EntryRef> {
   const keys = await log.keys({
     gte: journalKey(asIndex(base.position.index + 1), 'erase'),
     lt: journalEnd,

@@ -14,7 +14,7 @@ import type { Logger } from '../../common/logger.ts';
 import { DiskError } from '../../platform/disk-error.ts';
 import type { KeyValueStore } from '../../platform/key-value.ts';
 import type { Platform } from '../../platform/platform.ts';
-import { votersOnly } from '../../raft/configuration.ts';
+import { createVoterConfiguration } from '../../raft/configuration.ts';
 import { asIndex, emptyLog, type Entry, type LogIndex, type LogPosition, zeroHash } from '../../raft/types.ts';
 import { nameOwnBlock, spanCountOf } from '../../store/blocks/block-format.ts';
 import type { Fingerprint } from '../../store/blocks/fingerprint.ts';
@@ -94,7 +94,8 @@ export class LocalLog {
     const { platform, logger, promised } = options;
     const keyValue = await platform.disk.openKeyValue(localStores.log).catch(explain);
     const log = await openOwnLog(keyValue);
-    if (log.base === null) await log.found({ clusterId: identity, configuration: votersOnly([]), formatLevel: 2 });
+    if (log.base === null)
+      await log.found({ clusterId: identity, configuration: createVoterConfiguration([]), formatLevel: 2 });
     const missing = Math.max(0, (promised?.index ?? 0) - log.last.index);
     if (missing > 0)
       logger.error(
@@ -241,7 +242,7 @@ export class LocalLog {
     const base = {
       position: { index: number, term: emptyLog.term, hash: name.hash },
       timeMs: 0,
-      configuration: votersOnly([]),
+      configuration: createVoterConfiguration([]),
       configurationIndex: emptyLog.index,
       formatLevel: 2,
     };

@@ -1,5 +1,5 @@
 /** Makes the base for a trim up to an entry, as of that entry (rule E1). Only the format level may be newer. */
-import type { ConfigurationAt, Entry, LogBase, LogIndex } from '../../raft/types.ts';
+import type { IndexedConfiguration, Entry, LogBase, LogIndex } from '../../raft/types.ts';
 import { decodeConfiguration } from '../../store/log/configuration-record.ts';
 import { getPosition } from '../../store/log/entry.ts';
 
@@ -9,7 +9,7 @@ export interface BaseAtOptions {
   /** Where the log begins now. */
   readonly base: LogBase;
   /** The newest configuration in the log, committed or not. */
-  readonly configuration: ConfigurationAt;
+  readonly configuration: IndexedConfiguration;
   readonly formatLevel: number;
 }
 
@@ -30,8 +30,8 @@ export async function baseAt(index: LogIndex, options: BaseAtOptions): Promise<L
 async function configurationAt(
   index: LogIndex,
   { read, base, configuration }: BaseAtOptions,
-): Promise<ConfigurationAt> {
-  const inBase: ConfigurationAt = { index: base.configurationIndex, configuration: base.configuration };
+): Promise<IndexedConfiguration> {
+  const inBase: IndexedConfiguration = { index: base.configurationIndex, configuration: base.configuration };
   for (let at = configuration; ;) {
     if (at.index <= base.position.index) return inBase;
     if (at.index <= index) return at;

@@ -21,7 +21,7 @@
 import { limits } from '../../common/limits.ts';
 import type { Logger } from '../../common/logger.ts';
 import type { ClockReading } from '../../platform/clock.ts';
-import { decidersOf, getVoterSets } from '../../raft/configuration.ts';
+import { listVoters, getVoterSets } from '../../raft/configuration.ts';
 import type { Configuration, ReplicaId } from '../../raft/types.ts';
 
 export interface ClockGuardOptions {
@@ -226,7 +226,7 @@ export class ClockGuard {
 
   get #voters(): readonly ReplicaId[] {
     const configuration = this.#options.configuration();
-    return configuration === null ? [] : decidersOf(configuration);
+    return configuration === null ? [] : listVoters(configuration);
   }
 
   /** Whether this node knows the clock of no other voter. */

@@ -7,7 +7,7 @@ import { toError } from '../../common/errors.ts';
 import { limits } from '../../common/limits.ts';
 import type { Logger } from '../../common/logger.ts';
 import type { Clock } from '../../platform/clock.ts';
-import { majority } from '../../raft/quorum.ts';
+import { getQuorumSize } from '../../raft/quorum.ts';
 import { toNodeId, type ReplicaId, type Term } from '../../raft/types.ts';
 import type { Replica } from '../replica/replica.ts';
 import type { Expiry } from '../maintenance/expiry.ts';
@@ -53,7 +53,7 @@ export class LeaderHealth {
     if (space.level !== 'ample' || !expiry.canTellTime) return false;
     const { candidates } = leadership;
     const full = candidates.filter(({ connected, disk }) => connected && disk?.space === 'reserve').length;
-    return candidates.length + 1 - full >= majority(candidates.length + 1);
+    return candidates.length + 1 - full >= getQuorumSize(candidates.length + 1);
   }
 
   /** The part of this node's report to its peers that is about its disk and its last hand-over. */

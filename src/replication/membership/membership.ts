@@ -7,7 +7,13 @@ import type { Logger } from '../../common/logger.ts';
 import type { Clock } from '../../platform/clock.ts';
 import { belongs, type ConfigurationChange, isJoint, listReplicas } from '../../raft/configuration.ts';
 import type { ChangeResult } from '../../raft/options.ts';
-import { type Configuration, type ConfigurationAt, type LogIndex, toNodeId, type ReplicaId } from '../../raft/types.ts';
+import {
+  type Configuration,
+  type IndexedConfiguration,
+  type LogIndex,
+  toNodeId,
+  type ReplicaId,
+} from '../../raft/types.ts';
 import type { Replica } from '../replica/replica.ts';
 import type { PeerLink } from '../transport/peer-link.ts';
 import {
@@ -115,7 +121,7 @@ export class Membership {
    * node is at least a learner, a removed node is gone. Rejects with `conflict`, `bad-request` or `unavailable`. After
    * `unavailable`, the change may still happen.
    */
-  async change(change: MemberChange): Promise<ConfigurationAt> {
+  async change(change: MemberChange): Promise<IndexedConfiguration> {
     const { replica, requests } = this.#options;
     let at = replica.configuration;
     await requests.change<MemberChangeResult>(
@@ -229,7 +235,7 @@ function resultOf(result: ChangeResult, inForce: LogIndex): MemberChangeResult {
         `the members have changed in the meantime (log entry ${inForce}): look at \`quorate cluster status\`, then retry`,
       );
     case 'refused':
-      return refused(result.why);
+      return refused(result.reason);
     default:
       return result satisfies never;
   }

@@ -4,8 +4,8 @@
  */
 import type { Logger } from '../../common/logger.ts';
 import type { Clock, ClockReading } from '../../platform/clock.ts';
-import { otherCluster } from '../../raft/cluster-epoch.ts';
-import { majority } from '../../raft/quorum.ts';
+import { findClusterMismatch } from '../../raft/cluster-epoch.ts';
+import { getQuorumSize } from '../../raft/quorum.ts';
 import {
   asTerm,
   type BootId,
@@ -97,7 +97,7 @@ export class Peers {
 
   /** Decides whether to talk to a peer: null admits it. `clusterId` is the cluster of this node. */
   admit(hello: Hello, clusterId: string | null): Refusal | null {
-    const elsewhere = otherCluster({ node: this.#options.node, clusterId }, hello);
+    const elsewhere = findClusterMismatch({ node: this.#options.node, clusterId }, hello);
     if (elsewhere !== null) return elsewhere;
     const stranger = this.#strangers(hello, clusterId);
     if (stranger !== null) return stranger;
@@ -203,7 +203,7 @@ export class Peers {
     const refusing = [...this.#refusals]
       .filter(([, refusal]) => nowMs - refusal.atMs < refusalMs && !passing.has(refusal.code))
       .map(([refuser]) => refuser);
-    return refusing.length >= majority(addresses.best.size)
+    return refusing.length >= getQuorumSize(addresses.best.size)
       ? `${refusing.join(' and ')} refused this node: ${message}`
       : null;
   }

@@ -1,5 +1,5 @@
 /** The cluster as one node sees it, for status pages and operators. */
-import { listReplicas, votes } from '../../raft/configuration.ts';
+import { listReplicas, isVoter } from '../../raft/configuration.ts';
 import {
   type Configuration,
   type LogIndex,
@@ -122,7 +122,7 @@ export function memberStatuses({ self, nowMs, members, peers, configuration, rep
       http: known?.hello.http ?? null,
       version: known?.hello.version ?? null,
       role: leader === member ? 'leader' : connected ? 'follower' : 'unknown',
-      voter: configuration !== null && votes(configuration, member),
+      voter: configuration !== null && isVoter(configuration, member),
       learner: learner !== undefined,
       replaces: learner?.replaces == null ? null : toNodeId(learner.replaces),
       matchIndex: followers?.get(member)?.match ?? null,

@@ -10,8 +10,8 @@
 import { limits } from '../../common/limits.ts';
 import type { Logger } from '../../common/logger.ts';
 import type { Clock } from '../../platform/clock.ts';
-import { getVoterSets, votes } from '../../raft/configuration.ts';
-import { majority } from '../../raft/quorum.ts';
+import { getVoterSets, isVoter } from '../../raft/configuration.ts';
+import { getQuorumSize } from '../../raft/quorum.ts';
 import { asTerm, type BootId, type NodeId, toNodeId, type ReplicaId } from '../../raft/types.ts';
 import type { Replica } from '../replica/replica.ts';
 import type { PeerLink } from '../transport/peer-link.ts';
@@ -95,7 +95,7 @@ export class StopPermits {
   async #ask(): Promise<StopAnswer> {
     const { self, boot, replica, leadership, requests, tellPeers } = this.#options;
     // A node that was removed hears of no leader any more.
-    if (!votes(replica.configuration.configuration, self)) return notNeeded;
+    if (!isVoter(replica.configuration.configuration, self)) return notNeeded;
     if (replica.status.leader === null) return noLeader;
     const answer = await requests.ask({
       here: () => this.#decide({ replica: self, boot }),
@@ -137,9 +137,9 @@ export class StopPermits {
       const others = voters.filter((voter) => voter !== asking);
       const missing = others.filter((voter) => !this.#isUp(voter));
       // Of one or two voters, each is needed. Nothing would change that, so the node need not wait.
-      if (others.length < majority(voters.length))
+      if (others.length < getQuorumSize(voters.length))
         reason = 'clients must wait until it is back, because no majority is left';
-      else if (others.length - missing.length < majority(voters.length))
+      else if (others.length - missing.length < getQuorumSize(voters.length))
         return wait(`${missing.map(toNodeId).join(' and ')} must be ready first, or no majority would be left`);
     }
     this.#lastPermit = { replica: asking, boot, untilMs: this.#nowMs + limits.stopPermitMs };

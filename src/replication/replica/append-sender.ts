@@ -20,7 +20,7 @@ export interface AppendSenderOptions {
   readonly log: Pick<BlockLog, 'cached'>;
   readonly entries: Pick<LogReader, 'tryReadRange' | 'waitingFor'>;
   readonly logger: Logger;
-  readonly core: Pick<Raft, 'role' | 'term' | 'unreachable'>;
+  readonly core: Pick<Raft, 'role' | 'term' | 'reportUnreachable'>;
   readonly link: Pick<PeerLink, 'send'>;
 }
 
@@ -80,7 +80,7 @@ export class AppendSender {
           'this leader cannot read log entries that a follower needs. It tries again by itself; check its disk',
         );
       }
-      this.#options.core.unreachable(range.to);
+      this.#options.core.reportUnreachable(range.to);
     }
   }
 

@@ -4,7 +4,7 @@
  * These are validated against applied state, so, except for a no-op, a proposal returns `busy` until the leader has applied an entry of its
  * own term. At most one trim, `archive` or `erase` entry is unapplied at a time, because each changes what the next may contain.
  */
-import { levelOfEntry } from '../../raft/format-level.ts';
+import { getRequiredFormatLevel } from '../../raft/format-level.ts';
 import type { ProposeResult } from '../../raft/options.ts';
 import type { Raft } from '../../raft/raft.ts';
 import {
@@ -109,7 +109,7 @@ export class ControlProposer {
   /** `busy`: the format level is too low, or this leader has not applied an entry of its own term yet. */
   #proposeLevelled(kind: ControlKind, payload: Uint8Array): ProposeResult {
     if (!this.#isLeader) return 'not-leader';
-    const isReadable = levelOfEntry({ kind, payload }) <= this.#core.formatLevel;
+    const isReadable = getRequiredFormatLevel({ kind, payload }) <= this.#core.formatLevel;
     if (!isReadable || this.#deps.applier.appliedTerm !== this.#core.term) return 'busy';
     return this.#propose(kind, payload);
   }

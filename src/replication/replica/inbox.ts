@@ -11,7 +11,7 @@ import { BoundedCache } from '../../platform/bounded-cache.ts';
 import { limits } from '../../common/limits.ts';
 import type { Clock } from '../../platform/clock.ts';
 import type { Codec } from '../../platform/codec.ts';
-import { formatLevelOfJoinedBlocks } from '../../raft/format-level.ts';
+import { formatLevelOfMergedBlocks } from '../../raft/format-level.ts';
 import type { Proposal } from '../../raft/options.ts';
 import type { Raft } from '../../raft/raft.ts';
 import { type LogIndex, toNodeId, type LocalPosition, type ReplicaId, type Term } from '../../raft/types.ts';
@@ -221,7 +221,7 @@ export class Inbox {
     const senders = blocks.map(({ sender }) => sender);
     // Own blocks keep the order and the names of their own log (rule H2).
     const canJoin = blocks.length > 1 && blocks.every(({ after }) => after === undefined);
-    const joined = canJoin && formatLevel >= formatLevelOfJoinedBlocks ? this.#joiner.join(payloads) : null;
+    const joined = canJoin && formatLevel >= formatLevelOfMergedBlocks ? this.#joiner.join(payloads) : null;
     if (joined !== null) return [{ kind: 'block', payload: joined, payloadHash: hashPayload(joined), senders }];
     return blocks.map(({ payload, sender }) => ({
       kind: 'block',

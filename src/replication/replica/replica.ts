@@ -20,7 +20,7 @@ import type { ChangeResult, RaiseResult, Ready } from '../../raft/options.ts';
 import type { Raft } from '../../raft/raft.ts';
 import {
   asIndex,
-  type ConfigurationAt,
+  type IndexedConfiguration,
   type LogBase,
   type LogIndex,
   type LogPosition,
@@ -170,7 +170,7 @@ export class Replica {
   }
 
   /** The configuration in force here, committed or not. */
-  get configuration(): ConfigurationAt {
+  get configuration(): IndexedConfiguration {
     return this.#core.configuration;
   }
 
@@ -250,7 +250,7 @@ export class Replica {
   /** The connection to `node` broke. */
   disconnected(node: NodeId): void {
     for (const peer of this.#core.progress?.keys() ?? []) {
-      if (toNodeId(peer) === node) this.#core.unreachable(peer);
+      if (toNodeId(peer) === node) this.#core.reportUnreachable(peer);
     }
   }
 
@@ -332,7 +332,7 @@ export class Replica {
   };
 
   #persist(ready: Ready): void {
-    if (ready.ballot !== null) {
+    if (ready.termAndVote !== null) {
       this.#ballot += 1;
       const ballot = this.#ballot;
       this.#writeHardState().then(() => {
@@ -366,7 +366,7 @@ export class Replica {
       this.#announceBase();
       this.#durableTail = position;
       this.#writeHardState().then(() => {
-        this.#guard(() => this.#core.logDurable(position.index, sequence));
+        this.#guard(() => this.#core.onLogDurable(position.index, sequence));
         this.#applier.saveErased();
         this.followedWrite.onDisk(this.#options.self, position.index);
         this.#wake();
@@ -389,7 +389,7 @@ export class Replica {
    */
   #promise(): LogPosition {
     const { lostTail } = this.#core;
-    return lostTail === null || RaftLog.upToDate(this.#durableTail, lostTail) ? this.#durableTail : lostTail;
+    return lostTail === null || RaftLog.isUpToDate(this.#durableTail, lostTail) ? this.#durableTail : lostTail;
   }
 
   #writeHardState(): Promise<void> {

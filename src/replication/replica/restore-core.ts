@@ -3,9 +3,9 @@
  * starts in recovery and only applied entries count as committed (rule A2).
  */
 import { limits } from '../../common/limits.ts';
-import { decodeFormatLevel, type OpenedFormatLevel } from '../../raft/format-level.ts';
+import { decodeFormatLevel, type StoredFormatLevel } from '../../raft/format-level.ts';
 import { Raft } from '../../raft/raft.ts';
-import { asIndex, type ConfigurationAt, type LogIndex } from '../../raft/types.ts';
+import { asIndex, type IndexedConfiguration, type LogIndex } from '../../raft/types.ts';
 import type { BaseRecord } from '../../store/log/base-record.ts';
 import { decodeConfiguration, encodeConfiguration } from '../../store/log/configuration-record.ts';
 import { entryHash, hashPayload } from '../../store/log/entry.ts';
@@ -25,7 +25,7 @@ export async function restoreCore(options: ReplicaOptions, applied: LogIndex): P
   const core = new Raft({
     self: options.self,
     boot: options.boot,
-    ballot: { term: state.term, vote: state.vote },
+    termAndVote: { term: state.term, vote: state.vote },
     log: {
       base,
       last: log.last,
@@ -35,19 +35,19 @@ export async function restoreCore(options: ReplicaOptions, applied: LogIndex): P
       commit: kept ? asIndex(Math.max(applied, Math.min(state.commit, log.last.index))) : applied,
     },
     lostTail: kept ? null : state.promised,
-    electionTicksMin: limits.electionTicksMin,
-    electionTicksMax: limits.electionTicksMax,
-    window: { messagesMax: limits.inflightMessagesMax, bytesMax: limits.inflightBytesMax },
-    appendEntriesMax: limits.appendEntriesMax,
-    appendBytesMax: limits.appendBytesMax,
-    membersMax: limits.votersMax,
-    uncommittedBytesMax: limits.uncommittedBytesMax,
-    unsyncedBytesMax: limits.unsyncedBytesMax,
+    minElectionTicks: limits.electionTicksMin,
+    maxElectionTicks: limits.electionTicksMax,
+    inflightLimits: { maxMessages: limits.inflightMessagesMax, maxBytes: limits.inflightBytesMax },
+    maxAppendEntries: limits.appendEntriesMax,
+    maxAppendBytes: limits.appendBytesMax,
+    maxMembers: limits.votersMax,
+    maxUncommittedBytes: limits.uncommittedBytesMax,
+    maxUnsyncedBytes: limits.unsyncedBytesMax,
     nowMs: () => options.entryTimeMs(log.lastTimeMs),
     lastEntryTimeMs: log.lastTimeMs,
     randomBelow: (bound) => random.below(bound),
-    seal: (draft) => entryHash(draft),
-    payloadHashOf: hashPayload,
+    hashHeader: (draft) => entryHash(draft),
+    hashPayload,
     encodeConfiguration,
     decodeConfiguration: (payload) => decodeConfiguration(payload).configuration,
   });
@@ -61,7 +61,7 @@ export async function restoreCore(options: ReplicaOptions, applied: LogIndex): P
 }
 
 /** The configurations that may be in force: the newest one known to be committed, and the later ones in the log. */
-function configurationsOf(base: BaseRecord, state: HardState, opened: OpenedLog): ConfigurationAt[] {
+function configurationsOf(base: BaseRecord, state: HardState, opened: OpenedLog): IndexedConfiguration[] {
   const { configuration, configurationIndex } = base;
   const kept = state.configuration;
   const committed =
@@ -75,7 +75,7 @@ function configurationsOf(base: BaseRecord, state: HardState, opened: OpenedLog)
 }
 
 /** The format level that is known to be committed, and the entries that may have raised it since. */
-function formatLevelOf(base: BaseRecord, state: HardState, { raises }: OpenedLog): OpenedFormatLevel {
+function formatLevelOf(base: BaseRecord, state: HardState, { raises }: OpenedLog): StoredFormatLevel {
   return {
     level: Math.max(base.formatLevel, state.formatLevel),
     written: Math.max(base.formatLevel, state.formatLevelWritten),

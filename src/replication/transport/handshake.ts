@@ -6,7 +6,7 @@
  */
 import { namesShown } from '../../platform/certificates.ts';
 import type { Proof } from '../../platform/pipe.ts';
-import { otherCluster } from '../../raft/cluster-epoch.ts';
+import { findClusterMismatch } from '../../raft/cluster-epoch.ts';
 import { formatReleases } from '../../raft/format-level.ts';
 import { isNodeId, type NodeId, toNodeId } from '../../raft/types.ts';
 import { choice, nodeId, nullable, type Read, shortText, variants } from '../../store/shape.ts';
@@ -76,7 +76,7 @@ export function refusalOf(own: Hello, theirs: Hello, expected: NodeId | null): R
   if (expected !== null && theirs.node !== expected) {
     return misdirected(theirs.node, expected, own.node);
   }
-  return otherCluster(own, theirs) ?? formatRefusalOf(own, theirs) ?? formatRefusalOf(theirs, own);
+  return findClusterMismatch(own, theirs) ?? formatRefusalOf(own, theirs) ?? formatRefusalOf(theirs, own);
 }
 
 /**

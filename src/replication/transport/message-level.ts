@@ -3,7 +3,7 @@
  * connection. So transports drop a message that the peer cannot read, as they do when a queue is full, and a sender
  * that waits for an answer asks another node. A kind of message that comes with a newer level gets its case here.
  */
-import { formatLevelOfTakeOver, formatRange, levelOfEntry } from '../../raft/format-level.ts';
+import { formatLevelOfTakeOver, formatRange, getRequiredFormatLevel } from '../../raft/format-level.ts';
 import type { PeerMessage } from './transport.ts';
 
 const fromLevel2: ReadonlySet<PeerMessage['kind']> = new Set([
@@ -30,7 +30,7 @@ export function levelOfMessage(message: PeerMessage): number {
   if (fromLevel5.has(message.kind)) return 5;
   if (fromLevel4.has(message.kind)) return 4;
   if (fromLevel2.has(message.kind)) return 2;
-  if (message.kind === 'fetched') return levelOfEntry(message.entry);
+  if (message.kind === 'fetched') return getRequiredFormatLevel(message.entry);
   const entries = message.kind === 'raft' && message.message.type === 'append' ? message.message.entries : [];
-  return entries.reduce((level, entry) => Math.max(level, levelOfEntry(entry)), formatRange.oldest);
+  return entries.reduce((level, entry) => Math.max(level, getRequiredFormatLevel(entry)), formatRange.oldest);
 }

@@ -10,7 +10,7 @@
 import type { Codec } from '../../platform/codec.ts';
 import { sectionTags } from './block-format.ts';
 import { CorruptionError, UnsupportedFormatError } from '../damaged.ts';
-import { formatLevelOfRows } from '../../raft/format-level.ts';
+import { formatLevelOfRollups } from '../../raft/format-level.ts';
 import { getUint64, setUint64, toDataView } from '../record.ts';
 import { ByteWriter, type TextColumn, VarintReader } from '../varint.ts';
 import { BlockRollups } from './block-rows.ts';
@@ -72,7 +72,7 @@ export function labelsOf({ texts, service, operation, bits }: SummaryColumns, se
 export type SummaryFormat = 1 | 2;
 
 /** The format that every node of a cluster with this format level can read. */
-export const summaryFormatAt = (formatLevel: number): SummaryFormat => (formatLevel >= formatLevelOfRows ? 2 : 1);
+export const summaryFormatAt = (formatLevel: number): SummaryFormat => (formatLevel >= formatLevelOfRollups ? 2 : 1);
 
 export class BlockSummary {
   readonly format: SummaryFormat;

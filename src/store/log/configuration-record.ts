@@ -1,5 +1,5 @@
 /** Configurations as JSON: the payload of their entries, and a part of the base record and of the hard state. */
-import type { Configuration, ConfigurationAt, Learner, LogIndex } from '../../raft/types.ts';
+import type { Configuration, IndexedConfiguration, Learner, LogIndex } from '../../raft/types.ts';
 import { parseJson, readFields } from '../record.ts';
 import {
   dictionary,
@@ -23,7 +23,7 @@ export const configuration: Reader<Configuration> = shape({
   addresses: dictionary(nodeId, text),
 } satisfies ReadersOf<Configuration>);
 
-export const configurationAt: Reader<ConfigurationAt> = shape({ index: logIndex, configuration });
+export const configurationAt: Reader<IndexedConfiguration> = shape({ index: logIndex, configuration });
 
 /** In the entry that `quorate recover` appends: the cluster and the replica that it was made from. */
 export type RecoveryMark = Read<typeof recoveryMark>;

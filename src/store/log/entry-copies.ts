@@ -5,7 +5,7 @@
 import { QuorateError } from '../../common/errors.ts';
 import { limits } from '../../common/limits.ts';
 import type { Clock } from '../../platform/clock.ts';
-import type { Entry, LogIndex, NamedEntry, NodeId } from '../../raft/types.ts';
+import type { Entry, LogIndex, EntryRef, NodeId } from '../../raft/types.ts';
 import type { BlockLog } from './block-log.ts';
 import { faultOf } from './entry.ts';
 import type { JournalKind } from './log-keys.ts';
@@ -30,7 +30,7 @@ export class EntryCopies {
   }
 
   /** Rejects with `unavailable` while no node that is connected has the entry. */
-  async find(named: NamedEntry): Promise<Entry> {
+  async find(named: EntryRef): Promise<Entry> {
     const { log } = this.#options;
     const { index, hash } = named;
     const kept = await log.journal.read(index, this.#kind);
@@ -42,7 +42,7 @@ export class EntryCopies {
     return entry;
   }
 
-  async #fromPeers(named: NamedEntry): Promise<Entry> {
+  async #fromPeers(named: EntryRef): Promise<Entry> {
     for (const peer of this.#options.peers()) {
       const entry = await this.#askFor(named, peer);
       if (entry !== null) return entry;
@@ -54,7 +54,7 @@ export class EntryCopies {
   }
 
   /** Resolves with null if the node does not answer in time. */
-  #askFor(named: NamedEntry, peer: NodeId): Promise<Entry | null> {
+  #askFor(named: EntryRef, peer: NodeId): Promise<Entry | null> {
     const { ask, clock } = this.#options;
     return new Promise((resolve) => {
       if (!ask(peer, named)) {

@@ -5,14 +5,14 @@
  * Length of the fields u32 | fields in JSON | trace ids, 16 bytes each.
  */
 import { traceIdBytes } from '../../otlp/constants.ts';
-import type { ErasedFact, Entry, LogIndex, NamedEntry } from '../../raft/types.ts';
+import type { TombstoneState, Entry, LogIndex, EntryRef } from '../../raft/types.ts';
 import { CorruptionError } from '../damaged.ts';
 import { parseJson, readFields, toDataView } from '../record.ts';
 import { logIndex, nullable, type ReadersOf, shape, storedHash, text, wholeNumber, yesOrNo } from '../shape.ts';
 
 export interface EraseRecord {
   /** The `erase` entry before this one; index 0: there is none. */
-  readonly previous: NamedEntry;
+  readonly previous: EntryRef;
   /** 1, 2, 3 ...: what `quorate deletions 17` names. A deletion of many traces has several parts with the same number. */
   readonly deletion: number;
   /** The traces of a deletion are hidden together, with its last part. Without one, the deletion was given up, and hides nothing. */
@@ -59,11 +59,11 @@ export function decodeErase(payload: Uint8Array): EraseRecord {
 }
 
 /** What the log says once this entry is in it. */
-export const erasedFactOf = ({ index, hash }: Pick<Entry, 'index' | 'hash'>): ErasedFact => ({
+export const erasedFactOf = ({ index, hash }: Pick<Entry, 'index' | 'hash'>): TombstoneState => ({
   newest: { index, hash },
 });
 
-export type ErasePart = EraseRecord & NamedEntry;
+export type ErasePart = EraseRecord & EntryRef;
 
 /** The deletions that took effect, each with all its parts. `parts`: all `erase` entries. */
 export function finishedDeletions<Part extends EraseRecord>(parts: readonly Part[]): readonly (readonly Part[])[] {

@@ -1,24 +1,24 @@
 /** Walks a chain of entries in which each names its predecessor by index and hash, as `archive` and `erase` entries do. */
-import { emptyLog, type NamedEntry } from '../../raft/types.ts';
+import { emptyLog, type EntryRef } from '../../raft/types.ts';
 
 export interface HashChain<Link> {
   /** Reads an entry and verifies its hash. Returns null if the entry is missing, which ends the walk. */
-  readonly read: (entry: NamedEntry) => Promise<Link | null>;
-  readonly previous: (link: Link) => NamedEntry | undefined;
+  readonly read: (entry: EntryRef) => Promise<Link | null>;
+  readonly previous: (link: Link) => EntryRef | undefined;
   /** Ends the walk at an entry that the caller already has. */
-  readonly isKnown?: (entry: NamedEntry) => boolean;
+  readonly isKnown?: (entry: EntryRef) => boolean;
 }
 
 export interface ChainWalk<Link> {
   /** In log order. */
   readonly links: readonly Link[];
   /** The missing or known entry that precedes `links`, or null if they reach the start of the chain. */
-  readonly stoppedAt: NamedEntry | null;
+  readonly stoppedAt: EntryRef | null;
 }
 
 /** Reads the chain backward from `newest`. */
 export async function walkHashChain<Link>(
-  newest: NamedEntry | undefined,
+  newest: EntryRef | undefined,
   { read, previous, isKnown }: HashChain<Link>,
 ): Promise<ChainWalk<Link>> {
   const links: Link[] = [];

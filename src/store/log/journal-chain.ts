@@ -3,7 +3,7 @@
  * backup or a surviving disk may have only a part of them. Also the format of the file `archive` in a backup: the records of these
  * entries, concatenated.
  */
-import type { Entry, NamedEntry } from '../../raft/types.ts';
+import type { Entry, EntryRef } from '../../raft/types.ts';
 import { CorruptionError } from '../damaged.ts';
 import { decodeArchive, type Hold } from './archive-record.ts';
 import { decodeEntry, encodeEntry, entryHeadBytes, entryLengthAt, faultOf, verifyEntry } from './entry.ts';
@@ -24,10 +24,10 @@ export interface JournalChain {
 }
 
 /** Returns a copy of the entry, or null. The caller checks its hash. */
-export type FindEntry = (named: NamedEntry) => Promise<Entry | null>;
+export type FindEntry = (named: EntryRef) => Promise<Entry | null>;
 
 export async function readJournalChain(newest: Entry, find: FindEntry): Promise<JournalChain> {
-  const read = async (at: NamedEntry): Promise<Entry | null> => {
+  const read = async (at: EntryRef): Promise<Entry | null> => {
     const entry = at.hash === newest.hash ? newest : await find(at);
     return entry?.hash === at.hash && faultOf(entry) === null ? entry : null;
   };

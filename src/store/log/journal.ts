@@ -1,5 +1,5 @@
 /** The journal of the archive: every `archive` entry of this cluster, also those that the log has trimmed. */
-import { type ArchiveState, emptyLog, type Entry, type LogIndex, type NamedEntry } from '../../raft/types.ts';
+import { type ArchiveState, emptyLog, type Entry, type LogIndex, type EntryRef } from '../../raft/types.ts';
 import { type ArchiveRecord, type ArchiveSettings, decodeArchive, type Hold } from './archive-record.ts';
 import { EntryCopies, type EntryCopiesOptions } from './entry-copies.ts';
 import { walkHashChain } from './hash-chain.ts';
@@ -11,7 +11,7 @@ export type JournalEntry = ArchiveRecord & { readonly index: LogIndex };
 /** The newest `archive` entries of both chains. */
 export type JournalLinks = Pick<ArchiveRecord, 'previous' | 'holds'>;
 
-const nothing: NamedEntry = { index: emptyLog.index, hash: emptyLog.hash };
+const nothing: EntryRef = { index: emptyLog.index, hash: emptyLog.hash };
 
 export class Journal {
   readonly #log: EntryCopiesOptions['log'];
@@ -75,15 +75,15 @@ export class Journal {
     this.#newest = newest;
   }
 
-  async #recordAt(at: NamedEntry): Promise<JournalEntry> {
+  async #recordAt(at: EntryRef): Promise<JournalEntry> {
     return { ...decodeArchive((await this.#copies.find(at)).payload), index: at.index };
   }
 
   /** The entries from the beginning of a chain up to `last`. A list of all holds begins a new chain, as does a journal that could not be inherited. */
   async #follow<One extends JournalEntry>(
-    last: NamedEntry | undefined,
+    last: EntryRef | undefined,
     known: readonly One[],
-    before: (entry: One) => NamedEntry | undefined,
+    before: (entry: One) => EntryRef | undefined,
   ): Promise<readonly One[]> {
     const { links, stoppedAt } = await walkHashChain(last, {
       read: (at) => this.#recordAt(at) as Promise<One>,

@@ -4,7 +4,7 @@ import {
   asIndex,
   emptyLog,
   type Entry,
-  type ErasedFact,
+  type TombstoneState,
   type LogMetadata,
   type LogIndex,
   type LocalPosition,
@@ -42,7 +42,7 @@ export const logFacts: Reader<LogMetadata> = shape({
   modeEpoch: wholeNumber,
   early: dictionary(text, shape({ start: wholeNumber, number: wholeNumber, index: logIndex })),
   archive: optional(archiveFact),
-  erased: optional(shape({ newest: namedEntry } satisfies ReadersOf<ErasedFact>)),
+  erased: optional(shape({ newest: namedEntry } satisfies ReadersOf<TombstoneState>)),
 } satisfies ReadersOf<LogMetadata>);
 
 type EarlyPlace = LogMetadata['early'][string];

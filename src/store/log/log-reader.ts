@@ -27,7 +27,7 @@ import {
   type Entry,
   type EntryHash,
   type LogIndex,
-  type NamedEntry,
+  type EntryRef,
   type NodeId,
   type Term,
 } from '../../raft/types.ts';
@@ -46,7 +46,7 @@ export interface LogReaderOptions {
   /** The nodes that may have the entries missing here. */
   readonly peers: () => readonly NodeId[];
   /** Queues the request for a peer; false when the peer is not connected. */
-  readonly ask: (peer: NodeId, wanted: NamedEntry) => boolean;
+  readonly ask: (peer: NodeId, wanted: EntryRef) => boolean;
   /** The entry without deleted traces, which another node may still have had; null: not yet. Absent: as it is. */
   readonly cleaned?: (entry: Entry) => Promise<Entry | null>;
   /** The node must stop: a write failed or an invariant broke (rule A5). */
@@ -328,7 +328,7 @@ export class LogReader {
   }
 
   /** The entry that a peer asks for, if it is intact here. null also while this node answers too many such requests. */
-  async answer({ index, hash }: NamedEntry): Promise<Entry | null> {
+  async answer({ index, hash }: EntryRef): Promise<Entry | null> {
     // Peers also ask a node whose disk was replaced and is still empty.
     if (this.#options.log.base === null || this.#answering >= limits.repairsAtOnce) return null;
     this.#answering += 1;
@@ -349,14 +349,14 @@ export class LogReader {
     }
   }
 
-  async #inJournal({ index, hash }: NamedEntry): Promise<Entry | null> {
+  async #inJournal({ index, hash }: EntryRef): Promise<Entry | null> {
     const { log } = this.#options;
     const entry = await log.journal.read(index, 'erase');
     return entry?.hash === hash ? entry : log.journal.read(index);
   }
 
   /** The peer cannot give this entry. The next peer is asked at once; after all were asked, at the retry time. */
-  lacking(from: NodeId, { index, hash }: NamedEntry): void {
+  lacking(from: NodeId, { index, hash }: EntryRef): void {
     const damage = this.#damaged.get(index);
     if (damage === undefined || damage.askedLast !== from || damage.hash !== hash) return;
     damage.askedLast = null;

@@ -2,7 +2,7 @@
 import { describe, expect, test } from 'vitest';
 import { type BackupFile, checkFile, inOrder, nameOfFile, rangeOfFile } from '../../../src/cli/offline/backup-file.ts';
 import { restoreBackup, type Until } from '../../../src/cli/offline/restore-backup.ts';
-import { votersOnly } from '../../../src/raft/configuration.ts';
+import { createVoterConfiguration } from '../../../src/raft/configuration.ts';
 import { asIndex, asNodeId, asReplicaId, emptyLog, type Entry, type LogBase } from '../../../src/raft/types.ts';
 import { BlockLog } from '../../../src/store/log/block-log.ts';
 import { encodeEntry, hashPayload, getPosition, sealEntry } from '../../../src/store/log/entry.ts';
@@ -19,7 +19,7 @@ const clusterId = 'abc';
 const base = (before: Entry | undefined): LogBase => ({
   position: before === undefined ? emptyLog : getPosition(before),
   timeMs: before?.timeMs ?? 0,
-  configuration: votersOnly([asReplicaId('n1#aa')]),
+  configuration: createVoterConfiguration([asReplicaId('n1#aa')]),
   configurationIndex: asIndex(0),
   formatLevel: 1,
 });

@@ -1,6 +1,6 @@
 /** What `quorate recover` makes of the directories it is given (rule A2). */
 import { expect, test } from 'vitest';
-import { votersOnly } from '../../../src/raft/configuration.ts';
+import { createVoterConfiguration } from '../../../src/raft/configuration.ts';
 import { asHash, asIndex, asNodeId, asReplicaId, asTerm, type LogPosition } from '../../../src/raft/types.ts';
 import { planRecovery, type RecoveryPlan } from '../../../src/cli/offline/recovery-plan.ts';
 import type { RecoverySource } from '../../../src/cli/offline/recovery-source.ts';
@@ -30,7 +30,7 @@ function source(node: number, { end, promised = end }: Given, others: Partial<Re
     cut: null,
     holes: [],
     holdsPromise: promised === end,
-    configuration: { index: asIndex(0), configuration: votersOnly(voters) },
+    configuration: { index: asIndex(0), configuration: createVoterConfiguration(voters) },
     ownBlocks: 0,
     unfinished: null,
     ...others,

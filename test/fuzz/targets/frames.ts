@@ -81,7 +81,7 @@ function readFrames(chunks: readonly Uint8Array[]): ReadResult {
 function checkRoundTrip(messages: readonly PeerMessage[]): Finding | null {
   for (const message of messages) {
     const reread = readFrames(encodeMessage(message));
-    if (!isDeepStrictEqual(reread, { messages: [message], refusal: null }))
+    if (!isDeepStrictEqual(reread, { messages: [message], error: null }))
       return { kind: 'message mismatch after a round trip', detail: JSON.stringify([message, reread]) };
   }
   return null;

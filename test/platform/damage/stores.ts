@@ -2,7 +2,7 @@
 import { join } from 'node:path';
 import type { KeyValueStore, KeyValueOperation } from '../../../src/platform/key-value.ts';
 import { openLevel, type LevelOptions } from '../../../src/platform/real/key-value.ts';
-import { votersOnly } from '../../../src/raft/configuration.ts';
+import { createVoterConfiguration } from '../../../src/raft/configuration.ts';
 import { asIndex, asReplicaId, emptyLog, type Entry } from '../../../src/raft/types.ts';
 import { BlockLog } from '../../../src/store/log/block-log.ts';
 import { getPosition } from '../../../src/store/log/entry.ts';
@@ -68,7 +68,11 @@ async function buildLog(
   for (let session = 0; session < shape.sessions; session += 1) {
     const log = await BlockLog.open({ keyValue: recorded(await openLevel(path, store.options), store.history) });
     if (log.base === null)
-      await log.found({ clusterId: 'c1', configuration: votersOnly([asReplicaId('n1#a')]), formatLevel: 1 });
+      await log.found({
+        clusterId: 'c1',
+        configuration: createVoterConfiguration([asReplicaId('n1#a')]),
+        formatLevel: 1,
+      });
     for (let sequence = 1; sequence <= shape.batches && store.history.length < batchesMax; sequence += 1) {
       // The first batch of a session is the likeliest to: then what it replaces lies in another table.
       const cut = random.below(sequence === 1 ? 2 : 6) === 0 ? Math.min(log.last.index, random.between(1, 3)) : 0;

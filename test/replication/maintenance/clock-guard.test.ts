@@ -2,7 +2,7 @@
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { limits } from '../../../src/common/limits.ts';
-import { votersOnly } from '../../../src/raft/configuration.ts';
+import { createVoterConfiguration } from '../../../src/raft/configuration.ts';
 import { asReplicaId, type Configuration, type ReplicaId } from '../../../src/raft/types.ts';
 import { ClockGuard, medianBounds } from '../../../src/replication/maintenance/clock-guard.ts';
 import { readyStage } from '../../service/store-cluster.ts';
@@ -64,7 +64,7 @@ class Stage {
   readonly guard: ClockGuard;
 
   constructor(voters: readonly ReplicaId[] = [n1, n2, n3], ageMs: number | null = 7 * day) {
-    this.configuration = votersOnly(voters);
+    this.configuration = createVoterConfiguration(voters);
     this.guard = new ClockGuard({
       self: n1,
       toleranceMs: limits.clockToleranceMs,
@@ -186,7 +186,7 @@ describe('the time of an entry', () => {
 
   test('while the members change, both halves count', () => {
     const stage = new Stage([n1, n4, n5]);
-    stage.configuration = { ...votersOnly([n1, n4, n5]), outgoing: [n1, n2, n3] };
+    stage.configuration = { ...createVoterConfiguration([n1, n4, n5]), outgoing: [n1, n2, n3] };
     stage.offMs = 8 * day;
     for (const replica of [n4, n5]) stage.hear(replica, 3 * day);
     expect(stage.guard.entryTimeMs(stage.now, 0) - stage.trueMs).toBe(8 * day);

@@ -2,13 +2,13 @@
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { limits, type RetentionLimits } from '../../../src/common/limits.ts';
-import { votersOnly } from '../../../src/raft/configuration.ts';
+import { createVoterConfiguration } from '../../../src/raft/configuration.ts';
 import type { ProposeResult } from '../../../src/raft/options.ts';
 import {
   asIndex,
   asReplicaId,
   type Configuration,
-  type ConfigurationAt,
+  type IndexedConfiguration,
   emptyLog,
   type Entry,
   type LogBase,
@@ -21,7 +21,7 @@ import type { WindowSeen } from '../../../src/store/index/window-list.ts';
 import { Retention, type RetentionOptions, windowBounds } from '../../../src/replication/maintenance/retention.ts';
 import { entryAfter } from '../../store/support.ts';
 
-const votersNamed = (name: string | number): Configuration => votersOnly([asReplicaId(`n1#${name}`)]);
+const votersNamed = (name: string | number): Configuration => createVoterConfiguration([asReplicaId(`n1#${name}`)]);
 const founding: LogBase = {
   position: emptyLog,
   timeMs: 0,
@@ -48,7 +48,7 @@ class Leader {
   duringRead: () => void = () => undefined;
   readonly retention: Retention;
   readonly kept: RetentionLimits;
-  #newest: ConfigurationAt = { index: emptyLog.index, configuration: founding.configuration };
+  #newest: IndexedConfiguration = { index: emptyLog.index, configuration: founding.configuration };
 
   constructor(kept: RetentionLimits) {
     this.kept = kept;
@@ -69,7 +69,7 @@ class Leader {
     return { role: this.leads ? 'leader' : 'follower', applied: asIndex(this.appliedTo), formatLevel: 2 };
   }
 
-  get configuration(): ConfigurationAt {
+  get configuration(): IndexedConfiguration {
     return this.#newest;
   }
 

@@ -3,7 +3,7 @@ import { expect, test } from 'vitest';
 import { bucketKey, openRecord, sealRecord } from '../../../src/store/index/index-records.ts';
 import { decodePostings, encodePostings } from '../../../src/store/index/postings.ts';
 import { asIndex, emptyLog, type Entry, type LogPosition } from '../../../src/raft/types.ts';
-import { votersOnly } from '../../../src/raft/configuration.ts';
+import { createVoterConfiguration } from '../../../src/raft/configuration.ts';
 import { silentLogger } from '../../../src/common/logger.ts';
 import type { BaseRecord } from '../../../src/store/log/base-record.ts';
 import { CorruptEntryError } from '../../../src/store/damaged.ts';
@@ -103,7 +103,7 @@ test('what a trim took while it was read is no damage, and the scrub goes on beh
     clusterId: 'c1',
     position: entries.slice(0, index).map(getPosition).at(-1) ?? emptyLog,
     timeMs: 0,
-    configuration: votersOnly([]),
+    configuration: createVoterConfiguration([]),
     configurationIndex: emptyLog.index,
     formatLevel: 1,
   });

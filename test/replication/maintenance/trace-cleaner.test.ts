@@ -10,7 +10,7 @@ import { type VerifiedDirectory, verifyDirectory } from '../../../src/cli/offlin
 import { Pause } from '../../../src/platform/pause.ts';
 import type { Platform } from '../../../src/platform/platform.ts';
 import { openRealPlatform } from '../../../src/platform/real/platform.ts';
-import { votersOnly } from '../../../src/raft/configuration.ts';
+import { createVoterConfiguration } from '../../../src/raft/configuration.ts';
 import {
   asIndex,
   asReplicaId,
@@ -62,7 +62,11 @@ async function openNode(dataDir: string) {
   const platform = await openRealPlatform({ dataDir });
   const log = await BlockLog.open({ keyValue: await platform.disk.openKeyValue('log') });
   if (log.base === null)
-    await log.found({ clusterId: 'c1', configuration: votersOnly([asReplicaId('n1#i1')]), formatLevel: 5 });
+    await log.found({
+      clusterId: 'c1',
+      configuration: createVoterConfiguration([asReplicaId('n1#i1')]),
+      formatLevel: 5,
+    });
   const fatal = (error: Error): void => expect.fail(error.message);
   const common = { platform, log, logger: silentLogger, clock: platform.clock };
   const reader = new LogReader({ ...common, peers: () => [], ask: () => false, fatal });

@@ -1,7 +1,7 @@
 /** The format level of a cluster whose nodes are upgraded one by one to a newer level, which is invented here (rule B4). */
 import { expect, test } from 'vitest';
 import { asReplicaId } from '../../../src/raft/types.ts';
-import { votersOnly } from '../../../src/raft/configuration.ts';
+import { createVoterConfiguration } from '../../../src/raft/configuration.ts';
 import { type Announced, announcements, levelToRaise } from '../../../src/replication/membership/format-upgrade.ts';
 import packageJson from '../../../package.json' with { type: 'json' };
 import { version } from '../../../src/common/version.ts';
@@ -23,7 +23,7 @@ const said = (name: string, formats: Announced['formats']): Announced => ({
 });
 
 test('the level is the least that all members announced, learners among them; who is absent keeps it where it is', () => {
-  const three = votersOnly(['n1#a', 'n2#b', 'n3#c'].map(asReplicaId));
+  const three = createVoterConfiguration(['n1#a', 'n2#b', 'n3#c'].map(asReplicaId));
   const members = { ...three, learners: [{ replica: asReplicaId('n4#d'), replaces: null }] };
   const [n1, n2, n3] = [said('n1#a', current), said('n2#b', { oldest: 1, newest: 3 }), said('n3#c', current)];
   const raised = (...present: readonly Announced[]): number | null => levelToRaise(1, announcements(members, present));

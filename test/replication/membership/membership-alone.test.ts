@@ -1,8 +1,8 @@
 /** What one node makes of members, without the others. */
 import { expect, test } from 'vitest';
 import { silentLogger } from '../../../src/common/logger.ts';
-import { votersOnly } from '../../../src/raft/configuration.ts';
-import { asIndex, asNodeId, asReplicaId, type ConfigurationAt, type NodeId } from '../../../src/raft/types.ts';
+import { createVoterConfiguration } from '../../../src/raft/configuration.ts';
+import { asIndex, asNodeId, asReplicaId, type IndexedConfiguration, type NodeId } from '../../../src/raft/types.ts';
 import type { Replica } from '../../../src/replication/replica/replica.ts';
 import { LeaderRequests } from '../../../src/replication/membership/leader-requests.ts';
 import { MemberAddresses } from '../../../src/replication/membership/member-addresses.ts';
@@ -35,7 +35,7 @@ test('a disk that was lost, or a node that joins, learns of the members from tho
 });
 
 test('whoever of the cluster comes by itself is answered: this log may not have come so far that it lists him', () => {
-  const members = votersOnly([asReplicaId('n1#a'), asReplicaId('n4#a')]);
+  const members = createVoterConfiguration([asReplicaId('n1#a'), asReplicaId('n4#a')]);
   const logged = { n1: 'n1:1', n4: 'n4:1' } as Record<NodeId, string>;
   const replica = { configuration: { index: asIndex(3), configuration: { ...members, addresses: logged } } };
   const addresses = addressesOf([]);
@@ -49,7 +49,10 @@ test('whoever of the cluster comes by itself is answered: this log may not have 
 });
 
 test('a change whose place another one took was not made', async () => {
-  const other: ConfigurationAt = { index: asIndex(9), configuration: votersOnly([asReplicaId('n4#a')]) };
+  const other: IndexedConfiguration = {
+    index: asIndex(9),
+    configuration: createVoterConfiguration([asReplicaId('n4#a')]),
+  };
   const began: Pick<Replica, 'status' | 'configuration' | 'changeConfiguration'> = {
     status: { role: 'leader', leader: asReplicaId('n4#a'), commit: asIndex(9) } as Replica['status'],
     configuration: other,

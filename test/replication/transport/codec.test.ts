@@ -3,7 +3,7 @@ import fc from 'fast-check';
 import { Packr } from 'msgpackr';
 import { describe, expect, it } from 'vitest';
 import { crc32 } from '../../../src/platform/digest.ts';
-import { votersOnly } from '../../../src/raft/configuration.ts';
+import { createVoterConfiguration } from '../../../src/raft/configuration.ts';
 import { asHash, asIndex, asReplicaId, asTerm, type Entry, zeroHash } from '../../../src/raft/types.ts';
 import { encodeEntry } from '../../../src/store/log/entry.ts';
 import { decodeMessage, encodeMessage } from '../../../src/replication/transport/codec.ts';
@@ -64,7 +64,7 @@ describe('messages', () => {
     const position = { index: asIndex(1), term: asTerm(1), hash: zeroHash };
     const base = { position, timeMs: 0, configurationIndex: asIndex(0), formatLevel: 1 };
     const sent = (hash: string, voter: string): PeerMessage => {
-      const configuration = votersOnly([asReplicaId(voter)]);
+      const configuration = createVoterConfiguration([asReplicaId(voter)]);
       return { kind: 'trimmed', base: { ...base, position: { ...position, hash: asHash(hash) }, configuration } };
     };
     const received = (message: PeerMessage): PeerMessage[] =>

@@ -2,7 +2,7 @@
 import { limits } from '../../../src/common/limits.ts';
 import { silentLogger } from '../../../src/common/logger.ts';
 import { walkExport } from '../../../src/otlp/walk.ts';
-import { votersOnly } from '../../../src/raft/configuration.ts';
+import { createVoterConfiguration } from '../../../src/raft/configuration.ts';
 import { asIndex, asReplicaId, emptyLog, type LogIndex } from '../../../src/raft/types.ts';
 import { BlockBuilder } from '../../../src/store/blocks/block-builder.ts';
 import type { SummaryFormat } from '../../../src/store/blocks/block-summary.ts';
@@ -80,7 +80,11 @@ export class CountedNode {
     await this.machine.tell(async () => {
       const log = await BlockLog.open({ keyValue: await platform.disk.openKeyValue('log') });
       if (log.base === null)
-        await log.found({ clusterId: 'c1', configuration: votersOnly([asReplicaId('n1#i1')]), formatLevel: 3 });
+        await log.found({
+          clusterId: 'c1',
+          configuration: createVoterConfiguration([asReplicaId('n1#i1')]),
+          formatLevel: 3,
+        });
       this.#log = log;
       this.#indexer = await TraceIndexer.open({
         platform,

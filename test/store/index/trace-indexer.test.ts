@@ -4,7 +4,7 @@ import { QuorateError } from '../../../src/common/errors.ts';
 import { silentLogger } from '../../../src/common/logger.ts';
 import { limits } from '../../../src/common/limits.ts';
 import { walkExport } from '../../../src/otlp/walk.ts';
-import { votersOnly } from '../../../src/raft/configuration.ts';
+import { createVoterConfiguration } from '../../../src/raft/configuration.ts';
 import { asIndex, asReplicaId, emptyLog, type Entry, type LogPosition } from '../../../src/raft/types.ts';
 import { BlockBuilder } from '../../../src/store/blocks/block-builder.ts';
 import { BlockLog, NotInLogError } from '../../../src/store/log/block-log.ts';
@@ -41,7 +41,11 @@ async function indexed(count: number): Promise<{ machine: Machine; indexer: Trac
   const entries = blocks(machine, count + 1);
   const indexer = await machine.tell(async () => {
     const log = await BlockLog.open({ keyValue: await platform.disk.openKeyValue('log') });
-    await log.found({ clusterId: 'c1', configuration: votersOnly([asReplicaId('n1#i1')]), formatLevel: 1 });
+    await log.found({
+      clusterId: 'c1',
+      configuration: createVoterConfiguration([asReplicaId('n1#i1')]),
+      formatLevel: 1,
+    });
     log.stage({ sequence: 1, truncateFrom: null, entries });
     await log.flush();
     const opened = await TraceIndexer.open({
@@ -153,7 +157,7 @@ describe('a log that begins later (invariant X11)', () => {
       const { machine } = this;
       const baseOf = (): LogPosition => this.base;
       const staged = (): boolean => this.isBaseStaged;
-      const configuration = votersOnly([asReplicaId('n1#i1')]);
+      const configuration = createVoterConfiguration([asReplicaId('n1#i1')]);
       const indexer = await machine.wait(
         TraceIndexer.open({
           platform: machine.platform,

@@ -1,7 +1,7 @@
 /** The block log against a plain array, on a disk that crashes and forgets. */
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { votersOnly } from '../../../src/raft/configuration.ts';
+import { createVoterConfiguration } from '../../../src/raft/configuration.ts';
 import {
   asHash,
   asIndex,
@@ -19,7 +19,7 @@ import { baseKey, entriesEnd, entryKey, parseEntryKey } from '../../../src/store
 import { Machine } from '../machine.ts';
 import { entriesAfter } from '../support.ts';
 
-const founding = { clusterId: 'c1', configuration: votersOnly([asReplicaId('n1#a')]), formatLevel: 1 };
+const founding = { clusterId: 'c1', configuration: createVoterConfiguration([asReplicaId('n1#a')]), formatLevel: 1 };
 const small = { cacheBytesMax: 250, batchBytesMax: 450 };
 
 const idOf = (entries: readonly Entry[]): string => entries.map(({ hash }) => hash.slice(0, 8)).join(' ');

@@ -2,7 +2,7 @@ import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { DiskError } from '../../../src/platform/disk-error.ts';
 import type { KeyValueStore } from '../../../src/platform/key-value.ts';
-import { votersOnly } from '../../../src/raft/configuration.ts';
+import { createVoterConfiguration } from '../../../src/raft/configuration.ts';
 import type { Entry } from '../../../src/raft/types.ts';
 import { asIndex, asReplicaId, emptyLog } from '../../../src/raft/types.ts';
 import { BlockLog, NotInLogError } from '../../../src/store/log/block-log.ts';
@@ -15,7 +15,7 @@ import { chain, entriesAfter } from '../support.ts';
 
 const founding = {
   clusterId: 'c1',
-  configuration: votersOnly([asReplicaId('n1#a'), asReplicaId('n2#b')]),
+  configuration: createVoterConfiguration([asReplicaId('n1#a'), asReplicaId('n2#b')]),
   formatLevel: 1,
 };
 type Options = Omit<Parameters<typeof BlockLog.open>[0], 'keyValue'>;

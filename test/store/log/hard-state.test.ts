@@ -1,7 +1,7 @@
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import type { SlotFile } from '../../../src/platform/slot-file.ts';
-import { votersOnly } from '../../../src/raft/configuration.ts';
+import { createVoterConfiguration } from '../../../src/raft/configuration.ts';
 import { asHash, asIndex, asReplicaId, asTerm, emptyLog } from '../../../src/raft/types.ts';
 import type { HardState } from '../../../src/store/log/hard-state.ts';
 import { HardStateFile, hardStateSlots } from '../../../src/store/log/hard-state.ts';
@@ -65,7 +65,7 @@ describe('hard state', () => {
   test('keeps the committed configuration', async () => {
     const slots = new MemorySlots();
     const file = await HardStateFile.open(slots);
-    const configuration = { index: asIndex(9), configuration: votersOnly([asReplicaId('n1#00ff')]) };
+    const configuration = { index: asIndex(9), configuration: createVoterConfiguration([asReplicaId('n1#00ff')]) };
     await file.write({ ...stateOf(2), configuration });
     expect((await HardStateFile.open(slots)).state).toEqual({ ...stateOf(2), configuration });
     const back = { index: asIndex(8), configuration: configuration.configuration };

@@ -1,7 +1,7 @@
 /** A log that goes on from another base: trimmed, or replaced as a whole (rules E1, E2, D3). */
 import { describe, expect, test } from 'vitest';
 import { DiskError } from '../../../src/platform/disk-error.ts';
-import { votersOnly } from '../../../src/raft/configuration.ts';
+import { createVoterConfiguration } from '../../../src/raft/configuration.ts';
 import { asHash, asIndex, asReplicaId, asTerm, type Entry, type LogBase } from '../../../src/raft/types.ts';
 import { BlockLog, NotInLogError } from '../../../src/store/log/block-log.ts';
 import { encodeConfiguration } from '../../../src/store/log/configuration-record.ts';
@@ -12,7 +12,7 @@ import { CorruptionError } from '../../../src/store/damaged.ts';
 import { type Machine, story } from '../machine.ts';
 import { chain, entriesAfter } from '../support.ts';
 
-const configuration = votersOnly([asReplicaId('n1#a')]);
+const configuration = createVoterConfiguration([asReplicaId('n1#a')]);
 const baseAt = (position: LogBase['position']): LogBase => ({
   position,
   timeMs: 1_234,

@@ -1,6 +1,6 @@
 /** Damaged entries of one log, and the other nodes as a list of questions and whatever the test answers. */
 import { describe, expect, test } from 'vitest';
-import { votersOnly } from '../../../src/raft/configuration.ts';
+import { createVoterConfiguration } from '../../../src/raft/configuration.ts';
 import { limits } from '../../../src/common/limits.ts';
 import { silentLogger } from '../../../src/common/logger.ts';
 import {
@@ -10,7 +10,7 @@ import {
   asTerm,
   type Entry,
   type LogIndex,
-  type NamedEntry,
+  type EntryRef,
   type NodeId,
   type Term,
 } from '../../../src/raft/types.ts';
@@ -37,7 +37,7 @@ class Stage {
   failure: Error | null = null;
   committed = asIndex(12);
   termAt: (index: LogIndex) => Term | undefined = () => asTerm(1);
-  lastAsked: NamedEntry | null = null;
+  lastAsked: EntryRef | null = null;
   #repair: LogReader | null = null;
   #startMs = 0;
 
@@ -50,7 +50,11 @@ class Stage {
     const log = await machine.tell(async () => {
       const keyValue = await machine.platform.disk.openKeyValue('log');
       const written = await BlockLog.open({ keyValue });
-      await written.found({ clusterId: 'c1', configuration: votersOnly([asReplicaId('n1#a')]), formatLevel: 1 });
+      await written.found({
+        clusterId: 'c1',
+        configuration: createVoterConfiguration([asReplicaId('n1#a')]),
+        formatLevel: 1,
+      });
       written.stage({ sequence: 1, truncateFrom: null, entries: this.entries });
       await written.flush();
       return BlockLog.open({ keyValue, cacheBytesMax: 0 });

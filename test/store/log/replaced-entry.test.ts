@@ -3,7 +3,7 @@
  * table's key), and the old entry is back in its place: whole, chained to entry 2, and no longer of this log.
  */
 import { expect, test } from 'vitest';
-import { votersOnly } from '../../../src/raft/configuration.ts';
+import { createVoterConfiguration } from '../../../src/raft/configuration.ts';
 import { asIndex, asReplicaId, type Entry, emptyLog } from '../../../src/raft/types.ts';
 import { BlockLog } from '../../../src/store/log/block-log.ts';
 import { CorruptionError } from '../../../src/store/damaged.ts';
@@ -19,7 +19,7 @@ async function damaged(verifyBytes: number): Promise<{ log: BlockLog; machine: M
     BlockLog.open({ keyValue: await machine.platform.disk.openKeyValue('log'), verifyBytes });
   const written = await machine.wait(open());
   await machine.wait(
-    written.found({ clusterId: 'c1', configuration: votersOnly([asReplicaId('n1#a')]), formatLevel: 1 }),
+    written.found({ clusterId: 'c1', configuration: createVoterConfiguration([asReplicaId('n1#a')]), formatLevel: 1 }),
   );
   const old = entriesAfter(emptyLog, [1, 1, 1]);
   const [, second] = old;

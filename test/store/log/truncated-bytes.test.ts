@@ -2,7 +2,7 @@
 import { expect, test } from 'vitest';
 import { silentLogger } from '../../../src/common/logger.ts';
 import { openRealPlatform } from '../../../src/platform/real/platform.ts';
-import { votersOnly } from '../../../src/raft/configuration.ts';
+import { createVoterConfiguration } from '../../../src/raft/configuration.ts';
 import { asIndex, asNodeId, asReplicaId, type Entry, emptyLog } from '../../../src/raft/types.ts';
 import { BlockLog } from '../../../src/store/log/block-log.ts';
 import { encodeEntry, getPosition, rewrittenEntry } from '../../../src/store/log/entry.ts';
@@ -21,7 +21,7 @@ test('truncated entries are gone from all files once the log has forgotten them'
     return BlockLog.open({ keyValue: await disk.openKeyValue('log') });
   };
   let log = await open();
-  await log.found({ clusterId: 'c1', configuration: votersOnly([asReplicaId('n1#a')]), formatLevel: 1 });
+  await log.found({ clusterId: 'c1', configuration: createVoterConfiguration([asReplicaId('n1#a')]), formatLevel: 1 });
   const first = entriesAfter(emptyLog, [1, 1], kept);
   const last = getPosition(first[1] as Entry);
   log.stage({ sequence: 1, truncateFrom: null, entries: [...first, ...entriesAfter(last, [1, 1, 1], secret)] });
@@ -46,7 +46,7 @@ test('so is a damaged entry, if the copy that repairs it has lost a deleted trac
   const { disk, clock } = await openRealPlatform({ dataDir });
   const keyValue = await disk.openKeyValue('log');
   const log = await BlockLog.open({ keyValue, cacheBytesMax: 0 });
-  await log.found({ clusterId: 'c1', configuration: votersOnly([asReplicaId('n1#a')]), formatLevel: 1 });
+  await log.found({ clusterId: 'c1', configuration: createVoterConfiguration([asReplicaId('n1#a')]), formatLevel: 1 });
   const [entry] = entriesAfter(emptyLog, [1], secret) as [Entry];
   log.stage({ sequence: 1, truncateFrom: null, entries: [entry, ...entriesAfter(getPosition(entry), [1], kept)] });
   await log.flush();

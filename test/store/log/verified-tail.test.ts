@@ -1,7 +1,7 @@
 /** Which entries of the tail are believed at open, with a hard state that promised it (rules A2, A4). */
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { votersOnly } from '../../../src/raft/configuration.ts';
+import { createVoterConfiguration } from '../../../src/raft/configuration.ts';
 import { asIndex, asReplicaId, emptyLog, type Entry } from '../../../src/raft/types.ts';
 import { BlockLog } from '../../../src/store/log/block-log.ts';
 import { CorruptEntryError } from '../../../src/store/damaged.ts';
@@ -12,7 +12,7 @@ import { keyOf } from '../../sim/platform/ordered-bytes.ts';
 import { Machine } from '../machine.ts';
 import { chain, entriesAfter } from '../support.ts';
 
-const founding = { clusterId: 'c1', configuration: votersOnly([asReplicaId('n1#a')]), formatLevel: 1 };
+const founding = { clusterId: 'c1', configuration: createVoterConfiguration([asReplicaId('n1#a')]), formatLevel: 1 };
 
 /** A log on a disk, and the hands that spoil it before it is opened. */
 class Spoilt {

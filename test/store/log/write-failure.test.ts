@@ -1,6 +1,6 @@
 /** Every way in which a write to the log can fail stops the node and gives clients a retryable error (rule A5, invariant L6). */
 import { expect, test } from 'vitest';
-import { votersOnly } from '../../../src/raft/configuration.ts';
+import { createVoterConfiguration } from '../../../src/raft/configuration.ts';
 import { asIndex, asReplicaId, type Entry } from '../../../src/raft/types.ts';
 import { BlockLog } from '../../../src/store/log/block-log.ts';
 import { getPosition } from '../../../src/store/log/entry.ts';
@@ -9,7 +9,7 @@ import { Machine } from '../machine.ts';
 import { chain } from '../support.ts';
 import { readyStage } from '../../service/store-cluster.ts';
 
-const configuration = votersOnly([asReplicaId('n1#a')]);
+const configuration = createVoterConfiguration([asReplicaId('n1#a')]);
 const [first, second, third] = chain(3) as [Entry, Entry, Entry];
 
 /** The log starts after `first`, which is still on disk, and its journal has one entry. */
