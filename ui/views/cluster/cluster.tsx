@@ -172,10 +172,10 @@ function EventList({
         </p>
       ) : (
         <ol class="happenings">
-          {shown.map(({ atMs, text: textRef, isGood }) => (
-            <li key={`${atMs} ${textRef}`}>
+          {shown.map(({ atMs, text, isGood }) => (
+            <li key={`${atMs} ${text}`}>
               <time dateTime={new Date(atMs).toISOString()}>{formatTimestamp(atMs)}</time>{' '}
-              <span class={isGood ? '' : 'warn'}>{textRef}</span>
+              <span class={isGood ? '' : 'warn'}>{text}</span>
             </li>
           ))}
         </ol>

@@ -53,11 +53,11 @@ export function GroupsView() {
     JSON.stringify([parameters, period.key]),
     async (signal) => ({
       by,
-      answer: await getJson<GroupsAnswer>('/api/v1/groups', { ...parameters, ...period.getParameters() }, signal),
+      response: await getJson<GroupsAnswer>('/api/v1/groups', { ...parameters, ...period.getParameters() }, signal),
     }),
     { isIncomplete: ({ response }) => buildRows(response, 'calls').length === 0 && period.last !== null },
   );
-  const rows = useMemo(() => (value === null ? [] : buildRows(value.answer, order)), [value, order]);
+  const rows = useMemo(() => (value === null ? [] : buildRows(value.response, order)), [value, order]);
   const attributeNames = useRequest('names', (signal) => getJson<AttributesResponse>('/api/v1/attributes', {}, signal));
   const keys = [...fields, ...(attributeNames.value?.attributes.map(({ name }) => name) ?? [])];
   const body = useRef<HTMLTableSectionElement>(null);
@@ -80,7 +80,7 @@ export function GroupsView() {
       if (query !== null) navigate(buildTracesLink(query));
     },
     back: () => navigate(q === '' ? '/ui/' : buildTracesLink(q)),
-    ...(value === null ? {} : { copyLink: () => copyPeriodLink(value.answer.fromMs, getEndMs(value.answer)) }),
+    ...(value === null ? {} : { copyLink: () => copyPeriodLink(value.response.fromMs, getEndMs(value.response)) }),
   });
   return (
     <div class="page">
@@ -93,7 +93,7 @@ export function GroupsView() {
               'The spans could not be counted.'
             )
           ) : (
-            <Headline by={value.by} response={value.answer} periodLabel={describePeriod(value.answer, period)} />
+            <Headline by={value.by} response={value.response} periodLabel={describePeriod(value.response, period)} />
           )}
         </h1>
         <PeriodButtons />
@@ -135,7 +135,7 @@ export function GroupsView() {
           </tbody>
         </table>
       )}
-      {value === null ? null : <AccuracyNote response={value.answer} />}
+      {value === null ? null : <AccuracyNote response={value.response} />}
     </div>
   );
 }

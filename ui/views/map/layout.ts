@@ -165,10 +165,10 @@ export function layOutMap(nodes: readonly MapNode[], edges: readonly MapEdge[], 
 
 /** Returns an SVG path of Bézier curves whose ends are horizontal, or vertical on a tall map. */
 export function buildEdgePath(points: readonly Point[], isTall: boolean): string {
-  const [first, ...middle] = points;
+  const [first, ...rest] = points;
   if (first === undefined) return '';
   let last = first;
-  const curves = middle.map((point) => {
+  const curves = rest.map((point) => {
     const [x, y] = [(last.x + point.x) / 2, (last.y + point.y) / 2];
     const bend = isTall ? `${last.x} ${y} ${point.x} ${y}` : `${x} ${last.y} ${x} ${point.y}`;
     const curve = `C${bend} ${point.x} ${point.y}`;

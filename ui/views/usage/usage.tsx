@@ -24,10 +24,10 @@ export function UsageView({ kind }: { readonly kind: UsageGrouping }) {
   const { value, error, retry } = useRequest(JSON.stringify([q, kind, period.key]), async (signal) => ({
     q,
     kind,
-    answer: await getJson<UsageAnswer>('/api/v1/usage', { q, by: kind, ...period.getParameters() }, signal),
+    response: await getJson<UsageAnswer>('/api/v1/usage', { q, by: kind, ...period.getParameters() }, signal),
   }));
   const rows = useMemo(
-    () => (value === null ? [] : sortUsageRows(buildUsageRows(value.answer.usage), value.kind, sort)),
+    () => (value === null ? [] : sortUsageRows(buildUsageRows(value.response.usage), value.kind, sort)),
     [value, sort],
   );
   const cursor = useSignal<ChartCursor | null>(null);
@@ -44,9 +44,9 @@ export function UsageView({ kind }: { readonly kind: UsageGrouping }) {
       if (query !== null) navigate(buildTracesLink(query));
     },
     back: () => (q === '' ? navigate('/ui/') : replaceParameters({ q: null })),
-    ...(value === null ? {} : { copyLink: () => copyPeriodLink(value.answer.fromMs, getEndMs(value.answer)) }),
+    ...(value === null ? {} : { copyLink: () => copyPeriodLink(value.response.fromMs, getEndMs(value.response)) }),
   });
-  const searchedTo = value?.answer.searchedTo ?? null;
+  const searchedTo = value?.response.searchedTo ?? null;
   const periodLabel =
     searchedTo === null ? period.label : `since ${formatClock(toMs(searchedTo), settings.value.zone)}`;
   return (
@@ -55,7 +55,7 @@ export function UsageView({ kind }: { readonly kind: UsageGrouping }) {
         kind={kind}
         headline={
           value !== null
-            ? summarizeUsage(value.kind, sumUsage(value.answer.usage), periodLabel)
+            ? summarizeUsage(value.kind, sumUsage(value.response.usage), periodLabel)
             : error === null
               ? 'Counting tokens'
               : 'The tokens could not be counted.'
@@ -64,9 +64,9 @@ export function UsageView({ kind }: { readonly kind: UsageGrouping }) {
       {error === null ? null : <ErrorMessage error={error} retry={retry} />}
       {value === null || rows.length === 0 ? null : (
         <>
-          <UsageCharts response={value.answer} cursor={cursor} />
+          <UsageCharts response={value.response} cursor={cursor} />
           <UsageTable kind={value.kind} rows={rows} sort={sort} q={value.q} selectedRow={selectedRow} body={body} />
-          <UsageNotes kind={value.kind} response={value.answer} />
+          <UsageNotes kind={value.kind} response={value.response} />
         </>
       )}
     </div>
