@@ -136,7 +136,7 @@ async function measure(testbed: Testbed): Promise<BenchResult> {
     modes: isSelected('modes') ? await measureModes(quorate, options) : undefined,
     badSearch: isSelected('bad-search') ? await measureBadSearch(quorate, options) : undefined,
     lock: isSelected('lock') ? await measureSecurity(testbed, quorate, options) : undefined,
-    door: isSelected('door') ? await measureAuthorization(rounds) : undefined,
+    authorizer: isSelected('door') ? await measureAuthorization(rounds) : undefined,
     events: isSelected('events') ? await measureEvents(quorate, options) : undefined,
     gateway: isSelected('gateway') ? await measureGateway(quorate, options) : undefined,
     failover: isSelected('failover') ? await measureFailover(quorate.cluster) : undefined,

@@ -26,7 +26,7 @@ export function renderReport(result: BenchResult): string {
   if (result.small !== undefined) lines.push('', ...renderSmallExports(result.small));
   if (result.modes !== undefined) lines.push('', ...renderModes(result.modes));
   if (result.lock !== undefined) lines.push('', ...renderSecurity(result.lock));
-  if (result.door !== undefined) lines.push('', ...renderAuthorization(result.door));
+  if (result.authorizer !== undefined) lines.push('', ...renderAuthorization(result.authorizer));
   if (result.events !== undefined) lines.push('', ...renderEvents(result.events));
   if (result.gateway !== undefined) lines.push('', ...renderGateway(result.gateway));
   if (result.cells !== undefined) lines.push('', ...renderCells(result.cells));

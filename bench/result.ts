@@ -65,7 +65,7 @@ export interface BenchResult {
   /** Overhead of TLS, authentication and rate limiting. */
   readonly lock?: SecurityResult | undefined;
   /** Cost of authorizing one request. */
-  readonly door?: AuthorizationResult | undefined;
+  readonly authorizer?: AuthorizationResult | undefined;
   readonly events?: EventsResult | undefined;
   readonly gateway?: GatewayResult | undefined;
   readonly cells?: CellsResult | undefined;

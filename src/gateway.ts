@@ -1,11 +1,11 @@
 /** Assembles one gateway: the servers of a node, and cells in place of a store. Only this file knows them all. */
 import { Audit } from './api/auth/audit.ts';
-import { openAuth } from './api/auth/auth-watch.ts';
+import { openAuth } from './api/auth/auth-files.ts';
 import { ClientWarnings } from './api/http/client-warnings.ts';
 import { deletionRoutes } from './api/deletion/deletion-routes.ts';
 import { JsonWork } from './api/json/json-work.ts';
 import { Meters } from './api/metrics/meters.ts';
-import { FollowedFile } from './api/followed-file.ts';
+import { WatchedFile } from './api/watched-file.ts';
 import { createGrpcServer } from './api/otlp/grpc-server.ts';
 import { Intake } from './api/otlp/intake.ts';
 import { createHttpServer } from './api/server.ts';
@@ -59,7 +59,7 @@ export async function startGateway(config: GatewayConfig, logger: Logger): Promi
     { id: 'gateway', tls: config.tls, peerTls: null },
     { clock, logger, meters },
   );
-  const followed: Pick<FollowedFile, 'begin' | 'look' | 'close'>[] = [...files, ...auth.files];
+  const followed: Pick<WatchedFile, 'begin' | 'look' | 'close'>[] = [...files, ...auth.files];
   const executor = openRealExecutor();
   const json = new JsonWork({ clock, executor, logger });
   const cells = new Cells(config.members === null ? [] : [{ name: '', state: 'write', urls: config.members }], {
@@ -69,10 +69,10 @@ export async function startGateway(config: GatewayConfig, logger: Logger): Promi
     access,
   });
   if (config.cells !== null) {
-    const use = (text: string): void => cells.use(parseCellsFile(text));
-    followed.push(await FollowedFile.open(config.cells, { clock, logger, meters, flag: 'cells', use }));
+    const load = (text: string): void => cells.use(parseCellsFile(text));
+    followed.push(await WatchedFile.open(config.cells, { clock, logger, meters, flag: 'cells', load }));
   }
-  const token = auth.door === null ? null : access.token;
+  const token = auth.authorizer === null ? null : access.token;
   const store = new ExportSender({
     clock,
     token,
@@ -102,7 +102,7 @@ export async function startGateway(config: GatewayConfig, logger: Logger): Promi
     tls,
     warnings,
   });
-  const options: ServerOptions = { ...common, door: gatewayDoor(common.door, auth.people) };
+  const options: ServerOptions = { ...common, authorizer: gatewayDoor(common.authorizer, auth.userResolver) };
   const signals = new OtherSignals(config.signals);
   const httpServer = await createHttpServer(options, async (server) => {
     endWithRights(server, options);
@@ -169,7 +169,7 @@ export async function startGateway(config: GatewayConfig, logger: Logger): Promi
       stop: async () => {
         for (const one of followed) one.close();
         await close();
-        options.audit.sumUp();
+        options.audit.flush();
       },
     };
   } catch (error) {

@@ -4,7 +4,7 @@
  * overhead would hide the differences.
  */
 import { rmSync } from 'node:fs';
-import { openAuth } from '../../src/api/auth/auth-watch.ts';
+import { openAuth } from '../../src/api/auth/auth-files.ts';
 import { Meters } from '../../src/api/metrics/meters.ts';
 import { silentLogger as logger } from '../../src/common/logger.ts';
 import { realClock as clock } from '../../src/platform/real/clock.ts';
@@ -29,8 +29,8 @@ export async function measureAuthorization(rounds: number): Promise<Authorizatio
   const provider = await IdentityProvider.start();
   const files = writeFiles(provider.url, provider.url);
   const warnings = { warn: () => undefined };
-  const { door } = await openAuth(files, { clock, logger, meters: new Meters(), warnings });
-  if (door === null) throw new Error('there is no door');
+  const { authorizer } = await openAuth(files, { clock, logger, meters: new Meters(), warnings });
+  if (authorizer === null) throw new Error('there is no door');
   const createRequest = (token: string) => {
     const authorization = `Bearer ${token}`;
     return { headers: { authorization }, rawHeaders: ['authorization', authorization], socket: undefined };
@@ -49,13 +49,13 @@ export async function measureAuthorization(rounds: number): Promise<Authorizatio
   };
   const result = { token: [] as number[], signed: [] as number[], first: [] as number[] };
   const authorizeUncached = (): unknown => {
-    door.forgetPeople();
-    return door.enter(signedRequest, 'write');
+    authorizer.clearUserCache();
+    return authorizer.authorize(signedRequest, 'write');
   };
   // Round 0 is a warm-up for the JIT compiler.
   for (let round = 0; round <= rounds; round += 1) {
-    const token = await measureMeanUs(requests, () => door.enter(staticRequest, 'write'));
-    const cached = await measureMeanUs(requests, () => door.enter(signedRequest, 'write'));
+    const token = await measureMeanUs(requests, () => authorizer.authorize(staticRequest, 'write'));
+    const cached = await measureMeanUs(requests, () => authorizer.authorize(signedRequest, 'write'));
     const first = await measureMeanUs(uncachedRequests, authorizeUncached);
     if (round === 0) continue;
     result.token.push(token);

@@ -9,7 +9,7 @@ import type { Executor } from '../platform/executor.ts';
 import type { QueryService, TraceService } from '../service/trace-store.ts';
 import type { Audit } from './auth/audit.ts';
 import type { ClientWarnings } from './http/client-warnings.ts';
-import type { Authorizer } from './auth/door.ts';
+import type { Authorizer } from './auth/authorizer.ts';
 import type { ClientTls } from './http/tls.ts';
 import type { Intake } from './otlp/intake.ts';
 import type { JsonWork } from './json/json-work.ts';
@@ -19,34 +19,37 @@ import type { PriceList } from './prices/prices.ts';
 import type { SelfTraces } from './self-traces/self-traces.ts';
 import type { SignInPlugin } from './auth/sign-in/sign-in-plugin.ts';
 
-/** What the servers need, of a node and of a gateway alike. */
+/** Dependencies of the HTTP and gRPC servers, on both a node and a gateway. */
 export interface ServerOptions {
-  readonly door: Authorizer;
+  readonly authorizer: Authorizer;
   readonly audit: Audit;
-  /** null: clients connect without TLS. */
+  /** Null if clients connect without TLS. */
   readonly tls: ClientTls | null;
   readonly intake: Intake;
   readonly meters: Meters;
-  /** null: requests do not become spans. */
+  /** Null if self-tracing is disabled. */
   readonly selfTraces: SelfTraces | null;
   readonly limits: ClientLimits;
-  /** Connections that the HTTP port may have, and the gRPC port as many. */
-  readonly connectionsMax: number;
-  /** For how long a new connection takes requests, in ms. Then its client connects again, perhaps to a node that was added. */
+  /** Maximum number of connections. It applies separately to the HTTP port and the gRPC port. */
+  readonly maxConnections: number;
+  /** Returns the maximum age of a new connection. The client then reconnects, possibly to a newly added node. */
   readonly connectionAgeMs: () => number;
   readonly clock: Clock;
   readonly logger: Logger;
   /** Origins of the web pages that may use this node; `*` allows every origin. */
   readonly corsOrigins: readonly string[];
-  /** Logs the mistakes of clients. */
+  /** Rate-limited log of client errors. */
   readonly warnings: ClientWarnings;
-  /** The routes where people sign in; absent: nobody can. */
+  /** The sign-in routes. Undefined if sign-in is not configured. */
   readonly signInRoutes?: SignInPlugin | undefined;
-  /** The ports of this node, to be named to clients on the wrong port. They are known once the node listens. */
+  /**
+   * The bound ports, used in error messages for clients that connect to the wrong one. Final once the servers are
+   * listening.
+   */
   readonly ports: { readonly http: number; readonly grpc: number };
 }
 
-/** What every group of routes of a node needs. */
+/** Dependencies of a node's route plugins. */
 export interface ApiOptions extends ServerOptions {
   readonly store: TraceService;
   readonly cluster: ClusterAdmin;
@@ -55,20 +58,20 @@ export interface ApiOptions extends ServerOptions {
     'status' | 'change' | 'cleaned' | 'files' | 'holds' | 'integrity' | 'newest' | 'proofs' | 'succession' | 'whole'
   >;
   readonly deletions: Pick<Deletions, 'all' | 'erase' | 'nodesOf' | 'nodesBehind' | 'prepareSearch'>;
-  /** The redaction flags of this node; null if it has none. */
+  /** The redaction flags of this node, or null if it has none. */
   readonly redaction: RedactionRules | null;
   readonly executor: Executor;
   readonly json: JsonWork;
-  /** What tokens cost. Absent: nobody has said it. */
+  /** Token prices of AI models. Undefined without `--prices`. */
   readonly prices?: PriceList | undefined;
 }
 
-/** What routes read traces from: a node, or the clusters of a gateway. */
-export interface Queried {
+/** The source of trace data for read routes: the local store on a node, or the cells behind a gateway. */
+export interface QueryDeps {
   readonly store: QueryService;
 }
 
-/** What the routes that report the state of the node need. */
+/** Dependencies of the routes that report the node's status. */
 export interface StatusOptions extends ApiOptions {
   readonly loopDelay: LoopDelay;
 }

@@ -1,4 +1,4 @@
-/** Everything that a node serves over HTTP, except exports: which plugin serves which paths. */
+/** Registers the route plugins of a node. The OTLP route is registered in server.ts. */
 import type { FastifyInstance } from 'fastify';
 import { archiveRoutes } from './admin/archive-routes.ts';
 import { clusterRoutes } from './admin/cluster-routes.ts';
@@ -8,7 +8,7 @@ import { proofRoutes } from './admin/proof-routes.ts';
 import { logRoute } from './admin/log-route.ts';
 import { LoopDelay } from './metrics/loop-delay.ts';
 import { metricsRoutes } from './metrics/metrics-routes.ts';
-import type { ApiOptions, Queried, StatusOptions } from './api-options.ts';
+import type { ApiOptions, QueryDeps, StatusOptions } from './api-options.ts';
 import { compressAnswer } from './http/compression.ts';
 import { deletionRoutes } from './deletion/deletion-routes.ts';
 import { nodeDeleting } from './deletion/node-deleting.ts';
@@ -33,16 +33,16 @@ import { uiRoutes } from './ui/ui-routes.ts';
 import { zipkinTakeRoutes } from './zipkin/take-routes.ts';
 import { zipkinRoutes } from './zipkin/zipkin-routes.ts';
 
-/** Creates the HTTP server of a node. It does not listen yet. */
+/** Creates the HTTP server of a node, without starting to listen. */
 export const createServer = (options: ApiOptions): Promise<HttpServer> =>
   createHttpServer(options, async (server) => {
     const loopDelay = new LoopDelay(options.clock);
     server.addHook('onClose', async () => loopDelay.close());
     const statusOptions = { ...options, loopDelay };
-    // Exports have a route of their own, which compresses its answers itself.
+    // The OTLP route is registered earlier and compresses its own responses.
     server.addHook('onSend', compressAnswer);
     await server.register(zipkinTakeRoutes, { ...options, prefix: '/zipkin' });
-    await dataRoutes(server, statusOptions);
+    await registerDataRoutes(server, statusOptions);
     await server.register(healthRoutes, options);
     await server.register(metricsRoutes, statusOptions);
     await server.register(openApiRoute, options);
@@ -50,9 +50,9 @@ export const createServer = (options: ApiOptions): Promise<HttpServer> =>
     if (options.signInRoutes !== undefined) await server.register(options.signInRoutes, options);
   });
 
-/** The routes about the spans and the cluster. A gateway passes them on to a node (src/gateway/pass-on.ts). */
-export async function dataRoutes(server: FastifyInstance, options: StatusOptions): Promise<void> {
-  await readingRoutes(server, options);
+/** Registers the routes for spans and cluster administration. A gateway forwards these to a node. */
+export async function registerDataRoutes(server: FastifyInstance, options: StatusOptions): Promise<void> {
+  await registerReadRoutes(server, options);
   await server.register(eventRoutes, options);
   await server.register(tempoRoutes, { ...options, prefix: '/tempo' });
   await server.register(clusterRoutes, options);
@@ -63,10 +63,10 @@ export async function dataRoutes(server: FastifyInstance, options: StatusOptions
   await server.register(deletionRoutes, { ...options, deleting: nodeDeleting(options) });
 }
 
-/** The routes that only read traces. A gateway serves them for several clusters, too. */
-export async function readingRoutes(
+/** Registers the routes that only read traces. A gateway also serves these across several cells. */
+export async function registerReadRoutes(
   server: FastifyInstance,
-  options: Pick<ApiOptions, 'clock' | 'executor' | 'json' | 'logger' | 'meters' | 'prices'> & Queried,
+  options: Pick<ApiOptions, 'clock' | 'executor' | 'json' | 'logger' | 'meters' | 'prices'> & QueryDeps,
 ): Promise<void> {
   checkQueryParameters(server);
   const readers = new SpanReaders(options);
@@ -79,7 +79,7 @@ export async function readingRoutes(
   await server.register(usageRoutes, options);
   await server.register(changeRoutes, options);
   await server.register(mcpRoutes, { ...options, readers });
-  // Where Grafana's MCP server looks for the one of a data source.
+  // Grafana's MCP server expects a data source's MCP endpoint under this prefix.
   await server.register(mcpRoutes, { ...options, readers, prefix: '/tempo/api' });
   await server.register(jaegerV1Routes, { ...options, prefix: '/jaeger' });
   await server.register(jaegerV3Routes, { ...options, prefix: '/jaeger/api/v3' });

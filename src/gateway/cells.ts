@@ -6,7 +6,7 @@
  * A cell that fails, is full or is slow costs no export: another one gets it, too. If both store it, its spans are shown once.
  */
 import { busyHeader } from '../api/http/error-responses.ts';
-import { secondTryHeader } from '../api/auth/door.ts';
+import { failoverHeader } from '../api/auth/authorizer.ts';
 import type { CellConfig } from '../config/cells-file.ts';
 import { limits } from '../common/limits.ts';
 import { Pause } from '../platform/pause.ts';
@@ -76,7 +76,7 @@ export class Cells {
     if (early !== undefined && isGood(early)) return resultOf(early);
     asked.signal?.throwIfAborted();
     // The first one may store it, too. Then its spans count in both.
-    const other = attempt(this.#choose(first), { ...asked, headers: { ...asked.headers, [secondTryHeader]: '1' } });
+    const other = attempt(this.#choose(first), { ...asked, headers: { ...asked.headers, [failoverHeader]: '1' } });
     const sooner = await Promise.race([one.then(orNever), other.then(orNever), Promise.all([one, other])]);
     if (!Array.isArray(sooner)) return resultOf(sooner);
     // The second one says how things are now.

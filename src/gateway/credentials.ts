@@ -3,24 +3,24 @@
  * what it sends. They cannot see the certificate of a client. If the door of the gateway lets such a client in, the gateway
  * speaks for it, with its own token.
  */
-import { type Authorizer, gatewayHeader, type Principal } from '../api/auth/door.ts';
-import type { PeopleReader } from '../api/auth/people.ts';
+import { type Authorizer, gatewayHeader, type Principal } from '../api/auth/authorizer.ts';
+import type { UserResolver } from '../api/auth/users.ts';
 import { badRequest, QuorateError } from '../common/errors.ts';
 
 /** Keeps the token or session of each client, and refuses other gateways. */
-export function gatewayDoor(door: Authorizer, people: PeopleReader | null = null): Authorizer {
+export function gatewayDoor(door: Authorizer, people: UserResolver | null = null): Authorizer {
   return {
-    enter: (request, role) => {
+    authorize: (request, role) => {
       const { [gatewayHeader]: fromGateway } = request.headers;
       // A gateway that is named among its own members would send requests to itself for ever.
       if (fromGateway !== undefined)
         throw badRequest(
           'this is a gateway, and a gateway names it as a member: give --members the addresses of nodes',
         );
-      const entered = door.enter(request, role);
+      const entered = door.authorize(request, role);
       const shown = (principal: Principal): Principal => {
         // Somebody without a name has come in without a session, or with one that has ended.
-        const session = principal.issuer === undefined ? null : people?.sessionIn(request.headers);
+        const session = principal.issuer === undefined ? null : people?.readSession(request.headers);
         const { authorization = session == null ? undefined : `Bearer ${session}` } = request.headers;
         return authorization === undefined ? principal : { ...principal, authorization };
       };

@@ -4,12 +4,15 @@
  */
 import type { FastifyInstance } from 'fastify';
 import type { ServerOptions } from '../api/api-options.ts';
-import { checkStillAllowed } from '../api/auth/still-allowed.ts';
+import { reauthorize } from '../api/auth/reauthorization.ts';
 
 const everyMs = 1_000;
 
 /** For the routes that are registered afterwards. */
-export function endWithRights(server: FastifyInstance, { clock, door }: Pick<ServerOptions, 'clock' | 'door'>): void {
+export function endWithRights(
+  server: FastifyInstance,
+  { clock, authorizer }: Pick<ServerOptions, 'clock' | 'authorizer'>,
+): void {
   server.addHook('onRequest', async (request, { raw }) => {
     // Only those who follow the log have such a route.
     if (request.routeOptions.config.isTraced !== false) return;
@@ -18,7 +21,7 @@ export function endWithRights(server: FastifyInstance, { clock, door }: Pick<Ser
     const look = (): void => {
       if (isOver) return;
       cancel = clock.after(everyMs, () => {
-        checkStillAllowed(door, request).then(look, () => request.raw.socket.destroy());
+        reauthorize(authorizer, request).then(look, () => request.raw.socket.destroy());
       });
     };
     look();

@@ -4,7 +4,7 @@
  */
 import { buffer } from 'node:stream/consumers';
 import type { Acknowledgement, ExportingClient } from '../api/otlp/intake.ts';
-import { secondTryHeader } from '../api/auth/door.ts';
+import { failoverHeader } from '../api/auth/authorizer.ts';
 import { QuorateError } from '../common/errors.ts';
 import { limits } from '../common/limits.ts';
 import { contentTypeOf, readExportResponse } from '../otlp/responses.ts';
@@ -99,7 +99,7 @@ export class ExportSender {
         headers: {
           'content-type': contentTypeOf('protobuf'),
           ...credentials,
-          ...(isAgain ? { [secondTryHeader]: '1' } : {}),
+          ...(isAgain ? { [failoverHeader]: '1' } : {}),
         },
         body: request,
         signal: control.signal,

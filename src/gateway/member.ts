@@ -11,7 +11,7 @@ import type { Duplex, Readable } from 'node:stream';
 import { Pool } from 'undici';
 import { Backoff } from '../platform/backoff.ts';
 import { busyHeader } from '../api/http/error-responses.ts';
-import { gatewayHeader } from '../api/auth/door.ts';
+import { gatewayHeader } from '../api/auth/authorizer.ts';
 import { toError, QuorateError } from '../common/errors.ts';
 import { limits } from '../common/limits.ts';
 import type { Logger } from '../common/logger.ts';

@@ -8,7 +8,7 @@ import Fastify, { type FastifyInstance, type FastifyReply, type FastifyRequest, 
 import type { ServerOptions, StatusOptions } from '../api/api-options.ts';
 import { isUpgrade, joinSocket } from '../api/http/web-sockets.ts';
 import { Meters } from '../api/metrics/meters.ts';
-import { dataRoutes } from '../api/node-routes.ts';
+import { registerDataRoutes } from '../api/node-routes.ts';
 import type { Cell, CellRequest } from './cell.ts';
 import type { MemberAnswer } from './member.ts';
 import { clientSignal } from './client-signal.ts';
@@ -100,7 +100,7 @@ async function routesOfNodes(options: ServerOptions): Promise<readonly RouteOpti
   const list = Fastify();
   list.addHook('onRoute', (route) => void routes.push(route));
   // Only the handlers use what a gateway lacks, such as a store, and nobody calls those of this server.
-  await dataRoutes(list, { ...options, meters: new Meters() } as StatusOptions);
+  await registerDataRoutes(list, { ...options, meters: new Meters() } as StatusOptions);
   await list.close();
   return routes.filter(({ method }) => method !== 'HEAD');
 }

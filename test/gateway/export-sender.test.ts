@@ -2,7 +2,7 @@
 import { Readable } from 'node:stream';
 import { expect, test } from 'vitest';
 import { busyHeader } from '../../src/api/http/error-responses.ts';
-import { secondTryHeader } from '../../src/api/auth/door.ts';
+import { failoverHeader } from '../../src/api/auth/authorizer.ts';
 import type { CellRequest } from '../../src/gateway/cell.ts';
 import { QuorateError } from '../../src/common/errors.ts';
 import type { MemberAnswer } from '../../src/gateway/member.ts';
@@ -32,7 +32,7 @@ async function send(
       },
     },
   });
-  const told = await sender.write(new Uint8Array(1), { allowance: null, ...client }).then(
+  const told = await sender.write(new Uint8Array(1), { quota: null, ...client }).then(
     (acknowledgement) => acknowledgement.mode,
     (error: unknown) => (error instanceof QuorateError ? error.code : error),
   );
@@ -70,7 +70,7 @@ test('small exports are sent together only if their clients show the same token'
   const newExport = (): Buffer => smallExport(random, { spans: 1 }).body;
   const clients = [undefined, 'Bearer x', 'Bearer y'];
   const write = (body: Buffer, authorization: string | undefined): void =>
-    void sender.write(body, { allowance: null, ...(authorization !== undefined && { authorization }) });
+    void sender.write(body, { quota: null, ...(authorization !== undefined && { authorization }) });
   // The first export of each goes at once. The next two wait for its answer, and then go together.
   for (const client of clients) write(newExport(), client);
   const next = [...clients, ...clients].map((client) => ({ client, body: newExport() }));
@@ -90,7 +90,7 @@ test('an export that comes again says so, because another cell may have it', asy
   const asked: boolean[] = [];
   let headers: Readonly<Record<string, string>> = mode;
   const request = async (one: CellRequest): Promise<MemberAnswer> => {
-    asked.push(one.headers[secondTryHeader] === '1');
+    asked.push(one.headers[failoverHeader] === '1');
     return { status: headers === mode ? 200 : 503, headers, body: Readable.from([]) };
   };
   const sender = new ExportSender({ clock, token: null, cells: { request }, sent: new SentExports(clock) });
@@ -98,7 +98,7 @@ test('an export that comes again says so, because another cell may have it', asy
   const [one, other, refused] = [1, 2, 3].map(() => smallExport(random, { spans: 1 }).body) as [Buffer, Buffer, Buffer];
   const write = async (body: Buffer): Promise<boolean | undefined> => {
     // Each is answered before the next one.
-    const writing = sender.write(body, { allowance: null }).catch(() => undefined);
+    const writing = sender.write(body, { quota: null }).catch(() => undefined);
     clock.pass(limits.joinMsMax);
     await writing;
     return asked.at(-1);

@@ -23,7 +23,7 @@ test.each(['src/node.ts', 'src/gateway.ts'])('%s does not load them', (file) => 
   const packages = packagesOf(join(root, file));
   expect(packages, relative(root, file)).toContain('fastify');
   expect([...packages].filter((name) => /^(?:jose|openid-client)\b/.test(name))).toEqual([]);
-  expect([...packagesOf(join(root, 'src/api/auth/sign-in/open-sign-in.ts'))]).toEqual(
+  expect([...packagesOf(join(root, 'src/api/auth/sign-in/sign-in-setup.ts'))]).toEqual(
     expect.arrayContaining(['jose', 'openid-client']),
   );
 });

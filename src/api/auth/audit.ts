@@ -1,7 +1,7 @@
 /**
- * The audit: one line for each request that reads spans or changes the cluster, for each that is refused, and when a person signs
- * in or out. Exports are only in it when they are refused. A line never has a header, a whole URL or a body, because these can
- * hold tokens.
+ * The audit log. It has one line for each request that reads spans or changes the cluster, for each rejected request,
+ * and for each sign-in and sign-out. Exports appear only if they are rejected. Headers, full URLs and bodies are never
+ * logged, because they can contain tokens.
  */
 import type { FastifyReply, FastifyRequest } from 'fastify';
 import { errorCodes, QuorateError } from '../../common/errors.ts';
@@ -10,23 +10,24 @@ import type { Logger } from '../../common/logger.ts';
 import { extractTraceId } from '../../otlp/trace-id.ts';
 import type { Clock } from '../../platform/clock.ts';
 import { logFieldsOf } from '../self-traces/request-span.ts';
-import type { Principal } from './door.ts';
-import type { Person } from './people.ts';
+import type { Principal } from './authorizer.ts';
+import type { User } from './users.ts';
 import { switchingProtocols } from '../http/web-sockets.ts';
 
-/** What is asked, as the audit shows it. */
-export interface AskedRequest {
+/** A request as it appears in the audit log. The property names are log fields. */
+export interface AuditedRequest {
   readonly address: string | undefined;
-  /** Its method and route, for example `GET /api/v1/traces/:traceId`. */
+  /** The method and route, for example `GET /api/v1/traces/:traceId`. */
   readonly request: string;
+  /** The allowlisted parameters of the request. */
   readonly asked?: Readonly<Record<string, string>>;
 }
 
-interface Refusal extends AskedRequest {
-  /** null: the node does not know who it was. */
+interface AuditRecord extends AuditedRequest {
+  /** Null if the client was not identified. */
   readonly client: string | null;
   readonly issuer?: string;
-  /** The HTTP status. Refusals over gRPC have the one that they would have over HTTP. */
+  /** The HTTP status, or the equivalent one for a gRPC call. */
   readonly status: number;
 }
 
@@ -38,44 +39,47 @@ export interface AuditOptions {
 export class Audit {
   readonly #clock: Clock;
   readonly #logger: Pick<Logger, 'info'>;
-  /** Those of the last minute that have a line, and how often each came again. */
-  readonly #refusals = new Map<string, { readonly refusal: Refusal; more: number }>();
-  /** Refusals of the last minute that have no line of their own. */
-  #others = 0;
-  #cancel: () => void = () => undefined;
+  /** The rejections logged in the current minute, each with the number of repeats in `more`. */
+  readonly #recentRejections = new Map<string, { readonly record: AuditRecord; more: number }>();
+  /** Number of rejections in the current minute that were not logged because `#recentRejections` was full. */
+  #overflowCount = 0;
+  #cancelTimer: () => void = () => undefined;
 
   constructor({ clock, logger }: AuditOptions) {
     this.#clock = clock;
     this.#logger = logger;
   }
 
-  /** Returns what `enter` returns. If it throws or rejects, the request is refused. */
-  guard<Result>(request: () => AskedRequest, enter: () => Result | Promise<Result>): Result | Promise<Result> {
-    const refuse = (error: unknown): never => {
+  /** Returns the result of `authorize`. If that fails with a `QuorateError`, logs the rejection and rethrows. */
+  guard<Result>(describe: () => AuditedRequest, authorize: () => Result | Promise<Result>): Result | Promise<Result> {
+    const recordAndRethrow = (error: unknown): never => {
       if (error instanceof QuorateError)
-        this.refused({ client: error.client, ...request(), status: errorCodes[error.code].http });
+        this.logRejection({ client: error.client, ...describe(), status: errorCodes[error.code].http });
       throw error;
     };
     try {
-      const entered = enter();
-      return entered instanceof Promise ? entered.catch(refuse) : entered;
+      const result = authorize();
+      return result instanceof Promise ? result.catch(recordAndRethrow) : result;
     } catch (error) {
-      return refuse(error);
+      return recordAndRethrow(error);
     }
   }
 
-  /** Writes the line once the answer has ended, however it ends: a client that goes away may have read nearly all. */
-  follow(request: FastifyRequest, reply: FastifyReply): void {
+  /**
+   * Logs the request when its response closes, even if it was aborted: a client that disconnects may have read most of
+   * the data.
+   */
+  logOnClose(request: FastifyRequest, reply: FastifyReply): void {
     const { raw } = reply;
     raw.once('close', () => {
-      // A backup has the role `admin`, and reads all spans, too. Agents read with POST.
+      // Backups use the `admin` role but read all spans, and MCP clients read with POST.
       const { role, readsSpans = request.method === 'GET' || role === 'read' } = request.routeOptions.config;
       this.#logger.info(
         {
           audit: readsSpans ? 'read' : 'change',
           client: request.principal.name,
-          ...issuerOf(request.principal),
-          ...askedBy(request),
+          ...getIssuerField(request.principal),
+          ...describeRequest(request),
           ...request.outcome,
           status: raw.headersSent || raw.statusCode === switchingProtocols ? raw.statusCode : null,
           ...logFieldsOf(request.span),
@@ -85,79 +89,91 @@ export class Audit {
     });
   }
 
-  /** Writes the line of a call over gRPC that has ended. `status` is what it would have been over HTTP. */
-  readOverGrpc(call: Refusal): void {
+  /** Logs a finished gRPC read. */
+  logGrpcRead(call: AuditRecord): void {
     this.#logger.info({ audit: 'read', ...call }, 'a client read spans');
   }
 
-  /** A person has signed in or out. */
-  signed(way: 'in' | 'out', { name, issuer }: Pick<Person, 'name' | 'issuer'>, request: FastifyRequest): void {
-    const { address, request: asked } = askedBy(request);
+  /** Logs that a user has signed in or out. */
+  logSignIn(direction: 'in' | 'out', { name, issuer }: Pick<User, 'name' | 'issuer'>, request: FastifyRequest): void {
+    const { address, request: route } = describeRequest(request);
     this.#logger.info(
-      { audit: `sign-${way}`, client: name, issuer, address, request: asked },
-      `a person signed ${way}`,
+      { audit: `sign-${direction}`, client: name, issuer, address, request: route },
+      `a person signed ${direction}`,
     );
   }
 
-  /** A flood of refusals must not fill the disk: a minute has few lines, which say how many more there were. */
-  refused(refusal: Refusal): void {
-    const { client, address, request, status } = refusal;
+  /**
+   * Logs a rejection. Duplicates within a minute are only counted, so that a flood of rejections cannot fill the disk.
+   */
+  logRejection(record: AuditRecord): void {
+    const { client, address, request, status } = record;
     const key = JSON.stringify([client, address, request, status]);
-    const known = this.#refusals.get(key);
-    if (known !== undefined) known.more += 1;
-    else if (this.#refusals.size === limits.auditRefusalsMax) this.#others += 1;
+    const existing = this.#recentRejections.get(key);
+    if (existing !== undefined) existing.more += 1;
+    else if (this.#recentRejections.size === limits.auditRefusalsMax) this.#overflowCount += 1;
     else {
-      if (this.#refusals.size === 0) this.#cancel = this.#clock.after(limits.auditRefusalsMs, () => this.sumUp());
-      this.#refusals.set(key, { refusal, more: 0 });
-      this.#logger.info({ audit: 'refused', ...refusal }, 'a request was refused');
+      if (this.#recentRejections.size === 0)
+        this.#cancelTimer = this.#clock.after(limits.auditRefusalsMs, () => this.flush());
+      this.#recentRejections.set(key, { record, more: 0 });
+      this.#logger.info({ audit: 'refused', ...record }, 'a request was refused');
     }
   }
 
-  /** Says how many refusals have no line of their own, and begins another minute. */
-  sumUp(): void {
-    this.#cancel();
-    for (const { refusal, more } of this.#refusals.values()) {
-      const { client, address, request, status } = refusal;
+  /** Logs the counts of suppressed rejections, and starts a new interval. */
+  flush(): void {
+    this.#cancelTimer();
+    for (const { record, more } of this.#recentRejections.values()) {
+      const { client, address, request, status } = record;
       if (more > 0)
         this.#logger.info({ audit: 'refused', client, address, request, status, more }, 'more requests were refused');
     }
-    if (this.#others > 0)
-      this.#logger.info({ audit: 'refused', more: this.#others }, 'more requests of other clients were refused');
-    this.#refusals.clear();
-    this.#others = 0;
+    if (this.#overflowCount > 0)
+      this.#logger.info({ audit: 'refused', more: this.#overflowCount }, 'more requests of other clients were refused');
+    this.#recentRejections.clear();
+    this.#overflowCount = 0;
   }
 }
 
-/** A client in the file of `--auth` may have the name of a person. */
-export const issuerOf = ({ issuer }: Principal): { readonly issuer?: string } =>
+/** The issuer distinguishes a user from a client with the same name in the `--auth` file. */
+export const getIssuerField = ({ issuer }: Principal): { readonly issuer?: string } =>
   issuer === undefined ? {} : { issuer };
 
-/** Parameters of routes that say what is read or changed. Others stay out: somebody may have sent a token in one. */
-const named = [
+/** Allowlist of the parameters that identify what is read or changed. Any other parameter could contain a token. */
+const auditedParameters = [
   ...'service key q query against text prefix at from to last id otherTraceId spanId replaces mode force'.split(' '),
   'ticket',
-  // Those of Jaeger and Zipkin.
+  // Parameters of the Jaeger and Zipkin APIs.
   ...'operation tags traceID query.serviceName query.operationName query.attributes'.split(' '),
   ...'serviceName spanName remoteServiceName annotationQuery traceIds'.split(' '),
 ];
-/** Never the condition, under whatever name a client sends it: it can name the person whose spans must vanish. */
-const namedInDeletions = ['ticket', 'from', 'to'];
-const valueLengthMax = 1_000;
+/**
+ * Never log the condition of a deletion, under any parameter name: it can identify the person whose data is being
+ * deleted.
+ */
+const auditedDeletionParameters = ['ticket', 'from', 'to'];
+const maxValueLength = 1_000;
 
-export function askedBy({ method, routeOptions, params, query, body, socket }: FastifyRequest): AskedRequest {
-  const hasNames = typeof body === 'object' && !(body instanceof Uint8Array);
-  const inBody: { readonly params?: { readonly arguments?: object } } | null = hasNames ? body : null;
-  // Agents say what they want in the arguments of a tool (/mcp).
-  const given = { ...(query as object), ...(params as object), ...inBody, ...inBody?.params?.arguments };
-  const { traceId, ...others } = given as Record<string, unknown>;
+export function describeRequest({ method, routeOptions, params, query, body, socket }: FastifyRequest): AuditedRequest {
+  const isObjectBody = typeof body === 'object' && !(body instanceof Uint8Array);
+  const bodyFields: { readonly params?: { readonly arguments?: object } } | null = isObjectBody ? body : null;
+  // MCP clients send their parameters as the arguments of a tool call.
+  const allParameters = {
+    ...(query as object),
+    ...(params as object),
+    ...bodyFields,
+    ...bodyFields?.params?.arguments,
+  };
+  const { traceId, ...others } = allParameters as Record<string, unknown>;
   const id = typeof traceId === 'string' ? extractTraceId(traceId) : null;
-  const names = routeOptions.url?.startsWith('/api/v1/deletions') === true ? namedInDeletions : named;
-  const asked = Object.entries(others)
+  const names =
+    routeOptions.url?.startsWith('/api/v1/deletions') === true ? auditedDeletionParameters : auditedParameters;
+  const parameters = Object.entries(others)
     .filter(([name, value]) => names.includes(name) && value !== null && typeof value !== 'object')
-    .map(([name, value]): [string, string] => [name, String(value).slice(0, valueLengthMax)]);
+    .map(([name, value]): [string, string] => [name, String(value).slice(0, maxValueLength)]);
   return {
     address: socket.remoteAddress,
     request: `${method} ${routeOptions.url}`,
-    asked: { ...(id === null ? {} : { traceId: id }), ...Object.fromEntries(asked) },
+    asked: { ...(id === null ? {} : { traceId: id }), ...Object.fromEntries(parameters) },
   };
 }

@@ -1,61 +1,66 @@
-/** What a client has proved by its certificate when its connection began (`--client-certificates`). */
+/** Mutual TLS (`--client-certificates`): the identity that a client established during the TLS handshake. */
 import type { Socket } from 'node:net';
 import { TLSSocket } from 'node:tls';
 import { QuorateError } from '../../common/errors.ts';
 import { faultOf, namesIn, namesShown } from '../../platform/certificates.ts';
 import type { ApiOptions } from '../api-options.ts';
-import type { Authorizer } from './door.ts';
+import type { Authorizer } from './authorizer.ts';
 
-interface Proven {
-  /** Whether the client showed a certificate. */
-  readonly isShown: boolean;
+interface CertificateIdentity {
+  readonly isPresented: boolean;
   /** Empty unless the certificate is valid. */
   readonly names: readonly string[];
-  /** Why the certificate is refused; null if it is valid, or there is none. */
-  readonly fault: string | null;
+  /** Why the certificate is invalid. Null if it is valid or absent. */
+  readonly error: string | null;
 }
 
-const nothing: Proven = { isShown: false, names: [], fault: null };
-/** A certificate holds for its whole connection, which may carry millions of requests. */
-const known = new WeakMap<Socket, Proven>();
+const noCertificate: CertificateIdentity = { isPresented: false, names: [], error: null };
+/** The result is cached for the connection, which may carry millions of requests. */
+const identityCache = new WeakMap<Socket, CertificateIdentity>();
 
-function provenBy(socket: Socket | undefined): Proven {
-  if (!(socket instanceof TLSSocket)) return nothing;
-  const before = known.get(socket);
-  if (before !== undefined) return before;
+function getCertificateIdentity(socket: Socket | undefined): CertificateIdentity {
+  if (!(socket instanceof TLSSocket)) return noCertificate;
+  const cached = identityCache.get(socket);
+  if (cached !== undefined) return cached;
   const certificate = socket.getPeerX509Certificate();
   const names = certificate === undefined ? [] : namesIn(certificate);
-  const refusal = `the certificate for ${namesShown(names)} is refused: ${faultOf(String(socket.authorizationError))}`;
-  const proven =
+  const message = `the certificate for ${namesShown(names)} is refused: ${faultOf(String(socket.authorizationError))}`;
+  const identity =
     certificate === undefined
-      ? nothing
-      : { isShown: true, names: socket.authorized ? names : [], fault: socket.authorized ? null : refusal };
-  known.set(socket, proven);
-  return proven;
+      ? noCertificate
+      : { isPresented: true, names: socket.authorized ? names : [], error: socket.authorized ? null : message };
+  identityCache.set(socket, identity);
+  return identity;
 }
 
 /**
- * The names in the valid certificate of a client: DNS names, URIs and IP addresses, for example `otel.mesh`. Empty if
- * the client has none, if its certificate is not valid, or if the connection has no TLS.
+ * Returns the DNS names, URIs and IP addresses in a client's certificate, for example `otel.mesh`. Empty if the
+ * connection has no TLS, or the certificate is absent or invalid.
  */
-export const provenNames = (socket: Socket | undefined): readonly string[] => provenBy(socket).names;
+export const getVerifiedNames = (socket: Socket | undefined): readonly string[] => getCertificateIdentity(socket).names;
 
-export interface ProofOptions extends Pick<ApiOptions, 'warnings'> {
-  /** `optional`: clients without a certificate may pass, too. A wrong certificate is always refused. */
-  readonly asks: 'none' | 'optional' | 'required';
+export interface ClientCertificateOptions extends Pick<ApiOptions, 'warnings'> {
+  /** With `optional`, clients without a certificate are accepted too. An invalid certificate is always rejected. */
+  readonly mode: 'none' | 'optional' | 'required';
 }
 
-/** Puts the check of certificates in front of `door`. Everybody still gets the `open` routes, for example a probe. */
-export function clientsMustProve(door: Authorizer, { asks, warnings }: ProofOptions): Authorizer {
-  if (asks === 'none') return door;
+/**
+ * Wraps `authorizer` with a check of the client certificate. Routes with the `open` role, such as health probes, are
+ * exempt.
+ */
+export function withClientCertificateCheck(
+  authorizer: Authorizer,
+  { mode, warnings }: ClientCertificateOptions,
+): Authorizer {
+  if (mode === 'none') return authorizer;
   return {
-    enter: (request, role) => {
-      if (role === 'open') return door.enter(request, role);
-      const { isShown, fault } = provenBy(request.socket);
-      const isMissing = asks === 'required' && !isShown;
-      if (fault === null && !isMissing) return door.enter(request, role);
-      const message = fault ?? 'this node takes only clients with a certificate: give this client one, and its key';
-      warnings.warn(request.socket?.remoteAddress ?? '', `a client was refused: ${fault ?? 'it has no certificate'}`);
+    authorize: (request, role) => {
+      if (role === 'open') return authorizer.authorize(request, role);
+      const { isPresented, error } = getCertificateIdentity(request.socket);
+      const isMissing = mode === 'required' && !isPresented;
+      if (error === null && !isMissing) return authorizer.authorize(request, role);
+      const message = error ?? 'this node takes only clients with a certificate: give this client one, and its key';
+      warnings.warn(request.socket?.remoteAddress ?? '', `a client was refused: ${error ?? 'it has no certificate'}`);
       throw new QuorateError('unauthenticated', message);
     },
   };

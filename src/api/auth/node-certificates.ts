@@ -1,4 +1,7 @@
-/** The certificates of a node: one directory for its clients (`--tls`), and one for the other nodes (`--peer-tls`). */
+/**
+ * Loads a node's certificates: one directory for client connections (`--tls`), and one for peer connections
+ * (`--peer-tls`).
+ */
 import type { ClientTls } from '../http/tls.ts';
 import type { Meters } from '../metrics/meters.ts';
 import type { NodeConfig } from '../../config/node-flags.ts';
@@ -14,15 +17,15 @@ interface Options {
 }
 
 interface NodeCertificates {
-  /** null: clients connect without TLS. */
+  /** Null if clients connect without TLS. */
   readonly tls: ClientTls | null;
-  /** null: nodes connect without TLS. */
+  /** Null if peers connect without TLS. */
   readonly peerTls: PeerTls | null;
-  /** All of them, for those who follow the files. */
+  /** The certificate files in use, which the caller watches for changes. */
   readonly files: readonly CertificateFiles[];
 }
 
-/** Reads the files that `config` names. Rejects with one sentence if they are wrong. */
+/** Reads the configured certificate files. Rejects with a one-line error if they are invalid. */
 export async function openCertificates(
   config: Pick<NodeConfig, 'id' | 'tls' | 'peerTls'>,
   options: Options,
@@ -33,9 +36,9 @@ export async function openCertificates(
   const clients = tls && (await CertificateFiles.open({ ...options, ...tls, flag: '--tls', trusts, node: null }));
   const peers =
     peerTls && (await CertificateFiles.open({ ...options, ...peerTls, flag: '--peer-tls', trusts: 'peers', node }));
-  const used = Object.entries({ clients, peers }).flatMap(([use, files]) => (files ? [{ use, files }] : []));
+  const certificates = Object.entries({ clients, peers }).flatMap(([use, files]) => (files ? [{ use, files }] : []));
   const byUse = (read: (files: CertificateFiles) => number) => () =>
-    Object.fromEntries(used.map(({ use, files }) => [use, read(files)]));
+    Object.fromEntries(certificates.map(({ use, files }) => [use, read(files)]));
   options.meters.gauges(
     'use',
     'quorate_tls_certificate_not_after_timestamp_seconds',
@@ -49,8 +52,12 @@ export async function openCertificates(
     byUse(({ failures }) => failures),
   );
   return {
-    tls: tls && clients && { createServer: (given) => clients.createServer(given), allowsPlain: tls.mode === 'prefer' },
+    tls: tls &&
+      clients && {
+        createServer: (serverOptions) => clients.createServer(serverOptions),
+        allowsPlain: tls.mode === 'prefer',
+      },
     peerTls: peerTls && peers && new PeerTls({ ...peerTls, certificates: peers }),
-    files: used.map(({ files }) => files),
+    files: certificates.map(({ files }) => files),
   };
 }

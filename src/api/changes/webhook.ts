@@ -6,7 +6,7 @@ import { toError } from '../../common/errors.ts';
 import type { Logger } from '../../common/logger.ts';
 import type { Clock } from '../../platform/clock.ts';
 import { Pause } from '../../platform/pause.ts';
-import { FollowedFile, type FollowedFileOptions } from '../followed-file.ts';
+import { WatchedFile, type WatchedFileOptions } from '../watched-file.ts';
 import { createOutboundFetch } from '../../platform/real/outbound-fetch.ts';
 
 interface Target {
@@ -105,11 +105,11 @@ export class Webhook {
 /** Rejects with one sentence if the file is wrong. */
 export async function openWebhook(
   path: string,
-  options: Pick<FollowedFileOptions, 'clock' | 'logger' | 'meters'>,
-): Promise<{ readonly webhook: Webhook; readonly file: FollowedFile }> {
+  options: Pick<WatchedFileOptions, 'clock' | 'logger' | 'meters'>,
+): Promise<{ readonly webhook: Webhook; readonly file: WatchedFile }> {
   let target: Target = { url: '', headers: {} };
-  const use = (text: string): void => void (target = targetIn(text));
-  const file = await FollowedFile.open(path, { ...options, flag: 'change-webhook', use });
+  const load = (text: string): void => void (target = targetIn(text));
+  const file = await WatchedFile.open(path, { ...options, flag: 'change-webhook', load });
   return { webhook: new Webhook({ ...options, target: () => target }), file };
 }
 

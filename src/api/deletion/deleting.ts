@@ -2,7 +2,7 @@
 import type { DeletionOrder } from '../../service/deletion/deletions.ts';
 import type { DeletableTraces, Deletion, DeletionResult } from '../../common/http-answers.ts';
 import type { ToDelete, TracesToDelete } from '../../service/deletion/traces-to-delete.ts';
-import type { Principal } from '../auth/door.ts';
+import type { Principal } from '../auth/authorizer.ts';
 
 /** `uncopied`, `gaps` and `unfinished` are cumulative: those of the last part apply to the whole search. */
 export type FoundToDelete = TracesToDelete & Pick<DeletableTraces, 'uncopied' | 'gaps' | 'unfinished'>;

@@ -17,7 +17,7 @@ import { traceIdBytes } from '../../otlp/constants.ts';
 
 export async function deletionRoutes(
   server: FastifyInstance,
-  { clock, deleting, door }: Pick<ApiOptions, 'clock' | 'door'> & { readonly deleting: Deleting },
+  { clock, deleting, authorizer }: Pick<ApiOptions, 'clock' | 'authorizer'> & { readonly deleting: Deleting },
 ): Promise<void> {
   // A command sends the ids of all traces that it has shown. In JSON they would take twice the space.
   server.addContentTypeParser('application/octet-stream', { parseAs: 'buffer' }, (_request, ids, done) =>
@@ -58,7 +58,7 @@ export async function deletionRoutes(
   serve(routes.getDeletionPermission, async ({ request: { raw } }) => {
     try {
       const { role, requiresAllServices } = routes.deleteTraces;
-      checkServiceScope(await door.enter(raw, role), requiresAllServices);
+      checkServiceScope(await authorizer.authorize(raw, role), requiresAllServices);
       return { allowed: true };
     } catch (error) {
       if (error instanceof QuorateError) return { allowed: false };

@@ -11,7 +11,7 @@ import { mayBeTwice } from '../../query/aggregate/repeated-spans.ts';
 import type { CallSeries, Grouping } from '../../query/aggregate/call-rates.ts';
 import { sumOf } from '../../query/counts.ts';
 import { endOf, stepsBetween } from '../../query/scan/time-steps.ts';
-import type { ApiOptions, Queried } from '../api-options.ts';
+import type { ApiOptions, QueryDeps } from '../api-options.ts';
 import { freshnessHeaders, repeatedHeaders } from '../query/freshness.ts';
 import { allIn, booleanIn, integerIn, type Parameters, requiredIn } from '../query/parameters.ts';
 import { findPartialReasons, markPartial } from '../query/partial-list.ts';
@@ -34,7 +34,7 @@ type Measure = (calls: Calls) => number | null;
 
 export async function monitorRoutes(
   server: FastifyInstance,
-  { store, clock }: Pick<ApiOptions, 'clock'> & Queried,
+  { store, clock }: Pick<ApiOptions, 'clock'> & QueryDeps,
 ): Promise<void> {
   const serve = (path: string, name: string, measureFor: (query: Parameters) => Measure): void => {
     server.get<{ Querystring: Parameters }>(`/api/metrics/${path}`, read, async ({ query, principal }, reply) => {

@@ -6,8 +6,8 @@ import type { FastifyInstance, FastifyReply } from 'fastify';
 import { badRequest, QuorateError } from '../../common/errors.ts';
 import { nsPerUs } from '../../common/units.ts';
 import { answeringErrors } from '../http/error-responses.ts';
-import type { ApiOptions, Queried } from '../api-options.ts';
-import type { Principal } from '../auth/door.ts';
+import type { ApiOptions, QueryDeps } from '../api-options.ts';
+import type { Principal } from '../auth/authorizer.ts';
 import { sendJson } from '../http/streaming.ts';
 import { describeFound } from '../query/find-at-once.ts';
 import { freshnessHeaders } from '../query/freshness.ts';
@@ -31,7 +31,7 @@ import { shownService, storedService } from './service-names.ts';
 import { parseTraceId } from './trace-id.ts';
 import { v1Body, type V1Form, writingTraces } from './v1-answer.ts';
 
-type Options = Pick<ApiOptions, 'clock' | 'json' | 'logger'> & Queried;
+type Options = Pick<ApiOptions, 'clock' | 'json' | 'logger'> & QueryDeps;
 
 const read = { config: { role: 'read' } } as const;
 const limitDefault = 100;

@@ -6,7 +6,7 @@ import type { FastifyInstance, FastifyReply } from 'fastify';
 import { badRequest, QuorateError } from '../../common/errors.ts';
 import { TracesText } from '../../otlp/json/json-encode.ts';
 import { answeringErrors } from '../http/error-responses.ts';
-import type { ApiOptions, Queried } from '../api-options.ts';
+import type { ApiOptions, QueryDeps } from '../api-options.ts';
 import type { JsonWork } from '../json/json-work.ts';
 import { sendJson } from '../http/streaming.ts';
 import { describeFound } from '../query/find-at-once.ts';
@@ -20,7 +20,7 @@ import { partingSharedIds } from './shared-span-ids.ts';
 import { summaryObject } from './summaries.ts';
 import { parseTraceId } from './trace-id.ts';
 
-type Options = Pick<ApiOptions, 'clock' | 'json' | 'logger'> & Queried;
+type Options = Pick<ApiOptions, 'clock' | 'json' | 'logger'> & QueryDeps;
 
 const read = { config: { role: 'read' } } as const;
 const depthDefault = 100;

@@ -1,10 +1,10 @@
 /** What the tools for agents are made with. */
 import type { z } from 'zod';
 import type { ReadSpan } from '../../otlp/read-trace.ts';
-import type { ApiOptions, Queried } from '../api-options.ts';
+import type { ApiOptions, QueryDeps } from '../api-options.ts';
 import type { SpanReader, SpanReaders } from '../query/read-spans.ts';
 
-export interface McpOptions extends Pick<ApiOptions, 'clock' | 'executor' | 'logger' | 'prices'>, Queried {
+export interface McpOptions extends Pick<ApiOptions, 'clock' | 'executor' | 'logger' | 'prices'>, QueryDeps {
   readonly readers: SpanReaders;
 }
 

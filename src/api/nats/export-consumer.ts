@@ -72,7 +72,7 @@ export class ExportConsumer {
         encoding: isJson ? 'json' : 'protobuf',
         body: { source: oneChunk(data), coding: null, announcedBytes: data.length },
         client: { address: 'NATS', userAgent: undefined },
-        principal: { allowance: null },
+        principal: { quota: null },
       });
       message.ack();
     } catch (error) {

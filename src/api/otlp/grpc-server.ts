@@ -20,8 +20,8 @@ import type { TraceReads, TraceService } from '../../service/trace-store.ts';
 import { asQuorateError, exportRefusal, rpcStatusOf, tracesOnly } from '../http/error-responses.ts';
 import type { ServerOptions } from '../api-options.ts';
 import { boundConnections } from '../http/connections.ts';
-import { issuerOf } from '../auth/audit.ts';
-import type { Principal, RequestHead, Role } from '../auth/door.ts';
+import { getIssuerField } from '../auth/audit.ts';
+import type { Principal, RequestHead, Role } from '../auth/authorizer.ts';
 import { streamingAdvice } from '../http/grpc-refusal.ts';
 import { linger, lookFirst, type Spoken } from '../http/first-bytes.ts';
 import { requireTls, useTls } from '../http/tls.ts';
@@ -108,7 +108,7 @@ export function createGrpcServer(options: GrpcOptions): GrpcServer {
     clock,
     protocol: 'grpc',
     perSourceMax: limits.connectionsPerSourceMax,
-    max: options.connectionsMax,
+    max: options.maxConnections,
     meters,
   });
   server.on('session', (session: ServerHttp2Session) => {
@@ -263,7 +263,7 @@ class Call {
   }
 
   async #dispatch(): Promise<void> {
-    const { audit, clock, door, signals, store } = this.#options;
+    const { audit, clock, authorizer, signals, store } = this.#options;
     const path = this.#path;
     const takeSignal = signals?.get(path);
     const role = takeSignal !== undefined ? 'write' : Object.hasOwn(methodRoles, path) ? methodRoles[path] : undefined;
@@ -277,7 +277,7 @@ class Call {
       );
     const principal = await audit.guard(
       () => ({ address: this.#head.socket?.remoteAddress, request: path }),
-      () => door.enter(this.#head, role),
+      () => authorizer.authorize(this.#head, role),
     );
     if (takeSignal !== undefined) {
       answerCall(this.#stream, await takeSignal(await this.#body()));
@@ -301,7 +301,7 @@ class Call {
   async #read(method: JaegerMethod, principal: Principal): Promise<void> {
     const { audit, store } = this.#options;
     const stream = this.#stream;
-    const who = { client: principal.name, ...issuerOf(principal) };
+    const who = { client: principal.name, ...getIssuerField(principal) };
     const call = { ...who, address: this.#head.socket?.remoteAddress, request: this.#path };
     // A client that reads nothing would keep a large trace waiting.
     stream.setTimeout(fixedLimits.answerStallMs, () => stream.close(constants.NGHTTP2_CANCEL));
@@ -319,11 +319,11 @@ class Call {
         // If the client has left, nobody may have asked for the rest. A large trace would keep others waiting for ever.
         void messages.return().catch(() => undefined);
       }
-      audit.readOverGrpc({ ...call, status: 200 });
+      audit.logGrpcRead({ ...call, status: 200 });
     } catch (error) {
       const hasLeft = (error as NodeJS.ErrnoException).code === 'ERR_STREAM_PREMATURE_CLOSE';
       const code = error instanceof QuorateError ? error.code : 'internal';
-      audit.readOverGrpc({ ...call, status: hasLeft ? 200 : errorCodes[code].http });
+      audit.logGrpcRead({ ...call, status: hasLeft ? 200 : errorCodes[code].http });
       if (!hasLeft) throw error;
     }
   }

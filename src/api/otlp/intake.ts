@@ -14,7 +14,7 @@ import type { TraceService } from '../../service/trace-store.ts';
 import type { Mode } from '../../raft/types.ts';
 import { Admission, type Reservation } from '../http/admission.ts';
 import type { ClientWarnings } from '../http/client-warnings.ts';
-import type { Principal } from '../auth/door.ts';
+import type { Principal } from '../auth/authorizer.ts';
 import type { JsonWork } from '../json/json-work.ts';
 import type { ExportProtocol, Meters } from '../metrics/meters.ts';
 import { type Body, noRoom, readBody, type ReadBody, tooLarge, unannouncedBytes } from './request-body.ts';
@@ -43,7 +43,7 @@ export interface IncomingExport {
 
 export type Translated = Pick<DecodedExport, 'request'> & Pick<WalkedExport, 'rejected'>;
 
-export interface ExportingClient extends Pick<Principal, 'allowance' | 'authorization'> {
+export interface ExportingClient extends Pick<Principal, 'quota' | 'authorization'> {
   /** Absent: the export came from the client itself. */
   readonly origin?: ExportOrigin;
 }
@@ -99,17 +99,17 @@ export class Intake {
     const { refusal } = store;
     if (refusal !== null) throw refusal;
     const announcedBytes = body.announcedBytes ?? unannouncedBytes;
-    const reservation = this.#admission.admit(announcedBytes, principal.allowance);
+    const reservation = this.#admission.admit(announcedBytes, principal.quota);
     if (reservation === null) throw noRoom();
     try {
-      const { allowance } = principal;
-      allowance?.ask(announcedBytes);
+      const { quota } = principal;
+      quota?.consume(announcedBytes);
       const { bytes, receivedBytes } = await this.#read(body, reservation).catch((error: unknown) => {
         // A client pays for what was inflated before it was refused. Otherwise it could keep the node busy with bombs.
-        allowance?.charge({ announcedBytes, inflatedBytes: reservation.bytes });
+        quota?.reconcile({ announcedBytes, inflatedBytes: reservation.bytes });
         throw error;
       });
-      allowance?.charge({ announcedBytes, inflatedBytes: bytes.length });
+      quota?.reconcile({ announcedBytes, inflatedBytes: bytes.length });
       meters.received(protocol, { received: receivedBytes, inflated: bytes.length });
       const decoded =
         translate !== undefined

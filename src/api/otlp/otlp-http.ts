@@ -11,7 +11,7 @@ import { contentTypeOf, exportResponse, type OtlpEncoding, statusBody } from '..
 import { asQuorateError, exportRefusal } from '../http/error-responses.ts';
 import type { ServerOptions } from '../api-options.ts';
 import { acceptedCoding } from '../http/compression.ts';
-import { gatewayHeader, type Principal, secondTryHeader } from '../auth/door.ts';
+import { gatewayHeader, type Principal, failoverHeader } from '../auth/authorizer.ts';
 import type { ExportOrigin } from '../../store/blocks/export-list.ts';
 import type { Client } from './intake.ts';
 import { type Body, bytesOf, codingNames, codingOf, type Coding, fillFrom } from './request-body.ts';
@@ -79,14 +79,14 @@ async function answerPlainExport(
   response: ServerResponse,
   options: ServerOptions,
 ): Promise<void> {
-  const { audit, clock, door, meters, selfTraces } = options;
+  const { audit, clock, authorizer, meters, selfTraces } = options;
   const sinceMs = clock.monotonicMs();
   const headOf = (): ExportHead => ({
     encoding: 'protobuf',
     coding: null,
     principal: audit.guard(
       () => ({ address: request.socket.remoteAddress, request: 'POST /v1/traces' }),
-      () => door.enter(request, 'write'),
+      () => authorizer.authorize(request, 'write'),
     ),
   });
   const { status, headers, body } = await takeExport(request, headOf, options);
@@ -139,7 +139,7 @@ async function takeExport(request: IncomingMessage, headOf: () => ExportHead, op
 
 const originOf = ({ headers }: IncomingMessage): ExportOrigin => ({
   isFromGateway: true,
-  isSecondTry: headers[secondTryHeader] !== undefined,
+  isSecondTry: headers[failoverHeader] !== undefined,
 });
 
 /** Whether a request has the content type of an exporter, at any path. */

@@ -6,7 +6,7 @@ import { isDeepStrictEqual } from 'node:util';
 import { readParts } from '../../config/json-file.ts';
 import type { PricesAnswer } from '../../common/http-answers.ts';
 import type { BilledCall } from '../../otlp/agents/model-calls.ts';
-import { FollowedFile, type FollowedFileOptions } from '../followed-file.ts';
+import { WatchedFile, type WatchedFileOptions } from '../watched-file.ts';
 import { computeCost, getStandardPrice, type ModelRates, parseRates } from './model-rates.ts';
 import { PriceIndex } from './price-lookup.ts';
 
@@ -31,12 +31,12 @@ export class Prices implements PriceList {
   /** Rejects with one sentence if the file is wrong. */
   static async open(
     path: string,
-    options: Pick<FollowedFileOptions, 'clock' | 'logger' | 'meters'>,
-  ): Promise<{ readonly prices: Prices; readonly file: FollowedFile }> {
+    options: Pick<WatchedFileOptions, 'clock' | 'logger' | 'meters'>,
+  ): Promise<{ readonly prices: Prices; readonly file: WatchedFile }> {
     const prices = new Prices();
     return {
       prices,
-      file: await FollowedFile.open(path, { ...options, flag: 'prices', use: (text) => prices.use(text) }),
+      file: await WatchedFile.open(path, { ...options, flag: 'prices', load: (text) => prices.use(text) }),
     };
   }
 

@@ -1,12 +1,12 @@
 /** `GET /api/v1/changes`: what changed in the last three hours. */
 import type { FastifyInstance } from 'fastify';
-import type { ApiOptions, Queried } from '../api-options.ts';
+import type { ApiOptions, QueryDeps } from '../api-options.ts';
 import { createRouter } from '../v1/route.ts';
 import { routes } from '../v1/routes.ts';
 
 export async function changeRoutes(
   server: FastifyInstance,
-  { store, clock }: Pick<ApiOptions, 'clock'> & Queried,
+  { store, clock }: Pick<ApiOptions, 'clock'> & QueryDeps,
 ): Promise<void> {
   const serve = createRouter(server, clock);
   serve(routes.listChanges, async ({ query, principal }, reply) => {

@@ -15,7 +15,7 @@ import type { SpanCondition, TraceCondition } from '../../query/language/query.t
 import { slowForTheirKind } from '../../query/aggregate/usual-durations.ts';
 import type { Consistency, Freshness } from '../../service/consistency.ts';
 import type { TraceReads } from '../../service/trace-store.ts';
-import type { ApiOptions, Queried } from '../api-options.ts';
+import type { ApiOptions, QueryDeps } from '../api-options.ts';
 import { freshnessHeaders } from './freshness.ts';
 import { type AskedRange, resolveRange } from './time-range.ts';
 import { createRouter, type QueryParameters, type ResponseBody } from '../v1/route.ts';
@@ -29,7 +29,7 @@ type FoundDifferences = ResponseBody<typeof routes.compareTraces> & { readonly f
 
 export async function differenceRoutes(
   server: FastifyInstance,
-  { store, clock }: Pick<ApiOptions, 'clock'> & Queried,
+  { store, clock }: Pick<ApiOptions, 'clock'> & QueryDeps,
 ): Promise<void> {
   const serve = createRouter(server, clock);
   serve(routes.compareTraces, async ({ query, nowMs, principal }, reply) => {

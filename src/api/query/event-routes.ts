@@ -8,7 +8,7 @@ import type { LogIndex } from '../../raft/types.ts';
 import type { EventFilter } from '../../service/block-event.ts';
 import type { EventPage, Events } from '../../service/events.ts';
 import type { ApiOptions } from '../api-options.ts';
-import { checkStillAllowed } from '../auth/still-allowed.ts';
+import { reauthorize } from '../auth/reauthorization.ts';
 import { isUpgrade } from '../http/web-sockets.ts';
 import {
   lastAnswer,
@@ -31,7 +31,7 @@ export const eventBatch = 'application/cloudevents-batch+json; charset=utf-8';
 
 export async function eventRoutes(
   server: FastifyInstance,
-  { store, clock, door }: Pick<ApiOptions, 'store' | 'clock' | 'door'>,
+  { store, clock, authorizer }: Pick<ApiOptions, 'store' | 'clock' | 'authorizer'>,
 ): Promise<void> {
   const isStopping = stopWatch(server);
   const serve = createRouter(server, clock);
@@ -41,7 +41,7 @@ export async function eventRoutes(
       events,
       after: placeOf(events, reply.request),
       isOver: () => isStopping() || reply.raw.destroyed,
-      checkAllowed: () => checkStillAllowed(door, reply.request),
+      checkAllowed: () => reauthorize(authorizer, reply.request),
     };
     void reply.header('quorate-node', store.id);
     return listener;

@@ -9,7 +9,7 @@ import type { RankedSummary } from '../../query/search/search.ts';
 import type { TraceSummary } from '../../query/filter/trace-check.ts';
 import type { FoundTrace, RankedTrace } from '../../common/http-answers.ts';
 import type { FoundTraces, SearchPageEnd, SearchRequest } from '../../service/searches.ts';
-import type { ApiOptions, Queried } from '../api-options.ts';
+import type { ApiOptions, QueryDeps } from '../api-options.ts';
 import { ndjson, sendText, whenCancelled, whenGone } from '../http/streaming.ts';
 import { freshnessHeaders } from './freshness.ts';
 import { noPrices } from '../prices/prices.ts';
@@ -21,7 +21,7 @@ import { resolveSearchScope } from './search-scope.ts';
 
 export async function searchRoutes(
   server: FastifyInstance,
-  { store, clock, prices = noPrices }: Pick<ApiOptions, 'clock' | 'prices'> & Queried,
+  { store, clock, prices = noPrices }: Pick<ApiOptions, 'clock' | 'prices'> & QueryDeps,
 ): Promise<void> {
   const serve = createRouter(server, clock);
   serve(routes.searchTraces, async ({ query, nowMs, request }, reply) => {

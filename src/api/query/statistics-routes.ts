@@ -15,7 +15,7 @@ import { sumOf } from '../../query/counts.ts';
 import type { TimeRangeMs } from '../../query/time-range.ts';
 import type { TraceReads } from '../../service/trace-store.ts';
 import type { StatisticsRead } from '../../service/consistency.ts';
-import type { ApiOptions, Queried } from '../api-options.ts';
+import type { ApiOptions, QueryDeps } from '../api-options.ts';
 import { ndjson, sendParts } from '../http/streaming.ts';
 import { countedBetween } from './counted-between.ts';
 import { freshnessHeaders } from './freshness.ts';
@@ -27,7 +27,7 @@ import { nsPerMs } from '../../common/units.ts';
 
 export async function statisticsRoutes(
   server: FastifyInstance,
-  { store, clock, executor }: Pick<ApiOptions, 'clock' | 'executor'> & Queried,
+  { store, clock, executor }: Pick<ApiOptions, 'clock' | 'executor'> & QueryDeps,
 ): Promise<void> {
   const serve = createRouter(server, clock);
   const send = async (

@@ -8,7 +8,7 @@ import { formatSkippedHeader } from '../../common/archive-faults.ts';
 import { QuorateError } from '../../common/errors.ts';
 import { DurationCounts } from '../../platform/duration-counts.ts';
 import type { PageEnd } from '../../service/lookup.ts';
-import type { ApiOptions, Queried } from '../api-options.ts';
+import type { ApiOptions, QueryDeps } from '../api-options.ts';
 import { sendText, whenGone } from '../http/streaming.ts';
 import { freshnessHeaders } from './freshness.ts';
 import { createRouter } from '../v1/route.ts';
@@ -18,7 +18,7 @@ const protobuf = 'application/x-protobuf';
 
 export async function traceRoutes(
   server: FastifyInstance,
-  { clock, json, meters, store }: Pick<ApiOptions, 'clock' | 'json' | 'meters'> & Queried,
+  { clock, json, meters, store }: Pick<ApiOptions, 'clock' | 'json' | 'meters'> & QueryDeps,
 ): Promise<void> {
   const durations = new DurationCounts();
   meters.histogram(

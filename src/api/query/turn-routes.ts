@@ -8,7 +8,7 @@ import { Conversation } from '../../otlp/agents/conversation.ts';
 import { turnSteps } from '../../otlp/agents/turn.ts';
 import type { TraceSummary } from '../../query/filter/trace-check.ts';
 import type { TraceReads } from '../../service/trace-store.ts';
-import type { ApiOptions, Queried } from '../api-options.ts';
+import type { ApiOptions, QueryDeps } from '../api-options.ts';
 import { sendJson } from '../http/streaming.ts';
 import { freshnessHeaders } from './freshness.ts';
 import { orderedTraces } from './ordered-traces.ts';
@@ -29,7 +29,7 @@ interface Page {
   readonly isCut: boolean;
 }
 
-interface TurnOptions extends Pick<ApiOptions, 'clock' | 'json'>, Queried {
+interface TurnOptions extends Pick<ApiOptions, 'clock' | 'json'>, QueryDeps {
   readonly readers: SpanReaders;
 }
 

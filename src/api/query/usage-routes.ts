@@ -6,7 +6,7 @@ import type { FastifyInstance } from 'fastify';
 import { badRequest } from '../../common/errors.ts';
 import type { UsageAnswer } from '../../common/http-answers.ts';
 import { wantedCalls } from '../../query/analysis/agent-usage.ts';
-import type { ApiOptions, Queried } from '../api-options.ts';
+import type { ApiOptions, QueryDeps } from '../api-options.ts';
 import { noPrices } from '../prices/prices.ts';
 import { freshnessHeaders } from './freshness.ts';
 import { resolveRange, resolveSteps } from './time-range.ts';
@@ -15,7 +15,7 @@ import { routes } from '../v1/routes.ts';
 
 export async function usageRoutes(
   server: FastifyInstance,
-  { store, clock, prices = noPrices }: Pick<ApiOptions, 'clock' | 'prices'> & Queried,
+  { store, clock, prices = noPrices }: Pick<ApiOptions, 'clock' | 'prices'> & QueryDeps,
 ): Promise<void> {
   const serve = createRouter(server, clock);
   serve(routes.getUsage, async ({ query, nowMs, principal }, reply) => {

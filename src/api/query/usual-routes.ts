@@ -3,7 +3,7 @@ import type { FastifyInstance } from 'fastify';
 import { withinNs } from '../../common/duration-quantile.ts';
 import type { UsualCalls } from '../../common/http-answers.ts';
 import type { TimeRangeMs } from '../../query/time-range.ts';
-import type { ApiOptions, Queried } from '../api-options.ts';
+import type { ApiOptions, QueryDeps } from '../api-options.ts';
 import { freshnessHeaders } from './freshness.ts';
 import { type AskedRange, resolveRange } from './time-range.ts';
 import { createRouter } from '../v1/route.ts';
@@ -12,7 +12,7 @@ import { hourMs, minuteMs, nsPerMs } from '../../common/units.ts';
 
 export async function usualRoutes(
   server: FastifyInstance,
-  { store, clock }: Pick<ApiOptions, 'clock'> & Queried,
+  { store, clock }: Pick<ApiOptions, 'clock'> & QueryDeps,
 ): Promise<void> {
   const serve = createRouter(server, clock);
   serve(routes.getLatencyBaseline, async ({ query, nowMs, principal }, reply) => {

@@ -8,23 +8,23 @@ import { Meters } from '../metrics/meters.ts';
 import { openWebhook, type Webhook } from '../changes/webhook.ts';
 import { type PriceList, Prices } from '../prices/prices.ts';
 import { Audit } from '../auth/audit.ts';
-import { type OpenAuth, openAuth } from '../auth/auth-watch.ts';
+import { type AuthSetup, openAuth } from '../auth/auth-files.ts';
 import type { NodeConfig } from '../../config/node-flags.ts';
 import type { Logger } from '../../common/logger.ts';
 import { openCertificates } from '../auth/node-certificates.ts';
 import { AuditFile } from '../../platform/real/audit-file.ts';
-import type { FollowedFile } from '../followed-file.ts';
+import type { WatchedFile } from '../watched-file.ts';
 import type { Clock } from '../../platform/clock.ts';
 import type { PeerTls } from '../../platform/real/peer-tls.ts';
 
 export interface ApiResources extends Pick<ServerOptions, 'audit' | 'meters' | 'tls' | 'warnings'> {
-  readonly auth: OpenAuth;
+  readonly auth: AuthSetup;
   readonly auditFile: AuditFile | null;
   readonly peerTls: PeerTls | null;
   readonly webhook: Webhook | null;
   readonly prices: PriceList | undefined;
   /** Files that are reloaded while the node runs. The caller starts and stops watching them. */
-  readonly watchedFiles: readonly Pick<FollowedFile, 'begin' | 'look' | 'close'>[];
+  readonly watchedFiles: readonly Pick<WatchedFile, 'begin' | 'look' | 'close'>[];
 }
 
 export async function openApiResources(config: NodeConfig, clock: Clock, logger: Logger): Promise<ApiResources> {

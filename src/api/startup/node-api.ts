@@ -57,7 +57,7 @@ export async function startNodeApi(config: NodeConfig, deps: NodeApiDeps): Promi
     ...addresses,
     close: async () => {
       await closeServers();
-      audit.sumUp();
+      audit.flush();
       stopTracingLeaders?.();
       selfTraces?.close();
       await Promise.all([json.close(), auditFile?.close()]);

@@ -2,9 +2,9 @@
 import type { ServerOptions } from '../api-options.ts';
 import type { GrpcServer } from '../otlp/grpc-server.ts';
 import { portTaken } from '../http/port-taken.ts';
-import type { OpenAuth } from '../auth/auth-watch.ts';
-import { clientsMustProve } from '../auth/client-certificate.ts';
-import { unguardedDoor } from '../auth/door.ts';
+import type { AuthSetup } from '../auth/auth-files.ts';
+import { withClientCertificateCheck } from '../auth/client-certificate.ts';
+import { allowAllAuthorizer } from '../auth/authorizer.ts';
 import type { NodeConfig } from '../../config/node-flags.ts';
 import { limits as fixedLimits } from '../../common/limits.ts';
 import type { Address } from '../../platform/pipe.ts';
@@ -19,19 +19,19 @@ export interface ServerDeps extends Pick<
   ServerOptions,
   'audit' | 'clock' | 'intake' | 'logger' | 'meters' | 'selfTraces' | 'tls' | 'warnings'
 > {
-  readonly auth: OpenAuth;
+  readonly auth: AuthSetup;
   readonly random: Random;
 }
 
 export function createServerOptions(config: ServerConfig, { auth, random, ...deps }: ServerDeps): ServerOptions {
-  const asks = config.tls?.clientCertificates ?? 'none';
+  const mode = config.tls?.clientCertificates ?? 'none';
   return {
     ...deps,
-    door: clientsMustProve(auth.door ?? unguardedDoor, { asks, warnings: deps.warnings }),
+    authorizer: withClientCertificateCheck(auth.authorizer ?? allowAllAuthorizer, { mode, warnings: deps.warnings }),
     signInRoutes: auth.signInRoutes,
     limits: config.limits,
     corsOrigins: config.corsOrigins,
-    connectionsMax: Math.floor((openFilesMax() * fixedLimits.connectionsPercentMax) / 100),
+    maxConnections: Math.floor((openFilesMax() * fixedLimits.connectionsPercentMax) / 100),
     connectionAgeMs: () => spread(config.connectionAgeMs, random),
     ports: { http: config.http.port, grpc: config.grpc.port },
   };
@@ -50,7 +50,7 @@ export async function listen(
     };
   const http = await servers.http.listen(config.http).catch(rethrow('--http', config.http));
   for (const [tool, address] of Object.entries(config.toolPorts ?? {}))
-    await servers.http.listenBelow(`/${tool}`, address).catch(rethrow(`--${tool}-port`, address));
+    await servers.http.listenWithPrefix(`/${tool}`, address).catch(rethrow(`--${tool}-port`, address));
   const grpc = await servers.grpc.listen(config.grpc).catch(rethrow('--grpc', config.grpc));
   Object.assign(options.ports, { http: http.port, grpc: grpc.port });
   return { http, grpc };

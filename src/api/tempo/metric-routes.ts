@@ -10,7 +10,7 @@ import type { Progress } from '../../query/traceql/find-traces.ts';
 import { areSame, type Grid, type Series } from '../../query/traceql/series.ts';
 import type { Operand } from '../../query/traceql/syntax.ts';
 import type { Freshness } from '../../service/consistency.ts';
-import type { ApiOptions, Queried } from '../api-options.ts';
+import type { ApiOptions, QueryDeps } from '../api-options.ts';
 import { freshnessHeaders, repeatedHeaders } from '../query/freshness.ts';
 import { type Asked, type Parameters, textIn } from '../query/parameters.ts';
 import { anyValue } from './any-value.ts';
@@ -27,7 +27,7 @@ const roundSteps = [3_600_000n, 300_000n, 60_000n, 15_000n, 5_000n, 1_000n].map(
 /** The same if the whole time is shorter than a minute. */
 const roundShortStep = 50n * nsPerMs;
 
-export interface MetricOptions extends Pick<ApiOptions, 'clock'>, Queried {
+export interface MetricOptions extends Pick<ApiOptions, 'clock'>, QueryDeps {
   /** What counts the spans for a request. */
   readonly countingFor: (request: FastifyRequest<Asked>, question: MetricQuestion) => CountSpans;
   /** A gateway tells its cells the steps before it knows whether they count by the minute. */

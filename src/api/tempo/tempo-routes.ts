@@ -12,7 +12,7 @@ import { badRequest, QuorateError } from '../../common/errors.ts';
 import { limits } from '../../common/limits.ts';
 import { findTraces } from '../../query/traceql/find-traces.ts';
 import { answeringErrors } from '../http/error-responses.ts';
-import type { ApiOptions, Queried } from '../api-options.ts';
+import type { ApiOptions, QueryDeps } from '../api-options.ts';
 import { freshnessHeaders } from '../query/freshness.ts';
 import { type Asked, textIn } from '../query/parameters.ts';
 import { metricRoutes } from './metric-routes.ts';
@@ -43,7 +43,7 @@ export async function tempoRoutes(server: FastifyInstance, options: ApiOptions):
 /** Traces and searches. */
 export async function tempoTraceRoutes(
   server: FastifyInstance,
-  options: Pick<ApiOptions, 'clock' | 'json' | 'logger'> & Queried,
+  options: Pick<ApiOptions, 'clock' | 'json' | 'logger'> & QueryDeps,
 ): Promise<void> {
   const { clock, logger, store } = options;
   server.setErrorHandler(answeringErrors(logger, (message) => message));

@@ -8,7 +8,7 @@ import { limits } from '../../common/limits.ts';
 import { bytesField, tagOf, wireTypes } from '../../otlp/wire.ts';
 import type { PageEnd } from '../../service/lookup.ts';
 import type { TraceRead, TraceReads } from '../../service/trace-store.ts';
-import type { ApiOptions, Queried } from '../api-options.ts';
+import type { ApiOptions, QueryDeps } from '../api-options.ts';
 import { sendText, whenGone } from '../http/streaming.ts';
 import { freshnessHeaders } from '../query/freshness.ts';
 import { type Asked, parseTraceId } from '../query/parameters.ts';
@@ -19,7 +19,7 @@ import { askedTimeIn } from './parameters.ts';
 const partial = 1;
 export async function traceByIdRoutes(
   server: FastifyInstance,
-  { clock, json, store }: Pick<ApiOptions, 'clock' | 'json'> & Queried,
+  { clock, json, store }: Pick<ApiOptions, 'clock' | 'json'> & QueryDeps,
 ): Promise<void> {
   const answer = async (request: FastifyRequest<Asked>, reply: FastifyReply, isV2: boolean): Promise<FastifyReply> => {
     const { params, query, principal } = request;

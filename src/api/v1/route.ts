@@ -6,7 +6,7 @@ import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify';
 import type { z } from 'zod';
 import { QuorateError } from '../../common/errors.ts';
 import type { ApiOptions } from '../api-options.ts';
-import type { Principal } from '../auth/door.ts';
+import type { Principal } from '../auth/authorizer.ts';
 import type { Parameters } from '../query/parameters.ts';
 import type * as schemas from './schemas/index.ts';
 import type { Json } from './schemas/object.ts';

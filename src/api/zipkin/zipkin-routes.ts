@@ -3,8 +3,8 @@ import type { FastifyInstance, FastifyReply } from 'fastify';
 import { badRequest, QuorateError } from '../../common/errors.ts';
 import { dayMs } from '../../common/units.ts';
 import { answeringErrors } from '../http/error-responses.ts';
-import type { ApiOptions, Queried } from '../api-options.ts';
-import type { Principal } from '../auth/door.ts';
+import type { ApiOptions, QueryDeps } from '../api-options.ts';
+import type { Principal } from '../auth/authorizer.ts';
 import { sendJson } from '../http/streaming.ts';
 import { describeFound } from '../query/find-at-once.ts';
 import { Listings } from '../query/listings.ts';
@@ -29,7 +29,7 @@ const lensSettings = {
 
 export async function zipkinRoutes(
   server: FastifyInstance,
-  { clock, json, logger, store }: Pick<ApiOptions, 'clock' | 'json' | 'logger'> & Queried,
+  { clock, json, logger, store }: Pick<ApiOptions, 'clock' | 'json' | 'logger'> & QueryDeps,
 ): Promise<void> {
   server.setErrorHandler(answeringErrors(logger, (message) => message));
   const listingsFor = ({ services }: Principal, reply: FastifyReply): Listings =>

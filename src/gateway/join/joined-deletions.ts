@@ -9,7 +9,7 @@
 import type { Readable } from 'node:stream';
 import type { Deleting, FoundToDelete } from '../../api/deletion/deleting.ts';
 import { createGap, readGaps } from '../../api/deletion/gaps.ts';
-import type { Principal } from '../../api/auth/door.ts';
+import type { Principal } from '../../api/auth/authorizer.ts';
 import { badRequest, errorCodes, QuorateError } from '../../common/errors.ts';
 import type {
   CleanedFiles,

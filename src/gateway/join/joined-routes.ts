@@ -6,7 +6,7 @@ import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify';
 import { answeringErrors } from '../../api/http/error-responses.ts';
 import type { ApiOptions } from '../../api/api-options.ts';
 import { compressAnswer } from '../../api/http/compression.ts';
-import { readingRoutes } from '../../api/node-routes.ts';
+import { registerReadRoutes } from '../../api/node-routes.ts';
 import { tempoTraceRoutes } from '../../api/tempo/tempo-routes.ts';
 import { asNodeId } from '../../raft/types.ts';
 import type { QueryService } from '../../service/trace-store.ts';
@@ -49,7 +49,7 @@ export async function joinedRoutes(server: FastifyInstance, options: JoinedRoute
     if (partial.length > 0) void reply.header('quorate-partial', partial.join(', '));
   });
   const routes = { ...options, store, prices: joinedPrices(options) };
-  await readingRoutes(server, routes);
+  await registerReadRoutes(server, routes);
   await server.register(joinedEventRoutes, routes);
   await server.register(tempoTraceRoutes, { ...routes, prefix: '/tempo' });
   await server.register(

@@ -5,7 +5,7 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { provenNames } from '../../../src/api/auth/client-certificate.ts';
+import { getVerifiedNames } from '../../../src/api/auth/client-certificate.ts';
 import type { KeyPair } from '../../../src/cli/commands/auth/certificate-authority.ts';
 import { expired, TestAuthority, trustForTests, writeCertificates } from '../../support/certificates.ts';
 import { GrpcClient } from '../../support/grpc-client.ts';
@@ -28,8 +28,8 @@ async function namesOf(client: KeyPair | null): Promise<readonly string[]> {
   const accepted = once(server, 'secureConnection');
   const socket = connect({ port, host: '127.0.0.1', ca: authority.certificate, ...own }).on('error', () => undefined);
   const [served] = (await accepted) as [TLSSocket];
-  const names = provenNames(served);
-  expect(provenNames(served)).toEqual(names);
+  const names = getVerifiedNames(served);
+  expect(getVerifiedNames(served)).toEqual(names);
   socket.destroy();
   return names;
 }
@@ -40,7 +40,7 @@ test('a valid certificate proves its names', async () => {
 });
 
 test('nothing else proves any name', async () => {
-  expect(provenNames(undefined)).toEqual([]);
+  expect(getVerifiedNames(undefined)).toEqual([]);
   expect(await namesOf(null)).toEqual([]);
   expect(await namesOf(await stranger.client('otel.mesh'))).toEqual([]);
   expect(await namesOf(await authority.client('otel.mesh', { validity: expired }))).toEqual([]);

@@ -1,6 +1,12 @@
 /** Revocations and unverified addresses fail closed, both for bearer tokens and for the claims that a session keeps. */
 import { describe, expect, test } from 'vitest';
-import { type Claims, type Person, rightsOf, shortened, whyNoRole } from '../../../src/api/auth/people.ts';
+import {
+  type Claims,
+  type User,
+  computeRights,
+  trimUserForSession,
+  explainMissingRole,
+} from '../../../src/api/auth/users.ts';
 import { Issuer } from '../../../src/api/auth/sign-in/issuer.ts';
 import { peopleIn } from '../../../src/config/people-list.ts';
 import { silentLogger } from '../../../src/common/logger.ts';
@@ -9,7 +15,7 @@ import { realClock } from '../../../src/platform/real/clock.ts';
 const email = 'ada@example.com';
 const groupGrant = { group: 'sre', roles: ['admin'] };
 
-function createPerson(claims: Claims, nameClaim = 'email'): Person {
+function createPerson(claims: Claims, nameClaim = 'email'): User {
   const issuer = new Issuer(
     {
       issuer: 'https://login.example',
@@ -30,16 +36,16 @@ function createPerson(claims: Claims, nameClaim = 'email'): Person {
       readToken: () => null,
     },
   );
-  return issuer.personFrom({ sub: 'f3b1', groups: ['sre'], ...claims });
+  return issuer.createUser({ sub: 'f3b1', groups: ['sre'], ...claims });
 }
 
 describe.each([
-  { credential: 'a bearer token', keep: (person: Person) => person },
+  { credential: 'a bearer token', keep: (person: User) => person },
   // The session predates every entry except the group grant.
-  { credential: 'a session', keep: (person: Person) => shortened(person, peopleIn([groupGrant])) },
+  { credential: 'a session', keep: (person: User) => trimUserForSession(person, peopleIn([groupGrant])) },
 ])('with $credential', ({ keep }) => {
-  const listRoles = (person: Person, entries: readonly object[]): string[] => [
-    ...rightsOf(keep(person), peopleIn(entries)).roles,
+  const listRoles = (person: User, entries: readonly object[]): string[] => [
+    ...computeRights(keep(person), peopleIn(entries)).roles,
   ];
 
   test.each([
@@ -82,7 +88,9 @@ test.each([
   { claims: { email, email_verified: false, groups: [] }, cause: 'not verified' },
   { claims: { groups: undefined, _claim_names: { groups: 'src1' } }, cause: 'too many groups' },
 ])('a user with $claims is told the cause of the rejection', ({ claims, cause }) => {
-  expect(whyNoRole(createPerson(claims), peopleIn([groupGrant, { person: email, roles: ['read'] }]))).toContain(cause);
+  expect(
+    explainMissingRole(createPerson(claims), peopleIn([groupGrant, { person: email, roles: ['read'] }])),
+  ).toContain(cause);
 });
 
 test('the keys of an object count as groups, unless their value denies them', () => {

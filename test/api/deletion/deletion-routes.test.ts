@@ -3,7 +3,7 @@ import { once } from 'node:events';
 import Fastify, { type FastifyInstance } from 'fastify';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { deletionRoutes } from '../../../src/api/deletion/deletion-routes.ts';
-import type { Principal } from '../../../src/api/auth/door.ts';
+import type { Principal } from '../../../src/api/auth/authorizer.ts';
 import { errorBody } from '../../../src/api/http/error-responses.ts';
 import type { DeletionOrder } from '../../../src/service/deletion/deletions.ts';
 import { errorCodes, QuorateError } from '../../../src/common/errors.ts';
@@ -13,7 +13,7 @@ import { eventually } from '../../support/quorate-client.ts';
 import type { ToDelete } from '../../../src/service/deletion/traces-to-delete.ts';
 
 const ids = ['4bf92f3577b34da6a3ce929d0e0e4736', '00000000000000000000000000000a11'];
-const ada: Principal = { name: 'ada', services: null, allowance: null };
+const ada: Principal = { name: 'ada', services: null, quota: null };
 
 const refuse = (): never => {
   throw new QuorateError('forbidden', 'this needs another role');
@@ -42,7 +42,7 @@ beforeEach(async () => {
   server.addHook('onResponse', async ({ outcome }) => void outcomes.push(outcome));
   await server.register(deletionRoutes, {
     clock,
-    door: { enter: (_request, role) => (principal.name === 'ada' || role === 'read' ? principal : refuse()) },
+    authorizer: { authorize: (_request, role) => (principal.name === 'ada' || role === 'read' ? principal : refuse()) },
     deleting: {
       async *find({ query }: ToDelete, _client, signal) {
         asked.push(formatQuery(query));

@@ -296,7 +296,7 @@ describe('as an answer', () => {
     };
     const store = { id: 'n1', readsFor: () => reads };
     const server: FastifyInstance = Fastify({ forceCloseConnections: true });
-    server.decorateRequest('principal', { getter: () => ({ name: 'anybody', services: null, allowance: null }) });
+    server.decorateRequest('principal', { getter: () => ({ name: 'anybody', services: null, quota: null }) });
     await server.register(traceRoutes, {
       store: store as unknown as TraceService,
       json,

@@ -4,7 +4,7 @@ import { type ClientHttp2Session, connect, type IncomingHttpHeaders } from 'node
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { Audit } from '../../../src/api/auth/audit.ts';
 import { ClientWarnings } from '../../../src/api/http/client-warnings.ts';
-import { unguardedDoor as door } from '../../../src/api/auth/door.ts';
+import { allowAllAuthorizer as door } from '../../../src/api/auth/authorizer.ts';
 import { createGrpcServer, type GrpcServer } from '../../../src/api/otlp/grpc-server.ts';
 import { Intake } from '../../../src/api/otlp/intake.ts';
 import { Meters } from '../../../src/api/metrics/meters.ts';
@@ -27,7 +27,7 @@ beforeAll(async () => {
   const warnings = new ClientWarnings({ clock, logger });
   intake = new Intake({ store, json, limits, meters, warnings });
   grpc = createGrpcServer({
-    door,
+    authorizer: door,
     audit: new Audit({ clock, logger }),
     tls: null,
     store: { ready: true, unconfirmed, readsFor: unused },
@@ -39,7 +39,7 @@ beforeAll(async () => {
     clock,
     logger,
     warnings,
-    connectionsMax: 9,
+    maxConnections: 9,
     connectionAgeMs: () => 300_000,
     ports: { http: 4318, grpc: 4317 },
   });

@@ -39,7 +39,7 @@ function setUp({ refusal = null }: { refusal?: QuorateError | null } = {}) {
   });
   const client = { address: '10.0.0.7', userAgent: 'OTel-Test/1' };
   const take = (encoding: 'protobuf' | 'json', of: ReturnType<typeof body>): Promise<Acknowledgement> =>
-    intake.take({ protocol: 'http', encoding, body: of, client, principal: { allowance: null } });
+    intake.take({ protocol: 'http', encoding, body: of, client, principal: { quota: null } });
   return { intake, take, written, warnings, meters, body, reads: () => reads };
 }
 
@@ -158,7 +158,7 @@ test('a gateway may still be sending an export after its acknowledgement, so the
       fill: async (buffer: Uint8Array) => void buffer.fill(value),
     };
     const client = { address: '', userAgent: '' };
-    await intake.take({ protocol: 'http', encoding: 'protobuf', body, client, principal: { allowance: null } });
+    await intake.take({ protocol: 'http', encoding: 'protobuf', body, client, principal: { quota: null } });
   }
   expect(sent.map((bytes) => new Set(bytes))).toEqual([new Set([1]), new Set([2])]);
 });

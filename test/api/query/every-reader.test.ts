@@ -5,7 +5,7 @@
 import { Client, StreamableHTTPClientTransport } from '@modelcontextprotocol/client';
 import { isDeepStrictEqual } from 'node:util';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { gatewayHeader, secondTryHeader } from '../../../src/api/auth/door.ts';
+import { gatewayHeader, failoverHeader } from '../../../src/api/auth/authorizer.ts';
 import type { Counted, GroupsAnswer, MapEdge } from '../../../src/common/http-answers.ts';
 import { JoinedCells } from '../../gateway/join/joined-cells.ts';
 import { eventually } from '../../support/quorate-client.ts';
@@ -105,7 +105,7 @@ beforeAll(async () => {
   for (const spans of again) {
     const { url } = random.pick(cells.nodes);
     // As a gateway tries a second cell.
-    const headers: Record<string, string> = url === cellOf.get(spans) ? {} : { [secondTryHeader]: '1' };
+    const headers: Record<string, string> = url === cellOf.get(spans) ? {} : { [failoverHeader]: '1' };
     await Promise.all([send(one.url, spans), send(url, spans, headers)]);
   }
 });

@@ -4,7 +4,7 @@ import { once } from 'node:events';
 import { get } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { expect, onTestFinished, test } from 'vitest';
-import { unguardedDoor } from '../../../src/api/auth/door.ts';
+import { allowAllAuthorizer } from '../../../src/api/auth/authorizer.ts';
 import { searchRoutes } from '../../../src/api/query/search-routes.ts';
 import { realClock as clock } from '../../../src/platform/real/clock.ts';
 import { asIndex, asNodeId } from '../../../src/raft/types.ts';
@@ -36,7 +36,7 @@ test('a search ends if its client leaves before the first trace is found', async
     },
   };
   server.addHook('onRequest', async (request, reply) => {
-    request.principal = unguardedDoor.enter(request.raw, 'read');
+    request.principal = allowAllAuthorizer.authorize(request.raw, 'read');
     hasLeft = once(reply.raw, 'close');
   });
   const reads = { searches } as unknown as TraceReads;

@@ -3,7 +3,7 @@ import Fastify, { type FastifyInstance } from 'fastify';
 import { Readable } from 'node:stream';
 import { setTimeout as delay } from 'node:timers/promises';
 import { sendError } from '../../../src/api/http/error-responses.ts';
-import { unguardedDoor } from '../../../src/api/auth/door.ts';
+import { allowAllAuthorizer } from '../../../src/api/auth/authorizer.ts';
 import { JsonWork } from '../../../src/api/json/json-work.ts';
 import { Meters } from '../../../src/api/metrics/meters.ts';
 import type { AskedCell } from '../../../src/gateway/join/asked-cells.ts';
@@ -44,7 +44,7 @@ export class JoinedCells {
     server.decorateRequest('principal');
     server.decorateRequest('span', null);
     server.addHook('onRequest', async (request) => {
-      request.principal = unguardedDoor.enter(request.raw, 'read');
+      request.principal = allowAllAuthorizer.authorize(request.raw, 'read');
     });
     const asked = nodes.map((node, at): AskedCell => ({
       name: `c${at + 1}`,

@@ -1,6 +1,6 @@
 /** Several cells answer as one node that has all their spans, however the exports went to them. */
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
-import { gatewayHeader, secondTryHeader } from '../../../src/api/auth/door.ts';
+import { gatewayHeader, failoverHeader } from '../../../src/api/auth/authorizer.ts';
 import type { Counted, GroupsAnswer } from '../../../src/common/http-answers.ts';
 import { limits } from '../../../src/common/limits.ts';
 import { formatQuery } from '../../../src/query/language/format-query.ts';
@@ -163,7 +163,7 @@ test('exports that come again, perhaps to another cell: the true number is betwe
   for (const body of again) {
     const { url } = random.pick(cells.nodes);
     // As a gateway tries a second cell.
-    const headers: Record<string, string> = cellOf.get(nameOfExport(body)) === url ? {} : { [secondTryHeader]: '1' };
+    const headers: Record<string, string> = cellOf.get(nameOfExport(body)) === url ? {} : { [failoverHeader]: '1' };
     await Promise.all([send(one.url, body), send(url, body, 'application/x-protobuf', headers)]);
   }
   for (const [at, answer] of (await answers()).entries()) {

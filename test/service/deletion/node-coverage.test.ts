@@ -9,13 +9,13 @@ import {
 } from '../../../src/api/deletion/deletion-request.ts';
 import type { Deleting } from '../../../src/api/deletion/deleting.ts';
 import { nodeDeleting } from '../../../src/api/deletion/node-deleting.ts';
-import type { Principal } from '../../../src/api/auth/door.ts';
+import type { Principal } from '../../../src/api/auth/authorizer.ts';
 import type { DeletableTraces, DeletionGap, DeletionResult } from '../../../src/common/http-answers.ts';
 import type { Mode } from '../../../src/raft/types.ts';
 import { traceIdOf } from '../../store/exports.ts';
 import { type ClusterNode, smallExport, type Stage, StoreCluster } from '../store-cluster.ts';
 
-const admin: Principal = { name: 'ada', services: null, allowance: null };
+const admin: Principal = { name: 'ada', services: null, quota: null };
 const { signal } = new AbortController();
 
 async function startCluster(mode: Mode): Promise<Stage> {

@@ -1,6 +1,6 @@
 /**
- * How people sign in with a browser: authorization code with PKCE. What must be the same at the end as at the beginning is in a
- * sealed cookie, so each node can end what another one began. The page itself never has a token.
+ * Browser sign-in with the OAuth authorization code flow and PKCE. The state of a sign-in is kept in an encrypted
+ * cookie, so any node can complete a sign-in that another node started. The page itself never receives a token.
  */
 import { randomInt } from 'node:crypto';
 import type { IncomingHttpHeaders } from 'node:http';
@@ -8,188 +8,206 @@ import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify';
 import * as client from 'openid-client';
 import { toError, QuorateError } from '../../../common/errors.ts';
 import { limits } from '../../../common/limits.ts';
-import { askedBy, type Audit } from '../audit.ts';
-import type { Judged } from '../guarded-door.ts';
-import type { Person } from '../people.ts';
-import { RateLimiter } from './attempts.ts';
-import { cookieIn, cookieLengthMax, cookieNames, cookieText } from './cookies.ts';
-import { sendMessage } from './message-page.ts';
-import { personFrom } from './person-from.ts';
+import { describeRequest, type Audit } from '../audit.ts';
+import type { AccessDecision } from '../file-authorizer.ts';
+import type { User } from '../users.ts';
+import { RateLimiter } from './rate-limiter.ts';
+import { readCookie, maxCookieLength, getCookieNames, formatSetCookie } from './cookies.ts';
+import { sendMessagePage } from './message-page.ts';
+import { createUserFromTokens } from './token-response.ts';
 import { describeProviderError } from './provider-errors.ts';
-import { dateOf } from './sealed.ts';
-import type { SignIn, SignInMeans, SignInOptions } from './sign-in.ts';
+import { toDate } from './sealer.ts';
+import type { SignIn, SignInContext, SignInOptions } from './sign-in.ts';
 
 export interface SignInRoutesOptions extends SignInOptions {
-  readonly audit: Pick<Audit, 'signed' | 'refused'>;
+  readonly audit: Pick<Audit, 'logSignIn' | 'logRejection'>;
   readonly signIn: SignIn;
-  readonly judge: (person: Person) => Judged;
+  readonly evaluateAccess: (user: User) => AccessDecision;
 }
 
-/** People may have to find their second factor. */
-const signInMs = 10 * 60_000;
-/** Many people can share an address, and each costs the issuer a request. */
+/** Long enough for users to find their second factor. */
+const signInTimeoutMs = 10 * 60_000;
+/**
+ * Multiplier of the rate limit for callbacks. Many users can share an address, but each callback costs a request to the
+ * issuer.
+ */
 const callbacksPerSignIn = 10;
 /**
  * Sign-ins in progress share this many cookies. With a cookie each, abandoned ones would add up until the browser's
  * requests exceeded the header limit of a proxy.
  */
 const cookieSlots = 6;
-/** A longer return address is dropped, because it would not fit in the cookie. */
-const returnAddressLengthMax = 1_500;
-const open = { config: { role: 'open' } } as const;
+/** A longer return URL is dropped, because it would not fit in the cookie. */
+const maxReturnUrlLength = 1_500;
+const publicRoute = { config: { role: 'open' } } as const;
 
-/** What the browser keeps between the two requests. */
-interface Begun {
+/** The content of the cookie between the redirect to the issuer and the callback. The keys are serialized. */
+interface PendingSignIn {
   readonly verifier: string;
   readonly nonce: string;
   readonly to: string;
-  /** Absent if a node of version 0.6.0 began the sign-in. */
+  /** Absent if a node running version 0.6.0 started the sign-in. */
   readonly state?: string;
 }
 
 export async function browserRoutes(server: FastifyInstance, options: SignInRoutesOptions): Promise<void> {
-  const { audit, clock, judge, logger, signIn } = options;
-  const attempts = new RateLimiter(clock, limits.signInsPerMinuteMax * callbacksPerSignIn);
+  const { audit, clock, evaluateAccess, logger, signIn } = options;
+  const rateLimiter = new RateLimiter(clock, limits.signInsPerMinuteMax * callbacksPerSignIn);
 
   server.get<{ Querystring: { to?: unknown; other?: unknown } }>(
     '/sign-in',
-    open,
+    publicRoute,
     async ({ query, headers }, reply) => {
-      const means = meansOf(signIn);
-      const to = ownAddress(query.to, means.url);
+      const context = requireSignInContext(signIn);
+      const to = sanitizeReturnUrl(query.to, context.url);
       try {
-        const configuration = await means.issuer.configuration();
+        const configuration = await context.issuer.configuration();
         const [verifier, nonce] = [client.randomPKCECodeVerifier(), client.randomNonce()];
-        const state = chooseSlot(headers, means) + client.randomState();
-        const address = client.buildAuthorizationUrl(configuration, {
-          redirect_uri: `${means.url}/sign-in/callback`,
-          scope: means.scopes,
+        const state = chooseSlot(headers, context) + client.randomState();
+        const authorizationUrl = client.buildAuthorizationUrl(configuration, {
+          redirect_uri: `${context.url}/sign-in/callback`,
+          scope: context.scopes,
           state,
           nonce,
           code_challenge_method: 'S256',
           code_challenge: await client.calculatePKCECodeChallenge(verifier),
-          ...(query.other === undefined ? {} : { prompt: promptForOther(configuration) }),
+          ...(query.other === undefined ? {} : { prompt: getAccountSwitchPrompt(configuration) }),
         });
-        const sealed = await means.seal.seal('sign-in', clock.nowMs() + signInMs, {
+        const sealed = await context.sealer.seal('sign-in', clock.nowMs() + signInTimeoutMs, {
           verifier,
           nonce,
           to,
           state,
-        } satisfies Begun);
+        } satisfies PendingSignIn);
         const cookie = {
-          name: nameFor(means, state),
+          name: getStateCookieName(context, state),
           value: sealed,
-          seconds: signInMs / 1_000,
+          maxAgeSeconds: signInTimeoutMs / 1_000,
           sameSite: 'Lax',
         } as const;
         return await reply
-          .headers({ 'set-cookie': cookieText(cookie, means.url), 'cache-control': 'no-store' })
-          .redirect(address.href);
+          .headers({ 'set-cookie': formatSetCookie(cookie, context.url), 'cache-control': 'no-store' })
+          .redirect(authorizationUrl.href);
       } catch (error) {
-        return sendFailure(reply, error, means, to);
+        return sendFailure(reply, error, context, to);
       }
     },
   );
 
-  server.get<{ Querystring: { state?: unknown } }>('/sign-in/callback', open, async (request, reply) => {
-    const means = meansOf(signIn);
+  server.get<{ Querystring: { state?: unknown } }>('/sign-in/callback', publicRoute, async (request, reply) => {
+    const context = requireSignInContext(signIn);
     const state = String(request.query.state);
-    const name = nameFor(means, state);
-    const begun = await openBegun(request, name, means);
-    if (begun === null || (begun.state ?? state) !== state)
-      return sendMessage(reply, {
+    const name = getStateCookieName(context, state);
+    const pending = await readPendingSignIn(request, name, context);
+    if (pending === null || (pending.state ?? state) !== state)
+      return sendMessagePage(reply, {
         status: 400,
         title: 'Not signed in',
-        sentence: 'This browser did not begin to sign in here, or more than ten minutes ago. It must accept cookies.',
-        link: { to: signInAddress(means, ''), words: 'Sign in again' },
+        message: 'This browser did not begin to sign in here, or more than ten minutes ago. It must accept cookies.',
+        link: { href: buildSignInUrl(context, ''), label: 'Sign in again' },
       });
-    const forget = { name, value: '', seconds: 0, sameSite: 'Lax' } as const;
-    void reply.header('set-cookie', cookieText(forget, means.url));
+    const expiredCookie = { name, value: '', maxAgeSeconds: 0, sameSite: 'Lax' } as const;
+    void reply.header('set-cookie', formatSetCookie(expiredCookie, context.url));
     try {
-      attempts.count(request);
-      const configuration = await means.issuer.configuration();
-      const answered = new URL(`${means.url}/sign-in/callback${request.url.slice(request.url.indexOf('?'))}`);
-      const tokens = await client.authorizationCodeGrant(configuration, answered, {
-        pkceCodeVerifier: begun.verifier,
-        expectedNonce: begun.nonce,
+      rateLimiter.check(request);
+      const configuration = await context.issuer.configuration();
+      const callbackUrl = new URL(`${context.url}/sign-in/callback${request.url.slice(request.url.indexOf('?'))}`);
+      const tokens = await client.authorizationCodeGrant(configuration, callbackUrl, {
+        pkceCodeVerifier: pending.verifier,
+        expectedNonce: pending.nonce,
         expectedState: state,
         idTokenExpected: true,
       });
-      const person = await personFrom(tokens, configuration, means, clock.nowMs());
-      const { kept, why } = judge(person);
-      if (why !== null) {
-        audit.refused({ client: person.name, issuer: person.issuer, ...askedBy(request), status: 403 });
-        return await sendMessage(reply, {
+      const user = await createUserFromTokens(tokens, configuration, context, clock.nowMs());
+      const { sessionUser, denialReason } = evaluateAccess(user);
+      if (denialReason !== null) {
+        audit.logRejection({ client: user.name, issuer: user.issuer, ...describeRequest(request), status: 403 });
+        return await sendMessagePage(reply, {
           status: 403,
           title: 'No role',
-          sentence: `You are signed in as ${person.name}, and may do nothing here: ${why}.`,
-          link: { to: `${signInAddress(means, begun.to)}&other=true`, words: 'Try again with another account' },
+          message: `You are signed in as ${user.name}, and may do nothing here: ${denialReason}.`,
+          link: { href: `${buildSignInUrl(context, pending.to)}&other=true`, label: 'Try again with another account' },
         });
       }
       const session = {
-        name: cookieNames(means.url).session,
-        value: await signIn.seal(means, kept),
-        seconds: (person.expiresAtMs - clock.nowMs()) / 1_000,
+        name: getCookieNames(context.url).session,
+        value: await signIn.createSession(context, sessionUser),
+        maxAgeSeconds: (user.expiresAtMs - clock.nowMs()) / 1_000,
         sameSite: 'Strict',
       } as const;
-      const text = cookieText(session, means.url);
-      if (text.length > cookieLengthMax)
+      const setCookie = formatSetCookie(session, context.url);
+      if (setCookie.length > maxCookieLength)
         throw new QuorateError(
           'too-large',
-          `${person.name} is in too many groups of the file of --auth: name fewer there`,
+          `${user.name} is in too many groups of the file of --auth: name fewer there`,
         );
-      audit.signed('in', person, request);
-      return await reply.headers({ 'set-cookie': text, 'cache-control': 'no-store' }).redirect(begun.to, 303);
+      audit.logSignIn('in', user, request);
+      return await reply.headers({ 'set-cookie': setCookie, 'cache-control': 'no-store' }).redirect(pending.to, 303);
     } catch (error) {
-      return sendFailure(reply, error, means, begun.to);
+      return sendFailure(reply, error, context, pending.to);
     }
   });
 
-  /** Who the reader of the web UI is, and where they can sign in. */
-  server.get('/sign-in/session', open, async ({ headers }, reply) => {
-    const { means } = signIn;
-    const person = await personBy(headers);
-    const who = person == null ? null : { name: person.name, roles: judge(person).roles, until: timeOf(person) };
-    const places = { signInAt: means && `${means.url}/sign-in`, signOutAt: means && means.issuer.signOutAt };
-    return reply.header('cache-control', 'no-store').send({ ...places, person: who });
+  /** Returns the current user of the web UI, and the sign-in and sign-out URLs. */
+  server.get('/sign-in/session', publicRoute, async ({ headers }, reply) => {
+    const { context } = signIn;
+    const user = await resolveSessionUser(headers);
+    const currentUser =
+      user == null ? null : { name: user.name, roles: evaluateAccess(user).roles, until: formatExpiry(user) };
+    const urls = { signInAt: context && `${context.url}/sign-in`, signOutAt: context && context.issuer.signOutUrl };
+    return reply.header('cache-control', 'no-store').send({ ...urls, person: currentUser });
   });
 
-  server.post('/sign-out', open, async (request, reply) => {
-    const { url } = meansOf(signIn);
-    const person = await personBy(request.headers);
-    if (person != null) audit.signed('out', person, request);
-    const forget = { name: cookieNames(url).session, value: '', seconds: 0, sameSite: 'Strict' } as const;
+  server.post('/sign-out', publicRoute, async (request, reply) => {
+    const { url } = requireSignInContext(signIn);
+    const user = await resolveSessionUser(request.headers);
+    if (user != null) audit.logSignIn('out', user, request);
+    const expiredCookie = {
+      name: getCookieNames(url).session,
+      value: '',
+      maxAgeSeconds: 0,
+      sameSite: 'Strict',
+    } as const;
     return reply
-      .headers({ 'set-cookie': cookieText(forget, url), 'cache-control': 'no-store' })
+      .headers({ 'set-cookie': formatSetCookie(expiredCookie, url), 'cache-control': 'no-store' })
       .code(204)
       .send();
   });
 
-  async function personBy(headers: IncomingHttpHeaders): Promise<Person | null | undefined> {
-    const session = signIn.sessionIn(headers);
-    return session === null ? null : signIn.personOf(session)?.catch(() => null);
+  async function resolveSessionUser(headers: IncomingHttpHeaders): Promise<User | null | undefined> {
+    const session = signIn.readSession(headers);
+    return session === null ? null : signIn.resolveUser(session)?.catch(() => null);
   }
 
-  async function openBegun({ headers }: FastifyRequest, name: string, { seal }: SignInMeans): Promise<Begun | null> {
-    const cookie = cookieIn(headers, name);
+  async function readPendingSignIn(
+    { headers }: FastifyRequest,
+    name: string,
+    { sealer }: SignInContext,
+  ): Promise<PendingSignIn | null> {
+    const cookie = readCookie(headers, name);
     if (cookie === null) return null;
-    return (await seal.open('sign-in', cookie, clock.nowMs()).catch(() => null)) as Begun | null;
+    return (await sealer.open('sign-in', cookie, clock.nowMs()).catch(() => null)) as PendingSignIn | null;
   }
 
-  function sendFailure(reply: FastifyReply, thrown: unknown, means: SignInMeans, to: string): FastifyReply {
+  function sendFailure(reply: FastifyReply, thrown: unknown, context: SignInContext, to: string): FastifyReply {
     const error = toError(thrown);
-    const link = { to: signInAddress(means, to), words: 'Try again' };
+    const link = { href: buildSignInUrl(context, to), label: 'Try again' };
     if (thrown instanceof QuorateError && thrown.code === 'overloaded')
-      return sendMessage(reply, { status: 429, title: 'Not signed in', sentence: `${error.message}.`, link });
-    const isAway = thrown instanceof QuorateError && thrown.code === 'unavailable';
-    if (!isAway)
-      audit.refused({ client: null, issuer: means.issuer.config.issuer, ...askedBy(reply.request), status: 400 });
+      return sendMessagePage(reply, { status: 429, title: 'Not signed in', message: `${error.message}.`, link });
+    const isUnavailable = thrown instanceof QuorateError && thrown.code === 'unavailable';
+    if (!isUnavailable)
+      audit.logRejection({
+        client: null,
+        issuer: context.issuer.config.issuer,
+        ...describeRequest(reply.request),
+        status: 400,
+      });
     const why = describeProviderError(error);
     logger.warn({ why }, 'sign-in failed');
-    return sendMessage(reply, {
-      status: isAway ? 503 : 400,
-      title: isAway ? 'Nobody can sign in now' : 'Not signed in',
-      sentence: isAway
+    return sendMessagePage(reply, {
+      status: isUnavailable ? 503 : 400,
+      title: isUnavailable ? 'Nobody can sign in now' : 'Not signed in',
+      message: isUnavailable
         ? 'The identity provider is unavailable or misconfigured. Try again later, or ask your administrator to check the Quorate log.'
         : `Sign-in failed: ${why}.`,
       link,
@@ -197,39 +215,45 @@ export async function browserRoutes(server: FastifyInstance, options: SignInRout
   }
 }
 
-export function meansOf({ means }: SignIn): SignInMeans {
-  if (means !== null) return means;
+export function requireSignInContext({ context }: SignIn): SignInContext {
+  if (context !== null) return context;
   throw new QuorateError('no-such-path', 'nobody can sign in here: the file of --oidc has no "clientId"');
 }
 
-/** Several tabs may sign in at the same time. */
-const nameFor = ({ url }: SignInMeans, state: string): string =>
-  `${cookieNames(url).signIn}-${state.replaceAll(/[^\w-]/g, '').slice(0, 12)}`;
+/** The name depends on the state, because several tabs may sign in at the same time. */
+const getStateCookieName = ({ url }: SignInContext, state: string): string =>
+  `${getCookieNames(url).signIn}-${state.replaceAll(/[^\w-]/g, '').slice(0, 12)}`;
 
-/** Returns the prefix of the state, which names the cookie: a free one if there is one. Parallel tabs pick at random. */
-function chooseSlot(headers: IncomingHttpHeaders, means: SignInMeans): string {
+/**
+ * Returns the prefix of the state, which selects the cookie. Prefers a free slot, at random so that parallel tabs
+ * rarely collide.
+ */
+function chooseSlot(headers: IncomingHttpHeaders, context: SignInContext): string {
   const slots = Array.from({ length: cookieSlots }, (_, slot) => `slot-${slot}`.padEnd(12, '-'));
-  const free = slots.filter((slot) => cookieIn(headers, nameFor(means, slot)) === null);
+  const free = slots.filter((slot) => readCookie(headers, getStateCookieName(context, slot)) === null);
   const choices = free.length > 0 ? free : slots;
   return choices[randomInt(choices.length)] ?? '';
 }
 
-const signInAddress = ({ url }: SignInMeans, to: string): string => `${url}/sign-in?to=${encodeURIComponent(to)}`;
+const buildSignInUrl = ({ url }: SignInContext, to: string): string => `${url}/sign-in?to=${encodeURIComponent(to)}`;
 
 /**
- * What makes the issuer ask who signs in, although it knows somebody. All must know `login`, by OpenID Connect Core, 15.1. Google does not.
+ * Returns the `prompt` value that lets a signed-in user choose another account. OpenID Connect Core, section 15.1,
+ * requires support for `login`, but Google lacks it.
  */
-function promptForOther(configuration: client.Configuration): string {
-  const { issuer, prompt_values_supported: known } = configuration.serverMetadata();
-  const canSelect = Array.isArray(known) ? known.includes('select_account') : issuer === 'https://accounts.google.com';
+function getAccountSwitchPrompt(configuration: client.Configuration): string {
+  const { issuer, prompt_values_supported: supportedPrompts } = configuration.serverMetadata();
+  const canSelect = Array.isArray(supportedPrompts)
+    ? supportedPrompts.includes('select_account')
+    : issuer === 'https://accounts.google.com';
   return canSelect ? 'select_account' : 'login';
 }
 
-const timeOf = ({ expiresAtMs: deadlineMs }: Person): string => dateOf(deadlineMs).toISOString();
+const formatExpiry = ({ expiresAtMs }: User): string => toDate(expiresAtMs).toISOString();
 
-/** Where people return to: a place in the web UI. A link could name the page of an attacker there. */
-function ownAddress(to: unknown, url: string): string {
+/** Restricts the return URL to the web UI, to prevent an open redirect. */
+function sanitizeReturnUrl(to: unknown, url: string): string {
   const home = `${url}/ui/`;
-  const address = typeof to === 'string' && URL.canParse(to, home) ? new URL(to, home).href : home;
-  return address.startsWith(home) && address.length <= returnAddressLengthMax ? address : home;
+  const resolved = typeof to === 'string' && URL.canParse(to, home) ? new URL(to, home).href : home;
+  return resolved.startsWith(home) && resolved.length <= maxReturnUrlLength ? resolved : home;
 }

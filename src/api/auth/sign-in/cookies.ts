@@ -1,11 +1,17 @@
-/** The cookies of people who sign in. No script can read them, and no page of another site makes a browser send them. */
+/**
+ * Sign-in cookies. They are HttpOnly and SameSite, so scripts cannot read them and other sites cannot make a browser
+ * send them.
+ */
 import type { IncomingHttpHeaders } from 'node:http';
 
-/** Browsers drop what is longer, with its name and attributes. */
-export const cookieLengthMax = 4_096;
+/** Browsers drop longer cookies. The length includes the name and attributes. */
+export const maxCookieLength = 4_096;
 
-/** With such a prefix, browsers take the cookie only from this host over TLS, so no other one can set it. */
-export function cookieNames(url: string): { readonly session: string; readonly signIn: string } {
+/**
+ * With a `__Host-` or `__Secure-` prefix, browsers accept a cookie only over TLS. `__Host-` also prevents other hosts
+ * from setting it.
+ */
+export function getCookieNames(url: string): { readonly session: string; readonly signIn: string } {
   const { protocol, pathname } = new URL(url);
   const prefix = protocol === 'http:' ? '' : pathname === '/' ? '__Host-' : '__Secure-';
   return { session: `${prefix}quorate-session`, signIn: `${prefix}quorate-sign-in` };
@@ -13,20 +19,20 @@ export function cookieNames(url: string): { readonly session: string; readonly s
 
 export interface Cookie {
   readonly name: string;
-  /** '': the browser forgets it. */
+  /** Empty when the cookie is being deleted. */
   readonly value: string;
-  readonly seconds: number;
-  /** `Lax`: also when another site leads here, as an issuer does. */
+  readonly maxAgeSeconds: number;
+  /** `Lax` cookies are also sent on navigation from another site, such as the redirect from an issuer. */
   readonly sameSite: 'Strict' | 'Lax';
 }
 
-export function cookieText({ name, value, seconds, sameSite }: Cookie, url: string): string {
+export function formatSetCookie({ name, value, maxAgeSeconds, sameSite }: Cookie, url: string): string {
   const { protocol, pathname } = new URL(url);
   const secure = protocol === 'https:' ? '; Secure' : '';
-  return `${name}=${value}; Path=${pathname}; Max-Age=${Math.floor(seconds)}; HttpOnly; SameSite=${sameSite}${secure}`;
+  return `${name}=${value}; Path=${pathname}; Max-Age=${Math.floor(maxAgeSeconds)}; HttpOnly; SameSite=${sameSite}${secure}`;
 }
 
-export function cookieIn({ cookie = '' }: IncomingHttpHeaders, name: string): string | null {
-  const found = cookie.split(';').find((one) => one.trimStart().startsWith(`${name}=`));
-  return found === undefined ? null : found.trim().slice(name.length + 1);
+export function readCookie({ cookie = '' }: IncomingHttpHeaders, name: string): string | null {
+  const pair = cookie.split(';').find((candidate) => candidate.trimStart().startsWith(`${name}=`));
+  return pair === undefined ? null : pair.trim().slice(name.length + 1);
 }

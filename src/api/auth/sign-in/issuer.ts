@@ -1,6 +1,6 @@
 /**
- * One identity provider: its settings, which it publishes, and its keys. While it does not answer, the last keys count. So what it has
- * signed holds until its end.
+ * One OpenID Connect identity provider: its discovery metadata and its signing keys (JWKS). If the provider is down,
+ * the last known keys stay in use, so the tokens that it has signed remain valid until they expire.
  */
 import {
   createRemoteJWKSet,
@@ -17,36 +17,37 @@ import type { IssuerConfig, SignInConfig } from '../../../config/oidc-file.ts';
 import { QuorateError } from '../../../common/errors.ts';
 import type { Logger } from '../../../common/logger.ts';
 import type { Clock } from '../../../platform/clock.ts';
-import { type Claims, claimAt, isEmailUnverified, type Person, textsIn } from '../people.ts';
+import { type Claims, getClaim, isEmailUnverified, type User, toClaimStrings } from '../users.ts';
 import { createOutboundFetch } from '../../../platform/real/outbound-fetch.ts';
 import { describeProviderError } from './provider-errors.ts';
-import { dateOf } from './sealed.ts';
+import { toDate } from './sealer.ts';
 
 export interface IssuerOptions {
   readonly clock: Clock;
   readonly logger: Logger;
   readonly isFirst: boolean;
-  /** null: nobody signs in there. */
+  /** Null if users do not sign in with this issuer. */
   readonly signIn: Pick<SignInConfig, 'clientId' | 'clientAuth'> | null;
   readonly clientSecret: string | null;
-  /** The content of `caFile` and `tokenFile`. */
+  /** The content of `caFile`. */
   readonly ca: string | null;
+  /** Returns the current content of `tokenFile`. */
   readonly readToken: () => string | null;
 }
 
-/** Keys that the issuer has withdrawn count no longer than this. */
-const keysMs = 5 * 60_000;
-/** Between looks for a key that this node does not know. Anybody can send a token that names one. */
-const newKeyMs = 10_000;
-/** Between attempts to reach an issuer that does not answer. */
-const pauseMs = 5_000;
-const patienceS = 10;
-/** Clocks of machines differ. */
-const toleranceS = 30;
-/** Only signatures that need the private key of the issuer. */
+/** Maximum time for which a key is still trusted after a reachable issuer has withdrawn it. */
+const keysMaxAgeMs = 5 * 60_000;
+/** Minimum interval between key refreshes, because anyone can send a token with an unknown key ID. */
+const keyRefreshCooldownMs = 10_000;
+/** Delay before retrying a failed discovery. */
+const discoveryRetryMs = 5_000;
+const requestTimeoutSeconds = 10;
+/** Allows for clock skew between machines. */
+const clockToleranceSeconds = 30;
+/** Asymmetric algorithms only, so that signing requires the issuer's private key. */
 const algorithms = 'RS256 RS384 RS512 PS256 PS384 PS512 ES256 ES384 ES512 EdDSA Ed25519'.split(' ');
 
-interface Found {
+interface Discovery {
   readonly configuration: client.Configuration;
   readonly keys: RemoteJWKSet;
 }
@@ -55,17 +56,16 @@ export class Issuer {
   readonly config: IssuerConfig;
   readonly #options: IssuerOptions;
   readonly #fetch: typeof fetch;
-  #found: Promise<Found> | null = null;
+  #discovery: Promise<Discovery> | null = null;
   #failedAtMs = Number.NEGATIVE_INFINITY;
-  /** When it last showed its keys. */
-  #keysAtMs = Number.NEGATIVE_INFINITY;
-  /** The last look at them, also if it failed. */
-  #look = { beganMs: Number.NEGATIVE_INFINITY, endedMs: Number.NEGATIVE_INFINITY };
-  /** The look that is under way. */
-  #looking: Promise<void> | null = null;
-  #fault = '';
-  /** The page where people end their login there; null: it has none, or has not answered yet. */
-  signOutAt: string | null = null;
+  /** When the keys were last fetched successfully. */
+  #keysLoadedAtMs = Number.NEGATIVE_INFINITY;
+  /** The last key refresh, whether or not it succeeded. */
+  #lastRefresh = { startMs: Number.NEGATIVE_INFINITY, endMs: Number.NEGATIVE_INFINITY };
+  #refreshInFlight: Promise<void> | null = null;
+  #lastError = '';
+  /** The issuer's logout URL. Null if it has none, or if discovery has not succeeded yet. */
+  signOutUrl: string | null = null;
 
   constructor(config: IssuerConfig, options: IssuerOptions) {
     const { ca, readToken } = options;
@@ -80,95 +80,102 @@ export class Issuer {
     }) as typeof fetch;
   }
 
-  /** Its settings, as it publishes them. Rejects with `unavailable` if it does not answer. */
+  /** Returns the discovered configuration. Rejects with `unavailable` if discovery fails. */
   async configuration(): Promise<client.Configuration> {
-    return (await this.#find()).configuration;
+    return (await this.#getDiscovery()).configuration;
   }
 
-  /** Who the token is for. Rejects with `unauthenticated` if it does not hold, and with `unavailable` if nobody can say. */
-  async verify(token: string): Promise<Person> {
+  /**
+   * Returns the user of an access token. Rejects with `unauthenticated` if it is invalid, or `unavailable` if it cannot
+   * be verified now.
+   */
+  async verify(token: string): Promise<User> {
     const { clock } = this.#options;
-    const beganMs = clock.monotonicMs();
-    const { keys } = await this.#find();
-    await this.#followKeys(keys);
-    const check = async (): Promise<JWTVerifyResult> => {
+    const startMs = clock.monotonicMs();
+    const { keys } = await this.#getDiscovery();
+    await this.#refreshStaleKeys(keys);
+    const verifyJwt = async (): Promise<JWTVerifyResult> => {
       try {
         return await jwtVerify(token, keys, {
           issuer: this.config.issuer,
           audience: [...this.config.audience],
           algorithms,
-          clockTolerance: toleranceS,
-          currentDate: dateOf(clock.nowMs()),
+          clockTolerance: clockToleranceSeconds,
+          currentDate: toDate(clock.nowMs()),
           requiredClaims: ['exp', 'sub'],
         });
       } catch (error) {
-        // Only a look that began after the token came can tell that its key does not exist.
-        if (!(error instanceof errors.JWKSNoMatchingKey) || this.#look.beganMs >= beganMs) throw error;
-        await this.#findNewKey(keys);
-        return check();
+        // Only a refresh that started after the token arrived can prove that its key does not exist.
+        if (!(error instanceof errors.JWKSNoMatchingKey) || this.#lastRefresh.startMs >= startMs) throw error;
+        await this.#refreshForUnknownKey(keys);
+        return verifyJwt();
       }
     };
     try {
-      const { payload, protectedHeader } = await check();
-      const kind = otherKind(payload, protectedHeader, this.config);
+      const { payload, protectedHeader } = await verifyJwt();
+      const kind = describeNonAccessToken(payload, protectedHeader, this.config);
       if (kind !== null)
         throw new QuorateError('unauthenticated', `this is ${kind} of ${this.config.issuer}: send an access token`);
-      return this.personFrom(payload);
+      return this.createUser(payload);
     } catch (error) {
       if (error instanceof QuorateError) throw error;
-      if (!(error instanceof errors.JOSEError)) throw this.#away(error);
-      throw new QuorateError('unauthenticated', `the token of ${this.config.issuer} ${faultIn(error, this.config)}`);
+      if (!(error instanceof errors.JOSEError)) throw this.#unavailableError(error);
+      throw new QuorateError(
+        'unauthenticated',
+        `the token of ${this.config.issuer} ${describeTokenError(error, this.config)}`,
+      );
     }
   }
 
-  personFrom(claims: Claims & JWTPayload, deadlineMs = Number(claims.exp) * 1_000): Person {
+  createUser(claims: Claims & JWTPayload, expiresAtMs = Number(claims.exp) * 1_000): User {
     const { issuer, nameClaim, groupsClaim } = this.config;
-    const [named] = textsIn(claimAt(claims, nameClaim)) ?? [];
-    // Some issuers let people write any address there, also that of a colleague.
-    const isProven = nameClaim !== 'email' || !isEmailUnverified(claims);
+    const [claimedName] = toClaimStrings(getClaim(claims, nameClaim)) ?? [];
+    // Some issuers let users enter any email address, including a colleague's.
+    const isVerified = nameClaim !== 'email' || !isEmailUnverified(claims);
     return {
-      name: named !== undefined && named !== '' && isProven ? named : String(claims.sub),
+      name: claimedName !== undefined && claimedName !== '' && isVerified ? claimedName : String(claims.sub),
       issuer,
-      isOfFirstIssuer: this.#options.isFirst,
+      isFromFirstIssuer: this.#options.isFirst,
       groupsClaim,
-      groups: listGroups(claimAt(claims, groupsClaim)),
+      groups: listGroups(getClaim(claims, groupsClaim)),
       claims,
-      expiresAtMs: deadlineMs,
+      expiresAtMs,
     };
   }
 
-  #find(): Promise<Found> {
+  #getDiscovery(): Promise<Discovery> {
     const { clock, logger } = this.#options;
-    if (this.#found !== null) return this.#found;
-    if (clock.monotonicMs() - this.#failedAtMs < pauseMs) return Promise.reject(this.#away(this.#fault));
-    // All who ask meanwhile get the same answer.
-    this.#found = this.#discover().then(
-      (found) => {
-        if (this.#fault !== '') logger.info({ issuer: this.config.issuer }, 'the identity provider answers again');
-        this.#fault = '';
-        const { configuration } = found;
-        const hasPage = configuration.serverMetadata().end_session_endpoint !== undefined;
-        // Only addresses that are registered there could follow. Its own page always does.
-        this.signOutAt = hasPage ? client.buildEndSessionUrl(configuration).href : null;
-        return found;
+    if (this.#discovery !== null) return this.#discovery;
+    if (clock.monotonicMs() - this.#failedAtMs < discoveryRetryMs)
+      return Promise.reject(this.#unavailableError(this.#lastError));
+    // Concurrent callers share one discovery request.
+    this.#discovery = this.#discover().then(
+      (discovery) => {
+        if (this.#lastError !== '') logger.info({ issuer: this.config.issuer }, 'the identity provider answers again');
+        this.#lastError = '';
+        const { configuration } = discovery;
+        const hasSignOutPage = configuration.serverMetadata().end_session_endpoint !== undefined;
+        // A post-logout redirect would have to be registered with the issuer. Its own logout page always works.
+        this.signOutUrl = hasSignOutPage ? client.buildEndSessionUrl(configuration).href : null;
+        return discovery;
       },
       (error: unknown) => {
-        this.#found = null;
+        this.#discovery = null;
         this.#failedAtMs = clock.monotonicMs();
-        const fault = describeProviderError(error);
-        if (fault !== this.#fault)
+        const reason = describeProviderError(error);
+        if (reason !== this.#lastError)
           logger.warn(
             { issuer: this.config.issuer },
-            `identity provider discovery failed (${fault}), so nobody can sign in there: check "issuer" in the --oidc file, and HTTPS_PROXY if the provider is only reachable through a proxy`,
+            `identity provider discovery failed (${reason}), so nobody can sign in there: check "issuer" in the --oidc file, and HTTPS_PROXY if the provider is only reachable through a proxy`,
           );
-        this.#fault = fault;
-        throw this.#away(fault);
+        this.#lastError = reason;
+        throw this.#unavailableError(reason);
       },
     );
-    return this.#found;
+    return this.#discovery;
   }
 
-  async #discover(): Promise<Found> {
+  async #discover(): Promise<Discovery> {
     const { clientSecret, signIn } = this.#options;
     const { issuer } = this.config;
     const configuration = await client.discovery(
@@ -178,94 +185,104 @@ export class Issuer {
       clientSecret === null ? client.None() : createClientAuth(clientSecret, signIn?.clientAuth ?? null),
       {
         [client.customFetch]: (signIn?.clientAuth == null ? retryWithBasicAuth(this.#fetch) : this.#fetch) as never,
-        timeout: patienceS,
-        // Only addresses of this machine may be without TLS (src/config/oidc-file.ts).
+        timeout: requestTimeoutSeconds,
+        // The configuration allows plain HTTP only for loopback addresses (src/config/oidc-file.ts).
         execute: [
           client.enableNonRepudiationChecks,
           ...(issuer.startsWith('http:') ? [client.allowInsecureRequests] : []),
         ],
       },
     );
-    const { jwks_uri: address } = configuration.serverMetadata();
-    if (address === undefined) throw new Error('it names no keys');
-    const keys = createRemoteJWKSet(new URL(address), {
-      // `#lookAtKeys` alone decides when to ask for them.
+    const { jwks_uri: jwksUri } = configuration.serverMetadata();
+    if (jwksUri === undefined) throw new Error('it names no keys');
+    const keys = createRemoteJWKSet(new URL(jwksUri), {
+      // Disable automatic refreshes: only `#refreshKeys` fetches the keys.
       cacheMaxAge: Number.POSITIVE_INFINITY,
       cooldownDuration: Number.POSITIVE_INFINITY,
-      timeoutDuration: patienceS * 1_000,
+      timeoutDuration: requestTimeoutSeconds * 1_000,
       [customFetch]: this.#fetch,
     });
-    await this.#lookAtKeys(keys);
+    await this.#refreshKeys(keys);
     return { configuration, keys };
   }
 
-  /** Keeps the keys young, so that requests wait for them only after a long silence. */
-  async #followKeys(keys: RemoteJWKSet): Promise<void> {
+  /** Refreshes aging keys in the background. A request waits for the refresh only after a long idle period. */
+  async #refreshStaleKeys(keys: RemoteJWKSet): Promise<void> {
     const nowMs = this.#options.clock.monotonicMs();
-    const pausedMs = nowMs - this.#look.endedMs;
-    if (nowMs - this.#keysAtMs <= keysMs / 2 || pausedMs < newKeyMs) return;
-    // An issuer that does not answer has not withdrawn them.
-    const looked = this.#lookAtKeys(keys).catch(() => undefined);
-    if (pausedMs > keysMs) await looked;
+    const sinceRefreshMs = nowMs - this.#lastRefresh.endMs;
+    if (nowMs - this.#keysLoadedAtMs <= keysMaxAgeMs / 2 || sinceRefreshMs < keyRefreshCooldownMs) return;
+    // Keep the current keys if the issuer is unreachable.
+    const refresh = this.#refreshKeys(keys).catch(() => undefined);
+    if (sinceRefreshMs > keysMaxAgeMs) await refresh;
   }
 
-  /** The issuer may have a new key since the last look. Rejects with `unavailable`, after which clients send their token again. */
-  async #findNewKey(keys: RemoteJWKSet): Promise<void> {
-    const waitMs = this.#look.endedMs + newKeyMs - this.#options.clock.monotonicMs();
-    if (waitMs > 0 && this.#looking === null)
+  /**
+   * Fetches the keys in case the issuer has added one. Rejects with `unavailable`, so that the client retries with the
+   * same token.
+   */
+  async #refreshForUnknownKey(keys: RemoteJWKSet): Promise<void> {
+    const waitMs = this.#lastRefresh.endMs + keyRefreshCooldownMs - this.#options.clock.monotonicMs();
+    if (waitMs > 0 && this.#refreshInFlight === null)
       throw new QuorateError(
         'unavailable',
         `the token of ${this.config.issuer} has a key that this node does not know yet: send it again later`,
         { retryAfterSeconds: Math.ceil(waitMs / 1_000) },
       );
-    await this.#lookAtKeys(keys).catch((error: unknown) => {
-      throw this.#away(error);
+    await this.#refreshKeys(keys).catch((error: unknown) => {
+      throw this.#unavailableError(error);
     });
   }
 
-  #lookAtKeys(keys: RemoteJWKSet): Promise<void> {
-    this.#looking ??= this.#reload(keys).finally(() => (this.#looking = null));
-    return this.#looking;
+  #refreshKeys(keys: RemoteJWKSet): Promise<void> {
+    this.#refreshInFlight ??= this.#reload(keys).finally(() => (this.#refreshInFlight = null));
+    return this.#refreshInFlight;
   }
 
   async #reload(keys: RemoteJWKSet): Promise<void> {
     const { clock } = this.#options;
-    const beganMs = clock.monotonicMs();
+    const startMs = clock.monotonicMs();
     try {
       await keys.reload().catch((error: unknown) => {
         if (error instanceof errors.JWKSTimeout) throw error;
-        // The issuer may have closed a connection that was idle.
+        // Retry once, because the issuer may have closed an idle connection.
         return keys.reload();
       });
-      this.#keysAtMs = clock.monotonicMs();
+      this.#keysLoadedAtMs = clock.monotonicMs();
     } finally {
-      this.#look = { beganMs, endedMs: clock.monotonicMs() };
+      this.#lastRefresh = { startMs, endMs: clock.monotonicMs() };
     }
   }
 
-  #away(error: unknown): QuorateError {
-    const fault = typeof error === 'string' ? error : describeProviderError(error);
+  #unavailableError(error: unknown): QuorateError {
+    const reason = typeof error === 'string' ? error : describeProviderError(error);
     return new QuorateError(
       'unavailable',
-      `the identity provider ${this.config.issuer} is unavailable or misconfigured (${fault}): try again later`,
-      { retryAfterSeconds: pauseMs / 1_000 },
+      `the identity provider ${this.config.issuer} is unavailable or misconfigured (${reason}): try again later`,
+      { retryAfterSeconds: discoveryRetryMs / 1_000 },
     );
   }
 }
 
-/** What the token is if it is no access token. Other programs have ID tokens to know people, and not to act for them. */
-function otherKind(claims: JWTPayload, { typ = '' }: JWTHeaderParameters, { idTokens }: IssuerConfig): string | null {
+/**
+ * Describes a token that is not an access token, and returns null otherwise. An ID token identifies a user to another
+ * application, but does not authorize it to act for that user.
+ */
+function describeNonAccessToken(
+  claims: JWTPayload,
+  { typ = '' }: JWTHeaderParameters,
+  { idTokens }: IssuerConfig,
+): string | null {
   if (/^(?:application\/)?logout\+jwt$/i.test(typ) || claims['events'] !== undefined) return 'a logout token';
   // See RFC 9068.
   if (idTokens || /^(?:application\/)?at\+jwt$/i.test(typ)) return null;
-  // Keycloak names the kind of each token in a claim.
+  // Keycloak records the token type in a claim.
   const isIdToken =
     claims['typ'] === 'ID' || ['nonce', 'at_hash', 'c_hash'].some((name) => Object.hasOwn(claims, name));
   return isIdToken ? 'an ID token' : null;
 }
 
-/** The end of a sentence. Messages of the library name claims, and never their values. */
-function faultIn(error: errors.JOSEError, { audience }: IssuerConfig): string {
+/** Returns a clause for an error message. The library's messages contain claim names, but never their values. */
+function describeTokenError(error: errors.JOSEError, { audience }: IssuerConfig): string {
   if (error instanceof errors.JWTExpired) return 'has expired: get a new one';
   if (error instanceof errors.JWTClaimValidationFailed && error.claim === 'aud')
     return audience.length === 0
@@ -284,8 +301,9 @@ function createClientAuth(secret: string, configured: SignInConfig['clientAuth']
 }
 
 /**
- * Repeats a request with HTTP Basic if the provider rejects the secret in its body. Metadata lists the methods of the provider, but a
- * client can be registered for only one of them. Rejected client authentication does not use up an authorization code.
+ * Retries a request with HTTP Basic if the provider rejects the secret in its body. Metadata lists the methods of the
+ * provider, but a client may be registered for only one of them. Failed client authentication does not consume an
+ * authorization code.
  */
 function retryWithBasicAuth(send: typeof fetch): typeof fetch {
   return async (url, init = {}) => {
@@ -314,5 +332,5 @@ function listGroups(claim: unknown): string[] | null {
     ? Object.entries(claim).flatMap(([name, value]) =>
         value === true || (typeof value === 'object' && value !== null) ? [name] : [],
       )
-    : textsIn(claim);
+    : toClaimStrings(claim);
 }

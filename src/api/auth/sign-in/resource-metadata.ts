@@ -2,15 +2,15 @@
 import type { FastifyInstance, FastifyRequest } from 'fastify';
 import type { SignIn } from './sign-in.ts';
 
-const wellKnown = '/.well-known/oauth-protected-resource';
+const wellKnownPath = '/.well-known/oauth-protected-resource';
 const mcpPaths = ['/mcp', '/tempo/api/mcp'];
 
 /** `server` must be the root instance, so that the hook also applies to the MCP routes. */
 export function serveResourceMetadata(server: FastifyInstance, signIn: SignIn): void {
-  const getBaseUrl = ({ protocol, host }: FastifyRequest): string => signIn.means?.url ?? `${protocol}://${host}`;
+  const getBaseUrl = ({ protocol, host }: FastifyRequest): string => signIn.context?.url ?? `${protocol}://${host}`;
 
   for (const path of ['', ...mcpPaths])
-    server.get(wellKnown + path, { config: { role: 'open' } }, (request) => ({
+    server.get(wellKnownPath + path, { config: { role: 'open' } }, (request) => ({
       resource: getBaseUrl(request) + path,
       resource_name: 'Quorate',
       authorization_servers: signIn.accessTokenIssuers,
@@ -20,7 +20,7 @@ export function serveResourceMetadata(server: FastifyInstance, signIn: SignIn): 
   server.addHook('onSend', (request, reply, _payload, done) => {
     const path = reply.statusCode === 401 ? (request.routeOptions.url ?? '') : '';
     if (mcpPaths.includes(path))
-      void reply.header('www-authenticate', `Bearer resource_metadata="${getBaseUrl(request)}${wellKnown}${path}"`);
+      void reply.header('www-authenticate', `Bearer resource_metadata="${getBaseUrl(request)}${wellKnownPath}${path}"`);
     done();
   });
 }

@@ -1,5 +1,5 @@
 import type { FastifyPluginAsync } from 'fastify';
 import type { Audit } from '../audit.ts';
 
-/** The routes where people sign in and out. */
+/** The Fastify plugin with the sign-in and sign-out routes. */
 export type SignInPlugin = FastifyPluginAsync<{ readonly audit: Audit }>;

@@ -1,6 +1,6 @@
 /**
- * What the file of `--oidc` describes: the issuers whose tokens count, and the sessions of people. A session is in a cookie that only
- * the nodes can read. It is nowhere else, so each node knows it, and no issuer is asked.
+ * The runtime state of the `--oidc` file: the trusted issuers, and user sessions. A session exists only in an encrypted
+ * cookie, so any node can verify it without shared storage or a request to the issuer.
  */
 import { readFileSync } from 'node:fs';
 import { readFile } from 'node:fs/promises';
@@ -12,68 +12,73 @@ import { QuorateError } from '../../../common/errors.ts';
 import type { Logger } from '../../../common/logger.ts';
 import type { Clock } from '../../../platform/clock.ts';
 import { textOf } from '../../../platform/file-text.ts';
-import type { PeopleReader, Person } from '../people.ts';
-import { cookieIn, cookieNames } from './cookies.ts';
+import type { UserResolver, User } from '../users.ts';
+import { readCookie, getCookieNames } from './cookies.ts';
 import { Issuer } from './issuer.ts';
-import { Seal } from './sealed.ts';
+import { Sealer } from './sealer.ts';
 
 export interface SignInOptions {
   readonly clock: Clock;
   readonly logger: Logger;
 }
 
-/** How people sign in now. */
-export interface SignInMeans extends SignInConfig {
+/** The current configuration for interactive sign-in. */
+export interface SignInContext extends SignInConfig {
   readonly issuer: Issuer;
-  readonly seal: Seal;
+  readonly sealer: Sealer;
 }
 
-const keyLengthMin = 32;
-const shownIssuerLength = 200;
+const minKeyLength = 32;
+const maxQuotedIssuerLength = 200;
 
-/** Texts of files by their paths. */
+/** File contents by path. */
 type Secrets = Map<string, string>;
 
-export class SignIn implements PeopleReader {
+export class SignIn implements UserResolver {
   readonly #options: SignInOptions;
   #issuers: ReadonlyMap<string, Issuer> = new Map();
-  /** The same, by all their settings. One whose settings stay the same keeps its keys, which it may not get again now. */
-  #bySettings: ReadonlyMap<string, Issuer> = new Map();
-  /** What `use` has read. */
+  /**
+   * The same issuers, keyed by their serialized settings. An unchanged issuer is reused on reload, because it may not
+   * be able to fetch its keys again.
+   */
+  #issuersBySettings: ReadonlyMap<string, Issuer> = new Map();
+  /** The secret files that `load` has read. */
   #secrets: Secrets = new Map();
-  /** null: only programs use the tokens of the issuers. */
-  means: SignInMeans | null = null;
+  /** Null if interactive sign-in is not configured, so that only access tokens are accepted. */
+  context: SignInContext | null = null;
 
   constructor(options: SignInOptions) {
     this.#options = options;
   }
 
-  /** Follows this content of the file from now on. Throws ConfigError, and then changes nothing. */
-  use(text: string): void {
-    const file = parseOidcFile(text);
+  /** Applies a new version of the file. Throws `ConfigError` and changes nothing if it is invalid. */
+  load(content: string): void {
+    const file = parseOidcFile(content);
     const { signIn } = file;
     const secrets: Secrets = new Map();
-    const bySettings = new Map(file.issuers.map((_, index) => this.#issuerAt(file, index, secrets)));
+    const bySettings = new Map(file.issuers.map((_, index) => this.#getOrCreateIssuer(file, index, secrets)));
     const issuers = [...bySettings.values()];
     const [first] = issuers;
-    const key = signIn === null ? '' : secretIn(signIn.keyFile, 'keyFile', secrets);
-    if (signIn !== null && key.length < keyLengthMin)
+    const key = signIn === null ? '' : readSecret(signIn.keyFile, 'keyFile', secrets);
+    if (signIn !== null && key.length < minKeyLength)
       throw new ConfigError(
-        `keyFile has less than ${keyLengthMin} characters: make one with \`openssl rand -hex 32\`, the same for all nodes`,
+        `keyFile has less than ${minKeyLength} characters: make one with \`openssl rand -hex 32\`, the same for all nodes`,
       );
-    this.means = signIn === null || first === undefined ? null : { ...signIn, issuer: first, seal: new Seal(key) };
+    this.context =
+      signIn === null || first === undefined ? null : { ...signIn, issuer: first, sealer: new Sealer(key) };
     this.#issuers = new Map(issuers.map((issuer) => [issuer.config.issuer, issuer]));
-    this.#bySettings = bySettings;
+    this.#issuersBySettings = bySettings;
     this.#secrets = secrets;
-    // Now, so that a mistake is in the log, and the keys are there when the issuer is not.
+    // Start discovery now, so that configuration errors are logged early and the keys are cached before any outage of
+    // the issuer.
     for (const issuer of issuers) issuer.configuration().catch(() => undefined);
   }
 
-  /** Whether a file that the last one names has changed. If it is gone, `use` says so. */
+  /** Returns true if a secret file has changed or is unreadable. In the latter case, `load` reports the error. */
   async hasChanged(): Promise<boolean> {
-    const changes = [...this.#secrets].map(async ([path, text]) => {
-      const now = await readFile(path).catch(() => null);
-      return now === null || textOf(now).trim() !== text;
+    const changes = [...this.#secrets].map(async ([path, previous]) => {
+      const current = await readFile(path).catch(() => null);
+      return current === null || textOf(current).trim() !== previous;
     });
     return (await Promise.all(changes)).includes(true);
   }
@@ -83,69 +88,71 @@ export class SignIn implements PeopleReader {
     return [...this.#issuers].filter(([, { config }]) => config.audience.length > 0).map(([name]) => name);
   }
 
-  sessionIn(headers: IncomingHttpHeaders): string | null {
-    if (this.means === null || headers.cookie === undefined) return null;
-    return isOwnPage(headers, this.means.url) ? cookieIn(headers, cookieNames(this.means.url).session) : null;
+  readSession(headers: IncomingHttpHeaders): string | null {
+    if (this.context === null || headers.cookie === undefined) return null;
+    return isSameOriginRequest(headers, this.context.url)
+      ? readCookie(headers, getCookieNames(this.context.url).session)
+      : null;
   }
 
-  personOf(token: string): Promise<Person> | null {
-    const parts = token.split('.').length;
-    if (parts === 5 && this.means !== null) return this.#personIn(token, this.means);
-    return parts === 3 && token.startsWith('eyJ') ? this.#verify(token) : null;
+  resolveUser(token: string): Promise<User> | null {
+    const partCount = token.split('.').length;
+    if (partCount === 5 && this.context !== null) return this.#openSession(token, this.context);
+    return partCount === 3 && token.startsWith('eyJ') ? this.#verify(token) : null;
   }
 
-  /** The text for the cookie, or for a command. */
-  seal(
-    { seal }: SignInMeans,
-    { name, issuer, groupsClaim, groups, claims, expiresAtMs: deadlineMs }: Person,
+  /** Returns the encrypted session for a cookie or for the command line. */
+  createSession(
+    { sealer: createSession }: SignInContext,
+    { name, issuer, groupsClaim, groups, claims, expiresAtMs }: User,
   ): Promise<string> {
-    return seal.seal('session', deadlineMs, { iss: issuer, name, groupsClaim, groups, claims });
+    return createSession.seal('session', expiresAtMs, { iss: issuer, name, groupsClaim, groups, claims });
   }
 
-  async #personIn(session: string, { seal, issuer }: SignInMeans): Promise<Person> {
-    const content = await seal.open('session', session, this.#options.clock.nowMs()).catch(() => null);
-    // The file may name another issuer by now.
+  async #openSession(session: string, { sealer: createSession, issuer }: SignInContext): Promise<User> {
+    const content = await createSession.open('session', session, this.#options.clock.nowMs()).catch(() => null);
+    // The configured issuer may have changed since the session was created.
     if (content === null || content.iss !== issuer.config.issuer)
       throw new QuorateError('unauthenticated', 'the session has ended: sign in again');
-    const { name, groupsClaim, groups, claims } = content as unknown as Person;
-    const deadlineMs = content.exp * 1_000;
+    const { name, groupsClaim, groups, claims } = content as unknown as User;
+    const expiresAtMs = content.exp * 1_000;
     return {
       name,
       groupsClaim,
       groups,
       claims,
-      expiresAtMs: deadlineMs,
+      expiresAtMs,
       issuer: issuer.config.issuer,
-      isOfFirstIssuer: true,
+      isFromFirstIssuer: true,
     };
   }
 
-  async #verify(token: string): Promise<Person> {
-    let named: string | undefined;
+  async #verify(token: string): Promise<User> {
+    let issuerName: string | undefined;
     try {
-      named = decodeJwt(token).iss;
+      issuerName = decodeJwt(token).iss;
     } catch {
       throw new QuorateError('unauthenticated', 'the token is broken: get a new one');
     }
-    const issuer = this.#issuers.get(named ?? '');
+    const issuer = this.#issuers.get(issuerName ?? '');
     if (issuer !== undefined) return issuer.verify(token);
     throw new QuorateError(
       'unauthenticated',
-      `the token has the unknown issuer ${JSON.stringify(String(named).slice(0, shownIssuerLength))}: "issuers" in the --oidc file must list it exactly`,
+      `the token has the unknown issuer ${JSON.stringify(String(issuerName).slice(0, maxQuotedIssuerLength))}: "issuers" in the --oidc file must list it exactly`,
     );
   }
 
-  /** Its settings, and the issuer. */
-  #issuerAt({ issuers, signIn }: OidcFile, index: number, secrets: Secrets): readonly [string, Issuer] {
+  /** Returns the serialized settings and the issuer. */
+  #getOrCreateIssuer({ issuers, signIn }: OidcFile, index: number, secrets: Secrets): readonly [string, Issuer] {
     const config = issuers[index] as OidcFile['issuers'][number];
     const { caFile, tokenFile } = config;
     const isFirst = index === 0;
     const secretFile = isFirst ? (signIn?.clientSecretFile ?? null) : null;
-    // Kubernetes renews such a token every hour.
-    const readToken = (): string | null => (tokenFile === null ? null : secretIn(tokenFile, 'tokenFile'));
+    // Read the token on every use, because Kubernetes rotates service account tokens every hour.
+    const readToken = (): string | null => (tokenFile === null ? null : readSecret(tokenFile, 'tokenFile'));
     readToken();
-    const clientSecret = secretFile === null ? null : secretIn(secretFile, 'clientSecretFile', secrets);
-    const ca = caFile === null ? null : secretIn(caFile, 'caFile', secrets);
+    const clientSecret = secretFile === null ? null : readSecret(secretFile, 'clientSecretFile', secrets);
+    const ca = caFile === null ? null : readSecret(caFile, 'caFile', secrets);
     const settings = JSON.stringify([
       config,
       isFirst,
@@ -153,27 +160,30 @@ export class SignIn implements PeopleReader {
       clientSecret,
       ca,
     ]);
-    const given = { isFirst, signIn: isFirst ? signIn : null, readToken, clientSecret, ca };
-    return [settings, this.#bySettings.get(settings) ?? new Issuer(config, { ...this.#options, ...given })];
+    const issuerOptions = { isFirst, signIn: isFirst ? signIn : null, readToken, clientSecret, ca };
+    return [
+      settings,
+      this.#issuersBySettings.get(settings) ?? new Issuer(config, { ...this.#options, ...issuerOptions }),
+    ];
   }
 }
 
-/** Notes the text in `secrets`. Throws ConfigError. */
-function secretIn(path: string, key: string, secrets?: Secrets): string {
+/** Reads a secret file, and records its content in `secrets`. Throws `ConfigError`. */
+function readSecret(path: string, key: string, secrets?: Secrets): string {
   try {
-    const text = textOf(readFileSync(path)).trim();
-    secrets?.set(path, text);
-    return text;
+    const secret = textOf(readFileSync(path)).trim();
+    secrets?.set(path, secret);
+    return secret;
   } catch (error) {
     throw new ConfigError(`${key} names a file that cannot be read (${String((error as NodeJS.ErrnoException).code)})`);
   }
 }
 
 /**
- * Whether no page of another origin caused the request. Browsers send cookies by themselves, and some also for pages of
- * other names below the same domain.
+ * Guards against CSRF by checking that the request did not come from another origin. Browsers attach cookies
+ * automatically, and some also do so for pages on sibling subdomains.
  */
-function isOwnPage({ origin, 'sec-fetch-site': site }: IncomingHttpHeaders, url: string): boolean {
-  const isSame = site === undefined || site === 'same-origin' || site === 'none';
-  return isSame && (origin === undefined || origin === new URL(url).origin);
+function isSameOriginRequest({ origin, 'sec-fetch-site': site }: IncomingHttpHeaders, url: string): boolean {
+  const isSameSite = site === undefined || site === 'same-origin' || site === 'none';
+  return isSameSite && (origin === undefined || origin === new URL(url).origin);
 }

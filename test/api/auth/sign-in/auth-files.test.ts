@@ -2,10 +2,10 @@
 import { readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { beforeEach, expect, onTestFinished, test } from 'vitest';
-import { type OpenAuth, openAuth } from '../../../../src/api/auth/auth-watch.ts';
-import type { Role } from '../../../../src/api/auth/door.ts';
+import { type AuthSetup, openAuth } from '../../../../src/api/auth/auth-files.ts';
+import type { Role } from '../../../../src/api/auth/authorizer.ts';
 import { Meters } from '../../../../src/api/metrics/meters.ts';
-import { Seal } from '../../../../src/api/auth/sign-in/sealed.ts';
+import { Sealer } from '../../../../src/api/auth/sign-in/sealer.ts';
 import { silentLogger as logger } from '../../../../src/common/logger.ts';
 import { realClock as clock } from '../../../../src/platform/real/clock.ts';
 import { IdentityProvider } from '../../../support/identity-provider.ts';
@@ -13,7 +13,7 @@ import { type Files, writeFiles } from '../../../support/signed-in.ts';
 
 let provider: IdentityProvider;
 let files: Files;
-let auth: OpenAuth;
+let auth: AuthSetup;
 
 beforeEach(async () => {
   provider = await IdentityProvider.start();
@@ -29,7 +29,7 @@ async function enter(token: string, role: Role): Promise<string> {
   const authorization = `Bearer ${token}`;
   const head = { headers: { authorization }, rawHeaders: ['authorization', authorization], socket: undefined };
   try {
-    return (await auth.door?.enter(head, role))?.name ?? 'nobody';
+    return (await auth.authorizer?.authorize(head, role))?.name ?? 'nobody';
   } catch (error) {
     return String(error);
   }
@@ -44,7 +44,7 @@ const edited = (path: string, edit: (file: { people: object[] }) => object): str
   JSON.stringify(edit(JSON.parse(readFileSync(path, 'utf8')) as { people: object[] }));
 
 const sessionOfAda = (): Promise<string> =>
-  new Seal(readFileSync(join(files.directory, 'session.key'), 'utf8')).seal('session', clock.nowMs() + 3_600_000, {
+  new Sealer(readFileSync(join(files.directory, 'session.key'), 'utf8')).seal('session', clock.nowMs() + 3_600_000, {
     iss: provider.url,
     ...{ name: 'ada@example.com', groupsClaim: 'groups', groups: ['sre'], claims: {} },
   });

@@ -4,8 +4,8 @@ import { once } from 'node:events';
 import type { AddressInfo } from 'node:net';
 import { connect, createServer, type TLSSocket } from 'node:tls';
 import { describe, expect, test } from 'vitest';
-import { gatewayHeader, type Principal, type RequestHead, type Role } from '../../../src/api/auth/door.ts';
-import { GuardedDoor } from '../../../src/api/auth/guarded-door.ts';
+import { gatewayHeader, type Principal, type RequestHead, type Role } from '../../../src/api/auth/authorizer.ts';
+import { FileAuthorizer } from '../../../src/api/auth/file-authorizer.ts';
 import { Meters } from '../../../src/api/metrics/meters.ts';
 import { parseAuthFile } from '../../../src/config/auth-file.ts';
 import { realClock as clock } from '../../../src/platform/real/clock.ts';
@@ -13,11 +13,11 @@ import { TestAuthority } from '../../support/certificates.ts';
 
 const sha256 = (token: string): string => createHash('sha256').update(token).digest('hex');
 /** Without an identity provider, a door answers at once. */
-interface QuickDoor extends GuardedDoor {
-  enter(request: RequestHead, role: Role): Principal;
+interface QuickDoor extends FileAuthorizer {
+  authorize(request: RequestHead, role: Role): Principal;
 }
 const doorOf = (file: object): QuickDoor =>
-  new GuardedDoor(parseAuthFile(JSON.stringify(file)), {
+  new FileAuthorizer(parseAuthFile(JSON.stringify(file)), {
     clock,
     warnings: { warn: () => undefined },
     meters: new Meters(),
@@ -42,7 +42,7 @@ const door = doorOf({
 test.each(['Bearer old', 'bearer  old', basic('grafana:old'), basic(':old'), basic('x:new:er')])(
   'the name and the token of one client: %s',
   (authorization) => {
-    expect(door.enter(headOf(authorization), 'write').name).toBe('shop');
+    expect(door.authorize(headOf(authorization), 'write').name).toBe('shop');
   },
 );
 
@@ -54,17 +54,17 @@ test.each([
   [`Bearer ${sha256('old')}`, 'does not know the token'],
   ['Bearer OLD', 'does not know the token'],
 ])('%s is nobody', (authorization, message) => {
-  expect(() => door.enter(headOf(authorization), 'write')).toThrow(message);
+  expect(() => door.authorize(headOf(authorization), 'write')).toThrow(message);
 });
 
 test('a token can be limited to services', () => {
-  expect(door.enter(headOf('Bearer team'), 'read').services).toEqual(new Set(['cart', 'pay']));
-  expect(door.enter(headOf('Bearer old'), 'write').services).toBe(null);
+  expect(door.authorize(headOf('Bearer team'), 'read').services).toEqual(new Set(['cart', 'pay']));
+  expect(door.authorize(headOf('Bearer old'), 'write').services).toBe(null);
 });
 
 test('a client with a token may do what everybody may', () => {
-  expect(door.enter(headOf('Bearer old'), 'metrics').name).toBe('shop');
-  expect(door.enter(headOf(), 'metrics').name).toBe('anybody');
+  expect(door.authorize(headOf('Bearer old'), 'metrics').name).toBe('shop');
+  expect(door.authorize(headOf(), 'metrics').name).toBe('anybody');
 });
 
 test('two tokens in one request are refused, whichever is right', () => {
@@ -72,7 +72,7 @@ test('two tokens in one request are refused, whichever is right', () => {
     ['Bearer old', 'Bearer wrong'],
     ['Bearer old', 'Bearer old'],
   ])
-    expect(() => door.enter(headOf(...both), 'write')).toThrow('several Authorization headers');
+    expect(() => door.authorize(headOf(...both), 'write')).toThrow('several Authorization headers');
 });
 
 describe('a client certificate', async () => {
@@ -95,7 +95,7 @@ describe('a client certificate', async () => {
     }).on('error', () => undefined);
     const [socket] = (await accepted) as [TLSSocket];
     // The door looks at the certificate for the first time while the connection is open.
-    door.enter({ ...headOf(), socket }, 'metrics');
+    door.authorize({ ...headOf(), socket }, 'metrics');
     client.destroy();
     server.close();
     return { ...headOf(), socket };
@@ -103,19 +103,19 @@ describe('a client certificate', async () => {
 
   test('is an identity, if the client sends no token', async () => {
     const head = await headFrom(authority, ['host-7', 'otel.mesh']);
-    expect(door.enter(head, 'write').name).toBe('collector');
-    expect(() => door.enter(head, 'read')).toThrow('collector has write, metrics');
-    expect(door.enter({ ...headOf('Bearer team'), socket: head.socket }, 'read').name).toBe('team');
+    expect(door.authorize(head, 'write').name).toBe('collector');
+    expect(() => door.authorize(head, 'read')).toThrow('collector has write, metrics');
+    expect(door.authorize({ ...headOf('Bearer team'), socket: head.socket }, 'read').name).toBe('team');
   });
 
   test('of a gateway is not that of its clients', async () => {
     const head = { ...(await headFrom(authority, ['otel.mesh'])), headers: { [gatewayHeader]: '1' } };
-    expect(() => door.enter(head, 'write')).toThrow('this needs a token');
+    expect(() => door.authorize(head, 'write')).toThrow('this needs a token');
   });
 
   test('that is foreign, or that the file does not name, is none', async () => {
     const foreign = await headFrom(await TestAuthority.create(), ['otel.mesh']);
     const unnamed = await headFrom(authority, ['otel.mesh.example']);
-    for (const head of [foreign, unnamed]) expect(() => door.enter(head, 'write')).toThrow('this needs a token');
+    for (const head of [foreign, unnamed]) expect(() => door.authorize(head, 'write')).toThrow('this needs a token');
   });
 });

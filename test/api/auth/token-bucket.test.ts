@@ -1,30 +1,30 @@
 /** How much a client may send: bytes a second, and a burst after a pause. */
 import { expect, test } from 'vitest';
-import { TokenBucket } from '../../../src/api/auth/allowance.ts';
+import { TokenBucket } from '../../../src/api/auth/token-bucket.ts';
 import { realClock } from '../../../src/platform/real/clock.ts';
 
 const MB = 1e6;
 
-function limited(): { allowance: TokenBucket; send: (bytes: number) => number | 'taken'; pass: (ms: number) => void } {
+function limited(): { quota: TokenBucket; send: (bytes: number) => number | 'taken'; pass: (ms: number) => void } {
   let nowMs = 0;
-  const allowance = new TokenBucket('shop', { ...realClock, monotonicMs: () => nowMs });
-  allowance.limit = { bytesPerSecond: MB, burstBytes: 2 * MB };
+  const quota = new TokenBucket('shop', { ...realClock, monotonicMs: () => nowMs });
+  quota.limit = { bytesPerSecond: MB, burstBytes: 2 * MB };
   /** Says when the client is told to come back. */
   const send = (bytes: number): number | 'taken' => {
     try {
-      allowance.ask(bytes);
+      quota.consume(bytes);
     } catch (error) {
       expect(error).toMatchObject({ code: 'overloaded' });
       return (error as { retryAfterSeconds: number }).retryAfterSeconds;
     }
-    allowance.charge({ announcedBytes: bytes, inflatedBytes: bytes });
+    quota.reconcile({ announcedBytes: bytes, inflatedBytes: bytes });
     return 'taken';
   };
-  return { allowance, send, pass: (ms) => (nowMs += ms) };
+  return { quota, send, pass: (ms) => (nowMs += ms) };
 }
 
 test('a burst, and then no more than the rate, however often the client tries', () => {
-  const { allowance, send, pass } = limited();
+  const { quota, send, pass } = limited();
   expect([send(MB), send(MB), send(MB), send(MB / 2)]).toEqual(['taken', 'taken', 1, 1]);
   let taken = 0;
   for (let ms = 0; ms < 60_000; ms += 10) {
@@ -32,7 +32,7 @@ test('a burst, and then no more than the rate, however often the client tries', 
     if (send(MB / 10) === 'taken') taken += MB / 10;
   }
   expect(taken).toBe(60 * MB);
-  expect(allowance.sentBytes).toBe(62 * MB);
+  expect(quota.sentBytes).toBe(62 * MB);
   pass(3_600_000);
   expect([send(2 * MB), send(1)]).toEqual(['taken', 1]);
 });
@@ -47,9 +47,9 @@ test('the time after which the client is told to come back is enough', () => {
 });
 
 test('what a compressed request grows to is paid for afterwards', () => {
-  const { allowance, send, pass } = limited();
-  allowance.ask(1_000);
-  allowance.charge({ announcedBytes: 1_000, inflatedBytes: 10 * MB });
+  const { quota, send, pass } = limited();
+  quota.consume(1_000);
+  quota.reconcile({ announcedBytes: 1_000, inflatedBytes: 10 * MB });
   expect(send(1)).toBe(9);
   pass(8_000);
   expect([send(1), send(MB)]).toEqual([1, 1]);
@@ -65,10 +65,10 @@ test('a request that is larger than the burst passes after a pause, and is paid 
 });
 
 test('a new limit does not give back what was used up; without one, all is taken', () => {
-  const { allowance, send } = limited();
+  const { quota, send } = limited();
   send(2 * MB);
-  allowance.limit = { bytesPerSecond: 2 * MB, burstBytes: 20 * MB };
+  quota.limit = { bytesPerSecond: 2 * MB, burstBytes: 20 * MB };
   expect(send(MB)).toBe(1);
-  allowance.limit = null;
+  quota.limit = null;
   expect(send(100 * MB)).toBe('taken');
 });

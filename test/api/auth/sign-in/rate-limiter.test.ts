@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { RateLimiter } from '../../../../src/api/auth/sign-in/attempts.ts';
+import { RateLimiter } from '../../../../src/api/auth/sign-in/rate-limiter.ts';
 
 const proxy = '10.0.0.1';
 
@@ -10,7 +10,7 @@ test('somebody behind a proxy uses up their own attempts, and nobody gets more b
   const taken = (remoteAddress: string, forwarded: readonly string[]): number =>
     forwarded.filter((one) => {
       try {
-        attempts.count({ headers: { 'x-forwarded-for': one }, socket: { remoteAddress } } as never);
+        attempts.check({ headers: { 'x-forwarded-for': one }, socket: { remoteAddress } } as never);
         return true;
       } catch {
         return false;

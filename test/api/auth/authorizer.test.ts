@@ -5,9 +5,9 @@ import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import type { ApiOptions } from '../../../src/api/api-options.ts';
 import { Audit } from '../../../src/api/auth/audit.ts';
 import { ClientWarnings } from '../../../src/api/http/client-warnings.ts';
-import type { Authorizer } from '../../../src/api/auth/door.ts';
-import { GuardedDoor } from '../../../src/api/auth/guarded-door.ts';
-import type { PeopleReader, Person } from '../../../src/api/auth/people.ts';
+import type { Authorizer } from '../../../src/api/auth/authorizer.ts';
+import { FileAuthorizer } from '../../../src/api/auth/file-authorizer.ts';
+import type { UserResolver, User } from '../../../src/api/auth/users.ts';
 import { browserRoutes } from '../../../src/api/auth/sign-in/browser-routes.ts';
 import { deviceRoutes } from '../../../src/api/auth/sign-in/device-routes.ts';
 import { serveResourceMetadata } from '../../../src/api/auth/sign-in/resource-metadata.ts';
@@ -28,9 +28,9 @@ import { hangTimeoutMs } from '../../support/timeouts.ts';
 const page = 'https://shop.example';
 const anyPort = { host: '127.0.0.1', port: 0 };
 const closedDoor: Authorizer = {
-  enter: (_request, role) => {
+  authorize: (_request, role) => {
     if (role !== 'open') throw new QuorateError('overloaded', `closed for ${role}`);
-    return { name: 'anybody', services: null, allowance: null };
+    return { name: 'anybody', services: null, quota: null };
   },
 };
 
@@ -53,7 +53,7 @@ beforeAll(async () => {
   const ports = { http: 4318, grpc: 4317 };
   const audit = new Audit({ clock, logger });
   const rest = {
-    door: closedDoor,
+    authorizer: closedDoor,
     audit,
     meters: new Meters(),
     limits,
@@ -61,8 +61,8 @@ beforeAll(async () => {
     logger,
     corsOrigins: [page],
     signInRoutes: async (server: FastifyInstance) => {
-      const judge = (kept: Person) => ({ kept, roles: [], why: null });
-      const given = { audit, clock, logger, signIn: new SignIn({ clock, logger }), judge };
+      const evaluateAccess = (kept: User) => ({ kept, roles: [], why: null });
+      const given = { audit, clock, logger, signIn: new SignIn({ clock, logger }), evaluateAccess };
       await browserRoutes(server, given);
       await deviceRoutes(server, given);
       serveResourceMetadata(server, given.signIn);
@@ -231,11 +231,11 @@ describe('who may do what', () => {
     ...names.map((name) => [`person.${name}`, 403] as const),
   ];
   /** Whoever has the token `person.read` is in the group `read`. */
-  const people: PeopleReader = {
-    sessionIn: () => null,
-    personOf: (token) => {
+  const userResolver: UserResolver = {
+    readSession: () => null,
+    resolveUser: (token) => {
       const [, group] = /^person\.(.*)/.exec(token) ?? [];
-      const claims = { issuer: 'https://login.example', isOfFirstIssuer: true, groupsClaim: 'groups', claims: {} };
+      const claims = { issuer: 'https://login.example', isFromFirstIssuer: true, groupsClaim: 'groups', claims: {} };
       return group === undefined
         ? null
         : Promise.resolve({ ...claims, name: token, groups: [group], expiresAtMs: Number.POSITIVE_INFINITY });
@@ -246,17 +246,17 @@ describe('who may do what', () => {
   let grpc: GrpcServer;
   beforeAll(async () => {
     const tokens = names.map((name) => tokenEntry(name, [name]));
-    const door = new GuardedDoor(
+    const authorizer = new FileAuthorizer(
       parseAuthFile(JSON.stringify({ tokens, people: names.map((name) => ({ group: name, roles: [name] })) })),
       {
         clock,
         warnings: options.warnings,
         meters: new Meters(),
-        people,
+        userResolver,
       },
     );
-    server = await createServer({ ...options, door, meters: new Meters() });
-    grpc = createGrpcServer({ ...options, door });
+    server = await createServer({ ...options, authorizer, meters: new Meters() });
+    grpc = createGrpcServer({ ...options, authorizer });
     url = `http://127.0.0.1:${(await server.listen(anyPort)).port}`;
   });
   afterAll(async () => Promise.all([server.close(), grpc.close()]));

@@ -1,0 +1,56 @@
+/** Builds the authorizer from the `--auth` and `--oidc` files, and keeps it up to date as they change. */
+import { parseAuthFile } from '../../config/auth-file.ts';
+import { WatchedFile, type WatchedFileOptions } from '../watched-file.ts';
+import type { Meters } from '../metrics/meters.ts';
+import type { SignInPlugin } from './sign-in/sign-in-plugin.ts';
+import type { UserResolver } from './users.ts';
+import { FileAuthorizer, type FileAuthorizerOptions } from './file-authorizer.ts';
+
+export interface AuthOptions extends FileAuthorizerOptions, Pick<WatchedFileOptions, 'logger'> {
+  readonly meters: Pick<Meters, 'counters' | 'gauge'>;
+}
+
+/** The paths of the files. Each is null if its flag is not set. */
+export interface AuthFiles {
+  readonly auth: string | null;
+  readonly oidc: string | null;
+}
+
+export interface AuthSetup {
+  /** Null if authentication is disabled. */
+  readonly authorizer: FileAuthorizer | null;
+  readonly files: readonly WatchedFile[];
+  /** Null if no identity provider is configured. */
+  readonly userResolver: UserResolver | null;
+  readonly signInRoutes: SignInPlugin | undefined;
+}
+
+/** Rejects with a one-line error if a file is invalid. */
+export async function openAuth({ auth, oidc }: AuthFiles, options: AuthOptions): Promise<AuthSetup> {
+  if (auth === null) return { authorizer: null, files: [], userResolver: null, signInRoutes: undefined };
+  if (oidc === null) {
+    const { authorizer, file } = await openAuthorizer(auth, options);
+    return { authorizer, files: [file], userResolver: null, signInRoutes: undefined };
+  }
+  // Few nodes use OIDC, so its libraries are loaded on demand.
+  const { openSignIn } = await import('./sign-in/sign-in-setup.ts');
+  const signIn = await openSignIn(oidc, options);
+  const { userResolver } = signIn;
+  const { authorizer, file } = await openAuthorizer(auth, { ...options, userResolver });
+  signIn.onChange = () => authorizer.clearUserCache();
+  return { authorizer, files: [file, signIn.file], userResolver, signInRoutes: signIn.createRoutes(authorizer) };
+}
+
+async function openAuthorizer(
+  path: string,
+  options: AuthOptions,
+): Promise<{ readonly authorizer: FileAuthorizer; readonly file: WatchedFile }> {
+  let door: FileAuthorizer | undefined;
+  const load = (content: string): void => {
+    const file = parseAuthFile(content);
+    if (door === undefined) door = new FileAuthorizer(file, options);
+    else door.load(file);
+  };
+  const file = await WatchedFile.open(path, { ...options, flag: 'auth', load });
+  return { authorizer: door as unknown as FileAuthorizer, file };
+}

@@ -1,0 +1,83 @@
+/** The authorization interface. Every HTTP and gRPC request is authorized before its body is read. */
+import type { IncomingHttpHeaders } from 'node:http';
+import type { Socket } from 'node:net';
+import type { RouteOptions } from 'fastify';
+import { anybody } from '../../config/auth-file.ts';
+import type { GivenRole } from '../../config/client-roles.ts';
+import type { TokenBucket } from './token-bucket.ts';
+
+/** The role that a route requires. An `open` route requires none. */
+export type Role = GivenRole | 'open';
+
+/** The authenticated client of a request. */
+export interface Principal {
+  readonly name: string;
+  /** The services whose spans the client may read. Null means all services. */
+  readonly services: ReadonlySet<string> | null;
+  /** The client's ingest rate limit, or null if its bytes are not metered. */
+  readonly quota: TokenBucket | null;
+  /** The identity provider that authenticated the user. Absent for clients in the `--auth` file. */
+  readonly issuer?: string;
+  /** The client's Authorization header. Only a gateway keeps it, to forward it to the nodes. */
+  readonly authorization?: string | undefined;
+}
+
+/** The part of an HTTP or gRPC request that is available before its body is read. */
+export interface RequestHead {
+  readonly headers: IncomingHttpHeaders;
+  /** Alternating names and values as received, including the duplicates that `headers` omits. */
+  readonly rawHeaders: readonly string[];
+  /** Undefined if a gRPC client has already disconnected. */
+  readonly socket: Socket | undefined;
+}
+
+/** Marks a request that comes from a gateway. */
+export const gatewayHeader = 'quorate-gateway';
+/** Marks an export that a gateway has already sent to another cell, which may have stored it. */
+export const failoverHeader = 'quorate-second-try';
+
+export interface Authorizer {
+  /**
+   * Returns the client's principal, or throws the `QuorateError` to respond with. The `open` role is never rejected.
+   * The result is a promise only when an identity provider's token or a session is not cached yet; the promise then
+   * rejects instead of throwing.
+   */
+  authorize(request: RequestHead, role: Role): Principal | Promise<Principal>;
+}
+
+const anonymousPrincipal: Principal = { name: anybody, services: null, quota: null };
+
+/** The authorizer of a server without `--auth`. */
+export const allowAllAuthorizer = {
+  authorize: (_request: RequestHead, _role: Role) => anonymousPrincipal,
+} satisfies Authorizer;
+
+declare module 'fastify' {
+  interface FastifyContextConfig {
+    role: Role;
+    /** False if the route reads no spans and is therefore excluded from the audit log. */
+    isAudited?: false;
+    /**
+     * False to exclude the route from `--self-traces`. On a route that follows the log, its own span would be a new
+     * event.
+     */
+    isTraced?: false;
+    /**
+     * Whether the audit log classifies the request as a read. By default, GET requests and routes with the `read` role
+     * are reads.
+     */
+    readsSpans?: boolean;
+  }
+  interface FastifyRequest {
+    /** Set once the request is authorized. */
+    principal: Principal;
+    /** Additional fields for the audit record of the request, or null if there are none. */
+    outcome: Readonly<Record<string, string | number | null>> | null;
+  }
+}
+
+/** An `onRoute` hook that throws if a route does not declare its role. */
+export function assertRouteHasRole({ method, url, config }: RouteOptions): void {
+  if (config?.role === undefined)
+    throw new Error(`the route ${String(method)} ${url} has no role: register it with { config: { role: 'read' } }`);
+}

@@ -1,0 +1,224 @@
+/**
+ * The authorizer of a server with `--auth`. It accepts the clients whose token or certificate is listed in that file.
+ * Tokens are looked up by their hash, so response times reveal nothing about them. The file can be reloaded at any
+ * time, and each client keeps its token bucket across reloads.
+ */
+import { createHash } from 'node:crypto';
+import type { AuthFile, Identity } from '../../config/auth-file.ts';
+import type { GivenRole } from '../../config/client-roles.ts';
+import { errorCodes, QuorateError } from '../../common/errors.ts';
+import type { Clock } from '../../platform/clock.ts';
+import type { Meters } from '../metrics/meters.ts';
+import { TokenBucket } from './token-bucket.ts';
+import { getVerifiedNames } from './client-certificate.ts';
+import type { ClientWarnings } from '../http/client-warnings.ts';
+import { type Authorizer, gatewayHeader, type Principal, type RequestHead, type Role } from './authorizer.ts';
+import { type UserResolver, type User, computeRights, trimUserForSession, explainMissingRole } from './users.ts';
+import { UserCache } from './user-cache.ts';
+
+export interface FileAuthorizerOptions {
+  readonly clock: Clock;
+  readonly warnings: Pick<ClientWarnings, 'warn'>;
+  readonly meters: Pick<Meters, 'counters'>;
+  /** Null if no identity provider is configured. */
+  readonly userResolver?: UserResolver | null;
+}
+
+/** A client from the file, a signed-in user, or the anonymous client. */
+interface AuthenticatedClient {
+  readonly identity: Identity;
+  readonly principal: Principal;
+  /** Why a user has no role. */
+  readonly denialReason?: string | null;
+}
+
+export interface AccessDecision {
+  /** The user, reduced to the groups and claims that affect authorization. */
+  readonly sessionUser: User;
+  readonly roles: readonly GivenRole[];
+  /** Why the user has no role, as a clause for an error message. Null if the user has one. */
+  readonly denialReason: string | null;
+}
+
+interface ClientTable {
+  readonly byTokenHash: ReadonlyMap<string, AuthenticatedClient>;
+  readonly byCertificateName: ReadonlyMap<string, AuthenticatedClient>;
+  readonly anonymous: AuthenticatedClient;
+  /** Token buckets by client name. */
+  readonly quotas: ReadonlyMap<string, TokenBucket>;
+}
+
+/** Authorization headers are cached because hashing a token takes as long as all the rest of authorization. */
+const maxCachedHeaders = 1_000;
+
+export class FileAuthorizer implements Authorizer {
+  readonly #options: FileAuthorizerOptions;
+  #clients: ClientTable;
+  /** Keyed by the full value of the Authorization header. */
+  readonly #headerCache = new Map<string, AuthenticatedClient>();
+  readonly #userCache: UserCache | null;
+
+  constructor(file: AuthFile, options: FileAuthorizerOptions) {
+    const { userResolver = null, clock } = options;
+    this.#options = options;
+    this.#userCache = userResolver === null ? null : new UserCache(userResolver, clock);
+    this.#userCache?.load(file.people);
+    this.#clients = buildClientTable(file, options.clock);
+    options.meters.counters(
+      'name',
+      'quorate_client_received_bytes_total',
+      'Bytes of export requests after decompression, by the name of the client in the file of --auth.',
+      () => this.#collectQuotaMetric(({ sentBytes }) => sentBytes),
+    );
+    options.meters.counters(
+      'name',
+      'quorate_client_limited_total',
+      'Export requests refused because the client has sent more than its bytesPerSecond, by its name.',
+      () => this.#collectQuotaMetric(({ rejectedRequests }) => rejectedRequests),
+    );
+  }
+
+  /** Applies a new version of the file. */
+  load(file: AuthFile): void {
+    this.#clients = buildClientTable(file, this.#options.clock, this.#clients.quotas);
+    this.#headerCache.clear();
+    this.#userCache?.load(file.people);
+  }
+
+  /** Evaluates the permissions of a user who is signing in. */
+  evaluateAccess(user: User): AccessDecision {
+    const entries = this.#userCache?.entries ?? [];
+    const roles = [...computeRights(user, entries).roles];
+    return {
+      sessionUser: trimUserForSession(user, entries),
+      roles,
+      denialReason: roles.length === 0 ? explainMissingRole(user, entries) : null,
+    };
+  }
+
+  /** Forces the tokens and sessions of all users to be verified again. */
+  clearUserCache(): void {
+    this.#userCache?.clear();
+  }
+
+  authorize(request: RequestHead, role: Role): Principal | Promise<Principal> {
+    if (role === 'open') return this.#clients.anonymous.principal;
+    try {
+      const client = this.#authenticate(request, role);
+      if (!(client instanceof Promise)) return this.#checkRole(client, role);
+      return client
+        .then((resolved) => this.#checkRole(resolved, role))
+        .catch((error: unknown) => this.#reject(error, request, role));
+    } catch (error) {
+      return this.#reject(error, request, role);
+    }
+  }
+
+  #reject(error: unknown, { socket }: RequestHead, role: GivenRole): never {
+    // Exporters do not retry a rejected export, and few of them log the reason.
+    if (role === 'write' && error instanceof QuorateError && !errorCodes[error.code].retryable)
+      this.#options.warnings.warn(
+        socket?.remoteAddress ?? '',
+        `the spans of a client were refused and are lost: ${error.message}`,
+      );
+    throw error;
+  }
+
+  #checkRole({ identity, principal, denialReason = null }: AuthenticatedClient, role: GivenRole): Principal {
+    // A token never grants less than anonymous access does.
+    if (identity.roles.has(role) || this.#clients.anonymous.identity.roles.has(role)) return principal;
+    const grantedRoles = [...identity.roles].join(', ') || 'none';
+    const advice = denialReason ?? 'use another token, or add the role in the file of --auth';
+    throw new QuorateError(
+      'forbidden',
+      `this needs the role ${role}, and ${identity.name} has ${grantedRoles}: ${advice}`,
+      {
+        client: identity.name,
+      },
+    );
+  }
+
+  /** Identifies the client. A token takes precedence over a client certificate. */
+  #authenticate(
+    { headers, rawHeaders, socket }: RequestHead,
+    role: GivenRole,
+  ): AuthenticatedClient | Promise<AuthenticatedClient> {
+    const { authorization } = headers;
+    if (authorization === undefined) {
+      const { anonymous, byCertificateName } = this.#clients;
+      const session = this.#options.userResolver?.readSession(headers) ?? null;
+      const user =
+        session === null ? null : (this.#userCache?.get(session) ?? this.#userCache?.resolve(session, session));
+      // Browsers also send expired sessions, so fall back to anonymous access.
+      if (user instanceof Promise && anonymous.identity.roles.has(role)) return user.catch(() => anonymous);
+      if (user != null) return user;
+      // A gateway's certificate does not identify the client whose request it forwards.
+      const names =
+        byCertificateName.size === 0 || headers[gatewayHeader] !== undefined ? [] : getVerifiedNames(socket);
+      const name = names.find((candidate) => byCertificateName.has(candidate));
+      const client = name === undefined ? undefined : byCertificateName.get(name);
+      if (client !== undefined) return client;
+      if (anonymous.identity.roles.has(role)) return anonymous;
+      throw unauthenticatedError(`this needs a token with the role ${role}: send it as "Authorization: Bearer TOKEN"`);
+    }
+    // Node.js keeps only the first of duplicate headers, but a proxy in front of this node may have checked another
+    // one.
+    if (rawHeaders.filter((name) => name.length === 13 && name.toLowerCase() === 'authorization').length > 1)
+      throw unauthenticatedError('the request has several Authorization headers: send one');
+    const cached = this.#headerCache.get(authorization) ?? this.#userCache?.get(authorization);
+    if (cached !== undefined) return cached;
+    const token = parseToken(authorization);
+    const user = this.#userCache?.resolve(token, authorization);
+    if (user != null) return user;
+    const client = this.#clients.byTokenHash.get(createHash('sha256').update(token).digest('hex'));
+    if (client === undefined)
+      throw unauthenticatedError('this node does not know the token: check it, and the file of --auth');
+    if (this.#headerCache.size === maxCachedHeaders) this.#headerCache.clear();
+    this.#headerCache.set(authorization, client);
+    return client;
+  }
+
+  #collectQuotaMetric(read: (quota: TokenBucket) => number): Record<string, number> {
+    return Object.fromEntries([...this.#clients.quotas].map(([name, quota]) => [name, read(quota)]));
+  }
+}
+
+function buildClientTable(
+  file: AuthFile,
+  clock: Clock,
+  previousQuotas: ClientTable['quotas'] = new Map(),
+): ClientTable {
+  const quotas = new Map<string, TokenBucket>();
+  const createClient = ({ name, services, roles }: Identity): AuthenticatedClient => {
+    const quota = quotas.get(name) ?? previousQuotas.get(name) ?? new TokenBucket(name, clock);
+    quota.limit = file.byteLimits.get(name) ?? null;
+    quotas.set(name, quota);
+    // A token never grants less than anonymous access does.
+    const identity = { name, services, roles: roles.union(file.anonymous.roles) };
+    return { identity, principal: { name, services, quota } };
+  };
+  const createClients = (identities: ReadonlyMap<string, Identity>): Map<string, AuthenticatedClient> =>
+    new Map([...identities].map(([key, identity]) => [key, createClient(identity)]));
+  return {
+    byTokenHash: createClients(file.tokens),
+    byCertificateName: createClients(file.certificates),
+    anonymous: createClient(file.anonymous),
+    quotas,
+  };
+}
+
+const unauthenticatedError = (message: string): QuorateError => new QuorateError('unauthenticated', message);
+
+/** Returns the Bearer token, or the password of Basic credentials. Throws `unauthenticated`. */
+function parseToken(authorization: string): string {
+  const [, scheme = '', value = ''] = /^(bearer|basic) +([\w.~+/-]+=*)$/i.exec(authorization) ?? [];
+  const token = scheme.toLowerCase() === 'basic' ? parseBasicPassword(value) : value;
+  if (token === '')
+    throw unauthenticatedError(
+      'the Authorization header is neither "Bearer TOKEN" nor "Basic" with the token as the password: correct it',
+    );
+  return token;
+}
+
+const parseBasicPassword = (value: string): string =>
+  /^[^:]*:(.*)$/s.exec(Buffer.from(value, 'base64').toString())?.[1] ?? '';

@@ -1,0 +1,46 @@
+/** The entry point for `--oidc`. Without that flag, a node loads neither this module nor its libraries. */
+import type { FileAuthorizer } from '../file-authorizer.ts';
+import type { UserResolver } from '../users.ts';
+import { WatchedFile, type WatchedFileOptions } from '../../watched-file.ts';
+import { browserRoutes } from './browser-routes.ts';
+import { deviceRoutes } from './device-routes.ts';
+import { serveResourceMetadata } from './resource-metadata.ts';
+import { SignIn } from './sign-in.ts';
+import type { SignInPlugin } from './sign-in-plugin.ts';
+
+export interface SignInSetup {
+  readonly userResolver: UserResolver;
+  readonly file: WatchedFile;
+  /** Creates the sign-in routes, which use `authorizer` to evaluate a user's access. */
+  readonly createRoutes: (authorizer: FileAuthorizer) => SignInPlugin;
+  /** Called when the file, or a file that it refers to, has changed. */
+  onChange: () => void;
+}
+
+/** Rejects with a one-line error if the file is invalid. An unreachable issuer is only logged. */
+export async function openSignIn(
+  path: string,
+  options: Omit<WatchedFileOptions, 'flag' | 'load' | 'hasChanged'>,
+): Promise<SignInSetup> {
+  const signIn = new SignIn(options);
+  const callbacks: { onChange: () => void } = { onChange: () => undefined };
+  const load = (content: string): void => {
+    signIn.load(content);
+    callbacks.onChange();
+  };
+  const file = await WatchedFile.open(path, { ...options, flag: 'oidc', load, hasChanged: () => signIn.hasChanged() });
+  return Object.assign(callbacks, {
+    people: signIn,
+    file,
+    createRoutes: (authorizer: FileAuthorizer): SignInPlugin => {
+      const plugin: SignInPlugin = async (server, { audit }) => {
+        const routeOptions = { ...options, audit, signIn, evaluateAccess: authorizer.evaluateAccess.bind(authorizer) };
+        await browserRoutes(server, routeOptions);
+        await deviceRoutes(server, routeOptions);
+        serveResourceMetadata(server, signIn);
+      };
+      // Fastify then passes the root instance instead of an encapsulated one.
+      return Object.assign(plugin, { [Symbol.for('skip-override')]: true });
+    },
+  });
+}

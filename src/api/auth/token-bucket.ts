@@ -1,0 +1,70 @@
+/**
+ * Per-client token bucket for ingest, measured in uncompressed bytes. A request consumes its declared length before its
+ * body is read, and is charged its actual size afterward. A compressed request can therefore make the balance negative,
+ * in which case the client is rejected until the bucket has refilled.
+ */
+import type { ByteLimit } from '../../config/auth-file.ts';
+import { QuorateError } from '../../common/errors.ts';
+import type { Clock } from '../../platform/clock.ts';
+
+export class TokenBucket {
+  readonly #clientName: string;
+  readonly #clock: Clock;
+  #limit: ByteLimit | null = null;
+  /** Bytes that the client may send now. Negative if it is in debt. */
+  #availableBytes = 0;
+  #lastRefillMs = 0;
+  /** Total uncompressed bytes that the client has sent. */
+  sentBytes = 0;
+  /** Number of requests rejected by the limit. */
+  rejectedRequests = 0;
+
+  constructor(clientName: string, clock: Clock) {
+    this.#clientName = clientName;
+    this.#clock = clock;
+  }
+
+  /** Null means unlimited. Changing an existing limit does not refill the bucket. */
+  set limit(limit: ByteLimit | null) {
+    if (limit !== null && this.#limit === null) {
+      this.#availableBytes = limit.burstBytes;
+      this.#lastRefillMs = this.#clock.monotonicMs();
+    }
+    this.#limit = limit;
+  }
+
+  /** Consumes the declared bytes, or throws `overloaded` with the delay after which they would be available. */
+  consume(announcedBytes: number): void {
+    if (this.#limit === null) return;
+    const { bytesPerSecond, burstBytes } = this.#limit;
+    const nowMs = this.#clock.monotonicMs();
+    this.#availableBytes = Math.min(
+      burstBytes,
+      this.#availableBytes + ((nowMs - this.#lastRefillMs) / 1_000) * bytesPerSecond,
+    );
+    this.#lastRefillMs = nowMs;
+    // A request larger than the burst size is admitted when the bucket is full. Otherwise it could never be admitted.
+    const missingBytes = Math.min(announcedBytes, burstBytes) - this.#availableBytes;
+    if (missingBytes > 0) {
+      this.rejectedRequests += 1;
+      throw new QuorateError(
+        'overloaded',
+        `${this.#clientName} has sent more than its ${bytesPerSecond} bytes a second: send less, or ask for a higher limit`,
+        { client: this.#clientName, retryAfterSeconds: Math.ceil(missingBytes / bytesPerSecond) },
+      );
+    }
+    this.#availableBytes -= announcedBytes;
+  }
+
+  /** Charges or refunds the difference between the actual and the declared size of a request. */
+  reconcile({
+    announcedBytes,
+    inflatedBytes,
+  }: {
+    readonly announcedBytes: number;
+    readonly inflatedBytes: number;
+  }): void {
+    this.sentBytes += inflatedBytes;
+    this.#availableBytes -= inflatedBytes - announcedBytes;
+  }
+}

@@ -1,0 +1,94 @@
+/**
+ * Caches authenticated users by credential, because verifying a signature takes a hundred times as long as the rest of
+ * authorization. Entries expire after a minute, since the issuer may have rotated its key by then.
+ */
+import type { Rights } from '../../config/client-roles.ts';
+import type { PeopleEntry } from '../../config/people-list.ts';
+import type { Clock } from '../../platform/clock.ts';
+import { TokenBucket } from './token-bucket.ts';
+import type { Principal } from './authorizer.ts';
+import { type UserResolver, computeRights, explainMissingRole } from './users.ts';
+
+export interface AuthenticatedUser {
+  readonly identity: Rights & { readonly name: string };
+  readonly principal: Principal;
+  /** Why the user has no role. Null if the user has one. */
+  readonly denialReason: string | null;
+}
+
+interface CacheEntry {
+  readonly authenticated: AuthenticatedUser;
+  /** Wall-clock time. */
+  readonly expiresAtMs: number;
+}
+
+const maxEntries = 1_000;
+const ttlMs = 60_000;
+
+export class UserCache {
+  readonly #resolver: UserResolver;
+  readonly #clock: Clock;
+  /** The `people` list of the `--auth` file. */
+  entries: readonly PeopleEntry[] = [];
+  /** Keyed by the full Authorization header, or by the session cookie. */
+  readonly #byCredential = new Map<string, CacheEntry>();
+  /**
+   * One bucket per user. It has no rate limit or metric, but identifies the user to admission control, so that one user
+   * cannot take all the memory for exports.
+   */
+  readonly #quotas = new Map<string, TokenBucket>();
+
+  constructor(resolver: UserResolver, clock: Clock) {
+    this.#resolver = resolver;
+    this.#clock = clock;
+  }
+
+  /** Applies a new version of the `people` list. */
+  load(entries: readonly PeopleEntry[]): void {
+    this.entries = entries;
+    this.clear();
+  }
+
+  clear(): void {
+    this.#byCredential.clear();
+  }
+
+  /** Returns the cached user, or undefined if the credential is not cached or has expired. */
+  get(credential: string): AuthenticatedUser | undefined {
+    const cached = this.#byCredential.get(credential);
+    return cached !== undefined && cached.expiresAtMs > this.#clock.nowMs() ? cached.authenticated : undefined;
+  }
+
+  /**
+   * Verifies `token` and caches the user under `credential`. Returns null if it is neither a session nor an issuer's
+   * token.
+   */
+  resolve(token: string, credential: string): Promise<AuthenticatedUser> | null {
+    const entries = this.entries;
+    return (
+      this.#resolver.resolveUser(token)?.then((user) => {
+        const rights = computeRights(user, entries);
+        const { name, issuer, expiresAtMs } = user;
+        const principal = { name, issuer, services: rights.services, quota: this.#getQuota(name, issuer) };
+        const denialReason = rights.roles.size === 0 ? explainMissingRole(user, entries) : null;
+        const get = { identity: { name, ...rights }, principal, denialReason };
+        if (this.#byCredential.size >= maxEntries) this.#byCredential.clear();
+        // Do not cache the result if the `--auth` file was reloaded in the meantime.
+        if (entries === this.entries)
+          this.#byCredential.set(credential, {
+            authenticated: get,
+            expiresAtMs: Math.min(expiresAtMs, this.#clock.nowMs() + ttlMs),
+          });
+        return get;
+      }) ?? null
+    );
+  }
+
+  #getQuota(name: string, issuer: string): TokenBucket {
+    const key = `${issuer} ${name}`;
+    const quota = this.#quotas.get(key) ?? new TokenBucket(name, this.#clock);
+    if (this.#quotas.size >= maxEntries) this.#quotas.clear();
+    this.#quotas.set(key, quota);
+    return quota;
+  }
+}

@@ -1,0 +1,160 @@
+/** Users authenticated by an identity provider, and the permissions that `people` in the `--auth` file grants them. */
+import type { IncomingHttpHeaders } from 'node:http';
+import type { Rights } from '../../config/client-roles.ts';
+import type { PeopleEntry } from '../../config/people-list.ts';
+
+/** A person or program that an issuer has authenticated. */
+export interface User {
+  readonly name: string;
+  readonly issuer: string;
+  /** Entries that specify no issuer apply only to users of the first one. */
+  readonly isFromFirstIssuer: boolean;
+  /** The name of the claim that lists groups. */
+  readonly groupsClaim: string;
+  /** Null if the groups claim is absent. */
+  readonly groups: readonly string[] | null;
+  readonly claims: Claims;
+  /** When the user's token or session expires, in wall-clock time. */
+  readonly expiresAtMs: number;
+}
+
+export type Claims = Readonly<Record<string, unknown>>;
+
+/** Verifies issuer tokens and sessions. The authorizer has one only with `--oidc`. */
+export interface UserResolver {
+  /** Returns the session cookie, or null if there is none or the request is cross-origin. */
+  readSession(headers: IncomingHttpHeaders): string | null;
+  /**
+   * Returns null if `token` has the format of neither a session nor a JWT. Rejects with `unauthenticated` or
+   * `unavailable`.
+   */
+  resolveUser(token: string): Promise<User> | null;
+}
+
+/** Returns the union of the rights of all matching entries. A matching entry without roles revokes all access. */
+export function computeRights(user: User, entries: readonly PeopleEntry[]): Rights {
+  const matching = entries.filter((entry) => matchesEntry(user, entry));
+  if (matching.some(isRevocation)) return { roles: new Set(), services: null };
+  const readScopes = matching.filter(({ roles }) => roles.has('read')).map(({ services }) => services);
+  const isRestricted = readScopes.length > 0 && !readScopes.includes(null);
+  return {
+    roles: new Set(matching.flatMap(({ roles }) => [...roles])),
+    services: isRestricted ? new Set(readScopes.flatMap((services) => [...(services ?? [])])) : null,
+  };
+}
+
+const isRevocation = ({ roles }: PeopleEntry): boolean => roles.size === 0;
+
+/** Claims that can identify a user. A revocation matches any of them, and sessions always keep them. */
+const identityClaims = ['sub', 'oid', 'email', 'preferred_username', 'upn'];
+
+const foldSpelling = (value: string): string => value.normalize('NFKC').trim().toLowerCase();
+
+/** Providers send the flag as a boolean, a string or a number. Without it, the address counts as verified. */
+export function isEmailUnverified(claims: Claims): boolean {
+  const values = toClaimStrings(claims['email_verified']);
+  return values !== null && !['true', '1'].includes(foldSpelling(values.join()));
+}
+
+function matchesEntry(user: User, entry: PeopleEntry): boolean {
+  if (entry.issuer === null ? !user.isFromFirstIssuer : entry.issuer !== user.issuer) return false;
+  return isRevocation(entry) ? matchesRevocation(user, entry) : matchesGrant(user, entry);
+}
+
+/** A grant requires the exact spelling, and never matches an unverified email address. */
+function matchesGrant(user: User, { names, groups, claims }: PeopleEntry): boolean {
+  if (names !== null && !names.has(user.name)) return false;
+  if (groups !== null && user.groups?.some((group) => groups.has(group)) !== true) return false;
+  if (claims.has('email') && isEmailUnverified(user.claims)) return false;
+  return [...claims].every(([name, values]) =>
+    toClaimStrings(getClaim(user.claims, name))?.some((value) => values.has(value)),
+  );
+}
+
+/** A revocation fails closed: it matches any spelling of any identity claim, whether verified or not. */
+function matchesRevocation(user: User, { names, groups, claims }: PeopleEntry): boolean {
+  const identities = [user.name, ...identityClaims.flatMap((name) => toClaimStrings(user.claims[name]) ?? [])];
+  if (names !== null && !hasAnySpelling(names, identities)) return false;
+  if (groups !== null && !hasAnySpelling(groups, user.groups)) return false;
+  return [...claims].every(([name, values]) => hasAnySpelling(values, toClaimStrings(getClaim(user.claims, name))));
+}
+
+/** The folded values of each list in the `--auth` file, computed once per version of the file. */
+const foldedLists = new WeakMap<ReadonlySet<string>, ReadonlySet<string>>();
+
+function hasAnySpelling(listed: ReadonlySet<string>, actual: readonly string[] | null): boolean {
+  const folded = foldedLists.get(listed) ?? new Set([...listed].map(foldSpelling));
+  foldedLists.set(listed, folded);
+  return actual?.some((value) => folded.has(foldSpelling(value))) === true;
+}
+
+/** Explains why a user has no role, as a clause for an error message. */
+export function explainMissingRole(user: User, entries: readonly PeopleEntry[]): string {
+  const { name, groups, groupsClaim } = user;
+  if (entries.some((entry) => isRevocation(entry) && matchesEntry(user, entry)))
+    return `an entry without roles in "people" in the file of --auth has ended the access of ${name}`;
+  const { email, _claim_names: referencedClaims } = user.claims;
+  const listedNames = entries.flatMap(({ names }) => [...(names ?? [])]);
+  const findListed = (values: readonly string[]): string | undefined =>
+    listedNames.find((listed) => values.some((value) => foldSpelling(value) === foldSpelling(listed)));
+  if (isEmailUnverified(user.claims) && findListed(toClaimStrings(email) ?? []) !== undefined)
+    return 'the identity provider has not verified the email address: verify it there, then sign in again';
+  const similar = findListed([name]);
+  if (similar !== undefined && similar !== name)
+    return `"people" in the --auth file lists ${name} with different capitalization, and a grant needs the exact spelling`;
+  // Entra ID replaces more than 200 groups with a reference.
+  if (groups === null && getClaim({ referencedClaims }, `referencedClaims.${groupsClaim}`) !== undefined)
+    return `the provider omitted the claim "${groupsClaim}" because the user is in too many groups: use app roles, or emit only the groups assigned to the application`;
+  const hasGroupEntries = entries.some((entry) => entry.groups !== null);
+  if (groups === null && hasGroupEntries)
+    return `the token has no claim "${groupsClaim}": let the issuer add it, or add ${name} to "people" in the file of --auth`;
+  const groupsClause =
+    groups === null || groups.length === 0
+      ? ''
+      : `, nor one of the ${groups.length} groups in the claim "${groupsClaim}"`;
+  return `"people" in the file of --auth does not name ${name}${groupsClause}: add one of them`;
+}
+
+/**
+ * Keeps the identity claims, and only the groups and other claims that an entry refers to, so that the user fits in a
+ * cookie.
+ */
+export function trimUserForSession(user: User, entries: readonly PeopleEntry[]): User {
+  const groups = new Set(entries.flatMap((entry) => [...(entry.groups ?? [])]));
+  const names = new Set(entries.flatMap(({ claims }) => [...claims.keys()]));
+  const claims = [...names].flatMap((name) => {
+    const referenced = new Set(entries.flatMap((entry) => [...(entry.claims.get(name) ?? [])]));
+    const retained = toClaimStrings(getClaim(user.claims, name))?.filter((value) => referenced.has(value)) ?? [];
+    return retained.length === 0 ? [] : [[name, retained] as const];
+  });
+  const identity = identityClaims.flatMap((name) => {
+    const values = toClaimStrings(user.claims[name]);
+    return values === null ? [] : [[name, values] as const];
+  });
+  return {
+    ...user,
+    groups: user.groups?.filter((group) => groups.has(group)) ?? null,
+    claims: {
+      ...Object.fromEntries([...claims, ...identity]),
+      ...(isEmailUnverified(user.claims) && { email_verified: false }),
+    },
+  };
+}
+
+/** Looks up a claim by a dotted path such as `realm_access.roles`. Claim names may themselves contain dots. */
+export function getClaim(claims: Claims, path: string): unknown {
+  if (Object.hasOwn(claims, path)) return claims[path];
+  for (let dot = path.indexOf('.'); dot >= 0; dot = path.indexOf('.', dot + 1)) {
+    const inner = Object.hasOwn(claims, path.slice(0, dot)) ? claims[path.slice(0, dot)] : null;
+    if (typeof inner !== 'object' || inner === null) continue;
+    const value = getClaim(inner as Claims, path.slice(dot + 1));
+    if (value !== undefined) return value;
+  }
+  return undefined;
+}
+
+/** Converts a scalar or array claim to strings. Returns null if the claim is absent. */
+export function toClaimStrings(value: unknown): string[] | null {
+  if (value === undefined || value === null) return null;
+  return (Array.isArray(value) ? value : [value]).filter((item) => typeof item !== 'object').map(String);
+}

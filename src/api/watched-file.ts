@@ -1,0 +1,93 @@
+/**
+ * A configuration file that is reloaded while the process runs, by polling once a second. If the file is invalid or
+ * unreadable, the last valid version stays in effect.
+ */
+import { readFile } from 'node:fs/promises';
+import { describeFileFault, invalidFileError } from '../config/settings.ts';
+import type { Logger } from '../common/logger.ts';
+import type { Clock } from '../platform/clock.ts';
+import { textOf } from '../platform/file-text.ts';
+import type { Meters } from './metrics/meters.ts';
+
+const pollIntervalMs = 1_000;
+
+export interface WatchedFileOptions {
+  readonly clock: Clock;
+  readonly logger: Logger;
+  readonly meters: Pick<Meters, 'gauge'>;
+  /** The flag that names the file, such as `auth`. */
+  readonly flag: string;
+  /**
+   * Parses and applies the content. If it is invalid, changes nothing and throws an error whose message is appended to
+   * a sentence about the file.
+   */
+  readonly load: (content: string) => void;
+  /** Returns true if a file that this one refers to has changed since the last `load`. */
+  readonly hasChanged?: () => Promise<boolean>;
+}
+
+export class WatchedFile {
+  readonly #path: string;
+  readonly #options: WatchedFileOptions;
+  /** The content currently in effect. */
+  #content: string;
+  /** Why the last reload failed, or an empty string if it succeeded. */
+  #lastError = '';
+  #isClosed = false;
+  #cancelTimer: () => void = () => undefined;
+
+  private constructor(path: string, content: string, options: WatchedFileOptions) {
+    const { flag, meters, load } = options;
+    this.#path = path;
+    this.#content = content;
+    this.#options = options;
+    load(content);
+    meters.gauge(
+      `quorate_${flag.replaceAll('-', '_')}_file_refused`,
+      `1 while the file of --${flag} is wrong or cannot be read. The one before then stays in force; the log says what is wrong.`,
+      () => (this.#lastError === '' ? 0 : 1),
+    );
+  }
+
+  /** Reads and loads the file. Rejects with a one-line error if it is invalid. */
+  static async open(path: string, options: WatchedFileOptions): Promise<WatchedFile> {
+    try {
+      return new WatchedFile(path, textOf(await readFile(path)), options);
+    } catch (error) {
+      throw invalidFileError(options.flag, path, error);
+    }
+  }
+
+  /** Polls the file until `close` is called. */
+  begin(): void {
+    if (this.#isClosed) return;
+    this.#cancelTimer = this.#options.clock.after(pollIntervalMs, () => void this.look().then(() => this.begin()));
+  }
+
+  /** Checks the file now, and reloads it if it has changed. */
+  async look(): Promise<void> {
+    const { flag, hasChanged, logger, load } = this.#options;
+    try {
+      const content = textOf(await readFile(this.#path));
+      const needsReload = content !== this.#content || (await hasChanged?.()) === true;
+      if (needsReload) load(content);
+      if (needsReload || this.#lastError !== '')
+        logger.info({}, `the file of --${flag} was read again, and is in force`);
+      this.#content = content;
+      this.#lastError = '';
+    } catch (error) {
+      const problem = describeFileFault(error);
+      if (problem !== this.#lastError)
+        logger.error(
+          { file: this.#path },
+          `the file of --${flag} ${problem}: the one before stays in force until you correct it`,
+        );
+      this.#lastError = problem;
+    }
+  }
+
+  close(): void {
+    this.#isClosed = true;
+    this.#cancelTimer();
+  }
+}
