@@ -133,7 +133,7 @@ export function renderReach({ spans, windows, hours, cpuMs, blocksOpened }: Reac
 function createUnmatchedConditions(): SpanCondition[] {
   const conditions: SpanCondition[] = [];
   for (let value = 0; conditions.length < runs; value += 1) {
-    const test = { kind: 'equals', text: `none${value}`, isText: true } as const;
+    const test = { kind: 'equals', text: `none${value}`, isString: true } as const;
     const condition: SpanCondition = { kind: 'attribute', key: 'order.id', test };
     if (compilePruner(condition).filterShards.join() === `${shard}`) conditions.push(condition);
   }

@@ -4,7 +4,7 @@
  *
  * `may` holds for every span that meets the condition, and `must` for none that does not. `not` needs both.
  */
-import type { SingleCondition, SpanCondition, TextTest, ValueTest } from '../query/language/query.ts';
+import type { LeafCondition, SpanCondition, StringTest, ValueTest } from '../query/language/query.ts';
 import type { TimeRangeNs } from '../query/time-range.ts';
 import { integerIn, numberIn, standsForOther } from '../query/filter/value-check.ts';
 
@@ -68,7 +68,7 @@ function boundsOf(condition: SpanCondition): Bounds {
   }
 }
 
-function singleBounds(condition: SingleCondition): Bounds {
+function singleBounds(condition: LeafCondition): Bounds {
   switch (condition.kind) {
     case 'service':
       return textBounds('ServiceName', condition.test);
@@ -103,9 +103,9 @@ function singleBounds(condition: SingleCondition): Bounds {
 const codeBounds = (column: string, name: string | undefined): Bounds =>
   name === undefined ? unknown : exactly(`(${column} = '${name}')`);
 
-const hasText = (test: TextTest): boolean => test.kind !== 'pattern' && test.text !== '';
+const hasText = (test: StringTest): boolean => test.kind !== 'pattern' && test.text !== '';
 
-function textBounds(column: string, test: TextTest): Bounds {
+function textBounds(column: string, test: StringTest): Bounds {
   if (test.kind === 'pattern' || !isSpoken(test.text)) return unknown;
   const text = textSql(test.text);
   const sql = test.kind === 'equals' ? `(${column} = ${text})` : `starts_with(${column}, ${text})`;
@@ -117,7 +117,7 @@ const isSpoken = (text: string): boolean => !text.includes('\0');
 const textSql = (text: string): string => `'${text.replaceAll("'", "''")}'`;
 
 /** An attribute of the span, its resource, its scope, its events or its links. */
-function hasAttribute(key: string | null, test: ValueTest | TextTest): string {
+function hasAttribute(key: string | null, test: ValueTest | StringTest): string {
   const texts = [key ?? '', 'text' in test ? test.text : ''];
   if (!texts.every(isSpoken) || (key === null && test.kind === 'exists')) return 'true';
   const value = valueSql(test);
@@ -150,10 +150,10 @@ function equalTexts(text: string, isText: boolean): readonly string[] {
 }
 
 /** Whether the plain value `e.value` may pass. */
-function valueSql(test: ValueTest | TextTest): string {
+function valueSql(test: ValueTest | StringTest): string {
   switch (test.kind) {
     case 'equals':
-      return `e.value IN (${equalTexts(test.text, 'isText' in test ? test.isText : true)
+      return `e.value IN (${equalTexts(test.text, 'isString' in test ? test.isString : true)
         .map(textSql)
         .join(', ')})`;
     case 'prefix':
@@ -169,23 +169,23 @@ function valueSql(test: ValueTest | TextTest): string {
 const numberSql = (value: number): string => `CAST('${value}' AS DOUBLE)`;
 
 /** Most spans end here: to look for a value in a list is quicker than to walk through keys and values. */
-function equalValue(test: ValueTest | TextTest): string {
+function equalValue(test: ValueTest | StringTest): string {
   if (test.kind !== 'equals') return 'true';
-  const texts = equalTexts(test.text, 'isText' in test ? test.isText : true);
+  const texts = equalTexts(test.text, 'isString' in test ? test.isString : true);
   return some(texts.map((text) => `list_contains(map_values(SpanAttributes), ${textSql(text)})`));
 }
 
 /** Whether `e.value` is a list or a map, as JSON, with a value that may pass. */
-function innerSql(test: ValueTest | TextTest): string {
+function innerSql(test: ValueTest | StringTest): string {
   const isNested = "e.value[1] IN ('[', '{')";
   if (test.kind !== 'equals' && test.kind !== 'prefix') return isNested;
-  const texts = test.kind === 'prefix' ? [test.text] : equalTexts(test.text, 'isText' in test ? test.isText : true);
+  const texts = test.kind === 'prefix' ? [test.text] : equalTexts(test.text, 'isString' in test ? test.isString : true);
   const written = texts.map((text) => `contains(e.value, ${textSql(JSON.stringify(text).slice(1, -1))})`);
   return all([isNested, some(written)]);
 }
 
 /** The scope has no column for its attributes, only its bytes. Nearly all scopes have none. */
-function inScope(key: string | null, test: ValueTest | TextTest): string {
+function inScope(key: string | null, test: ValueTest | StringTest): string {
   const isOnlyText = test.kind === 'equals' && !standsForOther(test.text) && integerIn(test.text) === null;
   const text = key ?? (isOnlyText ? test.text : null);
   // In bytes as text, DuckDB writes what is no ASCII as \xFF. 1A is the tag of an attribute.

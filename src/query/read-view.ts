@@ -26,7 +26,7 @@ import type { SearchableWindow } from '../store/index/searchable-window.ts';
 import type { WindowRollups } from '../store/index/window-rows.ts';
 import { WindowSummary } from '../store/index/window-summary.ts';
 import type { SpanCondition } from './language/query.ts';
-import { highestStart, type TimeRangeNs } from './time-range.ts';
+import { getStartUpperBound, type TimeRangeNs } from './time-range.ts';
 import type { Visibility } from './visibility.ts';
 
 export interface ScanPlatform {
@@ -43,7 +43,7 @@ export interface ReadView extends ScanPlatform {
   readonly remote?: RemoteTraces;
   /** Returns the index windows that may have spans starting in `time`, oldest first within each log. */
   readonly windows: (time: TimeRangeNs) => ScanWindow[];
-  /** Like `windows`, but newest first and without deleted traces. Index reads reject after `untilMs`. */
+  /** Like `windows`, but newest first and without deleted traces. Index reads reject after `deadlineMs`. */
   readonly rollupWindows: (time: TimeRangeNs) => Promise<readonly RollupWindow[]>;
   /** Returns the blocks that may hold spans of a trace, in log order. */
   readonly findBlocks: (traceId: Uint8Array) => Promise<BlockAddress[]>;
@@ -51,24 +51,24 @@ export interface ReadView extends ScanPlatform {
   readonly isDeleted: (traceId: string) => boolean;
 }
 
-/** Traces that other clusters have. A trace can have spans in several of them. */
+/** Access to traces that are stored in other clusters. One trace can have spans in several of them. */
 export interface RemoteTraces {
   readonly finders: readonly TraceFinder[];
-  /** TracesData messages with all spans of the trace. */
+  /** Resolves with TracesData messages that together contain all spans of the trace. */
   readonly read: (traceId: Uint8Array) => Promise<readonly Uint8Array[]>;
 }
 
-/** Finds the traces of one cluster with a span that meets the condition and starts in the time: page by page, newest first. */
-export type TraceFinder = (spans: SpanCondition, time: TimeRangeNs) => AsyncGenerator<FoundIds, void, void>;
+/** Finds the traces in one cluster that have a matching span starting in `time`. Yields pages, newest first. */
+export type TraceFinder = (spans: SpanCondition, time: TimeRangeNs) => AsyncGenerator<TraceIdPage, void, void>;
 
-export interface FoundIds {
+export interface TraceIdPage {
   readonly traces: readonly {
-    /** The 16 bytes as latin1. */
+    /** The 16 bytes of the trace ID as a latin1 string. */
     readonly id: string;
-    /** The start of its newest such span. */
+    /** The start time of the trace's newest matching span. */
     readonly newestNs: bigint;
   }[];
-  /** Of all others, no such span starts later; null: there are no others. */
+  /** An upper bound on the matching spans of all traces on later pages, or null if this is the last page. */
   readonly searchedToNs: bigint | null;
 }
 
@@ -88,37 +88,37 @@ export interface BlockAddress {
 export interface ViewWindow extends BlockSource {
   readonly first: LogIndex;
   readonly last: LogIndex;
-  /** The size of its entries. */
+  /** The total size of the window's entries. */
   readonly bytes: number;
-  /** The start times of its spans. */
+  /** The range of start times of the window's spans. */
   readonly times: SpanTimes;
-  /** Spans that may have been stored before, because their export was resent. The rollups include them. */
-  readonly repeated: readonly RepeatedSpans[];
+  /** Spans that may be duplicates because their export was resent. The rollups include them. */
+  readonly resentSpans: readonly RepeatedSpans[];
   summary(): Promise<WindowSummary | null>;
-  /** Reads one shard of the value filters of all its blocks. */
+  /** Reads one shard of the value filters of all blocks in the window. */
   filterShard(shard: number): Promise<Uint8Array | null>;
 }
 
 export interface ScanWindow extends ViewWindow {
-  /** An upper bound on the start times of its spans within the requested range. */
+  /** An upper bound on the start times of the window's spans within the requested range. */
   readonly boundNs: bigint;
-  /** Whether its summary may still have names from deleted traces. */
+  /** Whether the summary may still contain names from deleted traces. */
   hasDeletedSpans(): Promise<boolean>;
 }
 
 export interface RollupWindow extends ViewWindow {
-  /** The time of its last entry. */
+  /** The timestamp of the window's last entry. */
   readonly timeMs: number;
-  /** Reads the rollups per minute. Also null if they have not been computed yet. */
-  readonly rows: () => Promise<Rollups | null>;
+  /** Reads the per-minute rollups. Also resolves with null if they have not been computed yet. */
+  readonly readRollups: () => Promise<Rollups | null>;
   /** The hourly rollups that include this window, if there are any. */
-  readonly hour: HourRollups | null;
+  readonly hour: HourlyRollups | null;
 }
 
-/** Shared by all windows that it includes. */
-export interface HourRollups {
-  /** Each row has the first minute of its hour. Null if some of the windows have expired. */
-  readonly rows: () => Promise<Rollups | null>;
+/** The rollups of an hour. One object is shared by all windows that they include. */
+export interface HourlyRollups {
+  /** Each row carries the first minute of its hour. Resolves with null if some of the windows have expired. */
+  readonly readRollups: () => Promise<Rollups | null>;
 }
 
 /** A log and its index, protected from retention while a view is open. */
@@ -140,7 +140,7 @@ export interface ReadViewOptions extends Pick<ReadView, 'clock' | 'codec' | 'exe
   readonly logs: readonly PinnedLog[];
   /** Limits concurrent index reads. */
   readonly limiter?: Limiter;
-  readonly recounted?: RecountedWindows;
+  readonly rebuiltWindows?: RebuiltWindowCache;
   readonly isDeleted?: ReadView['isDeleted'];
 }
 
@@ -159,7 +159,7 @@ export function createReadView(options: ReadViewOptions): ReadView {
       const windows: ScanWindow[] = [];
       for (const log of logs)
         for (const window of log.windows) {
-          const boundNs = isCovered(window, log) ? highestStart(window.times, time) : null;
+          const boundNs = isCovered(window, log) ? getStartUpperBound(window.times, time) : null;
           if (boundNs !== null) windows.push(new PruningWindow(log, window, boundNs, limiter));
         }
       return windows;
@@ -193,7 +193,7 @@ class PruningWindow implements ScanWindow {
   readonly last: LogIndex;
   readonly bytes: number;
   readonly times: SpanTimes;
-  readonly repeated: readonly RepeatedSpans[];
+  readonly resentSpans: readonly RepeatedSpans[];
   readonly boundNs: bigint;
   readonly #pinned: PinnedLog;
   readonly #window: SearchableWindow;
@@ -206,7 +206,7 @@ class PruningWindow implements ScanWindow {
     this.last = asIndex(Math.min(window.last, log.upTo));
     this.bytes = window.weight.bytes;
     this.times = window.times;
-    this.repeated = window.repeated;
+    this.resentSpans = window.repeated;
     this.boundNs = boundNs;
     this.#pinned = log;
     this.#window = window;
@@ -227,26 +227,26 @@ class PruningWindow implements ScanWindow {
 }
 
 async function listRollupWindows(log: PinnedLog, time: TimeRangeNs, options: ReadViewOptions): Promise<RollupWindow[]> {
-  const { clock, untilMs: deadlineMs, limiter = unlimited, recounted = new RecountedWindows(options) } = options;
+  const { clock, untilMs: deadlineMs, limiter = unlimited, rebuiltWindows = new RebuiltWindowCache(options) } = options;
   const unpurged = (await log.unpurged?.()) ?? [];
-  // After the deadline the client has its error, and further reads would only keep the node busy.
+  // After the deadline the client has already received an error, so further reads would only waste work.
   const beforeDeadline = async <Result>(read: () => Promise<Result>): Promise<Result> => {
     if (clock.monotonicMs() < deadlineMs) return read();
     throw new QuorateError('unavailable', 'this node could not count so many spans in time: ask for a shorter time');
   };
-  const hours = new Map<object, HourRollups | null>();
+  const hours = new Map<object, HourlyRollups | null>();
   // Hourly rollups that include deleted traces are unusable for all windows of the hour.
   if (unpurged.length > 0)
     for (const window of log.windows)
       if (window.hour !== null && includesAny(window, unpurged)) hours.set(window.hour.sum, null);
-  const findHour = ({ hour }: SearchableWindow): HourRollups | null => {
+  const findHour = ({ hour }: SearchableWindow): HourlyRollups | null => {
     if (hour === null) return null;
-    if (!hours.has(hour.sum)) hours.set(hour.sum, { rows: () => beforeDeadline(() => hour.rows(limiter)) });
+    if (!hours.has(hour.sum)) hours.set(hour.sum, { readRollups: () => beforeDeadline(() => hour.rows(limiter)) });
     return hours.get(hour.sum) ?? null;
   };
   // Windows are selected by span time, not by entry time: a late span can be in any later window.
   return log.windows
-    .filter(({ times }) => highestStart(times, time) !== null)
+    .filter(({ times }) => getStartUpperBound(times, time) !== null)
     .filter(({ last }) => last > log.above)
     .map((stored) => {
       const window: RollupWindow = {
@@ -257,32 +257,32 @@ async function listRollupWindows(log: PinnedLog, time: TimeRangeNs, options: Rea
         bytes: stored.weight.bytes,
         timeMs: stored.weight.timeMs,
         times: stored.times,
-        repeated: stored.repeated,
+        resentSpans: stored.repeated,
         hour: findHour(stored),
-        rows: () => beforeDeadline(() => stored.rows(limiter)),
+        readRollups: () => beforeDeadline(() => stored.rows(limiter)),
         summary: () => beforeDeadline(() => stored.summary(limiter)),
         filterShard: (shard) => stored.filterShard(shard, limiter),
       };
-      return includesAny(window, unpurged) ? recounted.replace(window) : window;
+      return includesAny(window, unpurged) ? rebuiltWindows.replace(window) : window;
     })
     .toReversed();
 }
 
-interface Recounted {
+interface RebuiltWindow {
   readonly summary: WindowSummary;
-  readonly rows: WindowRollups;
+  readonly rollups: WindowRollups;
 }
 
 /** A window has about 8,000 traces. */
-const cachedWindowsMax = 64;
+const maxCachedWindows = 64;
 
 /**
  * Rebuilds the summary and rollups of windows that still include deleted traces. Blocks are read without those traces, so
  * the result is what the index will hold after the purge. The owner must discard the instance after each deletion.
  */
-export class RecountedWindows {
+export class RebuiltWindowCache {
   readonly #platform: ScanPlatform;
-  readonly #cache = new BoundedCache<string, Promise<Recounted>>(cachedWindowsMax);
+  readonly #cache = new BoundedCache<string, Promise<RebuiltWindow>>(maxCachedWindows);
 
   constructor(platform: ScanPlatform) {
     this.#platform = platform;
@@ -293,28 +293,28 @@ export class RecountedWindows {
       ...window,
       hour: null,
       summary: async () => (await this.#get(window)).summary,
-      rows: async () => (await this.#get(window)).rows,
+      readRollups: async () => (await this.#get(window)).rollups,
       filterShard: async (shard) => (await this.#get(window)).summary.filterShard(shard),
     };
   }
 
-  #get(window: RollupWindow): Promise<Recounted> {
+  #get(window: RollupWindow): Promise<RebuiltWindow> {
     const key = `${window.log} ${window.first} ${window.last}`;
-    const recounted = this.#cache.getOrCreate(key, () => this.#recount(window));
+    const rebuilt = this.#cache.getOrCreate(key, () => this.#rebuild(window));
     // Failures are not cached.
-    recounted.catch(() => this.#cache.delete(key));
-    return recounted;
+    rebuilt.catch(() => this.#cache.delete(key));
+    return rebuilt;
   }
 
-  async #recount({ first, last, read }: RollupWindow): Promise<Recounted> {
-    const [summary, rows, summariser] = [new WindowSummary(), new RollupAccumulator(), new Summarizer()];
+  async #rebuild({ first, last, read }: RollupWindow): Promise<RebuiltWindow> {
+    const [summary, accumulator, summarizer] = [new WindowSummary(), new RollupAccumulator(), new Summarizer()];
     for (let index = first; index <= last; index = asIndex(index + 1)) {
       const entry = await read(index);
       if (entry?.kind !== 'block') continue;
-      const block = await countedBlock(entry, summariser, this.#platform);
+      const block = await countedBlock(entry, summarizer, this.#platform);
       summary.add(index, block.summary);
-      rows.add(block.rows);
+      accumulator.add(block.rows);
     }
-    return { summary, rows: rows.note()() };
+    return { summary, rollups: accumulator.note()() };
   }
 }

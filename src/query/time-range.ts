@@ -23,17 +23,17 @@ export const toTimeRangeNs = ({ fromMs, toMs }: TimeRangeMs): TimeRangeNs => ({
 });
 
 /**
- * A time in ns above which no span starts that is in `time`; null if there is none. If a client's clock is far ahead, its
- * spans are apart from the others (`far`), so they do not push this time up unless they are asked for.
+ * Returns an upper bound in ns on the start times that lie within `time`, or null if none can. Spans from clients whose
+ * clocks are far ahead are tracked separately (`far`), so they raise the bound only if `time` includes them.
  */
-export function highestStart({ near, far }: SpanTimes, time: TimeRangeNs): bigint | null {
-  const [nearNs, farNs] = [highestIn(near, time), highestIn(far, time)];
+export function getStartUpperBound({ near, far }: SpanTimes, time: TimeRangeNs): bigint | null {
+  const [nearNs, farNs] = [getRangeUpperBound(near, time), getRangeUpperBound(far, time)];
   return nearNs === null || (farNs !== null && farNs > nearNs) ? farNs : nearNs;
 }
 
-function highestIn({ min, max }: TimeRange, { fromNs, toNs }: TimeRangeNs): bigint | null {
+function getRangeUpperBound({ min, max }: TimeRange, { fromNs, toNs }: TimeRangeNs): bigint | null {
   if (min > max) return null;
-  // The times are in ms, and can be off by one.
+  // The index stores times in ms, which can be off by one.
   const [minNs, maxNs] = [BigInt(min - 1) * nsPerMs, BigInt(max + 2) * nsPerMs];
   if (minNs > toNs || maxNs < fromNs) return null;
   return maxNs < toNs ? maxNs : toNs;

@@ -88,10 +88,10 @@ export class Visibility {
   filterRollups(rollups: Rollups): Rollups {
     if (this.#services === null) return rollups;
     const { includesUnlabeled } = this;
-    const isKept = rollups.labels.map((labels) => (labels === null ? includesUnlabeled : this.allowsLabels(labels)));
+    const isVisible = rollups.labels.map((labels) => (labels === null ? includesUnlabeled : this.allowsLabels(labels)));
     return {
-      labels: rollups.labels.map((labels, series) => (isKept[series] === true ? labels : null)),
-      rows: filterRows(rollups.rows, ({ series }) => isKept[series] === true),
+      labels: rollups.labels.map((labels, series) => (isVisible[series] === true ? labels : null)),
+      rows: filterRows(rollups.rows, ({ series }) => isVisible[series] === true),
     };
   }
 

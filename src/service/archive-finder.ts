@@ -12,7 +12,7 @@ import type { FileFault } from '../common/archive-faults.ts';
 import type { ArchiveReach } from '../common/http-answers.ts';
 import { nsPerMs } from '../common/units.ts';
 import type { SpanCondition } from '../query/language/query.ts';
-import type { FoundIds, TraceFinder } from '../query/read-view.ts';
+import type { TraceIdPage, TraceFinder } from '../query/read-view.ts';
 import type { TimeRangeNs } from '../query/time-range.ts';
 import type { ArchivedFile } from '../store/log/archive-record.ts';
 
@@ -55,7 +55,7 @@ interface Wanted {
 async function* finding(
   { files, reader, skipped }: SearchedArchive,
   { spans, time, signal, most: usual }: Wanted,
-): AsyncGenerator<FoundIds, void, void> {
+): AsyncGenerator<TraceIdPage, void, void> {
   const parts = partsIn(files, time);
   // The log may have newer traces, so nothing is read until it is the turn of the archive.
   yield { traces: [], searchedToNs: parts[0]?.toNs ?? null };

@@ -4,7 +4,7 @@ import { limits } from '../common/limits.ts';
 import { type Limiter, Semaphore } from '../platform/semaphore.ts';
 import { CalledNames } from '../query/analysis/called-names.ts';
 import { CallSamples } from '../query/analysis/joined-calls.ts';
-import { createReadView, type PinnedLog, type ReadView, RecountedWindows } from '../query/read-view.ts';
+import { createReadView, type PinnedLog, type ReadView, RebuiltWindowCache } from '../query/read-view.ts';
 import { QueryThrottle } from '../query/scan/pace.ts';
 import type { Visibility } from '../query/visibility.ts';
 import { emptyLog, type LogIndex } from '../raft/types.ts';
@@ -28,7 +28,7 @@ export class ReadResources {
   readonly caches: () => {
     readonly names: CalledNames;
     readonly calls: CallSamples;
-    readonly recounted: RecountedWindows;
+    readonly recounted: RebuiltWindowCache;
   };
 
   /** `countLookups` returns the number of lookups that the node has started. */
@@ -54,7 +54,7 @@ export class ReadResources {
     this.caches = shown.keeping(() => ({
       names: new CalledNames(clock),
       calls: new CallSamples(),
-      recounted: new RecountedWindows(platform),
+      recounted: new RebuiltWindowCache(platform),
     }));
   }
 }
@@ -136,7 +136,7 @@ export class ReadViews {
         visibility,
         logs: [...local, covered],
         limiter,
-        recounted: resources.caches().recounted,
+        rebuiltWindows: resources.caches().recounted,
         isDeleted: (traceId) => shown.erased?.has(Buffer.from(traceId, 'hex')) === true,
       });
       return { view, covered, limiter, release };

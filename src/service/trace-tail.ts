@@ -6,7 +6,7 @@ import { limits } from '../common/limits.ts';
 import { traceIdBytes } from '../otlp/constants.ts';
 import { compileSpanCondition, type ScopeMatcher, type SpanMatcher } from '../query/filter/span-matcher.ts';
 import { TraceChecker, type TraceSummary } from '../query/filter/trace-check.ts';
-import { countedSpans, isOnlyAboutSpans } from '../query/language/counted-spans.ts';
+import { getPrimarySpanCondition, hasOnlySpanConditions } from '../query/language/query-rewrites.ts';
 import { everySpan, type Query } from '../query/language/query.ts';
 import type { ReadView } from '../query/read-view.ts';
 import { walkingSpans } from '../query/scan/block-spans.ts';
@@ -42,7 +42,7 @@ export class TraceTail {
   /** Throws `bad-request` if a pattern of the query is wrong. */
   constructor({ traces }: Query, views: ReadViews) {
     this.#views = views;
-    this.#matcher = compileSpanCondition(isOnlyAboutSpans(traces) ? countedSpans(traces) : everySpan);
+    this.#matcher = compileSpanCondition(hasOnlySpanConditions(traces) ? getPrimarySpanCondition(traces) : everySpan);
     this.#checker = new TraceChecker(ranked(traces), allTime);
   }
 

@@ -5,10 +5,10 @@
 import { isIP } from 'node:net';
 import { RE2JS } from 're2js';
 import type {
-  Comparison,
+  ComparisonOperator,
   Query,
   SpanCondition,
-  TextTest,
+  StringTest,
   TraceCondition,
   ValueTest,
 } from '../../src/query/language/query.ts';
@@ -273,7 +273,7 @@ function writtenForms(text: string): string[] {
   return [text, json(text), ascii(json(text)), json(json(text)), json(ascii(json(text))), ascii(json(json(text)))];
 }
 
-function textPasses(text: string, test: TextTest): boolean {
+function textPasses(text: string, test: StringTest): boolean {
   switch (test.kind) {
     case 'equals':
       return text === test.text;
@@ -292,7 +292,7 @@ function valuePasses(value: AnyValue, test: ValueTest): boolean {
   switch (test.kind) {
     case 'equals': {
       if (stringValue !== undefined) return stringValue === test.text;
-      if (test.isText) return false;
+      if (test.isString) return false;
       if (doubleValue !== undefined) return Number(doubleValue) === numberIn(test.text);
       return (intValue ?? String(boolValue)) === test.text && (intValue ?? boolValue) !== undefined;
     }
@@ -313,7 +313,7 @@ function numberIn(text: string): number {
   return /^[-+.\d][-+.\de]*$/i.test(text) ? Number(text) : Number.NaN;
 }
 
-function holds(left: number | bigint, comparison: Comparison, right: number | bigint): boolean {
+function holds(left: number | bigint, comparison: ComparisonOperator, right: number | bigint): boolean {
   const results = { '<': left < right, '<=': left <= right, '>': left > right, '>=': left >= right };
   return comparison === '=' ? results['<='] && results['>='] : results[comparison];
 }

@@ -1,10 +1,10 @@
 /** Random queries made of what stored spans say, so that they often match. */
 import { RE2JS } from 're2js';
 import type {
-  Comparison,
-  SingleCondition,
+  ComparisonOperator,
+  LeafCondition,
   SpanCondition,
-  TextTest,
+  StringTest,
   TraceCondition,
   ValueTest,
 } from '../../src/query/language/query.ts';
@@ -21,7 +21,7 @@ import {
   naiveVersion,
 } from './naive-search.ts';
 
-const comparisons = ['<', '<=', '>', '>=', '='] as const satisfies readonly Comparison[];
+const comparisons = ['<', '<=', '>', '>=', '='] as const satisfies readonly ComparisonOperator[];
 
 /** A condition that is often met by `trace`, with groups inside groups up to `depth`. */
 export function traceConditionOf(random: SeededRandom, trace: readonly NaiveSpan[], depth: number): TraceCondition {
@@ -65,7 +65,7 @@ export function spanConditionOf(random: SeededRandom, span: NaiveSpan, depth: nu
   }
 }
 
-const ofKinds: Readonly<Record<SingleCondition['kind'], (random: SeededRandom, span: NaiveSpan) => SingleCondition>> = {
+const ofKinds: Readonly<Record<LeafCondition['kind'], (random: SeededRandom, span: NaiveSpan) => LeafCondition>> = {
   service: (random, span) => ({ kind: 'service', test: textTestOf(random, naiveService(span)) }),
   operation: (random, { name = '' }) => ({ kind: 'operation', test: textTestOf(random, name) }),
   version: (random, span) => ({ kind: 'version', test: textTestOf(random, naiveVersion(span)) }),
@@ -93,15 +93,15 @@ const ofKinds: Readonly<Record<SingleCondition['kind'], (random: SeededRandom, s
   },
 };
 
-const equals = (text: string): TextTest => ({ kind: 'equals', text });
-const valueIs = (text: string, isText = false): ValueTest => ({ kind: 'equals', text, isText });
-const has = (key: string | null, value: ValueTest): SingleCondition => ({ kind: 'attribute', key, test: value });
+const equals = (text: string): StringTest => ({ kind: 'equals', text });
+const valueIs = (text: string, isString = false): ValueTest => ({ kind: 'equals', text, isString });
+const has = (key: string | null, value: ValueTest): LeafCondition => ({ kind: 'attribute', key, test: value });
 const exists: ValueTest = { kind: 'exists' };
 
 /** Texts that were no UTF-8 cannot be searched for: decoded, they are others. */
 const isValid = (text: string): boolean => !text.includes('\ufffd');
 
-function textTestOf(random: SeededRandom, whole: string): TextTest {
+function textTestOf(random: SeededRandom, whole: string): StringTest {
   const characters = isValid(whole) ? [...whole.slice(0, 1_000)] : [];
   const from = random.below(characters.length + 1);
   const piece = characters.slice(from, from + random.below(20)).join('');

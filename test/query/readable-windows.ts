@@ -1,5 +1,5 @@
 /** The index windows of a node, as statistics see them. */
-import type { HourRollups, RollupWindow } from '../../src/query/read-view.ts';
+import type { HourlyRollups, RollupWindow } from '../../src/query/read-view.ts';
 import { unlimited } from '../../src/platform/semaphore.ts';
 import type { CountedNode } from '../store/index/counted-node.ts';
 import type { SearchableHour } from '../../src/store/index/searchable-window.ts';
@@ -7,10 +7,10 @@ import type { SearchableHour } from '../../src/store/index/searchable-window.ts'
 /** `read`: how often a sum of an hour and a block were read. */
 export function readable(node: CountedNode, read: { hours: number; blocks: number }): RollupWindow[] {
   const windows = node.indexer.searchableAbove(node.base).toReversed();
-  const hours = new Map<object, HourRollups>();
-  const findHour = ({ sum, rows }: SearchableHour): HourRollups => {
+  const hours = new Map<object, HourlyRollups>();
+  const findHour = ({ sum, rows }: SearchableHour): HourlyRollups => {
     const hour = hours.get(sum) ?? {
-      rows: () => {
+      readRollups: () => {
         read.hours += 1;
         return rows(unlimited);
       },

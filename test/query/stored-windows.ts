@@ -100,8 +100,8 @@ function windowOf(entries: readonly Entry[], spans: readonly NaiveSpan[]): Rollu
     bytes: entries.reduce((sum, { payload }) => sum + payload.length, 0),
     timeMs: last.timeMs,
     times: { near: summary.near, far: summary.far },
-    rows: async () => naiveRows(spans),
-    repeated: [],
+    readRollups: async () => naiveRows(spans),
+    resentSpans: [],
     hour: null,
     // As it comes back from the disk.
     summary: async () => WindowSummary.decode(summary.encode(realCodec), realCodec),

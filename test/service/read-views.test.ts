@@ -62,7 +62,7 @@ async function counted({ common, own }: Logs, wanted: TimeRangeNs): Promise<Coun
   const { view, release } = await views.open(fresh, { kind: 'aggregation' });
   const windows = await view.rollupWindows(wanted);
   let isRead = false;
-  const reads = Promise.all(windows.map((window) => window.rows())).finally(() => (isRead = true));
+  const reads = Promise.all(windows.map((window) => window.readRollups())).finally(() => (isRead = true));
   // Here, each log is on a machine of its own.
   while (!isRead) for (const each of [machine, own?.node.machine]) await each?.events(1);
   const rows = await reads;

@@ -83,7 +83,7 @@ export class SearchClients {
     const spanId = random.pick(spanIds);
     const isCommitted = this.#committed.get(trace)?.has(spanId) === true;
     const start = apWatch?.reads();
-    const test = { kind: 'equals', text: spanId, isText: true } as const;
+    const test = { kind: 'equals', text: spanId, isString: true } as const;
     const condition: TraceCondition = { kind: 'some', spans: { kind: 'attribute', key: 'span', test } };
     const asked = apWatch === null || random.below(4) === 0 ? 'linearizable' : null;
     const found = await this.#search(name, target, condition, { asked, others: () => [], limit: 2 });

@@ -18,9 +18,9 @@ import {
 import type {
   PatternTest,
   Query,
-  SingleCondition,
+  LeafCondition,
   SpanCondition,
-  TextTest,
+  StringTest,
   TraceCondition,
   ValueTest,
 } from '../../query/language/query.ts';
@@ -29,7 +29,7 @@ import { integerIn, numberIn } from '../../query/filter/value-check.ts';
 import { createGap } from './gaps.ts';
 
 /** A condition on a value that redaction can change. */
-type ValueCondition = Extract<SingleCondition, { readonly test: unknown } | { readonly text: string }>;
+type ValueCondition = Extract<LeafCondition, { readonly test: unknown } | { readonly text: string }>;
 
 const always: SpanCondition = { kind: 'and', of: [] };
 const never: SpanCondition = { kind: 'or', of: [] };
@@ -236,8 +236,8 @@ const exactValueOf = (condition: ValueCondition): string | null =>
   condition.kind !== 'text' && condition.test.kind === 'equals' ? condition.test.text : null;
 
 /** The same subject with another test. */
-function withTest(condition: ValueCondition, test: TextTest): SpanCondition {
-  const valueTest: ValueTest = test.kind === 'equals' ? { ...test, isText: true } : test;
+function withTest(condition: ValueCondition, test: StringTest): SpanCondition {
+  const valueTest: ValueTest = test.kind === 'equals' ? { ...test, isString: true } : test;
   if (condition.kind === 'text') return { kind: 'attribute', key: null, test: valueTest };
   return condition.kind === 'attribute' ? { ...condition, test: valueTest } : { ...condition, test };
 }
@@ -247,7 +247,7 @@ function isDecidedByHash(condition: ValueCondition): boolean {
   // An address is derived from one of several attributes, depending on their values.
   if (condition.kind === 'text' || condition.kind === 'to' || condition.test.kind !== 'equals') return false;
   const { test } = condition;
-  if (!('isText' in test) || test.isText || integerIn(test.text) !== null) return true;
+  if (!('isString' in test) || test.isString || integerIn(test.text) !== null) return true;
   // `1.50` also matches the double 1.5. Its hash cannot be searched for, because the unequal string "1.5" has it too.
   const number = numberIn(test.text);
   return Number.isNaN(number) || String(number) === test.text;

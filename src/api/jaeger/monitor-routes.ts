@@ -6,10 +6,10 @@ import type { FastifyInstance } from 'fastify';
 import { type DurationHistogram, joinedDurations, withinNs } from '../../common/duration-quantile.ts';
 import { badRequest } from '../../common/errors.ts';
 import { hourMs, minuteMs, nsPerMs } from '../../common/units.ts';
-import { spanKinds } from '../../query/language/query-words.ts';
+import { spanKinds } from '../../query/language/keywords.ts';
 import { mayBeTwice } from '../../query/aggregate/repeated-spans.ts';
 import type { CallSeries, Grouping } from '../../query/aggregate/call-rates.ts';
-import { sumOf } from '../../query/counts.ts';
+import { sumCounts } from '../../query/counts.ts';
 import { endOf, stepsBetween } from '../../query/scan/time-steps.ts';
 import type { ApiOptions, QueryDeps } from '../api-options.ts';
 import { freshnessHeaders, repeatedHeaders } from '../query/freshness.ts';
@@ -105,8 +105,8 @@ const groupingFor = (service: string, kinds: ReadonlySet<number>, isByOperation:
 /** For each step but the first ones: the calls in it and in those before it, `joined` steps together. */
 function joinedSteps({ calls, errors, fineDurations }: CallSeries, joined: number, stepMs: number): Calls[] {
   return calls.slice(joined - 1).map((_, at) => ({
-    calls: sumOf(calls.slice(at, at + joined)),
-    errors: sumOf(errors.slice(at, at + joined)),
+    calls: sumCounts(calls.slice(at, at + joined)),
+    errors: sumCounts(errors.slice(at, at + joined)),
     durations: joinedDurations(fineDurations.slice(at, at + joined)),
     seconds: (joined * stepMs) / 1_000,
   }));

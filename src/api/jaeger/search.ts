@@ -5,7 +5,7 @@ import type { Attributes, AttributeValue, ReadSpan } from '../../otlp/read-trace
 import { SpanFields } from '../../otlp/span-fields.ts';
 import { plainText, valueText } from '../../otlp/value-text.ts';
 import type { SpanCondition } from '../../query/language/query.ts';
-import { spanKinds } from '../../query/language/query-words.ts';
+import { spanKinds } from '../../query/language/keywords.ts';
 import { readStored } from '../../query/traceql/stored-span.ts';
 import type { RankedSummary } from '../../query/search/search.ts';
 import { spanKey } from '../../query/scan/block-spans.ts';
@@ -139,7 +139,7 @@ export const checked = (of: SpanCondition, passes: (span: ReadSpan) => boolean):
 const equals = (key: string, text: string): SpanCondition => ({
   kind: 'attribute',
   key,
-  test: { kind: 'equals', text, isText: false },
+  test: { kind: 'equals', text, isString: false },
 });
 
 const hasFailed: SpanCondition = {

@@ -10,7 +10,7 @@ import {
   type ReadSpan,
 } from '../../otlp/read-trace.ts';
 import { plainText } from '../../otlp/value-text.ts';
-import { spanKinds } from '../../query/language/query-words.ts';
+import { spanKinds } from '../../query/language/keywords.ts';
 import { shownService } from './service-names.ts';
 import { partingSharedIds } from './shared-span-ids.ts';
 import { noSpanLimits } from '../../otlp/span-fault.ts';

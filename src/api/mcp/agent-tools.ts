@@ -4,12 +4,12 @@ import { badRequest, QuorateError } from '../../common/errors.ts';
 import { limits } from '../../common/limits.ts';
 import { dayMs, nsPerMs } from '../../common/units.ts';
 import { Conversation } from '../../otlp/agents/conversation.ts';
-import { agentCondition } from '../../query/language/agent-words.ts';
+import { buildAgentCondition } from '../../query/language/agent-keywords.ts';
 import { usageKeys, wantedCalls } from '../../query/analysis/agent-usage.ts';
 import { sumTraceUsage } from '../../query/analysis/trace-calls.ts';
 import { formatQuery } from '../../query/language/format-query.ts';
 import type { Query } from '../../query/language/query.ts';
-import { mayBeNumber } from '../../query/language/query-words.ts';
+import { mayBeNonString } from '../../query/language/keywords.ts';
 import { oneStep, stepsWithin, wholeStepMs } from '../../query/scan/time-steps.ts';
 import type { TraceReads } from '../../service/trace-store.ts';
 import { noPrices } from '../prices/prices.ts';
@@ -38,7 +38,7 @@ export function addAgentTools({ tool, reads, read, clock, executor, prices = noP
 
   /** The newest traces of a conversation, the oldest of them first. */
   const tracesOf = async (id: string): Promise<{ readonly ids: string[]; readonly notes: string[] }> => {
-    const spans = agentCondition('conversation', { kind: 'equals', text: id, isText: !mayBeNumber(id) });
+    const spans = buildAgentCondition('conversation', { kind: 'equals', text: id, isString: !mayBeNonString(id) });
     const query: Query = { traces: { kind: 'some', spans }, lastMs: null };
     const time = { fromNs: 0n, toNs: latestNs };
     const asked = { query, time, limit: tracesMax, after: null, workMs: limits.searchStreamMs };
@@ -61,7 +61,7 @@ export function addAgentTools({ tool, reads, read, clock, executor, prices = noP
 
   /** What all traces of a conversation used. */
   const sumOf = async (id: string): Promise<string[]> => {
-    const spans = agentCondition('conversation', { kind: 'equals', text: id, isText: !mayBeNumber(id) });
+    const spans = buildAgentCondition('conversation', { kind: 'equals', text: id, isString: !mayBeNonString(id) });
     const calls = wantedCalls({ kind: 'some', spans });
     if (calls === null) return [];
     const steps = oneStep(0, clock.nowMs() + dayMs);

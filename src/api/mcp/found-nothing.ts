@@ -5,9 +5,9 @@
 import { nearestName } from '../../common/nearest-name.ts';
 import { hourMs, nsPerMs } from '../../common/units.ts';
 import { allCalls } from '../../query/analysis/agent-usage.ts';
-import { type AgentWord, agentWordOf } from '../../query/language/agent-words.ts';
+import { type AgentKeyword, findAgentKeyword } from '../../query/language/agent-keywords.ts';
 import { formatQuery } from '../../query/language/format-query.ts';
-import { durationText } from '../../query/language/format-value.ts';
+import { formatQueryDuration } from '../../query/language/format-value.ts';
 import type { Query, SpanCondition, TraceCondition } from '../../query/language/query.ts';
 import { byService } from '../../query/aggregate/call-rates.ts';
 import { oneStep } from '../../query/scan/time-steps.ts';
@@ -20,7 +20,7 @@ const listedMax = 8;
 
 /** `the last 1h` */
 export const timeOf = ({ lastMs }: Pick<Query, 'lastMs'>): string =>
-  `the last ${durationText(BigInt(lastMs ?? hourMs) * nsPerMs)}`;
+  `the last ${formatQueryDuration(BigInt(lastMs ?? hourMs) * nsPerMs)}`;
 
 /** Sentences that follow "nothing was found". */
 export async function whyNothing(reads: TraceReads, query: Query, nowMs: number): Promise<string[]> {
@@ -38,7 +38,7 @@ export async function whyNothing(reads: TraceReads, query: Query, nowMs: number)
 }
 
 export interface AskedName {
-  readonly word: 'service' | AgentWord;
+  readonly word: 'service' | AgentKeyword;
   readonly text: string;
 }
 
@@ -69,7 +69,7 @@ async function servicesIn({ statistics }: TraceReads, { lastMs, nowMs }: Time): 
   return { names: answer.series.map(({ name }) => name), isAll: answer.summarisedFrom === null && !answer.more };
 }
 
-async function namesOfCalls({ searches }: TraceReads, by: AgentWord, { lastMs, nowMs }: Time): Promise<KnownNames> {
+async function namesOfCalls({ searches }: TraceReads, by: AgentKeyword, { lastMs, nowMs }: Time): Promise<KnownNames> {
   const asked = { calls: allCalls, steps: oneStep(nowMs - lastMs, nowMs), by, costOf: () => null };
   const { usage, searchedToNs, hasMore } = await searches.usage(asked, null);
   return {
@@ -89,8 +89,8 @@ function namesIn(query: TraceCondition): AskedName[] {
 }
 
 function namesOf(spans: SpanCondition): AskedName[] {
-  const word = agentWordOf(spans);
-  if (word !== null) return word.test.kind === 'equals' ? [{ word: word.word, text: word.test.text }] : [];
+  const word = findAgentKeyword(spans);
+  if (word !== null) return word.test.kind === 'equals' ? [{ word: word.keyword, text: word.test.text }] : [];
   if (spans.kind === 'service' && spans.test.kind === 'equals') return [{ word: 'service', text: spans.test.text }];
   return spans.kind === 'and' ? spans.of.flatMap(namesOf) : [];
 }

@@ -19,7 +19,7 @@ import type { Entry, Term } from '../../raft/types.ts';
 import type { LogConsumer } from '../../replication/replica/log-consumer.ts';
 import { spanKey, type StoredSpan, walkingSpans } from '../../query/scan/block-spans.ts';
 import { placeOf } from '../../query/analysis/named-map.ts';
-import { spanKinds, statuses } from '../../query/language/query-words.ts';
+import { spanKinds, statuses } from '../../query/language/keywords.ts';
 import { systemIn, systemKeys } from '../../query/analysis/service-map.ts';
 import { textAt } from '../../query/filter/text-check.ts';
 import { BlockReader } from '../../store/blocks/block-reader.ts';

@@ -2,15 +2,15 @@
 import type { FastifyInstance } from 'fastify';
 import { badRequest } from '../../common/errors.ts';
 import {
-  countedSpans,
-  narrowed,
-  opposite,
-  outcomeIn,
-  tookSo,
+  getPrimarySpanCondition,
+  narrowQuery,
+  negateQuery,
+  splitByOutcome,
+  buildDurationCondition,
   withOperand,
-} from '../../query/language/counted-spans.ts';
+} from '../../query/language/query-rewrites.ts';
 import { formatQuery } from '../../query/language/format-query.ts';
-import { isFailureItself } from '../../query/language/failure-itself.ts';
+import { isErrorIndicator } from '../../query/language/error-indicators.ts';
 import type { SpanCondition, TraceCondition } from '../../query/language/query.ts';
 import { slowForTheirKind } from '../../query/aggregate/usual-durations.ts';
 import type { Consistency, Freshness } from '../../service/consistency.ts';
@@ -50,14 +50,14 @@ export async function findDifferences(
   const { traces, lastMs } = query.q;
   const time = resolveRange(query, nowMs, lastMs);
   const { slow: isSlow, failed: isFailed } = query;
-  const took = tookSo({ overNs: query.over, upToNs: query.upTo });
+  const took = buildDurationCondition({ overNs: query.over, upToNs: query.upTo });
   const slow = isSlow ? await slowSpans(statistics, traces, time, asked) : null;
   const chosen = allOf([took, slow, isFailed ? failed : null].filter((one) => one !== null));
   const { alike: isAlike, against } = query;
-  const inside = chosen === null ? traces : narrowed(traces, chosen);
+  const inside = chosen === null ? traces : narrowQuery(traces, chosen);
   // Failed calls are compared with the same calls that did not fail: what all of them have explains nothing.
-  const outcome = isAlike && chosen === null ? outcomeIn(traces) : null;
-  const outside = against === null ? othersOf(outcome?.calls ?? traces, outcome?.ended ?? chosen) : against.traces;
+  const outcome = isAlike && chosen === null ? splitByOutcome(traces) : null;
+  const outside = against === null ? othersOf(outcome?.calls ?? traces, outcome?.outcome ?? chosen) : against.traces;
   // That the traces have what was asked for explains nothing.
   const isAskedFor = against === null ? namedBy(traces) : (): boolean => false;
   const {
@@ -71,7 +71,7 @@ export async function findDifferences(
       outside,
       time,
       isAlike: isAlike || (against === null && (isSlow || isFailed)),
-      isGiven: (condition) => isAskedFor(condition) || ((isFailed || outcome !== null) && isFailureItself(condition)),
+      isGiven: (condition) => isAskedFor(condition) || ((isFailed || outcome !== null) && isErrorIndicator(condition)),
     },
     asked,
   );
@@ -135,8 +135,8 @@ function othersOf(traces: TraceCondition, chosen: SpanCondition | null): TraceCo
     const isEverything = ['', 'root'].includes(formatQuery({ traces, lastMs: null }));
     if (isEverything) throw badRequest(nothingElse);
     // A search for what is missing would look at every span. Nearly all traces have a root.
-    return withOperand({ kind: 'some', spans: { kind: 'root' } }, opposite(traces));
+    return withOperand({ kind: 'some', spans: { kind: 'root' } }, negateQuery(traces));
   }
-  const others = narrowed(traces, { kind: 'not', of: chosen });
-  return withOperand(others, { kind: 'none', spans: { kind: 'and', of: [countedSpans(traces), chosen] } });
+  const others = narrowQuery(traces, { kind: 'not', of: chosen });
+  return withOperand(others, { kind: 'none', spans: { kind: 'and', of: [getPrimarySpanCondition(traces), chosen] } });
 }

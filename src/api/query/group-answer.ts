@@ -2,9 +2,19 @@
 import { withinNs } from '../../common/duration-quantile.ts';
 import type { CountedGroup, GroupsAnswer } from '../../common/http-answers.ts';
 import { limits } from '../../common/limits.ts';
-import { countedSpans, isOnlyAboutSpans, narrowed, tookSo } from '../../query/language/counted-spans.ts';
+import {
+  getPrimarySpanCondition,
+  hasOnlySpanConditions,
+  narrowQuery,
+  buildDurationCondition,
+} from '../../query/language/query-rewrites.ts';
 import { formatQuery } from '../../query/language/format-query.ts';
-import { groupKeyOf, hasNone, hasOthers, hasValue } from '../../query/language/group-key.ts';
+import {
+  parseGroupKey,
+  buildMissingKeyCondition,
+  buildOtherGroupsCondition,
+  buildGroupCondition,
+} from '../../query/language/group-key.ts';
 import {
   type Grouped,
   groupsMax,
@@ -14,7 +24,7 @@ import {
 } from '../../query/aggregate/grouped-spans.ts';
 import type { SpanCondition, TraceCondition } from '../../query/language/query.ts';
 import { SpansOfTraces } from '../../query/aggregate/spans-over-time.ts';
-import { sumOf } from '../../query/counts.ts';
+import { sumCounts } from '../../query/counts.ts';
 import { sampleTraces } from '../../query/search/trace-sample.ts';
 import type { Consistency, StatisticsRead } from '../../service/consistency.ts';
 import type { TraceReads } from '../../service/trace-store.ts';
@@ -30,13 +40,13 @@ export async function findGroups(
   nowMs: number,
   consistency: Consistency | null,
 ): Promise<StatisticsRead<GroupsAnswer>> {
-  const key = groupKeyOf(query.by);
+  const key = parseGroupKey(query.by);
   const asked = query.q;
-  const took = tookSo({ overNs: query.over, upToNs: query.upTo });
-  const traces = took === null ? asked.traces : narrowed(asked.traces, took);
+  const took = buildDurationCondition({ overNs: query.over, upToNs: query.upTo });
+  const traces = took === null ? asked.traces : narrowQuery(asked.traces, took);
   const steps = resolveSteps(query, resolveRange(query, nowMs, asked.lastMs));
   const grouped = { key, steps, limit: Math.min(query.limit, groupsMax(steps.count)) };
-  const { answer, ...freshness } = isOnlyAboutSpans(traces)
+  const { answer, ...freshness } = hasOnlySpanConditions(traces)
     ? await reads.statistics.groups(consistency, grouped, traces)
     : await groupsInTraces(reads, grouped, traces, consistency);
   const { groups, others, without, ...rest } = answer;
@@ -49,9 +59,9 @@ export async function findGroups(
     answer: {
       fromMs: steps.fromMs,
       stepMs: steps.stepMs,
-      groups: groups.map(({ value, ...series }) => ({ value, ...groupOf(series, hasValue(key, value)) })),
-      others: others === null ? null : groupOf(others, hasOthers(key, values)),
-      without: without === null ? null : groupOf(without, hasNone(key)),
+      groups: groups.map(({ value, ...series }) => ({ value, ...groupOf(series, buildGroupCondition(key, value)) })),
+      others: others === null ? null : groupOf(others, buildOtherGroupsCondition(key, values)),
+      without: without === null ? null : groupOf(without, buildMissingKeyCondition(key)),
       ...rest,
     },
     ...freshness,
@@ -80,9 +90,12 @@ async function groupsInTraces(
   const rest = { summarisedFrom: null, ...(hasMore ? ({ more: true } as const) : {}) };
   if (isAll) return { answer: { ...groups, counted: 'all', ...rest }, ...freshness };
   // No more spans than these, whatever the rest of their traces is like.
-  const { answer } = await statistics.histogram(consistency, steps, { kind: 'some', spans: countedSpans(traces) });
-  const all = [...groups.groups, groups.others, groups.without].map((one) => sumOf(one?.calls ?? []));
-  return { answer: { ...groups, counted: countedBetween(sumOf(all), answer), ...rest }, ...freshness };
+  const { answer } = await statistics.histogram(consistency, steps, {
+    kind: 'some',
+    spans: getPrimarySpanCondition(traces),
+  });
+  const all = [...groups.groups, groups.others, groups.without].map((one) => sumCounts(one?.calls ?? []));
+  return { answer: { ...groups, counted: countedBetween(sumCounts(all), answer), ...rest }, ...freshness };
 }
 
 const withQuantiles = ({ fineDurations, ...series }: SpanSeries): Omit<CountedGroup, 'query'> => ({
@@ -99,7 +112,7 @@ function queryFor(traces: TraceCondition, group: SpanCondition): string | null {
   const fewer: TraceCondition =
     traces.kind === 'some'
       ? { kind: 'some', spans: { kind: 'and', of: [...partsOf(traces.spans), ...partsOf(group)] } }
-      : narrowed(traces, group);
+      : narrowQuery(traces, group);
   const text = formatQuery({ traces: fewer, lastMs: null });
   return text.length > limits.queryCharactersMax ? null : text;
 }

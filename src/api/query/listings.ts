@@ -86,7 +86,7 @@ export class Listings {
           kind: 'and',
           of: [
             { kind: 'service', test: { kind: 'equals', text: service } },
-            { kind: 'attribute', key, test: { kind: 'equals', text, isText: true } },
+            { kind: 'attribute', key, test: { kind: 'equals', text, isString: true } },
           ],
         };
         const found = search({ traces: { kind: 'some', spans }, time: allTime, limit: 1, after: null }, options);

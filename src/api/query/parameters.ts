@@ -2,7 +2,7 @@
 import { badRequest } from '../../common/errors.ts';
 import { notATraceId, extractTraceId } from '../../otlp/trace-id.ts';
 import { asIndex, type LogIndex } from '../../raft/types.ts';
-import { units } from '../../query/language/query-words.ts';
+import { durationUnits } from '../../query/language/keywords.ts';
 
 export type Parameters = Readonly<Record<string, unknown>>;
 
@@ -65,7 +65,7 @@ export function durationIn(query: Parameters, name: string): bigint | null {
   let length = 0;
   for (const [all, amount, unit = ''] of text.matchAll(part)) {
     length += all.length;
-    ns += Number(amount) * Number(units.get(unit) ?? Number.NaN);
+    ns += Number(amount) * Number(durationUnits.get(unit) ?? Number.NaN);
   }
   if (length !== text.length || !Number.isFinite(ns))
     throw badRequest(`${name} must be a duration with a unit, such as 1.5s or 200ms, not ${shown(text)}`);

@@ -1,6 +1,6 @@
 /** The query and the time range of a search, from the parameters that searches, conversations and deletions share. */
-import { namesItsTraces } from '../../query/language/by-id.ts';
-import { narrowed, tookSo } from '../../query/language/counted-spans.ts';
+import { isTraceIdLookup } from '../../query/language/trace-id-conditions.ts';
+import { narrowQuery, buildDurationCondition } from '../../query/language/query-rewrites.ts';
 import type { Query } from '../../query/language/query.ts';
 import type { SearchRequest } from '../../service/searches.ts';
 import { latestNs, resolveRange } from './time-range.ts';
@@ -18,10 +18,10 @@ export function resolveSearchScope(
   { q, over = null, upTo = null, to, from }: SearchParameters,
   nowMs: number,
 ): Pick<SearchRequest, 'query' | 'time'> {
-  const duration = tookSo({ overNs: over, upToNs: upTo });
-  const query = duration === null ? q : { ...q, traces: narrowed(q.traces, duration) };
+  const duration = buildDurationCondition({ overNs: over, upToNs: upTo });
+  const query = duration === null ? q : { ...q, traces: narrowQuery(q.traces, duration) };
   // There is no default upper bound, so that spans from a clock that is ahead are found too.
   const range = resolveRange({ from: from ?? 0n, to: to ?? latestNs }, nowMs, query.lastMs);
   // A query for specific trace IDs finds them regardless of their age.
-  return { query, time: namesItsTraces(query.traces) ? { fromNs: 0n, toNs: latestNs } : range };
+  return { query, time: isTraceIdLookup(query.traces) ? { fromNs: 0n, toNs: latestNs } : range };
 }

@@ -1,7 +1,7 @@
 /** Listings and statistics: services, their operations and attributes, how often they call one another, and spans over time. */
 import type { FastifyInstance, FastifyReply } from 'fastify';
 import { joinedDurations, withinNs } from '../../common/duration-quantile.ts';
-import { countedSpans, isOnlyAboutSpans } from '../../query/language/counted-spans.ts';
+import { getPrimarySpanCondition, hasOnlySpanConditions } from '../../query/language/query-rewrites.ts';
 import {
   byAddress,
   byCall,
@@ -11,7 +11,7 @@ import {
   type CallSeries,
   inAll,
 } from '../../query/aggregate/call-rates.ts';
-import { sumOf } from '../../query/counts.ts';
+import { sumCounts } from '../../query/counts.ts';
 import type { TimeRangeMs } from '../../query/time-range.ts';
 import type { TraceReads } from '../../service/trace-store.ts';
 import type { StatisticsRead } from '../../service/consistency.ts';
@@ -95,7 +95,7 @@ export async function statisticsRoutes(
     const steps = resolveSteps(query, resolveRange(query, nowMs, lastMs));
     const asked = query.consistency;
     const { searches, statistics } = store.readsFor(principal.services);
-    if (isOnlyAboutSpans(traces)) {
+    if (hasOnlySpanConditions(traces)) {
       if (headers.accept?.includes(ndjson) !== true)
         return send(reply, await statistics.histogram(asked, steps, traces));
       return sendParts(reply, async (takePart) => (await statistics.histogram(asked, steps, traces, takePart)).answer);
@@ -105,8 +105,11 @@ export async function statisticsRoutes(
     const { fromMs, stepMs } = longer;
     if (sample.isAll) return { fromMs, stepMs, ...found, counted: 'all' as const, searchedTo: null };
     // No more spans than these, whatever the rest of their traces is like.
-    const { answer: most } = await statistics.histogram(asked, steps, { kind: 'some', spans: countedSpans(traces) });
-    const counted = countedBetween(sumOf(found.counts), most);
+    const { answer: most } = await statistics.histogram(asked, steps, {
+      kind: 'some',
+      spans: getPrimarySpanCondition(traces),
+    });
+    const counted = countedBetween(sumCounts(found.counts), most);
     return { fromMs, stepMs, ...found, counted, searchedTo: null, sample: { traces: sample.traces } };
   });
 }

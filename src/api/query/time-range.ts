@@ -1,6 +1,6 @@
 /** The parameters `from`, `to`, `step`, `over` and `upTo` of requests that ask about a time, or about durations. */
 import { badRequest } from '../../common/errors.ts';
-import { units } from '../../query/language/query-words.ts';
+import { durationUnits } from '../../query/language/keywords.ts';
 import { stepsWithin, type TimeSteps, usualStepMs, usualSteps } from '../../query/scan/time-steps.ts';
 import { hourMs, minuteMs, nsPerMs } from '../../common/units.ts';
 
@@ -97,9 +97,9 @@ function dateNs(text: string): bigint | null {
 /** As Grafana writes it: `now`, `now-1h`, and `now-1h/m` or `now-7d/h` for the beginning of that minute or hour. */
 function ageNs(text: string, nowMs: number): bigint | null {
   const [whole, count = '0', unit = 's', roundedTo] = /^now(?:-(\d{1,6})([smhdw]))?(?:\/([mh]))?$/.exec(text) ?? [];
-  const ns = BigInt(Math.floor(nowMs)) * nsPerMs - BigInt(count) * (units.get(unit) ?? 0n);
+  const ns = BigInt(Math.floor(nowMs)) * nsPerMs - BigInt(count) * (durationUnits.get(unit) ?? 0n);
   if (whole === undefined || ns <= 0n || /-0+[a-z]/.test(text)) return null;
-  return roundedTo === undefined ? ns : ns - (ns % (units.get(roundedTo) ?? 1n));
+  return roundedTo === undefined ? ns : ns - (ns % (durationUnits.get(roundedTo) ?? 1n));
 }
 
 /** Returns the requested length of a step in milliseconds. Throws `bad-request`. */
@@ -139,7 +139,7 @@ export function resolveSteps(
 function lengthIn(text: string, unitNs: bigint): bigint | null {
   if (/^\d{1,19}$/.test(text)) return BigInt(text) * unitNs;
   const [, whole = '', fraction = '', unit = ''] = /^(\d{1,15})(?:\.(\d{1,9}))?([a-zµμ]+)$/.exec(text) ?? [];
-  const size = units.get(unit);
+  const size = durationUnits.get(unit);
   return size === undefined ? null : (BigInt(whole + fraction) * size) / 10n ** BigInt(fraction.length);
 }
 

@@ -2,7 +2,7 @@
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify';
 import { badRequest, QuorateError } from '../../common/errors.ts';
 import { limits } from '../../common/limits.ts';
-import { statuses } from '../../query/language/query-words.ts';
+import { statuses } from '../../query/language/keywords.ts';
 import { everySpan, type SpanCondition } from '../../query/language/query.ts';
 import { parseField } from '../../query/traceql/parse-expression.ts';
 import { aliases, type Field, intrinsics, type Scalar } from '../../query/traceql/syntax.ts';

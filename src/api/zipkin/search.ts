@@ -5,7 +5,7 @@
 import { badRequest } from '../../common/errors.ts';
 import { dayMs, nsPerMs, nsPerUs } from '../../common/units.ts';
 import { SpanFields } from '../../otlp/span-fields.ts';
-import type { SpanCondition, TextTest, TraceCondition } from '../../query/language/query.ts';
+import type { SpanCondition, StringTest, TraceCondition } from '../../query/language/query.ts';
 import type { TimeRangeNs } from '../../query/time-range.ts';
 import type { TraceReads } from '../../service/trace-store.ts';
 import { anySpan, checked } from '../jaeger/search.ts';
@@ -97,7 +97,7 @@ async function spelled(service: string, listings: Listings): Promise<SpanConditi
   };
 }
 
-const inAnyCase = (text: string): Extract<TextTest, { kind: 'pattern' }> => ({
+const inAnyCase = (text: string): Extract<StringTest, { kind: 'pattern' }> => ({
   kind: 'pattern',
   pattern: `(?i)^${text.replaceAll(/[\\^$.+*?()[\]{}|]/g, String.raw`\$&`)}$`,
 });
@@ -114,7 +114,7 @@ function tagsIn(query: Parameters): SpanCondition[] {
       const attribute: SpanCondition = {
         kind: 'attribute',
         key,
-        test: text === null ? { kind: 'exists' } : { kind: 'equals', text, isText: false },
+        test: text === null ? { kind: 'exists' } : { kind: 'equals', text, isString: false },
       };
       const status = statusOf(key, text);
       if (status !== null) return { kind: 'or', of: [attribute, { kind: 'status', value: status }] };

@@ -6,7 +6,7 @@ import { storedService } from '../../api/jaeger/service-names.ts';
 import { nsPerUs } from '../../common/units.ts';
 import { statusCode } from '../../otlp/constants.ts';
 import type { JsonObject, JsonValue } from '../../otlp/trace-object.ts';
-import { spanKinds, units } from '../../query/language/query-words.ts';
+import { spanKinds, durationUnits } from '../../query/language/keywords.ts';
 
 interface Tag {
   readonly key: string;
@@ -150,7 +150,10 @@ function clockMoveOf(warnings: readonly string[]): bigint {
     warnings.map((text) => /timestamps were adjusted by (-?)([\d.a-zµ]+)/.exec(text)).find((found) => found !== null) ??
     [];
   const parts = length.matchAll(/([\d.]+)([a-zµ]+)/g);
-  const ns = parts.reduce((sum, [, count, unit = '']) => sum + Number(count) * Number(units.get(unit) ?? 0n), 0);
+  const ns = parts.reduce(
+    (sum, [, count, unit = '']) => sum + Number(count) * Number(durationUnits.get(unit) ?? 0n),
+    0,
+  );
   return BigInt(Math.round(ns)) * (sign === '' ? 1n : -1n);
 }
 

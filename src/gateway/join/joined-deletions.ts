@@ -23,7 +23,7 @@ import { limits } from '../../common/limits.ts';
 import type { Clock } from '../../platform/clock.ts';
 import type { Executor } from '../../platform/executor.ts';
 import { Pause } from '../../platform/pause.ts';
-import { isOnlyAboutSpans } from '../../query/language/counted-spans.ts';
+import { hasOnlySpanConditions } from '../../query/language/query-rewrites.ts';
 import { formatQuery } from '../../query/language/format-query.ts';
 import { credentialsOf } from '../credentials.ts';
 import {
@@ -53,7 +53,7 @@ export function joinedDeleting({ cells, clock, executor, token }: JoinedDeleting
 
   return {
     async *find({ query, time }, client, signal) {
-      if (!isOnlyAboutSpans(query.traces))
+      if (!hasOnlySpanConditions(query.traces))
         throw badRequest(
           'this gateway has several clusters, and each would judge this condition by its own spans: use one that a single span can meet, such as user.id=4711',
         );

@@ -22,7 +22,7 @@ import { badRequest, errorCodes, toError, QuorateError } from '../../common/erro
 import { sentEvents } from '../../common/sent-events.ts';
 import { Pause } from '../../platform/pause.ts';
 import { TraceChecker } from '../../query/filter/trace-check.ts';
-import { countedSpans, isOnlyAboutSpans } from '../../query/language/counted-spans.ts';
+import { getPrimarySpanCondition, hasOnlySpanConditions } from '../../query/language/query-rewrites.ts';
 import { formatQuery } from '../../query/language/format-query.ts';
 import type { TraceCondition } from '../../query/language/query.ts';
 import { extractFromMessages } from '../../query/scan/trace-spans.ts';
@@ -80,7 +80,9 @@ export async function joinedEventRoutes(server: FastifyInstance, options: Omit<J
     const { traces } = query.q;
     const cells = new AskedCells(options, null);
     // The spans that make a trace match can come to different cells.
-    const spans = isOnlyAboutSpans(traces) ? countedSpans(traces) : countedSpans({ kind: 'and', of: [] });
+    const spans = hasOnlySpanConditions(traces)
+      ? getPrimarySpanCondition(traces)
+      : getPrimarySpanCondition({ kind: 'and', of: [] });
     return follow(request, reply, cells, {
       path: '/api/v1/tail',
       parameters: { q: formatQuery({ traces: { kind: 'some', spans }, lastMs: null }) },

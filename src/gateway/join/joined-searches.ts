@@ -16,7 +16,7 @@ import type { AgentUsage, AskedUsage } from '../../query/analysis/agent-usage.ts
 import { type ComparedSamples, type ComparedTraces, compareTraces } from '../../query/analysis/compare-traces.ts';
 import { formatQuery } from '../../query/language/format-query.ts';
 import { everySpan, type SpanCondition, type TraceCondition } from '../../query/language/query.ts';
-import { createReadView, type FoundIds } from '../../query/read-view.ts';
+import { createReadView, type TraceIdPage } from '../../query/read-view.ts';
 import type { TimeSteps } from '../../query/scan/time-steps.ts';
 import type { FoundSpan } from '../../query/scan/trace-spans.ts';
 import { type RankedSummary, search, type SearchOptions } from '../../query/search/search.ts';
@@ -241,7 +241,7 @@ async function* finding(
   { spans, time }: { readonly spans: SpanCondition; readonly time: TimeRangeNs },
   cells: AskedCells,
   findings: Findings,
-): AsyncGenerator<FoundIds, void, void> {
+): AsyncGenerator<TraceIdPage, void, void> {
   const { fromNs, toNs } = time;
   const asked = {
     q: formatQuery({ traces: { kind: 'some', spans: spoken(spans) }, lastMs: null }),

@@ -16,10 +16,10 @@ import { mergeBaselines, type UsualAnswer } from '../../query/aggregate/usual-du
 import type { CalledNames } from '../../query/analysis/called-names.ts';
 import { type FoundCalls, mergeCalls, togetherShare } from '../../query/analysis/joined-calls.ts';
 import { ServiceMap } from '../../query/analysis/service-map.ts';
-import { sumOf } from '../../query/counts.ts';
+import { sumCounts } from '../../query/counts.ts';
 import { formatQuery } from '../../query/language/format-query.ts';
-import { groupKeyText } from '../../query/language/group-key.ts';
-import { spanKinds } from '../../query/language/query-words.ts';
+import { formatGroupKey } from '../../query/language/group-key.ts';
+import { spanKinds } from '../../query/language/keywords.ts';
 import { oneStep, stepsWithin, type TimeSteps, usualSteps } from '../../query/scan/time-steps.ts';
 import type { TimeRangeMs, TimeRangeNs } from '../../query/time-range.ts';
 import type { Visibility } from '../../query/visibility.ts';
@@ -81,7 +81,7 @@ export function joinedStatistics(
     groups: (asked, { key, steps, limit }, query) =>
       read(asked, async (cells) => {
         const q = formatQuery({ traces: query, lastMs: null });
-        const wanted = { q, by: groupKeyText(key), limit: limits.statisticsSeriesMax };
+        const wanted = { q, by: formatGroupKey(key), limit: limits.statisticsSeriesMax };
         return mergeGroups(await inSteps<SpanGroupsAnswer>(cells, '/api/v1/groups', steps, wanted), limit);
       }),
     joinedCalls: (asked, time) => read(asked, (cells) => joinedCalls(cells, asked, time)),
@@ -120,13 +120,13 @@ export function joinedStatistics(
     const steps = usualSteps(time);
     const rates = await inSteps<CallRatesAnswer>(cells, '/api/v1/services', steps);
     const spans = rates.map(({ series }) =>
-      Array.from({ length: steps.count }, (_, step) => sumOf(series.map(({ calls }) => calls[step] ?? 0))),
+      Array.from({ length: steps.count }, (_, step) => sumCounts(series.map(({ calls }) => calls[step] ?? 0))),
     );
     return mergeCalls(answers, togetherShare(spans));
   }
 }
 
-const spansOf = (answers: readonly FoundCalls[]): number => sumOf(answers.map(({ sample }) => sample.of));
+const spansOf = (answers: readonly FoundCalls[]): number => sumCounts(answers.map(({ sample }) => sample.of));
 
 async function ratesOf(
   cells: AskedCells,

@@ -17,10 +17,10 @@ import type { Scope } from '../../store/blocks/scope-table.ts';
 import type { RollupLabels, Rollup, Rollups } from '../../store/blocks/rollups.ts';
 import { Summarizer } from '../../store/blocks/summariser.ts';
 import type { RepeatedSpans } from '../../store/index/recent-exports.ts';
-import { sumOf } from '../counts.ts';
+import { sumCounts } from '../counts.ts';
 import { compilePruner } from '../filter/pruning.ts';
 import { RowVerdicts } from '../filter/row-verdicts.ts';
-import { hasLongService } from '../language/long-service.ts';
+import { longServiceCondition } from '../language/long-service.ts';
 import type { ReadView, RollupWindow, ViewWindow } from '../read-view.ts';
 import type { TakeSpan } from '../scan/block-scan.ts';
 import type { CandidateBlock } from '../scan/candidate-blocks.ts';
@@ -148,7 +148,7 @@ export async function addRollups(
   const uncounted = await visitRollups(view, windows, steps === undefined ? null : WholeHours.of(steps), addBatch);
   if (!isDecided) return null;
   if (sourcesWithUnlabeled.size > 0) {
-    const scan = new SpanScan(view, { kind: 'and', of: [condition, hasLongService] }, minutes.whole);
+    const scan = new SpanScan(view, { kind: 'and', of: [condition, longServiceCondition] }, minutes.whole);
     const { blocks, spans } = await scan.plan(
       windows.filter((window) => sourcesWithUnlabeled.has(rollupSource(window))),
     );
@@ -179,9 +179,9 @@ function countRepeatedRollups(
     for (const row of rollups.rows) {
       if (!minutes.isWhole(row.minute) && !minutes.isEdge(row.minute)) continue;
       const labels = rollups.labels[row.series] ?? null;
-      if (verdicts !== null) spans += sumOf(verdicts.matching(row)?.row.counts ?? []);
+      if (verdicts !== null) spans += sumCounts(verdicts.matching(row)?.row.counts ?? []);
       else if (view.visibility.allowsLabels(labels) && aggregator.selects?.(labels) === true)
-        spans += sumOf(row.counts);
+        spans += sumCounts(row.counts);
       yield;
     }
     return spans;

@@ -13,7 +13,7 @@ import type { StoredSpan } from '../scan/block-spans.ts';
 import { completeFrom } from '../scan/rollups.ts';
 import type { BlockSpans } from '../scan/sample.ts';
 import { attributeNameReader, sampleListing } from '../scan/summaries.ts';
-import { highestStart, type TimeRangeNs } from '../time-range.ts';
+import { getStartUpperBound, type TimeRangeNs } from '../time-range.ts';
 import {
   compareStrings,
   mergeByKey,
@@ -187,7 +187,7 @@ class AttributeNames {
     const flags = new Map<number, number>();
     for (const block of blocks) {
       yield;
-      if (highestStart(block, time) === null) continue;
+      if (getStartUpperBound(block, time) === null) continue;
       for (const [at, name] of block.names.entries())
         flags.set(name, (flags.get(name) ?? 0) | (block.nameFlags[at] as number));
       if (isWhole && block.hasMoreNames) this.hasMore = true;

@@ -14,9 +14,9 @@ import { tellingAddress } from '../../otlp/called-address.ts';
 import { statusCode } from '../../otlp/constants.ts';
 import type { Labels } from '../../store/blocks/block-summary.ts';
 import type { RollupLabels, Rollup, Rollups } from '../../store/blocks/rollups.ts';
-import { addTo, durationsOf, spansOf, sumOf } from '../counts.ts';
+import { addToBucket, toDurationHistogram, countRollupSpans, sumCounts } from '../counts.ts';
 import { isLongService } from '../language/long-service.ts';
-import { spanKinds } from '../language/query-words.ts';
+import { spanKinds } from '../language/keywords.ts';
 import { everySpan, type SpanCondition } from '../language/query.ts';
 import type { ReadView } from '../read-view.ts';
 import { stepAt, type TimeSteps } from '../scan/time-steps.ts';
@@ -199,7 +199,7 @@ class CallRates implements Aggregator<CallSeriesList> {
       if (rowLabels === null || !isCounted(row.minute)) continue;
       let found = batch[row.series];
       if (found === undefined) batch[row.series] = found = this.#foundWith(rowLabels, byName);
-      if (found !== null) found.calls += spansOf(row);
+      if (found !== null) found.calls += countRollupSpans(row);
     }
     for (const [key, found] of [...byName].toSorted(([, a], [, b]) => b.calls - a.calls))
       found.open = this.#seriesFor(key, found.series);
@@ -211,11 +211,11 @@ class CallRates implements Aggregator<CallSeriesList> {
     if (series === null) return;
     const { calls, errors, fineDurations } = series;
     const step = stepAt(this.#steps, row.minute * minuteMs);
-    const spans = spansOf(row);
+    const spans = countRollupSpans(row);
     this.spans += spans;
     calls[step] = (calls[step] as number) + spans;
     if (status === statusCode.error) errors[step] = (errors[step] as number) + spans;
-    (fineDurations[step] ??= new DurationSum()).add(durationsOf(row));
+    (fineDurations[step] ??= new DurationSum()).add(toDurationHistogram(row));
   }
 
   result(): CallSeriesList {
@@ -270,7 +270,7 @@ function doublingBuckets(durations: DurationHistogram | null): number[] {
   if (durations === null) return doubling;
   const { buckets, counts } = durations;
   for (let at = 0; at < buckets.length; at += 1)
-    addTo(doubling, coarseBucketOf(buckets[at] as number), counts[at] as number);
+    addToBucket(doubling, coarseBucketOf(buckets[at] as number), counts[at] as number);
   return doubling;
 }
 
@@ -279,7 +279,7 @@ const toSeriesKey = ({ name, kind, to }: Pick<CallSeries, 'name' | 'kind' | 'to'
 /** Sorts by descending calls, then by name. */
 const sortByCalls = <Series extends Omit<CallSeries, 'durations'>>(all: readonly Series[]): Series[] =>
   all
-    .map((series) => ({ series, calls: sumOf(series.calls) }))
+    .map((series) => ({ series, calls: sumCounts(series.calls) }))
     .toSorted((a, b) => b.calls - a.calls || compareStrings(toSeriesKey(a.series), toSeriesKey(b.series)))
     .map(({ series }) => series);
 
@@ -302,7 +302,7 @@ export function mergeRates(results: readonly CellRates[]): CellRates {
   );
   return {
     series: sortByCalls(series),
-    counted: countedOnce(sumOf(series.map(({ calls }) => sumOf(calls))), sumOf(results.map(mayBeTwice))),
+    counted: countedOnce(sumCounts(series.map(({ calls }) => sumCounts(calls))), sumCounts(results.map(mayBeTwice))),
     summarisedFrom: mergeSummarisedFrom(results),
     ...mergeMore(results),
   };

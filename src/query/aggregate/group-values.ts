@@ -4,7 +4,7 @@ import type { Scope } from '../../store/blocks/scope-table.ts';
 import type { RollupLabels } from '../../store/blocks/rollups.ts';
 import { AttributeCheck } from '../filter/attribute-check.ts';
 import type { GroupField, GroupKey } from '../language/group-key.ts';
-import { spanKinds, statuses } from '../language/query-words.ts';
+import { spanKinds, statuses } from '../language/keywords.ts';
 import { ScannedRows } from './scanned-rows.ts';
 import { undecodable } from '../filter/summary-check.ts';
 import { textAt } from '../filter/text-check.ts';

@@ -16,8 +16,8 @@ import { statusCode as statusCodes } from '../../otlp/constants.ts';
 import type { SpanFields } from '../../otlp/span-fields.ts';
 import type { Scope } from '../../store/blocks/scope-table.ts';
 import type { RollupLabels, Rollup } from '../../store/blocks/rollups.ts';
-import { durationsOf, spansOf, sumOf } from '../counts.ts';
-import { countedSpans } from '../language/counted-spans.ts';
+import { toDurationHistogram, countRollupSpans, sumCounts } from '../counts.ts';
+import { getPrimarySpanCondition } from '../language/query-rewrites.ts';
 import type { GroupKey } from '../language/group-key.ts';
 import type { TraceCondition } from '../language/query.ts';
 import type { ReadView } from '../read-view.ts';
@@ -78,7 +78,7 @@ export interface SpanGroupsAnswer extends Summarised, Omit<SpanGroups, 'hasMore'
 /** See `aggregate`. */
 export function groupedSpans(view: ReadView, query: TraceCondition, grouped: Grouped): Promise<Aggregated<SpanGroups>> {
   const { key, steps } = grouped;
-  const request = { condition: countedSpans(query), time: steps.time, steps, needsSpans: !('field' in key) };
+  const request = { condition: getPrimarySpanCondition(query), time: steps.time, steps, needsSpans: !('field' in key) };
   return aggregate(view, request, () => new GroupSums(grouped));
 }
 
@@ -147,9 +147,9 @@ export class GroupSums implements Aggregator<SpanGroups> {
     const text = textOfLabels(key.field, labels);
     this.#add(text === null ? [] : [text], {
       step: stepAt(steps, row.minute * minuteMs),
-      durations: durationsOf(row),
+      durations: toDurationHistogram(row),
       isError: labels.status === statusCodes.error,
-      spans: spansOf(row),
+      spans: countRollupSpans(row),
     });
   }
 
@@ -259,7 +259,7 @@ export function mergeGroups(results: readonly SpanGroupsAnswer[], limit: number)
     groups.map((group) => ({ value: group.value, ...pickCounts(group) })),
   );
   const merged = mergeByKey(cellGroups, ({ value }) => value, addSeries)
-    .map((group) => ({ group, spans: sumOf(group.calls) }))
+    .map((group) => ({ group, spans: sumCounts(group.calls) }))
     .toSorted((a, b) => b.spans - a.spans || compareStrings(a.group.value, b.group.value))
     .map(({ group }) => group);
   // A cell that truncated its list may have unlisted spans of a value that another cell lists.
@@ -269,7 +269,7 @@ export function mergeGroups(results: readonly SpanGroupsAnswer[], limit: number)
     others: sumSeries([...merged.slice(limit), ...results.flatMap(({ others }) => others ?? [])]),
     without: sumSeries(results.flatMap(({ without }) => without ?? [])),
     counted: mergeCounted(
-      results.map(({ groups, counted }) => ({ counts: groups.map(({ calls }) => sumOf(calls)), counted })),
+      results.map(({ groups, counted }) => ({ counts: groups.map(({ calls }) => sumCounts(calls)), counted })),
     ),
     summarisedFrom: mergeSummarisedFrom(results),
     ...mergeMore(results, isTruncated),

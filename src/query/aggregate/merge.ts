@@ -3,7 +3,7 @@
  * exactly one cell, so span counts add up.
  */
 import type { Counted } from '../../common/http-answers.ts';
-import { addTo, sumOf } from '../counts.ts';
+import { addToBucket, sumCounts } from '../counts.ts';
 import type { Sample } from '../scan/sample.ts';
 
 /** `more` is present if the result omits something. */
@@ -35,8 +35,8 @@ export const mergeProgress = (searchedToNs: readonly (bigint | null)[]): bigint 
   searchedToNs.reduce((a, b) => (a === null || (b !== null && b > a) ? b : a), null);
 
 export const mergeSamples = (results: readonly Sampled[]): Sample => ({
-  blocks: sumOf(results.map(({ sample }) => sample.blocks)),
-  of: sumOf(results.map(({ sample }) => sample.of)),
+  blocks: sumCounts(results.map(({ sample }) => sample.blocks)),
+  of: sumCounts(results.map(({ sample }) => sample.of)),
 });
 
 /** A cell that needed no sample does not report its number of blocks. */
@@ -47,7 +47,7 @@ export function mergeOptionalSamples(results: readonly Partial<Sampled>[]): { re
 
 export function addCounts(a: readonly number[], b: readonly number[]): number[] {
   const sum = [...a];
-  for (const [at, count] of b.entries()) addTo(sum, at, count);
+  for (const [at, count] of b.entries()) addToBucket(sum, at, count);
   return sum;
 }
 
@@ -76,15 +76,17 @@ interface CellCount {
 /** Bounds add up. Sampled shares are averaged, weighted by each cell's spans. */
 export function mergeCounted(results: readonly CellCount[]): Counted {
   const cells = results.map(({ counts, sample, counted = toCounted(sample) }) => {
-    const spans = sumOf(counts);
+    const spans = sumCounts(counts);
     const bounds = typeof counted === 'object' && 'atLeast' in counted ? counted : { atLeast: spans, atMost: spans };
     return { spans, share: typeof counted === 'object' && 'share' in counted ? counted.share : 1, ...bounds };
   });
-  const spans = sumOf(cells.map((cell) => cell.spans));
+  const spans = sumCounts(cells.map((cell) => cell.spans));
   const shares = cells.map(({ share }) => share);
   if (shares.some((share) => share < 1))
-    return { share: spans === 0 ? Math.min(...shares) : sumOf(cells.map((cell) => cell.spans * cell.share)) / spans };
-  const [atLeast, atMost] = [sumOf(cells.map((cell) => cell.atLeast)), sumOf(cells.map((cell) => cell.atMost))];
+    return {
+      share: spans === 0 ? Math.min(...shares) : sumCounts(cells.map((cell) => cell.spans * cell.share)) / spans,
+    };
+  const [atLeast, atMost] = [sumCounts(cells.map((cell) => cell.atLeast)), sumCounts(cells.map((cell) => cell.atMost))];
   return results.every(({ counted = 'all' }) => counted === 'all') ? 'all' : { atLeast, atMost };
 }
 

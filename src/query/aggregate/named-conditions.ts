@@ -113,11 +113,11 @@ class NamedConditions {
       const key = textAt(bytes, from + 2, keyEnd);
       // The service is found by its name.
       if (key === 'service.name') continue;
-      const isText = type === valueTypes.text;
+      const isString = type === valueTypes.text;
       this.#note(`a${type}${key}=${text}`, text, () => ({
         kind: 'attribute',
         key,
-        test: { kind: 'equals', text, isText },
+        test: { kind: 'equals', text, isString },
       }));
     }
   }

@@ -7,7 +7,7 @@ import type { SpanFields } from '../../otlp/span-fields.ts';
 import type { LogIndex } from '../../raft/types.ts';
 import type { Scope } from '../../store/blocks/scope-table.ts';
 import type { RepeatedSpans } from '../../store/index/recent-exports.ts';
-import { sumOf } from '../counts.ts';
+import { sumCounts } from '../counts.ts';
 import type { ReadView, ViewWindow } from '../read-view.ts';
 import { spanKey } from '../scan/block-spans.ts';
 import type { CandidateBlock } from '../scan/candidate-blocks.ts';
@@ -32,18 +32,18 @@ interface RepeatedOptions {
  * A block does not record which export a span came from. So each block contributes the smaller of two numbers: its resent
  * spans, and its spans that are in the result, which `countMatches` provides.
  */
-export async function countRepeated<Window extends Pick<ViewWindow, 'repeated'>>(
+export async function countRepeated<Window extends Pick<ViewWindow, 'resentSpans'>>(
   windows: Iterable<Window>,
   countMatches: (window: Window, block: LogIndex) => Promise<number>,
   { filter = () => true, blocksMax = 500 }: RepeatedOptions = {},
 ): Promise<number> {
   const blocks = [...windows].flatMap((window) =>
     Array.from(
-      Map.groupBy(window.repeated.filter(filter), ({ block }) => block),
+      Map.groupBy(window.resentSpans.filter(filter), ({ block }) => block),
       ([block, exports]) => ({
         window,
         block,
-        spans: sumOf(exports.map(({ spans }) => spans)),
+        spans: sumCounts(exports.map(({ spans }) => spans)),
       }),
     ),
   );
@@ -73,7 +73,7 @@ export async function countRepeatedSpans({ condition, time }: SpanSelection, vie
   const scan = new SpanScan(view, condition, time);
   const blocks: CandidateBlock[] = [];
   for (const window of view.windows(time))
-    if (window.repeated.length > 0) blocks.push(...(await scan.findCandidates(window)));
+    if (window.resentSpans.length > 0) blocks.push(...(await scan.findCandidates(window)));
   return countRepeatedByScan(scan, blocks, { blocksMax: Infinity });
 }
 

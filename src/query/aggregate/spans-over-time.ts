@@ -7,9 +7,9 @@ import { SpanFields } from '../../otlp/span-fields.ts';
 import type { Scope } from '../../store/blocks/scope-table.ts';
 import type { RollupLabels, Rollup } from '../../store/blocks/rollups.ts';
 import { bucketOf } from '../../store/blocks/summariser.ts';
-import { addTo, sumOf } from '../counts.ts';
+import { addToBucket, sumCounts } from '../counts.ts';
 import { compileSpanCondition, type SpanMatcher } from '../filter/span-matcher.ts';
-import { countedSpans } from '../language/counted-spans.ts';
+import { getPrimarySpanCondition } from '../language/query-rewrites.ts';
 import type { TraceCondition } from '../language/query.ts';
 import type { ReadView } from '../read-view.ts';
 import type { TakeSpan } from '../scan/block-scan.ts';
@@ -59,15 +59,15 @@ export class StepSum implements Aggregator<CountedOverTime> {
 
   #add(step: number, bucket: number, isError: boolean, spans: number): void {
     this.spans += spans;
-    addTo(this.#all[step] as number[], bucket, spans);
-    if (isError) addTo(this.#errors[step] as number[], bucket, spans);
+    addToBucket(this.#all[step] as number[], bucket, spans);
+    if (isError) addToBucket(this.#errors[step] as number[], bucket, spans);
   }
 
   result(scale: number): CountedOverTime {
     const scaled = (steps: readonly number[][]): number[][] =>
       steps.map((buckets) => buckets.map((spans) => Math.round(spans * scale)));
     const [durations, errorDurations] = [scaled(this.#all), scaled(this.#errors)];
-    return { counts: durations.map(sumOf), errors: errorDurations.map(sumOf), durations, errorDurations };
+    return { counts: durations.map(sumCounts), errors: errorDurations.map(sumCounts), durations, errorDurations };
   }
 }
 
@@ -91,7 +91,7 @@ export function spansOverTime(
 ): Promise<SpansOverTime> {
   return aggregate(
     view,
-    { condition: countedSpans(query), time: steps.time, steps },
+    { condition: getPrimarySpanCondition(query), time: steps.time, steps },
     () => new StepSum(steps),
     onProgress,
   );
@@ -123,7 +123,7 @@ export class SpansOfTraces {
 
   /** Throws a PatternError if the query has a pattern that is wrong or too large. */
   constructor(query: TraceCondition, time: TimeRangeNs, sum: { readonly addSpan: TakeSpan }) {
-    this.#matcher = compileSpanCondition(countedSpans(query));
+    this.#matcher = compileSpanCondition(getPrimarySpanCondition(query));
     this.#time = time;
     this.#sum = sum;
   }

@@ -8,11 +8,11 @@ import { limits } from '../../common/limits.ts';
 import { minuteMs } from '../../common/units.ts';
 import { tellingAddress } from '../../otlp/called-address.ts';
 import type { RollupLabels, Rollup, Rollups } from '../../store/blocks/rollups.ts';
-import { durationsOf, sumOf } from '../counts.ts';
+import { toDurationHistogram, sumCounts } from '../counts.ts';
 import { compilePruner, type Pruner } from '../filter/pruning.ts';
-import { countedSpans } from '../language/counted-spans.ts';
+import { getPrimarySpanCondition } from '../language/query-rewrites.ts';
 import { formatQuery } from '../language/format-query.ts';
-import { spanKinds } from '../language/query-words.ts';
+import { spanKinds } from '../language/keywords.ts';
 import { everySpan, type SpanCondition, type TraceCondition } from '../language/query.ts';
 import type { ReadView } from '../read-view.ts';
 import { completeFrom } from '../scan/rollups.ts';
@@ -71,7 +71,7 @@ export function mergeBaselines(results: readonly UsualAnswer[]): Omit<UsualAnswe
   return {
     operations,
     all,
-    counted: countedOnce(sumOf(all.counts), sumOf(results.map(mayBeTwice))),
+    counted: countedOnce(sumCounts(all.counts), sumCounts(results.map(mayBeTwice))),
     summarisedFrom: mergeSummarisedFrom(results),
     ...mergeMore(results, operations.length < merged.length),
   };
@@ -86,11 +86,11 @@ class UsualDurations implements Aggregator<Baselines> {
   #hasUnlisted = false;
 
   constructor(query: TraceCondition) {
-    this.#pruner = compilePruner(countedSpans(query));
+    this.#pruner = compilePruner(getPrimarySpanCondition(query));
   }
 
   get spans(): number {
-    return sumOf(this.#all.counts);
+    return sumCounts(this.#all.counts);
   }
 
   selects(labels: RollupLabels | null): boolean {
@@ -105,11 +105,11 @@ class UsualDurations implements Aggregator<Baselines> {
   addRollup(_: RollupLabels | null, row: Rollup): void {
     const calls = this.#batch[row.series];
     if (calls === undefined) return;
-    const durations = durationsOf(row);
+    const durations = toDurationHistogram(row);
     this.#all.add(durations);
     if (calls === null) this.#hasUnlisted = true;
     else {
-      calls.calls += sumOf(row.counts);
+      calls.calls += sumCounts(row.counts);
       calls.fineDurations.add(durations);
     }
   }
@@ -172,7 +172,7 @@ export function slowForTheirKind(operations: readonly UsualCalls[]): SpanConditi
     const durations = new DurationSum();
     for (const { fineDurations } of alike) durations.add(fineDurations);
     const usualNs = withinNs(durations, usualShare);
-    if (usualNs === null || sumOf(durations.counts) < callsMin || durations.longestNs <= usualNs) continue;
+    if (usualNs === null || sumCounts(durations.counts) < callsMin || durations.longestNs <= usualNs) continue;
     const condition: SpanCondition = {
       kind: 'and',
       of: [

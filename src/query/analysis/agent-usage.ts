@@ -9,9 +9,9 @@ import { SpanFields } from '../../otlp/span-fields.ts';
 import { SeenSpans } from '../aggregate/repeated-spans.ts';
 import { SpansOfTraces } from '../aggregate/spans-over-time.ts';
 import { compileSpanCondition, type SpanMatcher } from '../filter/span-matcher.ts';
-import { callsOf, usageReports } from '../language/agent-words.ts';
-import { countedSpans, isOnlyAboutSpans } from '../language/counted-spans.ts';
-import { isOfTrace } from '../language/of-whole-trace.ts';
+import { buildCallCondition, usageReportCondition } from '../language/agent-keywords.ts';
+import { getPrimarySpanCondition, hasOnlySpanConditions } from '../language/query-rewrites.ts';
+import { isTraceScoped } from '../language/implicit-groups.ts';
 import { everySpan, type SpanCondition, type TraceCondition } from '../language/query.ts';
 import type { TakeSpan } from '../scan/block-scan.ts';
 import { scanSpans } from '../scan/span-scan.ts';
@@ -48,13 +48,13 @@ export const allCalls: WantedCalls = { condition: everySpan, traces: null };
  * traces. null: it has other conditions about traces.
  */
 export function wantedCalls(query: TraceCondition): WantedCalls | null {
-  if (isOnlyAboutSpans(query)) {
-    const condition = countedSpans(query);
-    return isOfTrace(condition) ? { condition: everySpan, traces: query } : { condition, traces: null };
+  if (hasOnlySpanConditions(query)) {
+    const condition = getPrimarySpanCondition(query);
+    return isTraceScoped(condition) ? { condition: everySpan, traces: query } : { condition, traces: null };
   }
   const parts = query.kind === 'and' ? query.of : [query];
   const [first, ...others] = parts.filter(
-    (one) => !((one.kind === 'some' || one.kind === 'none') && isOfTrace(one.spans)),
+    (one) => !((one.kind === 'some' || one.kind === 'none') && isTraceScoped(one.spans)),
   );
   if (others.length > 0 || (first !== undefined && first.kind !== 'some')) return null;
   return { condition: first?.spans ?? everySpan, traces: query };
@@ -82,7 +82,7 @@ export async function agentUsage(asked: AskedUsage, options: SearchOptions): Pro
     else sums.markIncomplete();
     return false;
   });
-  const traces = calls.traces ?? { kind: 'some', spans: { kind: 'and', of: [calls.condition, usageReports] } };
+  const traces = calls.traces ?? { kind: 'some', spans: { kind: 'and', of: [calls.condition, usageReportCondition] } };
   const searchedToNs = await visitTraces(traces, steps.time, {
     ...options,
     visit: (traceId, spans) => counter.add(traceId, spans),
@@ -150,7 +150,7 @@ async function countToolCalls({ calls, steps, costOf }: AskedUsage, options: Sea
     const usage = toUsage({ ...span.facts, isTotal: false, spans: [span] }, span.facts.toolName, costOf);
     sums.addCall(usage, stepAt(steps, Number(span.startNs / nsPerMs)));
   };
-  const condition: SpanCondition = { kind: 'and', of: [calls.condition, callsOf('tool')] };
+  const condition: SpanCondition = { kind: 'and', of: [calls.condition, buildCallCondition('tool')] };
   const spans = new SpansOfTraces({ kind: 'some', spans: condition }, time, { addSpan });
   const searchedToNs =
     calls.traces === null

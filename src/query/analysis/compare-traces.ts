@@ -3,7 +3,7 @@ import { limits } from '../../common/limits.ts';
 import { serviceName, SpanFields } from '../../otlp/span-fields.ts';
 import { compileSpanCondition, type SpanMatcher } from '../filter/span-matcher.ts';
 import { textAt } from '../filter/text-check.ts';
-import { countedSpans, narrowed } from '../language/counted-spans.ts';
+import { getPrimarySpanCondition, narrowQuery } from '../language/query-rewrites.ts';
 import type { SpanCondition, TraceCondition } from '../language/query.ts';
 import type { FoundSpan } from '../scan/trace-spans.ts';
 import type { SearchOptions } from '../search/search.ts';
@@ -90,7 +90,7 @@ async function sampleAlike(
     );
   const { counts } = operations;
   for (const [at, { condition, traces }] of counts.entries())
-    await sampleOthers(narrowed(outside, condition), each * traces, counts.length - at);
+    await sampleOthers(narrowQuery(outside, condition), each * traces, counts.length - at);
   // Of an operation that always fails, there are no others. Then it is the difference.
   const wanted = each * ours.traces;
   const rest = seen.size < wanted ? await sampleOthers(outside, wanted - seen.size, 1) : null;
@@ -104,7 +104,7 @@ class OperationCounts {
   readonly #counts = new Map<string, { readonly condition: SpanCondition; traces: number }>();
 
   constructor(traces: TraceCondition) {
-    this.#matcher = compileSpanCondition(countedSpans(traces));
+    this.#matcher = compileSpanCondition(getPrimarySpanCondition(traces));
   }
 
   /** Those in the most traces first. */

@@ -12,7 +12,7 @@ import type { Entry } from '../../raft/types.ts';
 import type { BlockReader } from '../../store/blocks/block-reader.ts';
 import { addRollups } from '../aggregate/aggregate.ts';
 import { addCounts, mergeByKey } from '../aggregate/merge.ts';
-import { sumOf } from '../counts.ts';
+import { sumCounts } from '../counts.ts';
 import { everySpan } from '../language/query.ts';
 import type { ReadView, ScanPlatform } from '../read-view.ts';
 import {
@@ -132,10 +132,10 @@ export function togetherShare(spans: readonly (readonly number[])[]): number {
   let all = 0;
   for (const step of spans[0]?.keys() ?? []) {
     const counts = spans.map((cell) => cell[step] ?? 0);
-    const sum = sumOf(counts);
+    const sum = sumCounts(counts);
     if (sum === 0) continue;
     all += sum;
-    together += sumOf(counts.map((count) => count ** 2)) / sum;
+    together += sumCounts(counts.map((count) => count ** 2)) / sum;
   }
   return all === 0 ? 1 : together / all;
 }
@@ -178,8 +178,8 @@ export function mergeCalls(results: readonly FoundCalls[], together: number): Fo
     nodes,
     edges: edges.toSorted((one, other) => other.calls - one.calls),
     sample: {
-      spans: sumOf(results.map(({ sample }) => sample.spans)),
-      of: sumOf(results.map(({ sample }) => sample.of)),
+      spans: sumCounts(results.map(({ sample }) => sample.spans)),
+      of: sumCounts(results.map(({ sample }) => sample.of)),
     },
     firstMs: times.length === 0 ? null : Math.min(...times),
   };

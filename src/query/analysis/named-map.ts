@@ -7,9 +7,9 @@ import type { MapEdge, MapNode } from '../../common/http-answers.ts';
 import { limits } from '../../common/limits.ts';
 import type { CallSeries } from '../aggregate/call-rates.ts';
 import type { Summarised } from '../aggregate/merge.ts';
-import { addTo, sumOf } from '../counts.ts';
+import { addToBucket, sumCounts } from '../counts.ts';
 import { formatQuery } from '../language/format-query.ts';
-import { spanKinds } from '../language/query-words.ts';
+import { spanKinds } from '../language/keywords.ts';
 import type { SpanCondition } from '../language/query.ts';
 import type { Answerer } from './called-names.ts';
 import type { FoundCalls } from './joined-calls.ts';
@@ -35,7 +35,7 @@ export interface ServiceMapAnswer extends FoundCalls, Summarised {}
 
 /** The lines among series `byAddress`. */
 export function linesIn(all: readonly CallSeries[]): MapLine[] {
-  const lines = all.filter(({ to = '', calls }) => to !== '' && sumOf(calls) > 0);
+  const lines = all.filter(({ to = '', calls }) => to !== '' && sumCounts(calls) > 0);
   const nameOf = ({ name, to }: CallSeries): string => JSON.stringify([name, to]);
   const alike = Map.groupBy(lines, nameOf);
   return lines.map((series) => {
@@ -157,10 +157,10 @@ type Numbers = Pick<MapEdge, 'calls' | 'errors' | 'durations' | 'fineDurations'>
 function numbersOf(series: readonly CallSeries[]): Numbers {
   const durations: number[] = [];
   for (const step of series.flatMap((one) => one.durations))
-    for (const [bucket, count] of step.entries()) addTo(durations, bucket, count);
+    for (const [bucket, count] of step.entries()) addToBucket(durations, bucket, count);
   return {
-    calls: sumOf(series.flatMap(({ calls }) => calls)),
-    errors: sumOf(series.flatMap(({ errors }) => errors)),
+    calls: sumCounts(series.flatMap(({ calls }) => calls)),
+    errors: sumCounts(series.flatMap(({ errors }) => errors)),
     durations,
     fineDurations: joinedDurations(series.flatMap(({ fineDurations }) => fineDurations)),
   };
@@ -188,14 +188,15 @@ function joinedEdges(all: readonly MapEdge[]): MapEdge[] {
     const [first, ...others] = same as [MapEdge, ...MapEdge[]];
     if (others.length === 0) return first;
     const durations: number[] = [];
-    for (const edge of same) for (const [bucket, count] of edge.durations.entries()) addTo(durations, bucket, count);
+    for (const edge of same)
+      for (const [bucket, count] of edge.durations.entries()) addToBucket(durations, bucket, count);
     return {
       from: first.from,
       to: first.to,
       durations,
       ...(same.some(({ about }) => about === true) ? { about: true as const } : {}),
-      calls: sumOf(same.map(({ calls }) => calls)),
-      errors: sumOf(same.map(({ errors }) => errors)),
+      calls: sumCounts(same.map(({ calls }) => calls)),
+      errors: sumCounts(same.map(({ errors }) => errors)),
       fineDurations: joinedDurations(same.map(({ fineDurations }) => fineDurations)),
     };
   });
@@ -207,6 +208,6 @@ function withOtherCalls(node: MapNode, all: readonly CallSeries[], edges: readon
   if (node.kind !== 'service') return node;
   const served = all.filter(({ name, kind }) => name === node.name && kind === 'server');
   const known = edges.filter(({ to }) => to === node.name);
-  const otherCalls = sumOf(served.flatMap(({ calls }) => calls)) - sumOf(known.map(({ calls }) => calls));
+  const otherCalls = sumCounts(served.flatMap(({ calls }) => calls)) - sumCounts(known.map(({ calls }) => calls));
   return otherCalls > 0 ? { ...node, otherCalls } : node;
 }

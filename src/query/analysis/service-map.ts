@@ -13,7 +13,7 @@ import { canonicalType, valueTypes } from '../../store/blocks/canonical-value.ts
 import type { Fingerprint } from '../../store/blocks/fingerprint.ts';
 import type { Scope } from '../../store/blocks/scope-table.ts';
 import { bucketOf } from '../../store/blocks/summariser.ts';
-import { addTo } from '../counts.ts';
+import { addToBucket } from '../counts.ts';
 import { isAt, textAt } from '../filter/text-check.ts';
 import type { BlockPart } from '../scan/adjacent-blocks.ts';
 import { spanKey, type StoredSpan, walkingTraces } from '../scan/block-spans.ts';
@@ -175,7 +175,7 @@ export class ServiceMap {
     this.#edges.set(key, edge);
     edge.calls += 1;
     if (isError) edge.errors += 1;
-    addTo(edge.durations, bucketOf(durationNs), 1);
+    addToBucket(edge.durations, bucketOf(durationNs), 1);
     edge.fineDurations.add(singleDuration(durationNs));
   }
 
@@ -201,7 +201,7 @@ function joinedEdge(edges: readonly [OpenEdge, ...OpenEdge[]], weights: SpanWeig
     const weight = weights?.of(edge.series) ?? 1;
     calls += weight * edge.calls;
     errors += weight * edge.errors;
-    for (const [bucket, count] of edge.durations.entries()) addTo(durations, bucket, weight * count);
+    for (const [bucket, count] of edge.durations.entries()) addToBucket(durations, bucket, weight * count);
     const { longestNs, buckets, counts } = edge.fineDurations;
     fineDurations.add({ longestNs, buckets, counts: counts.map((count) => weight * count) });
   }

@@ -7,7 +7,7 @@ import type { SpanFields } from '../../otlp/span-fields.ts';
 import type { RollupLabels, Rollup } from '../../store/blocks/rollups.ts';
 import { nameBytesMax } from '../../store/blocks/summary-numbers.ts';
 import type { Aggregator } from '../aggregate/aggregate.ts';
-import { spansOf } from '../counts.ts';
+import { countRollupSpans } from '../counts.ts';
 import { textAt } from '../filter/text-check.ts';
 import { isLongService } from '../language/long-service.ts';
 import type { TimeRangeNs } from '../time-range.ts';
@@ -82,7 +82,7 @@ export class SpanWeights implements Aggregator<SpanWeights> {
   addRollup(labels: RollupLabels | null, row: Rollup): void {
     const share = this.#shares.get(row.minute) ?? this.#shareOf(row.minute);
     this.#shares.set(row.minute, share);
-    const spans = share * spansOf(row);
+    const spans = share * countRollupSpans(row);
     this.spans += spans;
     const group = labels === null ? undefined : this.#sampled.groupOf(labels);
     const series = group?.series.get(labels?.operation ?? '');

@@ -14,7 +14,7 @@ import type { ReadSpan } from '../../otlp/read-trace.ts';
 import { SpanFields } from '../../otlp/span-fields.ts';
 import { walkTree } from '../../otlp/span-tree.ts';
 import { compileSpanCondition } from '../filter/span-matcher.ts';
-import { callsOf, usageReports } from '../language/agent-words.ts';
+import { buildCallCondition, usageReportCondition } from '../language/agent-keywords.ts';
 import type { FoundSpan } from '../scan/trace-spans.ts';
 import { readShort } from '../traceql/stored-span.ts';
 import { keptValue, together } from './usage-sums.ts';
@@ -34,7 +34,10 @@ export interface CallSpan<Source> extends Omit<ReportingSpan, 'depth'>, Pick<Rea
 export type TraceCall<Source> = ModelCall<CallSpan<Source>> & Inherited;
 
 const spansPerStep = 16;
-const relevant = compileSpanCondition({ kind: 'or', of: [usageReports, callsOf('agent'), callsOf('tool')] });
+const relevant = compileSpanCondition({
+  kind: 'or',
+  of: [usageReportCondition, buildCallCondition('agent'), buildCallCondition('tool')],
+});
 
 export const toCallSpan = <Source>(span: ReadSpan, source: Source): CallSpan<Source> => ({
   source,

@@ -340,5 +340,5 @@ function conditionOf(trait: string): SpanCondition | null {
   const { key } = canonicalValues(bytes, 0, bytes.length);
   const [name, text] = [textAt(key, 0, key.length), textOf(type, bytes)];
   if (!isSound(name, text)) return null;
-  return { kind: 'attribute', key: name, test: { kind: 'equals', text, isText: type === valueTypes.text } };
+  return { kind: 'attribute', key: name, test: { kind: 'equals', text, isString: type === valueTypes.text } };
 }

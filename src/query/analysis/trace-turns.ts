@@ -7,7 +7,7 @@ import { type CallFacts, readCall } from '../../otlp/agents/call.ts';
 import type { ReadSpan } from '../../otlp/read-trace.ts';
 import { SpanFields } from '../../otlp/span-fields.ts';
 import { hasFailed, whyFailed } from '../../otlp/span-outcome.ts';
-import { callsOf, usageReports } from '../language/agent-words.ts';
+import { buildCallCondition, usageReportCondition } from '../language/agent-keywords.ts';
 import { compileSpanCondition } from '../filter/span-matcher.ts';
 import { type CallSpan, type CostOf, findTraceCalls, isBillable, priceCall, toCallSpan } from './trace-calls.ts';
 import type { FoundSpan } from '../scan/trace-spans.ts';
@@ -20,7 +20,7 @@ const spansMax = 5_000;
 const [askedSpansMax, askedBytesMax] = [4, 1024 * 1024];
 const charactersMax = 300;
 
-const calls = compileSpanCondition({ kind: 'or', of: [usageReports, callsOf('tool')] });
+const calls = compileSpanCondition({ kind: 'or', of: [usageReportCondition, buildCallCondition('tool')] });
 
 /** A call of a model, a tool or an agent. Its texts are read again when they are needed. */
 interface FoundCall {

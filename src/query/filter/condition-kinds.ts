@@ -10,9 +10,9 @@ import { resourceSpans, scopeSpans, span } from '../../otlp/schema.ts';
 import { type AttributeRanges, serviceVersion, type SpanFields } from '../../otlp/span-fields.ts';
 import type { Scope } from '../../store/blocks/scope-table.ts';
 import { AttributeCheck } from './attribute-check.ts';
-import { attributeText, durationText, testText } from '../language/format-value.ts';
-import type { SingleCondition, ValueTest } from '../language/query.ts';
-import { spanKinds, statuses } from '../language/query-words.ts';
+import { formatAttributeTest, formatQueryDuration, formatStringTest } from '../language/format-value.ts';
+import type { LeafCondition, ValueTest } from '../language/query.ts';
+import { spanKinds, statuses } from '../language/keywords.ts';
 import {
   type Check,
   codeCheck,
@@ -62,10 +62,10 @@ const noBytes = new Uint8Array(0);
 const noScope = readScope({ resourceBytes: noBytes, scopeBytes: noBytes });
 
 export const conditionKinds: {
-  readonly [Kind in SingleCondition['kind']]: (condition: SingleCondition & { readonly kind: Kind }) => Description;
+  readonly [Kind in LeafCondition['kind']]: (condition: LeafCondition & { readonly kind: Kind }) => Description;
 } = {
   service: ({ test }) => ({
-    text: () => `service:${testText(test)}`,
+    text: () => `service:${formatStringTest(test)}`,
     inSummary: () => {
       const check = compileName(test);
       return byRow(({ labels }) => (labels === null ? maybe : check(labels.service)));
@@ -77,7 +77,7 @@ export const conditionKinds: {
     cost: 0,
   }),
   operation: ({ test }) => ({
-    text: () => `operation:${testText(test)}`,
+    text: () => `operation:${formatStringTest(test)}`,
     inSummary: () => {
       const check = compileName(test);
       return byRow(({ labels }) => (labels === null || labels.isCut ? maybe : check(labels.operation)));
@@ -89,7 +89,7 @@ export const conditionKinds: {
     cost: 1,
   }),
   version: ({ test }) => ({
-    text: () => `version:${testText(test)}`,
+    text: () => `version:${formatStringTest(test)}`,
     inSummary: compileLabel(test, ['service.version'], ({ version = null, isOthers }) =>
       isOthers === true ? null : version,
     ),
@@ -103,7 +103,7 @@ export const conditionKinds: {
     cost: 0,
   }),
   to: ({ test }) => ({
-    text: () => `to:${testText(test)}`,
+    text: () => `to:${formatStringTest(test)}`,
     inSummary: compileLabel(test, addressKeys, ({ kind, to = null, isOthers }) =>
       hasAddress(kind) ? (isOthers === true ? null : to) : '',
     ),
@@ -149,7 +149,7 @@ export const conditionKinds: {
     };
     return {
       text: () =>
-        `${by === undefined ? 'text' : by === null ? 'said' : `said.${by}`}:${testText({ kind: 'equals', text })}`,
+        `${by === undefined ? 'text' : by === null ? 'said' : `said.${by}`}:${formatStringTest({ kind: 'equals', text })}`,
       // No summary knows what is inside of values.
       inSummary: () => byRow(() => maybe),
       inSpan:
@@ -170,7 +170,7 @@ export const conditionKinds: {
     cost: 0,
   }),
   duration: ({ compare, ns }) => ({
-    text: () => `${compare}${durationText(ns)}`,
+    text: () => `${compare}${formatQueryDuration(ns)}`,
     inSummary: () => {
       const asked = Number(ns);
       const needsLonger = compare !== '<' && compare !== '<=';
@@ -191,7 +191,7 @@ export const conditionKinds: {
     cost: 0,
   }),
   attribute: ({ key, test }) => ({
-    text: () => attributeText(key, '=', test),
+    text: () => formatAttributeTest(key, '=', test),
     inSummary: (shards) => (key === null ? compileAnyAttribute(test, shards) : compileAttribute(key, test, shards)),
     inSpan: () => {
       const check = AttributeCheck.of(key, test);
@@ -207,8 +207,8 @@ export const conditionKinds: {
   }),
 };
 
-export const describe = (condition: SingleCondition): Description =>
-  (conditionKinds[condition.kind] as (one: SingleCondition) => Description)(condition);
+export const describe = (condition: LeafCondition): Description =>
+  (conditionKinds[condition.kind] as (one: LeafCondition) => Description)(condition);
 
 /** What is the same in all windows. */
 const byRow =
@@ -228,7 +228,7 @@ const needleBytesMin = 4;
 /** The text that an attribute has if it passes the test; null if another value can pass, too. */
 function needleOf(test: ValueTest): Buffer | null {
   if (test.kind !== 'equals' && test.kind !== 'prefix') return null;
-  const isOnlyText = test.kind === 'prefix' ? !beginsNumber(test) : test.isText || !standsForOther(test.text);
+  const isOnlyText = test.kind === 'prefix' ? !beginsNumber(test) : test.isString || !standsForOther(test.text);
   const text = Buffer.from(test.text);
   return isOnlyText && text.length >= needleBytesMin ? text : null;
 }

@@ -15,7 +15,7 @@ import {
   valueTypes,
 } from '../../store/blocks/canonical-value.ts';
 import type { SummarisedBlock } from '../../store/index/window-summary.ts';
-import type { TextTest, ValueTest } from '../language/query.ts';
+import type { StringTest, ValueTest } from '../language/query.ts';
 import { compileText } from './text-check.ts';
 import { beginsNumber, integerIn, numberIn } from './value-check.ts';
 
@@ -53,7 +53,7 @@ export function codeCheck(code: number, wanted: number, other: number): Outcome 
 /** What decoding makes of bytes that are no UTF-8. Different names can then look the same. */
 export const undecodable = '\ufffd';
 
-export function compileName(test: TextTest): (name: string) => Outcome {
+export function compileName(test: StringTest): (name: string) => Outcome {
   const isMet = compileText(test);
   // The windows have the same names over and over, and a pattern takes long.
   const known = new Map<string, Outcome>();
@@ -101,7 +101,7 @@ export function compileAttribute(key: string, test: ValueTest, shards: Set<numbe
 
 /** The text that attributes with these keys give to a span. `known`: what the labels say of it; null: nothing. */
 export function compileLabel(
-  test: TextTest,
+  test: StringTest,
   keys: readonly string[],
   known: (labels: Labels & Partial<RollupLabels>) => string | null,
 ): (shards: Set<number>) => SummaryCheck {
@@ -109,7 +109,7 @@ export function compileLabel(
   return (shards) => {
     // Spans without the attribute have an empty text.
     const isThere = test.kind === 'equals' && test.text !== '';
-    const compiled = isThere ? keys.map((key) => compileAttribute(key, { ...test, isText: true }, shards)) : [];
+    const compiled = isThere ? keys.map((key) => compileAttribute(key, { ...test, isString: true }, shards)) : [];
     return (names, filters) => {
       const checks = compiled.map((each) => each(names, filters));
       return (row) => {
@@ -197,7 +197,7 @@ function typesFor(test: ValueTest): number {
     case 'exists':
       return anyType;
     case 'equals':
-      return test.isText ? text | other : anyType;
+      return test.isString ? text | other : anyType;
     case 'compare':
       return text | integer | double | other;
     default:
@@ -206,13 +206,13 @@ function typesFor(test: ValueTest): number {
 }
 
 /** The values that equal the text, in the canonical form that is hashed. */
-function soughtValues(key: string, { text, isText }: Extract<ValueTest, { kind: 'equals' }>): SoughtValue[] {
+function soughtValues(key: string, { text, isString }: Extract<ValueTest, { kind: 'equals' }>): SoughtValue[] {
   const keyBytes = Buffer.from(key);
   const sought = (type: number, value: Uint8Array): SoughtValue => {
     return { type, hash: filterHash(keyValueMessage(keyBytes, value)) };
   };
   const values = [sought(valueTypes.text, textValue(Buffer.from(text)))];
-  if (isText) return values;
+  if (isString) return values;
   const integer = integerIn(text);
   const number = numberIn(text);
   if (integer !== null) values.push(sought(valueTypes.integer, integerValue(integer)));

@@ -1,5 +1,5 @@
 /** Tests of a single attribute value: texts in their bytes, 64-bit integers exactly. */
-import type { Comparison, ValueTest } from '../language/query.ts';
+import type { ComparisonOperator, ValueTest } from '../language/query.ts';
 import { compileText, textAt, type TextCheck } from './text-check.ts';
 
 /** The test of a single value, by its type. A list or a map passes if one of its values does, and bytes only if they need to exist. */
@@ -17,7 +17,7 @@ const never = (): boolean => false;
 export function compileValue(test: Exclude<ValueTest, { kind: 'exists' }>): ValueCheck {
   switch (test.kind) {
     case 'equals':
-      return compileEquals(test.text, test.isText);
+      return compileEquals(test.text, test.isString);
     case 'compare': {
       const { compare, value } = test;
       return {
@@ -81,7 +81,7 @@ export function integerOf(high: number, low: number): number | bigint {
 }
 
 /** JavaScript orders a number and a bigint exactly. */
-export function holds(left: number | bigint, compare: Comparison, right: number | bigint): boolean {
+export function holds(left: number | bigint, compare: ComparisonOperator, right: number | bigint): boolean {
   switch (compare) {
     case '<':
       return left < right;

@@ -1,91 +1,97 @@
-/** A query as text: the shortest that `parseQuery` reads as the same tree. */
-import { agentWordOf } from './agent-words.ts';
+/** Formats a query AST as the shortest string that `parseQuery` maps back to it. */
+import { findAgentKeyword } from './agent-keywords.ts';
 import { describe } from '../filter/condition-kinds.ts';
-import { attributeText, durationText, valueText } from './format-value.ts';
-import { withoutBraces } from './of-whole-trace.ts';
+import { formatAttributeTest, formatQueryDuration, formatValueTest } from './format-value.ts';
+import { applyImplicitGroups } from './implicit-groups.ts';
 import type { Query, SpanCondition, TraceCondition } from './query.ts';
 
 /**
- * `parseQuery` gives the same tree back if it made the tree. For any other tree, for example an `or` of one operand, it gives
- * one with the same meaning.
+ * An AST that `parseQuery` produced round-trips exactly. Any other, such as an `or` with one operand, parses to an
+ * equivalent AST.
  */
 export function formatQuery({ traces, lastMs }: Query): string {
-  const conditions = needsNoBraces(traces) ? groupText(traces.spans) : tracesText(traces, null);
-  const last = lastMs === null ? '' : `last:${durationText(BigInt(lastMs) * 1_000_000n)}`;
+  const conditions = canOmitBraces(traces) ? formatGroup(traces.spans) : formatTraceCondition(traces, null);
+  const last = lastMs === null ? '' : `last:${formatQueryDuration(BigInt(lastMs) * 1_000_000n)}`;
   return [conditions, last].filter((text) => text !== '').join(' ');
 }
 
-function needsNoBraces(traces: TraceCondition): traces is TraceCondition & { readonly kind: 'some' } {
+function canOmitBraces(traces: TraceCondition): traces is TraceCondition & { readonly kind: 'some' } {
   if (traces.kind !== 'some') return false;
-  const read = withoutBraces(traces.spans);
-  return read.kind === 'some' && read.spans === traces.spans;
+  const regrouped = applyImplicitGroups(traces.spans);
+  return regrouped.kind === 'some' && regrouped.spans === traces.spans;
 }
 
-/** What a condition is a part of. It decides whether the condition needs parentheses. */
-type Around = 'and' | 'or' | 'not' | null;
+/** The operator of the parent node, which determines whether a condition needs parentheses. */
+type ParentOperator = 'and' | 'or' | 'not' | null;
 
-function tracesText(condition: TraceCondition, around: Around): string {
+function formatTraceCondition(condition: TraceCondition, parent: ParentOperator): string {
   switch (condition.kind) {
     case 'and':
     case 'or':
-      return joinedText(condition, around, tracesText, 'trace');
+      return formatOperands(condition, parent, formatTraceCondition, 'trace');
     case 'some':
-      return `{${groupText(condition.spans)}}`;
+      return `{${formatGroup(condition.spans)}}`;
     case 'none':
-      return `!{${groupText(condition.spans)}}`;
+      return `!{${formatGroup(condition.spans)}}`;
     default:
-      return `trace${condition.compare}${durationText(condition.ns)}`;
+      return `trace${condition.compare}${formatQueryDuration(condition.ns)}`;
   }
 }
 
-const groupText = (spans: SpanCondition): string =>
-  spans.kind === 'and' && spans.of.length === 0 ? '' : spansText(spans, null);
+const formatGroup = (spans: SpanCondition): string =>
+  spans.kind === 'and' && spans.of.length === 0 ? '' : formatSpanCondition(spans, null);
 
-function spansText(condition: SpanCondition, around: Around): string {
+function formatSpanCondition(condition: SpanCondition, parent: ParentOperator): string {
   switch (condition.kind) {
     case 'and':
     case 'or':
-      return unequalText(condition) ?? agentText(condition) ?? joinedText(condition, around, spansText, '');
+      return (
+        formatNotEquals(condition) ??
+        formatAgentKeyword(condition) ??
+        formatOperands(condition, parent, formatSpanCondition, '')
+      );
     case 'not':
-      return around === 'not' ? `(-${spansText(condition.of, 'not')})` : `-${spansText(condition.of, 'not')}`;
+      return parent === 'not'
+        ? `(-${formatSpanCondition(condition.of, 'not')})`
+        : `-${formatSpanCondition(condition.of, 'not')}`;
     case 'checked':
-      return spansText(condition.of, around);
+      return formatSpanCondition(condition.of, parent);
     default:
       return describe(condition).text();
   }
 }
 
-/** Every duration is at least 0, which stands for `and` and `or` of nothing. */
-function joinedText<Condition>(
+/** An empty `and` is formatted as `>=0s`, which always holds, and an empty `or` as `<0s`, which never does. */
+function formatOperands<Condition>(
   { kind, of }: { readonly kind: 'and' | 'or'; readonly of: readonly Condition[] },
-  around: Around,
-  write: (operand: Condition, around: Around) => string,
+  parent: ParentOperator,
+  formatOperand: (operand: Condition, parent: ParentOperator) => string,
   subject: 'trace' | '',
 ): string {
   const [only] = of;
   if (only === undefined) return `${subject}${kind === 'and' ? '>=' : '<'}0s`;
-  if (of.length === 1) return write(only, around);
-  const text = of.map((operand) => write(operand, kind)).join(kind === 'and' ? ' ' : ' or ');
-  return around === null || (around === 'or' && kind === 'and') ? text : `(${text})`;
+  if (of.length === 1) return formatOperand(only, parent);
+  const text = of.map((operand) => formatOperand(operand, kind)).join(kind === 'and' ? ' ' : ' or ');
+  return parent === null || (parent === 'or' && kind === 'and') ? text : `(${text})`;
 }
 
-/** `tool:pay_credit`, if the condition is what that stands for. */
-function agentText(condition: SpanCondition): string | null {
-  const found = agentWordOf(condition);
-  return found && `${found.word}:${valueText(found.test)}`;
+/** Returns the keyword form, such as `tool:pay_credit`, or null if the condition is not the expansion of a keyword. */
+function formatAgentKeyword(condition: SpanCondition): string | null {
+  const match = findAgentKeyword(condition);
+  return match && `${match.keyword}:${formatValueTest(match.test)}`;
 }
 
-/** `key!=value`, if the condition is what that stands for. */
-function unequalText({
+/** Returns `key!=value`, or null if the condition is not the expansion of that form. */
+function formatNotEquals({
   kind,
   of: [exists, not, ...others],
 }: SpanCondition & { readonly kind: 'and' | 'or' }): string | null {
   if (kind !== 'and' || others.length > 0 || exists?.kind !== 'attribute' || not?.kind !== 'not') return null;
   const { of: equal } = not;
   if (exists.test.kind !== 'exists' || equal.kind !== 'attribute' || equal.key !== exists.key) return null;
-  // `*!=` would be a mistake.
+  // The parser rejects `*!=`.
   if (equal.key === null) return null;
   return equal.test.kind === 'exists' || equal.test.kind === 'compare'
     ? null
-    : attributeText(equal.key, '!=', equal.test);
+    : formatAttributeTest(equal.key, '!=', equal.test);
 }

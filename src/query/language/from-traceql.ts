@@ -1,18 +1,18 @@
-/** A TraceQL query in the words of this search, for people who come from Tempo. */
+/** Translates TraceQL into the native query language, to suggest a query to users who come from Tempo. */
 import { formatQuery } from './format-query.ts';
-import type { SpanCondition, TextTest, TraceCondition, ValueTest } from './query.ts';
-import { spanKinds, statuses } from './query-words.ts';
+import type { SpanCondition, StringTest, TraceCondition, ValueTest } from './query.ts';
+import { spanKinds, statuses } from './keywords.ts';
 import { parseTraceql } from '../traceql/parse.ts';
 import { type Compared, comparedIn, type Expression, type Field, type Stage } from '../traceql/syntax.ts';
 import { TraceqlError } from '../traceql/tokens.ts';
 import { deniedIf } from '../traceql/translate.ts';
 
-/** undefined: the text is no TraceQL. null: it is, but this search has no words for it. */
-export function fromTraceql(text: string): string | null | undefined {
+/** Returns undefined if the string is not TraceQL, and null if it is but has no native equivalent. */
+export function translateFromTraceql(text: string): string | null | undefined {
   if (!/^\s*[({]/.test(text)) return undefined;
   try {
     const { spans, metric } = parseTraceql(text);
-    const traces = metric === null ? tracesOf(spans) : null;
+    const traces = metric === null ? translateStage(spans) : null;
     return traces && formatQuery({ traces, lastMs: null });
   } catch (error) {
     if (error instanceof TraceqlError) return undefined;
@@ -20,95 +20,95 @@ export function fromTraceql(text: string): string | null | undefined {
   }
 }
 
-function tracesOf(stage: Stage): TraceCondition | null {
+function translateStage(stage: Stage): TraceCondition | null {
   switch (stage.kind) {
     case 'filter':
-      return groupOf(stage.of);
+      return translateFilter(stage.of);
     case 'both':
     case 'either': {
-      const [left, right] = [tracesOf(stage.left), tracesOf(stage.right)];
+      const [left, right] = [translateStage(stage.left), translateStage(stage.right)];
       return left && right && { kind: stage.kind === 'both' ? 'and' : 'or', of: [left, right] };
     }
     case 'pipeline': {
-      // `select` only says what the answer shows.
+      // `select` affects only the fields of the response.
       const [only, ...others] = stage.stages.filter(({ kind }) => kind !== 'select');
-      return only !== undefined && others.length === 0 ? tracesOf(only) : null;
+      return only !== undefined && others.length === 0 ? translateStage(only) : null;
     }
     default:
       return null;
   }
 }
 
-/** What is said of the whole trace stands beside what is said of one span. */
-function groupOf(filter: Expression): TraceCondition | null {
-  const all = partsOf(filter);
-  const beside = all.map(traceOf);
-  const spans = all.filter((_, at) => beside[at] === null).map(spansOf);
+/** Conditions on the whole trace become separate operands next to the group of span conditions. */
+function translateFilter(filter: Expression): TraceCondition | null {
+  const conjuncts = flattenAnd(filter);
+  const traceLevel = conjuncts.map(translateTraceField);
+  const spans = conjuncts.filter((_, index) => traceLevel[index] === null).map(translateExpression);
   if (spans.includes(null)) return null;
-  const traces = beside.filter((one) => one !== null);
+  const traces = traceLevel.filter((condition) => condition !== null);
   const [only] = spans;
   if (only && spans.length === 1) traces.unshift({ kind: 'some', spans: only });
   if (spans.length > 1) traces.unshift({ kind: 'some', spans: { kind: 'and', of: spans as SpanCondition[] } });
   return traces.length === 1 ? (traces[0] as TraceCondition) : { kind: 'and', of: traces };
 }
 
-const partsOf = (expression: Expression): Expression[] =>
-  expression.kind === 'and' ? [...partsOf(expression.left), ...partsOf(expression.right)] : [expression];
+const flattenAnd = (expression: Expression): Expression[] =>
+  expression.kind === 'and' ? [...flattenAnd(expression.left), ...flattenAnd(expression.right)] : [expression];
 
-function traceOf(expression: Expression): TraceCondition | null {
-  const compared = comparedIn(expression);
-  if (compared?.field.kind !== 'intrinsic') return null;
-  const { field, sign, value } = compared;
+function translateTraceField(expression: Expression): TraceCondition | null {
+  const comparison = comparedIn(expression);
+  if (comparison?.field.kind !== 'intrinsic') return null;
+  const { field, sign, value } = comparison;
   if (field.name === 'traceDuration' && sign !== '!=' && typeof value === 'bigint')
     return { kind: 'duration', compare: sign, ns: value };
   const kind = { rootServiceName: 'service', rootName: 'operation' }[field.name as string] as 'service' | undefined;
   if (kind === undefined || (sign !== '=' && sign !== '!=')) return null;
-  const named: SpanCondition = { kind, test: { kind: 'equals', text: String(value) } };
-  return { kind: 'some', spans: { kind: 'and', of: [{ kind: 'root' }, deniedIf(sign === '!=', named)] } };
+  const nameCondition: SpanCondition = { kind, test: { kind: 'equals', text: String(value) } };
+  return { kind: 'some', spans: { kind: 'and', of: [{ kind: 'root' }, deniedIf(sign === '!=', nameCondition)] } };
 }
 
-function spansOf(expression: Expression): SpanCondition | null {
+function translateExpression(expression: Expression): SpanCondition | null {
   switch (expression.kind) {
     case 'constant':
       return { kind: expression.value === true ? 'and' : 'or', of: [] };
     case 'and':
     case 'or': {
-      const [left, right] = [spansOf(expression.left), spansOf(expression.right)];
+      const [left, right] = [translateExpression(expression.left), translateExpression(expression.right)];
       return left && right && { kind: expression.kind, of: [left, right] };
     }
     case 'not': {
-      const of = spansOf(expression.of);
+      const of = translateExpression(expression.of);
       return of && { kind: 'not', of };
     }
     case 'attribute':
-      return testOf(expression, { kind: 'equals', text: 'true', isText: false }, false);
+      return translateFieldTest(expression, { kind: 'equals', text: 'true', isString: false }, false);
     case 'exists':
     case 'missing':
       return expression.of.kind === 'attribute'
-        ? deniedIf(expression.kind === 'missing', attributeOf(expression.of.name, { kind: 'exists' }))
+        ? deniedIf(expression.kind === 'missing', matchAttribute(expression.of.name, { kind: 'exists' }))
         : null;
     case 'match': {
       const { of, pattern, isDenied } = expression;
       if (of.kind !== 'attribute' && of.kind !== 'intrinsic') return null;
       if (pattern.texts === null)
-        return testOf(of, { kind: 'pattern', pattern: wholePattern(pattern.source) }, isDenied);
-      const tests = [...pattern.texts].map((text) => testOf(of, equalsText(text), false));
+        return translateFieldTest(of, { kind: 'pattern', pattern: anchorPattern(pattern.source) }, isDenied);
+      const tests = [...pattern.texts].map((text) => translateFieldTest(of, equalsString(text), false));
       const [only] = tests;
       if (only === undefined || tests.includes(null)) return null;
-      const any: SpanCondition =
+      const anyValue: SpanCondition =
         tests.length === 1 ? (only as SpanCondition) : { kind: 'or', of: tests as SpanCondition[] };
       return isDenied && of.kind === 'attribute' && !isServiceName(of)
-        ? otherThan(of.name, any)
-        : deniedIf(isDenied, any);
+        ? matchOtherValue(of.name, anyValue)
+        : deniedIf(isDenied, anyValue);
     }
     default: {
-      const compared = comparedIn(expression);
-      return compared && comparisonOf(compared);
+      const comparison = comparedIn(expression);
+      return comparison && translateComparison(comparison);
     }
   }
 }
 
-function comparisonOf({ field, sign, value }: Compared): SpanCondition | null {
+function translateComparison({ field, sign, value }: Compared): SpanCondition | null {
   const isEquality = sign === '=' || sign === '!=';
   const isDenied = sign === '!=';
   if (field.kind === 'intrinsic') {
@@ -126,13 +126,13 @@ function comparisonOf({ field, sign, value }: Compared): SpanCondition | null {
     if (field.name === 'trace:id') return deniedIf(isDenied, { kind: 'trace-id', id: text });
   }
   if (isEquality)
-    return testOf(
+    return translateFieldTest(
       field,
-      typeof value === 'string' ? equalsText(value) : { kind: 'equals', text: String(value), isText: false },
+      typeof value === 'string' ? equalsString(value) : { kind: 'equals', text: String(value), isString: false },
       isDenied,
     );
   return field.kind === 'attribute' && (typeof value === 'bigint' || typeof value === 'number')
-    ? attributeOf(field.name, {
+    ? matchAttribute(field.name, {
         kind: 'compare',
         compare: sign,
         value: Number.isSafeInteger(Number(value)) ? Number(value) : value,
@@ -140,33 +140,36 @@ function comparisonOf({ field, sign, value }: Compared): SpanCondition | null {
     : null;
 }
 
-const equalsText = (text: string): ValueTest => ({ kind: 'equals', text, isText: true });
-const attributeOf = (key: string, test: ValueTest): SpanCondition => ({ kind: 'attribute', key, test });
-/** The attribute is there, and its value does not pass. A missing one is neither equal nor different. */
-const otherThan = (key: string, passes: SpanCondition): SpanCondition => ({
+const equalsString = (text: string): ValueTest => ({ kind: 'equals', text, isString: true });
+const matchAttribute = (key: string, test: ValueTest): SpanCondition => ({ kind: 'attribute', key, test });
+/**
+ * Requires that the attribute exists and fails `condition`. In TraceQL, a missing attribute is neither equal nor
+ * unequal.
+ */
+const matchOtherValue = (key: string, condition: SpanCondition): SpanCondition => ({
   kind: 'and',
-  of: [attributeOf(key, { kind: 'exists' }), { kind: 'not', of: passes }],
+  of: [matchAttribute(key, { kind: 'exists' }), { kind: 'not', of: condition }],
 });
 const isServiceName = (field: Field): boolean =>
   field.kind === 'attribute' && field.name === 'service.name' && (field.level === 'resource' || field.level === '');
 
-function testOf(field: Field, test: ValueTest, isDenied: boolean): SpanCondition | null {
+function translateFieldTest(field: Field, test: ValueTest, isDenied: boolean): SpanCondition | null {
   const name = isServiceName(field)
     ? 'service'
     : field.kind === 'intrinsic' && field.name === 'name'
       ? 'operation'
       : null;
   if (name !== null && test.kind !== 'exists' && test.kind !== 'compare')
-    return deniedIf(isDenied, { kind: name, test: test as TextTest });
+    return deniedIf(isDenied, { kind: name, test: test as StringTest });
   if (field.kind !== 'attribute') return null;
-  const passes = attributeOf(field.name, test);
-  return isDenied ? otherThan(field.name, passes) : passes;
+  const condition = matchAttribute(field.name, test);
+  return isDenied ? matchOtherValue(field.name, condition) : condition;
 }
 
-/** A pattern of TraceQL fits whole texts, and one of this search is found anywhere in them. */
-function wholePattern(source: string): string {
+/** TraceQL patterns match whole strings, whereas native patterns are unanchored. */
+function anchorPattern(source: string): string {
   if (source.includes('|')) return `^(?:${source})$`;
-  const isOpen = /(?<!\\)\.\*$/.test(source);
-  const begins = source.startsWith('.*');
-  return `${begins ? '' : '^'}${source.slice(begins ? 2 : 0, isOpen && source.length > 2 ? -2 : undefined)}${isOpen ? '' : '$'}`;
+  const endsWithWildcard = /(?<!\\)\.\*$/.test(source);
+  const startsWithWildcard = source.startsWith('.*');
+  return `${startsWithWildcard ? '' : '^'}${source.slice(startsWithWildcard ? 2 : 0, endsWithWildcard && source.length > 2 ? -2 : undefined)}${endsWithWildcard ? '' : '$'}`;
 }

@@ -1,19 +1,16 @@
-/**
- * Services whose names are longer than the index keeps. Their rows do not say whose spans they count, so these spans are looked at one
- * by one.
- */
+/** Services whose names are too long for the index. Their rollups have no labels, so their spans must be scanned. */
 import { serviceName } from '../../otlp/span-fields.ts';
 import { nameBytesMax } from '../../store/blocks/summary-numbers.ts';
 import type { SpanCondition } from './query.ts';
 
-const bytesOfCharacterMax = 4;
-/** A longer name has at least so many. Few other services have, so the index leaves out their spans. */
-const charactersMin = Math.ceil((nameBytesMax + 1) / bytesOfCharacterMax);
+const maxBytesPerCharacter = 4;
+/** Every long name has at least this many characters. Few other names do, so a pattern for this length prunes well. */
+const minLongNameCharacters = Math.ceil((nameBytesMax + 1) / maxBytesPerCharacter);
 
 export const isLongService = (name: string): boolean => Buffer.byteLength(name) > nameBytesMax;
 
-export const hasLongService: SpanCondition = {
+export const longServiceCondition: SpanCondition = {
   kind: 'checked',
-  of: { kind: 'service', test: { kind: 'pattern', pattern: `(?s).{${charactersMin}}` } },
+  of: { kind: 'service', test: { kind: 'pattern', pattern: `(?s).{${minLongNameCharacters}}` } },
   passes: ({ resourceBytes }) => serviceName(resourceBytes).length > nameBytesMax,
 };

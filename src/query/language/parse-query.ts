@@ -1,14 +1,14 @@
 /**
- * Reads a query as people write it: `service:checkout error >200ms`, `{service:checkout} !{service:cart} last:1h`.
- * docs/search.md explains the conditions. query-tokens.ts cuts the text into terms, and format-query.ts is the inverse.
+ * Parses the query language: `service:checkout error >200ms`, `{service:checkout} !{service:cart} last:1h`.
+ * docs/search.md explains the conditions. lexer.ts splits the input into tokens, and format-query.ts is the inverse.
  *
- * The grammar, in EBNF. No space stands inside a condition, except in quotes and patterns.
+ * The grammar, in EBNF. A condition contains no spaces, except within quotes and patterns.
  *
  *     query     = spans | traces | ;                  (* and outside all brackets, once: "last:" duration *)
  *     traces    = trace { trace } { "or" trace { trace } } ;
  *     trace     = "{" [ spans ] "}" | "!{" [ spans ] "}" | "(" traces ")" | "trace" compare duration ;
  *     spans     = span { span } { "or" span { span } } ;
- *                 (* without braces: and outside all brackets, "trace" compare duration; see of-whole-trace.ts *)
+ *                 (* without braces: and outside all brackets, "trace" compare duration; see implicit-groups.ts *)
  *     span      = [ "-" ] ( condition | "(" spans ")" ) ;
  *     condition = "error" | "root" | compare duration
  *               | ( "service" | "operation" | "name" ) is ( text | pattern )
@@ -21,262 +21,273 @@
  *     compare   = ">" | ">=" | "<" | "<=" | "=" ;
  *     key       = word | quoted ;                     (* a word has no space, quote or bracket, and none of : = ! < > ~;
  *                                                        "*" is any attribute *)
- *     text      = ( value | quoted ) [ "*" ] | "*" ;  (* a value has no space, and no bracket without its partner *)
+ *     text      = ( value | quoted ) [ "*" ] | "*" ;  (* a value has no space, and no unbalanced bracket *)
  *     pattern   = "/" RE2 "/" ;
  *     duration  = digits [ "." digits ] unit { digits [ "." digits ] unit } ;
  */
 import { limits } from '../../common/limits.ts';
 import { formatQuery } from './format-query.ts';
-import { withoutBraces } from './of-whole-trace.ts';
+import { applyImplicitGroups } from './implicit-groups.ts';
 import type { Query, SpanCondition, TraceCondition } from './query.ts';
-import { inOurWords } from './other-languages.ts';
-import type { Term } from './query-terms.ts';
-import { type Token, tokensOf } from './query-tokens.ts';
-import { Mistake, QueryText, type Range, shown } from './query-values.ts';
+import { translateForeignQuery } from './foreign-syntax.ts';
+import type { Term } from './term-parser.ts';
+import { type Token, tokenizeQuery } from './lexer.ts';
+import { ParseError, QuerySource, type SourceRange, quoteForMessage } from './query-source.ts';
 
-/** A mistake in a query, in a sentence that says what to do. */
+/** A syntax error in a query. The message explains how to fix it. */
 export class QueryError extends Error {
   override readonly name = 'QueryError';
-  /** Where the wrong part begins, in UTF-16 units from the start of the query. */
+  /** The offset of the error in the query, in UTF-16 code units. */
   readonly position: number;
-  /** 0 if something is missing at the end. */
+  /** The length of the offending part, or 0 if something is missing at the end. */
   readonly length: number;
-  /** The whole query without its mistakes, as it was probably meant; it always parses. null: no good guess. */
+  /** The query that was probably intended, which always parses. Null if there is no good guess. */
   readonly suggestion: string | null;
 
-  constructor({ message, range }: Mistake, suggestion: string | null) {
+  constructor({ message, range }: ParseError, suggestion: string | null) {
     super(message);
-    this.position = range.at;
-    this.length = range.end - range.at;
+    this.position = range.start;
+    this.length = range.end - range.start;
     this.suggestion = suggestion;
   }
 }
 
-/** Characters of corrected queries that are tried before a mistake is left without a suggestion. */
-const triedCharactersMax = 2 * limits.queryCharactersMax;
+/** Limits the total length of the candidate fixes that are parsed in search of a suggestion. */
+const maxAttemptedCharacters = 2 * limits.queryCharactersMax;
 
-/** Throws a `QueryError`, and nothing else, if `text` is not a query. */
+/** Throws a `QueryError`, and no other error, if `text` is not a valid query. */
 export function parseQuery(text: string): Query {
-  const soundPatterns = new Map<string, number>();
-  const attempt = (candidate: string): Query | Mistake => {
+  const validPatterns = new Map<string, number>();
+  const tryParse = (candidate: string): Query | ParseError => {
     try {
-      return new QueryReader(candidate, soundPatterns).query();
+      return new QueryParser(candidate, validPatterns).query();
     } catch (error) {
-      if (error instanceof Mistake) return error;
+      if (error instanceof ParseError) return error;
       throw error;
     }
   };
   const tried = new Set([text]);
   let triedCharacters = 0;
-  const corrected = (mistake: Mistake): string | null => {
-    for (const fix of mistake.fixes) {
+  const findCorrection = (parseError: ParseError): string | null => {
+    for (const fix of parseError.fixes) {
       if (tried.has(fix)) continue;
       tried.add(fix);
       triedCharacters += fix.length;
-      if (triedCharacters > triedCharactersMax) return null;
-      const outcome = attempt(fix);
-      const found = outcome instanceof Mistake ? corrected(outcome) : fix.trim();
-      if (found !== null && found !== '') return found;
+      if (triedCharacters > maxAttemptedCharacters) return null;
+      const result = tryParse(fix);
+      const correction = result instanceof ParseError ? findCorrection(result) : fix.trim();
+      if (correction !== null && correction !== '') return correction;
     }
     return null;
   };
-  const outcome = attempt(text);
-  if (!(outcome instanceof Mistake)) return outcome;
-  const foreign = text.length > limits.queryCharactersMax ? undefined : inOurWords(text);
-  if (foreign === null) throw new QueryError(new Mistake({ at: 0, end: text.length }, noWords), null);
-  const suggestion = foreign === undefined ? null : corrected(new Mistake(outcome.range, '', [foreign]));
-  throw new QueryError(outcome, suggestion ?? corrected(outcome));
+  const result = tryParse(text);
+  if (!(result instanceof ParseError)) return result;
+  const translation = text.length > limits.queryCharactersMax ? undefined : translateForeignQuery(text);
+  if (translation === null)
+    throw new QueryError(new ParseError({ start: 0, end: text.length }, untranslatableMessage), null);
+  const suggestion = translation === undefined ? null : findCorrection(new ParseError(result.range, '', [translation]));
+  throw new QueryError(result, suggestion ?? findCorrection(result));
 }
 
-const noWords =
+const untranslatableMessage =
   'This is a query of another tool, and this search has no such condition. Grafana can ask it in TraceQL: see docs/grafana.md.';
 
-interface Joined<Condition> {
+interface Compound<Condition> {
   readonly kind: 'and' | 'or';
   readonly of: readonly Condition[];
 }
 
-/** Recursive descent over the tokens. All brackets are known to match, so recursion is as deep as the brackets. */
-class QueryReader {
-  readonly #text: QueryText;
+/** A recursive descent parser. The lexer has checked that brackets are balanced, and limits their depth. */
+class QueryParser {
+  readonly #source: QuerySource;
   #tokens: readonly Token[];
-  #next = 0;
+  #position = 0;
 
-  constructor(text: string, soundPatterns: Map<string, number>) {
-    this.#text = new QueryText(text, soundPatterns);
+  constructor(text: string, validPatterns: Map<string, number>) {
+    this.#source = new QuerySource(text, validPatterns);
     if (text.length > limits.queryCharactersMax)
-      throw new Mistake(
-        { at: limits.queryCharactersMax, end: text.length },
+      throw new ParseError(
+        { start: limits.queryCharactersMax, end: text.length },
         `A query may have ${limits.queryCharactersMax} characters. Write a shorter one.`,
       );
-    this.#tokens = tokensOf(this.#text);
+    this.#tokens = tokenizeQuery(this.#source);
   }
 
   query(): Query {
-    const [last, second] = this.#takeOuter('last');
-    if (second !== undefined) throw new Mistake(second, 'Write `last:` only once.', [this.#text.without(second)]);
-    const { patternBytes } = this.#text;
-    const query = { traces: this.#traces(), lastMs: last?.ms ?? null };
-    return patternBytes === Infinity ? query : { ...query, patternBytes };
+    const [last, second] = this.#extractTopLevel('last');
+    if (second !== undefined) throw new ParseError(second, 'Write `last:` only once.', [this.#source.without(second)]);
+    const { patternBytes } = this.#source;
+    const ast = { traces: this.#parseTraces(), lastMs: last?.ms ?? null };
+    return patternBytes === Infinity ? ast : { ...ast, patternBytes };
   }
 
-  #traces(): TraceCondition {
-    const has = (...kinds: readonly Token['kind'][]): boolean => this.#tokens.some(({ kind }) => kinds.includes(kind));
-    if (has('{', '!{') || (has('traces') && !has('spans'))) return this.#joined(this.#traceOperand);
-    // Without braces, conditions about spans are one group, and those about the trace stand beside it.
-    const hasChoice = this.#tokens.some(({ kind, isOuter }) => kind === 'or' && isOuter);
-    const beside = hasChoice ? [] : this.#takeOuter('traces').map(({ condition }) => condition);
-    const first = withoutBraces(this.#group());
-    return beside.length === 0
+  #parseTraces(): TraceCondition {
+    const hasToken = (...kinds: readonly Token['kind'][]): boolean =>
+      this.#tokens.some(({ kind }) => kinds.includes(kind));
+    if (hasToken('{', '!{') || (hasToken('traces') && !hasToken('spans')))
+      return this.#parseOperands(this.#parseTraceOperand);
+    // Without braces, the span conditions form one group, and the trace conditions are further operands.
+    const hasTopLevelOr = this.#tokens.some(({ kind, isTopLevel }) => kind === 'or' && isTopLevel);
+    const traceConditions = hasTopLevelOr ? [] : this.#extractTopLevel('traces').map(({ condition }) => condition);
+    const first = applyImplicitGroups(this.#parseGroup());
+    return traceConditions.length === 0
       ? first
-      : { kind: 'and', of: [...(first.kind === 'and' ? first.of : [first]), ...beside] };
+      : { kind: 'and', of: [...(first.kind === 'and' ? first.of : [first]), ...traceConditions] };
   }
 
-  /** What the braces hold, or the whole query without braces. Nothing at all means every span. */
-  #group(): SpanCondition {
-    return this.#isAt('}') || this.#tokens.length === 1 ? { kind: 'and', of: [] } : this.#joined(this.#spanOperand);
+  /** Parses the contents of braces, or a whole query without braces. An empty group matches every span. */
+  #parseGroup(): SpanCondition {
+    return this.#isAt('}') || this.#tokens.length === 1
+      ? { kind: 'and', of: [] }
+      : this.#parseOperands(this.#parseSpanOperand);
   }
 
-  /** Conditions side by side, and `or` between them, up to the end of the brackets. */
-  #joined<Condition>(operand: () => Condition): Condition | Joined<Condition | Joined<Condition>> {
-    const choices: (Condition | Joined<Condition>)[] = [];
+  /** Parses operands up to the closing bracket. Adjacent operands form an `and`, which binds more tightly than `or`. */
+  #parseOperands<Condition>(parseOperand: () => Condition): Condition | Compound<Condition | Compound<Condition>> {
+    const alternatives: (Condition | Compound<Condition>)[] = [];
     do {
-      const first = this.#isAt('or', ')', '}', 'end') ? this.#refuseGap() : operand();
-      const all = [first];
-      while (!this.#isAt('or', ')', '}', 'end')) all.push(operand());
-      choices.push(all.length === 1 ? first : { kind: 'and', of: all });
-    } while (this.#isAt('or') && this.#take());
-    const [only] = choices;
-    return only !== undefined && choices.length === 1 ? only : { kind: 'or', of: choices };
+      const first = this.#isAt('or', ')', '}', 'end') ? this.#rejectMissingOperand() : parseOperand();
+      const operands = [first];
+      while (!this.#isAt('or', ')', '}', 'end')) operands.push(parseOperand());
+      alternatives.push(operands.length === 1 ? first : { kind: 'and', of: operands });
+    } while (this.#isAt('or') && this.#consume());
+    const [only] = alternatives;
+    return only !== undefined && alternatives.length === 1 ? only : { kind: 'or', of: alternatives };
   }
 
-  readonly #traceOperand = (): TraceCondition => {
-    const token = this.#take();
+  readonly #parseTraceOperand = (): TraceCondition => {
+    const token = this.#consume();
     switch (token.kind) {
       case 'traces':
         return token.condition;
       case '(':
-        return this.#closed(this.#joined(this.#traceOperand));
+        return this.#consumeCloser(this.#parseOperands(this.#parseTraceOperand));
       case '{':
-        return this.#closed({ kind: 'some', spans: this.#group() });
+        return this.#consumeCloser({ kind: 'some', spans: this.#parseGroup() });
       case '!{':
-        return this.#closed({ kind: 'none', spans: this.#group() });
+        return this.#consumeCloser({ kind: 'none', spans: this.#parseGroup() });
       case '-':
         if (this.#isAt('{'))
-          throw new Mistake(token, 'Write `!{...}` for traces without such a span.', [this.#text.with(token, '!')]);
-        if (this.#isAt('traces')) throw this.#minusBeforeTrace(token);
-        throw this.#mixed(token);
+          throw new ParseError(token, 'Write `!{...}` for traces without such a span.', [
+            this.#source.with(token, '!'),
+          ]);
+        if (this.#isAt('traces')) throw this.#createNegatedTraceError(token);
+        throw this.#createMixedLevelsError(token);
       default:
-        throw token.kind === 'last' ? this.#innerLast(token) : this.#mixed(token);
+        throw token.kind === 'last' ? this.#createNestedLastError(token) : this.#createMixedLevelsError(token);
     }
   };
 
-  readonly #spanOperand = (): SpanCondition => {
-    const token = this.#take();
+  readonly #parseSpanOperand = (): SpanCondition => {
+    const token = this.#consume();
     switch (token.kind) {
       case 'spans':
         return token.condition;
       case '(':
-        return this.#closed(this.#joined(this.#spanOperand));
+        return this.#consumeCloser(this.#parseOperands(this.#parseSpanOperand));
       case '-':
         if (this.#isAt('-'))
-          throw new Mistake(token, 'Two minuses cancel each other: leave both out.', [
-            this.#text.without({ at: token.at, end: this.#take().end }),
+          throw new ParseError(token, 'Two minuses cancel each other: leave both out.', [
+            this.#source.without({ start: token.start, end: this.#consume().end }),
           ]);
-        if (this.#isAt('traces')) throw this.#minusBeforeTrace(token);
+        if (this.#isAt('traces')) throw this.#createNegatedTraceError(token);
         if (this.#isAt('or', ')', '}', 'end'))
-          throw new Mistake(token, 'A condition is missing after the minus.', [this.#text.without(token)]);
-        return { kind: 'not', of: this.#spanOperand() };
+          throw new ParseError(token, 'A condition is missing after the minus.', [this.#source.without(token)]);
+        return { kind: 'not', of: this.#parseSpanOperand() };
       default:
-        throw token.kind === 'last' ? this.#innerLast(token) : this.#mixed(token);
+        throw token.kind === 'last' ? this.#createNestedLastError(token) : this.#createMixedLevelsError(token);
     }
   };
 
-  #closed<Condition>(condition: Condition): Condition {
-    this.#take();
+  #consumeCloser<Condition>(condition: Condition): Condition {
+    this.#consume();
     return condition;
   }
 
   #isAt(...kinds: readonly Token['kind'][]): boolean {
-    const token = this.#tokens[this.#next];
+    const token = this.#tokens[this.#position];
     return token !== undefined && kinds.includes(token.kind);
   }
 
-  #take(): Token {
-    const token = this.#tokens[this.#next++];
+  #consume(): Token {
+    const token = this.#tokens[this.#position++];
     if (token === undefined) throw new Error('the query was read past its end');
     return token;
   }
 
-  /** Takes all tokens of this kind out that stand outside all brackets, and have no minus. */
-  #takeOuter<Kind extends Term['kind']>(kind: Kind): (Token & { readonly kind: Kind })[] {
-    const isTaken = (token: Token, index: number): token is Token & { readonly kind: Kind } =>
-      token.kind === kind && token.isOuter && this.#tokens[index - 1]?.kind !== '-';
-    const taken = this.#tokens.filter(isTaken);
-    this.#tokens = this.#tokens.filter((token, index) => !isTaken(token, index));
-    return taken;
+  /** Removes and returns all tokens of this kind that are outside all brackets and not negated. */
+  #extractTopLevel<Kind extends Term['kind']>(kind: Kind): (Token & { readonly kind: Kind })[] {
+    const isExtracted = (token: Token, index: number): token is Token & { readonly kind: Kind } =>
+      token.kind === kind && token.isTopLevel && this.#tokens[index - 1]?.kind !== '-';
+    const extracted = this.#tokens.filter(isExtracted);
+    this.#tokens = this.#tokens.filter((token, index) => !isExtracted(token, index));
+    return extracted;
   }
 
-  #refuseGap(): never {
-    const token = this.#take();
-    const before = this.#tokens[this.#next - 2];
-    if (before?.kind === '(' && token.kind === ')')
-      throw new Mistake({ at: before.at, end: token.end }, 'These parentheses are empty: leave them out.', [
-        this.#text.without({ at: before.at, end: token.end }),
+  #rejectMissingOperand(): never {
+    const token = this.#consume();
+    const previous = this.#tokens[this.#position - 2];
+    if (previous?.kind === '(' && token.kind === ')')
+      throw new ParseError({ start: previous.start, end: token.end }, 'These parentheses are empty: leave them out.', [
+        this.#source.without({ start: previous.start, end: token.end }),
       ]);
-    const or = token.kind === 'or' || before === undefined ? token : before;
-    throw new Mistake(or, 'A condition is missing beside `or`.', [this.#text.without(or)]);
+    const or = token.kind === 'or' || previous === undefined ? token : previous;
+    throw new ParseError(or, 'A condition is missing beside `or`.', [this.#source.without(or)]);
   }
 
-  #minusBeforeTrace(minus: Range): Mistake {
-    return new Mistake(
+  #createNegatedTraceError(minus: SourceRange): ParseError {
+    return new ParseError(
       minus,
       'A minus cannot stand before `trace`. Write the opposite, for example `trace<=2s` for not `trace>2s`.',
     );
   }
 
-  #innerLast(last: Range): Mistake {
-    const text = this.#text.text.slice(last.at, last.end);
-    return new Mistake(last, `\`last:\` is for the whole query. Write ${shown(text)} outside all brackets.`, [
-      `${this.#text.without(last)} ${text}`,
-    ]);
-  }
-
-  /** A condition about spans beside braces, or one about the trace where only spans are looked at. */
-  #mixed(token: Range): Mistake {
-    const text = shown(this.#text.text.slice(token.at, token.end));
-    return new Mistake(
-      token,
-      `${text} cannot stand here. Put all conditions about spans into braces, and \`trace\` outside: \`{service:checkout error} trace>2s\`.`,
-      [this.#braced()],
+  #createNestedLastError(last: SourceRange): ParseError {
+    const text = this.#source.text.slice(last.start, last.end);
+    return new ParseError(
+      last,
+      `\`last:\` is for the whole query. Write ${quoteForMessage(text)} outside all brackets.`,
+      [`${this.#source.without(last)} ${text}`],
     );
   }
 
-  /** The text with braces around conditions about spans that have none. */
-  #braced(): string {
-    let text = '';
-    let copied = 0;
-    let isBare = false;
-    let isInside = false;
-    let bracketEnd = 0;
-    for (const [index, { kind, at }] of this.#tokens.entries()) {
-      if (kind === '(' && at >= bracketEnd) bracketEnd = this.#spansEnd(index);
-      const isSpan = !isInside && (kind === 'spans' || kind === '-' || at < bracketEnd);
-      if (isSpan !== isBare) {
-        const gap = this.#text.text.slice(copied, at);
-        const bare = gap.trimEnd();
-        text += isBare ? groupsOf(bare) + gap.slice(bare.length) : gap;
-        copied = at;
-      }
-      isBare = isSpan;
-      if (kind === '{' || kind === '!{') isInside = true;
-      if (kind === '}') isInside = false;
-    }
-    return text + this.#text.text.slice(copied);
+  /** Reports a span condition next to braces, or a trace condition among span conditions. */
+  #createMixedLevelsError(token: SourceRange): ParseError {
+    const text = quoteForMessage(this.#source.text.slice(token.start, token.end));
+    return new ParseError(
+      token,
+      `${text} cannot stand here. Put all conditions about spans into braces, and \`trace\` outside: \`{service:checkout error} trace>2s\`.`,
+      [this.#suggestBraces()],
+    );
   }
 
-  /** The end of the parentheses that this token opens, if they hold only conditions about spans; else 0. */
-  #spansEnd(index: number): number {
+  /** Returns the query with braces around all span conditions that lack them. */
+  #suggestBraces(): string {
+    let text = '';
+    let copiedEnd = 0;
+    let isBare = false;
+    let isInBraces = false;
+    let bracketEnd = 0;
+    for (const [index, { kind, start }] of this.#tokens.entries()) {
+      if (kind === '(' && start >= bracketEnd) bracketEnd = this.#findSpanGroupEnd(index);
+      const isSpan = !isInBraces && (kind === 'spans' || kind === '-' || start < bracketEnd);
+      if (isSpan !== isBare) {
+        const gap = this.#source.text.slice(copiedEnd, start);
+        const bare = gap.trimEnd();
+        text += isBare ? wrapInBraces(bare) + gap.slice(bare.length) : gap;
+        copiedEnd = start;
+      }
+      isBare = isSpan;
+      if (kind === '{' || kind === '!{') isInBraces = true;
+      if (kind === '}') isInBraces = false;
+    }
+    return text + this.#source.text.slice(copiedEnd);
+  }
+
+  /**
+   * Returns the end of the parentheses that open at token `index` if they contain only span conditions, otherwise 0.
+   */
+  #findSpanGroupEnd(index: number): number {
     let depth = 0;
     for (const { kind, end } of this.#tokens.slice(index)) {
       if (kind === '(') depth++;
@@ -288,14 +299,14 @@ class QueryReader {
   }
 }
 
-/** Conditions about spans, in braces. Each word about the whole trace gets its own. */
-function groupsOf(bare: string): string {
+/** Wraps span conditions in braces. Each trace-scoped keyword gets its own pair. */
+function wrapInBraces(bare: string): string {
   try {
-    const query = new QueryReader(bare, new Map()).query();
-    if (query.traces.kind === 'some') return `{${bare}}`;
-    return query.traces.kind === 'or' ? `(${formatQuery(query)})` : formatQuery(query);
+    const ast = new QueryParser(bare, new Map()).query();
+    if (ast.traces.kind === 'some') return `{${bare}}`;
+    return ast.traces.kind === 'or' ? `(${formatQuery(ast)})` : formatQuery(ast);
   } catch (error) {
-    if (error instanceof Mistake) return `{${bare}}`;
+    if (error instanceof ParseError) return `{${bare}}`;
     throw error;
   }
 }

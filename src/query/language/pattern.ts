@@ -1,30 +1,31 @@
 /**
- * RE2 patterns. A simple one takes less than 0.1 µs a byte, so it sees the whole of a text. Others can take as long as the text is
- * long and the pattern is large, so both are limited: no text takes seconds.
+ * Compiles RE2 patterns. A simple pattern costs less than 0.1 µs per byte, and is tested against whole strings. The
+ * cost of others can grow with the product of string length and pattern size, so both are limited to keep any one test
+ * well below a second.
  */
 import { RE2JS } from 're2js';
 import { limits } from '../../common/limits.ts';
 
 export interface Pattern {
-  /** The pattern is tested against this many bytes of a text at most. Infinity: all. A large pattern has a lower limit. */
-  readonly bytesMax: number;
-  /** Whether the pattern is found anywhere in the text. */
-  readonly isIn: (text: string) => boolean;
+  /** The maximum number of leading bytes of a string to test, or Infinity. Larger patterns have lower limits. */
+  readonly maxBytes: number;
+  /** Whether the pattern matches anywhere in the string. */
+  readonly test: (text: string) => boolean;
 }
 
-/** The pattern is wrong or too large. The message says what to do. */
+/** The pattern is invalid or too large. The message explains how to fix it. */
 export class PatternError extends Error {
   override readonly name = 'PatternError';
 }
 
-/** The share of `patternCharactersMax` that a pattern takes. */
+/** Returns how much the pattern counts toward `limits.patternCharactersMax`. */
 export const weighPattern = (pattern: string): number => (compileList(pattern) === null ? pattern.length : 0);
 
-/** Throws a PatternError. */
+/** Throws a PatternError if the pattern is invalid or too large. */
 export function compilePattern(pattern: string): Pattern {
   const list = compileList(pattern);
   if (list !== null) return list;
-  if (writtenOut(pattern) > limits.patternSizeMax)
+  if (estimateExpandedSize(pattern) > limits.patternSizeMax)
     throw new PatternError('This pattern is too large. Make it shorter, or use smaller numbers in `{...}`.');
   let compiled: RE2JS;
   try {
@@ -36,14 +37,14 @@ export function compilePattern(pattern: string): Pattern {
     );
   }
   return {
-    bytesMax: isSimple(pattern)
+    maxBytes: isSimple(pattern)
       ? Infinity
       : Math.min(limits.patternTextBytesMax, Math.floor(limits.patternWorkMax / compiled.programSize())),
-    isIn: (text) => compiled.test(text),
+    test: (text) => compiled.test(text),
   };
 }
 
-/** Text, dots and escaped punctuation, with at least one `|`. */
+/** Matches an alternation of literals, dots and escaped punctuation. */
 const alternativesPattern = /^(?:[^\\+*?()[\]{}^$]|\\[!-/:-@[-^`{-~])*$/;
 /** The built-in engine is at least this much faster than RE2JS. */
 const nativeSpeedup = 16;
@@ -67,32 +68,32 @@ function compileList(pattern: string): Pattern | null {
     escaped === undefined ? '[^\\n]' : `\\x${escaped.charCodeAt(0).toString(16)}`,
   );
   const compiled = new RegExp(isAnchored ? `^(?:${source})$` : source, flags);
-  const bytesMax = Math.min(
+  const maxBytes = Math.min(
     limits.patternTextBytesMax,
     Math.floor((nativeSpeedup * limits.patternWorkMax) / pattern.length),
   );
-  return { bytesMax: isAnchored ? Infinity : bytesMax, isIn: (text) => compiled.test(text) };
+  return { maxBytes: isAnchored ? Infinity : maxBytes, test: (text) => compiled.test(text) };
 }
 
 /**
- * Whether the matcher needs few states. Each place where a pattern can go on in two ways can double their number. A counted
- * repetition such as `[01]{18}` has many such places.
+ * Whether the pattern's DFA has few states. Each branch point can double their number, and a counted repetition such as
+ * `[01]{18}` has many branch points.
  */
 const isSimple = (pattern: string): boolean =>
-  !/\{\d/.test(pattern) && (pattern.match(/\\[dDsSwWpP]|[*+?.[|]/g)?.length ?? 0) <= choicesMax;
-const choicesMax = 12;
+  !/\{\d/.test(pattern) && (pattern.match(/\\[dDsSwWpP]|[*+?.[|]/g)?.length ?? 0) <= maxBranchPoints;
+const maxBranchPoints = 12;
 
 /**
- * The length of the pattern with its repetitions written out, or more: a repeated group counts as everything before its
- * end. RE2 writes repetitions out while it compiles, so `((a{9}b{9}){9}c{9}){9}` must be refused before.
+ * Returns an upper bound on the pattern's length with its repetitions expanded: a repeated group counts as everything
+ * before its end. RE2 expands repetitions while compiling, so `((a{9}b{9}){9}c{9}){9}` must be rejected beforehand.
  */
-function writtenOut(pattern: string): number {
+function estimateExpandedSize(pattern: string): number {
   let size = 0;
-  let before = '';
-  for (const [piece, least, most] of pattern.matchAll(/\\x\{\w*\}|\\.|\{(\d+),?(\d*)\}|./gs)) {
-    const times = Math.max(Number(least ?? 1), Number(most ?? 1), 1);
-    size = least !== undefined && before === ')' ? size * times : size + times;
-    before = piece;
+  let previous = '';
+  for (const [piece, min, max] of pattern.matchAll(/\\x\{\w*\}|\\.|\{(\d+),?(\d*)\}|./gs)) {
+    const repetitions = Math.max(Number(min ?? 1), Number(max ?? 1), 1);
+    size = min !== undefined && previous === ')' ? size * repetitions : size + repetitions;
+    previous = piece;
   }
   return size;
 }

@@ -1,8 +1,8 @@
 /**
- * What a search asks for, as a tree. `parse-query.ts` makes it from text; docs/search.md has the language.
+ * The AST of a search query. parse-query.ts builds it from a string, and docs/search.md describes the language.
  *
- * A trace matches a query if it meets its trace condition. Most trace conditions say that some span of the trace meets a
- * span condition. All parts of a span condition hold on the same span.
+ * A query is a condition on a trace. Most trace conditions require some span of the trace to meet a span condition. All
+ * parts of a span condition must hold on the same span.
  */
 
 import type { Speaker } from '../../otlp/agents/said.ts';
@@ -11,9 +11,9 @@ import type { Scope } from '../../store/blocks/scope-table.ts';
 
 export interface Query {
   readonly traces: TraceCondition;
-  /** `last:1h`: only spans that started in this time before the search; null: as the request says. */
+  /** `last:1h` selects only spans that started within the last hour. If null, the request's time range applies. */
   readonly lastMs: number | null;
-  /** There if one of the patterns sees only so many bytes at the beginning of a value (pattern.ts). */
+  /** Present if a pattern is tested against only this many leading bytes of each value (see pattern.ts). */
   readonly patternBytes?: number;
 }
 
@@ -23,73 +23,79 @@ export type TraceCondition =
   | { readonly kind: 'some'; readonly spans: SpanCondition }
   /** No span of the trace meets the condition. */
   | { readonly kind: 'none'; readonly spans: SpanCondition }
-  /** The time from the first start to the last end of the trace. */
-  | { readonly kind: 'duration'; readonly compare: Comparison; readonly ns: bigint };
+  /** Compares the time from the earliest start to the latest end in the trace. */
+  | { readonly kind: 'duration'; readonly compare: ComparisonOperator; readonly ns: bigint };
 
-export type Comparison = '<' | '<=' | '>' | '>=' | '=';
+export type ComparisonOperator = '<' | '<=' | '>' | '>=' | '=';
 
 export type SpanCondition =
-  | SingleCondition
-  /** `and` of nothing holds for every span. */
+  | LeafCondition
+  /** An `and` without operands holds for every span, and an `or` without operands for none. */
   | { readonly kind: 'and' | 'or'; readonly of: readonly SpanCondition[] }
   | { readonly kind: 'not'; readonly of: SpanCondition }
-  /** `of` holds, and `passes` agrees. For conditions that only another language has, such as TraceQL. */
+  /**
+   * Holds if both `of` and the predicate `passes` do. Represents conditions that only another language, such as
+   * TraceQL, can express.
+   */
   | {
       readonly kind: 'checked';
       readonly of: SpanCondition;
-      readonly passes: SpanCheck;
-      /** What every span that passes has in its bytes; absent: nothing is known. */
+      readonly passes: SpanPredicate;
+      /** A byte sequence that every span accepted by `passes` contains, if one is known. */
       readonly needle?: Buffer | null;
     };
 
 export const everySpan: SpanCondition = { kind: 'and', of: [] };
 
-/** A condition that consists of no others. condition-kinds.ts describes each kind. */
-export type SingleCondition =
-  /** The resource attribute service.name ('' if absent), and the name of the span. */
-  | { readonly kind: 'service' | 'operation'; readonly test: TextTest }
-  /** The resource attribute service.version, and what the span called (otlp/called-address.ts). '' if there is none. */
-  | { readonly kind: 'version' | 'to'; readonly test: TextTest }
-  /** SpanKind of OTLP: 0 unspecified, 1 internal, 2 server, 3 client, 4 producer, 5 consumer. */
+/** A condition without operands. condition-kinds.ts implements each kind. */
+export type LeafCondition =
+  /** Tests the resource attribute `service.name` ('' if absent), or the span name. */
+  | { readonly kind: 'service' | 'operation'; readonly test: StringTest }
+  /**
+   * Tests the resource attribute `service.version`, or the address that the span called (otlp/called-address.ts). Both
+   * are '' if absent.
+   */
+  | { readonly kind: 'version' | 'to'; readonly test: StringTest }
+  /** The OTLP SpanKind: 0 unspecified, 1 internal, 2 server, 3 client, 4 producer, 5 consumer. */
   | { readonly kind: 'span-kind'; readonly value: number }
-  /** Status.code of OTLP: 0 unset, 1 ok, 2 error. */
+  /** The OTLP status code: 0 unset, 1 ok, 2 error. */
   | { readonly kind: 'status'; readonly value: number }
-  /** The span belongs to this trace: 32 hex digits in lower case. */
+  /** The span belongs to the trace `id`, given as 32 lowercase hex digits. */
   | { readonly kind: 'trace-id'; readonly id: string }
-  /** The text is anywhere in the span, its resource or its scope (written-text.ts). */
+  /** Full-text search: `text` occurs anywhere in the span, its resource or its scope (full-text-matcher.ts). */
   | {
       readonly kind: 'text';
       readonly text: string;
-      /** Only in what was said to and by an AI agent: by whom, or null for anybody. Absent: anywhere. */
+      /** If present, restricts the search to the GenAI messages of this speaker, or of all speakers if null. */
       readonly by?: Speaker | null;
     }
   /** The span has no parent. */
   | { readonly kind: 'root' }
-  /** End minus start; 0 if the span ends before it starts. */
-  | { readonly kind: 'duration'; readonly compare: Comparison; readonly ns: bigint }
+  /** Compares the span's duration, which is 0 if the span ends before it starts. */
+  | { readonly kind: 'duration'; readonly compare: ComparisonOperator; readonly ns: bigint }
   /**
-   * An attribute of the span, one of its events or links, its scope or its resource. One that passes is enough. `key` null: any
-   * attribute.
+   * Tests an attribute of the span, its events, links, scope or resource. One passing occurrence is enough. A null
+   * `key` selects any attribute.
    */
   | { readonly kind: 'attribute'; readonly key: string | null; readonly test: ValueTest };
 
-/** `fields` has read the span in `bytes`. */
-export type SpanCheck = (scope: Scope, bytes: Uint8Array, fields: SpanFields) => boolean;
+/** `fields` must already have been read from the span in `bytes`. */
+export type SpanPredicate = (scope: Scope, bytes: Uint8Array, fields: SpanFields) => boolean;
 
-export type TextTest =
+export type StringTest =
   | { readonly kind: 'equals'; readonly text: string }
   | { readonly kind: 'prefix'; readonly text: string }
   | PatternTest;
 
-/** An RE2 pattern, found anywhere in the text. */
+/** An unanchored RE2 pattern. */
 export interface PatternTest {
   readonly kind: 'pattern';
   readonly pattern: string;
-  /** For callers that must know when a complex pattern did not read a whole text (pattern.ts). */
+  /** For callers that must detect when a complex pattern was tested against only a prefix of a string (pattern.ts). */
   readonly scan?: {
-    /** The pattern reads this many times as much as usual. */
+    /** Multiplies the default limit on the bytes that are tested. */
     readonly workFactor: number;
-    /** Called if the result depends on the unread rest of a text. Returns the result to assume. */
+    /** Called if the result depends on the untested remainder of a string. Returns the result to assume. */
     readonly onUndecided: () => boolean;
   };
 }
@@ -97,17 +103,17 @@ export interface PatternTest {
 export type ValueTest =
   | { readonly kind: 'exists' }
   /**
-   * The value as text is `text`: a string; an integer in decimal; true or false. A double is compared as a number. If
-   * `isText`, only strings count. An array passes if one of its elements does.
+   * Matches a string, decimal integer or boolean whose string form is `text`. Doubles are compared numerically. If
+   * `isString` is set, only strings match. An array matches if any of its elements does.
    */
-  | { readonly kind: 'equals'; readonly text: string; readonly isText: boolean }
-  /** For integers, doubles, and strings that are a number. */
+  | { readonly kind: 'equals'; readonly text: string; readonly isString: boolean }
+  /** Applies to integers, doubles and numeric strings. */
   | {
       readonly kind: 'compare';
       readonly compare: '<' | '<=' | '>' | '>=';
-      /** A bigint if a number could not be exact. */
+      /** A bigint if a number would lose precision. */
       readonly value: number | bigint;
     }
-  /** For strings. */
+  /** Applies to strings and, if `text` is numeric, to integers. */
   | { readonly kind: 'prefix'; readonly text: string }
   | PatternTest;

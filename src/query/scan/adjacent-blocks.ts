@@ -5,7 +5,7 @@
  */
 import { asIndex, type Entry, type LogIndex } from '../../raft/types.ts';
 import { BlockReader } from '../../store/blocks/block-reader.ts';
-import { sumOf } from '../counts.ts';
+import { sumCounts } from '../counts.ts';
 import type { RollupWindow, ScanPlatform } from '../read-view.ts';
 
 /**
@@ -31,8 +31,8 @@ const readsAtOnce = 16;
 
 /** `windows`: newest first. `runBytes`: about how many a run has, at most. */
 export function adjacentBlocks(windows: readonly RollupWindow[], runBytes: number): AdjacentBlock[] {
-  const entries = sumOf(windows.map(({ first, last }) => last - first + 1));
-  const runs = sumOf(windows.map(({ bytes }) => bytes)) / runBytes;
+  const entries = sumCounts(windows.map(({ first, last }) => last - first + 1));
+  const runs = sumCounts(windows.map(({ bytes }) => bytes)) / runBytes;
   const isAll = runs <= runsOfAll;
   // Powers of two, so that they seldom change.
   const length = isAll ? Number.MAX_SAFE_INTEGER : Math.max(runBlocksMin, powerOfTwo(entries / runs));

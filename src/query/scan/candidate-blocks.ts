@@ -3,7 +3,7 @@ import type { Executor } from '../../platform/executor.ts';
 import type { LogIndex } from '../../raft/types.ts';
 import type { Pruner } from '../filter/pruning.ts';
 import type { ViewWindow } from '../read-view.ts';
-import { highestStart, type TimeRangeNs } from '../time-range.ts';
+import { getStartUpperBound, type TimeRangeNs } from '../time-range.ts';
 
 export interface CandidateBlock {
   readonly window: ViewWindow;
@@ -31,7 +31,7 @@ export async function candidateBlocks(
   const found: CandidateBlock[] = [];
   for (const { block, frames } of await executor.run(pruner.candidates(summary, filters))) {
     const { index } = block;
-    const boundNs = highestStart(block, time);
+    const boundNs = getStartUpperBound(block, time);
     // The summary of a window in memory keeps growing after the view is opened.
     if (boundNs !== null && index >= window.first && index <= window.last)
       found.push({ window, index, frames, boundNs });

@@ -4,7 +4,7 @@ import type { Rollups } from '../../store/blocks/rollups.ts';
 import type { Summarizer } from '../../store/blocks/summariser.ts';
 import { countedBlock } from '../../store/index/counted-blocks.ts';
 import type { SpanTimes } from '../../store/index/index-records.ts';
-import type { BlockAddress, HourRollups, ReadView, RollupWindow, ViewWindow } from '../read-view.ts';
+import type { BlockAddress, HourlyRollups, ReadView, RollupWindow, ViewWindow } from '../read-view.ts';
 import type { WholeHours } from './whole-hours.ts';
 
 /** Identifies the rollups that cover a window. All windows of an hour share theirs. */
@@ -24,21 +24,21 @@ export async function visitRollups(
     executor.run(visit(visibility.filterRollups(rollups), window));
   const uncounted: RollupWindow[] = [];
   /** Whether the hourly rollups have rows for partial hours. Null if they are unavailable. */
-  const visitedHours = new Map<HourRollups, boolean | null>();
+  const visitedHours = new Map<HourlyRollups, boolean | null>();
   for (const window of windows) {
     const { hour } = window;
     let hasPartial: boolean | null = null;
     if (hours !== null && hour !== null) {
       const known = visitedHours.get(hour);
       if (known === undefined) {
-        const rows = await hour.rows();
+        const rows = await hour.readRollups();
         hasPartial = rows && hours.hasCut(rows);
         visitedHours.set(hour, hasPartial);
         if (rows !== null && !(await run(hours.whole(rows), window))) break;
       } else hasPartial = known;
       if (hasPartial === false || (hasPartial === true && !hours.mayHaveCut(window.times))) continue;
     }
-    const rows = await window.rows();
+    const rows = await window.readRollups();
     if (rows === null) {
       const hasExpired = (await window.summary()) === null;
       if (!hasExpired) uncounted.push(window);

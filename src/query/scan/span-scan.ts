@@ -1,7 +1,7 @@
 /** Scans blocks for the visible spans that meet a condition and start in a time range. A resent span appears twice. */
 import { limits } from '../../common/limits.ts';
 import { BlockReader } from '../../store/blocks/block-reader.ts';
-import { sumOf } from '../counts.ts';
+import { sumCounts } from '../counts.ts';
 import { compilePruner, type Pruner } from '../filter/pruning.ts';
 import type { SpanCondition } from '../language/query.ts';
 import type { ReadView, RollupWindow, ScanWindow, ViewWindow } from '../read-view.ts';
@@ -46,7 +46,7 @@ export class SpanScan {
       if (found.length > 0) shares.push({ window, share: found.length / (window.last - window.first + 1) });
     }
     // This bound settles nearly all queries for rare values. Reading the rollups would take longer than their scan.
-    const upperBound = sumOf(shares.map(({ window, share }) => (share * window.bytes) / bytesPerSpan));
+    const upperBound = sumCounts(shares.map(({ window, share }) => (share * window.bytes) / bytesPerSpan));
     if (upperBound <= limits.countedSpansMax) return { blocks, spans: upperBound };
     let spans = 0;
     for (const { window, share } of shares) spans += (await estimateSpans(window)) * share;
@@ -72,10 +72,10 @@ export class SpanScan {
 }
 
 async function estimateSpans(window: RollupWindow): Promise<number> {
-  const rollups = await window.rows();
+  const rollups = await window.readRollups();
   if (rollups === null) return window.bytes / bytesPerSpan;
   let spans = 0;
-  for (const { counts } of rollups.rows) spans += sumOf(counts);
+  for (const { counts } of rollups.rows) spans += sumCounts(counts);
   return spans;
 }
 

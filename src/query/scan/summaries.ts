@@ -2,7 +2,7 @@
 import type { Labels } from '../../store/blocks/series-labels.ts';
 import type { WindowSummary } from '../../store/index/window-summary.ts';
 import type { BlockAddress, ReadView, ViewWindow } from '../read-view.ts';
-import { highestStart, type TimeRangeNs } from '../time-range.ts';
+import { getStartUpperBound, type TimeRangeNs } from '../time-range.ts';
 import { type Sample, sampleBlocks } from './sample.ts';
 
 /** Returns the labels of the visible series in a window. */
@@ -49,7 +49,7 @@ export async function sampleListing(
     for (const block of summary.blocks) {
       const isCandidate =
         block.index >= source.first &&
-        highestStart(block, time) !== null &&
+        getStartUpperBound(block, time) !== null &&
         (name === null || block.hasMoreNames || block.names.includes(name)) &&
         block.series.some((series) => isSelected[series] === true);
       if (isCandidate) found.push({ source, index: block.index });

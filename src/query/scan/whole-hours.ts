@@ -5,7 +5,7 @@
 import { hourMs, nsPerHour } from '../../common/units.ts';
 import type { Rollups } from '../../store/blocks/rollups.ts';
 import type { SpanTimes } from '../../store/index/index-records.ts';
-import { highestStart, type TimeRangeNs } from '../time-range.ts';
+import { getStartUpperBound, type TimeRangeNs } from '../time-range.ts';
 import { filterRows } from '../visibility.ts';
 import { endOf, type TimeSteps } from './time-steps.ts';
 
@@ -58,6 +58,6 @@ export class WholeHours {
 
   /** Whether a window can have such spans. */
   mayHaveCut(times: SpanTimes): boolean {
-    return this.#times.some((time) => highestStart(times, time) !== null);
+    return this.#times.some((time) => getStartUpperBound(times, time) !== null);
   }
 }

@@ -3,7 +3,7 @@
  * says how long enough of them are.
  */
 import { type DurationHistogram, longestOver } from '../../common/duration-quantile.ts';
-import { narrowed } from '../language/counted-spans.ts';
+import { narrowQuery } from '../language/query-rewrites.ts';
 import { measuredTraces } from './measured-traces.ts';
 import type { RankedSummary, SearchOptions, SearchRequest } from './search.ts';
 
@@ -25,7 +25,7 @@ export async function longestTraces(
 ): Promise<OrderedTraces> {
   for (let spans = limit; ; spans *= moreSpans) {
     const overNs = longestOver(durations, spans);
-    const long = overNs === 0 ? traces : narrowed(traces, { kind: 'duration', compare: '>', ns: BigInt(overNs) });
+    const long = overNs === 0 ? traces : narrowQuery(traces, { kind: 'duration', compare: '>', ns: BigInt(overNs) });
     const found = await measuredTraces({ traces: long, time, limit: Infinity }, (span) => span.durationNs, options);
     if (found.isCut || overNs === 0 || found.traces.length >= limit)
       return { isCut: found.isCut, traces: found.traces.slice(0, limit) };

@@ -7,7 +7,7 @@ import { spanIdBytes, statusCode as statusCodes } from '../../otlp/constants.ts'
 import { serviceName, SpanFields } from '../../otlp/span-fields.ts';
 import { compileSpanCondition } from '../filter/span-matcher.ts';
 import { textAt } from '../filter/text-check.ts';
-import { countedSpans } from '../language/counted-spans.ts';
+import { getPrimarySpanCondition } from '../language/query-rewrites.ts';
 import type { TraceCondition } from '../language/query.ts';
 import type { FoundSpan } from '../scan/trace-spans.ts';
 import type { TimeRangeNs } from '../time-range.ts';
@@ -52,7 +52,7 @@ export class MatchingSpans {
 
   /** Throws a QuorateError if the query has a pattern that is wrong or too large. */
   constructor(query: TraceCondition, { order, most, columns }: MatchingSpansOptions) {
-    this.#matcher = compileSpanCondition(countedSpans(query));
+    this.#matcher = compileSpanCondition(getPrimarySpanCondition(query));
     this.#rankOf = ranks[order];
     this.#most = most;
     this.#columnsOf = columns.length === 0 ? null : columnsOfSpan(columns);

@@ -1,7 +1,7 @@
 /** Traces that match, each with a number that orders them: a search alone gives them by time, the newest first. */
 import { SpanFields } from '../../otlp/span-fields.ts';
 import { compileSpanCondition } from '../filter/span-matcher.ts';
-import { countedSpans } from '../language/counted-spans.ts';
+import { getPrimarySpanCondition } from '../language/query-rewrites.ts';
 import type { FoundSpan } from '../scan/trace-spans.ts';
 import type { TimeRangeNs } from '../time-range.ts';
 import { type RankedSummary, search, type SearchOptions, type SearchRequest } from './search.ts';
@@ -24,7 +24,7 @@ export async function measuredTraces(
   options: SearchOptions,
 ): Promise<MeasuredTraces> {
   const measured = new Map<string, number>();
-  const matcher = compileSpanCondition(countedSpans(traces));
+  const matcher = compileSpanCondition(getPrimarySpanCondition(traces));
   const fields = new SpanFields();
   const visit = function* (
     traceId: string,

@@ -12,9 +12,9 @@
 import { traceIdBytes } from '../../otlp/constants.ts';
 import { compilePruner, type Pruner } from '../filter/pruning.ts';
 import { TraceChecker, type TraceSummary } from '../filter/trace-check.ts';
-import { byId } from '../language/by-id.ts';
+import { splitByTraceIds } from '../language/trace-id-conditions.ts';
 import type { SpanCondition, TraceCondition } from '../language/query.ts';
-import type { FoundIds, ReadView, ScanWindow } from '../read-view.ts';
+import type { TraceIdPage, ReadView, ScanWindow } from '../read-view.ts';
 import { BestFirst } from '../scan/best-first.ts';
 import { BlockScan } from '../scan/block-scan.ts';
 import { type CandidateBlock, candidateBlocks } from '../scan/candidate-blocks.ts';
@@ -83,7 +83,7 @@ interface BlockItem extends Item {
 }
 interface RemoteItem extends Item {
   readonly kind: 'remote';
-  readonly pages: AsyncGenerator<FoundIds, void, void>;
+  readonly pages: AsyncGenerator<TraceIdPage, void, void>;
 }
 interface TraceItem extends Item {
   readonly kind: 'trace';
@@ -150,7 +150,7 @@ async function chooseDriver(
     let blocks = 0;
     for (const summary of summaries)
       if (summary !== null) blocks += (await executor.run(pruner.candidates(summary, null))).length;
-    if (byId(spans).rest === null) blocks = -1;
+    if (splitByTraceIds(spans).rest === null) blocks = -1;
     // In as many blocks, fewer spans have an attribute than are, for example, a root.
     costs.set(spans, hasAttribute(spans) ? blocks : blocks + 0.5);
   }
@@ -189,7 +189,8 @@ class Search {
     this.#driver = driver;
     this.#time =
       after === null || after.driverToNs > driverTime.toNs ? driverTime : { ...driverTime, toNs: after.driverToNs };
-    const { ids, rest } = request.driverTime === undefined ? byId(driver.spans) : { ids: [], rest: driver.spans };
+    const { ids, rest } =
+      request.driverTime === undefined ? splitByTraceIds(driver.spans) : { ids: [], rest: driver.spans };
     const spans = rest ?? noSpan;
     this.#pruner = compilePruner(spans);
     this.#scan = new BlockScan(spans, this.#time);

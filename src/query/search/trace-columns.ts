@@ -1,7 +1,7 @@
 /** What a list shows of each trace besides its summary: the values of some attributes, or of fields such as `version`. */
 import { SpanFields } from '../../otlp/span-fields.ts';
 import type { Scope } from '../../store/blocks/scope-table.ts';
-import { groupKeyOf } from '../language/group-key.ts';
+import { parseGroupKey } from '../language/group-key.ts';
 import { type GroupValues, groupValues } from '../aggregate/group-values.ts';
 import type { FoundSpan } from '../scan/trace-spans.ts';
 
@@ -12,9 +12,9 @@ export type ColumnValues = Readonly<Record<string, readonly string[]>>;
 const valuesMax = 5;
 const spansPerStep = 64;
 
-/** As `groupKeyOf` reads them. */
+/** As `parseGroupKey` reads them. */
 const readersOf = (names: readonly string[]): { readonly name: string; readonly values: GroupValues }[] =>
-  names.map((name) => ({ name, values: groupValues(groupKeyOf(name)) }));
+  names.map((name) => ({ name, values: groupValues(parseGroupKey(name)) }));
 
 /** The same of single spans. */
 export function columnsOfSpan(

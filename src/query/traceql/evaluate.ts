@@ -1,6 +1,6 @@
 /** What an expression comes to for one span. */
 import type { Attributes, AttributeValue, ReadEvent, ReadLink, ReadSpan } from '../../otlp/read-trace.ts';
-import { spanKinds, statuses } from '../language/query-words.ts';
+import { spanKinds, statuses } from '../language/keywords.ts';
 import { calculate, compares } from './arithmetic.ts';
 import type { SpanPlace } from './span-tree.ts';
 import {

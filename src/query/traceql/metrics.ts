@@ -7,9 +7,9 @@ import type { SpanFields } from '../../otlp/span-fields.ts';
 import type { Scope } from '../../store/blocks/scope-table.ts';
 import type { RollupLabels, Rollup } from '../../store/blocks/rollups.ts';
 import type { Aggregator } from '../aggregate/aggregate.ts';
-import { sumOf } from '../counts.ts';
+import { sumCounts } from '../counts.ts';
 import { compilePruner, type Pruner } from '../filter/pruning.ts';
-import { spanKinds, statuses } from '../language/query-words.ts';
+import { spanKinds, statuses } from '../language/keywords.ts';
 import type { SpanCondition } from '../language/query.ts';
 import type { ReadView } from '../read-view.ts';
 import { sampleSpans } from '../scan/sample.ts';
@@ -190,7 +190,7 @@ export class MetricAggregator implements Aggregator<MetricSeries> {
       value: labels === null ? undefined : read?.(labels),
       type: field.type,
     }));
-    this.spans += sumOf(row.counts);
+    this.spans += sumCounts(row.counts);
     // A step includes its end, so a minute is placed at its last instant.
     this.#series.addRow(BigInt(row.minute + 1) * nsPerMinute, row, notes);
     return true;
@@ -229,7 +229,7 @@ function labelValue(field: Field): ((labels: RollupLabels) => string) | null {
 
 /** How many bytes of blocks may hold spans that start in this time. */
 export function bytesIn(time: TimeRangeNs, view: ReadView): number {
-  return sumOf(view.windows(time).map(({ bytes }) => bytes));
+  return sumCounts(view.windows(time).map(({ bytes }) => bytes));
 }
 
 /**

@@ -1,7 +1,7 @@
 /** The values that a field has on spans: for people who type a query. */
 import type { Labels } from '../../store/blocks/block-summary.ts';
 import { compilePruner } from '../filter/pruning.ts';
-import { spanKinds, statuses } from '../language/query-words.ts';
+import { spanKinds, statuses } from '../language/keywords.ts';
 import type { SpanCondition } from '../language/query.ts';
 import { scanSpans } from '../scan/span-scan.ts';
 import { readLabels } from '../scan/summaries.ts';

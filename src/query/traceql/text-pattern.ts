@@ -30,5 +30,5 @@ function textsOf(source: string): string[] | null {
 
 /** Only the beginning of a very long text is looked at (see pattern.ts). */
 export function fits({ texts, compiled }: TextPattern, text: string): boolean {
-  return texts === null ? compiled.isIn(text.slice(0, compiled.bytesMax)) : texts.has(text);
+  return texts === null ? compiled.test(text.slice(0, compiled.maxBytes)) : texts.has(text);
 }

@@ -1,5 +1,5 @@
 /** A TraceQL query as a list of words, values and signs. */
-import { units } from '../language/query-words.ts';
+import { durationUnits } from '../language/keywords.ts';
 import type { Constant, Level } from './syntax.ts';
 
 /** The text is no query that can be answered. The message says why. */
@@ -49,7 +49,7 @@ const yearNs = 365 * 86_400 * 1e9;
 export function durationIn(written: string): bigint {
   let ns = 0;
   for (const [, number, unit = ''] of written.matchAll(/([\d.]+)([a-zµ]+)/g))
-    ns += Number(number) * (Number(units.get(unit)) || yearNs);
+    ns += Number(number) * (Number(durationUnits.get(unit)) || yearNs);
   return BigInt(Math.round(ns));
 }
 

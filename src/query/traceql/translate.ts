@@ -6,12 +6,12 @@ import { type AttributeValue, readAttribute } from '../../otlp/read-trace.ts';
 import type { SpanFields } from '../../otlp/span-fields.ts';
 import type { Scope } from '../../store/blocks/scope-table.ts';
 import { isAt } from '../filter/text-check.ts';
-import { spanKinds, statuses } from '../language/query-words.ts';
+import { spanKinds, statuses } from '../language/keywords.ts';
 import {
   everySpan,
-  type SpanCheck,
+  type SpanPredicate,
   type SpanCondition,
-  type TextTest,
+  type StringTest,
   type TraceCondition,
 } from '../language/query.ts';
 import { compileCheck, holdsFor, searchable, valueIn } from './evaluate.ts';
@@ -92,7 +92,7 @@ function ownWord(expression: Expression): SpanCondition | null {
     const { of, pattern, isDenied } = expression;
     const name = nameOf(of);
     if (name === null) return null;
-    const tests: readonly TextTest[] =
+    const tests: readonly StringTest[] =
       pattern.texts === null
         ? [{ kind: 'pattern', pattern: `^(?:${pattern.source})$` }]
         : [...pattern.texts].map((text) => ({ kind: 'equals', text }));
@@ -153,7 +153,7 @@ function implied(expression: Expression): SpanCondition {
       return {
         kind: 'attribute',
         key,
-        test: { kind: 'equals', text: String(value), isText: typeof value === 'string' },
+        test: { kind: 'equals', text: String(value), isString: typeof value === 'string' },
       };
     const number = Number(value);
     if (sign !== '!=' && typeof value !== 'string' && Math.abs(number) < Number.MAX_SAFE_INTEGER)
@@ -227,12 +227,12 @@ const keyTag = 0x0a;
  * A fast path for the most common condition, on one attribute of the span itself. Decoding the whole span would take ten
  * times as long. Returns null for any other expression.
  */
-function ownAttributeCheck(expression: Expression): SpanCheck | null {
+function ownAttributeCheck(expression: Expression): SpanPredicate | null {
   const [field, ...others] = fieldsIn(expression);
   if (field?.kind !== 'attribute' || field.level !== 'span' || others.length > 0) return null;
   const { name } = field;
   const key = Buffer.from(name);
-  const valueOf: (...span: Parameters<SpanCheck>) => AttributeValue | undefined = (scope, bytes, fields) =>
+  const valueOf: (...span: Parameters<SpanPredicate>) => AttributeValue | undefined = (scope, bytes, fields) =>
     attributeIn({ scope, bytes, start: fields.start, end: fields.end }, fields, name, key);
   switch (expression.kind) {
     case 'exists':

@@ -1,8 +1,8 @@
 /** Counts what the queries of a change find, so that its numbers agree with the lists that they link to. */
 import type { Change, Counted } from '../../common/http-answers.ts';
 import { minuteMs } from '../../common/units.ts';
-import { sumOf } from '../../query/counts.ts';
-import { countedSpans, isOnlyAboutSpans } from '../../query/language/counted-spans.ts';
+import { sumCounts } from '../../query/counts.ts';
+import { getPrimarySpanCondition, hasOnlySpanConditions } from '../../query/language/query-rewrites.ts';
 import type { TraceCondition } from '../../query/language/query.ts';
 import { stepsWithin, wholeStepMs } from '../../query/scan/time-steps.ts';
 import type { TimeRangeNs } from '../../query/time-range.ts';
@@ -47,17 +47,17 @@ async function countSpans(
       const { counts, counted, fromMs, searchedTo } = answer;
       const left = searchedTo === null ? 0 : Math.ceil((Number(BigInt(searchedTo) / 1_000_000n) - fromMs) / minuteMs);
       const isStuck = left >= counts.length;
-      sum += sumOf(isStuck ? counts : counts.slice(Math.max(0, left)));
+      sum += sumCounts(isStuck ? counts : counts.slice(Math.max(0, left)));
       if (left <= 0 || isStuck) return { spans: sum, counted };
       toNs = BigInt(fromMs + left * minuteMs) * 1_000_000n - 1n;
     }
   };
-  if (isOnlyAboutSpans(query)) return ofSpans(query);
+  if (hasOnlySpanConditions(query)) return ofSpans(query);
   const steps = stepsWithin(time, wholeStepMs(Number((time.toNs - time.fromNs) / 1_000_000n)));
   const { counted, sample } = await searches.histogram(query, steps, null);
-  const spans = sumOf(counted.counts);
+  const spans = sumCounts(counted.counts);
   if (sample.isAll) return { spans, counted: 'all' };
   // No more than these, whatever the rest of their traces is like.
-  const most = await ofSpans({ kind: 'some', spans: countedSpans(query) });
+  const most = await ofSpans({ kind: 'some', spans: getPrimarySpanCondition(query) });
   return { spans, counted: { atLeast: spans, atMost: Math.max(spans, most.spans) } };
 }

@@ -261,7 +261,7 @@ function callsOf({ name, kind, to }: Operation): SpanCondition[] {
 const attributeIs = ({ key, value }: { readonly key: string; readonly value: string }): SpanCondition => ({
   kind: 'attribute',
   key,
-  test: { kind: 'equals', text: value, isText: false },
+  test: { kind: 'equals', text: value, isString: false },
 });
 
 /** Two digits are easier to read, and as good. */

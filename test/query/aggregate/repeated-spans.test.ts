@@ -10,9 +10,9 @@ test('of thousands of repeated exports, only the newest blocks are looked at, ho
     spans: 10,
   }));
   for (const perWindow of [7, 2_000]) {
-    const windows: Pick<RollupWindow, 'repeated'>[] = [];
+    const windows: Pick<RollupWindow, 'resentSpans'>[] = [];
     for (let at = 0; at < repeated.length; at += perWindow)
-      windows.push({ repeated: repeated.slice(at, at + perWindow) });
+      windows.push({ resentSpans: repeated.slice(at, at + perWindow) });
     const looked: number[] = [];
     const spans = await countRepeated(windows, async (_, block) => {
       looked.push(block);

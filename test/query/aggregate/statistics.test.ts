@@ -15,7 +15,7 @@ import { withinNs } from '../../../src/common/duration-quantile.ts';
 import { completeFrom } from '../../../src/query/scan/rollups.ts';
 import type { RollupWindow } from '../../../src/query/read-view.ts';
 import { parseQuery } from '../../../src/query/language/parse-query.ts';
-import { spanKinds } from '../../../src/query/language/query-words.ts';
+import { spanKinds } from '../../../src/query/language/keywords.ts';
 import { CallSamples } from '../../../src/query/analysis/joined-calls.ts';
 import { tellingAddress } from '../../../src/otlp/called-address.ts';
 import { type SpansOverTime, spansOverTime } from '../../../src/query/aggregate/spans-over-time.ts';
@@ -168,7 +168,7 @@ describe('calls, errors and durations', () => {
         counts: Uint32Array.of(7),
       },
     ];
-    const window = { ...(windows[0] as RollupWindow), rows: async () => ({ labels, rows }) };
+    const window = { ...(windows[0] as RollupWindow), readRollups: async () => ({ labels, rows }) };
     const byName = await countCalls(createTestView([window]), steps, byOperation('cart'));
     expect(byName).toMatchObject({ series: [], hasMore: true });
     const ofOther = await countCalls(createTestView([window]), steps, byOperation('ads'));
@@ -269,7 +269,7 @@ describe('matching spans over time', () => {
   test('windows that nobody has counted are missing, and the answer says from when on there are none', async () => {
     const [newest, old, ...rest] = windows;
     if (newest === undefined || old === undefined) throw new Error('there are several windows');
-    const unknown = { ...old, rows: async () => null };
+    const unknown = { ...old, readRollups: async () => null };
     const { traces } = parseQuery('');
     const found = await spansOverTime(createTestView([newest, unknown, ...rest]), traces, steps);
     const without = await spansOverTime(createTestView([newest, ...rest]), traces, steps);
@@ -303,7 +303,7 @@ describe('a sample', () => {
   const large = blocks.windows.map((window) => ({
     ...window,
     bytes: 50e6,
-    rows: async () => ({
+    readRollups: async () => ({
       labels: [ofShop],
       rows: [
         {

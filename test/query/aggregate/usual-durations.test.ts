@@ -4,7 +4,7 @@ import { joinedDurations, shorterThan, singleDuration } from '../../../src/commo
 import type { UsualCalls } from '../../../src/common/http-answers.ts';
 import { formatQuery } from '../../../src/query/language/format-query.ts';
 import { parseQuery } from '../../../src/query/language/parse-query.ts';
-import { spanKinds } from '../../../src/query/language/query-words.ts';
+import { spanKinds } from '../../../src/query/language/keywords.ts';
 import { minuteMs } from '../../../src/common/units.ts';
 import { computeBaselines, slowForTheirKind, type UsualAnswer } from '../../../src/query/aggregate/usual-durations.ts';
 import type { RollupLabels } from '../../../src/store/blocks/rollups.ts';
@@ -110,7 +110,7 @@ test('spans of an operation that nobody knows count together, and not for a clie
   const row = { minute: minutes.first, longestUs: 1, buckets: Uint16Array.of(9), counts: Uint32Array.of(3) };
   const rows = { labels: [labels, null], rows: [0, 1].map((series) => ({ ...row, series })) };
   const countsFor = async (services: Services): Promise<object> => {
-    const found = await usualOf('', services, [{ ...(windows[0] as RollupWindow), rows: async () => rows }]);
+    const found = await usualOf('', services, [{ ...(windows[0] as RollupWindow), readRollups: async () => rows }]);
     return { counts: found.all.counts, operations: found.operations, hasMore: found.more === true };
   };
   expect(await countsFor(null)).toEqual({ counts: [6], operations: [], hasMore: true });

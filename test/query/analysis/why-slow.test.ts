@@ -17,7 +17,7 @@ import type { GroupsAnswer } from '../../../src/common/http-answers.ts';
 import { realCodec } from '../../../src/platform/real/codec.ts';
 import { openRealExecutor } from '../../../src/platform/real/executor.ts';
 import { compareTraces } from '../../../src/query/analysis/compare-traces.ts';
-import { narrowed } from '../../../src/query/language/counted-spans.ts';
+import { narrowQuery } from '../../../src/query/language/query-rewrites.ts';
 import { formatQuery } from '../../../src/query/language/format-query.ts';
 import { parseQuery } from '../../../src/query/language/parse-query.ts';
 import type { SpanCondition } from '../../../src/query/language/query.ts';
@@ -134,13 +134,13 @@ async function differencesOf(traces: readonly BankTrace[], q: string): Promise<D
       resource: { attributes: [{ key: 'service.name', value: { stringValue: root.place.service } }] },
     })),
   );
-  const window = { rows: async () => rows, repeated: [], hour: null } as unknown as RollupWindow;
+  const window = { readRollups: async () => rows, resentSpans: [], hour: null } as unknown as RollupWindow;
   const time = { fromMs: minutes.first * minuteMs, toMs: minutes.end * minuteMs };
   const usual = await computeBaselines(createTestView([window]), time, query);
   const slow = slowForTheirKind(usual.operations);
   const { inside, outside, differences } = await compareTraces(
     {
-      ...{ inside: narrowed(query, slow), outside: narrowed(query, { kind: 'not', of: slow }) },
+      ...{ inside: narrowQuery(query, slow), outside: narrowQuery(query, { kind: 'not', of: slow }) },
       time: { fromNs: traces[0]?.startNs ?? 0n, toNs: traces.at(-1)?.startNs ?? 0n },
       ...{ isAlike: true, isGiven: () => false },
     },

@@ -7,7 +7,7 @@ import { SpanFields } from '../../../src/otlp/span-fields.ts';
 import { walkExport } from '../../../src/otlp/walk.ts';
 import { WireError } from '../../../src/otlp/wire.ts';
 import { NeedleFinder } from '../../../src/query/filter/needle-finder.ts';
-import type { SpanCondition, TextTest, ValueTest } from '../../../src/query/language/query.ts';
+import type { SpanCondition, StringTest, ValueTest } from '../../../src/query/language/query.ts';
 import { compileSpanCondition } from '../../../src/query/filter/span-matcher.ts';
 import { parseTraceql } from '../../../src/query/traceql/parse.ts';
 import { traceCondition } from '../../../src/query/traceql/translate.ts';
@@ -42,8 +42,8 @@ function found(request: Uint8Array, condition: SpanCondition): boolean[] {
   });
 }
 
-const equals = (text: string): TextTest => ({ kind: 'equals', text });
-const valueIs = (text: string, isText = false): ValueTest => ({ kind: 'equals', text, isText });
+const equals = (text: string): StringTest => ({ kind: 'equals', text });
+const valueIs = (text: string, isString = false): ValueTest => ({ kind: 'equals', text, isString });
 const has = (key: string, value: ValueTest): SpanCondition => ({ kind: 'attribute', key, test: value });
 const exists: ValueTest = { kind: 'exists' };
 

@@ -1,7 +1,7 @@
 /** What a whole trace must say to be found. */
 import { expect, test } from 'vitest';
 import { SpanFields } from '../../../src/otlp/span-fields.ts';
-import type { Comparison, TraceCondition } from '../../../src/query/language/query.ts';
+import type { ComparisonOperator, TraceCondition } from '../../../src/query/language/query.ts';
 import { TraceChecker } from '../../../src/query/filter/trace-check.ts';
 import { spanFields } from '../../otlp/bytes.ts';
 import { fixed64Field } from '../../support/protobuf-writer.ts';
@@ -25,7 +25,7 @@ function isFound(condition: TraceCondition): boolean {
   return checker.rank !== null;
 }
 
-test.each<[Comparison, boolean[]]>([
+test.each<[ComparisonOperator, boolean[]]>([
   ['<', [false, false, true]],
   ['<=', [false, true, true]],
   ['=', [false, true, false]],

@@ -1,7 +1,7 @@
 /** A service whose name is longer than the index keeps must not make statistics read the spans of all others. */
 import { expect, test } from 'vitest';
 import { byService, countCalls, inAll } from '../../../src/query/aggregate/call-rates.ts';
-import { sumOf } from '../../../src/query/counts.ts';
+import { sumCounts } from '../../../src/query/counts.ts';
 import { groupedSpans } from '../../../src/query/aggregate/grouped-spans.ts';
 import { parseQuery } from '../../../src/query/language/parse-query.ts';
 import { spansOverTime } from '../../../src/query/aggregate/spans-over-time.ts';
@@ -49,24 +49,27 @@ test('only blocks with such a service are read', async () => {
   const found = await node.machine.wait(
     groupedSpans(createTestView(windows, platform), parseQuery('').traces, grouped),
   );
-  expect(found.groups.map(({ value, calls }) => [value, sumOf(calls)])).toEqual([
+  expect(found.groups.map(({ value, calls }) => [value, sumCounts(calls)])).toEqual([
     ['cart', count('cart')],
     [whole, count(whole)],
   ]);
-  expect([sumOf(found.others?.calls ?? []), sumOf(found.others?.errors ?? [])]).toEqual([count(longName), errors]);
+  expect([sumCounts(found.others?.calls ?? []), sumCounts(found.others?.errors ?? [])]).toEqual([
+    count(longName),
+    errors,
+  ]);
   expect(found.counted).toBe('all');
   // Those with names that are nearly as long may be read, too.
   expect(read.blocks).toBeLessThanOrEqual(count(longName) + count(whole));
 
   const rates = await node.machine.wait(countCalls(createTestView(windows, platform), steps, byService));
-  expect(rates.series.map(({ name, calls, errors: failed }) => [name, sumOf(calls), sumOf(failed)])).toEqual(
+  expect(rates.series.map(({ name, calls, errors: failed }) => [name, sumCounts(calls), sumCounts(failed)])).toEqual(
     [...new Set(services)]
       .toSorted((one, other) => count(other) - count(one) || (one < other ? -1 : 1))
       .map((name) => [name, count(name), services.filter((one, at) => one === name && at % 2 === 0).length]),
   );
   expect(rates.hasMore).toBe(false);
   const one = await node.machine.wait(countCalls(createTestView(windows, platform), steps, inAll(longName)));
-  expect(sumOf(one.series.flatMap(({ calls }) => calls))).toBe(count(longName));
+  expect(sumCounts(one.series.flatMap(({ calls }) => calls))).toBe(count(longName));
 
   for (const [q, expected] of [
     ['', entries],
@@ -76,6 +79,6 @@ test('only blocks with such a service are read', async () => {
     const { counts } = await node.machine.wait(
       spansOverTime(createTestView(windows, platform), parseQuery(q).traces, steps),
     );
-    expect(sumOf(counts), q).toBe(expected);
+    expect(sumCounts(counts), q).toBe(expected);
   }
 });

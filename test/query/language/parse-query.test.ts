@@ -4,11 +4,17 @@ import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { limits } from '../../../src/common/limits.ts';
 import { speakers } from '../../../src/otlp/agents/said.ts';
-import { agentCondition, agentWords } from '../../../src/query/language/agent-words.ts';
+import { buildAgentCondition, agentKeywords } from '../../../src/query/language/agent-keywords.ts';
 import { conditionKinds } from '../../../src/query/filter/condition-kinds.ts';
 import { formatQuery } from '../../../src/query/language/format-query.ts';
 import { parseQuery, QueryError } from '../../../src/query/language/parse-query.ts';
-import type { Comparison, Query, SpanCondition, TraceCondition, ValueTest } from '../../../src/query/language/query.ts';
+import type {
+  ComparisonOperator,
+  Query,
+  SpanCondition,
+  TraceCondition,
+  ValueTest,
+} from '../../../src/query/language/query.ts';
 import { isDeep } from '../../support/depth.ts';
 
 const numRuns = isDeep ? 100_000 : 600;
@@ -18,17 +24,18 @@ const and = (...of: SpanCondition[]): SpanCondition => ({ kind: 'and', of });
 const or = (...of: SpanCondition[]): SpanCondition => ({ kind: 'or', of });
 const not = (of: SpanCondition): SpanCondition => ({ kind: 'not', of });
 const service = (text: string): SpanCondition => ({ kind: 'service', test: { kind: 'equals', text } });
-const took = (compare: Comparison, ns: bigint): SpanCondition => ({ kind: 'duration', compare, ns });
+const took = (compare: ComparisonOperator, ns: bigint): SpanCondition => ({ kind: 'duration', compare, ns });
 const attribute = (key: string | null, value: ValueTest): SpanCondition => ({ kind: 'attribute', key, test: value });
 const equals = (key: string | null, text: string): SpanCondition =>
-  attribute(key, { kind: 'equals', text, isText: false });
-const equalsText = (key: string, text: string): SpanCondition => attribute(key, { kind: 'equals', text, isText: true });
+  attribute(key, { kind: 'equals', text, isString: false });
+const equalsText = (key: string, text: string): SpanCondition =>
+  attribute(key, { kind: 'equals', text, isString: true });
 const error: SpanCondition = { kind: 'status', value: 2 };
 const root: SpanCondition = { kind: 'root' };
 
 const some = (spans: SpanCondition): TraceCondition => ({ kind: 'some', spans });
 const none = (spans: SpanCondition): TraceCondition => ({ kind: 'none', spans });
-const traceTook = (compare: Comparison, ns: bigint): TraceCondition => ({ kind: 'duration', compare, ns });
+const traceTook = (compare: ComparisonOperator, ns: bigint): TraceCondition => ({ kind: 'duration', compare, ns });
 
 function mistakeIn(text: string): QueryError {
   try {
@@ -72,9 +79,9 @@ describe('conditions of one span', () => {
     ['http.url=https://x/y?a=b&c=d', equalsText('http.url', 'https://x/y?a=b&c=d')],
     ['at=12:30:00', equalsText('at', '12:30:00')],
     ['"my key"=5', equals('my key', '5')],
-    ['tool:pay_credit', agentCondition('tool', { kind: 'equals', text: 'pay_credit', isText: true })],
-    ['-tool:*', not(agentCondition('tool', { kind: 'exists' }))],
-    ['conversation:17', agentCondition('conversation', { kind: 'equals', text: '17', isText: false })],
+    ['tool:pay_credit', buildAgentCondition('tool', { kind: 'equals', text: 'pay_credit', isString: true })],
+    ['-tool:*', not(buildAgentCondition('tool', { kind: 'exists' }))],
+    ['conversation:17', buildAgentCondition('conversation', { kind: 'equals', text: '17', isString: false })],
     ['text:"steel burr"', { kind: 'text', text: 'steel burr' }],
     ['text=burr', equalsText('text', 'burr')],
     ['said:"steel burr"', { kind: 'text', text: 'steel burr', by: null }],
@@ -353,7 +360,7 @@ const trees = ((): fc.Arbitrary<Query> => {
   );
   const duration = fc.record({
     kind: fc.constant('duration' as const),
-    compare: fc.constantFrom<Comparison[]>('<', '<=', '>', '>=', '='),
+    compare: fc.constantFrom<ComparisonOperator[]>('<', '<=', '>', '>=', '='),
     ns: fc.oneof(
       fc.bigInt({ min: 0n, max: 2n ** 64n }),
       fc.nat(5_000).map((count) => BigInt(count) * 1_000n * ms),
@@ -378,8 +385,8 @@ const trees = ((): fc.Arbitrary<Query> => {
       parts(tie('spans')),
       tie('spans').map(not),
       fc
-        .tuple(fc.constantFrom(...agentWords), valueTest)
-        .map(([word, value]) => (value.kind === 'compare' ? root : agentCondition(word, value))),
+        .tuple(fc.constantFrom(...agentKeywords), valueTest)
+        .map(([word, value]) => (value.kind === 'compare' ? root : buildAgentCondition(word, value))),
       fc
         .tuple(fc.option(text), valueTest)
         .map(([key, value]) => and(attribute(key, { kind: 'exists' }), not(attribute(key, value)))),

@@ -23,7 +23,7 @@ test('a list matches the same texts as in RE2', () => {
         const pattern = form.replace('X', () => names.join('|'));
         expect(weighPattern(pattern)).toBe(0);
         const [list, reference] = [compilePattern(pattern), RE2JS.compile(pattern)];
-        expect(texts.filter(list.isIn)).toEqual(texts.filter((one) => reference.test(one)));
+        expect(texts.filter(list.test)).toEqual(texts.filter((one) => reference.test(one)));
       },
     ),
   );

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { highestStart } from '../../../src/query/time-range.ts';
+import { getStartUpperBound } from '../../../src/query/time-range.ts';
 import { timesKey } from '../../../src/store/index/index-records.ts';
 import { unlimited } from '../../../src/platform/semaphore.ts';
 import { keyOf } from '../../sim/platform/ordered-bytes.ts';
@@ -18,6 +18,6 @@ test('a window that lost its time record still matches spans from a clock that i
   expect(summary?.isWhole).toBe(false);
   const fromNs = BigInt(nowMs + 3_600_000) * 1_000_000n;
   const inAnHour = { fromNs, toNs: fromNs + 1n };
-  const bounds = [window?.times, summary?.blocks[0]].map((times) => times && highestStart(times, inAnHour));
+  const bounds = [window?.times, summary?.blocks[0]].map((times) => times && getStartUpperBound(times, inAnHour));
   expect(bounds).toEqual([inAnHour.toNs, inAnHour.toNs]);
 });

@@ -8,7 +8,7 @@ import { encodingJson } from '../../../otlp/json/json-encode.ts';
 import { readingSpans, type ReadSpan } from '../../../otlp/read-trace.ts';
 import { notATraceId, extractTraceId } from '../../../otlp/trace-id.ts';
 import { formatQuery } from '../../../query/language/format-query.ts';
-import { spanKinds } from '../../../query/language/query-words.ts';
+import { spanKinds } from '../../../query/language/keywords.ts';
 import { queryString } from '../../client/trace-pages.ts';
 import { command, CommandError } from '../../command.ts';
 import { fetchJson, repairAdvice } from '../../client/fetch-json.ts';

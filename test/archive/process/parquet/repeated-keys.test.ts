@@ -26,7 +26,7 @@ test('the maps of a file have unique keys, and lose no value', async () => {
 
   const time = { fromNs: 0n, toNs: 2n ** 64n - 1n };
   const isFound = ['ada', 'bob', 'fay', 'nobody'].map((text) =>
-    spanSql({ kind: 'attribute', key: 'user', test: { kind: 'equals', text, isText: true } }, time),
+    spanSql({ kind: 'attribute', key: 'user', test: { kind: 'equals', text, isString: true } }, time),
   );
   const keys = ['SpanAttributes', 'Events[1].Attributes'].map((column) => `array_to_string(map_keys(${column}), ' ')`);
   const sql = `SELECT ${[...keys, ...isFound].join(', ')} FROM '${path}'`;

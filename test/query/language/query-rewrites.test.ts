@@ -1,6 +1,11 @@
 /** Which spans a query is about, and what is left of it when only some durations count. */
 import { expect, test } from 'vitest';
-import { countedSpans, narrowed, opposite, tookSo } from '../../../src/query/language/counted-spans.ts';
+import {
+  getPrimarySpanCondition,
+  narrowQuery,
+  negateQuery,
+  buildDurationCondition,
+} from '../../../src/query/language/query-rewrites.ts';
 import { formatQuery } from '../../../src/query/language/format-query.ts';
 import { parseQuery } from '../../../src/query/language/parse-query.ts';
 import type { TraceCondition } from '../../../src/query/language/query.ts';
@@ -16,9 +21,9 @@ test.each([
   ['{root} or trace>1s', '', '({root} or trace>1s) {>5ms <=9ms}'],
 ])('%j is about the spans %j', (query, spans, fewer) => {
   const { traces } = parseQuery(query);
-  expect(textOf({ kind: 'some', spans: countedSpans(traces) })).toBe(spans);
-  const took = tookSo({ overNs: 5_000_000n, upToNs: 9_000_000n });
-  expect(took !== null && textOf(narrowed(traces, took))).toBe(fewer);
+  expect(textOf({ kind: 'some', spans: getPrimarySpanCondition(traces) })).toBe(spans);
+  const took = buildDurationCondition({ overNs: 5_000_000n, upToNs: 9_000_000n });
+  expect(took !== null && textOf(narrowQuery(traces, took))).toBe(fewer);
 });
 
 test.each([
@@ -27,5 +32,5 @@ test.each([
   ['({root} or !{error}) trace<1s', '(!{root} {error}) or trace>=1s'],
   ['trace=1s', '(trace<1s or trace>1s)'],
 ])('what does not match %j matches %j', (query, others) => {
-  expect(textOf(opposite(parseQuery(query).traces))).toBe(textOf(parseQuery(others).traces));
+  expect(textOf(negateQuery(parseQuery(query).traces))).toBe(textOf(parseQuery(others).traces));
 });

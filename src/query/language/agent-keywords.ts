@@ -1,0 +1,71 @@
+/**
+ * The keywords `tool:`, `model:`, `agent:` and `conversation:`. Each SDK uses different attribute names for these
+ * values, so a keyword expands to an `or` over all of them. The expansion is pruned like any other attribute condition.
+ */
+import { isDeepStrictEqual } from 'node:util';
+import { factNames, kindNames } from '../../otlp/agents/names.ts';
+import type { SpanCondition, ValueTest } from './query.ts';
+
+export const agentKeywords = ['tool', 'model', 'agent', 'conversation'] as const;
+export type AgentKeyword = (typeof agentKeywords)[number];
+type KeywordTest = Exclude<ValueTest, { kind: 'compare' }>;
+
+const matchAttribute = (key: string, test: ValueTest): SpanCondition => ({ kind: 'attribute', key, test });
+const matchSpanType = (key: string, kind: string): SpanCondition =>
+  matchAttribute(key, { kind: 'equals', text: kind, isString: true });
+
+/** Generic name attributes, which apply only if another attribute identifies the kind of span. */
+const kindSpecificConditions: Readonly<Record<AgentKeyword, (test: KeywordTest) => readonly SpanCondition[]>> = {
+  tool: (test) => [
+    { kind: 'and', of: [matchSpanType('traceloop.span.kind', 'tool'), matchAttribute('traceloop.entity.name', test)] },
+    // LangSmith puts the tool's name in the span name, which always exists.
+    test.kind === 'exists'
+      ? matchSpanType('langsmith.span.kind', 'tool')
+      : { kind: 'and', of: [matchSpanType('langsmith.span.kind', 'tool'), { kind: 'operation', test }] },
+  ],
+  agent: (test) => [
+    { kind: 'and', of: [matchSpanType('traceloop.span.kind', 'agent'), matchAttribute('traceloop.entity.name', test)] },
+  ],
+  model: () => [],
+  conversation: () => [],
+};
+
+export const buildAgentCondition = (keyword: AgentKeyword, test: KeywordTest): SpanCondition => ({
+  kind: 'or',
+  of: [...factNames[keyword].map((key) => matchAttribute(key, test)), ...kindSpecificConditions[keyword](test)],
+});
+
+/** Matches calls of a model, a tool or an agent. It has false positives, so callers must confirm with `readFacts`. */
+export const buildCallCondition = (kind: 'model' | 'tool' | 'agent'): SpanCondition => ({
+  kind: 'or',
+  of: [
+    ...kindNames.flatMap(([key, kinds]) =>
+      Object.entries(kinds).flatMap(([name, callKind]) => (callKind === kind ? [matchSpanType(key, name)] : [])),
+    ),
+    ...(kind === 'tool' ? [buildAgentCondition('tool', { kind: 'exists' })] : []),
+  ],
+});
+
+/** Matches spans that may be model calls or may report token usage. */
+export const usageReportCondition: SpanCondition = {
+  kind: 'or',
+  of: [
+    buildCallCondition('model'),
+    ...[...factNames.read, ...factNames.uncached, ...factNames.written].map((key) =>
+      matchAttribute(key, { kind: 'exists' }),
+    ),
+  ],
+};
+
+/** The inverse of `buildAgentCondition`. Returns null if the condition is not the expansion of a keyword. */
+export function findAgentKeyword(
+  condition: SpanCondition,
+): { readonly keyword: AgentKeyword; readonly test: KeywordTest } | null {
+  const first = condition.kind === 'or' ? condition.of[0] : undefined;
+  if (first?.kind !== 'attribute' || first.test.kind === 'compare') return null;
+  const { key, test } = first;
+  const keyword = agentKeywords.find((candidate) => factNames[candidate][0] === key);
+  return keyword !== undefined && isDeepStrictEqual(condition, buildAgentCondition(keyword, test))
+    ? { keyword, test }
+    : null;
+}

@@ -1,0 +1,133 @@
+/** The keywords, units and escapes of the query language, and the aliases that users bring from other tools. */
+
+/** Attributes with these names must be quoted, as in `"status"=5`. */
+export const fieldKeywords = [
+  'service',
+  'operation',
+  'name',
+  'kind',
+  'status',
+  'last',
+  'trace',
+  'error',
+  'root',
+] as const;
+
+/** These are fields only when followed by a colon: `version=5` tests an attribute. */
+export const labelKeywords = ['version', 'to'] as const;
+
+/** Other tools' names for the fields, in lowercase and without dots, underscores or hyphens. */
+const foreignFieldNames: ReadonlyMap<string, (typeof fieldKeywords)[number]> = new Map([
+  ...(['servicename', 'svcname', 'otelservicename'] as const).map((name) => [name, 'service'] as const),
+  ...(['operationname', 'spanname', 'opname'] as const).map((name) => [name, 'operation'] as const),
+  ...(['spankind', 'otelspankind'] as const).map((name) => [name, 'kind'] as const),
+  ...(['statuscode', 'spanstatus', 'otelstatuscode'] as const).map((name) => [name, 'status'] as const),
+  ['traceid', 'trace'],
+  ['haserror', 'error'],
+]);
+
+/**
+ * Maps a key in another tool's notation to the native key: `resource.host.name` and `.host.name` both become
+ * `host.name`. Returns null if the key is already native.
+ */
+export function resolveKeyAlias(key: string): string | null {
+  const [, unprefixed] =
+    /^(?:(?:resource|span|event|link|instrumentation|attributes|tags)\.(?:attributes\.)?|[.@])(.+)$/s.exec(key) ?? [];
+  const field = foreignFieldNames.get(key.toLowerCase().replaceAll(/[._-]/g, ''));
+  return key === 'service.name' ? null : (field ?? unprefixed ?? null);
+}
+
+/** Indexed by the OTLP enum values. */
+export const spanKinds = ['unspecified', 'internal', 'server', 'client', 'producer', 'consumer'] as const;
+export const statuses = ['unset', 'ok', 'error'] as const;
+
+const nsPerSecond = 1_000_000_000n;
+/** The nanoseconds in each unit, largest first. */
+export const durationUnits: ReadonlyMap<string, bigint> = new Map([
+  ['w', 604_800n * nsPerSecond],
+  ['d', 86_400n * nsPerSecond],
+  ['h', 3_600n * nsPerSecond],
+  ['m', 60n * nsPerSecond],
+  ['s', nsPerSecond],
+  ['ms', 1_000_000n],
+  ['us', 1_000n],
+  // The micro sign and the Greek letter mu look identical.
+  ['\u00b5s', 1_000n],
+  ['\u03bcs', 1_000n],
+  ['ns', 1n],
+]);
+
+/** Maps prefixes of spelled-out unit names to their units. */
+export const unitNamePrefixes = Object.entries({
+  nano: 'ns',
+  micro: 'us',
+  usec: 'us',
+  milli: 'ms',
+  msec: 'ms',
+  sec: 's',
+  min: 'm',
+  hour: 'h',
+  hr: 'h',
+  day: 'd',
+  week: 'w',
+});
+
+/** Maps operators of other languages to their native equivalents. */
+export const foreignOperators: ReadonlyMap<string, string> = new Map(
+  Object.entries({
+    '==': '=',
+    '===': '=',
+    '::': ':',
+    ':=': ':',
+    '=~': '=',
+    '~': '=',
+    '~=': '=',
+    '!': '!=',
+    '=!': '!=',
+    '!==': '!=',
+    '<>': '!=',
+    ':!=': '!=',
+    '!~': '!=',
+    '=<': '<=',
+    '=>': '>=',
+    ':<': '<',
+    ':<=': '<=',
+    ':>': '>',
+    ':>=': '>=',
+  }),
+);
+
+const andHint = { fix: '', message: 'Conditions side by side must all hold: leave it out.' };
+const orHint = { fix: 'or ', message: 'Write `or`.' };
+const notHint = { fix: '-', message: 'Write a minus directly before the condition.' };
+export const foreignKeywords = new Map(
+  Object.entries({
+    and: andHint,
+    AND: andHint,
+    '&&': andHint,
+    '&': andHint,
+    '||': orHint,
+    '|': orHint,
+    Or: orHint,
+    not: notHint,
+    NOT: notHint,
+  }),
+);
+
+/** The escape sequences in quoted strings, by the character after the backslash. */
+export const escapes: ReadonlyMap<string, string> = new Map([
+  ...['\\', '"', "'"].map((character) => [character, character] as const),
+  ['n', '\n'],
+  ['r', '\r'],
+  ['t', '\t'],
+]);
+
+export const quote = (text: string): string =>
+  `"${text.replaceAll(/[\\"\n\r\t]/g, (character) => {
+    const letter = { '\n': 'n', '\r': 'r', '\t': 't' }[character];
+    return `\\${letter ?? character}`;
+  })}"`;
+
+/** Whether `text` could also denote a number or a boolean. */
+export const mayBeNonString = (text: string): boolean =>
+  text === 'true' || text === 'false' || !Number.isNaN(Number(text));

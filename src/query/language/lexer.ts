@@ -1,0 +1,71 @@
+/** Splits a query into terms, brackets and minus signs, and checks that the brackets are balanced. */
+import { limits } from '../../common/limits.ts';
+import { type Term, TermParser } from './term-parser.ts';
+import { ParseError, type QuerySource, type SourceRange } from './query-source.ts';
+
+type Punctuation = '(' | ')' | '{' | '!{' | '}' | '-';
+export type Token = (Term | (SourceRange & { readonly kind: Punctuation | 'end' })) & {
+  /** Whether the token is outside all brackets. */
+  readonly isTopLevel: boolean;
+};
+const closingBrackets = { '(': ')', '{': '}', '!{': '}' } as const;
+
+export function tokenizeQuery(source: QuerySource): Token[] {
+  const termParser = new TermParser(source);
+  const tokens: Token[] = [];
+  const open: (SourceRange & { readonly kind: keyof typeof closingBrackets })[] = [];
+  const skipSpace = (start: number): number => source.match(/\s*/y, start).end;
+  for (let start = skipSpace(0); start < source.text.length; start = skipSpace(tokens.at(-1)?.end ?? start)) {
+    const punctuation = readPunctuation(source, start);
+    if (punctuation === null) {
+      const previous = tokens.at(-1);
+      const term = termParser.read(start, previous?.kind === 'spans' ? previous.value : null);
+      tokens.push({ ...term, isTopLevel: open.length === 0 });
+      continue;
+    }
+    const { kind } = punctuation;
+    if (kind === ')' || kind === '}') {
+      const opener = open.pop();
+      if (opener === undefined)
+        throw new ParseError(punctuation, `\`${kind}\` closes nothing: leave it out.`, [source.without(punctuation)]);
+      const closer = closingBrackets[opener.kind];
+      if (kind !== closer)
+        throw new ParseError(punctuation, `Write \`${closer}\` before \`${kind}\`.`, [
+          source.with({ start, end: start }, closer),
+        ]);
+    }
+    tokens.push({ ...punctuation, isTopLevel: open.length === 0 });
+    if (kind === ')' || kind === '}' || kind === '-') continue;
+    if (kind !== '(' && open.some((opener) => opener.kind !== '(')) {
+      const end = tokens.at(-2)?.end ?? start;
+      throw new ParseError(
+        punctuation,
+        'Braces cannot stand inside braces. Close the first ones before, or use parentheses.',
+        [tokens.at(-2)?.kind === '{' ? source.without(punctuation) : source.with({ start: end, end }, '}')],
+      );
+    }
+    open.push({ ...punctuation, kind });
+    if (open.length > limits.queryDepthMax)
+      throw new ParseError(
+        punctuation,
+        `Brackets can be ${limits.queryDepthMax} deep in each other. Leave out some of them.`,
+      );
+  }
+  const unclosed = open.at(-1);
+  if (unclosed !== undefined) {
+    const closer = closingBrackets[unclosed.kind];
+    throw new ParseError(unclosed, `This bracket is not closed. Write \`${closer}\` where it ends.`, [
+      source.text.trimEnd() + closer,
+    ]);
+  }
+  const end = source.text.length;
+  return [...tokens, { kind: 'end', start: end, end, isTopLevel: true }];
+}
+
+function readPunctuation(source: QuerySource, start: number): (SourceRange & { readonly kind: Punctuation }) | null {
+  // Phone keyboards replace a minus with a Unicode dash.
+  const { end, text: matched } = source.match(/!\s*\{|[(){}\u2010-\u2015\u2212-]/y, start);
+  if (matched === '') return null;
+  if (!/[!(){}]/.test(matched)) return { start, end, kind: '-' };
+  return { start, end, kind: matched.startsWith('!') ? '!{' : (matched as Punctuation) };
+}

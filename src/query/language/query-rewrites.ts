@@ -1,0 +1,110 @@
+/**
+ * Inspects and rewrites query ASTs.
+ *
+ * The primary span condition of a query is its first group: `{service:cart error}` in
+ * `{service:cart error} {user.id=4711}`. Charts count the spans that meet it, and selecting a duration range in a chart
+ * narrows it.
+ */
+import { everySpan, type SpanCondition, type TraceCondition } from './query.ts';
+
+/** Returns `everySpan` if the query has only negated groups and conditions on the trace's duration. */
+export const getPrimarySpanCondition = (query: TraceCondition): SpanCondition =>
+  findPrimarySpanCondition(query) ?? everySpan;
+
+function findPrimarySpanCondition(query: TraceCondition): SpanCondition | null {
+  switch (query.kind) {
+    case 'some':
+      return query.spans;
+    case 'and':
+      return query.of.map(findPrimarySpanCondition).find((spans) => spans !== null) ?? null;
+    case 'or': {
+      const alternatives = query.of.map(findPrimarySpanCondition).filter((spans) => spans !== null);
+      return alternatives.length < query.of.length ? null : { kind: 'or', of: alternatives };
+    }
+    default:
+      return null;
+  }
+}
+
+/** Whether every trace with a span that meets the primary span condition matches the query. */
+export const hasOnlySpanConditions = (query: TraceCondition): boolean =>
+  query.kind === 'some' || (query.kind === 'or' && query.of.every(hasOnlySpanConditions));
+
+/** A query for failed or slow calls, split into the calls and their outcome. */
+export interface OutcomeSplit {
+  /** The conditions on status and duration. */
+  readonly outcome: SpanCondition;
+  /** The rest of the query, which finds the same calls with any outcome. */
+  readonly calls: TraceCondition;
+}
+
+/** Returns null unless the primary span condition has both outcome conditions and other conditions. */
+export function splitByOutcome(query: TraceCondition): OutcomeSplit | null {
+  if (query.kind === 'and') {
+    const first = query.of.findIndex((operand) => findPrimarySpanCondition(operand) !== null);
+    const split = query.of[first] === undefined ? null : splitByOutcome(query.of[first]);
+    return split && { ...split, calls: { kind: 'and', of: query.of.with(first, split.calls) } };
+  }
+  if (query.kind !== 'some') return null;
+  const [outcome, calls] = [true, false].map((selectsOutcome) =>
+    flattenAnd(query.spans).filter((operand) => selectsOutcome === isOutcome(operand)),
+  );
+  if (outcome === undefined || calls === undefined || outcome.length === 0 || calls.length === 0) return null;
+  return { outcome: { kind: 'and', of: outcome }, calls: { kind: 'some', spans: { kind: 'and', of: calls } } };
+}
+
+const flattenAnd = (spans: SpanCondition): readonly SpanCondition[] =>
+  spans.kind === 'and' ? spans.of.flatMap(flattenAnd) : [spans];
+
+const isOutcome = ({ kind }: SpanCondition): boolean => kind === 'status' || kind === 'duration';
+
+/** The span durations in (overNs, upToNs]. Null leaves that end unbounded. */
+export interface DurationRange {
+  readonly overNs: bigint | null;
+  readonly upToNs: bigint | null;
+}
+
+/** Returns null if the range is unbounded at both ends. */
+export function buildDurationCondition({ overNs, upToNs }: DurationRange): SpanCondition | null {
+  const bounds: SpanCondition[] = [];
+  if (overNs !== null) bounds.push({ kind: 'duration', compare: '>', ns: overNs });
+  if (upToNs !== null) bounds.push({ kind: 'duration', compare: '<=', ns: upToNs });
+  return bounds.length === 0 ? null : { kind: 'and', of: bounds };
+}
+
+/** Adds `condition` to the primary span condition of the query. */
+export function narrowQuery(query: TraceCondition, condition: SpanCondition): TraceCondition {
+  if (findPrimarySpanCondition(query) === null) return withOperand(query, { kind: 'some', spans: condition });
+  const narrow = (traces: TraceCondition): TraceCondition => {
+    if (traces.kind === 'some') return { kind: 'some', spans: { kind: 'and', of: [traces.spans, condition] } };
+    if (traces.kind === 'or') return { kind: 'or', of: traces.of.map(narrow) };
+    if (traces.kind !== 'and') return traces;
+    const first = traces.of.findIndex((operand) => findPrimarySpanCondition(operand) !== null);
+    return { kind: 'and', of: traces.of.map((operand, index) => (index === first ? narrow(operand) : operand)) };
+  };
+  return narrow(query);
+}
+
+/** Returns the conjunction of the query and `operand`. */
+export const withOperand = (query: TraceCondition, operand: TraceCondition): TraceCondition => ({
+  kind: 'and',
+  of: [...(query.kind === 'and' ? query.of : [query]), operand],
+});
+
+/** Returns the complement of the query, by De Morgan's laws. */
+export function negateQuery(query: TraceCondition): TraceCondition {
+  switch (query.kind) {
+    case 'some':
+      return { kind: 'none', spans: query.spans };
+    case 'none':
+      return { kind: 'some', spans: query.spans };
+    case 'duration': {
+      const { ns } = query;
+      const negations = { '<': '>=', '<=': '>', '>': '<=', '>=': '<' } as const;
+      if (query.compare !== '=') return { kind: 'duration', compare: negations[query.compare], ns };
+      return { kind: 'or', of: (['<', '>'] as const).map((compare) => ({ kind: 'duration', compare, ns })) };
+    }
+    default:
+      return { kind: query.kind === 'and' ? 'or' : 'and', of: query.of.map(negateQuery) };
+  }
+}

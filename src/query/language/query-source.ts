@@ -1,0 +1,234 @@
+/**
+ * The source text of a query, with methods to read its values (`checkout`, `"POST /orders"`, `/^GET /`, `abc*`) and to
+ * build suggested fixes. Whitespace ends a value, except within quotes and patterns.
+ */
+import { limits } from '../../common/limits.ts';
+import { compilePattern, PatternError, weighPattern } from './pattern.ts';
+import { escapes, quote } from './keywords.ts';
+
+/** A half-open range of the source, in UTF-16 code units. */
+export interface SourceRange {
+  readonly start: number;
+  readonly end: number;
+}
+
+/**
+ * An error inside the parser. `fixes` are complete queries to try instead, most likely first. They may have errors too.
+ */
+export class ParseError extends Error {
+  readonly range: SourceRange;
+  readonly fixes: readonly string[];
+
+  constructor(range: SourceRange, message: string, fixes: readonly string[] = []) {
+    super(message);
+    this.range = range;
+    this.fixes = fixes;
+  }
+}
+
+export interface Word extends SourceRange {
+  readonly text: string;
+  readonly isQuoted: boolean;
+}
+
+export interface Value extends SourceRange {
+  /** `any` is a lone `*`. */
+  readonly kind: 'text' | 'prefix' | 'pattern' | 'any';
+  /** Excludes the quotes, trailing star or slashes. */
+  readonly text: string;
+  readonly isQuoted: boolean;
+}
+
+/**
+ * Pairs of opening and closing quote characters. Phone keyboards also open with a closing quote, or mix both styles.
+ */
+const alternativeQuotes = [
+  ['\u201c\u201d\u201e\u201f\u2033\uff02\u00ab\u00bb', '\u201c\u201d\u201f\u2033\uff02\u00ab\u00bb"'],
+  ['\u2018\u2019\u201a\u201b\u2032\uff07\u2039\u203a\u00b4', "\u2018\u2019\u201b\u2032\uff07\u2039\u203a\u00b4'"],
+  ['\u300c\u300e', '\u300d\u300f'],
+  ['`', '`'],
+] as const;
+
+/** Wraps a part of the query in backticks, and truncates it if it is long. */
+export const quoteForMessage = (text: string): string => `\`${text.length > 60 ? `${text.slice(0, 60)}…` : text}\``;
+
+export class QuerySource {
+  readonly text: string;
+  readonly #validPatterns: Map<string, number>;
+  #patternCharacters = 0;
+  /** The lowest `maxBytes` among the patterns read so far. */
+  patternBytes = Infinity;
+
+  /** `validPatterns` caches the `maxBytes` of the patterns that have compiled, across attempts to parse. */
+  constructor(text: string, validPatterns: Map<string, number>) {
+    this.text = text;
+    this.#validPatterns = validPatterns;
+  }
+
+  /** Reads the value at `start`, whose term begins at `termStart`. */
+  readValue(start: number, termStart: number): Value {
+    const quoted = this.readQuoted(start);
+    if (quoted !== null) {
+      const isPrefix = this.text[quoted.end] === '*';
+      const end = quoted.end + (isPrefix ? 1 : 0);
+      if (/[^\s)}]/.test(this.text.charAt(end)))
+        throw new ParseError({ start: end, end: end + 1 }, 'After a text in quotes, write a space.', [
+          this.with({ start: end, end }, ' '),
+        ]);
+      return { ...quoted, end, kind: isPrefix ? 'prefix' : 'text' };
+    }
+    const end = this.#findWordEnd(start);
+    const term = this.text.slice(termStart, start);
+    if (end === start) {
+      const space = this.match(/\s*/y, start);
+      throw new ParseError(
+        { start: termStart, end: start },
+        `A value is missing after ${quoteForMessage(term)}. Write it without a space.`,
+        [...(space.text === '' || space.end === this.text.length ? [] : [this.with(space, '')])],
+      );
+    }
+    if (this.text[start] === '(') {
+      const list = this.match(/\([^()"']*\)/y, start);
+      const items = list.text.slice(1, -1).split(/\s+or\s+|[\s,|]+/i);
+      const fix = `(${items.map((item) => `${term}${item}`).join(' or ')})`;
+      throw new ParseError(
+        { start, end: Math.max(end, list.end) },
+        `A value cannot be a list. Write ${quoteForMessage(term)} again for each value, with \`or\`. A text that begins with \`(\` needs quotes.`,
+        list.text === '' ? [] : [this.with({ start: termStart, end: list.end }, fix)],
+      );
+    }
+    return this.#readPattern(start, end) ?? this.#readBareValue(start, end);
+  }
+
+  #readBareValue(start: number, end: number): Value {
+    const text = this.text.slice(start, end);
+    const star = text.indexOf('*');
+    const bare = { start, end, isQuoted: false };
+    // Other languages need no spaces around `&&`, `||` and commas. URLs are exempt, because they can contain them.
+    const separator = /:\/|\?/.test(text) ? null : /(?<=.)(?:&&|\|\||[,;]$)/.exec(text);
+    if (separator !== null && (separator[0].length > 1 || end < this.text.trimEnd().length)) {
+      const separatorRange = { start: start + separator.index, end: start + separator.index + separator[0].length };
+      throw new ParseError(
+        separatorRange,
+        `Leave ${quoteForMessage(separator[0])} out between conditions, or put the text into quotes.`,
+        [this.with(separatorRange, separator[0].length > 1 ? ` ${separator[0]} ` : ''), this.with(bare, quote(text))],
+      );
+    }
+    if (text === '*') return { ...bare, kind: 'any', text: '' };
+    if (text.startsWith('/^'))
+      throw new ParseError(
+        bare,
+        'The pattern does not end. Write a slash at its end, and `\\/` for a slash inside it.',
+        [`${this.text.trimEnd()}/`, this.with({ start: end, end }, '/')],
+      );
+    if (star === -1) return { ...bare, kind: 'text', text };
+    if (star === text.length - 1) return { ...bare, kind: 'prefix', text: text.slice(0, -1) };
+    const pattern = text.split('*').map((part) => part.replaceAll(/[\\^$.+?()[\]{}|/]/g, String.raw`\$&`));
+    throw new ParseError(bare, 'A star works only at the end. Write a pattern, or put the text into quotes.', [
+      this.with(bare, `/^${pattern.join('.*')}$/`),
+    ]);
+  }
+
+  /**
+   * Reads `/.../`, or returns null if the value is a string that merely starts with a slash, such as a path. A pattern
+   * without spaces may contain slashes. One with spaces ends at the next slash, which must also end the term. The last
+   * slash in `url.path=/cart or url.path=/` does not end a pattern.
+   */
+  #readPattern(start: number, wordEnd: number): Value | null {
+    const word = this.text.slice(start, wordEnd);
+    const spaced = this.match(/\/(?:\\.|[^\\/])*\/(?=[\s)}]|$)/sy, start);
+    const isSpaced = spaced.text !== '' && !(/\s/.test(spaced.text) && /(?<!\\)[=:]\/$/.test(spaced.text));
+    const end = /^\/(?:\\.|[^\\])*\/$/s.test(word) ? wordEnd : isSpaced ? spaced.end : null;
+    if (end === null) return null;
+    const raw = this.text.slice(start + 1, end - 1);
+    const text = raw.replaceAll(/\\./gs, (pair) => (pair === String.raw`\/` ? '/' : pair));
+    const value: Value = { start, end, kind: 'pattern', text, isQuoted: false };
+    this.#validatePattern(value);
+    return value;
+  }
+
+  #validatePattern(value: Value): void {
+    this.#patternCharacters += weighPattern(value.text);
+    if (this.#patternCharacters > limits.patternCharactersMax)
+      throw new ParseError(
+        value,
+        `The patterns of a query may have ${limits.patternCharactersMax} characters together. Write shorter ones.`,
+      );
+    let bytes = this.#validPatterns.get(value.text);
+    try {
+      bytes ??= compilePattern(value.text).maxBytes;
+    } catch (error) {
+      if (!(error instanceof PatternError)) throw error;
+      throw new ParseError(value, error.message, [this.with(value, quote(this.text.slice(value.start, value.end)))]);
+    }
+    this.#validPatterns.set(value.text, bytes);
+    this.patternBytes = Math.min(this.patternBytes, bytes);
+  }
+
+  /** Reads the quoted string at `start`, or returns null if there is no quote. */
+  readQuoted(at: number): Word | null {
+    const quoteMark = this.text[at];
+    if (quoteMark !== '"' && quoteMark !== "'") return this.#readAlternativeQuotes(at);
+    const { text: raw, end } = this.match(quoteMark === '"' ? /"(?:[^"\\]|\\.)*"/sy : /'(?:[^'\\]|\\.)*'/sy, at);
+    if (raw === '') {
+      const wordEnd = this.#findWordEnd(at + 1);
+      const curly = this.text.slice(at).search(/[\u2018-\u201f]/);
+      throw new ParseError(
+        { start: at, end: this.text.length },
+        `The quote does not end. Write \`${quoteMark}\` at the end of the text.`,
+        [
+          ...(curly === -1 ? [] : [this.with({ start: at + curly, end: at + curly + 1 }, quoteMark)]),
+          this.with({ start: wordEnd, end: wordEnd }, quoteMark),
+        ],
+      );
+    }
+    const unknown = raw.matchAll(/\\(.)/gs).find(([, character = '']) => !escapes.has(character));
+    if (unknown !== undefined) {
+      const fix = raw.replaceAll(/\\(.)/gs, (pair, character: string) => (escapes.has(character) ? pair : `\\${pair}`));
+      const start = at + unknown.index;
+      throw new ParseError({ start, end: start + 2 }, 'In quotes, write a backslash as `\\\\`.', [
+        this.with({ start: at, end }, fix),
+      ]);
+    }
+    const text = raw.slice(1, -1).replaceAll(/\\(.)/gs, (_, character: string) => escapes.get(character) ?? character);
+    return { start: at, end, text, isQuoted: true };
+  }
+
+  /** Reads a string in typographic quotes or backticks, in which backslashes are literal. */
+  #readAlternativeQuotes(start: number): Word | null {
+    const closers = alternativeQuotes.find(([openers]) => openers.includes(this.text.charAt(start) || ' '))?.[1];
+    if (closers === undefined) return null;
+    const { end } = this.match(new RegExp(`.[^${closers}]*[${closers}]`, 'suy'), start);
+    return end === start ? null : { start, end, text: this.text.slice(start + 1, end - 1), isQuoted: true };
+  }
+
+  /** An unquoted value ends at whitespace or at an unbalanced closing bracket. */
+  #findWordEnd(start: number): number {
+    const closers: string[] = [];
+    for (let end = start; end < this.text.length; end++) {
+      const character = this.text.charAt(end);
+      if (character === '(') closers.push(')');
+      else if (character === '{') closers.push('}');
+      else if (/\s/.test(character)) return end;
+      else if ((character === ')' || character === '}') && closers.pop() !== character) return end;
+    }
+    return this.text.length;
+  }
+
+  /** Matches a sticky regular expression at `start`. Returns an empty word if it does not match. */
+  match(sticky: RegExp, start: number): Word {
+    sticky.lastIndex = start;
+    const text = sticky.exec(this.text)?.[0] ?? '';
+    return { start, end: start + text.length, text, isQuoted: false };
+  }
+
+  /** Returns the query with the range replaced. */
+  with({ start, end }: SourceRange, replacement: string): string {
+    return this.text.slice(0, start) + replacement + this.text.slice(end);
+  }
+
+  /** Returns the query without the range and the whitespace that follows it. */
+  without({ start, end }: SourceRange): string {
+    return this.with({ start, end: this.match(/\s*/y, end).end }, '');
+  }
+}

@@ -1,0 +1,439 @@
+/**
+ * Parses one term of a query, such as `service:checkout`, `>200ms`, `user.id=4711` or `or`. Whitespace ends a term,
+ * except within quotes and patterns. parse-query.ts has the grammar and combines the terms.
+ */
+import { misspeltName, nearestName } from '../../common/nearest-name.ts';
+import { type Speaker, speakers } from '../../otlp/agents/said.ts';
+import { extractTraceId } from '../../otlp/trace-id.ts';
+import { buildAgentCondition, agentKeywords } from './agent-keywords.ts';
+import type { ComparisonOperator, SpanCondition, StringTest, TraceCondition, ValueTest } from './query.ts';
+import {
+  ParseError,
+  type QuerySource,
+  type SourceRange,
+  quoteForMessage,
+  type Value,
+  type Word,
+} from './query-source.ts';
+import { integerIn } from '../filter/value-check.ts';
+import {
+  fieldKeywords,
+  foreignOperators,
+  foreignKeywords,
+  labelKeywords,
+  mayBeNonString,
+  resolveKeyAlias,
+  quote,
+  spanKinds,
+  statuses,
+  durationUnits,
+  unitNamePrefixes,
+} from './keywords.ts';
+
+export type Term = SourceRange &
+  (
+    | { readonly kind: 'spans'; readonly condition: SpanCondition; readonly value: Value | null }
+    | { readonly kind: 'traces'; readonly condition: TraceCondition }
+    | { readonly kind: 'last'; readonly ms: number }
+    | { readonly kind: 'or' }
+  );
+
+/** A term split into its three parts, such as `service`, `:` and `checkout`. */
+interface RawTerm extends SourceRange {
+  readonly key: Word;
+  readonly operator: string;
+  readonly value: Value;
+}
+
+const maxLastMs = 36_500 * 86_400_000;
+
+/** Other tools' names for `last:`, and their options. As attribute conditions, these would silently match nothing. */
+const lookbackKeywords: ReadonlySet<string> = new Set([
+  'since',
+  'from',
+  'after',
+  'within',
+  'past',
+  'lookback',
+  'earliest',
+  'newer_than',
+]);
+const optionKeywords: ReadonlySet<string> = new Set([
+  'until',
+  'before',
+  'latest',
+  'older_than',
+  'limit',
+  'sort',
+  'has',
+  'is',
+  '_exists_',
+]);
+
+export class TermParser {
+  readonly #source: QuerySource;
+
+  constructor(source: QuerySource) {
+    this.#source = source;
+  }
+
+  /**
+   * Parses the term at `start`, which is not a space, bracket or minus. `previous` is the value of the preceding term.
+   */
+  read(start: number, previous: Value | null): Term {
+    const key = this.#source.readQuoted(start) ?? this.#source.match(/[^\s"'(){}:=!<>~]*/y, start);
+    const operator = this.#source.match(/[:=!<>~]*/y, key.end);
+    if (operator.text === '') return this.#parseBareWord(key, previous);
+    const nativeOperator = key.text === '' && operator.text === '!' ? '-' : foreignOperators.get(operator.text);
+    if (nativeOperator !== undefined)
+      throw this.#createForeignOperatorError(operator, nativeOperator, this.#suggestQuotedKey(key));
+    const value = this.#source.readValue(operator.end, start);
+    return this.#parseTerm({ start, end: value.end, key, operator: operator.text, value });
+  }
+
+  #parseTerm(raw: RawTerm): Term {
+    const { start, end, key, value } = raw;
+    const range = { start, end };
+    const toSpanTerm = (condition: SpanCondition): Term => ({ ...range, kind: 'spans', condition, value });
+    if (key.isQuoted) return toSpanTerm(this.#parseAttribute(raw));
+    if (key.text === '') return toSpanTerm({ kind: 'duration', ...this.#parseDurationComparison(raw) });
+    // With any other operator, `version` and `to` are attribute names.
+    const label = raw.operator === ':' ? labelKeywords.find((candidate) => candidate === key.text) : undefined;
+    if (label !== undefined) return toSpanTerm(buildLabelCondition(label, value));
+    if (key.text === 'text' && raw.operator === ':')
+      return toSpanTerm({ kind: 'text', text: this.#parseSearchText(raw) });
+    if (/^said(\.|$)/.test(key.text) && raw.operator === ':')
+      return toSpanTerm({ kind: 'text', text: this.#parseSearchText(raw), by: this.#parseSpeaker(key) });
+    const agentKeyword = raw.operator === ':' ? agentKeywords.find((candidate) => candidate === key.text) : undefined;
+    if (agentKeyword !== undefined) return toSpanTerm(buildAgentCondition(agentKeyword, toValueTest(value)));
+    const field = fieldKeywords.find((candidate) => candidate === key.text);
+    switch (field) {
+      case 'trace': {
+        const id =
+          /^(?:0x)?[\da-f-]{16,}$/i.test(value.text) && /^[:=]$/.test(raw.operator) ? extractTraceId(value.text) : null;
+        if (id !== null && value.kind === 'text') return toSpanTerm({ kind: 'trace-id', id });
+        return { ...range, kind: 'traces', condition: { kind: 'duration', ...this.#parseDurationComparison(raw) } };
+      }
+      case 'last':
+        return { ...range, kind: 'last', ms: this.#parseLast(raw) };
+      case 'service':
+        return toSpanTerm(this.#applyEqualityOperator(raw, { kind: 'service', test: toStringTest(value) }));
+      case 'operation':
+      case 'name':
+        return toSpanTerm(this.#applyEqualityOperator(raw, { kind: 'operation', test: toStringTest(value) }));
+      case 'kind':
+        return toSpanTerm(
+          this.#applyEqualityOperator(raw, { kind: 'span-kind', value: this.#parseEnum(raw, spanKinds) }),
+        );
+      case 'status':
+        return toSpanTerm(this.#applyEqualityOperator(raw, { kind: 'status', value: this.#parseEnum(raw, statuses) }));
+      case undefined:
+        return toSpanTerm(this.#parseAttributeOrAlias(raw));
+      default:
+        throw this.#createUnexpectedValueError(field, raw);
+    }
+  }
+
+  /** Returns the speaker in a key such as `said.user`, or null for a plain `said`. */
+  #parseSpeaker(key: Word): Speaker | null {
+    const name = key.text.slice('said.'.length);
+    const speaker = speakers.find((candidate) => candidate === name);
+    if (speaker !== undefined || key.text === 'said') return speaker ?? null;
+    const nearest = /^(agent|ai|model)$/i.test(name) ? 'assistant' : nearestName(name, speakers);
+    throw new ParseError(
+      key,
+      `${quoteForMessage(name)} says nothing. Write ${speakers.map((candidate) => `\`said.${candidate}:\``).join(' or ')}, or \`said:\` for all.`,
+      [this.#source.with(key, nearest === undefined ? 'said' : `said.${nearest}`)],
+    );
+  }
+
+  #parseSearchText({ key, value }: RawTerm): string {
+    const { kind, text } = value;
+    if (kind === 'text' && text !== '') return text;
+    if (kind === 'pattern') {
+      const isPath = !/[\\^$.*+?()[\]{}|]/.test(text);
+      throw new ParseError(
+        value,
+        `\`${key.text}:\` takes no pattern. Put a text with slashes into quotes. For a pattern in any attribute, write \`*=/.../\`.`,
+        [
+          isPath
+            ? this.#source.with(value, quote(`/${text}/`))
+            : this.#source.with({ start: key.start, end: value.start }, '*='),
+        ],
+      );
+    }
+    throw new ParseError(
+      value,
+      `\`${key.text}:\` finds a text anywhere in a span, also inside of words. Write the text without a star.`,
+      text === '' ? [] : [this.#source.with(value, quote(text))],
+    );
+  }
+
+  #createUnexpectedValueError(field: 'error' | 'root', { start, end, key, value }: RawTerm): ParseError {
+    const range = { start, end };
+    const flag = /^(true|1)$/i.test(value.text) ? true : /^(false|0)$/i.test(value.text) ? false : null;
+    const word = flag === null ? null : `${flag ? '' : '-'}${field}`;
+    return new ParseError(
+      range,
+      `\`${field}\` stands alone, without a value. An attribute of this name needs quotes: \`"${field}"=...\`.`,
+      [this.#source.with(word === null ? key : range, word ?? quote(field))],
+    );
+  }
+
+  /**
+   * If the key is another tool's name for a field, it applies to that field on spans that have no attribute of this
+   * name.
+   */
+  #parseAttributeOrAlias(raw: RawTerm): SpanCondition {
+    const { key } = raw;
+    const aliased = this.#parseAlias(raw);
+    if (aliased?.kind === 'trace-id') return aliased;
+    const exact = this.#parseAttribute(raw);
+    if (aliased === null) return exact;
+    const missing: SpanCondition = { kind: 'not', of: { kind: 'attribute', key: key.text, test: { kind: 'exists' } } };
+    return { kind: 'or', of: [exact, { kind: 'and', of: [missing, aliased] }] };
+  }
+
+  #parseAlias(raw: RawTerm): SpanCondition | null {
+    const text = resolveKeyAlias(raw.key.text);
+    if (text === null) return null;
+    if (text === 'error') {
+      const isNegated = /^(false|0)$/i.test(raw.value.text) !== (raw.operator === '!=');
+      return isNegated ? { kind: 'not', of: { kind: 'status', value: 2 } } : { kind: 'status', value: 2 };
+    }
+    try {
+      const term = this.#parseTerm({ ...raw, key: { ...raw.key, text } });
+      return term.kind === 'spans' ? term.condition : null;
+    } catch (error) {
+      if (error instanceof ParseError) return null;
+      throw error;
+    }
+  }
+
+  /** Parses a term that has no operator. */
+  #parseBareWord(word: Word, previous: Value | null): Term {
+    const range = { start: word.start, end: word.end };
+    if (!word.isQuoted) {
+      if (word.text === 'or' || word.text === 'OR') return { ...range, kind: 'or' };
+      if (word.text === 'error')
+        return { ...range, kind: 'spans', condition: { kind: 'status', value: 2 }, value: null };
+      if (word.text === 'root') return { ...range, kind: 'spans', condition: { kind: 'root' }, value: null };
+    }
+    const space = this.#source.match(/\s*/y, word.end);
+    const foreign = foreignKeywords.get(word.text);
+    if (foreign !== undefined)
+      throw new ParseError(range, `${quoteForMessage(word.text)} is not used here. ${foreign.message}`, [
+        this.#source.with({ start: word.start, end: space.end }, foreign.fix),
+      ]);
+    const traceId = /^([\da-f]{2}-)?[\da-f]{32}(-|$)/i.test(word.text) ? extractTraceId(word.text) : null;
+    if (traceId !== null)
+      throw new ParseError(
+        range,
+        `This is a trace id, which needs no search. \`quorate trace get ${traceId}\` shows the trace.`,
+        [this.#source.with(word, `trace:${traceId}`)],
+      );
+    const fixes: string[] = [];
+    if (/[:=!<>]/.test(this.#source.text.charAt(space.end))) fixes.push(this.#source.with(space, ''));
+    else if (space.text !== '' && /^(service|operation|name|kind|status|last)$/i.test(word.text))
+      fixes.push(this.#source.with({ start: word.start, end: space.end }, `${word.text.toLowerCase()}:`));
+    const nearest = misspeltName(word.text.toLowerCase(), ['error', 'root']);
+    if (nearest !== undefined) fixes.push(this.#source.with(word, nearest));
+    if (/^\d.*\D/.test(word.text)) fixes.push(this.#source.with(word, `>${word.text}`));
+    if (previous?.kind === 'text')
+      fixes.push(this.#source.with({ start: previous.start, end: word.end }, quote(`${previous.text} ${word.text}`)));
+    // A word with digits is more likely an order or customer ID than a service name.
+    const field = word.isQuoted ? 'operation:' : /\d/.test(word.text) ? '*=' : 'service:';
+    fixes.push(this.#source.with(word, `${field}${word.isQuoted ? quote(word.text) : word.text}`));
+    throw new ParseError(
+      range,
+      `${quoteForMessage(word.text)} alone is not a condition. Say what it belongs to, as in \`service:checkout\`, or look in all attributes, as in \`*=4711\`. Text with spaces needs quotes.`,
+      fixes,
+    );
+  }
+
+  /**
+   * Returns the query with quotes around a key that contains operators, as in `guid:x-request-id=7`, or null if it has
+   * none.
+   */
+  #suggestQuotedKey(key: Word): string | null {
+    const fullKey = this.#source.match(/[\w.@/-]+(?:[:~]+[\w.@-]+)+(?=[=<>]|!=)/y, key.start);
+    return key.isQuoted || fullKey.text === '' ? null : this.#source.with(fullKey, quote(fullKey.text));
+  }
+
+  #createForeignOperatorError(operator: Word, nativeOperator: string, withQuotedKey: string | null): ParseError {
+    const patternStart = this.#source.match(/\s*/y, operator.end).end;
+    const pattern = operator.text.includes('~') ? this.#source.readQuoted(patternStart) : null;
+    const slashed = `${nativeOperator}/${pattern?.text.replaceAll('/', String.raw`\/`)}/`;
+    return new ParseError(
+      operator,
+      `\`${operator.text}\` is not used here. Write \`${nativeOperator}\`${pattern === null ? '' : ', and the pattern as `/.../`'}.`,
+      [
+        withQuotedKey ??
+          (pattern === null
+            ? this.#source.with(operator, nativeOperator)
+            : this.#source.with({ ...operator, end: pattern.end }, slashed)),
+      ],
+    );
+  }
+
+  /** Returns the term's operator, or throws if it is not in `allowed`. */
+  #expectOperator<Operator extends string>(
+    { key, operator, value }: RawTerm,
+    allowed: readonly [Operator, ...Operator[]],
+  ): Operator {
+    const match = allowed.find((candidate) => candidate === operator);
+    if (match !== undefined) return match;
+    const range = { start: key.end, end: value.start };
+    throw new ParseError(
+      range,
+      `\`${operator}\` does not work ${key.text === '' ? 'with the duration of a span' : `with \`${key.text}\``}. Write ${allowed.map((candidate) => `\`${candidate}\``).join(' or ')}.`,
+      [this.#source.with(range, allowed[0])],
+    );
+  }
+
+  #applyEqualityOperator(raw: RawTerm, condition: SpanCondition): SpanCondition {
+    return this.#expectOperator(raw, [':', '=', '!=']) === '!=' ? { kind: 'not', of: condition } : condition;
+  }
+
+  #parseEnum({ key, value }: RawTerm, allowed: readonly string[]): number {
+    // Also accept the OTLP names, such as `SPAN_KIND_SERVER` and `STATUS_CODE_ERROR`.
+    const word = value.text.toLowerCase().replace(/^(span_kind|status_code)_/, '');
+    const index = value.kind === 'text' ? allowed.indexOf(word) : -1;
+    if (index !== -1) return index;
+    const nearest = /^fail/i.test(word) ? 'error' : nearestName(word, allowed);
+    throw new ParseError(
+      value,
+      `${quoteForMessage(value.text)} is not a ${key.text}. Write ${allowed.slice(0, -1).join(', ')} or ${allowed.at(-1)}. An attribute of this name needs quotes: \`"${key.text}"=...\`.`,
+      key.text === 'status' && /^[1-5]\d\d$/.test(value.text)
+        ? [this.#source.with({ start: key.start, end: value.end }, formatHttpStatusQuery(value.text))]
+        : nearest === undefined
+          ? [this.#source.with({ start: key.start, end: value.start }, `${quote(key.text)}=`)]
+          : [this.#source.with(value, nearest)],
+    );
+  }
+
+  #suggestFieldFixes({ key, value }: RawTerm): readonly string[] {
+    const name = key.isQuoted ? '' : key.text.toLowerCase();
+    const withQuotedKey = this.#suggestQuotedKey(key);
+    if (withQuotedKey !== null) return [withQuotedKey];
+    const [, age] = /^(?:now)?-?(\d+(?:\.\d+)?(?:ms|[smhdw]))$/.exec(value.text) ?? [];
+    if (age !== undefined && lookbackKeywords.has(name))
+      return [this.#source.with({ start: key.start, end: value.end }, `last:${age}`)];
+    if (lookbackKeywords.has(name) || optionKeywords.has(name)) return [];
+    const nearest = key.isQuoted ? undefined : misspeltName(name, [...fieldKeywords, 'version']);
+    return [
+      ...(nearest === undefined ? [] : [this.#source.with(key, nearest)]),
+      this.#source.with({ start: key.end, end: value.start }, '='),
+    ];
+  }
+
+  #parseAttribute(raw: RawTerm): SpanCondition {
+    const { key, operator, value } = raw;
+    if (operator === ':') {
+      throw new ParseError(
+        key,
+        `There is no field ${quoteForMessage(key.text)}. The fields are service, operation, kind, status, version, to and text, and for AI agents tool, model, agent, conversation and said. Write an attribute with \`=\`.`,
+        this.#suggestFieldFixes(raw),
+      );
+    }
+    const isAny = !key.isQuoted && key.text === '*';
+    if (!isAny && !key.isQuoted && key.text.includes('*'))
+      throw new ParseError(
+        key,
+        'The name of an attribute cannot have a star. Write the whole name, or a star alone for any attribute.',
+      );
+    const attribute = (test: ValueTest): SpanCondition => ({ kind: 'attribute', key: isAny ? null : key.text, test });
+    const compare = this.#expectOperator(raw, ['=', '!=', '<', '<=', '>', '>=']);
+    if (isAny && compare === '!=')
+      throw new ParseError(raw, 'Nearly all spans have some other value. Write a minus for spans without this one.', [
+        this.#source.with({ start: key.start, end: value.start }, '-*='),
+      ]);
+    if (compare === '=') return attribute(toValueTest(value));
+    if (compare !== '!=') return attribute({ kind: 'compare', compare, value: this.#parseNumber(raw) });
+    if (value.kind !== 'any')
+      return { kind: 'and', of: [attribute({ kind: 'exists' }), { kind: 'not', of: attribute(toValueTest(value)) }] };
+    const rawKey = this.#source.text.slice(key.start, key.end);
+    throw new ParseError(raw, `No attribute meets this. Write \`-${rawKey}=*\` for spans without the attribute.`, [
+      this.#source.with(raw, `-${rawKey}=*`),
+    ]);
+  }
+
+  #parseNumber({ key, value }: RawTerm): number | bigint {
+    const number = value.kind === 'text' && /^[-+]?[\d.]/.test(value.text) ? Number(value.text) : Number.NaN;
+    // Adding zero turns negative zero into zero.
+    if (Number.isFinite(number) && !value.isQuoted)
+      return Number.isSafeInteger(number) ? number + 0 : (integerIn(value.text) ?? number);
+    throw new ParseError(
+      value,
+      `An attribute is compared with a number, such as 5 or 0.25. The duration of a span has no name: \`>200ms\`.`,
+      [value.isQuoted ? this.#source.with(value, value.text) : this.#source.with(key, '')],
+    );
+  }
+
+  #parseDurationComparison(raw: RawTerm): { readonly compare: ComparisonOperator; readonly ns: bigint } {
+    const compare = this.#expectOperator(raw, ['>', '>=', '<', '<=', '=']);
+    return { compare, ns: this.#parseDurationNs(raw.value, 'ms') };
+  }
+
+  #parseLast(raw: RawTerm): number {
+    this.#expectOperator(raw, [':', '=']);
+    const ms = Number(this.#parseDurationNs(raw.value, 'h') / 1_000_000n);
+    if (ms > 0 && ms <= maxLastMs) return ms;
+    throw new ParseError(raw.value, '`last:` takes 1ms to 36500d, for example `last:1h`.');
+  }
+
+  /** Parses a duration such as `1m30s` or `1.5s`. Fractions of a nanosecond are truncated. */
+  #parseDurationNs(value: Value, defaultUnit: string): bigint {
+    let totalNs = 0n;
+    if (value.kind !== 'text' || !/^\d/.test(value.text))
+      throw new ParseError(
+        value,
+        `${quoteForMessage(value.text)} is not a duration. Write a number and a unit, as in 200ms or 1m30s.`,
+      );
+    for (const [part, whole = '', fraction = '', unit = ''] of value.text.matchAll(/(\d+)(?:\.(\d+))?(\D*)/g)) {
+      const unitNs = durationUnits.get(unit);
+      if (unitNs === undefined) {
+        const lower = unit.toLowerCase();
+        const word = unitNamePrefixes.find(([prefix]) => lower.startsWith(prefix))?.[1] ?? lower;
+        const number = part.slice(0, part.length - unit.length);
+        throw new ParseError(
+          value,
+          `${quoteForMessage(value.text)} ${unit === '' ? 'has no unit' : `has an unknown unit, ${quoteForMessage(unit)}`}. The units are ns, us, ms, s, m, h, d and w.`,
+          [
+            ...(unit === '' ? [this.#source.without({ start: value.end, end: value.end })] : []),
+            this.#source.with(value, value.text.replace(part, `${number}${unit === '' ? defaultUnit : word}`)),
+          ],
+        );
+      }
+      totalNs += (BigInt(whole + fraction) * unitNs) / 10n ** BigInt(fraction.length);
+    }
+    return totalNs;
+  }
+}
+
+/** Matches both the current and the deprecated name of the attribute. */
+const formatHttpStatusQuery = (code: string): string =>
+  `(http.response.status_code=${code} or http.status_code=${code})`;
+
+/** A lone `*` matches any non-empty value. */
+function buildLabelCondition(kind: (typeof labelKeywords)[number], value: Value): SpanCondition {
+  if (value.kind !== 'any') return { kind, test: toStringTest(value) };
+  return { kind: 'not', of: { kind, test: { kind: 'equals', text: '' } } };
+}
+
+function toStringTest({ kind, text }: Value): StringTest {
+  switch (kind) {
+    case 'text':
+      return { kind: 'equals', text };
+    case 'pattern':
+      return { kind: 'pattern', pattern: text };
+    default:
+      return { kind: 'prefix', text };
+  }
+}
+
+function toValueTest(value: Value): Exclude<ValueTest, { kind: 'compare' }> {
+  if (value.kind === 'any') return { kind: 'exists' };
+  const test = toStringTest(value);
+  return test.kind === 'equals' ? { ...test, isString: value.isQuoted || !mayBeNonString(test.text) } : test;
+}
