@@ -50,7 +50,7 @@ export const listReplicas = (configuration: Configuration): ReplicaId[] => [
   ...new Set([...listVoters(configuration), ...configuration.learners.map(({ replica }) => replica)]),
 ];
 
-export const belongs = (configuration: Configuration, replica: ReplicaId): boolean =>
+export const hasMember = (configuration: Configuration, replica: ReplicaId): boolean =>
   isVoter(configuration, replica) || configuration.learners.some((learner) => learner.replica === replica);
 
 /**
@@ -67,7 +67,7 @@ export function applyConfigurationChange(
   const node = toNodeId(change.replica);
   if (change.kind === 'add') {
     const { replica, replaces } = change;
-    if (belongs(active, replica)) return `${node} is a member already: no action is needed`;
+    if (hasMember(active, replica)) return `${node} is a member already: no action is needed`;
     if (replaces !== null && !voters.includes(replaces))
       return `${toNodeId(replaces)} is not a voter, so no node can take its place: \`quorate cluster status\` lists the voters`;
     const voterOnSameNode = voters.find((voter) => toNodeId(voter) === node);
@@ -89,7 +89,7 @@ export function applyConfigurationChange(
     });
   }
   const { replica } = change;
-  if (!belongs(active, replica))
+  if (!hasMember(active, replica))
     return `${node} is not a member of this cluster: \`quorate cluster status\` lists the members`;
   const remaining = learners.filter((learner) => learner.replica !== replica && learner.replaces !== replica);
   if (!voters.includes(replica)) return pruneAddresses({ ...active, learners: remaining });

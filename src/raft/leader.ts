@@ -2,7 +2,7 @@
  * The leader's part of Raft: replication, commitment, heartbeats and ReadIndex rounds (thesis 3.5, 6.4). Each term of
  * leadership gets a new `Leader`, so no state can leak from an earlier term.
  */
-import { belongs, getVoterSets, isJoint, leaveJoint, promoteLearners, listReplicas } from './configuration.ts';
+import { hasMember, getVoterSets, isJoint, leaveJoint, promoteLearners, listReplicas } from './configuration.ts';
 import { invariant } from './invariant.ts';
 import type { RaftLog } from './log.ts';
 import type { AppendReply, HeartbeatReply, OutgoingMessage } from './message.ts';
@@ -72,7 +72,7 @@ export class Leader {
         this.#progress.set(replica, this.#startSession(asIndex(this.#context.log.last.index + 1)));
     }
     for (const replica of this.#progress.keys()) {
-      if (!belongs(configuration, replica) && !this.#departing.has(replica))
+      if (!hasMember(configuration, replica) && !this.#departing.has(replica))
         this.#departing.set(replica, this.#context.maxDepartingHeartbeats);
     }
   }

@@ -19,7 +19,7 @@ import type { Peers } from './membership/peers.ts';
 import { StopPermits } from './membership/stop-permits.ts';
 import { waitUntil } from '../platform/pause.ts';
 import type { Platform } from '../platform/platform.ts';
-import { belongs, isVoter } from '../raft/configuration.ts';
+import { hasMember, isVoter } from '../raft/configuration.ts';
 import type { FormatRange } from '../raft/format-level.ts';
 import {
   asIndex,
@@ -280,7 +280,7 @@ export class LogGroup {
     if (!isVoter(configuration, self)) {
       // A node that was added learns of it from the log, so it must have that first.
       const isBehind = status.applied === 0 || (status.leader !== null && !caughtUp);
-      return belongs(configuration, self) || isBehind
+      return hasMember(configuration, self) || isBehind
         ? 'this node is catching up with the log, and becomes a voter by itself once it has'
         : 'this node is not a member of the cluster: add it with `quorate cluster add`, or stop it and delete its --data';
     }
@@ -338,7 +338,7 @@ export class LogGroup {
     const { base } = log;
     if (base === null || hello.founded) return;
     const wasFounder = base.configuration.voters.includes(hello.replica);
-    if (!wasFounder && !belongs(this.replica.configuration.configuration, hello.replica)) return;
+    if (!wasFounder && !hasMember(this.replica.configuration.configuration, hello.replica)) return;
     const { clusterId, formatLevel } = base;
     const { modeEpoch } = this.facts.now;
     const founding: Founding = { clusterId, voters: base.configuration.voters, formatLevel, modeEpoch };
@@ -349,7 +349,7 @@ export class LogGroup {
   #tellRemoved({ node, replica, founded }: Hello): void {
     const { role, configuration, commit } = this.replica.status;
     if (role !== 'leader' || !founded || this.localWrites.modeEpoch === 0) return;
-    const isRemoved = configuration.index <= commit && !belongs(configuration.configuration, replica);
+    const isRemoved = configuration.index <= commit && !hasMember(configuration.configuration, replica);
     if (isRemoved) this.#node.link.send(node, { kind: 'settle' });
   }
 

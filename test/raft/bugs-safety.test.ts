@@ -1,149 +1,149 @@
 /**
- * Numbered bugs of other Rafts, elections and persistence (known-bugs.ts): what the core promises about each.
- * What the core cannot promise alone has to be held elsewhere:
+ * Regression tests for the election and persistence bugs of other Raft implementations (known-bugs.ts). The parts that
+ * the core cannot guarantee alone are tested elsewhere:
  *
- *   bug e2   term, vote, promise in one write       hard-state test: crash at every write boundary
- *   bug e3   no vote leaves before its ballot       driver test: held messages; here the harness enforces it
- *   bug e7   entries never outlive their term       driver and recovery test: log batch, crash, hard state
- *   bug e8   batches complete in order              driver test: one batch of the log in flight
- *   bug e10  the ack of a single node               driver test: crash after the ack
- *   bug e14  entries cannot be read                 append-sender test: a failed read sends nothing
- *   bug e15  wiped disk under the same id           founding and handshake tests: a new incarnation
- *   bug e16  ack without fsync                      block-log test over a disk that loses unsynced writes; the simulator
+ *   bug e2   term, vote and tail in one write      hard-state test: a crash at every write boundary
+ *   bug e3   no vote is sent before it is durable  driver test: held messages (here the harness enforces it)
+ *   bug e7   entries never outlive their term      driver and recovery tests: log batch, crash, hard state
+ *   bug e8   batches complete in order             driver test: only one log batch is in flight
+ *   bug e10  acknowledgement by a single node      driver test: a crash after the acknowledgement
+ *   bug e14  unreadable entries                    append-sender test: a failed read sends nothing
+ *   bug e15  a wiped disk under the same ID        bootstrap and handshake tests: a new incarnation
+ *   bug e16  acknowledgement without fsync         block-log test on a disk that loses unsynced writes; simulator
  */
 import { describe, expect, test } from 'vitest';
 import {
-  accepted,
-  append,
-  granted,
+  appendAccepted,
+  appendRequest,
+  voteReply,
   heartbeat,
   makeCandidate,
   makeLeader,
   persist,
-  preGranted,
-  replicaWith,
-  sentBy,
-  sentOf,
-  vote,
+  preVoteReply,
+  createReplica,
+  takeSent,
+  takeSentOfType,
+  voteRequest,
 } from './core-fixture.ts';
-import { diskOf, logOfTerms } from './replica.ts';
+import { createDisk, createLog } from './test-replica.ts';
 
 describe('elections and persistence', () => {
-  test('bug e1: entries of earlier terms on every disk are not committed by counting', () => {
-    const replica = replicaWith(diskOf({ terms: [1, 2, 2], term: 3 }));
+  test('bug e1: does not commit entries from earlier terms by counting, even if every replica has them', () => {
+    const replica = createReplica(createDisk({ terms: [1, 2, 2], term: 3 }));
     const term = makeLeader(replica);
     persist(replica);
-    for (const from of ['2', '3']) replica.step(accepted({ from, term, match: 3 }));
+    for (const from of ['2', '3']) replica.step(appendAccepted({ from, term, match: 3 }));
     expect(replica.raft.commit).toBe(0);
-    replica.step(accepted({ term, match: 4 }));
+    replica.step(appendAccepted({ term, match: 4 }));
     expect(replica.raft.commit).toBe(4);
   });
 
-  test('bug e2: term and vote are handed out together, once', () => {
-    const replica = replicaWith();
-    replica.step(vote({ term: 4, last: [0, 0] }));
-    replica.step(vote({ term: 4, last: [0, 0] }));
-    expect(replica.takeOutcome().ballots).toEqual([{ term: 4, vote: '2' }]);
+  test('bug e2: emits the term and the vote together, exactly once', () => {
+    const replica = createReplica();
+    replica.step(voteRequest({ term: 4, last: [0, 0] }));
+    replica.step(voteRequest({ term: 4, last: [0, 0] }));
+    expect(replica.takeOutput().termAndVoteWrites).toEqual([{ term: 4, vote: '2' }]);
   });
 
-  test('bug e2: a vote that did not reach the disk before a crash was not heard by anybody, so another may follow', () => {
-    const replica = replicaWith();
-    replica.step(vote({ from: '2', term: 4, last: [0, 0] }));
-    const [held] = replica.takeOutcome().sent;
-    expect(replica.holds(held?.ballot ?? 0)).toBe(true);
+  test('bug e2: may vote again after a crash if the first vote was neither durable nor sent', () => {
+    const replica = createReplica();
+    replica.step(voteRequest({ from: '2', term: 4, last: [0, 0] }));
+    const [held] = replica.takeOutput().sent;
+    expect(replica.holds(held?.requiredVersion ?? 0)).toBe(true);
     replica.crash();
     replica.restart();
-    replica.step(vote({ from: '3', term: 4, last: [0, 0] }));
-    expect(sentOf(replica, 'vote-reply')).toMatchObject([{ to: '3', granted: true }]);
+    replica.step(voteRequest({ from: '3', term: 4, last: [0, 0] }));
+    expect(takeSentOfType(replica, 'vote-reply')).toMatchObject([{ to: '3', granted: true }]);
   });
 
-  test('bug e3: requests and answers of a vote come with the ballot they depend on, never before it', () => {
-    const candidate = replicaWith();
+  test('bug e3: holds back vote requests until the term and vote are durable', () => {
+    const candidate = createReplica();
     candidate.campaign();
-    candidate.step(preGranted({ term: 0 }));
-    const { sent, ballots } = candidate.takeOutcome();
-    expect(ballots).toEqual([{ term: 1, vote: '1' }]);
+    candidate.step(preVoteReply({ term: 0 }));
+    const { sent, termAndVoteWrites } = candidate.takeOutput();
+    expect(termAndVoteWrites).toEqual([{ term: 1, vote: '1' }]);
     const requests = sent.filter(({ message }) => message.type === 'vote');
-    expect(requests.map(({ ballot }) => candidate.holds(ballot))).toEqual([true, true]);
-    candidate.persistBallot();
-    expect(requests.map(({ ballot }) => candidate.holds(ballot))).toEqual([false, false]);
+    expect(requests.map(({ requiredVersion }) => candidate.holds(requiredVersion))).toEqual([true, true]);
+    candidate.persistTermAndVote();
+    expect(requests.map(({ requiredVersion }) => candidate.holds(requiredVersion))).toEqual([false, false]);
   });
 
-  test('bug e4: a candidate that steps down in its own term keeps its vote, also over a crash', () => {
-    const replica = replicaWith();
+  test('bug e4: a candidate that steps down within its term keeps its vote, even across a crash', () => {
+    const replica = createReplica();
     makeCandidate(replica);
     replica.step(heartbeat({ from: '2', term: 1 }));
-    replica.step(vote({ from: '3', term: 1, last: [9, 1] }));
+    replica.step(voteRequest({ from: '3', term: 1, last: [9, 1] }));
     replica.crash();
     replica.restart();
-    replica.step(vote({ from: '3', term: 1, last: [9, 1] }));
+    replica.step(voteRequest({ from: '3', term: 1, last: [9, 1] }));
     expect(replica.raft.vote).toBe('1');
-    expect(sentOf(replica, 'vote-reply')).toMatchObject([{ granted: false }]);
+    expect(takeSentOfType(replica, 'vote-reply')).toMatchObject([{ granted: false }]);
   });
 
-  test('bug e5: a longer log of an older term wins neither pre-vote nor vote', () => {
-    const replica = replicaWith(diskOf({ terms: [1, 3], term: 3 }));
-    replica.step(vote({ type: 'pre-vote', term: 3, last: [100, 2] }));
-    replica.step(vote({ term: 4, last: [100, 2] }));
-    expect(sentBy(replica)).toMatchObject([{ granted: false }, { granted: false }]);
+  test('bug e5: rejects both pre-vote and vote for a longer log with an older last term', () => {
+    const replica = createReplica(createDisk({ terms: [1, 3], term: 3 }));
+    replica.step(voteRequest({ type: 'pre-vote', term: 3, last: [100, 2] }));
+    replica.step(voteRequest({ term: 4, last: [100, 2] }));
+    expect(takeSent(replica)).toMatchObject([{ granted: false }, { granted: false }]);
     expect(replica.raft.vote).toBeNull();
   });
 
-  test('bug e6: a leader that hears a newer term by heartbeat appends nothing more, under either term', () => {
-    const replica = replicaWith();
+  test('bug e6: a leader that receives a heartbeat from a newer term stops appending', () => {
+    const replica = createReplica();
     const term = makeLeader(replica);
     replica.step(heartbeat({ term: term + 1 }));
-    sentBy(replica);
+    takeSent(replica);
     expect(replica.propose('late')).toBe('not-leader');
     expect(replica.raft).toMatchObject({ role: 'follower', term: 2, leader: '2' });
-    expect(replica.takeOutcome()).toMatchObject({ writes: [], sent: [] });
+    expect(replica.takeOutput()).toMatchObject({ writes: [], sent: [] });
   });
 
-  test('bug e6: two leaders in one term stop the node', () => {
-    const replica = replicaWith();
+  test('bug e6: throws on detecting two leaders in one term', () => {
+    const replica = createReplica();
     const term = makeLeader(replica);
-    expect(() => replica.step(append({ from: '3', term, after: [0, 0] }))).toThrow('two leaders in term 1');
-    const follower = replicaWith();
+    expect(() => replica.step(appendRequest({ from: '3', term, previous: [0, 0] }))).toThrow('two leaders in term 1');
+    const follower = createReplica();
     follower.step(heartbeat({ from: '2', term: 1 }));
     expect(() => follower.step(heartbeat({ from: '3', term: 1 }))).toThrow('two leaders in term 1');
   });
 
-  test('bug e7: a log newer than the ballot on disk raises the term, so no vote is given below its own entries', () => {
-    const replica = replicaWith(diskOf({ terms: [1, 5], term: 3 }));
+  test('bug e7: adopts the term of its last entry if that is newer than the stored term', () => {
+    const replica = createReplica(createDisk({ terms: [1, 5], term: 3 }));
     expect(replica.raft).toMatchObject({ term: 5, vote: null });
-    replica.step(vote({ term: 4, last: [9, 9] }));
-    expect(sentOf(replica, 'vote-reply')).toMatchObject([{ granted: false, term: 5 }]);
+    replica.step(voteRequest({ term: 4, last: [9, 9] }));
+    expect(takeSentOfType(replica, 'vote-reply')).toMatchObject([{ granted: false, term: 5 }]);
   });
 
-  test('bug e8: a completion that comes late takes nothing back and adds nothing', () => {
-    const replica = replicaWith();
-    const [first, second, third] = logOfTerms([1, 1, 1]).map((entry) => [entry]);
-    replica.step(append({ term: 1, after: [0, 0], entries: first ?? [] }));
-    replica.step(append({ term: 1, after: [1, 1], entries: second ?? [] }));
-    replica.step(append({ term: 1, after: [2, 1], entries: third ?? [] }));
+  test('bug e8: a late write completion does not change the durable index', () => {
+    const replica = createReplica();
+    const [first, second, third] = createLog([1, 1, 1]).map((entry) => [entry]);
+    replica.step(appendRequest({ term: 1, previous: [0, 0], entries: first ?? [] }));
+    replica.step(appendRequest({ term: 1, previous: [1, 1], entries: second ?? [] }));
+    replica.step(appendRequest({ term: 1, previous: [2, 1], entries: third ?? [] }));
     replica.raft.onLogDurable(replica.raft.last.index, 3);
-    replica.raft.onLogDurable(logOfTerms([1])[0]?.index ?? replica.raft.last.index, 1);
+    replica.raft.onLogDurable(createLog([1])[0]?.index ?? replica.raft.last.index, 1);
     expect(replica.raft.durable).toBe(3);
   });
 
-  test('bug e9: the completed write of an entry that was replaced meanwhile is not acknowledged', () => {
-    const replica = replicaWith(diskOf({ terms: [1], term: 1 }));
-    replica.step(append({ from: '2', term: 2, after: [1, 1], entries: logOfTerms([1, 2, 2]).slice(1) }));
-    replica.step(append({ from: '3', term: 3, after: [1, 1], entries: logOfTerms([1, 3, 3]).slice(1) }));
-    sentBy(replica);
+  test('bug e9: does not acknowledge a completed write of an entry that has since been replaced', () => {
+    const replica = createReplica(createDisk({ terms: [1], term: 1 }));
+    replica.step(appendRequest({ from: '2', term: 2, previous: [1, 1], entries: createLog([1, 2, 2]).slice(1) }));
+    replica.step(appendRequest({ from: '3', term: 3, previous: [1, 1], entries: createLog([1, 3, 3]).slice(1) }));
+    takeSent(replica);
     replica.persistLog(1);
     expect(replica.raft.durable).toBe(1);
-    expect(sentBy(replica)).toEqual([]);
+    expect(takeSent(replica)).toEqual([]);
     replica.persistLog(1);
-    expect(sentOf(replica, 'append-reply')).toMatchObject([{ to: '3', result: { match: 3 } }]);
+    expect(takeSentOfType(replica, 'append-reply')).toMatchObject([{ to: '3', result: { match: 3 } }]);
   });
 
-  test('bug e10: a single voter commits only what its own disk holds', () => {
-    const replica = replicaWith(diskOf({}), 1);
+  test('bug e10: a single voter commits only durable entries', () => {
+    const replica = createReplica(createDisk({}), 1);
     replica.campaign();
     replica.propose('a');
     replica.tick();
-    replica.persistBallot();
+    replica.persistTermAndVote();
     expect(replica.raft).toMatchObject({ role: 'leader', commit: 0 });
     replica.persistLog(1);
     expect(replica.raft.commit).toBe(1);
@@ -151,108 +151,111 @@ describe('elections and persistence', () => {
     expect(replica.raft.commit).toBe(2);
   });
 
-  test('bug e12: an acknowledgement of another session, or another boot, moves no match', () => {
-    const replica = replicaWith();
+  test('bug e12: ignores an acknowledgement from another session or boot', () => {
+    const replica = createReplica();
     const term = makeLeader(replica);
     persist(replica);
-    replica.step(accepted({ term, match: 1, session: 99 }));
+    replica.step(appendAccepted({ term, match: 1, session: 99 }));
     expect(replica.raft.commit).toBe(0);
-    replica.step(accepted({ term, match: 0, boot: 2 }));
-    replica.step(accepted({ term, match: 1, boot: 1 }));
+    replica.step(appendAccepted({ term, match: 0, boot: 2 }));
+    replica.step(appendAccepted({ term, match: 1, boot: 1 }));
     expect(replica.raft.commit).toBe(0);
   });
 
-  test('bug e13: a reordered old append removes nothing', () => {
-    const entries = logOfTerms([1, 1, 1, 1]);
-    const replica = replicaWith();
-    replica.step(append({ term: 1, after: [0, 0], entries, commit: 4 }));
-    replica.step(append({ term: 1, after: [0, 0], entries: entries.slice(0, 1), commit: 0 }));
+  test('bug e13: a reordered older append does not truncate the log', () => {
+    const entries = createLog([1, 1, 1, 1]);
+    const replica = createReplica();
+    replica.step(appendRequest({ term: 1, previous: [0, 0], entries, commit: 4 }));
+    replica.step(appendRequest({ term: 1, previous: [0, 0], entries: entries.slice(0, 1), commit: 0 }));
     expect(replica.raft).toMatchObject({ last: { index: 4 }, commit: 4 });
   });
 
-  test('bug e13: a leader that would replace a committed entry stops the node', () => {
-    const replica = replicaWith(diskOf({ terms: [1, 1], commit: 2 }));
-    const message = append({ term: 2, after: [1, 1], entries: logOfTerms([1, 2]).slice(1) });
+  test('bug e13: throws if a leader tries to replace a committed entry', () => {
+    const replica = createReplica(createDisk({ terms: [1, 1], commit: 2 }));
+    const message = appendRequest({ term: 2, previous: [1, 1], entries: createLog([1, 2]).slice(1) });
     expect(() => replica.step(message)).toThrow('entry 2 is committed');
   });
 
-  test('bug e14: an append whose entries do not follow its previous index stops the node', () => {
-    const replica = replicaWith(diskOf({ terms: [1, 1, 1] }));
-    const message = append({ term: 2, after: [0, 0], entries: logOfTerms([1, 1, 1]).slice(1) });
+  test('bug e14: throws if the entries of an append do not follow its previous index', () => {
+    const replica = createReplica(createDisk({ terms: [1, 1, 1] }));
+    const message = appendRequest({ term: 2, previous: [0, 0], entries: createLog([1, 1, 1]).slice(1) });
     expect(() => replica.step(message)).toThrow('entries of an append must follow');
   });
 
-  test('bug e15: a commit index beyond the log, or beyond what the leader matched, moves nothing', () => {
-    const replica = replicaWith(diskOf({ terms: [1, 1, 1], commit: 1 }));
+  test('bug e15: does not advance the commit index beyond the entries that match the leader', () => {
+    const replica = createReplica(createDisk({ terms: [1, 1, 1], commit: 1 }));
     replica.step(heartbeat({ term: 2, commit: 9 }));
     expect(replica.raft.commit).toBe(1);
-    replica.step(append({ term: 2, after: [2, 1], commit: 9 }));
+    replica.step(appendRequest({ term: 2, previous: [2, 1], commit: 9 }));
     expect(replica.raft.commit).toBe(2);
     replica.step(heartbeat({ term: 2, commit: 9 }));
     expect(replica.raft.commit).toBe(2);
   });
 
-  test('bug e15: what one leader matched says nothing of the next', () => {
-    const replica = replicaWith(diskOf({ terms: [1, 1, 1], commit: 1 }));
-    replica.step(append({ from: '2', term: 2, after: [3, 1] }));
+  test('bug e15: does not carry the match index over to the next leader', () => {
+    const replica = createReplica(createDisk({ terms: [1, 1, 1], commit: 1 }));
+    replica.step(appendRequest({ from: '2', term: 2, previous: [3, 1] }));
     replica.step(heartbeat({ from: '3', term: 3, commit: 3 }));
     expect(replica.raft.commit).toBe(1);
   });
 
-  test('bug e15: a leader never tells a commit index beyond what the follower acknowledged', () => {
-    const replica = replicaWith();
+  test("bug e15: a leader never sends a commit index beyond the follower's match index", () => {
+    const replica = createReplica();
     const term = makeLeader(replica);
     persist(replica);
-    replica.step(accepted({ from: '2', term, match: 1 }));
-    sentBy(replica);
+    replica.step(appendAccepted({ from: '2', term, match: 1 }));
+    takeSent(replica);
     replica.tick();
-    expect(sentOf(replica, 'heartbeat')).toMatchObject([
+    expect(takeSentOfType(replica, 'heartbeat')).toMatchObject([
       { to: '2', commit: 1 },
       { to: '3', commit: 0 },
     ]);
   });
 
-  test('bug e15, rule A2: a shortened log keeps its promise: no campaign, no vote for less, until it is whole again', () => {
-    const promise = logOfTerms([1, 1, 1]).at(-1);
-    const replica = replicaWith(diskOf({ terms: [1], ...(promise && { promise }) }));
+  test('bug e15, rule A2: a replica that lost entries neither campaigns nor votes for a log behind its lost tail until it recovers', () => {
+    const durableTail = createLog([1, 1, 1]).at(-1);
+    const replica = createReplica(createDisk({ terms: [1], ...(durableTail && { durableTail }) }));
     expect(replica.raft.lostTail).toMatchObject({ index: 3, term: 1 });
     replica.campaign();
     expect(replica.raft.role).toBe('follower');
-    replica.step(vote({ from: '2', term: 2, last: [2, 1] }));
-    replica.step(vote({ from: '3', term: 2, last: [3, 1] }));
-    expect(sentOf(replica, 'vote-reply').map((reply) => reply.granted)).toEqual([false, true]);
-    replica.step(append({ from: '3', term: 2, after: [1, 1], entries: logOfTerms([1, 1, 1]).slice(1) }));
+    replica.step(voteRequest({ from: '2', term: 2, last: [2, 1] }));
+    replica.step(voteRequest({ from: '3', term: 2, last: [3, 1] }));
+    expect(takeSentOfType(replica, 'vote-reply').map((reply) => reply.granted)).toEqual([false, true]);
+    replica.step(appendRequest({ from: '3', term: 2, previous: [1, 1], entries: createLog([1, 1, 1]).slice(1) }));
     expect(replica.raft.lostTail).not.toBeNull();
     persist(replica);
     expect(replica.raft.lostTail).toBeNull();
   });
 
-  test('bug e16: an append is acknowledged when its entries are durable, as far as they are', () => {
-    const replica = replicaWith();
-    const entries = logOfTerms([1, 1, 1]);
-    replica.step(append({ term: 1, after: [0, 0], entries: entries.slice(0, 2) }));
-    replica.step(append({ term: 1, after: [2, 1], entries: entries.slice(2) }));
-    replica.persistBallot();
-    expect(sentOf(replica, 'append-reply')).toEqual([]);
+  test('bug e16: acknowledges entries only as they become durable', () => {
+    const replica = createReplica();
+    const entries = createLog([1, 1, 1]);
+    replica.step(appendRequest({ term: 1, previous: [0, 0], entries: entries.slice(0, 2) }));
+    replica.step(appendRequest({ term: 1, previous: [2, 1], entries: entries.slice(2) }));
+    replica.persistTermAndVote();
+    expect(takeSentOfType(replica, 'append-reply')).toEqual([]);
     replica.persistLog(1);
     replica.persistLog(1);
-    expect(sentOf(replica, 'append-reply').map(({ result }) => result)).toMatchObject([{ match: 2 }, { match: 3 }]);
+    expect(takeSentOfType(replica, 'append-reply').map(({ result }) => result)).toMatchObject([
+      { match: 2 },
+      { match: 3 },
+    ]);
   });
 
-  test('bug e16: a leader does not count its own disk before it is done', () => {
-    const replica = replicaWith(diskOf({}), 5);
+  test('bug e16: a leader does not count itself before its own write is durable', () => {
+    const replica = createReplica(createDisk({}), 5);
     const term = makeLeader(replica, ['2', '3']);
-    replica.step(accepted({ from: '2', term, match: 1 }));
-    replica.step(accepted({ from: '3', term, match: 1 }));
+    replica.step(appendAccepted({ from: '2', term, match: 1 }));
+    replica.step(appendAccepted({ from: '3', term, match: 1 }));
     expect(replica.raft.commit).toBe(0);
     replica.persistLog();
     expect(replica.raft.commit).toBe(1);
   });
 
-  test('bug e17: votes of strangers count nothing', () => {
-    const replica = replicaWith();
+  test('bug e17: ignores votes from non-members', () => {
+    const replica = createReplica();
     const term = makeCandidate(replica);
-    for (const from of ['8', '9']) replica.step(granted({ from, term }));
+    for (const from of ['8', '9']) replica.step(voteReply({ from, term }));
     expect(replica.raft.role).toBe('candidate');
   });
 });

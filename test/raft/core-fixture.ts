@@ -1,4 +1,4 @@
-/** One real core among voters that exist only as hand-written messages. */
+/** Helpers for testing a single Raft core. Its peers exist only as messages that the test builds. */
 import type {
   Append,
   AppendReply,
@@ -10,162 +10,171 @@ import type {
   Vote,
 } from '../../src/raft/message.ts';
 import { asBootId, asIndex, asReplicaId, asTerm, type Entry } from '../../src/raft/types.ts';
-import { defaultOptions, diskOf, type Disk, Replica, type ReplicaOptions } from './replica.ts';
+import { defaultOptions, createDisk, type TestDisk, TestReplica, type TestReplicaOptions } from './test-replica.ts';
 
-/** Replica 1 of `voters`, as it starts with this on its disk. */
-export function replicaWith(disk: Disk = diskOf({}), voters = 3, options: Partial<ReplicaOptions> = {}): Replica {
-  const ids = Array.from({ length: voters }, (_, at) => asReplicaId(`${at + 1}`));
-  const replica = new Replica(asReplicaId('1'), ids, disk, { ...defaultOptions, ...options });
-  replica.takeOutcome();
+/** Starts replica 1 of a cluster from the given disk. */
+export function createReplica(
+  disk: TestDisk = createDisk({}),
+  voterCount = 3,
+  options: Partial<TestReplicaOptions> = {},
+): TestReplica {
+  const ids = Array.from({ length: voterCount }, (_, index) => asReplicaId(`${index + 1}`));
+  const replica = new TestReplica(asReplicaId('1'), ids, disk, { ...defaultOptions, ...options });
+  replica.takeOutput();
   return replica;
 }
 
-/** What the replica sent since the last call. */
-export const sentBy = (replica: Replica): readonly Message[] =>
-  replica.takeOutcome().sent.map(({ message }) => message);
+/** Returns the messages that the replica has sent since the last call, and discards its other output. */
+export const takeSent = (replica: TestReplica): readonly Message[] =>
+  replica.takeOutput().sent.map(({ message }) => message);
 
-export function sentOf<T extends Message['type']>(replica: Replica, type: T): readonly Extract<Message, { type: T }>[] {
-  return sentBy(replica).filter((message): message is Extract<Message, { type: T }> => message.type === type);
+export function takeSentOfType<T extends Message['type']>(
+  replica: TestReplica,
+  type: T,
+): readonly Extract<Message, { type: T }>[] {
+  return takeSent(replica).filter((message): message is Extract<Message, { type: T }> => message.type === type);
 }
 
-export const persist = (replica: Replica): void => {
-  replica.persistBallot();
+export const persist = (replica: TestReplica): void => {
+  replica.persistTermAndVote();
   replica.persistLog();
 };
 
-interface Speaker {
+interface SenderOptions {
   readonly from?: string;
   readonly term: number;
-  /** The boot of the sender; by default its first. */
+  /** The sender's boot number. Defaults to 1. */
   readonly boot?: number;
 }
 
-const envelope = ({ from = '2', term, boot = 1 }: Speaker) => ({
+const createEnvelope = ({ from = '2', term, boot = 1 }: SenderOptions) => ({
   from: asReplicaId(from),
   to: asReplicaId('1'),
   term: asTerm(term),
   boot: asBootId(`${from}.${boot}`),
 });
 
-/** `after` is [index, term] of the entry before. */
-export const append = (
-  message: Speaker & {
-    after: readonly [number, number];
+/** `previous` is the [index, term] of the entry that precedes `entries`. */
+export const appendRequest = (
+  message: SenderOptions & {
+    previous: readonly [number, number];
     entries?: readonly Entry[];
     commit?: number;
     session?: number;
   },
 ): Append => ({
-  ...envelope(message),
+  ...createEnvelope(message),
   type: 'append',
   session: message.session ?? 1,
-  previousIndex: asIndex(message.after[0]),
-  previousTerm: asTerm(message.after[1]),
+  previousIndex: asIndex(message.previous[0]),
+  previousTerm: asTerm(message.previous[1]),
   entries: message.entries ?? [],
   commit: asIndex(message.commit ?? 0),
 });
 
-export const accepted = (message: Speaker & { match: number; session?: number }): AppendReply => ({
-  ...envelope(message),
+export const appendAccepted = (message: SenderOptions & { match: number; session?: number }): AppendReply => ({
+  ...createEnvelope(message),
   type: 'append-reply',
-  session: message.session ?? sessionOf(message.from),
+  session: message.session ?? getDefaultSession(message.from),
   result: { accepted: true, match: asIndex(message.match) },
 });
 
-export const refused = (
-  message: Speaker & { at: number; hint: readonly [number, number]; session?: number },
+export const appendRejected = (
+  message: SenderOptions & { rejectedIndex: number; hint: readonly [number, number]; session?: number },
 ): AppendReply => ({
-  ...envelope(message),
+  ...createEnvelope(message),
   type: 'append-reply',
-  session: message.session ?? sessionOf(message.from),
+  session: message.session ?? getDefaultSession(message.from),
   result: {
     accepted: false,
-    rejected: asIndex(message.at),
+    rejected: asIndex(message.rejectedIndex),
     hintIndex: asIndex(message.hint[0]),
     hintTerm: asTerm(message.hint[1]),
   },
 });
 
-export const heartbeat = (message: Speaker & { commit?: number; round?: number; session?: number }): Heartbeat => ({
-  ...envelope(message),
+export const heartbeat = (
+  message: SenderOptions & { commit?: number; round?: number; session?: number },
+): Heartbeat => ({
+  ...createEnvelope(message),
   type: 'heartbeat',
   session: message.session ?? 1,
   round: message.round ?? 0,
   commit: asIndex(message.commit ?? 0),
 });
 
-export const echo = (message: Speaker & { round: number; session?: number }): HeartbeatReply => ({
-  ...envelope(message),
+export const heartbeatReply = (message: SenderOptions & { round: number; session?: number }): HeartbeatReply => ({
+  ...createEnvelope(message),
   type: 'heartbeat-reply',
-  session: message.session ?? sessionOf(message.from),
+  session: message.session ?? getDefaultSession(message.from),
   round: message.round,
 });
 
-/** A new leader 1 gives its followers 2, 3, ... the sessions 1, 2, ... */
-const sessionOf = (from = '2'): number => Number(from) - 1;
+/** When replica 1 becomes the leader, it assigns sessions 1, 2, ... to followers 2, 3, ... */
+const getDefaultSession = (from = '2'): number => Number(from) - 1;
 
-export const vote = (
-  message: Speaker & { last: readonly [number, number]; type?: 'vote' | 'pre-vote'; transfer?: boolean },
+export const voteRequest = (
+  message: SenderOptions & { last: readonly [number, number]; type?: 'vote' | 'pre-vote'; transfer?: boolean },
 ): Vote | PreVote => {
   const last = { lastIndex: asIndex(message.last[0]), lastTerm: asTerm(message.last[1]) };
   return message.type === 'pre-vote'
-    ? { ...envelope(message), ...last, type: 'pre-vote' }
-    : { ...envelope(message), ...last, type: 'vote', transfer: message.transfer ?? false };
+    ? { ...createEnvelope(message), ...last, type: 'pre-vote' }
+    : { ...createEnvelope(message), ...last, type: 'vote', transfer: message.transfer ?? false };
 };
 
-export const timeoutNow = (message: Speaker & { last: number }): TimeoutNow => ({
-  ...envelope(message),
+export const timeoutNow = (message: SenderOptions & { last: number }): TimeoutNow => ({
+  ...createEnvelope(message),
   type: 'timeout-now',
   lastIndex: asIndex(message.last),
 });
 
-export const granted = (message: Speaker & { granted?: boolean }): Message => ({
-  ...envelope(message),
+export const voteReply = (message: SenderOptions & { granted?: boolean }): Message => ({
+  ...createEnvelope(message),
   type: 'vote-reply',
   granted: message.granted ?? true,
 });
 
-export const preGranted = (message: Speaker & { granted?: boolean; campaignTerm?: number }): Message => ({
-  ...envelope(message),
+export const preVoteReply = (message: SenderOptions & { granted?: boolean; campaignTerm?: number }): Message => ({
+  ...createEnvelope(message),
   type: 'pre-vote-reply',
   granted: message.granted ?? true,
   campaignTerm: asTerm(message.campaignTerm ?? message.term + 1),
 });
 
-/** Wins a pre-vote with 2, and with `others` the vote; its ballot is durable. */
-export function makeCandidate(replica: Replica, preVoters: readonly string[] = ['2']): number {
+/** Wins a pre-vote with the given voters, persists the new term and vote, and returns the term. */
+export function makeCandidate(replica: TestReplica, preVoters: readonly string[] = ['2']): number {
   replica.campaign();
-  for (const from of preVoters) replica.step(preGranted({ from, term: replica.raft.term }));
-  replica.persistBallot();
+  for (const from of preVoters) replica.step(preVoteReply({ from, term: replica.raft.term }));
+  replica.persistTermAndVote();
   return replica.raft.term;
 }
 
-export function makeLeader(replica: Replica, voters: readonly string[] = ['2']): number {
-  const term = makeCandidate(replica, voters);
-  for (const from of voters) replica.step(granted({ from, term }));
+export function makeLeader(replica: TestReplica, voterCount: readonly string[] = ['2']): number {
+  const term = makeCandidate(replica, voterCount);
+  for (const from of voterCount) replica.step(voteReply({ from, term }));
   if (replica.raft.role !== 'leader') throw new Error(`not elected: ${replica.raft.role}`);
   return term;
 }
 
-/** A leader of `voters` that has committed in its term, and was heard by nobody since. */
-export function establishedLeader(
-  options: Partial<ReplicaOptions> = {},
-  voters = 3,
-): { readonly replica: Replica; readonly term: number } {
-  const replica = replicaWith(diskOf({}), voters, options);
-  const others = Array.from({ length: voters - 1 }, (_, at) => `${at + 2}`);
-  const term = makeLeader(replica, others.slice(0, voters >> 1));
+/** Creates a leader that has committed the first entry of its term, with no pending output. */
+export function createEstablishedLeader(
+  options: Partial<TestReplicaOptions> = {},
+  voterCount = 3,
+): { readonly replica: TestReplica; readonly term: number } {
+  const replica = createReplica(createDisk({}), voterCount, options);
+  const others = Array.from({ length: voterCount - 1 }, (_, index) => `${index + 2}`);
+  const term = makeLeader(replica, others.slice(0, voterCount >> 1));
   persist(replica);
-  for (const from of others) replica.step(accepted({ from, term, match: 1 }));
-  replica.takeOutcome();
+  for (const from of others) replica.step(appendAccepted({ from, term, match: 1 }));
+  replica.takeOutput();
   return { replica, term };
 }
 
-/** The reads that were answered since the last call. */
-export const readsOf = (replica: Replica): readonly unknown[] => replica.takeOutcome().reads;
+/** Returns the read results since the last call, and discards the other output. */
+export const takeReads = (replica: TestReplica): readonly unknown[] => replica.takeOutput().reads;
 
-/** Random numbers that are the same in every run. */
-export function randomFrom(seed: number): (bound: number) => number {
+/** Returns a deterministic `randomBelow`, based on a linear congruential generator. */
+export function createSeededRandom(seed: number): (bound: number) => number {
   let state = seed;
   return (bound) => {
     state = (Math.imul(state, 1_664_525) + 1_013_904_223) >>> 0;

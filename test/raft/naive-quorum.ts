@@ -1,17 +1,17 @@
-/** Majority arithmetic as its definition says it, slow on purpose: what the core's is compared with. */
+/** Brute-force quorum arithmetic that follows the definitions directly, as an oracle for the core. */
 
-/** The largest value that more than half have reached, found by trying every value. */
-export function naiveReached(values: readonly number[]): number {
+/** Returns the largest value that more than half of `values` have reached, by trying every value. */
+export function getNaiveQuorumValue(values: readonly number[]): number {
   for (let value = Math.max(0, ...values); value > 0; value -= 1) {
-    if (values.filter((one) => one >= value).length * 2 > values.length) return value;
+    if (values.filter((candidate) => candidate >= value).length * 2 > values.length) return value;
   }
   return 0;
 }
 
-/** Decided when every way in which the missing votes can still come in ends alike. */
-export function naiveVote(votes: readonly (boolean | undefined)[]): 'won' | 'lost' | 'pending' {
-  const open = votes.indexOf(undefined);
-  if (open < 0) return votes.filter((vote) => vote === true).length * 2 > votes.length ? 'won' : 'lost';
-  const granted = naiveVote(votes.with(open, true));
-  return granted === naiveVote(votes.with(open, false)) ? granted : 'pending';
+/** The election is decided if every combination of the missing votes gives the same result. */
+export function countVotesNaively(votes: readonly (boolean | undefined)[]): 'won' | 'lost' | 'pending' {
+  const missingIndex = votes.indexOf(undefined);
+  if (missingIndex < 0) return votes.filter((vote) => vote === true).length * 2 > votes.length ? 'won' : 'lost';
+  const resultIfGranted = countVotesNaively(votes.with(missingIndex, true));
+  return resultIfGranted === countVotesNaively(votes.with(missingIndex, false)) ? resultIfGranted : 'pending';
 }

@@ -1,41 +1,51 @@
 /**
- * Section 5.4 of the Raft paper, safety, and the five properties of figure 3. A test for each sentence that can be
- * checked; the others:
+ * Section 5.4 of the Raft paper, safety, and the five properties of figure 3. There is one test for each checkable
+ * statement, except the following:
  *
- *   5.4.1  in any leader-based algorithm the leader ends up with all    about other algorithms; nothing to check
- *   5.4.1  some let an incomplete leader catch up first                 about other algorithms
- *   5.4.1  two majorities share a server                                properties.test.ts, quorum
- *   5.4.1  a vote request tells of the candidate's log                  figure 2, paper.test.ts
- *   5.4.2  an entry of the own term is committed by a majority          figure 2
- *   5.4.2  figure 8 as a story                                          scenarios/commit-rule-*.txt
- *   5.4.2  other algorithms renumber, and send more                     about other algorithms
- *   5.4.3  step 1: leaders remove nothing                               figure 3, leader append-only
- *   5.4.3  step 2: who stored and who voted overlap                     properties.test.ts, quorum
- *   5.4.3  steps 7, 8: the leader of the later last term had it         figure 3, leader completeness; log matching
- *   5.4.3  entries are applied in the order of the log                  differs: the core tells a commit index that never
- *                                                                       goes back, its driver applies (invariant O3)
+ *   5.4.1  every leader must eventually store all committed entries   about other algorithms
+ *   5.4.1  some algorithms let an incomplete leader catch up          about other algorithms
+ *   5.4.1  any two majorities share a server                          properties.test.ts, quorum
+ *   5.4.1  a vote request describes the candidate's log               figure 2, paper.test.ts
+ *   5.4.2  a majority commits an entry of the current term            figure 2
+ *   5.4.2  the sequence of figure 8                                   scenarios/commit-rule-*.txt
+ *   5.4.2  other algorithms renumber entries and send more of them    about other algorithms
+ *   5.4.3  step 1: leaders never remove entries                       figure 3, leader append-only
+ *   5.4.3  step 2: the holders and the voters overlap                 properties.test.ts, quorum
+ *   5.4.3  steps 7, 8: the leader of the later last term had it       figure 3, leader completeness and log matching
+ *   5.4.3  entries are applied in log order                           differs: the core reports a monotonic commit
+ *                                                                     index, and the driver applies (invariant O3)
  *
- * Two leaders of one term need a rare race: random schedules meet a planted double vote once in some 400. What finds it
- * every time is the table of all votes in paper-elections.test.ts.
+ * Two leaders in one term require a rare race: only about one random schedule in 400 exposes a planted double vote. The
+ * exhaustive vote test in paper-elections.test.ts finds it every time.
  *
- * Where voters judge by what they promised (rule A2): scenarios/recovering-*.txt.
+ * Voters that compare candidates with a lost tail (rule A2) are covered by scenarios/recovering-*.txt.
  */
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { asTerm } from '../../src/raft/types.ts';
 import { hangTimeoutMs } from '../support/timeouts.ts';
-import { accepted, append, makeLeader, persist, refused, replicaWith, sentBy, sentOf, vote } from './core-fixture.ts';
+import {
+  appendAccepted,
+  appendRequest,
+  makeLeader,
+  persist,
+  appendRejected,
+  createReplica,
+  takeSent,
+  takeSentOfType,
+  voteRequest,
+} from './core-fixture.ts';
 import {
   ElectionSafety,
   LeaderAppendOnly,
   LeaderCompleteness,
   LogMatching,
-  type Property,
+  type SafetyProperty,
   StateMachineSafety,
-} from './figure-3.ts';
-import { noCoverage } from './promises.ts';
-import { RandomCluster, schedule } from './random-cluster.ts';
-import { appendsOf, diskOf, logOfTerms, type Replica, textOf } from './replica.ts';
+} from './safety-properties.ts';
+import { createCoverage } from './invariant-checker.ts';
+import { RandomCluster, arbitrarySchedule } from './random-cluster.ts';
+import { filterAppendWrites, createDisk, createLog, type TestReplica, formatPayload } from './test-replica.ts';
 import {
   AppliesWhatIsCommitted,
   EntriesFlowOneWay,
@@ -45,124 +55,125 @@ import {
 } from './safety-argument.ts';
 import { SmallCluster } from './small-cluster.ts';
 
-/** Checks a property after every action of random schedules, with 3 and 5 servers, with disks that forget and without. */
-function holdsAlways(property: (replicas: readonly Replica[]) => Property): void {
+/**
+ * Checks a property after every action of random schedules, with 3 and 5 servers, and with and without loss of durable
+ * entries.
+ */
+function assertAlwaysHolds(createProperty: (replicas: readonly TestReplica[]) => SafetyProperty): void {
   let checked = 0;
   fc.assert(
-    fc.property(fc.constantFrom(3, 5), fc.boolean(), schedule(1_000), (size, amnesia, choices) => {
-      const watchers: Property[] = [];
-      const cluster = new RandomCluster(size, amnesia, noCoverage(), (replicas) => {
-        const watcher = property(replicas);
-        watchers.push(watcher);
-        return watcher;
+    fc.property(fc.constantFrom(3, 5), fc.boolean(), arbitrarySchedule(1_000), (size, losesEntries, choices) => {
+      const checkers: SafetyProperty[] = [];
+      const cluster = new RandomCluster(size, losesEntries, createCoverage(), (replicas) => {
+        const checker = createProperty(replicas);
+        checkers.push(checker);
+        return checker;
       });
       for (const choice of choices) cluster.step(choice);
-      if (!amnesia) cluster.heal();
-      for (const watcher of watchers) checked += watcher.checked;
+      if (!losesEntries) cluster.heal();
+      for (const checker of checkers) checked += checker.checkCount;
     }),
     { numRuns: 60, interruptAfterTimeLimit: hangTimeoutMs, markInterruptAsFailure: true },
   );
-  // Truncations, the rarest, come 40 times or so.
+  // Even truncations, the rarest case, occur about 40 times.
   expect(checked).toBeGreaterThan(5);
 }
 
-const terms = (replica: Replica): number[] => replica.entries.map(({ term }) => term);
+const getTerms = (replica: TestReplica): number[] => replica.entries.map(({ term }) => term);
 
 describe('figure 3', () => {
-  test('election safety: at most one leader is elected in a term', () => holdsAlways(() => new ElectionSafety()));
+  test('election safety: at most one leader is elected in a term', () => assertAlwaysHolds(() => new ElectionSafety()));
 
-  test('leader append-only: a leader overwrites and deletes nothing in its log', () =>
-    holdsAlways(() => new LeaderAppendOnly()));
+  test('leader append-only: a leader never overwrites or deletes entries in its log', () =>
+    assertAlwaysHolds(() => new LeaderAppendOnly()));
 
   test('log matching: logs with an entry of the same index and term are equal up to it', () =>
-    holdsAlways((replicas) => new LogMatching(replicas)));
+    assertAlwaysHolds((replicas) => new LogMatching(replicas)));
 
-  test('leader completeness: what is committed in a term stands in the logs of all later leaders', () =>
-    holdsAlways((replicas) => new LeaderCompleteness(replicas)));
+  test('leader completeness: a committed entry is present in the logs of all later leaders', () =>
+    assertAlwaysHolds((replicas) => new LeaderCompleteness(replicas)));
 
   test('state machine safety: no two servers apply different entries at one index', () =>
-    holdsAlways(() => new StateMachineSafety()));
+    assertAlwaysHolds(() => new StateMachineSafety()));
 });
 
-describe('5.4 why elections are restricted', () => {
-  test('a follower that missed committed entries is not elected, so it overwrites nothing', () => {
-    const cluster = new SmallCluster([diskOf({}), diskOf({}), diskOf({})]);
+describe('5.4 safety', () => {
+  test('a follower that missed committed entries cannot be elected and overwrite them', () => {
+    const cluster = new SmallCluster([createDisk({}), createDisk({}), createDisk({})]);
     cluster.campaign(1);
-    cluster.away(3);
+    cluster.setDisconnected(3);
     cluster.at(1).propose('a');
-    cluster.exchangeAll();
+    cluster.stabilize();
     expect(cluster.at(1).raft.commit).toBe(2);
-    cluster.away(1);
+    cluster.setDisconnected(1);
     cluster.tick(3);
     expect(cluster.campaign(3)).toBe(false);
     expect(cluster.campaign(2)).toBe(true);
-    expect(cluster.at(3).entries.map((entry) => textOf(entry))).toEqual(['noop', 'a', 'noop']);
+    expect(cluster.at(3).entries.map((entry) => formatPayload(entry))).toEqual(['noop', 'a', 'noop']);
   });
 });
 
 describe('5.4.1 election restriction', () => {
-  /** All ways of choosing `count` of these. */
-  function choose(from: readonly number[], count: number): number[][] {
-    const [first, ...rest] = from;
+  function listCombinations(items: readonly number[], count: number): number[][] {
+    const [first, ...rest] = items;
     if (count === 0) return [[]];
     if (first === undefined) return [];
-    return [...choose(rest, count - 1).map((chosen) => [first, ...chosen]), ...choose(rest, count)];
+    return [...listCombinations(rest, count - 1).map((chosen) => [first, ...chosen]), ...listCombinations(rest, count)];
   }
 
   const servers = [1, 2, 3, 4, 5];
 
   test.each([3, 4, 5])(
-    'of five servers %i hold a committed entry: who lacks it wins nowhere, who has it has it at once',
+    'if %i of five servers hold a committed entry, only they can be elected, by any majority',
     (count) => {
-      for (const holders of choose(servers, count)) {
-        for (const majority of choose(servers, 3)) {
+      for (const holders of listCombinations(servers, count)) {
+        for (const majority of listCombinations(servers, 3)) {
           for (const candidate of majority) {
             const cluster = new SmallCluster(
-              servers.map((one) => diskOf({ terms: holders.includes(one) ? [1, 1] : [1] })),
+              servers.map((item) => createDisk({ terms: holders.includes(item) ? [1, 1] : [1] })),
             );
-            cluster.away(...servers.filter((one) => !majority.includes(one)));
+            cluster.setDisconnected(...servers.filter((item) => !majority.includes(item)));
             expect(cluster.campaign(candidate)).toBe(holders.includes(candidate));
-            if (holders.includes(candidate)) expect(terms(cluster.at(candidate))).toEqual([1, 1, 2]);
+            if (holders.includes(candidate)) expect(getTerms(cluster.at(candidate))).toEqual([1, 1, 2]);
           }
         }
       }
     },
   );
 
-  test('nothing is brought to a leader: entries flow from leaders to followers alone', () =>
-    holdsAlways(() => new EntriesFlowOneWay()));
+  test('entries flow only from leaders to followers', () => assertAlwaysHolds(() => new EntriesFlowOneWay()));
 
-  test('a log at least as up to date as those of a majority holds all that is committed', () =>
-    holdsAlways((replicas) => new UpToDateIsComplete(replicas)));
+  test('a log that is at least as up to date as those of a majority holds every committed entry', () =>
+    assertAlwaysHolds((replicas) => new UpToDateIsComplete(replicas)));
 
-  describe.each(['vote', 'pre-vote'] as const)('a voter refuses a %s if its own log is more up to date', (type) => {
+  describe.each(['vote', 'pre-vote'] as const)('the up-to-date check of a %s', (type) => {
     test.each([
-      { last: [9, 1], granted: false, why: 'the other one ends in an earlier term, however long it is' },
-      { last: [1, 2], granted: false, why: 'the other one ends in the same term and is shorter' },
-      { last: [2, 2], granted: true, why: 'not if they end alike' },
-      { last: [3, 2], granted: true, why: 'not if the other one ends in the same term and is longer' },
-      { last: [1, 3], granted: true, why: 'not if the other one ends in a later term, however short it is' },
+      { last: [9, 1], granted: false, why: 'rejects a longer log with an earlier last term' },
+      { last: [1, 2], granted: false, why: 'rejects a shorter log with the same last term' },
+      { last: [2, 2], granted: true, why: 'accepts a log with the same last term and index' },
+      { last: [3, 2], granted: true, why: 'accepts a longer log with the same last term' },
+      { last: [1, 3], granted: true, why: 'accepts a shorter log with a later last term' },
     ] as const)('$why', ({ last, granted }) => {
-      const replica = replicaWith(diskOf({ terms: [1, 2], term: 3 }));
-      replica.step(vote({ type, term: type === 'vote' ? 4 : 3, last }));
-      expect(sentBy(replica)).toMatchObject([{ type: `${type}-reply`, granted }]);
+      const replica = createReplica(createDisk({ terms: [1, 2], term: 3 }));
+      replica.step(voteRequest({ type, term: type === 'vote' ? 4 : 3, last }));
+      expect(takeSent(replica)).toMatchObject([{ type: `${type}-reply`, granted }]);
     });
   });
 });
 
 describe('5.4.2 entries of earlier terms', () => {
-  test('if a leader dies before an entry is committed, the next one that has it goes on replicating it', () => {
-    const cluster = new SmallCluster(Array.from({ length: 5 }, () => diskOf({})));
+  test('the next leader finishes replicating an uncommitted entry that it holds', () => {
+    const cluster = new SmallCluster(Array.from({ length: 5 }, () => createDisk({})));
     cluster.campaign(1);
-    cluster.away(3, 4, 5);
+    cluster.setDisconnected(3, 4, 5);
     cluster.at(1).propose('a');
-    cluster.exchangeAll();
+    cluster.stabilize();
     expect(cluster.at(1).raft.commit).toBe(1);
-    cluster.away(1);
+    cluster.setDisconnected(1);
     cluster.tick(3);
     expect(cluster.campaign(2)).toBe(true);
     for (const number of [2, 3, 4, 5]) {
-      expect(cluster.at(number).entries.map((entry) => textOf(entry))).toEqual(['noop', 'a', 'noop']);
+      expect(cluster.at(number).entries.map((entry) => formatPayload(entry))).toEqual(['noop', 'a', 'noop']);
       expect(cluster.at(number).raft.commit).toBe(3);
     }
   });
@@ -170,144 +181,151 @@ describe('5.4.2 entries of earlier terms', () => {
   test.each([
     ['a majority', ['2', '3']],
     ['every server', ['2', '3', '4', '5']],
-  ])('a leader does not take an entry of an earlier term for committed because %s holds it', (_, holders) => {
-    const replica = replicaWith(diskOf({ terms: [1, 2, 2], commit: 1 }), 5);
+  ])('a leader does not commit an entry from an earlier term just because %s holds it', (_, holders) => {
+    const replica = createReplica(createDisk({ terms: [1, 2, 2], commit: 1 }), 5);
     const term = makeLeader(replica, ['2', '3']);
     persist(replica);
-    for (const from of holders) replica.step(accepted({ from, term, match: 3 }));
+    for (const from of holders) replica.step(appendAccepted({ from, term, match: 3 }));
     expect(replica.raft).toMatchObject({ last: { index: 4 }, commit: 1 });
   });
 
-  test('a later leader can still overwrite one that a majority holds', () => {
+  test('a later leader can overwrite an entry from an earlier term that a majority holds', () => {
     const cluster = new SmallCluster(
-      [[1, 2], [1, 2], [1, 2], [1], [1, 3]].map((list) => diskOf({ terms: list, term: 3, commit: 1 })),
+      [[1, 2], [1, 2], [1, 2], [1], [1, 3]].map((entryTerms) => createDisk({ terms: entryTerms, term: 3, commit: 1 })),
     );
     expect(cluster.campaign(5)).toBe(true);
-    expect(cluster.replicas.map((replica) => terms(replica))).toEqual(Array.from({ length: 5 }, () => [1, 3, 4]));
+    expect(cluster.replicas.map((replica) => getTerms(replica))).toEqual(Array.from({ length: 5 }, () => [1, 3, 4]));
   });
 
-  test('only entries of the own term are committed by counting; all before them are committed along', () => {
+  test('commits only entries of the current term by counting, and earlier entries with them', () => {
     const log = fc
       .array(fc.integer({ min: 1, max: 3 }), { maxLength: 5 })
-      .map((list) => list.toSorted((left, right) => left - right));
+      .map((entryTerms) => entryTerms.toSorted((left, right) => left - right));
     const reply = fc.record({ from: fc.constantFrom('2', '3', '4', '5'), match: fc.nat({ max: 9 }) });
     fc.assert(
-      fc.property(log, fc.nat({ max: 3 }), fc.array(reply, { maxLength: 12 }), (list, proposals, replies) => {
-        const replica = replicaWith(diskOf({ terms: list, term: 3 }), 5);
+      fc.property(log, fc.nat({ max: 3 }), fc.array(reply, { maxLength: 12 }), (entryTerms, proposals, replies) => {
+        const replica = createReplica(createDisk({ terms: entryTerms, term: 3 }), 5);
         const term = makeLeader(replica, ['2', '3']);
         for (let proposal = 0; proposal < proposals; proposal += 1) replica.propose('a');
         persist(replica);
         const match = new Map([['1', replica.entries.length]]);
-        for (const one of replies) {
-          const upTo = Math.min(one.match, replica.entries.length);
-          replica.step(accepted({ from: one.from, term, match: upTo }));
-          match.set(one.from, Math.max(upTo, match.get(one.from) ?? 0));
-          const counted = replica.entries.findLast(
-            ({ index, term: of }) => of === term && [...match.values()].filter((held) => held >= index).length >= 3,
+        for (const item of replies) {
+          const upTo = Math.min(item.match, replica.entries.length);
+          replica.step(appendAccepted({ from: item.from, term, match: upTo }));
+          match.set(item.from, Math.max(upTo, match.get(item.from) ?? 0));
+          const lastCommitted = replica.entries.findLast(
+            ({ index, term: entryTerm }) =>
+              entryTerm === term && [...match.values()].filter((matchIndex) => matchIndex >= index).length >= 3,
           );
-          expect(replica.raft.commit).toBe(counted?.index ?? 0);
+          expect(replica.raft.commit).toBe(lastCommitted?.index ?? 0);
         }
       }),
       { numRuns: 300 },
     );
   });
 
-  test('an entry keeps the term it was made in, whoever replicates it later', () => {
-    const leader = replicaWith(diskOf({ terms: [1, 2, 4], term: 6 }));
+  test('an entry keeps its original term when a later leader replicates it', () => {
+    const leader = createReplica(createDisk({ terms: [1, 2, 4], term: 6 }));
     const term = makeLeader(leader);
-    sentBy(leader);
-    leader.step(refused({ term, at: 3, hint: [0, 0] }));
-    const [message] = sentOf(leader, 'append');
+    takeSent(leader);
+    leader.step(appendRejected({ term, rejectedIndex: 3, hint: [0, 0] }));
+    const [message] = takeSentOfType(leader, 'append');
     expect(message?.term).toBe(7);
     expect(message?.entries.map((entry) => entry.term)).toEqual([1, 2, 4, 7]);
-    expect(message?.entries.slice(0, 3)).toEqual(logOfTerms([1, 2, 4]));
-    const follower = new SmallCluster([diskOf({}), diskOf({})]).at(2);
+    expect(message?.entries.slice(0, 3)).toEqual(createLog([1, 2, 4]));
+    const follower = new SmallCluster([createDisk({}), createDisk({})]).at(2);
     if (message !== undefined) follower.step(message);
     expect(follower.entries).toEqual(leader.entries);
   });
 });
 
-describe('5.4.3 the argument', () => {
-  test('step 3: a voter took the entry before it voted in the later term; afterwards it would have refused it', () => {
-    const entries = logOfTerms([1, 2]);
-    const voter = replicaWith(diskOf({ terms: [1], term: 2 }));
-    voter.step(vote({ from: '3', term: 3, last: [1, 1] }));
+describe('5.4.3 safety argument', () => {
+  test('step 3: a voter rejects the entry once it has voted in a later term', () => {
+    const entries = createLog([1, 2]);
+    const voter = createReplica(createDisk({ terms: [1], term: 2 }));
+    voter.step(voteRequest({ from: '3', term: 3, last: [1, 1] }));
     persist(voter);
-    sentBy(voter);
-    voter.step(append({ from: '2', term: 2, after: [1, 1], entries: entries.slice(1), commit: 2 }));
-    expect(terms(voter)).toEqual([1]);
+    takeSent(voter);
+    voter.step(appendRequest({ from: '2', term: 2, previous: [1, 1], entries: entries.slice(1), commit: 2 }));
+    expect(getTerms(voter)).toEqual([1]);
     expect(voter.raft.commit).toBe(0);
-    expect(sentBy(voter)).toMatchObject([{ type: 'heartbeat-reply', term: 3, session: 0 }]);
+    expect(takeSent(voter)).toMatchObject([{ type: 'heartbeat-reply', term: 3, session: 0 }]);
   });
 
-  test('step 4: a follower removes only what conflicts with its leader', () =>
-    holdsAlways(() => new FollowersRemoveOnlyConflicts()));
+  test('step 4: a follower removes only entries that conflict with the leader', () =>
+    assertAlwaysHolds(() => new FollowersRemoveOnlyConflicts()));
 
-  test('step 4: so an entry outlives every leader that has it', () => {
-    const log = logOfTerms([1, 2, 3, 4]);
-    const follower = replicaWith(diskOf({ terms: [1, 2] }));
+  test('step 4: a follower keeps an entry under every leader that has it', () => {
+    const log = createLog([1, 2, 3, 4]);
+    const follower = createReplica(createDisk({ terms: [1, 2] }));
     for (const term of [3, 4]) {
-      follower.step(append({ term, after: [term - 1, term - 1], entries: log.slice(term - 1, term) }));
-      // What came late from the same leader, up to any point, takes nothing away either.
+      follower.step(appendRequest({ term, previous: [term - 1, term - 1], entries: log.slice(term - 1, term) }));
+      // Delayed appends from the same leader, of any length, remove nothing either.
       for (let upTo = 0; upTo <= term; upTo += 1)
-        follower.step(append({ term, after: [0, 0], entries: log.slice(0, upTo) }));
+        follower.step(appendRequest({ term, previous: [0, 0], entries: log.slice(0, upTo) }));
     }
-    expect(terms(follower)).toEqual([1, 2, 3, 4]);
-    expect(appendsOf(follower.takeOutcome().writes).map(({ truncateFrom }) => truncateFrom)).toEqual([null, null]);
+    expect(getTerms(follower)).toEqual([1, 2, 3, 4]);
+    expect(filterAppendWrites(follower.takeOutput().writes).map(({ truncateFrom }) => truncateFrom)).toEqual([
+      null,
+      null,
+    ]);
   });
 
-  test('step 5: a vote that was given says that the log of the candidate is at least as up to date', () => {
+  test("step 5: a vote is granted exactly if the candidate's log is at least as up to date", () => {
     const log = fc
       .array(fc.integer({ min: 1, max: 4 }), { maxLength: 5 })
-      .map((list) => list.toSorted((left, right) => left - right));
+      .map((entryTerms) => entryTerms.toSorted((left, right) => left - right));
     fc.assert(
-      fc.property(log, log, (own, theirs) => {
-        const voter = replicaWith(diskOf({ terms: own, term: 4 }));
-        voter.step(vote({ term: 5, last: [theirs.length, theirs.at(-1) ?? 0] }));
-        const ownTerm = asTerm(own.at(-1) ?? 0);
-        const theirTerm = asTerm(theirs.at(-1) ?? 0);
-        const upToDate = theirTerm > ownTerm || (theirTerm === ownTerm && theirs.length >= own.length);
-        expect(sentOf(voter, 'vote-reply')).toMatchObject([{ granted: upToDate }]);
-        expect(voter.raft.vote).toBe(upToDate ? '2' : null);
+      fc.property(log, log, (voterTerms, candidateTerms) => {
+        const voter = createReplica(createDisk({ terms: voterTerms, term: 4 }));
+        voter.step(voteRequest({ term: 5, last: [candidateTerms.length, candidateTerms.at(-1) ?? 0] }));
+        const voterTerm = asTerm(voterTerms.at(-1) ?? 0);
+        const candidateTerm = asTerm(candidateTerms.at(-1) ?? 0);
+        const isUpToDate =
+          candidateTerm > voterTerm || (candidateTerm === voterTerm && candidateTerms.length >= voterTerms.length);
+        expect(takeSentOfType(voter, 'vote-reply')).toMatchObject([{ granted: isUpToDate }]);
+        expect(voter.raft.vote).toBe(isUpToDate ? '2' : null);
       }),
       { numRuns: 300 },
     );
   });
 
-  test('step 6: of two logs that end in one term the longer holds all of the shorter', () =>
-    holdsAlways((replicas) => new SameLastTermIsPrefix(replicas)));
+  test('step 6: if two logs have the same last term, the longer contains the shorter', () =>
+    assertAlwaysHolds((replicas) => new SameLastTermIsPrefix(replicas)));
 
-  test('what was committed along with a later entry stands in the logs of later leaders, too', () => {
-    // Figure 8 (e): 2@2 is committed along with 3@4 of 1; 5 with its 2@3 cannot win any more.
+  test('an indirectly committed entry is also present in the logs of later leaders', () => {
+    // Figure 8 (e): replica 1 commits 2@2 together with 3@4, so replica 5, which has 2@3, can no longer win.
     const cluster = new SmallCluster(
-      [[1, 2], [1, 2], [1], [1], [1, 3]].map((list) => diskOf({ terms: list, term: 3, commit: 1 })),
+      [[1, 2], [1, 2], [1], [1], [1, 3]].map((entryTerms) => createDisk({ terms: entryTerms, term: 3, commit: 1 })),
     );
-    cluster.away(4, 5);
+    cluster.setDisconnected(4, 5);
     expect(cluster.campaign(1)).toBe(true);
     expect(cluster.at(1).raft.commit).toBe(3);
-    cluster.away(1);
+    cluster.setDisconnected(1);
     cluster.tick(3);
-    // Its first campaign learns the term.
+    // The first campaign only discovers the current term.
     for (let campaign = 0; campaign < 2; campaign += 1) expect(cluster.campaign(5)).toBe(false);
     expect(cluster.campaign(3)).toBe(true);
-    expect(terms(cluster.at(3)).slice(0, 3)).toEqual([1, 2, 4]);
-    expect(terms(cluster.at(5))).toEqual(terms(cluster.at(3)));
+    expect(getTerms(cluster.at(3)).slice(0, 3)).toEqual([1, 2, 4]);
+    expect(getTerms(cluster.at(5))).toEqual(getTerms(cluster.at(3)));
   });
 
-  test("what a server applies is committed, and its log up to there is the leader's", () =>
-    holdsAlways(() => new AppliesWhatIsCommitted()));
+  test("a server applies only committed entries, and its log matches the leader's up to them", () =>
+    assertAlwaysHolds(() => new AppliesWhatIsCommitted()));
 
   test('all servers apply the same entries in the same order', () => {
     fc.assert(
-      fc.property(schedule(500), (choices) => {
-        let servers: readonly Replica[] = [];
-        const cluster = new RandomCluster(3, false, noCoverage(), (replicas) => {
+      fc.property(arbitrarySchedule(500), (choices) => {
+        let servers: readonly TestReplica[] = [];
+        const cluster = new RandomCluster(3, false, createCoverage(), (replicas) => {
           servers = replicas;
           return new StateMachineSafety();
         });
         for (const choice of choices) cluster.step(choice);
         cluster.heal();
-        const applied = servers.map(({ entries, raft }) => entries.slice(0, raft.commit).map((entry) => textOf(entry)));
+        const applied = servers.map(({ entries, raft }) =>
+          entries.slice(0, raft.commit).map((entry) => formatPayload(entry)),
+        );
         expect(applied[0]?.length).toBeGreaterThan(0);
         expect(applied).toEqual(servers.map(() => applied[0]));
       }),

@@ -1,23 +1,23 @@
-/** The small pure parts of the core against naive versions of themselves. */
+/** Property-based tests that compare the pure parts of the core with naive implementations. */
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { createVoterConfiguration } from '../../src/raft/configuration.ts';
 import { RaftLog } from '../../src/raft/log.ts';
 import { countVotes, getQuorumSize, getQuorumValue } from '../../src/raft/quorum.ts';
 import { asIndex, asTerm, emptyLog, type Entry, type LogPosition } from '../../src/raft/types.ts';
-import { naiveReached, naiveVote } from './naive-quorum.ts';
-import { appendsOf, logOfTerms, runsOf, tailOf } from './replica.ts';
+import { getNaiveQuorumValue, countVotesNaively } from './naive-quorum.ts';
+import { filterAppendWrites, createLog, listTermRuns, getTail } from './test-replica.ts';
 
 describe('quorum', () => {
-  test('reachedByMajority is the largest value that more than half have reached', () => {
+  test('getQuorumValue returns the largest value that more than half have reached', () => {
     fc.assert(
       fc.property(fc.array(fc.nat({ max: 8 }), { minLength: 1, maxLength: 9 }), (values) => {
-        expect(getQuorumValue(values)).toBe(naiveReached(values));
+        expect(getQuorumValue(values)).toBe(getNaiveQuorumValue(values));
       }),
     );
   });
 
-  test('two majorities share a voter; one less would not', () => {
+  test('getQuorumSize is the smallest size for which any two quorums overlap', () => {
     for (let voters = 1; voters <= 9; voters += 1) {
       expect(getQuorumSize(voters) * 2).toBeGreaterThan(voters);
       expect((getQuorumSize(voters) - 1) * 2).toBeLessThanOrEqual(voters);
@@ -28,23 +28,27 @@ describe('quorum', () => {
     const vote = fc.option(fc.boolean(), { nil: undefined });
     fc.assert(
       fc.property(fc.array(vote, { minLength: 1, maxLength: 7 }), (votes) => {
-        const voters = votes.map((_, at) => at);
-        const cast = new Map<number, boolean>();
-        votes.forEach((one, at) => {
-          if (one !== undefined) cast.set(at, one);
+        const voters = votes.map((_, offset) => offset);
+        const votesByVoter = new Map<number, boolean>();
+        votes.forEach((item, offset) => {
+          if (item !== undefined) votesByVoter.set(offset, item);
         });
-        cast.set(99, true); // Not a voter: counts nothing.
-        expect(countVotes(voters, cast)).toBe(naiveVote(votes));
+        votesByVoter.set(99, true); // A non-voter, which must be ignored.
+        expect(countVotes(voters, votesByVoter)).toBe(countVotesNaively(votes));
       }),
     );
   });
 });
 
-/** Ascending terms, as every Raft log has them. */
-const terms = (maxLength: number): fc.Arbitrary<number[]> =>
-  fc.array(fc.integer({ min: 1, max: 5 }), { maxLength }).map((list) => list.toSorted((left, right) => left - right));
+/** Generates the terms of a log, in ascending order. */
+const arbitraryTerms = (maxLength: number): fc.Arbitrary<number[]> =>
+  fc
+    .array(fc.integer({ min: 1, max: 5 }), { maxLength })
+    .map((entryTerms) => entryTerms.toSorted((left, right) => left - right));
 
-/** Logs of successive leaders: each keeps a part of an earlier one and goes on in a term of its own. */
+/**
+ * Generates the logs of successive leaders. Each keeps a prefix of an earlier log, and appends entries in its own term.
+ */
 const leaderLogs: fc.Arbitrary<readonly (readonly Entry[])[]> = fc
   .array(fc.record({ parent: fc.nat(), keep: fc.nat({ max: 6 }), count: fc.integer({ min: 1, max: 3 }) }), {
     minLength: 1,
@@ -52,14 +56,14 @@ const leaderLogs: fc.Arbitrary<readonly (readonly Entry[])[]> = fc
   })
   .map((forks) => {
     const logs: number[][] = [];
-    forks.forEach(({ parent, keep, count }, at) => {
-      const kept = logs[parent % Math.max(1, at)]?.slice(0, keep) ?? [];
-      logs.push([...kept, ...Array.from({ length: count }, () => at + 1)]);
+    forks.forEach(({ parent, keep, count }, offset) => {
+      const prefix = logs[parent % Math.max(1, offset)]?.slice(0, keep) ?? [];
+      logs.push([...prefix, ...Array.from({ length: count }, () => offset + 1)]);
     });
-    return logs.map((list) => logOfTerms(list));
+    return logs.map((entryTerms) => createLog(entryTerms));
   });
 
-const open = (entries: readonly Entry[], base: LogPosition = emptyLog, commit = 0): RaftLog =>
+const openLog = (entries: readonly Entry[], base: LogPosition = emptyLog, commit = 0): RaftLog =>
   new RaftLog({
     base: {
       position: base,
@@ -68,8 +72,8 @@ const open = (entries: readonly Entry[], base: LogPosition = emptyLog, commit = 
       configurationIndex: base.index,
       formatLevel: 1,
     },
-    last: entries.length === 0 ? base : tailOf(entries),
-    runs: runsOf(entries),
+    last: entries.length === 0 ? base : getTail(entries),
+    runs: listTermRuns(entries),
     commit: asIndex(commit),
     configurations: [{ index: base.index, configuration: createVoterConfiguration([]) }],
     formatLevel: { level: 2, written: 2, raises: [] },
@@ -77,21 +81,21 @@ const open = (entries: readonly Entry[], base: LogPosition = emptyLog, commit = 
   });
 
 describe('log', () => {
-  test('termAt and lastIndexWithTermAtMost know what an array of terms knows, above any base', () => {
+  test('termAt and lastIndexWithTermAtMost agree with a plain array of terms, for any base', () => {
     fc.assert(
       fc.property(
-        terms(12),
+        arbitraryTerms(12),
         fc.nat({ max: 12 }),
         fc.nat({ max: 14 }),
         fc.nat({ max: 6 }),
-        (list, baseAt, index, term) => {
-          const all = logOfTerms(list);
-          const trimmed = Math.min(baseAt, all.length);
-          const base = tailOf(all.slice(0, trimmed));
-          const log = open(all.slice(trimmed), base);
-          const known = [{ index: 0, term: 0 }, ...all].slice(trimmed);
-          expect(log.termAt(asIndex(index))).toBe(known.find((one) => one.index === index)?.term);
-          const naive = known.findLast((one) => one.index <= index && one.term <= term)?.index ?? trimmed;
+        (entryTerms, baseIndex, index, term) => {
+          const all = createLog(entryTerms);
+          const trimmed = Math.min(baseIndex, all.length);
+          const base = getTail(all.slice(0, trimmed));
+          const log = openLog(all.slice(trimmed), base);
+          const visible = [{ index: 0, term: 0 }, ...all].slice(trimmed);
+          expect(log.termAt(asIndex(index))).toBe(visible.find((item) => item.index === index)?.term);
+          const naive = visible.findLast((item) => item.index <= index && item.term <= term)?.index ?? trimmed;
           expect(log.lastIndexWithTermAtMost(asIndex(index), asTerm(term))).toBe(naive);
         },
       ),
@@ -99,29 +103,29 @@ describe('log', () => {
     );
   });
 
-  test('upToDate compares the last terms, then the last indexes (bug e5)', () => {
+  test('isUpToDate compares the last terms, then the last indexes (bug e5)', () => {
     const position = fc.record({ term: fc.nat({ max: 3 }).map(asTerm), index: fc.nat({ max: 3 }).map(asIndex) });
     fc.assert(
       fc.property(position, position, (left, right) => {
-        const rank = (at: typeof left): number => at.term * 100 + at.index;
+        const rank = (tail: typeof left): number => tail.term * 100 + tail.index;
         expect(RaftLog.isUpToDate(left, right)).toBe(rank(left) >= rank(right));
       }),
       { numRuns: 500 },
     );
   });
 
-  test('tryAppend does to the log what figure 2 says, and its writes do it to the disk', () => {
-    const appendOf = fc.record({ source: fc.nat(), previous: fc.nat({ max: 9 }), count: fc.nat({ max: 4 }) });
+  test('tryAppend follows figure 2, and its writes produce the same log on disk', () => {
+    const arbitraryAppend = fc.record({ source: fc.nat(), previous: fc.nat({ max: 9 }), count: fc.nat({ max: 4 }) });
     fc.assert(
-      fc.property(leaderLogs, fc.array(appendOf, { maxLength: 10 }), (sources, appends) => {
-        const log = open([]);
+      fc.property(leaderLogs, fc.array(arbitraryAppend, { maxLength: 10 }), (sources, appends) => {
+        const log = openLog([]);
         let naive: Entry[] = [];
         let disk: Entry[] = [];
         for (const { source, previous, count } of appends) {
-          const theirs = sources[source % sources.length] ?? [];
-          if (previous > theirs.length) continue;
-          const previousTerm = theirs[previous - 1]?.term ?? asTerm(0);
-          const entries = theirs.slice(previous, previous + count);
+          const leaderLog = sources[source % sources.length] ?? [];
+          if (previous > leaderLog.length) continue;
+          const previousTerm = leaderLog[previous - 1]?.term ?? asTerm(0);
+          const entries = leaderLog.slice(previous, previous + count);
           const matched = log.tryAppend(asIndex(previous), previousTerm, entries);
 
           if (previous > naive.length || (naive[previous - 1]?.term ?? 0) !== previousTerm) {
@@ -131,7 +135,7 @@ describe('log', () => {
             const conflict = entries.findIndex((entry) => naive[entry.index - 1]?.term !== entry.term);
             if (conflict >= 0) naive = [...naive.slice(0, previous + conflict), ...entries.slice(conflict)];
           }
-          for (const write of appendsOf(log.takeWrites())) {
+          for (const write of filterAppendWrites(log.takeWrites())) {
             disk = [...disk.slice(0, (write.truncateFrom ?? disk.length + 1) - 1), ...write.entries];
           }
           expect(disk).toEqual(naive);
@@ -143,30 +147,30 @@ describe('log', () => {
     );
   });
 
-  test('two entries of one index and term with different histories stop the node: that is no Raft log', () => {
-    const log = open(logOfTerms([1, 2]));
-    const other = logOfTerms([1, 1, 2, 3])
+  test('throws if two entries have the same index and term but different histories', () => {
+    const log = openLog(createLog([1, 2]));
+    const other = createLog([1, 1, 2, 3])
       .slice(3)
       .map((entry) => ({ ...entry, index: asIndex(3) }));
     expect(() => log.tryAppend(asIndex(2), asTerm(2), other)).toThrow('the logs diverged');
   });
 
-  test('becameDurable never goes past what the disk and the log have in common (bugs e8, e9)', () => {
+  test('markDurable never advances past the common prefix of the disk and the log (bugs e8, e9)', () => {
     const step = fc.record({
-      at: fc.nat({ max: 5 }),
+      prefixLength: fc.nat({ max: 5 }),
       length: fc.integer({ min: 1, max: 3 }),
       writes: fc.nat({ max: 3 }),
     });
     fc.assert(
       fc.property(fc.array(step, { maxLength: 12 }), (steps) => {
-        const log = open([]);
+        const log = openLog([]);
         let memory: Entry[] = [];
         const pending: { sequence: number; after: readonly Entry[] }[] = [];
         let disk: readonly Entry[] = [];
-        steps.forEach(({ at, length, writes }, term) => {
-          const kept = memory.slice(0, at).map((entry) => entry.term as number);
-          const next = logOfTerms([...kept, ...Array.from({ length }, () => term + 1)]);
-          log.tryAppend(asIndex(kept.length), asTerm(kept.at(-1) ?? 0), next.slice(kept.length));
+        steps.forEach(({ prefixLength: offset, length, writes }, term) => {
+          const prefix = memory.slice(0, offset).map((entry) => entry.term as number);
+          const next = createLog([...prefix, ...Array.from({ length }, () => term + 1)]);
+          log.tryAppend(asIndex(prefix.length), asTerm(prefix.at(-1) ?? 0), next.slice(prefix.length));
           memory = next;
           for (const { sequence } of log.takeWrites()) pending.push({ sequence, after: memory });
           const done = pending.splice(0, writes).at(-1);
@@ -174,7 +178,7 @@ describe('log', () => {
             disk = done.after;
             log.markDurable(asIndex(disk.length), done.sequence);
           }
-          const common = memory.findIndex((entry, place) => disk[place]?.hash !== entry.hash);
+          const common = memory.findIndex((entry, position) => disk[position]?.hash !== entry.hash);
           expect(log.durable).toBeLessThanOrEqual(common < 0 ? memory.length : common);
           if (pending.length === 0) expect(log.durable).toBe(memory.length);
         });

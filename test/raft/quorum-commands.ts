@@ -1,52 +1,57 @@
-/** The commands of scenarios that need no replicas: the core's majority arithmetic, each result compared with a naive one. */
+/**
+ * The scenario commands that test the core's quorum arithmetic without replicas. Each result is compared with a naive
+ * oracle.
+ */
 import { countJointVotes, getJointQuorumValue } from '../../src/raft/quorum.ts';
-import { naiveReached, naiveVote } from './naive-quorum.ts';
+import { getNaiveQuorumValue, countVotesNaively } from './naive-quorum.ts';
 
-/** `1=5 2=3 3=_`: what each voter is known to hold durably; `_`, from whom nothing was heard, counts as 0. */
-export function commitIndexText(words: readonly string[]): string {
-  const halves = halvesIn(words).map(matchesIn);
-  const core = getJointQuorumValue(halves, (match) => match);
-  return agreed(core, Math.min(...halves.map(naiveReached)));
+/**
+ * Evaluates arguments such as `1=5 2=3 3=_`, which give each voter's match index. `_` means no reply, and counts as 0.
+ */
+export function runCommitIndexCommand(tokens: readonly string[]): string {
+  const voterSets = splitVoterSets(tokens).map(parseMatchIndexes);
+  const core = getJointQuorumValue(voterSets, (match) => match);
+  return formatIfEqual(core, Math.min(...voterSets.map(getNaiveQuorumValue)));
 }
 
-/** A joint configuration has a `|` between its halves. */
-function halvesIn(words: readonly string[]): string[][] {
-  const bar = words.indexOf('|');
-  return bar < 0 ? [[...words]] : [words.slice(0, bar), words.slice(bar + 1)];
+/** A `|` separates the two voter sets of a joint configuration. */
+function splitVoterSets(tokens: readonly string[]): string[][] {
+  const bar = tokens.indexOf('|');
+  return bar < 0 ? [[...tokens]] : [tokens.slice(0, bar), tokens.slice(bar + 1)];
 }
 
-function matchesIn(words: readonly string[]): number[] {
-  return words.map((word) => {
-    const [, match = ''] = /^\d+=(\d+|_)$/.exec(word) ?? [];
-    if (match === '') throw new Error(`not a voter and its index: ${word}`);
+function parseMatchIndexes(tokens: readonly string[]): number[] {
+  return tokens.map((token) => {
+    const [, match = ''] = /^\d+=(\d+|_)$/.exec(token) ?? [];
+    if (match === '') throw new Error(`not a voter and its index: ${token}`);
     return match === '_' ? 0 : Number(match);
   });
 }
 
-/** `y n _`: granted, refused, not heard. */
-export function voteResultText(words: readonly string[]): string {
-  const halves = halvesIn(words).map(votesIn);
-  const cast = new Map<string, boolean>();
-  const voters = halves.map((votes, half) =>
-    votes.map((vote, at) => {
-      const voter = `${half}.${at}`;
-      if (vote !== undefined) cast.set(voter, vote);
+/** Evaluates arguments such as `y n _`, which mean granted, rejected and no reply. */
+export function runVoteResultCommand(tokens: readonly string[]): string {
+  const voterSets = splitVoterSets(tokens).map(parseVotes);
+  const votesByVoter = new Map<string, boolean>();
+  const voters = voterSets.map((votes, setIndex) =>
+    votes.map((vote, voterIndex) => {
+      const voter = `${setIndex}.${voterIndex}`;
+      if (vote !== undefined) votesByVoter.set(voter, vote);
       return voter;
     }),
   );
-  const naive = halves.map(naiveVote);
+  const naive = voterSets.map(countVotesNaively);
   const joint = naive.includes('lost') ? 'lost' : naive.includes('pending') ? 'pending' : 'won';
-  return agreed(countJointVotes(voters, cast), joint);
+  return formatIfEqual(countJointVotes(voters, votesByVoter), joint);
 }
 
-function votesIn(words: readonly string[]): (boolean | undefined)[] {
-  return words.map((word) => {
-    if (!['y', 'n', '_'].includes(word)) throw new Error(`not a vote: ${word}`);
-    return word === '_' ? undefined : word === 'y';
+function parseVotes(tokens: readonly string[]): (boolean | undefined)[] {
+  return tokens.map((token) => {
+    if (!['y', 'n', '_'].includes(token)) throw new Error(`not a vote: ${token}`);
+    return token === '_' ? undefined : token === 'y';
   });
 }
 
-function agreed<Value extends number | string>(core: Value, naive: Value): string {
+function formatIfEqual<Value extends number | string>(core: Value, naive: Value): string {
   if (core !== naive) throw new Error(`the core says ${core}, the definition ${naive}`);
   return `${core}`;
 }

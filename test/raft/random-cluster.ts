@@ -1,90 +1,96 @@
 /**
- * A cluster driven by a list of numbers: each one picks an action (deliver, lose, repeat or reorder a message, complete a
- * write, tick, propose, trim, read, hand over, crash, restart with or without amnesia, cut a link) among those possible now. A watcher looks
- * at what each action led to.
+ * A cluster driven by a list of random numbers. Each number selects an action: deliver, drop, duplicate or reorder a
+ * message; complete a write; tick; propose; trim; read; transfer leadership; crash; restart, possibly with lost
+ * entries; or cut a link. A checker examines the effects of every action.
  */
 import fc from 'fast-check';
 import { asReplicaId, type ReplicaId } from '../../src/raft/types.ts';
-import { type Coverage, Promises } from './promises.ts';
-import { defaultOptions, diskOf, Replica, type ReplicaOptions, type Sent } from './replica.ts';
-import { Violation, type Watcher } from './watcher.ts';
+import { type Coverage, InvariantChecker } from './invariant-checker.ts';
+import { defaultOptions, createDisk, TestReplica, type TestReplicaOptions, type SentMessage } from './test-replica.ts';
+import { Violation, type Checker } from './checker.ts';
 
-/** Of any length up to twice `mean`, so that a failure shrinks to few actions. Unbiased: small numbers are not special. */
-export const schedule = (mean: number): fc.Arbitrary<readonly number[]> =>
-  fc.noBias(fc.array(fc.nat({ max: 2 ** 31 - 1 }), { maxLength: 2 * mean, size: 'max' }));
+/**
+ * Generates schedules of any length up to twice `meanLength`, so that failures shrink to a few actions. Bias is
+ * disabled, because small numbers are not special.
+ */
+export const arbitrarySchedule = (meanLength: number): fc.Arbitrary<readonly number[]> =>
+  fc.noBias(fc.array(fc.nat({ max: 2 ** 31 - 1 }), { maxLength: 2 * meanLength, size: 'max' }));
 
-/** More messages than this on the way: the oldest is lost. */
-const transitMax = 40;
+/** Beyond this limit, the oldest messages are dropped. */
+const maxMessagesInTransit = 40;
 
 export class RandomCluster {
   readonly coverage: Coverage;
-  readonly #replicas: readonly Replica[];
-  readonly #amnesia: boolean;
-  #transit: Sent[] = [];
-  readonly #cut = new Set<string>();
-  readonly #watcher: Watcher;
-  #payloads = 0;
+  readonly #replicas: readonly TestReplica[];
+  readonly #losesEntries: boolean;
+  #inTransit: SentMessage[] = [];
+  readonly #cutLinks = new Set<string>();
+  readonly #checker: Checker;
+  #payloadCount = 0;
 
-  /** By default everything Raft promises is checked; `watch` puts another watcher in its place. */
+  /** Checks all of Raft's invariants, unless `createChecker` supplies a different checker. */
   constructor(
     size: number,
-    amnesia: boolean,
+    losesEntries: boolean,
     coverage: Coverage,
-    watch = (replicas: readonly Replica[]): Watcher => new Promises(replicas, coverage),
+    createChecker = (replicas: readonly TestReplica[]): Checker => new InvariantChecker(replicas, coverage),
   ) {
     this.coverage = coverage;
-    this.#amnesia = amnesia;
-    const voters = Array.from({ length: size }, (_, at) => asReplicaId(`${at + 1}`));
-    // Timeouts differ by replica and attempt, as random ones would, and are the same in every run.
+    this.#losesEntries = losesEntries;
+    const voters = Array.from({ length: size }, (_, index) => asReplicaId(`${index + 1}`));
+    // Timeouts vary by replica and attempt, but are the same in every run.
     let draws = 0;
-    const options: ReplicaOptions = {
+    const options: TestReplicaOptions = {
       ...defaultOptions,
       inflightLimits: { maxMessages: 3, maxBytes: 2 ** 24 },
       maxAppendEntries: 3,
       history: new Map(),
       randomBelow: (bound) => (draws = (draws * 7 + 3) % 101) % bound,
     };
-    this.#replicas = voters.map((id) => new Replica(id, voters, diskOf({}), options));
-    this.#watcher = watch(this.#replicas);
-    for (const replica of this.#replicas) this.#look(replica);
+    this.#replicas = voters.map((id) => new TestReplica(id, voters, createDisk({}), options));
+    this.#checker = createChecker(this.#replicas);
+    for (const replica of this.#replicas) this.#collectOutput(replica);
   }
 
-  /** Carries out the action that `choice` stands for. */
+  /** Performs the action that `choice` encodes. */
   step(choice: number): void {
     this.coverage.steps += 1;
     const kind = choice % 1000;
     const pick = Math.floor(choice / 1000);
-    const replica = this.#at(pick);
-    // Most messages come in order; some overtake, come twice, or never.
+    const replica = this.#pickReplica(pick);
+    // Most messages arrive in order. Some are reordered, duplicated or dropped.
     if (kind < 330) this.#deliver(0, false);
     else if (kind < 440) this.#deliver(pick, false);
     else if (kind < 455) this.#deliver(pick, true);
-    else if (kind < 465) this.#transit.splice(pick % Math.max(1, this.#transit.length), 1);
-    else if (kind < 674) this.#persistSome(pick);
+    else if (kind < 465) this.#inTransit.splice(pick % Math.max(1, this.#inTransit.length), 1);
+    else if (kind < 674) this.#persistRandomReplica(pick);
     else if (kind < 693) this.#trim(pick);
     else if (kind < 700) this.#transfer(pick);
     else if (kind < 840) this.#act(replica, () => replica.tick());
     else if (kind < 900) this.#propose(pick);
     else if (kind < 925) this.#read(replica);
     else if (kind < 930) this.#transfer(pick);
-    else if (kind < 932) this.#cutOneWay(replica.id, this.#at(Math.floor(pick / 8)).id);
+    else if (kind < 932) this.#cutOneWay(replica.id, this.#pickReplica(Math.floor(pick / 8)).id);
     else if (kind < 934) this.#isolate(replica);
-    else if (kind < 938) this.#isolate(this.#newestLeader() ?? replica);
-    else if (kind < 954) this.#cut.clear();
-    else if (kind < 994) this.#restartSome(pick);
+    else if (kind < 938) this.#isolate(this.#findLatestLeader() ?? replica);
+    else if (kind < 954) this.#cutLinks.clear();
+    else if (kind < 994) this.#restartStoppedReplica(pick);
     else this.#crash(replica, pick);
   }
 
-  /** Faults end, everybody runs: somebody has to be elected, commit, and bring all logs together. Not with amnesia. */
+  /**
+   * Ends all faults, and requires the cluster to elect a leader and converge on one committed log. Do not use it if
+   * disks can lose entries.
+   */
   heal(): void {
-    this.#cut.clear();
-    for (const replica of this.#replicas) if (!replica.running) this.#restart(replica, undefined);
+    this.#cutLinks.clear();
+    for (const replica of this.#replicas) if (!replica.isRunning) this.#restart(replica, undefined);
     for (let tick = 0; tick < 400; tick += 1) {
       for (let round = 0; round < 3; round += 1) {
         for (const replica of this.#replicas) this.#persist(replica, 0);
-        for (let left = this.#transit.length; left > 0; left -= 1) this.#deliver(0, false);
+        for (let remaining = this.#inTransit.length; remaining > 0; remaining -= 1) this.#deliver(0, false);
       }
-      if (this.#converged()) return;
+      if (this.#hasConverged()) return;
       for (const replica of this.#replicas) this.#act(replica, () => replica.tick());
     }
     throw new Violation(
@@ -92,7 +98,7 @@ export class RandomCluster {
     );
   }
 
-  #converged(): boolean {
+  #hasConverged(): boolean {
     const leader = this.#replicas.find((replica) => replica.raft.role === 'leader');
     if (leader === undefined) return false;
     const { commit, last, term } = leader.raft;
@@ -103,127 +109,131 @@ export class RandomCluster {
     );
   }
 
-  #at(pick: number): Replica {
+  #pickReplica(pick: number): TestReplica {
     const replica = this.#replicas[pick % this.#replicas.length];
     if (replica === undefined) throw new Error('no replicas');
     return replica;
   }
 
-  /** One action on one replica, then what it sent, then the checks. */
-  #act(replica: Replica, action: () => void): void {
-    if (!replica.running) return;
+  /** Runs an action on a replica, checks its effects, and queues the messages that it sent. */
+  #act(replica: TestReplica, action: () => void): void {
+    if (!replica.isRunning) return;
     action();
-    this.#look(replica);
+    this.#collectOutput(replica);
   }
 
-  /** Delivers the first message from place `pick` on that may leave its sender; `keep`: it will come again. */
-  #deliver(pick: number, keep: boolean): void {
-    const from = pick % Math.max(1, this.#transit.length);
-    const at = this.#transit.findIndex((one, place) => place >= from && !this.#held(one));
-    const sent = this.#transit[at];
+  /**
+   * Delivers the first message at or after position `pick` that is not held back. With `isDuplicate`, the message also
+   * stays in transit.
+   */
+  #deliver(pick: number, isDuplicate: boolean): void {
+    const from = pick % Math.max(1, this.#inTransit.length);
+    const index = this.#inTransit.findIndex((candidate, position) => position >= from && !this.#isHeld(candidate));
+    const sent = this.#inTransit[index];
     if (sent === undefined) return;
-    if (!keep) this.#transit.splice(at, 1);
-    if (this.#cut.has(`${sent.message.from} ${sent.message.to}`)) return;
-    const receiver = this.#byId(sent.message.to);
+    if (!isDuplicate) this.#inTransit.splice(index, 1);
+    if (this.#cutLinks.has(`${sent.message.from} ${sent.message.to}`)) return;
+    const receiver = this.#getReplica(sent.message.to);
     this.#act(receiver, () => receiver.step(sent.message));
   }
 
-  #held(sent: Sent): boolean {
-    const sender = this.#byId(sent.message.from);
-    return sender.running && sender.holds(sent.ballot);
+  #isHeld(sent: SentMessage): boolean {
+    const sender = this.#getReplica(sent.message.from);
+    return sender.isRunning && sender.holds(sent.requiredVersion);
   }
 
-  #byId(id: ReplicaId): Replica {
-    return this.#at(Number(id) - 1);
+  #getReplica(id: ReplicaId): TestReplica {
+    return this.#pickReplica(Number(id) - 1);
   }
 
-  #persistSome(pick: number): void {
+  #persistRandomReplica(pick: number): void {
     const busy = this.#replicas.filter(
-      ({ unwritten, unwrittenBallot }) => unwritten.length > 0 || unwrittenBallot !== null,
+      ({ pendingWrites, pendingTermAndVote }) => pendingWrites.length > 0 || pendingTermAndVote !== null,
     );
     const replica = busy[pick % Math.max(1, busy.length)];
     if (replica !== undefined) this.#persist(replica, Math.floor(pick / 8));
   }
 
-  #persist(replica: Replica, pick: number): void {
+  #persist(replica: TestReplica, pick: number): void {
     this.#act(replica, () => {
       const part = pick % 3;
-      if (part !== 1) replica.persistBallot();
+      if (part !== 1) replica.persistTermAndVote();
       if (part !== 2) replica.persistLog(part === 1 ? 1 : undefined);
     });
   }
 
   #propose(pick: number): void {
-    // An old leader that was cut off takes proposals, too: they will be overwritten.
-    const newest = pick % 4 === 0 ? this.#at(pick) : this.#newestLeader();
-    if (newest === undefined) return;
-    this.#payloads += 1;
-    this.#act(newest, () => newest.propose(`p${this.#payloads}`));
+    // A partitioned former leader also accepts proposals, which are later overwritten.
+    const proposer = pick % 4 === 0 ? this.#pickReplica(pick) : this.#findLatestLeader();
+    if (proposer === undefined) return;
+    this.#payloadCount += 1;
+    this.#act(proposer, () => proposer.propose(`p${this.#payloadCount}`));
   }
 
   #trim(pick: number): void {
-    const leader = this.#newestLeader();
+    const leader = this.#findLatestLeader();
     if (leader === undefined) return;
     const { base, commit } = leader.raft;
-    const above = commit - base.position.index;
-    if (above > 0) this.#act(leader, () => leader.trim(base.position.index + 1 + (pick % above)));
+    const trimmableCount = commit - base.position.index;
+    if (trimmableCount > 0) this.#act(leader, () => leader.trim(base.position.index + 1 + (pick % trimmableCount)));
   }
 
-  #read(replica: Replica): void {
-    if (!replica.running) return;
+  #read(replica: TestReplica): void {
+    if (!replica.isRunning) return;
     const name = `r${this.coverage.steps}`;
-    this.#watcher.readBegins?.(name);
+    this.#checker.onReadStart?.(name);
     this.#act(replica, () => replica.read(name));
   }
 
   #transfer(pick: number): void {
-    const leader = pick % 8 === 0 ? this.#at(Math.floor(pick / 8)) : this.#newestLeader();
-    if (leader !== undefined) this.#act(leader, () => leader.transfer(this.#at(Math.floor(pick / 64)).id));
+    const leader = pick % 8 === 0 ? this.#pickReplica(Math.floor(pick / 8)) : this.#findLatestLeader();
+    if (leader !== undefined) this.#act(leader, () => leader.transfer(this.#pickReplica(Math.floor(pick / 64)).id));
   }
 
   #cutOneWay(from: ReplicaId, to: ReplicaId): void {
-    this.#cut.add(`${from} ${to}`);
+    this.#cutLinks.add(`${from} ${to}`);
   }
 
-  #newestLeader(): Replica | undefined {
-    const leaders = this.#replicas.filter((replica) => replica.running && replica.raft.role === 'leader');
-    return leaders.toSorted((left, right) => right.raft.term - left.raft.term)[0];
+  #findLatestLeader(): TestReplica | undefined {
+    const leaders = this.#replicas.filter((replica) => replica.isRunning && replica.raft.role === 'leader');
+    return leaders.toSorted((remaining, right) => right.raft.term - remaining.raft.term)[0];
   }
 
-  #isolate({ id }: Replica): void {
+  #isolate({ id }: TestReplica): void {
     for (const other of this.#replicas) {
       this.#cutOneWay(id, other.id);
       this.#cutOneWay(other.id, id);
     }
   }
 
-  #restartSome(pick: number): void {
-    const replica = this.#replicas.find((one) => !one.running);
+  #restartStoppedReplica(pick: number): void {
+    const replica = this.#replicas.find((candidate) => !candidate.isRunning);
     if (replica === undefined) return;
     const last = replica.disk.entries.length;
-    const loses = this.#amnesia && last > 0 && pick % 6 === 0;
-    if (loses) this.coverage.amnesia += 1;
-    this.#restart(replica, loses ? Math.max(1, last - (Math.floor(pick / 16) % 4)) : undefined);
+    const shouldLoseEntries = this.#losesEntries && last > 0 && pick % 6 === 0;
+    if (shouldLoseEntries) this.coverage.entryLosses += 1;
+    this.#restart(replica, shouldLoseEntries ? Math.max(1, last - (Math.floor(pick / 16) % 4)) : undefined);
   }
 
-  /** With `pick` some log writes reach the disk, but not the hard state after them. */
-  #crash(replica: Replica, pick: number): void {
-    if (!replica.running) return;
+  /** Depending on `pick`, some log writes reach the disk without the hard state that should follow them. */
+  #crash(replica: TestReplica, pick: number): void {
+    if (!replica.isRunning) return;
     this.coverage.crashes += 1;
-    this.#transit = this.#transit.filter((sent) => sent.message.from !== replica.id || !this.#held(sent));
+    this.#inTransit = this.#inTransit.filter((sent) => sent.message.from !== replica.id || !this.#isHeld(sent));
     replica.crash(Math.floor(pick / 8) % 3);
-    this.#watcher.crashed?.(replica);
+    this.#checker.crashed?.(replica);
   }
 
-  #restart(replica: Replica, loseFrom: number | undefined): void {
+  #restart(replica: TestReplica, loseFrom: number | undefined): void {
     replica.restart(loseFrom);
-    this.#look(replica);
+    this.#collectOutput(replica);
   }
 
-  #look(replica: Replica): void {
-    const { sent, writes, reads } = replica.takeOutcome();
-    this.#watcher.check(replica, { writes, reads, messages: sent.map(({ message }) => message) });
-    this.#transit.push(...sent);
-    if (this.#transit.length > transitMax) this.#transit.splice(0, this.#transit.length - transitMax);
+  #collectOutput(replica: TestReplica): void {
+    const { sent, writes, reads } = replica.takeOutput();
+    this.#checker.check(replica, { writes, reads, messages: sent.map(({ message }) => message) });
+    this.#inTransit.push(...sent);
+    if (this.#inTransit.length > maxMessagesInTransit)
+      this.#inTransit.splice(0, this.#inTransit.length - maxMessagesInTransit);
   }
 }

@@ -1,4 +1,4 @@
-/** What a replica's hard state says while a base is on its way to a slow disk (rules A1, G4). */
+/** Tests the hard state of a replica while a new base is waiting for a slow disk (rules A1, G4). */
 import { expect, test } from 'vitest';
 import { silentLogger } from '../../src/common/logger.ts';
 import type { KeyValueStore } from '../../src/platform/key-value.ts';
@@ -27,37 +27,37 @@ import { logFollower } from '../support/log-follower.ts';
 import { Machine } from '../store/machine.ts';
 
 const [n1, n2, n3, n4] = ['n1#a', 'n2#b', 'n3#c', 'n4#d'].map(asReplicaId) as [never, never, never, never];
-const founding = createVoterConfiguration([n1, n2, n3]);
-const withLearner: Configuration = { ...founding, learners: [{ replica: n4, replaces: null }] };
+const bootstrapConfiguration = createVoterConfiguration([n1, n2, n3]);
+const withLearner: Configuration = { ...bootstrapConfiguration, learners: [{ replica: n4, replaces: null }] };
 const fatal = (error: Error): void => {
   throw error;
 };
 
-const entryAfter = (before: LogPosition, kind: EntryKind, payload: Uint8Array): Entry =>
+const createEntryAfter = (previous: LogPosition, kind: EntryKind, payload: Uint8Array): Entry =>
   sealEntry({
-    index: asIndex(before.index + 1),
+    index: asIndex(previous.index + 1),
     term: asTerm(1),
     kind,
-    timeMs: 1_000 + before.index,
-    previousHash: before.hash,
+    timeMs: 1_000 + previous.index,
+    previousHash: previous.hash,
     payloadHash: hashPayload(payload),
     payload,
   });
 
-/** The second voter on a disk whose log is written when `gate` lets it. */
+/** The second voter, whose log writes can be blocked. */
 class Follower {
   readonly machine = new Machine(1);
   #gate: Promise<void> = Promise.resolve();
   replica: Replica | null = null;
   hardState: HardStateFile | null = null;
 
-  /** Writes of the log wait from now on; called, one of them goes through. */
-  hold(): () => void {
-    let letOne = (): void => undefined;
-    this.#gate = new Promise((resolve) => (letOne = resolve));
+  /** Blocks log writes. Each call of the returned function lets one write through. */
+  blockWrites(): () => void {
+    let releaseOneWrite = (): void => undefined;
+    this.#gate = new Promise((resolve) => (releaseOneWrite = resolve));
     return () => {
-      this.hold();
-      letOne();
+      this.blockWrites();
+      releaseOneWrite();
     };
   }
 
@@ -81,7 +81,8 @@ class Follower {
   start(): Promise<void> {
     return this.machine.tell(async ({ platform }) => {
       const log = await this.#openLog();
-      if (log.base === null) await log.found({ clusterId: 'c1', configuration: founding, formatLevel: 1 });
+      if (log.base === null)
+        await log.found({ clusterId: 'c1', configuration: bootstrapConfiguration, formatLevel: 1 });
       const hardState = await HardStateFile.open(await platform.disk.openSlotFile('hard-state', hardStateSlots));
       if (hardState.state === null)
         await hardState.write({
@@ -122,8 +123,8 @@ class Follower {
     });
   }
 
-  /** The leader appends these, and says what is committed. */
-  async hears(previous: LogPosition, entries: readonly Entry[], commit: number): Promise<void> {
+  /** Delivers an append from the leader, and lets the replica process it. */
+  async receiveAppend(previous: LogPosition, entries: readonly Entry[], commit: number): Promise<void> {
     const envelope = { from: n1, to: n2, term: asTerm(1), boot: asBootId('a1'), session: 1 };
     const message: Message = {
       ...envelope,
@@ -143,31 +144,32 @@ class Follower {
   }
 }
 
-test('a trim that is applied before its own disk has it takes no configuration out of the hard state', async () => {
+test('keeps the committed configuration in the hard state if a trim is applied before it is durable', async () => {
   const follower = new Follower();
   await follower.start();
-  const noop = entryAfter(emptyLog, 'noop', new Uint8Array(0));
-  const change = entryAfter(getPosition(noop), 'configuration', encodeConfiguration(withLearner, emptyLog.index));
-  // The last entry for a long time: when its own hard state was written it was not known to be committed.
-  await follower.hears(emptyLog, [noop, change], 0);
-  await follower.hears(getPosition(change), [], 2);
+  const noop = createEntryAfter(emptyLog, 'noop', new Uint8Array(0));
+  const change = createEntryAfter(getPosition(noop), 'configuration', encodeConfiguration(withLearner, emptyLog.index));
+  // The configuration entry was not yet known to be committed when its hard state was written, and no entry follows for
+  // a while.
+  await follower.receiveAppend(emptyLog, [noop, change], 0);
+  await follower.receiveAppend(getPosition(change), [], 2);
   expect(follower.hardState?.state).toMatchObject({ commit: 0, configuration: null });
   const base = { position: getPosition(change), timeMs: 1_001, configuration: withLearner, formatLevel: 1 };
-  const trim = entryAfter(getPosition(change), 'trim', encodeTrim({ ...base, configurationIndex: change.index }));
-  // The others commit the trim while it waits for this disk.
-  const letOne = follower.hold();
-  await follower.hears(getPosition(change), [trim], 2);
-  await follower.hears(getPosition(trim), [], 3);
+  const trim = createEntryAfter(getPosition(change), 'trim', encodeTrim({ ...base, configurationIndex: change.index }));
+  // The other replicas commit the trim while it is still waiting for this disk.
+  const releaseOneWrite = follower.blockWrites();
+  await follower.receiveAppend(getPosition(change), [trim], 2);
+  await follower.receiveAppend(getPosition(trim), [], 3);
   expect(follower.replica?.base.position.index).toBe(2);
-  letOne();
+  releaseOneWrite();
   await follower.runFor(100);
   expect(follower.hardState?.state?.commit).toBe(2);
-  // Power fails before the base is on the disk: what was committed there must still be known.
+  // Power fails before the base is on disk. The committed configuration must survive.
   follower.machine.crash('power');
-  const again = new Follower();
-  Object.assign(again, { machine: follower.machine });
-  await again.start();
-  expect([again.replica?.base.position.index, again.replica?.configuration]).toEqual([
+  const restarted = new Follower();
+  Object.assign(restarted, { machine: follower.machine });
+  await restarted.start();
+  expect([restarted.replica?.base.position.index, restarted.replica?.configuration]).toEqual([
     0,
     { index: change.index, configuration: withLearner },
   ]);

@@ -1,33 +1,33 @@
 /**
- * Steps of the argument of section 5.4.3 of the Raft paper, and sentences of 5.4.1 that hold at every moment of any
- * schedule: each a watcher of its own, like the properties of figure 3.
+ * Checkers for the steps of the safety argument in section 5.4.3 of the Raft paper, and for the statements in 5.4.1
+ * that must hold at every point of any schedule.
  */
 import { RaftLog } from '../../src/raft/log.ts';
 import type { Entry, ReplicaId } from '../../src/raft/types.ts';
-import { isPrefix, leads, type Property, same } from './figure-3.ts';
-import { entriesText, position } from './print.ts';
-import { appendsOf, type Replica, tailOf } from './replica.ts';
-import { demand, type Effects } from './watcher.ts';
+import { isPrefix, isLeader, type SafetyProperty, isSameEntry } from './safety-properties.ts';
+import { formatEntries, formatPosition } from './format.ts';
+import { filterAppendWrites, type TestReplica, getTail } from './test-replica.ts';
+import { assertInvariant, type Effects } from './checker.ts';
 
-/** What leaders have declared committed, in the order of the log. */
-class Committed {
+/** The entries that leaders have committed, in log order. */
+class CommittedLog {
   readonly entries: Entry[] = [];
 
-  look(replica: Replica): void {
-    if (leads(replica)) this.entries.push(...replica.entries.slice(this.entries.length, replica.raft.commit));
+  observe(replica: TestReplica): void {
+    if (isLeader(replica)) this.entries.push(...replica.entries.slice(this.entries.length, replica.raft.commit));
   }
 }
 
 /** 5.4.1: entries flow in one direction, from leaders to followers. */
-export class EntriesFlowOneWay implements Property {
-  checked = 0;
+export class EntriesFlowOneWay implements SafetyProperty {
+  checkCount = 0;
 
-  check(replica: Replica, { messages }: Effects): void {
+  check(replica: TestReplica, { messages }: Effects): void {
     for (const message of messages) {
       if (message.type !== 'append') continue;
-      this.checked += 1;
-      demand(
-        leads(replica) && message.term === replica.raft.term,
+      this.checkCount += 1;
+      assertInvariant(
+        isLeader(replica) && message.term === replica.raft.term,
         () => `${replica.id} sends entries and does not lead`,
       );
     }
@@ -35,97 +35,102 @@ export class EntriesFlowOneWay implements Property {
 }
 
 /**
- * 5.4.1: a log at least as up to date as those of a majority holds every committed entry. Where a disk forgot what its
- * hard state promises, the promise is compared, and the replica is no candidate (differs: rule A2).
+ * 5.4.1: a log that is at least as up to date as those of a majority holds every committed entry. A replica that has
+ * lost entries is represented by the durable tail in its hard state, and cannot be a candidate (differs: rule A2).
  */
-export class UpToDateIsComplete implements Property {
-  checked = 0;
-  readonly #replicas: readonly Replica[];
-  readonly #committed = new Committed();
+export class UpToDateIsComplete implements SafetyProperty {
+  checkCount = 0;
+  readonly #replicas: readonly TestReplica[];
+  readonly #committed = new CommittedLog();
 
-  constructor(replicas: readonly Replica[]) {
+  constructor(replicas: readonly TestReplica[]) {
     this.#replicas = replicas;
   }
 
-  check(replica: Replica): void {
-    this.#committed.look(replica);
-    for (const one of this.#replicas) if (one.running && one.raft.lostTail === null) this.#checkCandidate(one);
+  check(replica: TestReplica): void {
+    this.#committed.observe(replica);
+    for (const candidate of this.#replicas)
+      if (candidate.isRunning && candidate.raft.lostTail === null) this.#checkCandidate(candidate);
   }
 
-  #checkCandidate(candidate: Replica): void {
-    const tail = tailOf(candidate.entries);
-    const behind = this.#replicas.filter(({ id, disk }) => {
+  #checkCandidate(candidate: TestReplica): void {
+    const tail = getTail(candidate.entries);
+    const potentialVoters = this.#replicas.filter(({ id, disk }) => {
       return (
-        id === candidate.id || [disk.promise, tailOf(disk.entries)].every((other) => RaftLog.isUpToDate(tail, other))
+        id === candidate.id ||
+        [disk.durableTail, getTail(disk.entries)].every((other) => RaftLog.isUpToDate(tail, other))
       );
     });
-    if (behind.length * 2 <= this.#replicas.length) return;
+    if (potentialVoters.length * 2 <= this.#replicas.length) return;
     const committed = this.#committed.entries;
-    this.checked += committed.length;
-    demand(
+    this.checkCount += committed.length;
+    assertInvariant(
       isPrefix(committed, candidate.entries),
       () =>
-        `${candidate.id} is up to date with ${entriesText(candidate.entries)}, yet ${entriesText(committed)} is committed`,
+        `${candidate.id} is up to date with ${formatEntries(candidate.entries)}, yet ${formatEntries(committed)} is committed`,
     );
   }
 }
 
 /** 5.4.3, step 4: a follower removes an entry only if it conflicts with the leader's. */
-export class FollowersRemoveOnlyConflicts implements Property {
-  checked = 0;
-  readonly #logOf = new Map<ReplicaId, readonly Entry[]>();
+export class FollowersRemoveOnlyConflicts implements SafetyProperty {
+  checkCount = 0;
+  readonly #logByReplica = new Map<ReplicaId, readonly Entry[]>();
 
-  check(replica: Replica, { writes }: Effects): void {
-    let log = this.#logOf.get(replica.id) ?? [];
-    for (const { truncateFrom, entries } of appendsOf(writes)) {
+  check(replica: TestReplica, { writes }: Effects): void {
+    let log = this.#logByReplica.get(replica.id) ?? [];
+    for (const { truncateFrom, entries } of filterAppendWrites(writes)) {
       if (truncateFrom !== null) {
-        this.checked += 1;
+        this.checkCount += 1;
         const removed = log[truncateFrom - 1];
-        demand(
+        assertInvariant(
           removed !== undefined && removed.index === entries[0]?.index && removed.term !== entries[0].term,
-          () => `${replica.id} removes from ${truncateFrom} on without a conflict: ${entriesText(log)}`,
+          () => `${replica.id} removes from ${truncateFrom} on without a conflict: ${formatEntries(log)}`,
         );
         log = log.slice(0, truncateFrom - 1);
       }
       log = [...log, ...entries];
     }
-    this.#logOf.set(replica.id, [...replica.entries]);
+    this.#logByReplica.set(replica.id, [...replica.entries]);
   }
 }
 
-/** 5.4.3, step 6: of two logs that end in the same term the longer holds all of the shorter. */
-export class SameLastTermIsPrefix implements Property {
-  checked = 0;
-  readonly #replicas: readonly Replica[];
+/** 5.4.3, step 6: if two logs have the same last term, the longer contains the shorter. */
+export class SameLastTermIsPrefix implements SafetyProperty {
+  checkCount = 0;
+  readonly #replicas: readonly TestReplica[];
 
-  constructor(replicas: readonly Replica[]) {
+  constructor(replicas: readonly TestReplica[]) {
     this.#replicas = replicas;
   }
 
-  check(replica: Replica): void {
+  check(replica: TestReplica): void {
     for (const other of this.#replicas) {
-      if (other === replica || tailOf(other.entries).term !== tailOf(replica.entries).term) continue;
+      if (other === replica || getTail(other.entries).term !== getTail(replica.entries).term) continue;
       const [shorter, longer] = [replica.entries, other.entries].toSorted((left, right) => left.length - right.length);
-      this.checked += shorter?.length ?? 0;
-      demand(
+      this.checkCount += shorter?.length ?? 0;
+      assertInvariant(
         isPrefix(shorter ?? [], longer ?? []),
-        () => `${entriesText(longer ?? [])} does not hold all of ${entriesText(shorter ?? [])}`,
+        () => `${formatEntries(longer ?? [])} does not hold all of ${formatEntries(shorter ?? [])}`,
       );
     }
   }
 }
 
-/** 5.4.3: what a server applies is committed, and its log up to there is the leader's that committed it. */
-export class AppliesWhatIsCommitted implements Property {
-  checked = 0;
-  readonly #committed = new Committed();
+/** 5.4.3: a server applies only committed entries, and its log matches that of the committing leader up to them. */
+export class AppliesWhatIsCommitted implements SafetyProperty {
+  checkCount = 0;
+  readonly #committed = new CommittedLog();
 
-  check(replica: Replica): void {
-    this.#committed.look(replica);
+  check(replica: TestReplica): void {
+    this.#committed.observe(replica);
     const { commit } = replica.raft;
-    this.checked += leads(replica) ? 0 : commit;
-    replica.entries.slice(0, commit).forEach((entry, at) => {
-      demand(same(entry, this.#committed.entries[at]), () => `${replica.id} applies ${position(entry)}: not committed`);
+    this.checkCount += isLeader(replica) ? 0 : commit;
+    replica.entries.slice(0, commit).forEach((entry, offset) => {
+      assertInvariant(
+        isSameEntry(entry, this.#committed.entries[offset]),
+        () => `${replica.id} applies ${formatPosition(entry)}: not committed`,
+      );
     });
   }
 }

@@ -1,74 +1,78 @@
 /**
- * A few real cores whose messages go round by call. Who is `away` neither speaks nor is reached, and what was sent to or
- * by it is lost. Time passes only by `tick`.
+ * A small cluster of real Raft cores, in which the test delivers messages in rounds. All messages to or from a
+ * disconnected replica are dropped. Time advances only through `tick`.
  */
 import type { Message } from '../../src/raft/message.ts';
 import { asReplicaId } from '../../src/raft/types.ts';
-import { defaultOptions, type Disk, Replica, type ReplicaOptions } from './replica.ts';
+import { defaultOptions, type TestDisk, TestReplica, type TestReplicaOptions } from './test-replica.ts';
 
 export class SmallCluster {
-  readonly replicas: readonly Replica[];
-  readonly #away = new Set<Replica>();
-  #transit: Message[] = [];
+  readonly replicas: readonly TestReplica[];
+  readonly #disconnected = new Set<TestReplica>();
+  #inTransit: Message[] = [];
 
-  /** One replica per disk; `optionsOf` by number, from 1. */
-  constructor(disks: readonly Disk[], optionsOf: (number: number) => Partial<ReplicaOptions> = () => ({})) {
-    const voters = disks.map((_, at) => asReplicaId(`${at + 1}`));
-    this.replicas = disks.map((disk, at) => {
-      const options = { ...defaultOptions, ...optionsOf(at + 1) };
-      return new Replica(asReplicaId(`${at + 1}`), voters, disk, options);
+  /** Creates one replica for each disk. Replicas are numbered from 1. */
+  constructor(disks: readonly TestDisk[], getOptions: (number: number) => Partial<TestReplicaOptions> = () => ({})) {
+    const voters = disks.map((_, index) => asReplicaId(`${index + 1}`));
+    this.replicas = disks.map((disk, index) => {
+      const options = { ...defaultOptions, ...getOptions(index + 1) };
+      return new TestReplica(asReplicaId(`${index + 1}`), voters, disk, options);
     });
   }
 
-  at(number: number): Replica {
+  at(number: number): TestReplica {
     const replica = this.replicas[number - 1];
     if (replica === undefined) throw new Error(`no replica ${number}`);
     return replica;
   }
 
-  get leaders(): readonly Replica[] {
-    return this.replicas.filter((replica) => !this.#away.has(replica) && replica.raft.role === 'leader');
+  get leaders(): readonly TestReplica[] {
+    return this.replicas.filter((replica) => !this.#disconnected.has(replica) && replica.raft.role === 'leader');
   }
 
-  away(...numbers: readonly number[]): void {
-    this.#away.clear();
-    for (const number of numbers) this.#away.add(this.at(number));
+  /** Disconnects the given replicas, and reconnects all others. */
+  setDisconnected(...numbers: readonly number[]): void {
+    this.#disconnected.clear();
+    for (const number of numbers) this.#disconnected.add(this.at(number));
   }
 
-  /** One tick for everybody who is not away. */
+  /** Ticks every connected replica. */
   tick(times = 1): void {
-    for (let time = 0; time < times; time += 1) {
-      for (const replica of this.replicas) if (!this.#away.has(replica)) replica.tick();
+    for (let count = 0; count < times; count += 1) {
+      for (const replica of this.replicas) if (!this.#disconnected.has(replica)) replica.tick();
     }
   }
 
-  /** Every disk completes, every message that is on its way now arrives; what is sent in answer stays on its way. */
-  exchange(): number {
+  /**
+   * Completes all disk writes, delivers all messages that were sent so far, and returns their number. Replies wait for
+   * the next round.
+   */
+  deliverRound(): number {
     for (const replica of this.replicas) {
-      replica.persistBallot();
+      replica.persistTermAndVote();
       replica.persistLog();
-      const sent = replica.takeOutcome().sent.map(({ message }) => message);
-      if (!this.#away.has(replica)) this.#transit.push(...sent);
+      const sent = replica.takeOutput().sent.map(({ message }) => message);
+      if (!this.#disconnected.has(replica)) this.#inTransit.push(...sent);
     }
-    const messages = this.#transit;
-    this.#transit = [];
+    const messages = this.#inTransit;
+    this.#inTransit = [];
     for (const message of messages) {
       const receiver = this.replicas.find(({ id }) => id === message.to);
-      if (receiver !== undefined && !this.#away.has(receiver)) receiver.step(message);
+      if (receiver !== undefined && !this.#disconnected.has(receiver)) receiver.step(message);
     }
     return messages.length;
   }
 
-  /** Exchanges until nothing is left to say. */
-  exchangeAll(): void {
-    for (let round = 0; round < 100; round += 1) if (this.exchange() === 0) return;
+  /** Delivers rounds until no messages remain. */
+  stabilize(): void {
+    for (let round = 0; round < 100; round += 1) if (this.deliverRound() === 0) return;
     throw new Error('they do not stop talking');
   }
 
-  /** A whole election of this replica, among those who are not away. */
+  /** Runs a whole election among the connected replicas, and returns whether the given replica won. */
   campaign(number: number): boolean {
     this.at(number).campaign();
-    this.exchangeAll();
+    this.stabilize();
     return this.at(number).raft.role === 'leader';
   }
 }

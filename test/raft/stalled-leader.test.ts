@@ -1,153 +1,152 @@
 /**
- * A leader that cannot commit makes room, whatever its heartbeats say: the way on which entries travel may be dead, or its own
- * disk (rule G2, invariant L4, bug l3).
+ * A leader that cannot commit steps down even if its heartbeats succeed, because its appends may be getting lost or its
+ * disk may be stalled (rule G2, invariant L4, bug l3).
  */
 import { describe, expect, test } from 'vitest';
 import {
-  accepted,
-  append,
-  echo,
-  establishedLeader,
+  appendAccepted,
+  appendRequest,
+  heartbeatReply,
+  createEstablishedLeader,
   heartbeat,
   makeLeader,
   persist,
-  replicaWith,
+  createReplica,
 } from './core-fixture.ts';
-import { defaultOptions, type Replica, type ReplicaOptions } from './replica.ts';
+import { defaultOptions, type TestReplica, type TestReplicaOptions } from './test-replica.ts';
 
-const patience = 2 * defaultOptions.maxElectionTicks;
+const stallTimeoutTicks = 2 * defaultOptions.maxElectionTicks;
 
-/** Leads term 1 of three; its first entry is committed, and one tick has passed. */
-function leading(options: Partial<ReplicaOptions> = {}): ReturnType<typeof establishedLeader> {
-  const leader = establishedLeader(options);
+/** Creates the leader of three voters in term 1, one tick after its first commit. */
+function createLeader(options: Partial<TestReplicaOptions> = {}): ReturnType<typeof createEstablishedLeader> {
+  const leader = createEstablishedLeader(options);
   leader.replica.tick();
   return leader;
 }
 
-/** Time passes while followers answer heartbeats, and nothing else. */
-function heartbeatsFlow(replica: Replica, ticks: number): void {
+/** Advances time while the followers reply to heartbeats but acknowledge no entries. */
+function tickWithHeartbeats(replica: TestReplica, ticks: number): void {
   for (let tick = 0; tick < ticks; tick += 1) {
     replica.tick();
-    for (const from of ['2', '3']) replica.step(echo({ from, term: replica.raft.term, round: 0 }));
+    for (const from of ['2', '3']) replica.step(heartbeatReply({ from, term: replica.raft.term, round: 0 }));
   }
 }
 
-test('steps down when its oldest entry has waited for two election timeouts, and stays in its term', () => {
-  const { replica, term } = leading();
+test('steps down without changing its term after an entry has been uncommitted for two election timeouts', () => {
+  const { replica, term } = createLeader();
   replica.propose('a');
-  heartbeatsFlow(replica, patience - 1);
+  tickWithHeartbeats(replica, stallTimeoutTicks - 1);
   expect(replica.raft.role).toBe('leader');
-  heartbeatsFlow(replica, 1);
+  tickWithHeartbeats(replica, 1);
   expect(replica.raft).toMatchObject({ role: 'follower', term, leader: null });
 });
 
-test('does so for the entry that opens its term', () => {
-  const replica = replicaWith();
+test('steps down if the no-op entry of its term does not commit', () => {
+  const replica = createReplica();
   makeLeader(replica);
-  heartbeatsFlow(replica, patience);
+  tickWithHeartbeats(replica, stallTimeoutTicks);
   expect(replica.raft.role).toBe('follower');
 });
 
-test('stays while something is committed now and then, however much waits', () => {
-  const { replica, term } = leading();
+test('remains the leader while entries occasionally commit, regardless of the backlog', () => {
+  const { replica, term } = createLeader();
   replica.propose('a', 'b', 'c', 'd');
   persist(replica);
   for (const match of [2, 3, 4]) {
-    heartbeatsFlow(replica, patience - 1);
-    replica.step(accepted({ from: '2', term, match }));
+    tickWithHeartbeats(replica, stallTimeoutTicks - 1);
+    replica.step(appendAccepted({ from: '2', term, match }));
   }
   expect(replica.raft).toMatchObject({ role: 'leader', commit: 4 });
 });
 
-test('stays while nothing waits', () => {
-  const { replica } = leading();
-  heartbeatsFlow(replica, 3 * patience);
+test('does not count idle time as a stall', () => {
+  const { replica } = createLeader();
+  tickWithHeartbeats(replica, 3 * stallTimeoutTicks);
   replica.propose('a');
-  heartbeatsFlow(replica, patience - 1);
+  tickWithHeartbeats(replica, stallTimeoutTicks - 1);
   expect(replica.raft.role).toBe('leader');
 });
 
-/** Ticks until it campaigns. */
-function waits(replica: Replica): number {
+function countTicksUntilCampaign(replica: TestReplica): number {
   for (let tick = 1; ; tick += 1) {
     replica.tick();
     if (replica.raft.role === 'pre-candidate') return tick;
   }
 }
 
-test('lets the others go first: it waits longer than any of them before it campaigns, and longer each time', () => {
-  const { replica } = leading();
+test('backs off longer than any follower before campaigning, and longer after each stall', () => {
+  const { replica } = createLeader();
   replica.propose('a');
-  heartbeatsFlow(replica, patience);
-  const first = waits(replica);
-  expect(first).toBeGreaterThan(defaultOptions.maxElectionTicks);
+  tickWithHeartbeats(replica, stallTimeoutTicks);
+  const firstBackoff = countTicksUntilCampaign(replica);
+  expect(firstBackoff).toBeGreaterThan(defaultOptions.maxElectionTicks);
 
-  const again = leading().replica;
-  again.propose('a');
-  heartbeatsFlow(again, patience);
-  makeLeader(again);
-  heartbeatsFlow(again, 2 * patience - 1);
-  // What is large may take its time: the second attempt is longer.
-  expect(again.raft.role).toBe('leader');
-  heartbeatsFlow(again, 1);
-  expect(again.raft.role).toBe('follower');
-  expect(waits(again)).toBeGreaterThan(first);
+  const stalledTwice = createLeader().replica;
+  stalledTwice.propose('a');
+  tickWithHeartbeats(stalledTwice, stallTimeoutTicks);
+  makeLeader(stalledTwice);
+  tickWithHeartbeats(stalledTwice, 2 * stallTimeoutTicks - 1);
+  // The second attempt gets more time, because large entries may need it.
+  expect(stalledTwice.raft.role).toBe('leader');
+  tickWithHeartbeats(stalledTwice, 1);
+  expect(stalledTwice.raft.role).toBe('follower');
+  expect(countTicksUntilCampaign(stalledTwice)).toBeGreaterThan(firstBackoff);
 });
 
-test('something was committed under another leader: all that is forgotten', () => {
-  const { replica, term } = leading();
+test('resets its backoff once an entry commits under another leader', () => {
+  const { replica, term } = createLeader();
   replica.propose('a');
-  heartbeatsFlow(replica, patience);
+  tickWithHeartbeats(replica, stallTimeoutTicks);
   persist(replica);
-  replica.step(append({ from: '2', term: term + 1, after: [2, 1], commit: 2 }));
+  replica.step(appendRequest({ from: '2', term: term + 1, previous: [2, 1], commit: 2 }));
   expect(replica.raft).toMatchObject({ leader: '2', commit: 2 });
   replica.step(heartbeat({ from: '3', term: term + 2 }));
-  expect(waits(replica)).toBeLessThanOrEqual(defaultOptions.maxElectionTicks);
+  expect(countTicksUntilCampaign(replica)).toBeLessThanOrEqual(defaultOptions.maxElectionTicks);
 });
 
-describe('its own disk hangs, and the others commit', () => {
+describe("when the leader's disk stalls but the followers commit", () => {
   const maxUnsyncedBytes = 4;
 
-  /** Leads term 1, and everybody holds its first entry; from here on its own disk is silent. */
-  function leaderWithoutDisk(): ReturnType<typeof establishedLeader> {
-    return leading({ maxUnsyncedBytes });
+  /** Creates a leader in term 1 whose disk completes no further writes. */
+  function createLeaderWithStalledDisk(): ReturnType<typeof createEstablishedLeader> {
+    return createLeader({ maxUnsyncedBytes });
   }
 
-  /** One more proposal, which both followers acknowledge at once. */
-  function commitsOneMore(replica: Replica, term: number): void {
+  /** Proposes an entry that both followers acknowledge immediately. */
+  function commitOneEntry(replica: TestReplica, term: number): void {
     expect(replica.propose('x')).toBe('appended');
-    for (const from of ['2', '3']) replica.step(accepted({ from, term, match: replica.raft.last.index }));
+    for (const from of ['2', '3']) replica.step(appendAccepted({ from, term, match: replica.raft.last.index }));
     expect(replica.raft.commit).toBe(replica.raft.last.index);
   }
 
-  test('it goes on for as long as it takes something in', () => {
-    const { replica, term } = leaderWithoutDisk();
+  test('remains the leader as long as it can accept proposals', () => {
+    const { replica, term } = createLeaderWithStalledDisk();
     for (let bytes = 1; bytes < maxUnsyncedBytes; bytes += 1) {
-      heartbeatsFlow(replica, patience - 1);
-      commitsOneMore(replica, term);
+      tickWithHeartbeats(replica, stallTimeoutTicks - 1);
+      commitOneEntry(replica, term);
     }
-    heartbeatsFlow(replica, 3 * patience);
+    tickWithHeartbeats(replica, 3 * stallTimeoutTicks);
     expect(replica.raft.role).toBe('leader');
   });
 
-  test('once what waits for it has no more room, nothing is taken in, and two election timeouts later it makes room', () => {
-    const { replica, term } = leaderWithoutDisk();
-    for (let bytes = 0; bytes < maxUnsyncedBytes; bytes += 1) commitsOneMore(replica, term);
+  test('rejects proposals once the disk backlog is full, and steps down two election timeouts later', () => {
+    const { replica, term } = createLeaderWithStalledDisk();
+    for (let bytes = 0; bytes < maxUnsyncedBytes; bytes += 1) commitOneEntry(replica, term);
     expect(replica.propose('x')).toBe('busy');
-    heartbeatsFlow(replica, patience - 1);
+    tickWithHeartbeats(replica, stallTimeoutTicks - 1);
     expect(replica.raft.role).toBe('leader');
-    heartbeatsFlow(replica, 1);
+    tickWithHeartbeats(replica, 1);
     expect(replica.raft).toMatchObject({ role: 'follower', term, leader: null });
-    expect(waits(replica)).toBeGreaterThan(defaultOptions.maxElectionTicks);
+    expect(countTicksUntilCampaign(replica)).toBeGreaterThan(defaultOptions.maxElectionTicks);
   });
 
-  test('a disk that is slow and gets on keeps its leader', () => {
-    const { replica, term } = leaderWithoutDisk();
-    for (let bytes = 0; bytes < maxUnsyncedBytes; bytes += 1) commitsOneMore(replica, term);
-    for (let time = 0; time < 5; time += 1) {
-      heartbeatsFlow(replica, patience - 1);
+  test('remains the leader if the disk is slow but makes progress', () => {
+    const { replica, term } = createLeaderWithStalledDisk();
+    for (let bytes = 0; bytes < maxUnsyncedBytes; bytes += 1) commitOneEntry(replica, term);
+    for (let count = 0; count < 5; count += 1) {
+      tickWithHeartbeats(replica, stallTimeoutTicks - 1);
       replica.persistLog(1);
-      commitsOneMore(replica, term);
+      commitOneEntry(replica, term);
     }
     expect(replica.raft.role).toBe('leader');
   });

@@ -5,7 +5,7 @@
 import { QuorateError } from '../../common/errors.ts';
 import type { Logger } from '../../common/logger.ts';
 import type { Clock } from '../../platform/clock.ts';
-import { belongs, type ConfigurationChange, isJoint, listReplicas } from '../../raft/configuration.ts';
+import { hasMember, type ConfigurationChange, isJoint, listReplicas } from '../../raft/configuration.ts';
 import type { ChangeResult } from '../../raft/options.ts';
 import {
   type Configuration,
@@ -69,7 +69,7 @@ export class Membership {
   get applicants(): readonly Hello[] {
     const { peers, replica } = this.#options;
     const { configuration } = replica.configuration;
-    return peers.connected.filter((hello) => !belongs(configuration, hello.replica));
+    return peers.connected.filter((hello) => !hasMember(configuration, hello.replica));
   }
 
   /** As leader: adds a member with a new disk as a learner, which later replaces the lost replica (rule B2). */
@@ -106,7 +106,7 @@ export class Membership {
     const { index, configuration } = replica.configuration;
     const sinceMs = clock.monotonicMs() - movedForMs;
     const steady = peers.connected.filter(
-      (hello) => belongs(configuration, hello.replica) && (peers.get(hello.node)?.sinceMs ?? Infinity) <= sinceMs,
+      (hello) => hasMember(configuration, hello.replica) && (peers.get(hello.node)?.sinceMs ?? Infinity) <= sinceMs,
     );
     const moved = addresses.moved(steady);
     if (moved.length === 0) return;

@@ -1,5 +1,7 @@
-/** The 41 situations that etcd's Raft library scripts, by their files' names: our checklist, see scenarios/README.md. */
-const scripted = [
+/**
+ * The file names of the 41 data-driven tests of etcd/raft. They serve as a coverage checklist for scenarios/README.md.
+ */
+const interactionTests = [
   'single_node',
   'campaign',
   'campaign_learner_must_vote',
@@ -30,7 +32,7 @@ const scripted = [
   'confchange_disable_validation',
 ];
 
-const configurationChanges = [
+const confChangeTests = [
   'joint_autoleave',
   'joint_idempotency',
   'joint_learners_next',
@@ -42,10 +44,10 @@ const configurationChanges = [
   'zero',
 ];
 
-const quorums = ['majority_commit', 'majority_vote', 'joint_commit', 'joint_vote'];
+const quorumTests = ['majority_commit', 'majority_vote', 'joint_commit', 'joint_vote'];
 
-export const etcdSituations: readonly string[] = [
-  ...scripted,
-  ...configurationChanges.map((name) => `confchange/${name}`),
-  ...quorums.map((name) => `quorum/${name}`),
+export const etcdTestCases: readonly string[] = [
+  ...interactionTests,
+  ...confChangeTests.map((name) => `confchange/${name}`),
+  ...quorumTests.map((name) => `quorum/${name}`),
 ];
