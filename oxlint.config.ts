@@ -112,7 +112,7 @@ export default defineConfig({
     },
     // These also run in browsers. Of read-trace.ts they have only types.
     {
-      files: ['src/otlp/agents/**', 'src/otlp/span-outcome.ts', 'src/otlp/value-text.ts'],
+      files: ['src/otlp/agents/**', 'src/otlp/span-outcome.ts', 'src/otlp/format-value.ts'],
       rules: { 'no-restricted-globals': ['error', ...impureGlobals, 'Buffer'] },
     },
     // Matchers inside an expectation are typed any.

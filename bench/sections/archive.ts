@@ -12,7 +12,7 @@ import { placeAt } from '../../src/archive/process/object-store/open-place.ts';
 import { readTrace } from '../../src/archive/process/parquet/read-trace.ts';
 import { archiveProcess } from '../../src/archive/process/writing-process.ts';
 import { limits } from '../../src/common/limits.ts';
-import { walkExport } from '../../src/otlp/walk.ts';
+import { walkExportSync } from '../../src/otlp/walk.ts';
 import { realCodec } from '../../src/platform/real/codec.ts';
 import { asIndex, asTerm, type Entry, zeroHash } from '../../src/raft/types.ts';
 import { BlockBuilder } from '../../src/store/blocks/block-builder.ts';
@@ -91,13 +91,13 @@ export async function measureArchive(directory: string, spans: number): Promise<
 }
 
 function findFirstTraceId(body: Uint8Array): [start: number, end: number] {
-  const offset = walkExport(body, limits).spans.traceIdAt[0] as number;
+  const offset = walkExportSync(body, limits).spans.traceIdOffset[0] as number;
   return [offset, offset + 16];
 }
 
 function createBlockEntry(block: number, body: Uint8Array): Entry {
   const builder = new BlockBuilder({ codec: realCodec, bootId: '0'.repeat(32) });
-  builder.add(body, walkExport(body, limits));
+  builder.add(body, walkExportSync(body, limits));
   const timeMs = startMs + block;
   const hashes = { previousHash: zeroHash, payloadHash: zeroHash, hash: zeroHash };
   return {

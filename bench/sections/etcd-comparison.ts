@@ -8,7 +8,7 @@ import { join } from 'node:path';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { limits } from '../../src/common/limits.ts';
 import { KiB } from '../../src/common/units.ts';
-import { walkExport } from '../../src/otlp/walk.ts';
+import { walkExportSync } from '../../src/otlp/walk.ts';
 import { type HttpAnswer, HttpClient } from '../../test/support/http.ts';
 import { OtlpWorkload } from '../../test/support/otlp-workload.ts';
 import { logProgress } from '../harness/command-line.ts';
@@ -154,8 +154,8 @@ async function storeLargeTrace(url: string): Promise<{ spans: number; otlpBytes:
   const send = async (): Promise<void> => {
     for (const index of remaining) {
       const body = workload.body(index);
-      const { spanCount, spans } = walkExport(body, limits);
-      for (const offset of spans.traceIdAt.subarray(0, spanCount)) body.write(traceId, offset, 'hex');
+      const { spanCount, spans } = walkExportSync(body, limits);
+      for (const offset of spans.traceIdOffset.subarray(0, spanCount)) body.write(traceId, offset, 'hex');
       const status = await postExport(client, body, timeoutMs);
       if (status !== 200) throw new Error(`an export of the large trace was answered ${status}`);
       otlpBytes += body.length;

@@ -5,7 +5,7 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import type { LocalNode } from '../../cluster/local-node.ts';
 import { limits } from '../../src/common/limits.ts';
-import { walkExport } from '../../src/otlp/walk.ts';
+import { walkExportSync } from '../../src/otlp/walk.ts';
 import { HttpClient } from '../../test/support/http.ts';
 import { OtlpWorkload } from '../../test/support/otlp-workload.ts';
 import { SeededRandom } from '../../test/support/seeded-random.ts';
@@ -223,8 +223,8 @@ class ScatteredTraces {
       for (const [groupIndex, group] of this.#groups.entries()) {
         const index = this.#passes * groupCount + groupIndex;
         const body = this.#workload.body(index);
-        const { spanCount, spans } = walkExport(body, limits);
-        for (const [span, offset] of spans.traceIdAt.subarray(0, spanCount).entries()) {
+        const { spanCount, spans } = walkExportSync(body, limits);
+        for (const [span, offset] of spans.traceIdOffset.subarray(0, spanCount).entries()) {
           const trace = group[Math.floor(span / spansPerPass)] as ScatteredTrace;
           body.write(trace.traceId, offset, 'hex');
           trace.spanIds.push(this.#workload.ids(index, span).spanId);

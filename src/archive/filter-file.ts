@@ -52,9 +52,9 @@ export class FilterBuilder {
   }
 
   /** Ends a row group with these spans. */
-  endGroup(rows: readonly { readonly raw: Uint8Array; readonly traceIdAt: number }[]): void {
+  endGroup(rows: readonly { readonly raw: Uint8Array; readonly traceIdOffset: number }[]): void {
     const fingerprints = new FingerprintTable();
-    for (const { raw, traceIdAt } of rows) fingerprints.add(computeFingerprint(raw, traceIdAt));
+    for (const { raw, traceIdOffset } of rows) fingerprints.add(computeFingerprint(raw, traceIdOffset));
     const traces = new Uint8Array(fingerprintBytes * fingerprints.size);
     const view = toDataView(traces);
     for (let number = 0; number < fingerprints.size; number += 1)

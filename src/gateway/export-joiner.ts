@@ -13,7 +13,7 @@
 import type { Acknowledgement } from '../api/otlp/intake.ts';
 import { errorCodes, QuorateError } from '../common/errors.ts';
 import { limits } from '../common/limits.ts';
-import { walkExport } from '../otlp/walk.ts';
+import { walkExportSync } from '../otlp/walk.ts';
 import { WireError } from '../otlp/wire.ts';
 import type { Clock } from '../platform/clock.ts';
 import { ReturningSenders } from '../platform/returning-senders.ts';
@@ -97,7 +97,7 @@ const isTemporary = (error: unknown): boolean => error instanceof QuorateError &
 /** Whether a node would take every span, and has nothing to say about the export. */
 function isWhole(request: Uint8Array): boolean {
   try {
-    const { spanCount, rejected, scopes } = walkExport(request, limits);
+    const { spanCount, rejected, scopes } = walkExportSync(request, limits);
     const sharedBytes = scopes.reduce(
       (sum, { resourceBytes, scopeBytes }) => sum + resourceBytes.length + scopeBytes.length,
       0,

@@ -7,7 +7,7 @@ import type { Acknowledgement, ExportingClient } from '../api/otlp/intake.ts';
 import { failoverHeader } from '../api/auth/authorizer.ts';
 import { QuorateError } from '../common/errors.ts';
 import { limits } from '../common/limits.ts';
-import { contentTypeOf, readExportResponse } from '../otlp/responses.ts';
+import { getContentType, readExportResponse } from '../otlp/responses.ts';
 import type { Clock } from '../platform/clock.ts';
 import type { Cells } from './cells.ts';
 import { credentialsOf } from './credentials.ts';
@@ -97,7 +97,7 @@ export class ExportSender {
         method: 'POST',
         path: '/v1/traces',
         headers: {
-          'content-type': contentTypeOf('protobuf'),
+          'content-type': getContentType('protobuf'),
           ...credentials,
           ...(isAgain ? { [failoverHeader]: '1' } : {}),
         },

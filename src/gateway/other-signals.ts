@@ -11,7 +11,7 @@ import { drain } from '../api/otlp/otlp-http.ts';
 import type { Body } from '../api/otlp/request-body.ts';
 import { QuorateError } from '../common/errors.ts';
 import { limits } from '../common/limits.ts';
-import { contentTypeOf, exportResponse, type OtlpEncoding, statusBody } from '../otlp/responses.ts';
+import { getContentType, encodeExportResponse, type OtlpEncoding, encodeRpcStatus } from '../otlp/responses.ts';
 import type { MemberAnswer } from './member.ts';
 import { isPassing, otherRefusalIn } from './refusal.ts';
 
@@ -53,7 +53,7 @@ export class OtherSignals {
       if (!(error instanceof QuorateError)) throw error;
       const { http, status, headers } = exportRefusal(error);
       const encoding = encodingFor(raw.headers['content-type']);
-      return reply.code(http).headers(headers).type(contentTypeOf(encoding)).send(statusBody(encoding, status));
+      return reply.code(http).headers(headers).type(getContentType(encoding)).send(encodeRpcStatus(encoding, status));
     });
     for (const signal of this.#urls.keys())
       server.post(`/v1/${signal}`, { config: { role: 'write' } }, async ({ raw }, reply) => {
@@ -61,12 +61,12 @@ export class OtherSignals {
           const answer = await this.#send(signal, passed(raw.headers), raw);
           const { status, headers, body } = answer;
           if (!isSuccess(answer)) return await reply.code(statusFor(status)).headers(passed(headers)).send(body);
-          const type = raw.headers['content-type'] ?? contentTypeOf('protobuf');
+          const type = raw.headers['content-type'] ?? getContentType('protobuf');
           // Some exporters take only 200 for a success, and some endpoints answer 204 or a text.
           if (isInType(answer, type)) return await reply.code(200).headers(passed(headers)).send(body);
           body.resume();
           const encoding = encodingFor(type);
-          return await reply.type(contentTypeOf(encoding)).send(exportResponse(encoding, fullSuccess));
+          return await reply.type(getContentType(encoding)).send(encodeExportResponse(encoding, fullSuccess));
         } catch (error) {
           drain(raw, limits.requestBytesMax);
           throw error;
@@ -81,14 +81,14 @@ export class OtherSignals {
         `/opentelemetry.proto.collector.${signal}.v1.${signal === 'logs' ? 'Logs' : 'Metrics'}Service/Export`,
         async ({ source, coding, announcedBytes }) => {
           const headers = {
-            'content-type': contentTypeOf('protobuf'),
+            'content-type': getContentType('protobuf'),
             ...(coding === null ? {} : { 'content-encoding': coding }),
             'content-length': String(announcedBytes),
           };
           const answer = await this.#send(signal, headers, Readable.from(source, { objectMode: false }));
           const body = await buffer(answer.body);
           if (!isSuccess(answer)) throw otherRefusalIn(answer, body);
-          return isInType(answer, contentTypeOf('protobuf')) ? body : exportResponse('protobuf', fullSuccess);
+          return isInType(answer, getContentType('protobuf')) ? body : encodeExportResponse('protobuf', fullSuccess);
         },
       ]),
     );
@@ -125,7 +125,7 @@ export class OtherSignals {
   }
 }
 
-const encodingFor = (type = ''): OtlpEncoding => (type.startsWith(contentTypeOf('json')) ? 'json' : 'protobuf');
+const encodingFor = (type = ''): OtlpEncoding => (type.startsWith(getContentType('json')) ? 'json' : 'protobuf');
 const fullSuccess = { rejectedSpans: 0, message: '' };
 const isSuccess = ({ status }: MemberAnswer): boolean => status >= 200 && status < 300;
 /** Whether an answer has a body that the exporter can read. */

@@ -1,7 +1,7 @@
 /** What the client of a gateway gets when an OTLP endpoint behind the gateway refuses its export. */
 import { busyHeader } from '../api/http/error-responses.ts';
 import { type ErrorCode, QuorateError } from '../common/errors.ts';
-import { readStatus } from '../otlp/responses.ts';
+import { readRpcStatus } from '../otlp/responses.ts';
 import { WireError } from '../otlp/wire.ts';
 import type { MemberAnswer } from './member.ts';
 
@@ -48,7 +48,7 @@ const secondsIn = ({ 'retry-after': text }: MemberAnswer['headers']): number | n
 function messageIn(body: Uint8Array, type = ''): string {
   if (type.startsWith('text/plain')) return Buffer.from(body).toString('utf8', 0, textBytesMax).trim();
   try {
-    return readStatus(body).message;
+    return readRpcStatus(body).message;
   } catch (error) {
     if (error instanceof WireError) return '';
     throw error;

@@ -1,6 +1,6 @@
 /** Splits an export into smaller ones. Spans, scopes and resources keep their bytes and order, so no part is larger than the export. */
 import type { Scope, WalkedExport } from '../otlp/walk.ts';
-import { putBytes, putTagged, taggedSize } from '../otlp/wire.ts';
+import { putBytes, putFieldHeader, bytesFieldSize } from '../otlp/wire.ts';
 
 const resourceSpansField = 1;
 /** `scope_spans` in ResourceSpans, and `spans` in ScopeSpans. */
@@ -22,16 +22,18 @@ export function* extractSpans(
 ): Generator<void, Uint8Array, void> {
   const { start, end } = walked.spans;
   const resources = groupRows(walked, rows);
-  const part = Buffer.allocUnsafe(resources.reduce((sum, { size }) => sum + taggedSize(resourceSpansField, size), 0));
+  const part = Buffer.allocUnsafe(
+    resources.reduce((sum, { size }) => sum + bytesFieldSize(resourceSpansField, size), 0),
+  );
   let at = 0;
   let written = 0;
   for (const resource of resources) {
-    at = putBytes(part, putTagged(part, at, resourceSpansField, resource.size), resource.fields);
+    at = putBytes(part, putFieldHeader(part, at, resourceSpansField, resource.size), resource.fields);
     for (const scope of resource.children) {
-      at = putBytes(part, putTagged(part, at, childField, scope.size), scope.fields);
+      at = putBytes(part, putFieldHeader(part, at, childField, scope.size), scope.fields);
       for (const row of scope.children) {
         const span = request.subarray(start[row], end[row]);
-        at = putBytes(part, putTagged(part, at, childField, span.length), span);
+        at = putBytes(part, putFieldHeader(part, at, childField, span.length), span);
         written += 1;
         if (written % spansPerPause === 0) yield;
       }
@@ -48,7 +50,7 @@ function groupRows({ scopes, spans }: WalkedExport, rows: readonly number[]): Me
     const scope: Message<number> = { fields: scopeBytes, children: [], size: scopeBytes.length };
     for (let row = rows[next]; row !== undefined && spans.scope[row] === scopeIndex; row = rows[(next += 1)]) {
       scope.children.push(row);
-      scope.size += taggedSize(childField, (spans.end[row] as number) - (spans.start[row] as number));
+      scope.size += bytesFieldSize(childField, (spans.end[row] as number) - (spans.start[row] as number));
     }
     let resource = resources.at(-1);
     // All scopes of a resource share one `resourceBytes` object.
@@ -57,7 +59,7 @@ function groupRows({ scopes, spans }: WalkedExport, rows: readonly number[]): Me
       resources.push(resource);
     }
     resource.children.push(scope);
-    resource.size += taggedSize(childField, scope.size);
+    resource.size += bytesFieldSize(childField, scope.size);
   }
   return resources;
 }

@@ -9,8 +9,8 @@ import type { Acknowledgement } from '../api/otlp/intake.ts';
 import type { Meters } from '../api/metrics/meters.ts';
 import { errorCodes, QuorateError } from '../common/errors.ts';
 import { type ClientLimits, limits } from '../common/limits.ts';
-import { noSpanLimits, type SpanLimits } from '../otlp/span-fault.ts';
-import { type WalkedExport, walkingExport } from '../otlp/walk.ts';
+import { noSpanLimits, type SpanLimits } from '../otlp/span-limits.ts';
+import { type WalkedExport, walkExport } from '../otlp/walk.ts';
 import { WireError } from '../otlp/wire.ts';
 import type { Clock } from '../platform/clock.ts';
 import { type Executor, finish } from '../platform/executor.ts';
@@ -77,7 +77,7 @@ export class TraceRouter {
 
   /** Resolves with null, without sending anything, if the export is malformed or has no valid span. Any node can explain why. */
   async write(request: Uint8Array, send: SendPart): Promise<Acknowledgement | null> {
-    const walked = await this.#run(request, walkingExport(request, this.#spanLimits)).catch((error: unknown) => {
+    const walked = await this.#run(request, walkExport(request, this.#spanLimits)).catch((error: unknown) => {
       if (error instanceof WireError) return null;
       throw error;
     });
@@ -86,10 +86,10 @@ export class TraceRouter {
     const rows = Array.from({ length: walked.spanCount }, (_, row) => row);
     const owners = await this.#run(request, assignRows(delivery, rows, delivery.cells));
     const stored = await mergeAcknowledgements([...owners].map(([owner, own]) => this.#deliver(delivery, owner, own)));
-    const { count, firstReason, byFault } = walked.rejected;
-    if (firstReason === null) return stored;
-    this.#options.meters.spans(0, byFault);
-    return { ...stored, rejectedSpans: stored.rejectedSpans + count, message: firstReason };
+    const { count, firstMessage, countsByReason } = walked.rejected;
+    if (firstMessage === null) return stored;
+    this.#options.meters.spans(0, countsByReason);
+    return { ...stored, rejectedSpans: stored.rejectedSpans + count, message: firstMessage };
   }
 
   async #deliver(delivery: Delivery, owner: RoutedCell, rows: readonly number[]): Promise<Acknowledgement> {
@@ -154,7 +154,7 @@ function* assignRows(
   const view = new DataView(request.buffer, request.byteOffset, request.byteLength);
   const groups = new Map<RoutedCell, number[]>();
   for (const [at, row] of rows.entries()) {
-    const cell = selectCell(fingerprintAt(view, walked.spans.traceIdAt[row] as number));
+    const cell = selectCell(fingerprintAt(view, walked.spans.traceIdOffset[row] as number));
     const group = groups.get(cell);
     if (group === undefined) groups.set(cell, [row]);
     else group.push(row);

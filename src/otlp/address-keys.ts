@@ -1,32 +1,35 @@
 /**
- * Which attribute of a span names what a call went to, or where a message came from. The rows of blocks have the same rule
- * (store/blocks/wasm/texts.ts). The web UI uses this file, so it needs no Node module.
+ * Selects the attribute that names the peer of a span: the target of a call, or the source of a message. Rollups apply
+ * the same rule (store/blocks/wasm/texts.ts). The web UI imports this file, so it must not use Node.js modules.
  */
 
 const kinds = { client: 3, producer: 4, consumer: 5 } as const;
-const destination = 'messaging.destination.name';
-const server = 'server.address';
+const destinationKey = 'messaging.destination.name';
+const serverAddressKey = 'server.address';
 
-/** The best one first. An IP address in `server.address` comes after all of them. */
+/** In order of preference. An IP address in `server.address` ranks below all of them. */
 export const addressKeys = [
-  ...['server.service.name', 'service.peer.name', 'peer.service', server, destination],
+  ...['server.service.name', 'service.peer.name', 'peer.service', serverAddressKey, destinationKey],
   ...['rpc.service', 'net.peer.name', 'http.host'],
 ] as const;
-const placeOf: ReadonlyMap<string, number> = new Map(addressKeys.map((key, place) => [key, place]));
-const lengths: ReadonlySet<number> = new Set(addressKeys.map((key) => key.length));
+const rankByKey: ReadonlyMap<string, number> = new Map(addressKeys.map((key, rank) => [key, rank]));
+const keyLengths: ReadonlySet<number> = new Set(addressKeys.map((key) => key.length));
 
-/** Whether spans of this kind can have a called address. */
+/** Whether spans of this kind can have a peer address. */
 export const hasAddress = (kind: number): boolean => kind >= kinds.client && kind <= kinds.consumer;
 
-/** Tells nearly all other attributes by the length of their key. */
-export const isAddressLength = (length: number): boolean => lengths.has(length);
+/** A cheap prefilter: the key length rules out nearly all other attributes. */
+export const isAddressKeyLength = (length: number): boolean => keyLengths.has(length);
 
-/** How good a name this attribute is, 0 for the best. null: it names nothing that a span of this kind called. */
-export function addressPlace(kind: number, key: string, text: string): number | null {
-  const place = placeOf.get(key) ?? null;
-  if (place === null || text === '' || (kind === kinds.consumer && key !== destination)) return null;
-  return key === server && isIp(text) ? addressKeys.length : place;
+/**
+ * Returns the rank of the attribute as a peer address, where 0 is best. Null if it is not an address for this span
+ * kind.
+ */
+export function rankAddress(kind: number, key: string, value: string): number | null {
+  const rank = rankByKey.get(key) ?? null;
+  if (rank === null || value === '' || (kind === kinds.consumer && key !== destinationKey)) return null;
+  return key === serverAddressKey && isIpAddress(value) ? addressKeys.length : rank;
 }
 
-/** An IPv6 address has two colons at least, and an IPv4 address no letters. No name of a host is like that. */
-export const isIp = (text: string): boolean => text.split(':').length > 2 || /^[\d.:]*$/.test(text);
+/** An IPv6 address has at least two colons, and an IPv4 address has no letters. Neither is true of a host name. */
+export const isIpAddress = (value: string): boolean => value.split(':').length > 2 || /^[\d.:]*$/.test(value);

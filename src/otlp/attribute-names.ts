@@ -1,33 +1,32 @@
 /** A set of attribute names that is matched against encoded bytes without decoding them. A trailing `*` matches any suffix. */
 export class AttributeNames {
-  /** By the first byte, which tells most other names apart. */
-  readonly #byFirst: (readonly { readonly name: Buffer; readonly isPrefix: boolean }[] | undefined)[] = Array.from({
+  /** Indexed by the first byte, which rules out most other names. */
+  readonly #byFirstByte: (readonly { readonly name: Buffer; readonly isPrefix: boolean }[] | undefined)[] = Array.from({
     length: 256,
   });
   readonly isEmpty: boolean;
-  /** Bytes of the longest name. */
-  readonly longest: number;
+  readonly maxNameBytes: number;
 
   constructor(names: readonly string[]) {
     this.isEmpty = names.length === 0;
-    this.longest = Math.max(0, ...names.map((name) => Buffer.byteLength(name)));
-    for (const given of names) {
-      const isPrefix = given.endsWith('*');
-      const name = Buffer.from(isPrefix ? given.slice(0, -1) : given);
-      const first = name[0] ?? 0;
-      this.#byFirst[first] = [...(this.#byFirst[first] ?? []), { name, isPrefix }];
+    this.maxNameBytes = Math.max(0, ...names.map((name) => Buffer.byteLength(name)));
+    for (const pattern of names) {
+      const isPrefix = pattern.endsWith('*');
+      const name = Buffer.from(isPrefix ? pattern.slice(0, -1) : pattern);
+      const firstByte = name[0] ?? 0;
+      this.#byFirstByte[firstByte] = [...(this.#byFirstByte[firstByte] ?? []), { name, isPrefix }];
     }
   }
 
-  /** Whether the name in bytes[at, at + length) is one of them. */
-  has(bytes: Uint8Array, at = 0, length = bytes.length): boolean {
-    const near = this.#byFirst[length === 0 ? 0 : (bytes[at] as number)];
-    if (near === undefined) return false;
-    for (const { name, isPrefix } of near)
+  /** Whether the name in bytes[offset, offset + length) is in the set. */
+  has(bytes: Uint8Array, offset = 0, length = bytes.length): boolean {
+    const candidates = this.#byFirstByte[length === 0 ? 0 : (bytes[offset] as number)];
+    if (candidates === undefined) return false;
+    for (const { name, isPrefix } of candidates)
       if (isPrefix ? length >= name.length : length === name.length) {
-        let same = 1;
-        while (same < name.length && bytes[at + same] === name[same]) same += 1;
-        if (same >= name.length) return true;
+        let matchedBytes = 1;
+        while (matchedBytes < name.length && bytes[offset + matchedBytes] === name[matchedBytes]) matchedBytes += 1;
+        if (matchedBytes >= name.length) return true;
       }
     return false;
   }

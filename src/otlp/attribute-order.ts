@@ -1,30 +1,30 @@
 /**
- * Brings messages into a form that does not depend on the order of their attributes. Some SDKs keep the attributes of a
- * resource in a hash map, so the same export may have them in another order when it is sent again.
+ * Canonicalizes the order of attributes in a message. Some SDKs keep the attributes of a resource in a hash map, so a
+ * retried export may have them in a different order.
  */
 import { keyValue, type MessageSchema } from './schema.ts';
 import { WireReader } from './wire.ts';
 
 /**
- * The bytes of a message with its attributes sorted, at every depth except inside attribute values. The result is only
- * for comparing: all other fields keep their order, but come after the attributes. Throws WireError if the bytes are
- * damaged.
+ * Returns the message with its attributes sorted, at every depth except inside attribute values. All other fields keep
+ * their order but follow the attributes, so the result is only suitable for comparison. Throws WireError if the message
+ * is malformed.
  */
-export function withSortedAttributes({ fields }: MessageSchema, bytes: Uint8Array): Uint8Array {
+export function sortAttributes({ fields }: MessageSchema, bytes: Uint8Array): Uint8Array {
   const reader = new WireReader(bytes);
   const attributes: Uint8Array[] = [];
   const others: Uint8Array[] = [];
-  while (reader.at < reader.end) {
-    const start = reader.at;
+  while (reader.offset < reader.end) {
+    const start = reader.offset;
     const tag = reader.readTag();
     const message = fields.find(({ number }) => number === tag >>> 3)?.message ?? null;
     if (message === null || message === keyValue) {
       reader.skip(tag);
-      (message === null ? others : attributes).push(bytes.subarray(start, reader.at));
+      (message === null ? others : attributes).push(bytes.subarray(start, reader.offset));
     } else {
       const length = reader.readLength();
-      const value = bytes.subarray(reader.at, reader.at + length);
-      others.push(bytes.subarray(start, reader.at), withSortedAttributes(message, value));
+      const value = bytes.subarray(reader.offset, reader.offset + length);
+      others.push(bytes.subarray(start, reader.offset), sortAttributes(message, value));
       reader.advance(length);
     }
   }

@@ -1,4 +1,4 @@
-/** Reads fields of messages that have passed the structure check (structure.ts), for redaction. */
+/** Reads fields of messages that have passed validation (structure-validator.ts), for redaction. */
 import { WireReader, wireTypes } from './wire.ts';
 
 export interface EncodedField {
@@ -11,13 +11,13 @@ export interface EncodedField {
 export function readFields(message: Uint8Array): EncodedField[] {
   const fields: EncodedField[] = [];
   const reader = new WireReader(message);
-  while (reader.at < message.length) {
+  while (reader.offset < message.length) {
     const tag = reader.readTag();
     const length = (tag & 7) === wireTypes.bytes ? reader.readLength() : null;
-    const start = reader.at;
+    const start = reader.offset;
     if (length === null) reader.skip(tag);
     else reader.advance(length);
-    fields.push({ tag, value: message.subarray(start, reader.at) });
+    fields.push({ tag, value: message.subarray(start, reader.offset) });
   }
   return fields;
 }

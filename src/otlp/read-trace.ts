@@ -1,9 +1,12 @@
-/** Reads stored traces into plain objects, for code that looks at single spans: other APIs, the command line, tests. */
+/**
+ * Decodes stored traces into plain objects, for code that handles individual spans: compatibility APIs, the CLI and
+ * tests.
+ */
 import { keyValue, resourceSpans, scopeSpans, span } from './schema.ts';
-import { messageTag, nestedRanges, readObject, type JsonObject, type JsonValue } from './trace-object.ts';
+import { makeMessageTag, iterateNestedMessages, readObject, type JsonObject, type JsonValue } from './read-object.ts';
 import { WireReader } from './wire.ts';
 
-/** The value of an attribute: null if it is empty, bigint for an integer, number for a double. */
+/** An empty value is null, an integer is a bigint, and a double is a number. */
 export type AttributeValue =
   | null
   | string
@@ -12,30 +15,30 @@ export type AttributeValue =
   | number
   | Uint8Array
   | readonly AttributeValue[]
-  /** If a key occurs twice, the last value counts. */
+  /** If a key occurs twice, the last value wins. */
   | ReadonlyMap<string, AttributeValue>;
-/** In the order of the client. A key can occur twice, although OTLP forbids it. */
+/** In the order that the client sent. A key can occur twice, although OTLP forbids it. */
 export type Attributes = readonly (readonly [key: string, value: AttributeValue])[];
 
-export interface ReadResource {
+export interface DecodedResource {
   /** `service.name`, or '' if the resource has none. */
   readonly serviceName: string;
   readonly attributes: Attributes;
   readonly schemaUrl: string;
 }
 
-export interface ReadScope {
+export interface DecodedScope {
   readonly name: string;
   readonly version: string;
   readonly attributes: Attributes;
   readonly schemaUrl: string;
 }
 
-export interface ReadSpan {
+export interface DecodedSpan {
   /** All spans of a resource share this object. */
-  readonly resource: ReadResource;
-  readonly scope: ReadScope;
-  /** Ids are lower-case hex; '' when absent. */
+  readonly resource: DecodedResource;
+  readonly scope: DecodedScope;
+  /** IDs are lowercase hex, or '' if absent. */
   readonly traceId: string;
   readonly spanId: string;
   readonly parentSpanId: string;
@@ -48,22 +51,22 @@ export interface ReadSpan {
   readonly endTimeUnixNano: bigint;
   readonly attributes: Attributes;
   readonly droppedAttributesCount: number;
-  readonly events: readonly ReadEvent[];
+  readonly events: readonly DecodedEvent[];
   readonly droppedEventsCount: number;
-  readonly links: readonly ReadLink[];
+  readonly links: readonly DecodedLink[];
   readonly droppedLinksCount: number;
   /** Status.StatusCode: 0 unset, 1 ok, 2 error. */
   readonly status: { readonly code: number; readonly message: string };
 }
 
-export interface ReadEvent {
+export interface DecodedEvent {
   readonly timeUnixNano: bigint;
   readonly name: string;
   readonly attributes: Attributes;
   readonly droppedAttributesCount: number;
 }
 
-export interface ReadLink {
+export interface DecodedLink {
   readonly traceId: string;
   readonly spanId: string;
   readonly traceState: string;
@@ -72,149 +75,150 @@ export interface ReadLink {
   readonly droppedAttributesCount: number;
 }
 
-/** The spans of TracesData bytes, in their order. Throws WireError if the bytes are damaged. */
-export const readTrace = (traces: Uint8Array): ReadSpan[] => [...readingSpans(traces)];
+/** Decodes the spans of a TracesData message, in order. Throws WireError if it is malformed. */
+export const readTrace = (traces: Uint8Array): DecodedSpan[] => [...iterateSpans(traces)];
 
-/** The same, span by span: a trace can have 100,000 of them. */
-export function* readingSpans(traces: Uint8Array): Generator<ReadSpan, void, void> {
-  for (const inResource of nestedRanges(new WireReader(traces), messageTag(1))) {
-    const resource = toResource(readObject(resourceSpans, restOf(inResource), messageTag(2)));
-    for (const inScope of nestedRanges(inResource, messageTag(2))) {
-      const scope = toScope(readObject(scopeSpans, restOf(inScope), messageTag(2)));
-      for (const range of nestedRanges(inScope, messageTag(2))) yield toSpan(readObject(span, range), resource, scope);
+/** Like `readTrace`, but decodes lazily, because a trace can have 100,000 spans. */
+export function* iterateSpans(traces: Uint8Array): Generator<DecodedSpan, void, void> {
+  for (const resourceReader of iterateNestedMessages(new WireReader(traces), makeMessageTag(1))) {
+    const resource = toResource(readObject(resourceSpans, cloneReader(resourceReader), makeMessageTag(2)));
+    for (const scopeReader of iterateNestedMessages(resourceReader, makeMessageTag(2))) {
+      const scope = toScope(readObject(scopeSpans, cloneReader(scopeReader), makeMessageTag(2)));
+      for (const spanReader of iterateNestedMessages(scopeReader, makeMessageTag(2)))
+        yield toSpan(readObject(span, spanReader), resource, scope);
     }
   }
 }
 
-/** The same for all spans of a scope. */
+/** Decodes the resource and scope that the spans of a ScopeSpans message share. */
 export function readScope({
   resourceBytes,
   scopeBytes,
 }: {
   readonly resourceBytes: Uint8Array;
   readonly scopeBytes: Uint8Array;
-}): Pick<ReadSpan, 'resource' | 'scope'> {
+}): Pick<DecodedSpan, 'resource' | 'scope'> {
   return {
     resource: toResource(readObject(resourceSpans, new WireReader(resourceBytes))),
     scope: toScope(readObject(scopeSpans, new WireReader(scopeBytes))),
   };
 }
 
-/** The value in the KeyValue message in bytes[start, end). Throws WireError if it is damaged. */
+/** Decodes the value of the KeyValue message in bytes[start, end). Throws WireError if it is malformed. */
 export const readAttribute = (bytes: Uint8Array, start: number, end: number): AttributeValue =>
-  valueOf(objectOf(readObject(keyValue, new WireReader(bytes, start, end)), 'value'));
+  toAttributeValue(getObject(readObject(keyValue, new WireReader(bytes, start, end)), 'value'));
 
-/** The span message in bytes[start, end). Throws WireError if it is damaged. */
+/** Decodes the span message in bytes[start, end). Throws WireError if it is malformed. */
 export function readSpan(
-  { resource, scope }: Pick<ReadSpan, 'resource' | 'scope'>,
+  { resource, scope }: Pick<DecodedSpan, 'resource' | 'scope'>,
   bytes: Uint8Array,
   start: number,
   end: number,
-): ReadSpan {
+): DecodedSpan {
   return toSpan(readObject(span, new WireReader(bytes, start, end)), resource, scope);
 }
 
-function restOf({ bytes, at, end }: WireReader): WireReader {
-  return new WireReader(bytes, at, end);
+function cloneReader({ bytes, offset, end }: WireReader): WireReader {
+  return new WireReader(bytes, offset, end);
 }
 
-function toResource(json: JsonObject): ReadResource {
-  const attributes = attributesOf(objectOf(json, 'resource'));
+function toResource(json: JsonObject): DecodedResource {
+  const attributes = getAttributes(getObject(json, 'resource'));
   const serviceName = attributes.findLast(([key]) => key === 'service.name')?.[1];
   return {
     serviceName: typeof serviceName === 'string' ? serviceName : '',
     attributes,
-    schemaUrl: textOf(json, 'schemaUrl'),
+    schemaUrl: getString(json, 'schemaUrl'),
   };
 }
 
-function toScope(json: JsonObject): ReadScope {
-  const scope = objectOf(json, 'scope');
+function toScope(json: JsonObject): DecodedScope {
+  const scope = getObject(json, 'scope');
   return {
-    name: textOf(scope, 'name'),
-    version: textOf(scope, 'version'),
-    attributes: attributesOf(scope),
-    schemaUrl: textOf(json, 'schemaUrl'),
+    name: getString(scope, 'name'),
+    version: getString(scope, 'version'),
+    attributes: getAttributes(scope),
+    schemaUrl: getString(json, 'schemaUrl'),
   };
 }
 
-function toSpan(json: JsonObject, resource: ReadResource, scope: ReadScope): ReadSpan {
-  const status = objectOf(json, 'status');
+function toSpan(json: JsonObject, resource: DecodedResource, scope: DecodedScope): DecodedSpan {
+  const status = getObject(json, 'status');
   return {
     resource,
     scope,
-    traceId: textOf(json, 'traceId'),
-    spanId: textOf(json, 'spanId'),
-    parentSpanId: textOf(json, 'parentSpanId'),
-    traceState: textOf(json, 'traceState'),
-    flags: numberOf(json, 'flags'),
-    name: textOf(json, 'name'),
-    kind: numberOf(json, 'kind'),
-    startTimeUnixNano: BigInt(textOf(json, 'startTimeUnixNano')),
-    endTimeUnixNano: BigInt(textOf(json, 'endTimeUnixNano')),
-    attributes: attributesOf(json),
-    droppedAttributesCount: numberOf(json, 'droppedAttributesCount'),
-    events: objectsOf(json, 'events').map((event) => ({
-      timeUnixNano: BigInt(textOf(event, 'timeUnixNano')),
-      name: textOf(event, 'name'),
-      attributes: attributesOf(event),
-      droppedAttributesCount: numberOf(event, 'droppedAttributesCount'),
+    traceId: getString(json, 'traceId'),
+    spanId: getString(json, 'spanId'),
+    parentSpanId: getString(json, 'parentSpanId'),
+    traceState: getString(json, 'traceState'),
+    flags: getNumber(json, 'flags'),
+    name: getString(json, 'name'),
+    kind: getNumber(json, 'kind'),
+    startTimeUnixNano: BigInt(getString(json, 'startTimeUnixNano')),
+    endTimeUnixNano: BigInt(getString(json, 'endTimeUnixNano')),
+    attributes: getAttributes(json),
+    droppedAttributesCount: getNumber(json, 'droppedAttributesCount'),
+    events: getObjects(json, 'events').map((event) => ({
+      timeUnixNano: BigInt(getString(event, 'timeUnixNano')),
+      name: getString(event, 'name'),
+      attributes: getAttributes(event),
+      droppedAttributesCount: getNumber(event, 'droppedAttributesCount'),
     })),
-    droppedEventsCount: numberOf(json, 'droppedEventsCount'),
-    links: objectsOf(json, 'links').map((link) => ({
-      traceId: textOf(link, 'traceId'),
-      spanId: textOf(link, 'spanId'),
-      traceState: textOf(link, 'traceState'),
-      flags: numberOf(link, 'flags'),
-      attributes: attributesOf(link),
-      droppedAttributesCount: numberOf(link, 'droppedAttributesCount'),
+    droppedEventsCount: getNumber(json, 'droppedEventsCount'),
+    links: getObjects(json, 'links').map((link) => ({
+      traceId: getString(link, 'traceId'),
+      spanId: getString(link, 'spanId'),
+      traceState: getString(link, 'traceState'),
+      flags: getNumber(link, 'flags'),
+      attributes: getAttributes(link),
+      droppedAttributesCount: getNumber(link, 'droppedAttributesCount'),
     })),
-    droppedLinksCount: numberOf(json, 'droppedLinksCount'),
-    status: { code: numberOf(status, 'code'), message: textOf(status, 'message') },
+    droppedLinksCount: getNumber(json, 'droppedLinksCount'),
+    status: { code: getNumber(status, 'code'), message: getString(status, 'message') },
   };
 }
 
-function attributesOf(json: JsonObject, name = 'attributes'): Attributes {
-  return objectsOf(json, name).map((entry) => [textOf(entry, 'key'), valueOf(objectOf(entry, 'value'))]);
+function getAttributes(json: JsonObject, name = 'attributes'): Attributes {
+  return getObjects(json, name).map((entry) => [getString(entry, 'key'), toAttributeValue(getObject(entry, 'value'))]);
 }
 
-function valueOf(json: JsonObject): AttributeValue {
+function toAttributeValue(json: JsonObject): AttributeValue {
   const [name] = Object.keys(json);
   switch (name) {
     case 'stringValue':
-      return textOf(json, name);
+      return getString(json, name);
     case 'boolValue':
       return json[name] === true;
     case 'intValue':
-      return BigInt(textOf(json, name));
+      return BigInt(getString(json, name));
     case 'doubleValue':
       return Number(json[name]);
     case 'arrayValue':
-      return objectsOf(objectOf(json, name), 'values').map(valueOf);
+      return getObjects(getObject(json, name), 'values').map(toAttributeValue);
     case 'kvlistValue':
-      return new Map(attributesOf(objectOf(json, name), 'values'));
+      return new Map(getAttributes(getObject(json, name), 'values'));
     case 'bytesValue':
-      return Buffer.from(textOf(json, name), 'base64');
+      return Buffer.from(getString(json, name), 'base64');
     default:
       return null;
   }
 }
 
-function textOf(json: JsonObject, name: string): string {
+function getString(json: JsonObject, name: string): string {
   const value = json[name];
   return typeof value === 'string' ? value : '';
 }
 
-function numberOf(json: JsonObject, name: string): number {
+function getNumber(json: JsonObject, name: string): number {
   const value = json[name];
   return typeof value === 'number' ? value : 0;
 }
 
-function objectOf(json: JsonObject, name: string): JsonObject {
+function getObject(json: JsonObject, name: string): JsonObject {
   return asObject(json[name]);
 }
 
-function objectsOf(json: JsonObject, name: string): JsonObject[] {
+function getObjects(json: JsonObject, name: string): JsonObject[] {
   const value = json[name];
   return Array.isArray(value) ? value.map(asObject) : [];
 }

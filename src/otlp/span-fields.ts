@@ -1,6 +1,6 @@
 /**
- * Reads the fields of stored spans in place, for search. The spans were checked when they came in, so any protobuf reader
- * can read them. One object serves many spans: its fields hold the last one read.
+ * Zero-copy access to the fields of stored spans, for queries. Spans are validated on ingest, so they are assumed to be
+ * well-formed. One `SpanFields` object is reused for many spans and describes the last one read.
  */
 import {
   attributesTag,
@@ -24,18 +24,18 @@ import {
   traceIdTag,
   valueTag,
 } from './span-tags.ts';
-import { tagOf, WireReader, wireTypes } from './wire.ts';
+import { makeTag, WireReader, wireTypes } from './wire.ts';
 
-/** For the store, which reads stored spans through this file alone. */
+/** Re-exported for the store, which reads stored spans only through this file. */
 export * from './span-tags.ts';
 
-/** The tag of `flags`, which takes two bytes. */
-const flagsTag = [(tagOf(16, wireTypes.fixed32) & 0x7f) | 0x80, tagOf(16, wireTypes.fixed32) >>> 7] as const;
+/** The two-byte tag of `flags`. */
+const flagsTag = [(makeTag(16, wireTypes.fixed32) & 0x7f) | 0x80, makeTag(16, wireTypes.fixed32) >>> 7] as const;
 
-/** Ranges of KeyValue messages, without tag and length. Offsets count from the start of the buffer. */
+/** Byte ranges of KeyValue messages, without tag and length. Offsets are relative to the start of the buffer. */
 export class AttributeRanges {
   length = 0;
-  /** Only the first `length` numbers count. */
+  /** Only the first `length` elements are valid. */
   readonly start: number[] = [];
   readonly end: number[] = [];
 
@@ -46,33 +46,38 @@ export class AttributeRanges {
   }
 }
 
-/** If a scalar field occurs twice, the last one counts. Absent numbers are 0, absent texts and ids have length 0. */
+/**
+ * If a scalar field occurs twice, the last one wins. Absent numbers are 0, and absent strings and IDs have length 0.
+ */
 export class SpanFields {
   /** The span message is bytes[start, end). */
   start = 0;
   end = 0;
-  traceIdAt = 0;
-  spanIdAt = 0;
-  parentSpanIdAt = 0;
+  traceIdOffset = 0;
+  spanIdOffset = 0;
+  parentSpanIdOffset = 0;
   parentSpanIdLength = 0;
-  nameAt = 0;
+  nameOffset = 0;
   nameLength = 0;
-  /** Enums are signed. */
+  /** May be negative, because protobuf enums are signed. */
   kind = 0;
   startHigh = 0;
   startLow = 0;
   endHigh = 0;
   endLow = 0;
   statusCode = 0;
-  /** Those of the span, its events and its links. */
+  /** The attributes of the span, its events and its links. */
   readonly attributes = new AttributeRanges();
-  /** How many of `attributes`, from the first on, are those of the span itself; null: they are mixed with others. */
-  ownAttributes: number | null = 0;
-  /** How many of them are those of events and links. */
-  #nested = 0;
+  /**
+   * The number of leading `attributes` that belong to the span itself. Null if they are interleaved with those of
+   * events or links.
+   */
+  spanAttributeCount: number | null = 0;
+  /** The number of `attributes` that belong to events and links. */
+  #nestedAttributeCount = 0;
   #reader = new WireReader(new Uint8Array(0));
 
-  /** ns since the Unix epoch. */
+  /** Nanoseconds since the Unix epoch. */
   get startNs(): bigint {
     return toUint64(this.startHigh, this.startLow);
   }
@@ -84,20 +89,20 @@ export class SpanFields {
     return Math.max(0, (this.endHigh - this.startHigh) * 2 ** 32 + this.endLow - this.startLow);
   }
 
-  /** Whether the span has no parent: its parent's id is absent, empty or all zero. */
+  /** Whether the parent span ID is absent, empty or all zeros. */
   isRoot(bytes: Uint8Array): boolean {
-    const end = this.parentSpanIdAt + this.parentSpanIdLength;
-    for (let at = this.parentSpanIdAt; at < end; at += 1) if (bytes[at] !== 0) return false;
+    const end = this.parentSpanIdOffset + this.parentSpanIdLength;
+    for (let offset = this.parentSpanIdOffset; offset < end; offset += 1) if (bytes[offset] !== 0) return false;
     return true;
   }
 
-  /** Reads the span message in bytes[start, end). Throws WireError if it is damaged. */
+  /** Reads the span message in bytes[start, end). Throws WireError if it is malformed. */
   read(bytes: Uint8Array, start: number, end: number): void {
     if (this.#reader.bytes !== bytes) this.#reader = new WireReader(bytes);
     this.start = start;
     this.end = end;
     this.parentSpanIdLength = 0;
-    this.nameAt = start;
+    this.nameOffset = start;
     this.nameLength = 0;
     this.kind = 0;
     this.startHigh = 0;
@@ -107,114 +112,114 @@ export class SpanFields {
     this.statusCode = 0;
     const { attributes } = this;
     attributes.length = 0;
-    this.#nested = 0;
-    this.ownAttributes = -1;
-    let at = start;
-    while (at < end) {
-      const tag = bytes[at] as number;
-      const length = at + 1 < end ? (bytes[at + 1] as number) : 0x80;
-      const value = at + 2;
+    this.#nestedAttributeCount = 0;
+    this.spanAttributeCount = -1;
+    let offset = start;
+    while (offset < end) {
+      const tag = bytes[offset] as number;
+      const length = offset + 1 < end ? (bytes[offset + 1] as number) : 0x80;
+      const valueOffset = offset + 2;
       if (tag === attributesTag && length < 0x80) {
-        attributes.add(value, value + length);
-        at = value + length;
-      } else if (tag === startTimeTag && at + 9 <= end) {
-        this.startLow = uint32At(bytes, at + 1);
-        this.startHigh = uint32At(bytes, at + 5);
-        at += 9;
-      } else if (tag === endTimeTag && at + 9 <= end) {
-        this.endLow = uint32At(bytes, at + 1);
-        this.endHigh = uint32At(bytes, at + 5);
-        at += 9;
-      } else if (length >= 0x80) at = this.#readField(at, end);
+        attributes.add(valueOffset, valueOffset + length);
+        offset = valueOffset + length;
+      } else if (tag === startTimeTag && offset + 9 <= end) {
+        this.startLow = readUint32(bytes, offset + 1);
+        this.startHigh = readUint32(bytes, offset + 5);
+        offset += 9;
+      } else if (tag === endTimeTag && offset + 9 <= end) {
+        this.endLow = readUint32(bytes, offset + 1);
+        this.endHigh = readUint32(bytes, offset + 5);
+        offset += 9;
+      } else if (length >= 0x80) offset = this.#readField(offset, end);
       else if (tag === kindTag) {
         this.kind = length;
-        at = value;
+        offset = valueOffset;
       } else if (tag === traceIdTag) {
-        this.traceIdAt = value;
-        at = value + length;
+        this.traceIdOffset = valueOffset;
+        offset = valueOffset + length;
       } else if (tag === spanIdTag) {
-        this.spanIdAt = value;
-        at = value + length;
+        this.spanIdOffset = valueOffset;
+        offset = valueOffset + length;
       } else if (tag === parentSpanIdTag) {
-        this.parentSpanIdAt = value;
+        this.parentSpanIdOffset = valueOffset;
         this.parentSpanIdLength = length;
-        at = value + length;
+        offset = valueOffset + length;
       } else if (tag === nameTag) {
-        this.nameAt = value;
+        this.nameOffset = valueOffset;
         this.nameLength = length;
-        at = value + length;
-      } else if (tag === flagsTag[0] && length === flagsTag[1]) at = value + 4;
-      else at = this.#readField(at, end);
+        offset = valueOffset + length;
+      } else if (tag === flagsTag[0] && length === flagsTag[1]) offset = valueOffset + 4;
+      else offset = this.#readField(offset, end);
     }
-    if (this.ownAttributes < 0) this.ownAttributes = attributes.length;
-    else if (this.ownAttributes + this.#nested < attributes.length) this.ownAttributes = null;
+    if (this.spanAttributeCount < 0) this.spanAttributeCount = attributes.length;
+    else if (this.spanAttributeCount + this.#nestedAttributeCount < attributes.length) this.spanAttributeCount = null;
   }
 
-  /** Reads the field at `at`, of any kind and form, and returns where it ends. */
-  #readField(at: number, end: number): number {
+  /** Slow path for the field at `offset`. Returns the offset after the field. */
+  #readField(offset: number, end: number): number {
     const reader = this.#reader;
-    reader.at = at;
+    reader.offset = offset;
     reader.end = end;
     const tag = reader.readTag();
     switch (tag) {
       case traceIdTag:
-        this.traceIdAt = this.#enter();
+        this.traceIdOffset = this.#enterValue();
         break;
       case spanIdTag:
-        this.spanIdAt = this.#enter();
+        this.spanIdOffset = this.#enterValue();
         break;
       case parentSpanIdTag:
-        this.parentSpanIdAt = this.#enter();
-        this.parentSpanIdLength = reader.end - reader.at;
+        this.parentSpanIdOffset = this.#enterValue();
+        this.parentSpanIdLength = reader.end - reader.offset;
         break;
       case nameTag:
-        this.nameAt = this.#enter();
-        this.nameLength = reader.end - reader.at;
+        this.nameOffset = this.#enterValue();
+        this.nameLength = reader.end - reader.offset;
         break;
       case kindTag:
         this.kind = reader.readUint32() | 0;
-        return reader.at;
+        return reader.offset;
       case attributesTag:
-        this.#enter();
-        this.attributes.add(reader.at, reader.end);
+        this.#enterValue();
+        this.attributes.add(reader.offset, reader.end);
         break;
       case eventsTag:
-        this.#enter();
-        this.#findNested(eventAttributesTag);
+        this.#enterValue();
+        this.#collectNestedAttributes(eventAttributesTag);
         break;
       case linksTag:
-        this.#enter();
-        this.#findNested(linkAttributesTag);
+        this.#enterValue();
+        this.#collectNestedAttributes(linkAttributesTag);
         break;
       case statusTag:
-        this.#enter();
+        this.#enterValue();
         this.#readStatus();
         break;
       default:
         reader.skip(tag);
-        return reader.at;
+        return reader.offset;
     }
     return reader.end;
   }
 
-  #findNested(tag: number): void {
-    const before = this.attributes.length;
-    if (this.#nested === 0) this.ownAttributes = before;
-    findChildren(this.#reader, tag, this.attributes);
-    this.#nested += this.attributes.length - before;
+  #collectNestedAttributes(tag: number): void {
+    const countBefore = this.attributes.length;
+    if (this.#nestedAttributeCount === 0) this.spanAttributeCount = countBefore;
+    collectFieldRanges(this.#reader, tag, this.attributes);
+    this.#nestedAttributeCount += this.attributes.length - countBefore;
   }
 
-  /** Makes the length-delimited value the range of the reader, and returns where it begins. */
-  #enter(): number {
+  /** Narrows the reader to the length-delimited value at the cursor, and returns its offset. */
+  #enterValue(): number {
     const reader = this.#reader;
     const length = reader.readLength();
-    reader.end = reader.at + length;
-    return reader.at;
+    reader.end = reader.offset + length;
+    return reader.offset;
   }
 
   #readStatus(): void {
     const reader = this.#reader;
-    while (reader.at < reader.end) {
+    while (reader.offset < reader.end) {
       const tag = reader.readTag();
       if (tag === statusCodeTag) this.statusCode = reader.readUint32() | 0;
       else reader.skip(tag);
@@ -222,117 +227,131 @@ export class SpanFields {
   }
 }
 
-/** The attributes of a resource; `resourceBytes` holds the fields of a ResourceSpans message without its scopes. */
-export function resourceAttributes(resourceBytes: Uint8Array): AttributeRanges {
-  return envelopeAttributes(resourceBytes, resourceAttributesTag);
+/** `resourceBytes` holds the fields of a ResourceSpans message without its scopes. */
+export function getResourceAttributes(resourceBytes: Uint8Array): AttributeRanges {
+  return getEnvelopeAttributes(resourceBytes, resourceAttributesTag);
 }
 
-/** The UTF-8 text of `service.name` in the attributes of a resource; empty if there is none, or if it is no string. */
-export const serviceName = (resourceBytes: Uint8Array, attributes = resourceAttributes(resourceBytes)): Uint8Array =>
-  textOf(resourceBytes, attributes, serviceNameKey);
+/** Returns the UTF-8 bytes of the resource's `service.name`. Empty if it is absent or not a string. */
+export const readServiceName = (
+  resourceBytes: Uint8Array,
+  attributes = getResourceAttributes(resourceBytes),
+): Uint8Array => findStringAttribute(resourceBytes, attributes, serviceNameKey);
 
-/** The same of `service.version`. */
-export const serviceVersion = (resourceBytes: Uint8Array, attributes = resourceAttributes(resourceBytes)): Uint8Array =>
-  textOf(resourceBytes, attributes, serviceVersionKey);
+/** Like `readServiceName`, for `service.version`. */
+export const readServiceVersion = (
+  resourceBytes: Uint8Array,
+  attributes = getResourceAttributes(resourceBytes),
+): Uint8Array => findStringAttribute(resourceBytes, attributes, serviceVersionKey);
 
-function textOf(bytes: Uint8Array, { length, start, end }: AttributeRanges, wanted: Buffer): Uint8Array {
-  for (let at = length - 1; at >= 0; at -= 1) {
-    const from = start[at] as number;
-    // Nearly all other attributes are told by the length of their key.
-    if (bytes[from] === keyTag && bytes[from + 1] !== wanted.length) continue;
-    const { key, text } = textAttribute(bytes, from, end[at] as number);
-    // The last one counts, as for every repeated field.
-    if (wanted.equals(key)) return text;
+function findStringAttribute(
+  bytes: Uint8Array,
+  { length, start, end }: AttributeRanges,
+  targetKey: Buffer,
+): Uint8Array {
+  for (let index = length - 1; index >= 0; index -= 1) {
+    const offset = start[index] as number;
+    // The key length rules out nearly all other attributes.
+    if (bytes[offset] === keyTag && bytes[offset + 1] !== targetKey.length) continue;
+    const { key, text } = readStringAttribute(bytes, offset, end[index] as number);
+    // The search runs backward because the last occurrence of a key wins.
+    if (targetKey.equals(key)) return text;
   }
   return noBytes;
 }
 
-/** The KeyValue in bytes[start, end), as views. The text is empty if the value is no string. */
-export function textAttribute(
+/**
+ * Returns views of the key and value of the KeyValue in bytes[start, end). `text` is empty if the value is not a
+ * string.
+ */
+export function readStringAttribute(
   bytes: Uint8Array,
   start: number,
   end: number,
 ): { readonly key: Uint8Array; readonly text: Uint8Array } {
   const reader = new WireReader(bytes, start, end);
-  return { key: fieldIn(reader, keyTag), text: textIn(new WireReader(fieldIn(reader, valueTag))) };
+  return { key: findLastField(reader, keyTag), text: readStringValue(new WireReader(findLastField(reader, valueTag))) };
 }
 
-/** The attributes of the span itself, without those of its events and links. `fields` has read it in `bytes`. */
-export function ownAttributes(
+/**
+ * Returns the attributes of the span itself, without those of its events and links. `fields` must have been read from
+ * `bytes`.
+ */
+export function getSpanAttributes(
   bytes: Uint8Array,
   fields: SpanFields,
 ): Pick<AttributeRanges, 'length' | 'start' | 'end'> {
-  const { attributes, ownAttributes: length, start, end } = fields;
+  const { attributes, spanAttributeCount: length, start, end } = fields;
   if (length !== null) return { length, start: attributes.start, end: attributes.end };
-  const found = new AttributeRanges();
-  findChildren(new WireReader(bytes, start, end), attributesTag, found);
-  return found;
+  const ranges = new AttributeRanges();
+  collectFieldRanges(new WireReader(bytes, start, end), attributesTag, ranges);
+  return ranges;
 }
 
 const noBytes: Uint8Array = new Uint8Array(0);
 const serviceNameKey = Buffer.from('service.name', 'utf8');
 const serviceVersionKey = Buffer.from('service.version', 'utf8');
 
-/** The value of the last field of the message with this tag, as a view. Leaves the reader where it was. */
-function fieldIn(reader: WireReader, wanted: number): Uint8Array {
-  const start = reader.at;
-  let found = noBytes;
-  while (reader.at < reader.end) {
+/** Returns a view of the last field with this tag. Does not move the reader. */
+function findLastField(reader: WireReader, targetTag: number): Uint8Array {
+  const start = reader.offset;
+  let value = noBytes;
+  while (reader.offset < reader.end) {
     const tag = reader.readTag();
-    if (tag === wanted) {
+    if (tag === targetTag) {
       const length = reader.readLength();
-      found = reader.bytes.subarray(reader.at, reader.at + length);
+      value = reader.bytes.subarray(reader.offset, reader.offset + length);
       reader.advance(length);
     } else reader.skip(tag);
   }
-  reader.at = start;
-  return found;
+  reader.offset = start;
+  return value;
 }
 
-/** The string in an AnyValue message, as a view. Of several values, the last one counts. */
-function textIn(reader: WireReader): Uint8Array {
+/** Returns a view of the string in an AnyValue message. If it has several values, the last one wins. */
+function readStringValue(reader: WireReader): Uint8Array {
   let text = noBytes;
-  while (reader.at < reader.end) {
+  while (reader.offset < reader.end) {
     const tag = reader.readTag();
-    const { at } = reader;
+    const { offset } = reader;
     reader.skip(tag);
-    if (tag === textTag) text = fieldIn(new WireReader(reader.bytes, at - 1, reader.at), textTag);
+    if (tag === textTag) text = findLastField(new WireReader(reader.bytes, offset - 1, reader.offset), textTag);
     else if (tag >>> 3 <= lastValueField) text = noBytes;
   }
   return text;
 }
-/** The fields of AnyValue that exclude one another are 1 to 7. */
+/** The oneof of AnyValue consists of fields 1 to 7. */
 const lastValueField = 7;
 
-/** The attributes of a scope; `scopeBytes` holds the fields of a ScopeSpans message without its spans. */
-export function scopeAttributes(scopeBytes: Uint8Array): AttributeRanges {
-  return envelopeAttributes(scopeBytes, scopeAttributesTag);
+/** `scopeBytes` holds the fields of a ScopeSpans message without its spans. */
+export function getScopeAttributes(scopeBytes: Uint8Array): AttributeRanges {
+  return getEnvelopeAttributes(scopeBytes, scopeAttributesTag);
 }
 
-function envelopeAttributes(bytes: Uint8Array, attributesOf: number): AttributeRanges {
-  const found = new AttributeRanges();
+function getEnvelopeAttributes(bytes: Uint8Array, attributeTag: number): AttributeRanges {
+  const ranges = new AttributeRanges();
   const reader = new WireReader(bytes);
-  while (reader.at < bytes.length) {
+  while (reader.offset < bytes.length) {
     const tag = reader.readTag();
     if (tag !== envelopeTag) {
       reader.skip(tag);
       continue;
     }
     const length = reader.readLength();
-    reader.end = reader.at + length;
-    findChildren(reader, attributesOf, found);
+    reader.end = reader.offset + length;
+    collectFieldRanges(reader, attributeTag, ranges);
     reader.end = bytes.length;
   }
-  return found;
+  return ranges;
 }
 
-/** Adds the ranges of all fields with `childTag` in the range of the reader, and leaves the reader at its end. */
-function findChildren(reader: WireReader, childTag: number, found: AttributeRanges): void {
-  while (reader.at < reader.end) {
+/** Adds the range of every field with `childTag` to `ranges`, and leaves the reader at its end. */
+function collectFieldRanges(reader: WireReader, childTag: number, ranges: AttributeRanges): void {
+  while (reader.offset < reader.end) {
     const tag = reader.readTag();
     if (tag === childTag) {
       const length = reader.readLength();
-      found.add(reader.at, reader.at + length);
+      ranges.add(reader.offset, reader.offset + length);
       reader.advance(length);
     } else reader.skip(tag);
   }
@@ -347,12 +366,12 @@ function toUint64(high: number, low: number): bigint {
   return uint64View.getBigUint64(0);
 }
 
-function uint32At(bytes: Uint8Array, at: number): number {
+function readUint32(bytes: Uint8Array, offset: number): number {
   return (
-    ((bytes[at] as number) |
-      ((bytes[at + 1] as number) << 8) |
-      ((bytes[at + 2] as number) << 16) |
-      ((bytes[at + 3] as number) << 24)) >>>
+    ((bytes[offset] as number) |
+      ((bytes[offset + 1] as number) << 8) |
+      ((bytes[offset + 2] as number) << 16) |
+      ((bytes[offset + 3] as number) << 24)) >>>
     0
   );
 }

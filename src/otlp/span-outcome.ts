@@ -1,27 +1,29 @@
-/** How a span ended. It runs in the server and in browsers, so it uses nothing of Node.js. */
+/** The duration and failure status of a span. Shared with the web UI, so it must not use Node.js APIs. */
 import { statusCode } from './constants.ts';
-import type { ReadSpan } from './read-trace.ts';
+import type { DecodedSpan } from './read-trace.ts';
 
-/** ns. A span that has not ended took no time. */
-export const durationOf = ({
+/** Returns 0 for a span that has not ended. */
+export const computeDurationNs = ({
   startTimeUnixNano,
   endTimeUnixNano,
-}: Pick<ReadSpan, 'startTimeUnixNano' | 'endTimeUnixNano'>): bigint =>
+}: Pick<DecodedSpan, 'startTimeUnixNano' | 'endTimeUnixNano'>): bigint =>
   endTimeUnixNano > startTimeUnixNano ? endTimeUnixNano - startTimeUnixNano : 0n;
 
-export const hasFailed = ({ status }: Pick<ReadSpan, 'status'>): boolean => status.code === statusCode.error;
+export const hasFailed = ({ status }: Pick<DecodedSpan, 'status'>): boolean => status.code === statusCode.error;
 
-export type FailedSpan = Pick<ReadSpan, 'status'> & {
-  readonly events: readonly Pick<ReadSpan['events'][number], 'name' | 'attributes'>[];
+export type FailedSpan = Pick<DecodedSpan, 'status'> & {
+  readonly events: readonly Pick<DecodedSpan['events'][number], 'name' | 'attributes'>[];
 };
 
-/** `card declined (CardDeclined: the bank refused the card)`. The type `Error` says nothing. */
-export function whyFailed({ status, events }: FailedSpan): string {
+/**
+ * Example: `card declined (CardDeclined: the bank refused the card)`. The generic exception type `Error` is omitted.
+ */
+export function describeFailure({ status, events }: FailedSpan): string {
   const exception = events.find(({ name }) => name === 'exception');
-  const thrown = ['exception.type', 'exception.message']
+  const exceptionSummary = ['exception.type', 'exception.message']
     .map((key) => exception?.attributes.find(([name]) => name === key)?.[1])
     .filter((part): part is string => typeof part === 'string' && !['', 'Error', status.message].includes(part))
     .join(': ');
-  if (status.message === '') return thrown || 'no message';
-  return thrown === '' ? status.message : `${status.message} (${thrown})`;
+  if (status.message === '') return exceptionSummary || 'no message';
+  return exceptionSummary === '' ? status.message : `${status.message} (${exceptionSummary})`;
 }

@@ -1,6 +1,6 @@
 /**
- * The tags of what a stored span consists of: field number * 8 + wire type. Only plain numbers stand here, because
- * src/store/blocks/wasm/summarise.ts reads this file, too, and is AssemblyScript.
+ * Protobuf tags (field number * 8 + wire type) of the fields of a stored span. This file must contain only numeric
+ * constants, because the AssemblyScript code in src/store/blocks/wasm imports it too.
  */
 
 // Span

@@ -1,47 +1,47 @@
-/** The spans of a trace as a tree, also if parents are missing or, in damaged data, their own descendants. */
+/** Traverses the spans of a trace as a tree. Tolerates missing parents, and cycles in invalid data. */
 
-export interface TreePlace<Span> {
+export interface SpanTreeEntry<Span> {
   readonly span: Span;
-  /** 0: a root, or a span whose parent is missing. */
+  /** 0 for a root, and for a span whose parent is missing. */
   readonly depth: number;
-  /** No sibling follows. */
+  /** Whether the span is the last of its siblings. */
   readonly isLast: boolean;
   readonly hasChildren: boolean;
 }
 
-interface InTree {
+interface LinkedSpan {
   readonly spanId: string;
   readonly parentSpanId: string;
 }
 
 /**
- * Every span exactly once: depth first, siblings by start time. Without recursion, because a trace may be one chain of 100,000
- * spans.
+ * Yields every span exactly once, depth first, with siblings ordered by start time. Iterative, because a trace may be a
+ * single chain of 100,000 spans.
  */
-export function* walkTree<Span extends InTree>(
+export function* walkTree<Span extends LinkedSpan>(
   spans: readonly Span[],
   startNs: (span: Span) => bigint,
-): Generator<TreePlace<Span>, void, void> {
+): Generator<SpanTreeEntry<Span>, void, void> {
   const ordered = spans.toSorted((a, b) => (startNs(a) === startNs(b) ? 0 : startNs(a) < startNs(b) ? -1 : 1));
   const ids = new Set(ordered.map(({ spanId }) => spanId));
   const children = Map.groupBy(ordered, ({ parentSpanId }) => parentSpanId);
-  const seen = new Set<Span>();
-  // When two different spans have the same id, their children are shown under the first one.
+  const visited = new Set<Span>();
+  // If two different spans have the same ID, their children are placed under the first one.
   const expanded = new Set<string>();
   const isRoot = (span: Span): boolean => !ids.has(span.parentSpanId);
-  // Spans that no root reaches form rings. The earliest span of a ring is shown as its root.
+  // Spans that are unreachable from any root belong to cycles. The earliest such span is treated as a root.
   for (const root of [...ordered.filter(isRoot), ...ordered]) {
     const stack = [{ span: root, isLast: true, depth: 0 }];
     for (let next = stack.pop(); next !== undefined; next = stack.pop()) {
       const { span, isLast, depth } = next;
-      if (seen.has(span)) continue;
-      seen.add(span);
-      const under = expanded.has(span.spanId)
+      if (visited.has(span)) continue;
+      visited.add(span);
+      const unvisitedChildren = expanded.has(span.spanId)
         ? []
-        : (children.get(span.spanId) ?? []).filter((child) => !seen.has(child));
+        : (children.get(span.spanId) ?? []).filter((child) => !visited.has(child));
       expanded.add(span.spanId);
-      yield { span, depth, isLast, hasChildren: under.length > 0 };
-      for (const [index, child] of under.toReversed().entries())
+      yield { span, depth, isLast, hasChildren: unvisitedChildren.length > 0 };
+      for (const [index, child] of unvisitedChildren.toReversed().entries())
         stack.push({ span: child, isLast: index === 0, depth: depth + 1 });
     }
   }

@@ -1,144 +1,149 @@
 /**
- * Walks an ExportTraceServiceRequest in its wire format. The walk checks the structure of every field that the schema
- * knows, and finds the place of each span, without building an object per span. The result points into the request. So
- * the node stores the very bytes that the client sent, unknown fields included.
+ * Walks an ExportTraceServiceRequest in its wire format. The walker validates every field in the schema and locates
+ * each span, without building an object per span. The result points into the request, so the node stores the exact
+ * bytes that the client sent, including unknown fields.
  *
- * Always holds for the result: every span range and every id offset lies inside the request; every span has a trace id
- * of 16 bytes and a span id of 8, neither all zero; `scopes` are in order of the request and each holds a span.
+ * Invariants of the result:
+ * - Every span range and ID offset lies inside the request.
+ * - Every span has a 16-byte trace ID and an 8-byte span ID, and neither is all zeros.
+ * - `scopes` are in request order, and each has at least one span.
  *
- * Structural damage anywhere throws, and the request changes nothing (rule C3). A fault of one span rejects that span
- * alone. UTF-8 is not checked, because strings are only bytes here.
+ * Malformed protobuf anywhere throws, so nothing of the request is stored (rule C3). An invalid span is rejected
+ * individually. UTF-8 is not validated, because strings are treated as bytes.
  */
 import { KiB, MiB } from '../common/units.ts';
 import { spanIdBytes, traceIdBytes } from './constants.ts';
-import { oldScopeSpans, resourceSpans, scopeSpans } from './schema.ts';
-import { limitSentences, type SpanFault, type SpanLimits } from './span-fault.ts';
-import { SpanScanner } from './span-scan.ts';
-import { SpanColumns, type SpanTable } from './span-table.ts';
-import { StructureChecker, tagTableOf, type TagTable } from './structure.ts';
-import { tagOf, WireError, WireReader, wireTypes } from './wire.ts';
+import { legacyScopeSpans, resourceSpans, scopeSpans } from './schema.ts';
+import { limitMessages, type SpanRejectionReason, type SpanLimits } from './span-limits.ts';
+import { SpanScanner } from './span-scanner.ts';
+import { SpanTableBuilder, type SpanTable } from './span-table.ts';
+import { StructureValidator, getTagTable, type TagTable } from './structure-validator.ts';
+import { makeTag, WireError, WireReader, wireTypes } from './wire.ts';
 
 export interface WalkedExport {
-  /** Spans accepted: the rows of `spans` in use. */
+  /** The number of accepted spans, which is the number of rows of `spans` in use. */
   readonly spanCount: number;
   readonly rejected: {
     readonly count: number;
-    /** One sentence that names the first rejected span by its position, from 0; null if none was rejected. */
-    readonly firstReason: string | null;
-    /** The number of rejected spans for each reason. Of several faults of a span, only the first one counts. */
-    readonly byFault: ReadonlyMap<SpanFault, number>;
+    /** Describes the first rejected span, identified by its zero-based position. Null if none was rejected. */
+    readonly firstMessage: string | null;
+    /** The number of rejected spans for each reason. A span with several violations counts under the first one. */
+    readonly countsByReason: ReadonlyMap<SpanRejectionReason, number>;
   };
   readonly scopes: readonly Scope[];
   readonly spans: SpanTable;
 }
 
-/** What all spans of a ScopeSpans message have in common: the scope and its resource. */
+/** The instrumentation scope and resource that all spans of a ScopeSpans message share. */
 export interface Scope {
   /**
-   * All fields of ResourceSpans except scope_spans and its old form: unchanged bytes, with their tags. All scopes of a
-   * resource share this object.
+   * The raw bytes, including tags, of all fields of ResourceSpans except scope_spans and its legacy form. All scopes of
+   * a resource share this object.
    */
   readonly resourceBytes: Uint8Array;
-  /** All fields of ScopeSpans except spans: unchanged bytes, with their tags. */
+  /** The raw bytes, including tags, of all fields of ScopeSpans except spans. */
   readonly scopeBytes: Uint8Array;
 }
 
-/** Traces of which no span is accepted any more. */
+/** Tombstoned traces, whose spans are no longer accepted. */
 export interface DeletedTraces {
-  /** The id is the 16 bytes of `bytes` from `at` on. */
-  has(bytes: Uint8Array, at: number): boolean;
+  /** Tests the trace ID in bytes[offset, offset + 16). */
+  has(bytes: Uint8Array, offset: number): boolean;
 }
 
 /**
- * Walks `request`.
+ * Walks `request` without yielding.
  *
- * @throws WireError when the request is structurally damaged.
+ * @throws WireError if the request is malformed.
  */
-export function walkExport(
+export function walkExportSync(
   request: Uint8Array,
   limits: SpanLimits,
   deleted: DeletedTraces | null = null,
 ): WalkedExport {
-  return finish(walkingExport(request, limits, deleted));
+  return runToCompletion(walkExport(request, limits, deleted));
 }
 
-/** Runs a job without pauses. */
-export function finish<Result>(job: Iterator<void, Result, void>): Result {
+/** Runs a generator synchronously and returns its result. */
+export function runToCompletion<Result>(job: Iterator<void, Result, void>): Result {
   for (;;) {
     const step = job.next();
     if (step.done === true) return step.value;
   }
 }
 
-/** The same as a job that can pause (Executor.run): 64 MiB of the smallest fields take seconds. */
-export function walkingExport(
+/**
+ * Walks `request`, yielding periodically, because 64 MiB of tiny fields takes seconds. Throws WireError if it is
+ * malformed.
+ */
+export function walkExport(
   request: Uint8Array,
   limits: SpanLimits,
   deleted: DeletedTraces | null = null,
 ): Generator<void, WalkedExport, void> {
-  return new ExportWalker(request, limits, deleted).walking();
+  return new ExportWalker(request, limits, deleted).walk();
 }
 
 const noBytes = new Uint8Array(0);
 /** The fields that hold the next level: field 1 of the request, and field 2 of ResourceSpans and of ScopeSpans. */
-const resourceSpansTag = tagOf(1, wireTypes.bytes);
-const childTag = tagOf(2, wireTypes.bytes);
-const oldScopeSpansTag = tagOf(oldScopeSpans.number, wireTypes.bytes);
+const resourceSpansTag = makeTag(1, wireTypes.bytes);
+const childTag = makeTag(2, wireTypes.bytes);
+const legacyScopeSpansTag = makeTag(legacyScopeSpans.number, wireTypes.bytes);
 
-/** Bytes that are walked without a pause. A single span is never split, but the limits bound its check. */
-const pauseEveryBytes = 64 * KiB;
+/** Bytes walked between yields. The walker never yields within a span, but the limits bound the time for one. */
+const yieldIntervalBytes = 64 * KiB;
 
-/** In any request, however small, all scopes with their resources may have this many bytes in total. */
-const sharedFreeBytes = MiB;
+/** The total size of scopes and their resources that is allowed in any request, however small. */
+const sharedBytesAllowance = MiB;
 
-const resourceSpansTable = tagTableOf(resourceSpans);
-const scopeSpansTable = tagTableOf(scopeSpans);
+const resourceSpansTable = getTagTable(resourceSpans);
+const scopeSpansTable = getTagTable(scopeSpans);
 
 class ExportWalker {
   readonly #reader: WireReader;
-  readonly #checker: StructureChecker;
+  readonly #validator: StructureValidator;
   readonly #scanner: SpanScanner;
   readonly #limits: SpanLimits;
   readonly #deleted: DeletedTraces | null;
   readonly #scopes: Scope[] = [];
-  readonly #columns: SpanColumns;
-  /** Spans met so far, accepted or not. */
-  #position = 0;
-  /** Resources and scopes met so far, with spans or without. */
-  #envelopes = 0;
-  /** Bytes of all scopes, each with its resource. */
+  readonly #columns: SpanTableBuilder;
+  /** The number of spans seen so far, accepted or not. */
+  #spanIndex = 0;
+  /** The number of envelopes (ResourceSpans and ScopeSpans messages) seen so far, including empty ones. */
+  #envelopeCount = 0;
+  /** The total size of all scopes, each counted with its resource. */
   #sharedBytes = 0;
   #rejectedCount = 0;
-  #firstReason: string | null = null;
-  readonly #byFault = new Map<SpanFault, number>();
-  /** The position in the request at which the next pause is due. */
-  #pauseAt = pauseEveryBytes;
+  #firstMessage: string | null = null;
+  readonly #countsByReason = new Map<SpanRejectionReason, number>();
+  /** The offset in the request at which to yield next. */
+  #yieldOffset = yieldIntervalBytes;
 
   constructor(request: Uint8Array, limits: SpanLimits, deleted: DeletedTraces | null) {
     this.#reader = new WireReader(request);
-    this.#checker = new StructureChecker(request, limits);
-    this.#scanner = new SpanScanner(request, this.#checker);
+    this.#validator = new StructureValidator(request, limits);
+    this.#scanner = new SpanScanner(request, this.#validator);
     this.#limits = limits;
     this.#deleted = deleted;
-    this.#columns = new SpanColumns(request.length);
+    this.#columns = new SpanTableBuilder(request.length);
   }
 
-  *walking(): Generator<void, WalkedExport, void> {
+  *walk(): Generator<void, WalkedExport, void> {
     const reader = this.#reader;
-    while (reader.at < reader.end) {
+    while (reader.offset < reader.end) {
       const tag = reader.readTag();
       if (tag === resourceSpansTag) {
-        const end = this.#enter();
+        const end = this.#enterMessage();
         yield* this.#walkResourceSpans();
         reader.end = end;
       } else if (tag >>> 3 === 1)
-        throw new WireError(`field 1 has wire type ${tag & 7}, which the schema does not allow`, reader.at);
+        throw new WireError(`field 1 has wire type ${tag & 7}, which the schema does not allow`, reader.offset);
       else reader.skip(tag);
-      if (this.#isPauseDue()) yield;
+      if (this.#shouldYield()) yield;
     }
     return {
       spanCount: this.#columns.length,
-      rejected: { count: this.#rejectedCount, firstReason: this.#firstReason, byFault: this.#byFault },
+      rejected: { count: this.#rejectedCount, firstMessage: this.#firstMessage, countsByReason: this.#countsByReason },
       scopes: this.#scopes,
       spans: this.#columns,
     };
@@ -146,168 +151,176 @@ class ExportWalker {
 
   *#walkResourceSpans(): Generator<void, void, void> {
     const reader = this.#reader;
-    const start = reader.at;
+    const start = reader.offset;
     this.#countEnvelope();
-    this.#checker.begin();
-    const resourceBytes = yield* this.#takeEnvelope(resourceSpansTable);
-    const resourceFault = this.#checker.fault;
-    const envelopesBefore = this.#envelopes;
+    this.#validator.reset();
+    const resourceBytes = yield* this.#readEnvelope(resourceSpansTable);
+    const resourceViolation = this.#validator.violation;
+    const envelopesBefore = this.#envelopeCount;
     let scopesTag = childTag;
-    reader.at = start;
-    this.#pauseBy(start + pauseEveryBytes);
-    while (reader.at < reader.end) {
+    reader.offset = start;
+    this.#yieldNoLaterThan(start + yieldIntervalBytes);
+    while (reader.offset < reader.end) {
       const tag = reader.readTag();
       if (tag === scopesTag) {
-        const end = this.#enter();
-        yield* this.#walkScopeSpans(resourceBytes, resourceFault);
+        const end = this.#enterMessage();
+        yield* this.#walkScopeSpans(resourceBytes, resourceViolation);
         reader.end = end;
       } else reader.skip(tag);
-      if (this.#isPauseDue()) yield;
-      if (reader.at === reader.end && this.#envelopes === envelopesBefore && scopesTag === childTag) {
-        // The old form of scope_spans is read only if the resource has none in the new form.
-        scopesTag = oldScopeSpansTag;
-        reader.at = start;
-        this.#pauseBy(start + pauseEveryBytes);
+      if (this.#shouldYield()) yield;
+      if (reader.offset === reader.end && this.#envelopeCount === envelopesBefore && scopesTag === childTag) {
+        // Fall back to the legacy field only if the resource has no scope_spans.
+        scopesTag = legacyScopeSpansTag;
+        reader.offset = start;
+        this.#yieldNoLaterThan(start + yieldIntervalBytes);
       }
     }
   }
 
-  *#walkScopeSpans(resourceBytes: Uint8Array, resourceFault: SpanFault | null): Generator<void, void, void> {
+  *#walkScopeSpans(
+    resourceBytes: Uint8Array,
+    resourceViolation: SpanRejectionReason | null,
+  ): Generator<void, void, void> {
     const reader = this.#reader;
-    const start = reader.at;
+    const start = reader.offset;
     this.#countEnvelope();
-    this.#checker.begin();
-    const scopeBytes = yield* this.#takeEnvelope(scopeSpansTable);
-    const sharedFault =
-      resourceFault ?? this.#checker.fault ?? this.#sharedFault(resourceBytes.length + scopeBytes.length);
+    this.#validator.reset();
+    const scopeBytes = yield* this.#readEnvelope(scopeSpansTable);
+    const sharedViolation =
+      resourceViolation ?? this.#validator.violation ?? this.#checkSharedSize(resourceBytes.length + scopeBytes.length);
     const spansBefore = this.#columns.length;
-    reader.at = start;
-    this.#pauseBy(start + pauseEveryBytes);
-    while (this.#walkSpans(sharedFault)) yield;
+    reader.offset = start;
+    this.#yieldNoLaterThan(start + yieldIntervalBytes);
+    while (this.#walkSpans(sharedViolation)) yield;
     if (this.#columns.length === spansBefore) return;
     this.#scopes.push({ resourceBytes, scopeBytes });
     this.#sharedBytes += resourceBytes.length + scopeBytes.length;
   }
 
-  /** Why a block cannot hold a resource and a scope of this size, or null. Even a single span needs both. */
-  #sharedFault(bytes: number): SpanFault | null {
+  /**
+   * Returns the limit that a resource and scope of this combined size would exceed, or null. A block stores both even
+   * for a single span.
+   */
+  #checkSharedSize(bytes: number): SpanRejectionReason | null {
     const { spanBytesMax, sharedRatioMax } = this.#limits;
     if (bytes > spanBytesMax) return 'shared-bytes';
-    const bytesMax = Math.max(sharedFreeBytes, sharedRatioMax * this.#reader.bytes.length);
-    return this.#sharedBytes + bytes > bytesMax ? 'shared-ratio' : null;
+    const maxBytes = Math.max(sharedBytesAllowance, sharedRatioMax * this.#reader.bytes.length);
+    return this.#sharedBytes + bytes > maxBytes ? 'shared-ratio' : null;
   }
 
   /**
-   * Walks the spans of the current scope. Returns true if a pause is due, and false after the last span. This is the
-   * hot loop, so it is not a generator.
+   * Walks the spans of the current scope. Returns true if the caller should yield and call again, and false after the
+   * last span. This is the hot loop, so it is not a generator.
    */
-  #walkSpans(sharedFault: SpanFault | null): boolean {
+  #walkSpans(sharedViolation: SpanRejectionReason | null): boolean {
     const reader = this.#reader;
-    while (reader.at < reader.end) {
+    while (reader.offset < reader.end) {
       const tag = reader.readTag();
       if (tag === childTag) {
-        const end = this.#enter();
-        this.#walkSpan(sharedFault);
+        const end = this.#enterMessage();
+        this.#walkSpan(sharedViolation);
         reader.end = end;
       } else reader.skip(tag);
-      if (this.#isPauseDue()) return true;
+      if (this.#shouldYield()) return true;
     }
     return false;
   }
 
   /**
-   * Checks the fields of the current message except its children, and returns their bytes in the order of the wire.
-   * After a limit is exceeded, no more bytes are kept. This is a separate pass, because these fields may come after the
-   * children.
+   * Validates the fields of the current message other than its children, and returns their bytes in wire order. Stops
+   * collecting once a limit is exceeded. This is a separate pass, because these fields may follow the children.
    */
-  *#takeEnvelope(table: TagTable): Generator<void, Uint8Array, void> {
+  *#readEnvelope(table: TagTable): Generator<void, Uint8Array, void> {
     const reader = this.#reader;
     const pieces: Uint8Array[] = [];
-    let pieceStart = reader.at;
-    let pieceEnd = reader.at;
+    let pieceStart = reader.offset;
+    let pieceEnd = reader.offset;
     let bytes = 0;
     for (;;) {
       while (this.#skipChildren()) yield;
-      if (reader.at === reader.end) break;
-      const fieldStart = reader.at;
+      if (reader.offset === reader.end) break;
+      const fieldStart = reader.offset;
       const tag = reader.readTag();
       reader.skip(tag);
-      if (this.#isPauseDue()) yield;
-      if (tag === oldScopeSpansTag && table === resourceSpansTable) continue;
-      bytes += reader.at - fieldStart;
-      // A resource or scope that is too large is rejected with all its spans, so the rest is not checked or kept.
-      if (bytes > this.#limits.spanBytesMax) this.#checker.fault ??= 'shared-bytes';
-      if (bytes > this.#limits.spanBytesMax || this.#checker.fault === 'fields') continue;
-      this.#checker.check(table, fieldStart, reader.at);
+      if (this.#shouldYield()) yield;
+      if (tag === legacyScopeSpansTag && table === resourceSpansTable) continue;
+      bytes += reader.offset - fieldStart;
+      // An oversized resource or scope is rejected with all its spans, so the rest is neither validated nor kept.
+      if (bytes > this.#limits.spanBytesMax) this.#validator.violation ??= 'shared-bytes';
+      if (bytes > this.#limits.spanBytesMax || this.#validator.violation === 'fields') continue;
+      this.#validator.validate(table, fieldStart, reader.offset);
       if (fieldStart !== pieceEnd) {
         if (pieceEnd > pieceStart) pieces.push(reader.bytes.subarray(pieceStart, pieceEnd));
         pieceStart = fieldStart;
       }
-      pieceEnd = reader.at;
+      pieceEnd = reader.offset;
     }
     const last = pieceEnd > pieceStart ? reader.bytes.subarray(pieceStart, pieceEnd) : noBytes;
     return pieces.length === 0 ? last : concat([...pieces, last]);
   }
 
-  /** Skips the children that come next. Returns true if a pause is due, and false at any other field or at the end. */
+  /**
+   * Skips consecutive children. Returns true if the caller should yield, and false at any other field or at the end.
+   */
   #skipChildren(): boolean {
     const reader = this.#reader;
-    while (reader.at < reader.end) {
-      const { at } = reader;
+    while (reader.offset < reader.end) {
+      const { offset } = reader;
       if (reader.readTag() !== childTag) {
-        reader.at = at;
+        reader.offset = offset;
         return false;
       }
       reader.skip(childTag);
-      if (this.#isPauseDue()) return true;
+      if (this.#shouldYield()) return true;
     }
     return false;
   }
 
-  #walkSpan(sharedFault: SpanFault | null): void {
+  #walkSpan(sharedViolation: SpanRejectionReason | null): void {
     const reader = this.#reader;
-    const { at: start, end } = reader;
-    reader.at = end;
-    const fault = this.#faultUnseen(end - start) ?? this.#faultSeen(start, end, sharedFault);
-    if (fault === null) this.#columns.add(this.#scopes.length, start, end, this.#scanner);
-    else this.#reject(fault, fault === sharedFault);
-    this.#position += 1;
+    const { offset: start, end } = reader;
+    reader.offset = end;
+    const reason = this.#checkBeforeScan(end - start) ?? this.#scanAndCheck(start, end, sharedViolation);
+    if (reason === null) this.#columns.add(this.#scopes.length, start, end, this.#scanner);
+    else this.#reject(reason, reason === sharedViolation);
+    this.#spanIndex += 1;
   }
 
-  /** Why a span must be rejected before its bytes are checked; null if they must be checked. */
-  #faultUnseen(bytes: number): SpanFault | null {
-    if (this.#position >= this.#limits.spansPerRequestMax) return 'spans-per-request';
+  /** Checks the limits that do not require reading the span. Returns the rejection reason, or null. */
+  #checkBeforeScan(bytes: number): SpanRejectionReason | null {
+    if (this.#spanIndex >= this.#limits.spansPerRequestMax) return 'spans-per-request';
     return bytes > this.#limits.spanBytesMax ? 'span-bytes' : null;
   }
 
-  /** Checks the bytes of a span, and returns why it must be rejected; null if it has no fault. */
-  #faultSeen(start: number, end: number, sharedFault: SpanFault | null): SpanFault | null {
+  /** Validates the bytes of a span. Returns the rejection reason, or null. */
+  #scanAndCheck(start: number, end: number, sharedViolation: SpanRejectionReason | null): SpanRejectionReason | null {
     const limits = this.#limits;
-    this.#checker.begin();
+    this.#validator.reset();
     this.#scanner.scan(start, end);
-    const { traceIdAt, traceIdLength, spanIdAt, spanIdLength, attributes, events, links } = this.#scanner;
-    if (attributes > limits.attributesMax) return 'attributes';
-    if (events > limits.eventsMax) return 'events';
-    if (links > limits.linksMax) return 'links';
-    // The check stops after `fieldsMax` fields. An id may come after them, so it must not be reported as missing.
-    if (this.#checker.fault === 'fields') return 'fields';
-    if (traceIdLength !== traceIdBytes || this.#isZero(traceIdAt, traceIdBytes)) return 'trace-id';
-    if (spanIdLength !== spanIdBytes || this.#isZero(spanIdAt, spanIdBytes)) return 'span-id';
-    // Whatever else is wrong, nobody should correct it.
-    if (this.#deleted?.has(this.#reader.bytes, traceIdAt) === true) return 'deleted';
-    if (this.#checker.fault !== null) return this.#checker.fault;
-    return sharedFault;
+    const { traceIdOffset, traceIdLength, spanIdOffset, spanIdLength, attributeCount, eventCount, linkCount } =
+      this.#scanner;
+    if (attributeCount > limits.attributesMax) return 'attributes';
+    if (eventCount > limits.eventsMax) return 'events';
+    if (linkCount > limits.linksMax) return 'links';
+    // Validation stops after `fieldsMax` fields. An ID may come later, so it must not be reported as missing.
+    if (this.#validator.violation === 'fields') return 'fields';
+    if (traceIdLength !== traceIdBytes || this.#isZero(traceIdOffset, traceIdBytes)) return 'trace-id';
+    if (spanIdLength !== spanIdBytes || this.#isZero(spanIdOffset, spanIdBytes)) return 'span-id';
+    // This takes precedence over the remaining violations, because fixing them would not get the span accepted.
+    if (this.#deleted?.has(this.#reader.bytes, traceIdOffset) === true) return 'deleted';
+    if (this.#validator.violation !== null) return this.#validator.violation;
+    return sharedViolation;
   }
 
-  #reject(fault: SpanFault, isShared: boolean): void {
+  #reject(reason: SpanRejectionReason, isShared: boolean): void {
     this.#rejectedCount += 1;
-    this.#byFault.set(fault, (this.#byFault.get(fault) ?? 0) + 1);
-    this.#firstReason ??= `span ${this.#position}: ${this.#sentence(fault, isShared)}`;
+    this.#countsByReason.set(reason, (this.#countsByReason.get(reason) ?? 0) + 1);
+    this.#firstMessage ??= `span ${this.#spanIndex}: ${this.#formatRejection(reason, isShared)}`;
   }
 
-  #sentence(fault: SpanFault, isShared: boolean): string {
-    const { traceIdAt, traceIdLength, spanIdLength } = this.#scanner;
-    switch (fault) {
+  #formatRejection(reason: SpanRejectionReason, isShared: boolean): string {
+    const { traceIdOffset, traceIdLength, spanIdLength } = this.#scanner;
+    switch (reason) {
       case 'trace-id':
         if (traceIdLength === traceIdBytes) return 'trace id must not be all zero';
         return `trace id must be ${traceIdBytes} bytes, not ${traceIdLength}`;
@@ -316,61 +329,70 @@ class ExportWalker {
         return `span id must be ${spanIdBytes} bytes, not ${spanIdLength}`;
       case 'deleted': {
         const { bytes } = this.#reader;
-        const traceId = Buffer.from(bytes.buffer, bytes.byteOffset + traceIdAt, traceIdBytes).toString('hex');
+        const traceId = Buffer.from(bytes.buffer, bytes.byteOffset + traceIdOffset, traceIdBytes).toString('hex');
         return `trace ${traceId} was deleted, so its spans are not stored any more`;
       }
       default: {
-        const message = limitSentences[fault](this.#limits);
-        return isShared && fault !== 'shared-bytes' ? `in its resource or scope ${message}` : message;
+        const message = limitMessages[reason](this.#limits);
+        return isShared && reason !== 'shared-bytes' ? `in its resource or scope ${message}` : message;
       }
     }
   }
 
-  /** Limits resources and scopes: a request of only empty ones would cost more time than one full of spans. */
+  /**
+   * Limits the number of resources and scopes: a request of empty ones would otherwise take longer than one full of
+   * spans.
+   */
   #countEnvelope(): void {
-    this.#envelopes += 1;
-    const envelopesMax = 2 * this.#limits.spansPerRequestMax;
-    if (this.#envelopes > envelopesMax)
+    this.#envelopeCount += 1;
+    const maxEnvelopes = 2 * this.#limits.spansPerRequestMax;
+    if (this.#envelopeCount > maxEnvelopes)
       throw new WireError(
-        `the request has more than ${envelopesMax} resources and scopes, send smaller batches`,
-        this.#reader.at,
+        `the request has more than ${maxEnvelopes} resources and scopes, send smaller batches`,
+        this.#reader.offset,
       );
   }
 
-  /** The walk goes back to read the same bytes again. That must not put off a pause: many small resources would never pause. */
-  #pauseBy(at: number): void {
-    this.#pauseAt = Math.min(this.#pauseAt, at);
+  /**
+   * Called after rewinding the reader, which must not postpone the next yield. Otherwise a request of many small
+   * resources would never yield.
+   */
+  #yieldNoLaterThan(offset: number): void {
+    this.#yieldOffset = Math.min(this.#yieldOffset, offset);
   }
 
-  /** True if a pause is due: then the caller must yield. */
-  #isPauseDue(): boolean {
-    if (this.#reader.at < this.#pauseAt) return false;
-    this.#pauseAt = this.#reader.at + pauseEveryBytes;
+  /** If this returns true, the caller must yield, because the next yield has already been scheduled. */
+  #shouldYield(): boolean {
+    if (this.#reader.offset < this.#yieldOffset) return false;
+    this.#yieldOffset = this.#reader.offset + yieldIntervalBytes;
     return true;
   }
 
-  #isZero(at: number, length: number): boolean {
+  #isZero(offset: number, length: number): boolean {
     const bytes = this.#reader.bytes;
-    for (let index = at; index < at + length; index += 1) if (bytes[index] !== 0) return false;
+    for (let index = offset; index < offset + length; index += 1) if (bytes[index] !== 0) return false;
     return true;
   }
 
-  /** Enters the length-delimited value at the cursor. Returns the old `end`, which the caller restores afterwards. */
-  #enter(): number {
+  /**
+   * Narrows the reader to the length-delimited value at the cursor. Returns the previous `end`, which the caller must
+   * restore.
+   */
+  #enterMessage(): number {
     const reader = this.#reader;
     const length = reader.readLength();
     const outerEnd = reader.end;
-    reader.end = reader.at + length;
+    reader.end = reader.offset + length;
     return outerEnd;
   }
 }
 
 function concat(pieces: readonly Uint8Array[]): Uint8Array {
-  const joined = new Uint8Array(pieces.reduce((sum, piece) => sum + piece.length, 0));
-  let at = 0;
+  const result = new Uint8Array(pieces.reduce((sum, piece) => sum + piece.length, 0));
+  let offset = 0;
   for (const piece of pieces) {
-    joined.set(piece, at);
-    at += piece.length;
+    result.set(piece, offset);
+    offset += piece.length;
   }
-  return joined;
+  return result;
 }

@@ -1,77 +1,82 @@
 /**
- * Reads the protobuf wire format in place, and writes it: varints, tags, lengths, skipping.
+ * Primitives of the protobuf wire format: a zero-copy reader, and writers for varints and length-delimited fields.
  *
- * Always holds while reading: 0 <= at <= end <= bytes.length. A read that would pass `end` throws a WireError, so
- * reading one message never reaches into the next.
+ * Reader invariant: 0 <= offset <= end <= bytes.length. A read past `end` throws a WireError, so reading one message
+ * never reaches into the next.
  */
 
 export const wireTypes = { varint: 0, fixed64: 1, bytes: 2, groupStart: 3, groupEnd: 4, fixed32: 5 } as const;
 export type WireType = (typeof wireTypes)[keyof typeof wireTypes];
 
-/** Groups in an unknown field may be nested this deep, which is the default limit of other protobuf implementations. */
-const groupDepthMax = 100;
-/** The most fields in one group, inner groups included. It bounds the time to skip one. Real exporters send none. */
-const groupFieldsMax = 65_536;
-const varintBytesMax = 10;
-const shortVarintBytesMax = 5;
-const uint32Max = 0xffff_ffff;
+/** Maximum nesting of groups in an unknown field. This is the default limit of other protobuf implementations. */
+const maxGroupDepth = 100;
+/**
+ * Maximum number of fields in one group, including nested groups, which bounds the time to skip it. Real exporters send
+ * no groups.
+ */
+const maxGroupFields = 65_536;
+const maxVarintBytes = 10;
+const maxVarint32Bytes = 5;
+const maxUint32 = 0xffff_ffff;
 
-/** The bytes are not a well-formed protobuf message of the expected shape. */
+/** Thrown when the input is not a well-formed protobuf message of the expected type. */
 export class WireError extends Error {
   override readonly name = 'WireError';
-  /** Where in the outermost buffer reading stopped. */
+  /** Offset of the error in the outermost buffer. */
   readonly offset: number;
 
-  constructor(what: string, offset: number) {
-    super(`${what} (at byte ${offset})`);
+  constructor(message: string, offset: number) {
+    super(`${message} (at byte ${offset})`);
     this.offset = offset;
   }
 }
 
-/** The tag of field `field` with wire type `type`, as it stands before the value. */
-export function tagOf(field: number, type: WireType): number {
+/** Combines a field number and a wire type into the tag that precedes a value. */
+export function makeTag(field: number, type: WireType): number {
   return field * 8 + type;
 }
 
 /**
- * A cursor over one message, meant to be reused. To enter a nested message, set `end`; to leave it, restore `end`.
- * 64-bit values are returned as two halves, so that reading allocates nothing.
+ * A reusable cursor over one message. To enter a nested message, set `end`; to leave it, restore `end`. 64-bit values
+ * are returned as two 32-bit halves, so that reading does not allocate.
  */
 export class WireReader {
   readonly bytes: Uint8Array;
-  at: number;
+  offset: number;
   end: number;
-  /** The halves of the last value that readVarint64 or readFixed64 took, unsigned. */
+  /** The unsigned halves of the last value read by `readVarint64` or `readFixed64`. */
   low = 0;
   high = 0;
-  /** The deepest nesting of groups that were skipped. */
-  deepestGroup = 0;
-  /** The number of fields in groups that were skipped. */
-  groupFields = 0;
+  /** The deepest nesting among skipped groups. */
+  skippedGroupDepth = 0;
+  /** The total number of fields in skipped groups. */
+  skippedGroupFields = 0;
 
-  constructor(bytes: Uint8Array, at = 0, end = bytes.length) {
-    if (!(at >= 0 && at <= end && end <= bytes.length))
-      throw new RangeError(`not a range of ${bytes.length} bytes: ${at}..${end}`);
+  constructor(bytes: Uint8Array, offset = 0, end = bytes.length) {
+    if (!(offset >= 0 && offset <= end && end <= bytes.length))
+      throw new RangeError(`not a range of ${bytes.length} bytes: ${offset}..${end}`);
     this.bytes = bytes;
-    this.at = at;
+    this.offset = offset;
     this.end = end;
   }
 
-  /** The next tag: field number * 8 + wire type. Refuses field 0, numbers above 2^29 - 1 and unknown wire types. */
+  /**
+   * Reads a tag (field number * 8 + wire type). Rejects field 0, field numbers above 2^29 - 1 and unknown wire types.
+   */
   readTag(): number {
-    const at = this.at;
-    const tag = this.#readShortVarint();
-    if (tag < 8) throw new WireError('a field has number 0', at);
-    if ((tag & 7) > 5) throw new WireError(`wire type ${tag & 7} does not exist`, at);
+    const start = this.offset;
+    const tag = this.#readVarint32();
+    if (tag < 8) throw new WireError('a field has number 0', start);
+    if ((tag & 7) > 5) throw new WireError(`wire type ${tag & 7} does not exist`, start);
     return tag;
   }
 
-  /** Reads the length of a value. Afterwards the cursor stands at the value, which ends at or before `end`. */
+  /** Reads a length prefix and checks that the value fits before `end`. Leaves the cursor at the start of the value. */
   readLength(): number {
-    const at = this.at;
-    const length = this.#readShortVarint();
-    if (length > this.end - this.at)
-      throw new WireError(`a length of ${length} reaches past the end of its message`, at);
+    const start = this.offset;
+    const length = this.#readVarint32();
+    if (length > this.end - this.offset)
+      throw new WireError(`a length of ${length} reaches past the end of its message`, start);
     return length;
   }
 
@@ -79,7 +84,7 @@ export class WireReader {
   readVarint64(): void {
     this.low = 0;
     this.high = 0;
-    const start = this.at;
+    const start = this.offset;
     for (let index = 0; ; index += 1) {
       const byte = this.#nextVarintByte(start, index);
       const bits = byte & 0x7f;
@@ -94,7 +99,7 @@ export class WireReader {
     this.high >>>= 0;
   }
 
-  /** The low 32 bits of a varint, unsigned: how protobuf reads uint32, and int32 or an enum before the sign. */
+  /** Reads a varint and returns its low 32 bits, unsigned. For an int32 or an enum, the caller restores the sign. */
   readUint32(): number {
     this.readVarint64();
     return this.low;
@@ -106,29 +111,28 @@ export class WireReader {
     this.high = this.readFixed32();
   }
 
-  /** Four little-endian bytes, unsigned. */
+  /** Reads an unsigned 32-bit little-endian integer. */
   readFixed32(): number {
-    const { bytes, at } = this;
+    const { bytes, offset } = this;
     this.advance(4);
     return (
-      ((bytes[at] as number) |
-        ((bytes[at + 1] as number) << 8) |
-        ((bytes[at + 2] as number) << 16) |
-        ((bytes[at + 3] as number) << 24)) >>>
+      ((bytes[offset] as number) |
+        ((bytes[offset + 1] as number) << 8) |
+        ((bytes[offset + 2] as number) << 16) |
+        ((bytes[offset + 3] as number) << 24)) >>>
       0
     );
   }
 
   /** Skips `count` bytes. */
   advance(count: number): void {
-    if (count > this.end - this.at)
-      throw new WireError(`a value of ${count} bytes reaches past the end of its message`, this.at);
-    this.at += count;
+    if (count > this.end - this.offset)
+      throw new WireError(`a value of ${count} bytes reaches past the end of its message`, this.offset);
+    this.offset += count;
   }
 
-  /** Skips a varint. */
   skipVarint(): void {
-    const start = this.at;
+    const start = this.offset;
     for (let index = 0; this.#nextVarintByte(start, index) >= 0x80; index += 1);
   }
 
@@ -146,101 +150,101 @@ export class WireReader {
       case wireTypes.groupStart:
         return this.#skipGroup(tag);
       default:
-        throw new WireError(`group ${tag >>> 3} ends without having begun`, this.at);
+        throw new WireError(`group ${tag >>> 3} ends without having begun`, this.offset);
     }
   }
 
   #skipGroup(tag: number): void {
-    const open = [tag];
-    for (let fields = 0; open.length > 0; fields += 1) {
-      if (fields === groupFieldsMax) throw new WireError(`a group has more than ${groupFieldsMax} fields`, this.at);
-      this.groupFields += 1;
-      this.deepestGroup = Math.max(this.deepestGroup, open.length);
-      const inner = this.readTag();
-      if ((inner & 7) === wireTypes.groupStart) {
-        if (open.length === groupDepthMax)
-          throw new WireError(`groups are nested deeper than ${groupDepthMax}`, this.at);
-        open.push(inner);
-      } else if (inner - 1 === open.at(-1)) open.pop();
-      else this.skip(inner);
+    const openGroups = [tag];
+    for (let fields = 0; openGroups.length > 0; fields += 1) {
+      if (fields === maxGroupFields) throw new WireError(`a group has more than ${maxGroupFields} fields`, this.offset);
+      this.skippedGroupFields += 1;
+      this.skippedGroupDepth = Math.max(this.skippedGroupDepth, openGroups.length);
+      const innerTag = this.readTag();
+      if ((innerTag & 7) === wireTypes.groupStart) {
+        if (openGroups.length === maxGroupDepth)
+          throw new WireError(`groups are nested deeper than ${maxGroupDepth}`, this.offset);
+        openGroups.push(innerTag);
+      } else if (innerTag - 1 === openGroups.at(-1)) openGroups.pop();
+      else this.skip(innerTag);
     }
   }
 
-  /** Reads the varint of a tag or length: at most five bytes and 32 bits, as every writer writes it. */
-  #readShortVarint(): number {
-    const { bytes, at: start, end } = this;
+  /** Reads the varint of a tag or a length. No encoder uses more than five bytes or 32 bits for one. */
+  #readVarint32(): number {
+    const { bytes, offset: start, end } = this;
     if (start + 1 < end) {
       const first = bytes[start] as number;
       const second = bytes[start + 1] as number;
       if (first < 0x80) {
-        this.at = start + 1;
+        this.offset = start + 1;
         return first;
       }
       if (second < 0x80) {
-        this.at = start + 2;
+        this.offset = start + 2;
         return (first & 0x7f) | (second << 7);
       }
     }
     let value = 0;
-    for (let index = 0, weight = 1; index < shortVarintBytesMax; index += 1, weight *= 0x80) {
+    for (let index = 0, weight = 1; index < maxVarint32Bytes; index += 1, weight *= 0x80) {
       const byte = this.#nextVarintByte(start, index);
       value += (byte & 0x7f) * weight;
       if (byte >= 0x80) continue;
-      if (value > uint32Max) break;
+      if (value > maxUint32) break;
       return value;
     }
     throw new WireError('a tag or length is longer than 32 bits', start);
   }
 
   #nextVarintByte(start: number, index: number): number {
-    if (this.at >= this.end) throw new WireError('a varint is cut off', start);
-    const byte = this.bytes[this.at] as number;
+    if (this.offset >= this.end) throw new WireError('a varint is cut off', start);
+    const byte = this.bytes[this.offset] as number;
     // The tenth byte holds only bit 63.
-    if (index === varintBytesMax - 1 && byte > 1) throw new WireError('a varint is longer than 64 bits', start);
-    this.at += 1;
+    if (index === maxVarintBytes - 1 && byte > 1) throw new WireError('a varint is longer than 64 bits', start);
+    this.offset += 1;
     return byte;
   }
 }
 
-/** Bytes that `value` takes as a varint; `value` is an integer from 0 to 2^53. */
+/** Returns the encoded size in bytes of `value`, an integer from 0 to 2^53. */
 export function varintSize(value: number): number {
   let size = 1;
-  for (let rest = value; rest >= 0x80; rest = Math.floor(rest / 0x80)) size += 1;
+  for (let remaining = value; remaining >= 0x80; remaining = Math.floor(remaining / 0x80)) size += 1;
   return size;
 }
 
-/** Writes `value`, an integer from 0 to 2^53, as a varint at `at` and returns where it ends. */
-export function putVarint(target: Uint8Array, at: number, value: number): number {
-  let rest = value;
-  let next = at;
-  while (rest >= 0x80) {
-    target[next] = (rest % 0x80) | 0x80;
-    rest = Math.floor(rest / 0x80);
-    next += 1;
+/** Writes `value`, an integer from 0 to 2^53, as a varint. Returns the offset after it. */
+export function putVarint(target: Uint8Array, startOffset: number, value: number): number {
+  let remaining = value;
+  let offset = startOffset;
+  while (remaining >= 0x80) {
+    target[offset] = (remaining % 0x80) | 0x80;
+    remaining = Math.floor(remaining / 0x80);
+    offset += 1;
   }
-  target[next] = rest;
-  return next + 1;
+  target[offset] = remaining;
+  return offset + 1;
 }
 
-/** The size of a length-delimited field with its tag: what `putTagged` writes, and a value of `length` bytes. */
-export function taggedSize(field: number, length: number): number {
-  return varintSize(tagOf(field, wireTypes.bytes)) + varintSize(length) + length;
+/** Returns the encoded size of a length-delimited field: tag, length prefix and a value of `length` bytes. */
+export function bytesFieldSize(field: number, length: number): number {
+  return varintSize(makeTag(field, wireTypes.bytes)) + varintSize(length) + length;
 }
 
-/** Writes tag and length of a length-delimited field at `at` and returns where its value begins. */
-export function putTagged(target: Uint8Array, at: number, field: number, length: number): number {
-  return putVarint(target, putVarint(target, at, tagOf(field, wireTypes.bytes)), length);
+/** Writes the tag and length prefix of a length-delimited field. Returns the offset of its value. */
+export function putFieldHeader(target: Uint8Array, offset: number, field: number, length: number): number {
+  return putVarint(target, putVarint(target, offset, makeTag(field, wireTypes.bytes)), length);
 }
 
-/** Copies `bytes` to `at` and returns where they end. */
-export function putBytes(target: Uint8Array, at: number, bytes: Uint8Array): number {
-  target.set(bytes, at);
-  return at + bytes.length;
+/** Copies `bytes` into `target`. Returns the offset after them. */
+export function putBytes(target: Uint8Array, offset: number, bytes: Uint8Array): number {
+  target.set(bytes, offset);
+  return offset + bytes.length;
 }
 
-/** A length-delimited field with its tag. */
-export function bytesField(field: number, value: Uint8Array): Uint8Array {
-  const bytes = new Uint8Array(taggedSize(field, value.length));
-  putBytes(bytes, putTagged(bytes, 0, field, value.length), value);
+/** Encodes a complete length-delimited field. */
+export function encodeBytesField(field: number, value: Uint8Array): Uint8Array {
+  const bytes = new Uint8Array(bytesFieldSize(field, value.length));
+  putBytes(bytes, putFieldHeader(bytes, 0, field, value.length), value);
   return bytes;
 }

@@ -1,26 +1,26 @@
-/** Writes plain objects as encoded messages: the opposite of `readObject`. */
-import { ForwardWriter } from './forward-writer.ts';
-import { type FieldSchema, type MessageSchema, wireTypeOf } from './schema.ts';
-import type { JsonObject, JsonValue } from './trace-object.ts';
-import { tagOf } from './wire.ts';
+/** Encodes plain objects as protobuf messages: the inverse of `readObject`. */
+import { WireWriter } from './wire-writer.ts';
+import { type FieldSchema, type MessageSchema, getWireType } from './schema.ts';
+import type { JsonObject, JsonValue } from './read-object.ts';
+import { makeTag } from './wire.ts';
 
-/** Names that the schema does not know are left out. Throws a SyntaxError if a text is no number, although the field is one. */
+/** Omits properties that are not in the schema. Throws a SyntaxError if an integer field holds a non-numeric string. */
 export function writeObject(message: MessageSchema, object: JsonObject): Uint8Array {
-  const writer = new ForwardWriter();
+  const writer = new WireWriter();
   writeInto(writer, message, object);
   return writer.finish();
 }
 
-function writeInto(writer: ForwardWriter, message: MessageSchema, object: JsonObject): void {
+function writeInto(writer: WireWriter, message: MessageSchema, object: JsonObject): void {
   for (const field of message.fields) {
     const value = object[field.name];
     if (value === undefined) continue;
-    for (const one of field.repeated && Array.isArray(value) ? value : [value]) writeField(writer, field, one);
+    for (const item of field.repeated && Array.isArray(value) ? value : [value]) writeField(writer, field, item);
   }
 }
 
-function writeField(writer: ForwardWriter, field: FieldSchema, value: JsonValue): void {
-  const tag = tagOf(field.number, wireTypeOf(field));
+function writeField(writer: WireWriter, field: FieldSchema, value: JsonValue): void {
+  const tag = makeTag(field.number, getWireType(field));
   switch (field.type) {
     case 'message': {
       const start = writer.open(tag);
@@ -44,7 +44,7 @@ function writeField(writer: ForwardWriter, field: FieldSchema, value: JsonValue)
       writer.putFixed32(tag, Number(value));
       break;
     default: {
-      // Negative numbers take all 64 bits.
+      // Negative numbers are encoded as 64-bit two's complement.
       const bits = BigInt.asUintN(64, BigInt(value as string | number | boolean));
       const halves = [Number(bits >> 32n), Number(bits & 0xffff_ffffn)] as const;
       if (field.type === 'fixed64') writer.putFixed64(tag, ...halves);
@@ -53,5 +53,4 @@ function writeField(writer: ForwardWriter, field: FieldSchema, value: JsonValue)
   }
 }
 
-const putBytes = (writer: ForwardWriter, tag: number, bytes: Buffer): void =>
-  writer.putBytes(tag, bytes, 0, bytes.length);
+const putBytes = (writer: WireWriter, tag: number, bytes: Buffer): void => writer.putBytes(tag, bytes, 0, bytes.length);

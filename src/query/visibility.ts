@@ -7,7 +7,7 @@
 import { type FileFault, maskHeldTrace } from '../common/archive-faults.ts';
 import { nsPerMinute } from '../common/units.ts';
 import type { Services } from '../otlp/services.ts';
-import { serviceName } from '../otlp/span-fields.ts';
+import { readServiceName } from '../otlp/span-fields.ts';
 import type { Labels } from '../store/blocks/series-labels.ts';
 import type { Rollup, Rollups } from '../store/blocks/rollups.ts';
 import { isLongService } from './language/long-service.ts';
@@ -57,7 +57,7 @@ export class Visibility {
 
   /** Whether the spans with this resource are visible. */
   readonly allowsScope = ({ resourceBytes }: { readonly resourceBytes: Uint8Array }): boolean =>
-    this.#services === null || this.#services.has(Buffer.from(serviceName(resourceBytes)).toString());
+    this.#services === null || this.#services.has(Buffer.from(readServiceName(resourceBytes)).toString());
 
   /** Whether all spans of an index series are visible. An unlabeled series (null) can mix several services. */
   allowsLabels(labels: Pick<Labels, 'service'> | null): boolean {

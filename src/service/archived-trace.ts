@@ -17,7 +17,7 @@ import { ArchiveFileError, type FileFault, listSkippedFiles, uniqueFaults } from
 import { toError, QuorateError } from '../common/errors.ts';
 import { limits } from '../common/limits.ts';
 import { readTrace } from '../otlp/read-trace.ts';
-import { mergingTrace } from '../otlp/trace-merge.ts';
+import { mergeTrace } from '../otlp/trace-merge.ts';
 import type { Clock } from '../platform/clock.ts';
 import type { Executor } from '../platform/executor.ts';
 import { within } from '../platform/pause.ts';
@@ -90,7 +90,7 @@ export async function withArchive<Page extends TracePage>(
       page.release();
       leave = await large.acquire(clock.monotonicMs() + limits.readDeadlineMs);
     }
-    const trace = await executor.run(mergingTrace(slices, traceId, visibility.allowsScope));
+    const trace = await executor.run(mergeTrace(slices, traceId, visibility.allowsScope));
     const next = read.next ?? page.next;
     const shown = trace.length === 0 && next === null && after === null ? null : trace;
     return {
@@ -211,7 +211,7 @@ async function readPage(
       : reader.readTrace(traceId, wanted));
     // Spans that the client may not read use up no budget, or an empty page would tell of them.
     const seen = visibility.isRestricted
-      ? [await executor.run(mergingTrace(found, traceId, visibility.allowsScope))]
+      ? [await executor.run(mergeTrace(found, traceId, visibility.allowsScope))]
       : found;
     slices.push(...seen.filter(({ length }) => length > 0));
     bytes += seen.reduce((sum, { length }) => sum + length, 0);

@@ -2,7 +2,7 @@
 import { limits } from '../common/limits.ts';
 import { statusCode as statusCodes, traceIdBytes } from '../otlp/constants.ts';
 import type { Services } from '../otlp/services.ts';
-import { serviceName, SpanFields } from '../otlp/span-fields.ts';
+import { readServiceName, SpanFields } from '../otlp/span-fields.ts';
 import { type StoredSpan, walkingSpans } from '../query/scan/block-spans.ts';
 import { Visibility } from '../query/visibility.ts';
 import type { Entry, LogIndex } from '../raft/types.ts';
@@ -52,7 +52,7 @@ export function* readingFacts({ index, timeMs }: Entry, block: BlockReader): Gen
   let trace: ServiceInTrace[] = [];
   let last: { readonly bytes: Uint8Array; readonly at: number } = { bytes: new Uint8Array(0), at: 0 };
   const take = ({ bytes, fields, scope }: StoredSpan): void => {
-    const { traceIdAt: at, statusCode } = fields;
+    const { traceIdOffset: at, statusCode } = fields;
     if (last.bytes !== bytes || !isSameId(bytes, last.at, at)) {
       const traceId = Buffer.from(bytes.buffer, bytes.byteOffset + at, traceIdBytes).toString('hex');
       trace = traces.get(traceId) ?? [];
@@ -61,7 +61,7 @@ export function* readingFacts({ index, timeMs }: Entry, block: BlockReader): Gen
     }
     let service = services.get(scope);
     if (service === undefined) {
-      service = Buffer.from(serviceName(scope.resourceBytes)).toString();
+      service = Buffer.from(readServiceName(scope.resourceBytes)).toString();
       services.set(scope, service);
     }
     let found: ServiceInTrace | undefined;
@@ -139,7 +139,7 @@ function* readingTotals(block: BlockReader): Generator<void, Totals | null, void
     const span = new SpanCursor(raw, start, end);
     span.next();
     fields.read(raw, span.start, span.end);
-    traceIds.add(Buffer.from(raw.buffer, raw.byteOffset + fields.traceIdAt, traceIdBytes).toString('hex'));
+    traceIds.add(Buffer.from(raw.buffer, raw.byteOffset + fields.traceIdOffset, traceIdBytes).toString('hex'));
     // Once for each frame: opening it takes longest.
     if (start === 0) yield;
   }

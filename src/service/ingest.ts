@@ -7,9 +7,9 @@
 import { QuorateError } from '../common/errors.ts';
 import { type Limits, limits } from '../common/limits.ts';
 import type { ExportWithSpans, Redactor } from '../otlp/redaction/redactor.ts';
-import type { SpanFault, SpanLimits } from '../otlp/span-fault.ts';
+import type { SpanRejectionReason, SpanLimits } from '../otlp/span-limits.ts';
 import { checkTimeUnit } from '../otlp/time-unit.ts';
-import { walkExport, type WalkedExport, walkingExport } from '../otlp/walk.ts';
+import { walkExportSync, type WalkedExport, walkExport } from '../otlp/walk.ts';
 import { WireError } from '../otlp/wire.ts';
 import type { Clock } from '../platform/clock.ts';
 import type { Codec } from '../platform/codec.ts';
@@ -51,8 +51,8 @@ export interface WriteResult {
   readonly accepted: number;
   readonly rejected: number;
   /** Why the first rejected span was rejected; null if no span was. */
-  readonly firstReason: string | null;
-  readonly byFault: ReadonlyMap<SpanFault, number>;
+  readonly firstMessage: string | null;
+  readonly countsByReason: ReadonlyMap<SpanRejectionReason, number>;
   /** A likely mistake in spans that were stored. */
   readonly warning?: string;
   /** What the acknowledgement means: `ap` if any part of the export is on the disk of this node alone so far. */
@@ -131,13 +131,13 @@ export class Ingest {
     const outcome = spanCount > 0 ? await this.#store(clean ?? { request, walked }, origin) : 'committed';
     if (outcome === 'unknown') throw this.#options.unavailable();
     if (spanCount > 0) this.#checkTombstones({ request, walked }, deletedTo, outcome);
-    const { count, firstReason, byFault } = rejected;
+    const { count, firstMessage, countsByReason } = rejected;
     const warning = checkTimeUnit(walked);
     return {
       accepted: spanCount,
       rejected: count,
-      firstReason,
-      byFault,
+      firstMessage,
+      countsByReason,
       ...(warning !== null && { warning }),
       mode: outcome === 'alone' ? 'ap' : 'cp',
     };
@@ -161,7 +161,7 @@ export class Ingest {
       );
     const deleted = this.#options.deleted();
     if (deleted === null || deleted.newest === deletedTo) return;
-    if (walked.spans.traceIdAt.subarray(0, walked.spanCount).some((at) => deleted.has(request, at)))
+    if (walked.spans.traceIdOffset.subarray(0, walked.spanCount).some((at) => deleted.has(request, at)))
       throw new QuorateError(
         'unavailable',
         'a trace in this export was deleted while the export was being stored: send it again to learn which spans are rejected',
@@ -217,8 +217,8 @@ export class Ingest {
     const spanLimits = this.#options.limits;
     try {
       const deleted = this.#options.deleted();
-      if (request.length <= walkedAtOnceBytes) return walkExport(request, spanLimits, deleted);
-      return await this.#options.executor.run(walkingExport(request, spanLimits, deleted));
+      if (request.length <= walkedAtOnceBytes) return walkExportSync(request, spanLimits, deleted);
+      return await this.#options.executor.run(walkExport(request, spanLimits, deleted));
     } catch (error) {
       if (error instanceof WireError)
         throw new QuorateError(

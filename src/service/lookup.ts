@@ -16,8 +16,8 @@
 import type { FileFault } from '../common/archive-faults.ts';
 import { QuorateError } from '../common/errors.ts';
 import { limits } from '../common/limits.ts';
-import { FoundSpans } from '../otlp/found-spans.ts';
-import { mergingSpans } from '../otlp/trace-merge.ts';
+import { SpanCollection } from '../otlp/span-collection.ts';
+import { mergeSpans } from '../otlp/trace-merge.ts';
 import { WireError } from '../otlp/wire.ts';
 import type { Clock } from '../platform/clock.ts';
 import type { Codec } from '../platform/codec.ts';
@@ -188,7 +188,7 @@ interface LookupPlan {
 class Lookup {
   readonly #plan: LookupPlan;
   /** The spans of the blocks visited. */
-  #found = new FoundSpans();
+  #found = new SpanCollection();
   #visited = 0;
   /** The last block with spans in the answer. */
   #last: FoundBlock | null = null;
@@ -269,8 +269,8 @@ class Lookup {
       this.#visited += 1;
     }
     if (!this.#isFull && !this.#isAtEnd) return null;
-    const trace = yield* mergingSpans(this.#found);
-    this.#found = new FoundSpans();
+    const trace = yield* mergeSpans(this.#found);
+    this.#found = new SpanCollection();
     return trace;
   }
 

@@ -92,7 +92,7 @@ export class TraceTail {
       const matcher = matchers.get(scope) ?? this.#matcher.forScope(scope);
       matchers.set(scope, matcher);
       if (!matcher.matches(bytes, fields)) return;
-      const { traceIdAt: at } = fields;
+      const { traceIdOffset: at } = fields;
       ids.add(Buffer.from(bytes.buffer, bytes.byteOffset + at, traceIdBytes).toString('latin1'));
     });
   }

@@ -40,6 +40,8 @@ export function createMemoryStore(files: MemoryFiles): SweepStore {
 
 function buildFilter(payloads: readonly Uint8Array[]): Uint8Array {
   const builder = new FilterBuilder();
-  builder.endGroup(payloads.flatMap(tracesIn).map((traceId) => ({ raw: Buffer.from(traceId, 'hex'), traceIdAt: 0 })));
+  builder.endGroup(
+    payloads.flatMap(tracesIn).map((traceId) => ({ raw: Buffer.from(traceId, 'hex'), traceIdOffset: 0 })),
+  );
   return builder.finish();
 }

@@ -7,7 +7,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { version } from '../../src/common/version.ts';
 import { afterEach, describe, expect, it } from 'vitest';
-import { notATraceId } from '../../src/otlp/trace-id.ts';
+import { invalidTraceIdMessage } from '../../src/otlp/trace-id.ts';
 import { exportOf } from '../otlp/bytes.ts';
 import { deepTest, sampleCases } from '../support/depth.ts';
 import { bytesField, fixed64Field } from '../support/protobuf-writer.ts';
@@ -220,7 +220,7 @@ describe('quorate trace get', () => {
 
   it('something that is no trace id is not even asked for', async () => {
     const { code, stderr } = await run(['trace', 'get', 'xyz']);
-    expect({ code, stderr }).toEqual({ code: 1, stderr: `"xyz" ${notATraceId}.\n` });
+    expect({ code, stderr }).toEqual({ code: 1, stderr: `"xyz" ${invalidTraceIdMessage}.\n` });
   });
 });
 

@@ -13,8 +13,8 @@ export interface PlantedDecoderBug extends Plant {
 }
 
 const wire = 'src/otlp/wire.ts';
-const structure = 'src/otlp/structure.ts';
-const spanScan = 'src/otlp/span-scan.ts';
+const structure = 'src/otlp/structure-validator.ts';
+const spanScan = 'src/otlp/span-scanner.ts';
 
 export const plantedDecoderBugs: readonly PlantedDecoderBug[] = [
   {
@@ -111,7 +111,7 @@ export const plantedDecoderBugs: readonly PlantedDecoderBug[] = [
   {
     name: 'a 64-bit JSON integer is rounded to a double',
     target: 'json',
-    file: 'src/otlp/trace-object.ts',
+    file: 'src/otlp/read-object.ts',
     find: 'String((BigInt(high) << 32n) + BigInt(low))',
     replace: 'String(high * 2 ** 32 + low)',
     inputs: 20_000,
@@ -120,7 +120,7 @@ export const plantedDecoderBugs: readonly PlantedDecoderBug[] = [
   {
     name: 'negative zero is encoded as zero',
     target: 'json',
-    file: 'src/otlp/trace-object.ts',
+    file: 'src/otlp/read-object.ts',
     find: "if (Object.is(value, -0)) return '-0';",
     replace: '',
     inputs: 20_000,

@@ -2,10 +2,10 @@
  * Derives from the protobufjs decoding why a span may be rejected, as an independent check of the walker's rejection
  * reasons.
  */
-import type { SpanFault, SpanLimits } from '../../src/otlp/span-fault.ts';
+import type { SpanRejectionReason, SpanLimits } from '../../src/otlp/span-limits.ts';
 import { measureSpan, type ReferenceSpan } from './reference-export.ts';
 
-const messagePatterns: Readonly<Record<SpanFault, RegExp>> = {
+const messagePatterns: Readonly<Record<SpanRejectionReason, RegExp>> = {
   'trace-id': /trace id must/,
   'span-id': /span id must/,
   'span-bytes': /a span must have at most \d+ bytes/,
@@ -25,15 +25,15 @@ const messagePatterns: Readonly<Record<SpanFault, RegExp>> = {
 
 export interface SpanViolations {
   /** Violations that require the span to be rejected. */
-  readonly certain: readonly SpanFault[];
+  readonly certain: readonly SpanRejectionReason[];
   /** Violations that cannot be confirmed or ruled out, because protobufjs merges repeated fields. */
-  readonly possible: readonly SpanFault[];
+  readonly possible: readonly SpanRejectionReason[];
 }
 
 /** Returns the violations of the span at position `spanIndex` in its request. */
 export function findViolations(span: ReferenceSpan, limits: SpanLimits, spanIndex: number): SpanViolations {
-  const certain: SpanFault[] = [];
-  const possible: SpanFault[] = [];
+  const certain: SpanRejectionReason[] = [];
+  const possible: SpanRejectionReason[] = [];
   const { content, scope } = span;
   const { shared } = scope;
   const bytes = span.end - span.start;

@@ -7,7 +7,7 @@ import { QuorateError } from '../../src/common/errors.ts';
 import { createCellSelector, type WeightedCell } from '../../src/gateway/rendezvous-hash.ts';
 import { TraceRouter } from '../../src/gateway/trace-router.ts';
 import { limits } from '../../src/common/limits.ts';
-import { walkExport } from '../../src/otlp/walk.ts';
+import { walkExportSync } from '../../src/otlp/walk.ts';
 import { finish } from '../../src/platform/executor.ts';
 import { computeFingerprint } from '../../src/store/blocks/fingerprint.ts';
 import { ManualClock } from '../support/manual-clock.ts';
@@ -35,11 +35,14 @@ function createExport(traces: readonly number[]): Buffer {
 
 /** Each valid span with its resource and scope. */
 function listSpans(request: Uint8Array): { trace: number; bytes: string }[] {
-  const { spanCount, scopes, spans } = walkExport(request, limits);
+  const { spanCount, scopes, spans } = walkExportSync(request, limits);
   return Array.from({ length: spanCount }, (_, row) => {
     const { resourceBytes, scopeBytes } = scopes[spans.scope[row] ?? 0] ?? expect.unreachable();
     const bytes = Buffer.concat([resourceBytes, scopeBytes, request.subarray(spans.start[row], spans.end[row])]);
-    return { trace: Buffer.from(request).readUInt32BE((spans.traceIdAt[row] ?? 0) + 12), bytes: bytes.toString('hex') };
+    return {
+      trace: Buffer.from(request).readUInt32BE((spans.traceIdOffset[row] ?? 0) + 12),
+      bytes: bytes.toString('hex'),
+    };
   });
 }
 

@@ -1,7 +1,7 @@
 /** Small helpers for exports written by hand in tests. Built on test/support/protobuf-writer, not on the product's writer. */
 import { limits } from '../../src/common/limits.ts';
-import type { SpanLimits } from '../../src/otlp/span-fault.ts';
-import { walkExport, type WalkedExport } from '../../src/otlp/walk.ts';
+import type { SpanLimits } from '../../src/otlp/span-limits.ts';
+import { walkExportSync, type WalkedExport } from '../../src/otlp/walk.ts';
 import { bytesField, bytesHeader, fixed64Field, messageField } from '../support/protobuf-writer.ts';
 
 const testLimits: SpanLimits = limits;
@@ -52,7 +52,7 @@ export function nestedAnyValue(depth: number, kind: 'list' | 'map'): Uint8Array 
 export const atTime = (ns: bigint): Uint8Array => fixed64Field(7, ns);
 
 export function walk(request: Uint8Array, limits_: SpanLimits = testLimits): WalkedExport {
-  return walkExport(request, limits_);
+  return walkExportSync(request, limits_);
 }
 
 /** The accepted spans in words: their bytes and the bytes of what stands around them, in hex. */

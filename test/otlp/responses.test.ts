@@ -1,19 +1,19 @@
 import { describe, expect, test } from 'vitest';
-import { contentTypeOf, exportResponse, statusBody } from '../../src/otlp/responses.ts';
+import { getContentType, encodeExportResponse, encodeRpcStatus } from '../../src/otlp/responses.ts';
 import { referenceObject } from './reference.ts';
 
 const text = (bytes: Uint8Array): string => Buffer.from(bytes).toString();
 
 test('content types', () => {
-  expect(contentTypeOf('protobuf')).toBe('application/x-protobuf');
-  expect(contentTypeOf('json')).toBe('application/json');
+  expect(getContentType('protobuf')).toBe('application/x-protobuf');
+  expect(getContentType('json')).toBe('application/json');
 });
 
 describe('an answer to an export', () => {
   test('full success has no partial_success', () => {
     const success = { rejectedSpans: 0, message: '' };
-    expect(exportResponse('protobuf', success)).toHaveLength(0);
-    expect(text(exportResponse('json', success))).toBe('{}');
+    expect(encodeExportResponse('protobuf', success)).toHaveLength(0);
+    expect(text(encodeExportResponse('json', success))).toBe('{}');
   });
 
   test.each([
@@ -24,10 +24,10 @@ describe('an answer to an export', () => {
     [{ rejectedSpans: 2 ** 40, message: '' }, { rejectedSpans: '1099511627776' }],
     [{ rejectedSpans: 0, message: 'a warning, ü' }, { errorMessage: 'a warning, ü' }],
   ])('partial success %j', (partial, partialSuccess) => {
-    expect(referenceObject('ExportTraceServiceResponse', exportResponse('protobuf', partial))).toEqual({
+    expect(referenceObject('ExportTraceServiceResponse', encodeExportResponse('protobuf', partial))).toEqual({
       partialSuccess,
     });
-    expect(JSON.parse(text(exportResponse('json', partial)))).toEqual({ partialSuccess });
+    expect(JSON.parse(text(encodeExportResponse('json', partial)))).toEqual({ partialSuccess });
   });
 });
 
@@ -35,7 +35,7 @@ test('the details of a google.rpc.Status: when to send again, which field is at 
   const message = 'resourceSpans: must be an array';
   const status = { code: 3, message, retryAfterSeconds: 2, badField: 'resourceSpans' };
   const violation = { field: 'resourceSpans', description: message };
-  expect(JSON.parse(text(statusBody('json', status)))).toEqual({
+  expect(JSON.parse(text(encodeRpcStatus('json', status)))).toEqual({
     code: 3,
     message,
     details: [
@@ -43,7 +43,7 @@ test('the details of a google.rpc.Status: when to send again, which field is at 
       { '@type': 'type.googleapis.com/google.rpc.BadRequest', fieldViolations: [violation] },
     ],
   });
-  const { details } = referenceObject('RpcStatus', statusBody('protobuf', status)) as {
+  const { details } = referenceObject('RpcStatus', encodeRpcStatus('protobuf', status)) as {
     details: { typeUrl: string; value: string }[];
   };
   const inside = details.map(({ typeUrl, value }) =>
@@ -57,7 +57,7 @@ test.each([
   { code: 3, message: '' },
   { code: 0, message: 'm' },
 ])('google.rpc.Status %j', (status) => {
-  expect(JSON.parse(text(statusBody('json', status)))).toEqual(status);
-  const decoded = { code: 0, message: '', ...referenceObject('RpcStatus', statusBody('protobuf', status)) };
+  expect(JSON.parse(text(encodeRpcStatus('json', status)))).toEqual(status);
+  const decoded = { code: 0, message: '', ...referenceObject('RpcStatus', encodeRpcStatus('protobuf', status)) };
   expect(decoded).toEqual(status);
 });

@@ -1,8 +1,8 @@
 /** The answer to a lookup depends on the set of spans alone (rule C4). */
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { mergeTrace, mergingTrace, spanIdentity } from '../../src/otlp/trace-merge.ts';
-import { FoundSpans } from '../../src/otlp/found-spans.ts';
+import { mergeTraceSync, mergeTrace, computeSpanIdentity } from '../../src/otlp/trace-merge.ts';
+import { SpanCollection } from '../../src/otlp/span-collection.ts';
 import { SpanFields } from '../../src/otlp/span-fields.ts';
 import { readTrace } from '../../src/otlp/read-trace.ts';
 import { WireError } from '../../src/otlp/wire.ts';
@@ -79,7 +79,7 @@ describe('the set of spans decides', () => {
           size = sizes.next().value;
           slices.push(sliceOf(shuffled.slice(at, at + size)));
         }
-        expect(hex(mergeTrace(slices, traceIdA))).toBe(hex(mergeTrace([sliceOf(spans)], traceIdA)));
+        expect(hex(mergeTraceSync(slices, traceIdA))).toBe(hex(mergeTraceSync([sliceOf(spans)], traceIdA)));
       }),
       { numRuns: 500 },
     );
@@ -88,7 +88,7 @@ describe('the set of spans decides', () => {
   test('every distinct span of the trace once, none of another trace, bytes untouched', () => {
     fc.assert(
       fc.property(plainSpans, (spans) => {
-        const merged = acceptedSpans(mergeTrace([sliceOf(spans)], traceIdA)).map(keyOf);
+        const merged = acceptedSpans(mergeTraceSync([sliceOf(spans)], traceIdA)).map(keyOf);
         const expected = new Set(spans.filter(({ trace }) => trace === 'a').map(expectedKey));
         expect(merged.toSorted()).toEqual([...expected].toSorted());
       }),
@@ -99,9 +99,9 @@ describe('the set of spans decides', () => {
   test('merging a merged trace changes nothing', () => {
     fc.assert(
       fc.property(plainSpans, plainSpans, (some, others) => {
-        const merged = mergeTrace([sliceOf(some), sliceOf(others)], traceIdA);
-        expect(hex(mergeTrace([merged], traceIdA))).toBe(hex(merged));
-        expect(hex(mergeTrace([merged, sliceOf(some)], traceIdA))).toBe(hex(merged));
+        const merged = mergeTraceSync([sliceOf(some), sliceOf(others)], traceIdA);
+        expect(hex(mergeTraceSync([merged], traceIdA))).toBe(hex(merged));
+        expect(hex(mergeTraceSync([merged, sliceOf(some)], traceIdA))).toBe(hex(merged));
       }),
     );
   });
@@ -118,7 +118,7 @@ describe('order', () => {
     ...span,
   });
   const inOrder = (...spans: PlainSpan[]): number[] =>
-    acceptedSpans(mergeTrace([sliceOf(spans)], traceIdA)).map((found) =>
+    acceptedSpans(mergeTraceSync([sliceOf(spans)], traceIdA)).map((found) =>
       spans.findIndex((span) => expectedKey(span) === keyOf(found)),
     );
 
@@ -131,7 +131,7 @@ describe('order', () => {
   test('times compare as unsigned 64-bit numbers', () => {
     const late = exportOf(spanFields(atTime(2n ** 63n + 1n), varintField(777, 1)));
     const early = exportOf(spanFields(atTime(2n ** 63n - 1n), varintField(777, 2)));
-    const times = readTrace(mergeTrace([late, early], traceIdA)).map((span) => span.startTimeUnixNano);
+    const times = readTrace(mergeTraceSync([late, early], traceIdA)).map((span) => span.startTimeUnixNano);
     expect(times).toEqual([2n ** 63n - 1n, 2n ** 63n + 1n]);
   });
 
@@ -139,13 +139,13 @@ describe('order', () => {
     const spans = [plain({ content: 1 }), plain({ content: 2 }), plain({ content: 1, resource: 1 })];
     const identities = spans.map((span) =>
       hex(
-        spanIdentity(
+        computeSpanIdentity(
           { resourceBytes: resourceParts[span.resource] as Buffer, scopeBytes: Buffer.alloc(0) },
           bytesOf(span),
         ),
       ),
     );
-    const merged = acceptedSpans(mergeTrace([sliceOf(spans)], traceIdA)).map(keyOf);
+    const merged = acceptedSpans(mergeTraceSync([sliceOf(spans)], traceIdA)).map(keyOf);
     expect(merged).toHaveLength(3);
     const sameResource = identities.slice(0, 2).toSorted();
     expect(merged.filter((key) => key.startsWith('|'))).toEqual(
@@ -160,7 +160,7 @@ describe('order', () => {
       plain({ start: 3, resource: 2, scope: 1 }),
       plain({ start: 3, resource: 2, id: 1 }),
     ];
-    const merged = mergeTrace([sliceOf(spans)], traceIdA);
+    const merged = mergeTraceSync([sliceOf(spans)], traceIdA);
     expect(hex(merged)).toBe(
       hex(
         Buffer.concat([
@@ -187,10 +187,10 @@ describe('identity', () => {
     const [a, b] = [Buffer.from('a'), Buffer.from('b')];
     const none = Buffer.alloc(0);
     const identities = [
-      spanIdentity({ resourceBytes: a, scopeBytes: b }, none),
-      spanIdentity({ resourceBytes: Buffer.from('ab'), scopeBytes: none }, none),
-      spanIdentity({ resourceBytes: a, scopeBytes: none }, b),
-      spanIdentity({ resourceBytes: none, scopeBytes: none }, Buffer.from('ab')),
+      computeSpanIdentity({ resourceBytes: a, scopeBytes: b }, none),
+      computeSpanIdentity({ resourceBytes: Buffer.from('ab'), scopeBytes: none }, none),
+      computeSpanIdentity({ resourceBytes: a, scopeBytes: none }, b),
+      computeSpanIdentity({ resourceBytes: none, scopeBytes: none }, Buffer.from('ab')),
     ];
     expect(new Set(identities.map(hex)).size).toBe(4);
   });
@@ -199,7 +199,7 @@ describe('identity', () => {
     const whole = bytesField(3, 'u');
     const asResource = messageField(1, [whole, messageField(2, [bytesField(2, spanFields())])]);
     const asScope = messageField(1, [messageField(2, [whole, bytesField(2, spanFields())])]);
-    expect(acceptedSpans(mergeTrace([asResource, asScope], traceIdA))).toHaveLength(2);
+    expect(acceptedSpans(mergeTraceSync([asResource, asScope], traceIdA))).toHaveLength(2);
   });
 });
 
@@ -221,36 +221,36 @@ describe('a span that is sent again with its attributes in another order appears
 
   test('in resource, scope, span and event, and the answer is the same whichever came first', () => {
     const [ab, ba] = [sent('ab', first, second), sent('ba', first, second)];
-    expect(hex(mergeTrace([ba, ab], traceIdA))).toBe(hex(ab));
-    expect(hex(mergeTrace([ab, ba], traceIdA))).toBe(hex(ab));
-    expect(hex(mergeTrace([mergeTrace([ba], traceIdA), ab], traceIdA))).toBe(hex(ab));
+    expect(hex(mergeTraceSync([ba, ab], traceIdA))).toBe(hex(ab));
+    expect(hex(mergeTraceSync([ab, ba], traceIdA))).toBe(hex(ab));
+    expect(hex(mergeTraceSync([mergeTraceSync([ba], traceIdA), ab], traceIdA))).toBe(hex(ab));
   });
 
   test('other attributes are another span', () => {
     const traces = ['ab', 'ba', 'aab', 'ac', 'a'].map((keys) => sent(keys, first));
-    expect(acceptedSpans(mergeTrace(traces, traceIdA))).toHaveLength(4);
+    expect(acceptedSpans(mergeTraceSync(traces, traceIdA))).toHaveLength(4);
   });
 });
 
 test('nothing of the trace is nothing', () => {
-  expect(mergeTrace([], traceIdA)).toHaveLength(0);
-  expect(mergeTrace([exportOf(spanFields())], traceIdB)).toHaveLength(0);
+  expect(mergeTraceSync([], traceIdA)).toHaveLength(0);
+  expect(mergeTraceSync([exportOf(spanFields())], traceIdB)).toHaveLength(0);
 });
 
 test('a span stored under larger limits is still read', () => {
-  expect(readTrace(mergeTrace([exportOf(spanFields(attributeOf(nestedAnyValue(60, 'list'))))], traceIdA))).toHaveLength(
-    1,
-  );
+  expect(
+    readTrace(mergeTraceSync([exportOf(spanFields(attributeOf(nestedAnyValue(60, 'list'))))], traceIdA)),
+  ).toHaveLength(1);
 });
 
 test('a damaged slice is an error, never a smaller answer', () => {
   const good = exportOf(spanFields());
-  expect(() => mergeTrace([good, good.subarray(0, 20)], traceIdA)).toThrow(WireError);
-  expect(() => mergeTrace([exportOf(bytesField(2, 'no trace'))], traceIdA)).toThrow('A stored span cannot be read');
+  expect(() => mergeTraceSync([good, good.subarray(0, 20)], traceIdA)).toThrow(WireError);
+  expect(() => mergeTraceSync([exportOf(bytesField(2, 'no trace'))], traceIdA)).toThrow('A stored span cannot be read');
 });
 
 test('spans that were copied do not keep the frames they came from', () => {
-  const found = new FoundSpans();
+  const found = new SpanCollection();
   const fields = new SpanFields();
   const span = Buffer.from(spanFields());
   for (let frame = 0; frame < 100; frame += 1) {
@@ -266,7 +266,7 @@ test('spans that were copied do not keep the frames they came from', () => {
 test('a trace of 20,000 spans is merged in many short steps', () => {
   const spans = Array.from({ length: 20_000 }, (_, at) => spanFields(atTime(BigInt((at * 7919) % 20_000))));
   const slices = Array.from({ length: 10 }, (_, part) => exportOf(...spans.slice(part * 2_000, (part + 1) * 2_000)));
-  const job = mergingTrace(slices, traceIdA);
+  const job = mergeTrace(slices, traceIdA);
   let steps = 0;
   let step = job.next();
   for (; !step.done; step = job.next()) steps += 1;
@@ -277,7 +277,7 @@ test('a trace of 20,000 spans is merged in many short steps', () => {
 test('one span sent 5,000 times is merged in as many short steps', () => {
   const other = exportOf(spanFields(varintField(777, 1)));
   const slices = Array.from({ length: 50 }, () => exportOf(...Array<Uint8Array>(100).fill(spanFields())));
-  const job = mergingTrace([...slices, other], traceIdA);
+  const job = mergeTrace([...slices, other], traceIdA);
   let steps = 0;
   let step = job.next();
   for (; !step.done; step = job.next()) steps += 1;

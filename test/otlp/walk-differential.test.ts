@@ -36,8 +36,8 @@ test('every generated span is found, with its ids and times', () => {
       expect(rejected.count).toBe(0);
       expect(
         Array.from({ length: spanCount }, (_, row) => ({
-          traceId: base64At(request, spans.traceIdAt[row], 16),
-          spanId: base64At(request, spans.spanIdAt[row], 8),
+          traceId: base64At(request, spans.traceIdOffset[row], 16),
+          spanId: base64At(request, spans.spanIdOffset[row], 8),
           start: join(spans.startTimeHigh[row], spans.startTimeLow[row]),
           end: join(spans.endTimeHigh[row], spans.endTimeLow[row]),
         })),

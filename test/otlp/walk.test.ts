@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest';
 import { limits } from '../../src/common/limits.ts';
-import type { SpanFault } from '../../src/otlp/span-fault.ts';
-import { walkingExport } from '../../src/otlp/walk.ts';
+import type { SpanRejectionReason } from '../../src/otlp/span-limits.ts';
+import { walkExport } from '../../src/otlp/walk.ts';
 import { WireError } from '../../src/otlp/wire.ts';
 import {
   bytesField,
@@ -30,7 +30,7 @@ describe('what the walk finds', () => {
     expect(walk(new Uint8Array(0))).toMatchObject({
       spanCount: 0,
       scopes: [],
-      rejected: { count: 0, firstReason: null },
+      rejected: { count: 0, firstMessage: null },
     });
     expect(walk(messageField(1, [messageField(2, [])]))).toMatchObject({ spanCount: 0, scopes: [] });
   });
@@ -40,8 +40,8 @@ describe('what the walk finds', () => {
     const request = exportOf(spanFields(atTime(start), fixed64Field(8, 7n)), spanFields());
     const { spanCount, spans } = walk(request);
     expect(spanCount).toBe(2);
-    expect(hex(request.subarray(spans.traceIdAt[0], (spans.traceIdAt[0] ?? 0) + 16))).toBe(hex(traceIdA));
-    expect(hex(request.subarray(spans.spanIdAt[1], (spans.spanIdAt[1] ?? 0) + 8))).toBe(hex(spanIdA));
+    expect(hex(request.subarray(spans.traceIdOffset[0], (spans.traceIdOffset[0] ?? 0) + 16))).toBe(hex(traceIdA));
+    expect(hex(request.subarray(spans.spanIdOffset[1], (spans.spanIdOffset[1] ?? 0) + 8))).toBe(hex(spanIdA));
     expect([spans.startTimeHigh[0], spans.startTimeLow[0]]).toEqual([0xfedc_ba98, 0x7654_3210]);
     expect([spans.endTimeHigh[0], spans.endTimeLow[0]]).toEqual([0, 7]);
     expect([spans.startTimeHigh[1], spans.startTimeLow[1]], 'absent times are 0').toEqual([0, 0]);
@@ -136,7 +136,7 @@ describe('a faulty span is rejected alone (invariant R11)', () => {
   test.each(faults)('%s', (_name, bad, reason) => {
     const walked = walk(exportOf(good, good, bad, good, bad));
     expect(walked.spanCount).toBe(3);
-    expect(walked.rejected).toMatchObject({ count: 2, firstReason: `span 2: ${reason}` });
+    expect(walked.rejected).toMatchObject({ count: 2, firstMessage: `span 2: ${reason}` });
     expect(walked.scopes).toHaveLength(1);
   });
 
@@ -162,7 +162,7 @@ describe('a faulty span is rejected alone (invariant R11)', () => {
     const large = spanFields(bytesField(5, 'x'.repeat(40)));
     const walked = walk(exportOf(large, good), small);
     expect(walked.spanCount).toBe(1);
-    expect(walked.rejected.firstReason).toBe('span 0: a span must have at most 40 bytes');
+    expect(walked.rejected.firstMessage).toBe('span 0: a span must have at most 40 bytes');
   });
 
   test.each(['resource', 'scope'] as const)('a %s nested too deep rejects the spans under it', (place) => {
@@ -175,7 +175,7 @@ describe('a faulty span is rejected alone (invariant R11)', () => {
     const walked = walk(Buffer.concat([bad, exportOf(good)]));
     expect(walked.spanCount).toBe(1);
     expect(walked.rejected.count).toBe(2);
-    expect(walked.rejected.firstReason).toContain('span 0: in its resource or scope attribute values must not');
+    expect(walked.rejected.firstMessage).toContain('span 0: in its resource or scope attribute values must not');
   });
 
   test('a resource and scope over the size limit: no block could carry them to another node', () => {
@@ -188,8 +188,8 @@ describe('a faulty span is rejected alone (invariant R11)', () => {
     expect(walked.spanCount).toBe(1);
     expect(walked.rejected).toEqual({
       count: 1,
-      firstReason: 'span 0: its resource and scope must have at most 40 bytes',
-      byFault: new Map([['shared-bytes', 1]]),
+      firstMessage: 'span 0: its resource and scope must have at most 40 bytes',
+      countsByReason: new Map([['shared-bytes', 1]]),
     });
   });
 
@@ -199,7 +199,7 @@ describe('a faulty span is rejected alone (invariant R11)', () => {
       messageField(number, [bytesField(1, key), bytesField(2, bytesField(1, value))]);
     const times = (count: number, one: Encoded): Encoded[] => Array.from({ length: count }, () => one);
     const long = 'y'.repeat(150);
-    const rows: [string, SpanFault, (over: number) => Encoded][] = [
+    const rows: [string, SpanRejectionReason, (over: number) => Encoded][] = [
       ['short attributes', 'attributes', (over) => spanFields(...times(3 + over, attribute(9)))],
       ['long attributes', 'attributes', (over) => spanFields(...times(3 + over, attribute(9, 'k', long)))],
       [
@@ -242,7 +242,7 @@ describe('a faulty span is rejected alone (invariant R11)', () => {
     test.each(rows)('%s', (_, fault, span) => {
       expect(walk(exportOf(span(0), good), small).spanCount).toBe(2);
       const { spanCount, rejected } = walk(exportOf(good, span(1), good), small);
-      expect([spanCount, [...rejected.byFault], rejected.firstReason]).toEqual([
+      expect([spanCount, [...rejected.countsByReason], rejected.firstMessage]).toEqual([
         2,
         [[fault, 1]],
         expect.stringMatching(/^span 1: .+ must /),
@@ -256,12 +256,12 @@ describe('a faulty span is rejected alone (invariant R11)', () => {
       const resource = messageField(1, [tooMany, messageField(2, [spans]), messageField(2, [spans])]);
       const scope = messageField(1, [messageField(2, [crowded, spans]), messageField(2, [spans])]);
       const { spanCount, rejected } = walk(Buffer.concat([resource, scope]), small);
-      expect([spanCount, [...rejected.byFault]]).toEqual([1, [['attributes', 3]]]);
+      expect([spanCount, [...rejected.countsByReason]]).toEqual([1, [['attributes', 3]]]);
     });
 
     test('spans of one request: those behind are rejected', () => {
       const { spanCount, rejected } = walk(exportOf(...times(5, spanFields())), { ...small, spansPerRequestMax: 3 });
-      expect([spanCount, rejected.firstReason]).toEqual([
+      expect([spanCount, rejected.firstMessage]).toEqual([
         3,
         'span 3: a request must have at most 3 spans: send smaller batches',
       ]);
@@ -273,7 +273,7 @@ describe('a faulty span is rejected alone (invariant R11)', () => {
       Array.from({ length: 100_000 }, () => messageField(9, [bytesField(1, 'k'), bytesField(2, bytesField(1, 'v'))])),
     );
     const { spanCount, rejected } = walk(exportOf(spanFields(attributes), spanFields()));
-    expect([spanCount, [...rejected.byFault]]).toEqual([1, [['attributes', 1]]]);
+    expect([spanCount, [...rejected.countsByReason]]).toEqual([1, [['attributes', 1]]]);
   });
 
   describe('fields of one span, at every depth', () => {
@@ -310,7 +310,7 @@ describe('a faulty span is rejected alone (invariant R11)', () => {
     test.each(rows)('%s: too many reject it, and nothing behind them is looked at', (_, span) => {
       expect(walk(exportOf(span(5), good), few).spanCount).toBe(2);
       const { spanCount, rejected } = walk(exportOf(span(30), good), few);
-      expect([spanCount, [...rejected.byFault]]).toEqual([1, [['fields', 1]]]);
+      expect([spanCount, [...rejected.countsByReason]]).toEqual([1, [['fields', 1]]]);
     });
 
     test.each([1, 2])('of a resource or scope reject the spans under it', (level) => {
@@ -318,7 +318,7 @@ describe('a faulty span is rejected alone (invariant R11)', () => {
       const scope = messageField(2, [...(level === 2 ? unknown : []), bytesField(2, good)]);
       const request = messageField(1, [...(level === 1 ? unknown : []), scope]);
       const { spanCount, rejected } = walk(Buffer.concat([request, exportOf(good)]), few);
-      expect([spanCount, [...rejected.byFault]]).toEqual([1, [['fields', 1]]]);
+      expect([spanCount, [...rejected.countsByReason]]).toEqual([1, [['fields', 1]]]);
     });
   });
 
@@ -331,7 +331,7 @@ describe('a faulty span is rejected alone (invariant R11)', () => {
     const { spanCount, rejected } = walk(messageField(1, [resource, ...scopes(100)]), limits);
     expect(spanCount).toBeGreaterThan(10);
     expect(spanCount).toBeLessThan(20);
-    expect([...rejected.byFault]).toEqual([['shared-ratio', 100 - spanCount]]);
+    expect([...rejected.countsByReason]).toEqual([['shared-ratio', 100 - spanCount]]);
   });
 
   test('fields in groups are fields', () => {
@@ -346,7 +346,7 @@ describe('a faulty span is rejected alone (invariant R11)', () => {
       exportOf(spanFields(group, group, group, group, varintField(99, 1)), good),
       few,
     );
-    expect([spanCount, [...rejected.byFault]]).toEqual([1, [['fields', 1]]]);
+    expect([spanCount, [...rejected.countsByReason]]).toEqual([1, [['fields', 1]]]);
   });
 
   test('more resources and scopes than a request may have are damage, empty or not', () => {
@@ -360,7 +360,7 @@ describe('a faulty span is rejected alone (invariant R11)', () => {
     ['spans', exportOf(...Array.from({ length: 20_000 }, () => spanFields()))],
     ['resources', Buffer.concat(Array.from({ length: 20_000 }, () => exportOf(spanFields())))],
   ])('a long walk over many %s pauses, and finds the same', (_what, request) => {
-    const job = walkingExport(request, limits);
+    const job = walkExport(request, limits);
     let pauses = 0;
     for (;;) {
       const step = job.next();

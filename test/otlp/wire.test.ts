@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { putTagged, putVarint, taggedSize, varintSize, WireError, WireReader } from '../../src/otlp/wire.ts';
+import { putFieldHeader, putVarint, bytesFieldSize, varintSize, WireError, WireReader } from '../../src/otlp/wire.ts';
 import { hex } from './bytes.ts';
 
 const readerOf = (text: string): WireReader => new WireReader(Buffer.from(text, 'hex'));
@@ -8,7 +8,7 @@ const readerOf = (text: string): WireReader => new WireReader(Buffer.from(text, 
 function read64(text: string): bigint {
   const reader = readerOf(text);
   reader.readVarint64();
-  expect(reader.at).toBe(reader.end);
+  expect(reader.offset).toBe(reader.end);
   return (BigInt(reader.high) << 32n) + BigInt(reader.low);
 }
 
@@ -69,13 +69,13 @@ describe('tags and lengths', () => {
     const reader = new WireReader(Buffer.from('03616263', 'hex'), 0, 3);
     expect(() => reader.readLength()).toThrow('a length of 3 reaches past the end of its message (at byte 0)');
     reader.end = 4;
-    reader.at = 0;
+    reader.offset = 0;
     expect(reader.readLength()).toBe(3);
   });
 
   test('taggedSize says what putTagged and the value take', () => {
-    const bytes = new Uint8Array(taggedSize(16, 300));
-    expect(putTagged(bytes, 0, 16, 300) + 300).toBe(bytes.length);
+    const bytes = new Uint8Array(bytesFieldSize(16, 300));
+    expect(putFieldHeader(bytes, 0, 16, 300) + 300).toBe(bytes.length);
     const reader = new WireReader(bytes);
     expect([reader.readTag(), reader.readLength()]).toEqual([130, 300]);
   });
@@ -85,7 +85,7 @@ describe('skipping', () => {
   const skip = (text: string): number => {
     const reader = readerOf(text);
     reader.skip(reader.readTag());
-    return reader.at;
+    return reader.offset;
   };
 
   test.each([

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { exportFromJson } from '../../src/otlp/json/json-decode.ts';
 import { tracesData } from '../../src/otlp/schema.ts';
-import { readObject } from '../../src/otlp/trace-object.ts';
+import { readObject } from '../../src/otlp/read-object.ts';
 import { WireReader } from '../../src/otlp/wire.ts';
 import { writeObject } from '../../src/otlp/write-object.ts';
 import { readCorpus } from '../support/corpus.ts';

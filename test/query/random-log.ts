@@ -3,8 +3,8 @@
  * clocks that are wrong, and spans that were sent twice.
  */
 import { tracesToJson } from '../../src/otlp/json/json-encode.ts';
-import { mergeTrace } from '../../src/otlp/trace-merge.ts';
-import { walkExport } from '../../src/otlp/walk.ts';
+import { mergeTraceSync } from '../../src/otlp/trace-merge.ts';
+import { walkExportSync } from '../../src/otlp/walk.ts';
 import { WireError } from '../../src/otlp/wire.ts';
 import { limits } from '../../src/common/limits.ts';
 import { asHash, asIndex, asTerm, type Entry, type EntryHash } from '../../src/raft/types.ts';
@@ -59,7 +59,9 @@ export class RandomLog {
   traces(above: number, upTo: number): readonly (readonly NaiveSpan[])[] {
     const stored = this.#spans.slice(above, upTo);
     const traceIds = new Set(stored.flatMap((spans) => naiveSpans(tracesToJson(spans))).map(({ traceId }) => traceId));
-    return [...traceIds].map((traceId) => naiveSpans(tracesToJson(mergeTrace(stored, Buffer.from(traceId, 'hex')))));
+    return [...traceIds].map((traceId) =>
+      naiveSpans(tracesToJson(mergeTraceSync(stored, Buffer.from(traceId, 'hex')))),
+    );
   }
 
   #append(): void {
@@ -93,7 +95,7 @@ export class RandomLog {
     for (let left = 1 + random.below(3); left > 0 || builder.isEmpty; left -= 1) {
       const request = this.#export();
       this.exports.push(request);
-      const walked = walkExport(request, limits);
+      const walked = walkExportSync(request, limits);
       builder.add(request, walked);
       spans.push(encodeStoredSpans(request, walked));
     }
@@ -173,7 +175,7 @@ function acceptedExport(random: SeededRandom): Uint8Array {
   for (;;) {
     const request = generateExport(random);
     try {
-      if (walkExport(request, limits).spanCount > 0) return request;
+      if (walkExportSync(request, limits).spanCount > 0) return request;
     } catch (error) {
       if (!(error instanceof WireError)) throw error;
     }

@@ -1,7 +1,7 @@
 /** Blocks of a realistic workload, as the windows of an index hold them, and the same spans in plain words. */
 import { limits } from '../../src/common/limits.ts';
 import { tracesToJson } from '../../src/otlp/json/json-encode.ts';
-import { walkExport } from '../../src/otlp/walk.ts';
+import { walkExportSync } from '../../src/otlp/walk.ts';
 import { realCodec } from '../../src/platform/real/codec.ts';
 import { openRealExecutor } from '../../src/platform/real/executor.ts';
 import { emptyLog, type Entry } from '../../src/raft/types.ts';
@@ -73,7 +73,7 @@ export function storedWindows(options: StoredOptions): StoredWindows {
       ...{ seed: random.uint32(), batches: 1, spansPerBatch: spansPerBlock, startMs: startedMs },
     }).body(0);
     const builder = new BlockBuilder({ codec: realCodec, bootId: 'ab'.repeat(16), frameRawBytesTarget: 4_096 });
-    builder.add(request, walkExport(request, limits));
+    builder.add(request, walkExportSync(request, limits));
     entries.push(entryAfter(entries.at(-1) ?? emptyLog, { timeMs, payload: builder.seal(at, timeMs).payload }));
     exports.push({ timeMs, spans: naiveSpans(tracesToJson(request)) });
   }

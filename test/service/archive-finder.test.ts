@@ -1,7 +1,7 @@
 /** A search of the archive finds what a full scan finds, in the same order, however its pages are cut. */
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { mergeTrace } from '../../src/otlp/trace-merge.ts';
+import { mergeTraceSync } from '../../src/otlp/trace-merge.ts';
 import { search, type SearchPosition } from '../../src/query/search/search.ts';
 import { finderIn } from '../../src/service/archive-finder.ts';
 import { ArchivedRanges, type FileRange } from '../archive/archived-files.ts';
@@ -51,7 +51,7 @@ test('a search of the archive finds what a full scan finds, in order and in page
           1 + random.below(8),
         );
         const read = async (id: Uint8Array): Promise<Uint8Array[]> => [
-          mergeTrace(log.stored(0, log.entries.length), id),
+          mergeTraceSync(log.stored(0, log.entries.length), id),
         ];
         const ranks: { readonly traceId: string; readonly rank: bigint }[] = [];
         let after: SearchPosition | null = null;

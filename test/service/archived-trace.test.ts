@@ -2,7 +2,7 @@
 import { beforeEach, expect, test } from 'vitest';
 import { ArchiveFileError } from '../../src/common/archive-faults.ts';
 import { UnknownFilesError } from '../../src/archive/archive-reader.ts';
-import { mergeTrace } from '../../src/otlp/trace-merge.ts';
+import { mergeTraceSync } from '../../src/otlp/trace-merge.ts';
 import { limits } from '../../src/common/limits.ts';
 import type { Services } from '../../src/otlp/services.ts';
 import { asIndex } from '../../src/raft/types.ts';
@@ -100,7 +100,7 @@ const namesOf = ({ trace }: TracePage): string[] =>
   (trace === null ? [] : readTrace(trace)).map(({ name }) => name.replace(/\.+$/, '')).toSorted();
 
 test('a trace with spans in three files and a part in the log is answered whole, each span once', async () => {
-  const log = mergeTrace([slice('four'), slice('three')], traceIdA);
+  const log = mergeTraceSync([slice('four'), slice('three')], traceIdA);
   const page = await lookUp({ trace: log, gone: [4, 12, 20] });
   expect(namesOf(page)).toEqual(['four', 'one', 'three', 'two']);
   expect(page).toMatchObject({ next: null, expired: false, isArchived: true });

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { walkExport } from '../../src/otlp/walk.ts';
+import { walkExportSync } from '../../src/otlp/walk.ts';
 import { realCodec as codec } from '../../src/platform/real/codec.ts';
 import { limits } from '../../src/common/limits.ts';
 import { asIndex, type Entry } from '../../src/raft/types.ts';
@@ -32,7 +32,7 @@ test('the event of a large block, made from its summary, says what its spans say
   const builder = new BlockBuilder({ codec, bootId: 'ab'.repeat(16), frameRawBytesTarget: 4_096 });
   for (let batch = 0; batch < 3; batch += 1) {
     const body = workload.body(batch);
-    builder.add(body, walkExport(body, limits));
+    builder.add(body, walkExportSync(body, limits));
   }
   const { payload } = builder.seal(1, 1_797_000_000_000);
   const block = new BlockReader(payload, codec);

@@ -127,7 +127,7 @@ test('a large export is walked in slices, a usual one at once', async () => {
   const wide = ingest.write(exportOf(...Array.from({ length: 20_000 }, () => spanFields())));
   await turns();
   proposals[1]?.('committed');
-  expect(await wide).toMatchObject({ accepted: 20_000, rejected: 0, firstReason: null });
+  expect(await wide).toMatchObject({ accepted: 20_000, rejected: 0, firstMessage: null });
   expect(slices()).toBeGreaterThan(5);
 });
 

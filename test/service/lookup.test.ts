@@ -2,8 +2,8 @@
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { limits } from '../../src/common/limits.ts';
-import { mergeTrace } from '../../src/otlp/trace-merge.ts';
-import { walkExport } from '../../src/otlp/walk.ts';
+import { mergeTraceSync } from '../../src/otlp/trace-merge.ts';
+import { walkExportSync } from '../../src/otlp/walk.ts';
 import type { Executor } from '../../src/platform/executor.ts';
 import { realClock } from '../../src/platform/real/clock.ts';
 import { realCodec } from '../../src/platform/real/codec.ts';
@@ -46,7 +46,7 @@ const spanOf = (number: number, text = ''): SpanText => ({
 function payloadOf(spans: readonly SpanText[], counter: number): Uint8Array {
   const request = exportOf(spans);
   const builder = new BlockBuilder({ codec: realCodec, bootId: 'ab'.repeat(16), frameRawBytesTarget: 600 });
-  builder.add(request, walkExport(request, limits));
+  builder.add(request, walkExportSync(request, limits));
   return builder.seal(counter, 0).payload;
 }
 
@@ -160,11 +160,11 @@ describe('pages', () => {
         );
         const { options } = storeOf({ blocks, budget: { blocksMax, bytesMax } });
         const pages = await allPages(options);
-        const joined = mergeTrace(
+        const joined = mergeTraceSync(
           pages.map(({ trace }) => trace ?? new Uint8Array(0)),
           wanted,
         );
-        expect(joined).toEqual(mergeTrace(blocks.map(exportOf), wanted));
+        expect(joined).toEqual(mergeTraceSync(blocks.map(exportOf), wanted));
         const isKnown = blocks.flat().some(({ trace }) => trace === 1);
         expect(pages[0]?.trace === null).toBe(!isKnown && pages.length === 1);
         for (const { trace } of pages.slice(1)) expect(trace).not.toBeNull();
@@ -452,7 +452,7 @@ describe('a store', () => {
     for (let number = 1; number <= blocks; number += 1) {
       const request = exportOf([spanOf(number)]);
       const builder = new BlockBuilder({ codec: node.machine.platform.codec, bootId: 'ab'.repeat(16) });
-      builder.add(request, walkExport(request, limits));
+      builder.add(request, walkExportSync(request, limits));
       const last = entries.at(-1) ?? emptyLog;
       entries.push(entryAfter(last, { payload: builder.seal(number, 0).payload }));
     }
@@ -485,7 +485,7 @@ describe('a store', () => {
     const payload = (number: number): Uint8Array => {
       const request = exportOf([spanOf(number)]);
       const builder = new BlockBuilder({ codec: node.machine.platform.codec, bootId: 'ab'.repeat(16) });
-      builder.add(request, walkExport(request, limits));
+      builder.add(request, walkExportSync(request, limits));
       return builder.seal(number, 0).payload;
     };
     const entries: Entry[] = [];

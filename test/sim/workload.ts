@@ -4,8 +4,8 @@
  * no longer than its patience; what it did not hear is unknown.
  */
 import { toError, QuorateError } from '../../src/common/errors.ts';
-import { mergeTrace } from '../../src/otlp/trace-merge.ts';
-import { walkExport } from '../../src/otlp/walk.ts';
+import { mergeTraceSync } from '../../src/otlp/trace-merge.ts';
+import { walkExportSync } from '../../src/otlp/walk.ts';
 import { limits } from '../../src/common/limits.ts';
 import { asIndex, type LogIndex } from '../../src/raft/types.ts';
 import type { PageEnd } from '../../src/service/lookup.ts';
@@ -340,7 +340,7 @@ export class SimWorkload {
       if (page.consistency === 'stale') consistency = 'stale';
       for (const node of page.unsettled) unsettled.add(node);
     } while (after !== null);
-    return { trace: mergeTrace(pages, traceId), pages: pages.length, base, expired, consistency, unsettled };
+    return { trace: mergeTraceSync(pages, traceId), pages: pages.length, base, expired, consistency, unsettled };
   }
 
   #pick(): Target | undefined {
@@ -380,9 +380,9 @@ function refused(error: unknown): null {
 
 /** TracesData and ExportTraceServiceRequest are the same on the wire. */
 function spanIdsOf(trace: Uint8Array): string[] {
-  const { spanCount, spans } = walkExport(trace, limits);
+  const { spanCount, spans } = walkExportSync(trace, limits);
   return Array.from({ length: spanCount }, (_, span) => {
-    const at = spans.spanIdAt[span] ?? 0;
+    const at = spans.spanIdOffset[span] ?? 0;
     return Buffer.from(trace.subarray(at, at + 8)).toString('hex');
   });
 }

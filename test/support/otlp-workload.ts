@@ -24,9 +24,9 @@ interface Stamps {
   /** The trace id of every span. */
   readonly spanAt: number[];
   /** Trace ids of links. */
-  readonly traceIdAt: number[];
+  readonly traceIdOffset: number[];
   /** Span ids of parents and links. */
-  readonly spanIdAt: number[];
+  readonly spanIdOffset: number[];
   /** Times: unsigned 64-bit, little endian, ns. */
   readonly timeAt: number[];
 }
@@ -74,8 +74,8 @@ export class OtlpWorkload {
       mask(view, at, trace);
       mask(view, at + fromTraceIdToSpanId, span);
     }
-    for (const at of batch.traceIdAt) mask(view, at, trace);
-    for (const at of batch.spanIdAt) mask(view, at, span);
+    for (const at of batch.traceIdOffset) mask(view, at, trace);
+    for (const at of batch.spanIdOffset) mask(view, at, span);
     const laterNs = BigInt(Math.round(this.#roundMs * round)) * BigInt(nsPerMs);
     const low = Number(laterNs & 0xffff_ffffn);
     const high = Number(laterNs >> 32n);
@@ -130,7 +130,7 @@ interface MadeSpan extends Stamps {
   readonly scope: Encoded;
 }
 
-const noStamps = (): Stamps => ({ spanAt: [], traceIdAt: [], spanIdAt: [], timeAt: [] });
+const noStamps = (): Stamps => ({ spanAt: [], traceIdOffset: [], spanIdOffset: [], timeAt: [] });
 
 function makeBatches(
   random: SeededRandom,
@@ -221,7 +221,7 @@ function makeSpan(
   const time = (ms: number): bigint => BigInt(Math.round(ms * 1_000)) * 1_000n;
   stamps.spanAt.push(put(bytesField(1, traceId)) - traceIdBytes);
   put(bytesField(2, id));
-  if (parentId !== undefined) stamps.spanIdAt.push(put(bytesField(4, parentId)) - spanIdBytes);
+  if (parentId !== undefined) stamps.spanIdOffset.push(put(bytesField(4, parentId)) - spanIdBytes);
   put(bytesField(5, operation.name));
   put(varintField(6, operation.kind));
   stamps.timeAt.push(put(fixed64Field(7, time(startMs))) - 8);
@@ -239,8 +239,8 @@ function makeSpan(
   }
   if (random.below(100) === 0) {
     const link = put(messageField(13, [bytesField(1, traceId), bytesField(2, id)]));
-    stamps.spanIdAt.push(link - spanIdBytes);
-    stamps.traceIdAt.push(link - spanIdBytes - fromTraceIdToSpanId);
+    stamps.spanIdOffset.push(link - spanIdBytes);
+    stamps.traceIdOffset.push(link - spanIdBytes - fromTraceIdToSpanId);
   }
   if (failed) put(messageField(15, [bytesField(2, 'deadline exceeded'), varintField(3, 2)]));
   put(fixed32Field(16, 257));

@@ -8,7 +8,7 @@ import { spansKey } from '../../src/archive/file-name.ts';
 import { DirectoryPlace } from '../../src/archive/process/object-store/directory-place.ts';
 import { writeFiles } from '../../src/archive/process/range-writer.ts';
 import { ReadingProcess } from '../../src/archive/process/reading-process.ts';
-import { mergeTrace } from '../../src/otlp/trace-merge.ts';
+import { mergeTraceSync } from '../../src/otlp/trace-merge.ts';
 import { realCodec } from '../../src/platform/real/codec.ts';
 import { asIndex, emptyLog } from '../../src/raft/types.ts';
 import type { ArchivedFile } from '../../src/store/log/archive-record.ts';
@@ -55,8 +55,8 @@ test('returns a trace as it was sent, and rules out files with locally cached fi
   expect(await reader.placesOf(Buffer.alloc(16, 7), [file])).toEqual([]);
   await expect(reader.readTrace(id, [{ file, groups: [0] }])).rejects.toMatchObject({ code: 'unavailable' });
   renameSync(`${location}-away`, location);
-  expect(mergeTrace(await reader.readTrace(id, match === undefined ? [] : [match]), id)).toEqual(
-    mergeTrace([body], id),
+  expect(mergeTraceSync(await reader.readTrace(id, match === undefined ? [] : [match]), id)).toEqual(
+    mergeTraceSync([body], id),
   );
 
   // A filter that is missing from the cache is fetched from the archive again.
@@ -88,7 +88,7 @@ test('one process serves 16 concurrent lookups', async () => {
   const [match] = await reader.placesOf(id, [file]);
   const matches = match === undefined ? [] : [match];
   const results = await Promise.all(Array.from({ length: 16 }, () => reader.readTrace(id, matches)));
-  for (const spans of results) expect(mergeTrace(spans, id)).toEqual(mergeTrace([body], id));
+  for (const spans of results) expect(mergeTraceSync(spans, id)).toEqual(mergeTraceSync([body], id));
 });
 
 test.runIf(process.platform === 'linux')(

@@ -8,7 +8,7 @@ import { expect, test } from 'vitest';
 import { rangeInName } from '../../src/archive/file-name.ts';
 import { readTrace } from '../../src/archive/process/parquet/read-trace.ts';
 import { archiveProcess } from '../../src/archive/process/writing-process.ts';
-import { mergeTrace } from '../../src/otlp/trace-merge.ts';
+import { mergeTraceSync } from '../../src/otlp/trace-merge.ts';
 import type { Entry } from '../../src/raft/types.ts';
 import { readPiece } from '../../src/store/log/log-piece.ts';
 import { clusterForTest, directoryForTest } from '../support/for-test.ts';
@@ -67,7 +67,7 @@ test(
         (spans) => spans !== null,
       );
       expect(copies).toHaveLength(1);
-      expect(mergeTrace(copies, id)).toEqual(mergeTrace([body], id));
+      expect(mergeTraceSync(copies, id)).toEqual(mergeTraceSync([body], id));
     }
 
     // Archiving the same ranges from a follower's log must produce identical files.

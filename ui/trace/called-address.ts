@@ -1,12 +1,12 @@
 /** Finds the target of a call or the source of a message, by the same rules as search, charts and the service map. */
-import { addressPlace, isAddressLength } from '../../src/otlp/address-keys.ts';
-import { tagOf, WireReader, wireTypes } from '../../src/otlp/wire.ts';
+import { rankAddress, isAddressKeyLength } from '../../src/otlp/address-keys.ts';
+import { makeTag, WireReader, wireTypes } from '../../src/otlp/wire.ts';
 import { findLastField, scanFields } from './protobuf-fields.ts';
 
-const attributesTag = tagOf(9, wireTypes.bytes);
+const attributesTag = makeTag(9, wireTypes.bytes);
 /** The tag of both `KeyValue.key` and `AnyValue.string_value`. */
-const firstFieldTag = tagOf(1, wireTypes.bytes);
-const valueTag = tagOf(2, wireTypes.bytes);
+const firstFieldTag = makeTag(1, wireTypes.bytes);
+const valueTag = makeTag(2, wireTypes.bytes);
 const decoder = new TextDecoder();
 
 /** Returns the byte range of the address, which is empty if the span has none. */
@@ -16,10 +16,10 @@ export function findCalledAddress(span: WireReader, kind: number): readonly [sta
   let best: readonly [number, number] = [0, 0];
   let bestRank = Infinity;
   for (const [start, end] of scanFields(span, attributesTag)) {
-    if (bytes[start] === firstFieldTag && !isAddressLength(bytes[start + 1] as number)) continue;
+    if (bytes[start] === firstFieldTag && !isAddressKeyLength(bytes[start + 1] as number)) continue;
     const value = findLastField(new WireReader(bytes, start, end), valueTag);
     const text = findLastField(new WireReader(bytes, ...value), firstFieldTag);
-    const rank = addressPlace(
+    const rank = rankAddress(
       kind,
       decodeRange(findLastField(new WireReader(bytes, start, end), firstFieldTag)),
       decodeRange(text),

@@ -3,7 +3,7 @@
  * is ignored. `key=value` also matches that attribute, including numbers and arrays.
  */
 import { anyValue } from '../../src/otlp/schema.ts';
-import { tagOf, WireReader, wireTypes } from '../../src/otlp/wire.ts';
+import { makeTag, WireReader, wireTypes } from '../../src/otlp/wire.ts';
 import { formatAnyValue } from './span-details.ts';
 import { findLastField, scanFields } from './protobuf-fields.ts';
 import { readMessage } from './protobuf-message.ts';
@@ -40,10 +40,10 @@ export function findSpans(columns: SpanColumns, text: string): Uint8Array {
   return matches;
 }
 
-const resourceAttributesTag = tagOf(1, wireTypes.bytes);
-const attributesTag = tagOf(9, wireTypes.bytes);
-const keyTag = tagOf(1, wireTypes.bytes);
-const valueTag = tagOf(2, wireTypes.bytes);
+const resourceAttributesTag = makeTag(1, wireTypes.bytes);
+const attributesTag = makeTag(9, wireTypes.bytes);
+const keyTag = makeTag(1, wireTypes.bytes);
+const valueTag = makeTag(2, wireTypes.bytes);
 
 /** Arrays and maps are compared without quotes or whitespace, so that `[a, b]` matches. */
 const normalizeValue = (value: string): string =>

@@ -6,14 +6,14 @@ export function* scanFields(
   reader: WireReader,
   fieldTag: number,
 ): Generator<readonly [start: number, end: number], void> {
-  while (reader.at < reader.end) {
+  while (reader.offset < reader.end) {
     const tag = reader.readTag();
     if (tag !== fieldTag) {
       reader.skip(tag);
       continue;
     }
     const length = reader.readLength();
-    const start = reader.at;
+    const start = reader.offset;
     reader.advance(length);
     yield [start, start + length];
   }
@@ -21,7 +21,7 @@ export function* scanFields(
 
 /** Returns the byte range of the last field with the given tag, or an empty range if there is none. */
 export function findLastField(reader: WireReader, fieldTag: number): readonly [start: number, end: number] {
-  let last: readonly [number, number] = [reader.at, reader.at];
+  let last: readonly [number, number] = [reader.offset, reader.offset];
   for (const range of scanFields(reader, fieldTag)) last = range;
   return last;
 }

@@ -1,6 +1,6 @@
 /** Decodes protobuf messages into objects with OTLP/JSON field names. Used only for the few spans shown in detail. */
-import { type FieldSchema, type MessageSchema, wireTypeOf } from '../../src/otlp/schema.ts';
-import { tagOf, WireReader } from '../../src/otlp/wire.ts';
+import { type FieldSchema, type MessageSchema, getWireType } from '../../src/otlp/schema.ts';
+import { makeTag, WireReader } from '../../src/otlp/wire.ts';
 
 export type FieldValue = string | number | boolean | bigint | Uint8Array | Message | readonly FieldValue[];
 export interface Message {
@@ -17,9 +17,9 @@ const decoder = new TextDecoder();
 /** Skips fields that are not in the schema. Throws `WireError` if the message is malformed. */
 export function readMessage(schema: MessageSchema, reader: WireReader): Message {
   const message: Record<string, FieldValue> = {};
-  while (reader.at < reader.end) {
+  while (reader.offset < reader.end) {
     const tag = reader.readTag();
-    const field = schema.fields.find((candidate) => tagOf(candidate.number, wireTypeOf(candidate)) === tag);
+    const field = schema.fields.find((candidate) => makeTag(candidate.number, getWireType(candidate)) === tag);
     if (field === undefined) {
       reader.skip(tag);
       continue;
@@ -49,15 +49,15 @@ function readValue(field: FieldSchema, reader: WireReader): FieldValue {
       reader.readFixed64();
       return (BigInt(reader.high) << 32n) | BigInt(reader.low);
     case 'double': {
-      const { at, bytes } = reader;
+      const { offset, bytes } = reader;
       reader.advance(8);
-      return new DataView(bytes.buffer, bytes.byteOffset + at, 8).getFloat64(0, true);
+      return new DataView(bytes.buffer, bytes.byteOffset + offset, 8).getFloat64(0, true);
     }
     default:
       break;
   }
   const length = reader.readLength();
-  const start = reader.at;
+  const start = reader.offset;
   reader.advance(length);
   if (field.message !== null) return readMessage(field.message, new WireReader(reader.bytes, start, start + length));
   const bytes = reader.bytes.subarray(start, start + length);

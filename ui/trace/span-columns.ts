@@ -5,12 +5,12 @@
  * A span that appears on two pages is stored once.
  */
 import { hasAddress } from '../../src/otlp/address-keys.ts';
-import { tagOf, WireReader, wireTypes } from '../../src/otlp/wire.ts';
+import { makeTag, WireReader, wireTypes } from '../../src/otlp/wire.ts';
 import { findCalledAddress } from './called-address.ts';
 import { findLastField, scanFields } from './protobuf-fields.ts';
 import { bytesEqual, StringTable } from './string-table.ts';
 
-const bytesTag = (field: number): number => tagOf(field, wireTypes.bytes);
+const bytesTag = (field: number): number => makeTag(field, wireTypes.bytes);
 /**
  * `resource_spans` of TracesData, `resource` of ResourceSpans, `scope` of ScopeSpans, `attributes` of Resource, and
  * `key` of KeyValue.
@@ -24,11 +24,11 @@ const field2Tag = bytesTag(2);
 const parentTag = bytesTag(4);
 const nameTag = bytesTag(5);
 const attributesTag = bytesTag(9);
-const kindTag = tagOf(6, wireTypes.varint);
-const startTag = tagOf(7, wireTypes.fixed64);
-const endTag = tagOf(8, wireTypes.fixed64);
+const kindTag = makeTag(6, wireTypes.varint);
+const startTag = makeTag(7, wireTypes.fixed64);
+const endTag = makeTag(8, wireTypes.fixed64);
 const statusTag = bytesTag(15);
-const statusCodeTag = tagOf(3, wireTypes.varint);
+const statusCodeTag = makeTag(3, wireTypes.varint);
 /** The field number that SDKs from 2022 and earlier use for `scope_spans`. */
 const legacyScopeSpansTag = bytesTag(1000);
 
@@ -165,28 +165,28 @@ export class SpanColumns {
     let startLow = 0;
     let endHigh = 0;
     let endLow = 0;
-    while (reader.at < end) {
+    while (reader.offset < end) {
       const tag = reader.readTag();
       if (tag === attributesTag) reader.advance(reader.readLength());
       else if (tag === field2Tag) {
         const length = reader.readLength();
         if (length === idLength) {
-          idHigh = readUint32BigEndian(page, reader.at);
-          idLow = readUint32BigEndian(page, reader.at + 4);
+          idHigh = readUint32BigEndian(page, reader.offset);
+          idLow = readUint32BigEndian(page, reader.offset + 4);
         }
         reader.advance(length);
       } else if (tag === parentTag) {
         const length = reader.readLength();
         if (length === idLength) {
-          parentHigh = readUint32BigEndian(page, reader.at);
-          parentLow = readUint32BigEndian(page, reader.at + 4);
+          parentHigh = readUint32BigEndian(page, reader.offset);
+          parentLow = readUint32BigEndian(page, reader.offset + 4);
         }
         reader.advance(length);
       } else if (tag === nameTag) {
         const length = reader.readLength();
-        nameStart = reader.at;
+        nameStart = reader.offset;
         reader.advance(length);
-        nameEnd = reader.at;
+        nameEnd = reader.offset;
       } else if (tag === kindTag) kind = reader.readUint32();
       else if (tag === startTag) {
         reader.readFixed64();
@@ -198,7 +198,7 @@ export class SpanColumns {
         endLow = reader.low;
       } else if (tag === statusTag) {
         const length = reader.readLength();
-        status = readStatusCode(new WireReader(page, reader.at, reader.at + length));
+        status = readStatusCode(new WireReader(page, reader.offset, reader.offset + length));
         reader.advance(length);
       } else reader.skip(tag);
     }
@@ -255,7 +255,7 @@ export class SpanColumns {
 
 function readStatusCode(reader: WireReader): number {
   let code = 0;
-  while (reader.at < reader.end) {
+  while (reader.offset < reader.end) {
     const tag = reader.readTag();
     if (tag === statusCodeTag) code = reader.readUint32();
     else reader.skip(tag);

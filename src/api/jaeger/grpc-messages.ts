@@ -1,106 +1,143 @@
 /** The messages of Jaeger's gRPC services, from jaeger-idl 0.14: `api_v3` and `storage/v2`. */
-import { define, keyValue, many, type MessageSchema, one, scalar, scalars } from '../../otlp/schema.ts';
+import {
+  defineMessage,
+  keyValue,
+  repeatedMessageField,
+  type MessageSchema,
+  messageField,
+  scalarField,
+  repeatedScalarField,
+} from '../../otlp/schema.ts';
 
-const empty = define('Empty', []);
+const empty = defineMessage('Empty', []);
 /** `Timestamp` and `Duration` of google.protobuf. */
-const time = define('Timestamp', [scalar(1, 'seconds', 'int64'), scalar(2, 'nanos', 'enum')]);
+const time = defineMessage('Timestamp', [scalarField(1, 'seconds', 'int64'), scalarField(2, 'nanos', 'enum')]);
 
-const textEntry = define('AttributesEntry', [scalar(1, 'key', 'string'), scalar(2, 'value', 'string')]);
-const unknownMessage = define('Unsupported', []);
+const textEntry = defineMessage('AttributesEntry', [
+  scalarField(1, 'key', 'string'),
+  scalarField(2, 'value', 'string'),
+]);
+const unknownMessage = defineMessage('Unsupported', []);
 
 /** `more`: fields whose numbers differ between the two services. */
 const searchWith = (attribute: MessageSchema, more: MessageSchema['fields']): MessageSchema =>
-  define('TraceQueryParameters', [
-    scalar(1, 'serviceName', 'string'),
-    scalar(2, 'operationName', 'string'),
-    many(3, 'attributes', attribute),
-    one(4, 'startTimeMin', time),
-    one(5, 'startTimeMax', time),
-    one(6, 'durationMin', time),
-    one(7, 'durationMax', time),
-    scalar(8, 'searchDepth', 'enum'),
+  defineMessage('TraceQueryParameters', [
+    scalarField(1, 'serviceName', 'string'),
+    scalarField(2, 'operationName', 'string'),
+    repeatedMessageField(3, 'attributes', attribute),
+    messageField(4, 'startTimeMin', time),
+    messageField(5, 'startTimeMax', time),
+    messageField(6, 'durationMin', time),
+    messageField(7, 'durationMax', time),
+    scalarField(8, 'searchDepth', 'enum'),
     ...more,
   ]);
 
-const querySearch = define('FindTracesRequest', [
-  one(
+const querySearch = defineMessage('FindTracesRequest', [
+  messageField(
     1,
     'query',
     searchWith(textEntry, [
-      scalar(9, 'rawTraces', 'bool'),
-      one(10, 'filter', unknownMessage),
-      one(11, 'pagination', unknownMessage),
+      scalarField(9, 'rawTraces', 'bool'),
+      messageField(10, 'filter', unknownMessage),
+      messageField(11, 'pagination', unknownMessage),
     ]),
   ),
 ]);
-const storageSearch = define('FindTracesRequest', [
-  one(1, 'query', searchWith(keyValue, [one(9, 'filter', unknownMessage), one(10, 'pagination', unknownMessage)])),
+const storageSearch = defineMessage('FindTracesRequest', [
+  messageField(
+    1,
+    'query',
+    searchWith(keyValue, [messageField(9, 'filter', unknownMessage), messageField(10, 'pagination', unknownMessage)]),
+  ),
 ]);
 
 export const requests = {
   empty,
   querySearch,
   storageSearch,
-  queryTrace: define('GetTraceRequest', [scalar(1, 'traceId', 'string'), scalar(4, 'rawTraces', 'bool')]),
-  storageTraces: define('GetTracesRequest', [many(1, 'query', define('GetTraceParams', [scalar(1, 'traceId', 'id')]))]),
-  operations: define('GetOperationsRequest', [scalar(1, 'service', 'string'), scalar(2, 'spanKind', 'string')]),
-  dependencies: define('GetDependenciesRequest', [one(1, 'startTime', time), one(2, 'endTime', time)]),
+  queryTrace: defineMessage('GetTraceRequest', [
+    scalarField(1, 'traceId', 'string'),
+    scalarField(4, 'rawTraces', 'bool'),
+  ]),
+  storageTraces: defineMessage('GetTracesRequest', [
+    repeatedMessageField(1, 'query', defineMessage('GetTraceParams', [scalarField(1, 'traceId', 'id')])),
+  ]),
+  operations: defineMessage('GetOperationsRequest', [
+    scalarField(1, 'service', 'string'),
+    scalarField(2, 'spanKind', 'string'),
+  ]),
+  dependencies: defineMessage('GetDependenciesRequest', [
+    messageField(1, 'startTime', time),
+    messageField(2, 'endTime', time),
+  ]),
 } as const;
 
-const serviceSummary = define('ServiceSummary', [
-  scalar(1, 'name', 'string'),
-  scalar(2, 'spanCount', 'enum'),
-  scalar(3, 'errorSpanCount', 'enum'),
+const serviceSummary = defineMessage('ServiceSummary', [
+  scalarField(1, 'name', 'string'),
+  scalarField(2, 'spanCount', 'enum'),
+  scalarField(3, 'errorSpanCount', 'enum'),
 ]);
 const summaries = (traceId: 'string' | 'id'): MessageSchema =>
-  define('FindTraceSummariesResponse', [
-    many(
+  defineMessage('FindTraceSummariesResponse', [
+    repeatedMessageField(
       1,
       'summaries',
-      define('TraceSummary', [
-        scalar(1, 'traceId', traceId),
-        scalar(2, 'rootServiceName', 'string'),
-        scalar(3, 'rootOperationName', 'string'),
-        scalar(4, 'minStartTimeUnixNano', 'fixed64'),
-        scalar(5, 'maxEndTimeUnixNano', 'fixed64'),
-        scalar(6, 'spanCount', 'enum'),
-        scalar(7, 'errorSpanCount', 'enum'),
-        scalar(8, 'orphanSpanCount', 'enum'),
-        many(9, 'services', serviceSummary),
+      defineMessage('TraceSummary', [
+        scalarField(1, 'traceId', traceId),
+        scalarField(2, 'rootServiceName', 'string'),
+        scalarField(3, 'rootOperationName', 'string'),
+        scalarField(4, 'minStartTimeUnixNano', 'fixed64'),
+        scalarField(5, 'maxEndTimeUnixNano', 'fixed64'),
+        scalarField(6, 'spanCount', 'enum'),
+        scalarField(7, 'errorSpanCount', 'enum'),
+        scalarField(8, 'orphanSpanCount', 'enum'),
+        repeatedMessageField(9, 'services', serviceSummary),
       ]),
     ),
   ]);
 
 export const answers = {
-  services: define('GetServicesResponse', [scalars(1, 'services', 'string')]),
-  operations: define('GetOperationsResponse', [
-    many(1, 'operations', define('Operation', [scalar(1, 'name', 'string'), scalar(2, 'spanKind', 'string')])),
+  services: defineMessage('GetServicesResponse', [repeatedScalarField(1, 'services', 'string')]),
+  operations: defineMessage('GetOperationsResponse', [
+    repeatedMessageField(
+      1,
+      'operations',
+      defineMessage('Operation', [scalarField(1, 'name', 'string'), scalarField(2, 'spanKind', 'string')]),
+    ),
   ]),
-  dependencies: define('GetDependenciesResponse', [
-    many(
+  dependencies: defineMessage('GetDependenciesResponse', [
+    repeatedMessageField(
       1,
       'dependencies',
-      define('Dependency', [
-        scalar(1, 'parent', 'string'),
-        scalar(2, 'child', 'string'),
-        scalar(3, 'callCount', 'int64'),
+      defineMessage('Dependency', [
+        scalarField(1, 'parent', 'string'),
+        scalarField(2, 'child', 'string'),
+        scalarField(3, 'callCount', 'int64'),
       ]),
     ),
   ]),
   querySummaries: summaries('string'),
   storageSummaries: summaries('id'),
-  traceIds: define('FindTraceIDsResponse', [
-    many(
+  traceIds: defineMessage('FindTraceIDsResponse', [
+    repeatedMessageField(
       1,
       'traceIds',
-      define('FoundTraceID', [scalar(1, 'traceId', 'id'), one(2, 'start', time), one(3, 'end', time)]),
+      defineMessage('FoundTraceID', [
+        scalarField(1, 'traceId', 'id'),
+        messageField(2, 'start', time),
+        messageField(3, 'end', time),
+      ]),
     ),
   ]),
-  capabilities: define('GetCapabilitiesResponse', [
-    one(
+  capabilities: defineMessage('GetCapabilitiesResponse', [
+    messageField(
       1,
       'search',
-      define('SearchCapabilities', [scalar(1, 'withoutServiceName', 'bool'), scalar(2, 'sameSpanConjunction', 'bool')]),
+      defineMessage('SearchCapabilities', [
+        scalarField(1, 'withoutServiceName', 'bool'),
+        scalarField(2, 'sameSpanConjunction', 'bool'),
+      ]),
     ),
   ]),
 } as const;

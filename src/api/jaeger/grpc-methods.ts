@@ -5,10 +5,10 @@
 import { badRequest, QuorateError } from '../../common/errors.ts';
 import { nsPerMs, nsPerSecond } from '../../common/units.ts';
 import { readAttribute } from '../../otlp/read-trace.ts';
-import { splittingTraces } from '../../otlp/regroup-spans.ts';
+import { splitTraces } from '../../otlp/regroup-spans.ts';
 import { keyValue, type MessageSchema } from '../../otlp/schema.ts';
-import { type JsonObject, readObject } from '../../otlp/trace-object.ts';
-import { plainText } from '../../otlp/value-text.ts';
+import { type JsonObject, readObject } from '../../otlp/read-object.ts';
+import { formatAttributeValue } from '../../otlp/format-value.ts';
 import { WireError, WireReader } from '../../otlp/wire.ts';
 import { writeObject } from '../../otlp/write-object.ts';
 import type { TraceReads } from '../../service/trace-store.ts';
@@ -141,7 +141,7 @@ async function* sendTraces(
   { executor }: JaegerMeans,
 ): AsyncGenerator<Uint8Array, void, void> {
   const messagesOf = function* (page: Uint8Array): Generator<void, Uint8Array[], void> {
-    return yield* splittingTraces(yield* partingSharedIds(page, isRaw), messageBytes);
+    return yield* splitTraces(yield* partingSharedIds(page, isRaw), messageBytes);
   };
   for await (const { trace } of traces)
     if (trace !== null) for await (const page of trace.pages()) yield* await executor.run(messagesOf(page));
@@ -172,7 +172,7 @@ function searchIn(request: Uint8Array, schema: MessageSchema, nowMs: number): Ja
 function valueText(attribute: JsonObject): string {
   if (typeof attribute['value'] !== 'object') return textOf(attribute, 'value');
   const bytes = writeObject(keyValue, attribute);
-  return plainText(readAttribute(bytes, 0, bytes.length));
+  return formatAttributeValue(readAttribute(bytes, 0, bytes.length));
 }
 
 /** ns of a Timestamp or a Duration; null if there is none. Jaeger sends the year 1 for no time. */

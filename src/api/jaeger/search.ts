@@ -1,9 +1,9 @@
 /** Searches as Jaeger's clients ask for them, translated into Quorate's conditions (docs/search.md). */
 import { isDeepStrictEqual } from 'node:util';
 import { statusCode } from '../../otlp/constants.ts';
-import type { Attributes, AttributeValue, ReadSpan } from '../../otlp/read-trace.ts';
+import type { Attributes, AttributeValue, DecodedSpan } from '../../otlp/read-trace.ts';
 import { SpanFields } from '../../otlp/span-fields.ts';
-import { plainText, valueText } from '../../otlp/value-text.ts';
+import { formatAttributeValue, formatValueAsJson } from '../../otlp/format-value.ts';
 import type { SpanCondition } from '../../query/language/query.ts';
 import { spanKinds } from '../../query/language/keywords.ts';
 import { readStored } from '../../query/traceql/stored-span.ts';
@@ -65,8 +65,8 @@ function* countingOrphans(spans: readonly FoundSpan[]): Generator<void, number, 
   for (const [at, { bytes, start, end }] of spans.entries()) {
     if (at % spansPerStep === 0) yield;
     fields.read(bytes, start, end);
-    ids.add(spanKey(bytes, fields.traceIdAt, fields.spanIdAt));
-    if (!fields.isRoot(bytes)) parents.push(spanKey(bytes, fields.traceIdAt, fields.parentSpanIdAt));
+    ids.add(spanKey(bytes, fields.traceIdOffset, fields.spanIdOffset));
+    if (!fields.isRoot(bytes)) parents.push(spanKey(bytes, fields.traceIdOffset, fields.parentSpanIdOffset));
   }
   return parents.filter((parent) => !ids.has(parent)).length;
 }
@@ -92,7 +92,7 @@ function conditionOf({
 }
 
 /** Tags that Jaeger makes of fields for which Quorate has no condition. The search reads such a span whole. */
-const shownFields: Readonly<Record<string, (span: ReadSpan) => readonly string[]>> = {
+const shownFields: Readonly<Record<string, (span: DecodedSpan) => readonly string[]>> = {
   'otel.status_description': ({ status }) => [status.message],
   'otel.scope.name': ({ scope }) => [scope.name],
   'otel.scope.version': ({ scope }) => [scope.version],
@@ -130,7 +130,7 @@ function fieldCondition(key: string, value: string): SpanCondition | null {
 }
 
 /** Also reads each span whole that meets `of`. */
-export const checked = (of: SpanCondition, passes: (span: ReadSpan) => boolean): SpanCondition => ({
+export const checked = (of: SpanCondition, passes: (span: DecodedSpan) => boolean): SpanCondition => ({
   kind: 'checked',
   of,
   passes: (scope, bytes, { start, end }) => passes(readStored({ scope, bytes, start, end })),
@@ -170,13 +170,13 @@ const hasTag = (attributes: Attributes, key: string, text: string): boolean =>
 
 function isShownAs(value: AttributeValue, text: string): boolean {
   if (typeof value === 'number') return value === Number(text);
-  if (plainText(value) === text) return true;
+  if (formatAttributeValue(value) === text) return true;
   const isJson = value !== null && typeof value === 'object' && !(value instanceof Uint8Array);
   if (!isJson) return false;
   if (Array.isArray(value) && value.some((one: AttributeValue) => isShownAs(one, text))) return true;
   try {
     // People write spaces, and keys in any order.
-    return isDeepStrictEqual(JSON.parse(valueText(value)), JSON.parse(text));
+    return isDeepStrictEqual(JSON.parse(formatValueAsJson(value)), JSON.parse(text));
   } catch {
     return false;
   }

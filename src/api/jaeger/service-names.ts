@@ -1,7 +1,7 @@
 /** The names of services as Jaeger shows them. It has none for spans without one. */
 import { resourceSpans } from '../../otlp/schema.ts';
-import { serviceName } from '../../otlp/span-fields.ts';
-import { type JsonObject, readObject } from '../../otlp/trace-object.ts';
+import { readServiceName } from '../../otlp/span-fields.ts';
+import { type JsonObject, readObject } from '../../otlp/read-object.ts';
 import type { Scope } from '../../otlp/walk.ts';
 import { WireReader } from '../../otlp/wire.ts';
 import { writeObject } from '../../otlp/write-object.ts';
@@ -17,7 +17,7 @@ export const storedService = (name: string): string => (name === missing ? '' : 
 
 /** The same scope, with a name if its resource has none: clients put spans under services by this attribute. */
 export function withServiceName(scope: Scope): Scope {
-  if (serviceName(scope.resourceBytes).length > 0) return scope;
+  if (readServiceName(scope.resourceBytes).length > 0) return scope;
   const { resource = {}, ...rest } = readObject(resourceSpans, new WireReader(scope.resourceBytes));
   const { attributes = [], ...others } = resource as JsonObject;
   const named = [

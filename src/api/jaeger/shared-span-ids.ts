@@ -3,11 +3,11 @@
  * tree by id, so the server's span gets an id of its own here, and the children follow it. The stored spans stay as they
  * came.
  */
-import { resourceSpansWith } from '../../otlp/regroup-spans.ts';
-import { noSpanLimits } from '../../otlp/span-fault.ts';
+import { encodeResourceSpans } from '../../otlp/regroup-spans.ts';
+import { noSpanLimits } from '../../otlp/span-limits.ts';
 import { SpanFields } from '../../otlp/span-fields.ts';
-import { walkingExport } from '../../otlp/walk.ts';
-import { bytesField } from '../../otlp/wire.ts';
+import { walkExport } from '../../otlp/walk.ts';
+import { encodeBytesField } from '../../otlp/wire.ts';
 import { withServiceName } from './service-names.ts';
 
 const kinds = { server: 2, client: 3 } as const;
@@ -22,17 +22,17 @@ const parentSpanIdField = 4;
  * if that was so. If `isRaw`, the ids stay shared. A job that can pause (Executor.run).
  */
 export function* partingSharedIds(traces: Uint8Array, isRaw: boolean): Generator<void, Uint8Array, void> {
-  const walked = yield* walkingExport(traces, noSpanLimits);
+  const walked = yield* walkExport(traces, noSpanLimits);
   const { spanCount, scopes, spans } = walked;
   const bytes = Buffer.from(traces.buffer, traces.byteOffset, traces.length);
   const fields = new SpanFields();
   const ids: { readonly id: string; readonly parent: string; readonly kind: number }[] = [];
   for (let row = 0; row < spanCount; row += 1) {
     fields.read(bytes, spans.start[row] as number, spans.end[row] as number);
-    const { spanIdAt, parentSpanIdAt, parentSpanIdLength, kind } = fields;
+    const { spanIdOffset, parentSpanIdOffset, parentSpanIdLength, kind } = fields;
     ids.push({
-      id: bytes.toString('hex', spanIdAt, spanIdAt + idBytes),
-      parent: bytes.toString('hex', parentSpanIdAt, parentSpanIdAt + parentSpanIdLength),
+      id: bytes.toString('hex', spanIdOffset, spanIdOffset + idBytes),
+      parent: bytes.toString('hex', parentSpanIdOffset, parentSpanIdOffset + parentSpanIdLength),
       kind,
     });
     if (row % spansPerStep === 0) yield;
@@ -48,13 +48,13 @@ export function* partingSharedIds(traces: Uint8Array, isRaw: boolean): Generator
     // If a field occurs twice, the last one counts.
     const span = Buffer.concat([
       bytes.subarray(spans.start[row], spans.end[row]),
-      ...(own === undefined ? [] : [bytesField(spanIdField, Buffer.from(own, 'hex'))]),
-      ...(newParent === undefined ? [] : [bytesField(parentSpanIdField, Buffer.from(newParent, 'hex'))]),
+      ...(own === undefined ? [] : [encodeBytesField(spanIdField, Buffer.from(own, 'hex'))]),
+      ...(newParent === undefined ? [] : [encodeBytesField(parentSpanIdField, Buffer.from(newParent, 'hex'))]),
     ]);
     spansOf[spans.scope[row] as number]?.push(span);
     if (row % spansPerStep === 0) yield;
   }
-  return Buffer.concat(named.map((scope, at) => resourceSpansWith(scope, spansOf[at] ?? [])));
+  return Buffer.concat(named.map((scope, at) => encodeResourceSpans(scope, spansOf[at] ?? [])));
 }
 
 /** By the id that a client and its server share: the one that the server's span gets. */

@@ -1,5 +1,5 @@
 /** Found traces as Jaeger's newer API sums them up. Numbers that are 0 are left out, as everywhere in that API. */
-import type { JsonObject } from '../../otlp/trace-object.ts';
+import type { JsonObject } from '../../otlp/read-object.ts';
 import type { JaegerSummary } from './search.ts';
 import { shownService } from './service-names.ts';
 

@@ -4,18 +4,18 @@ import { nsPerMsNumber, nsPerUs } from '../../common/units.ts';
 import {
   type Attributes,
   type AttributeValue,
-  readingSpans,
-  type ReadResource,
+  iterateSpans,
+  type DecodedResource,
   readScope,
-  type ReadSpan,
+  type DecodedSpan,
 } from '../../otlp/read-trace.ts';
-import { plainText } from '../../otlp/value-text.ts';
+import { formatAttributeValue } from '../../otlp/format-value.ts';
 import { spanKinds } from '../../query/language/keywords.ts';
 import { shownService } from './service-names.ts';
 import { partingSharedIds } from './shared-span-ids.ts';
-import { noSpanLimits } from '../../otlp/span-fault.ts';
+import { noSpanLimits } from '../../otlp/span-limits.ts';
 import { SpanFields } from '../../otlp/span-fields.ts';
-import { type Scope, walkingExport } from '../../otlp/walk.ts';
+import { type Scope, walkExport } from '../../otlp/walk.ts';
 
 interface Tag {
   readonly key: string;
@@ -45,7 +45,7 @@ export class V1Trace {
   readonly #form: V1TraceForm;
   /** The number of each process, by its JSON. */
   readonly #processes = new Map<string, string>();
-  readonly #known = new Map<ReadResource, string>();
+  readonly #known = new Map<DecodedResource, string>();
   #hasSpans = false;
   /** By span id. */
   #doubts: ReadonlyMap<string, string> = new Map();
@@ -67,7 +67,7 @@ export class V1Trace {
     const { isRaw, isOnePage } = this.#form;
     const traces = yield* partingSharedIds(page, isRaw);
     if (!isRaw && isOnePage) this.#doubts = yield* findingWarnings(traces);
-    for (const span of readingSpans(traces)) {
+    for (const span of iterateSpans(traces)) {
       yield `${this.#hasSpans ? ',' : ''}${this.#json(this.#span(span))}`;
       this.#hasSpans = true;
     }
@@ -83,7 +83,7 @@ export class V1Trace {
     return this.#form.isPretty ? `\n${JSON.stringify(value, null, 4)}` : JSON.stringify(value);
   }
 
-  #span(span: ReadSpan): object {
+  #span(span: DecodedSpan): object {
     const { spanId, parentSpanId, attributes, startTimeUnixNano: startNs, endTimeUnixNano: endNs, events } = span;
     const stored = attributes.findLast(([key]) => key === storedWarnings)?.[1];
     const warnings = [Array.isArray(stored) ? stored : [], this.#doubts.get(spanId) ?? []].flat();
@@ -114,7 +114,7 @@ export class V1Trace {
     };
   }
 
-  #process(resource: ReadResource): string {
+  #process(resource: DecodedResource): string {
     const known = this.#known.get(resource);
     if (known !== undefined) return known;
     const json = this.#json({
@@ -134,7 +134,7 @@ const isParent = (attributes: Attributes): boolean =>
 
 const textTag = (key: string, value: string): Tag => ({ key, type: 'string', value });
 
-function tagsOf({ attributes, scope, kind, status, traceState }: ReadSpan): Tag[] {
+function tagsOf({ attributes, scope, kind, status, traceState }: DecodedSpan): Tag[] {
   const texts = {
     'span.kind': kind === 0 ? '' : (spanKinds[kind] ?? ''),
     'otel.status_code': statusNames[status.code] ?? '',
@@ -162,8 +162,8 @@ function tagOf([key, value]: readonly [string, AttributeValue]): Tag {
     }
     default:
       return value instanceof Uint8Array
-        ? { key, type: 'binary', value: plainText(value) }
-        : textTag(key, plainText(value));
+        ? { key, type: 'binary', value: formatAttributeValue(value) }
+        : textTag(key, formatAttributeValue(value));
   }
 }
 
@@ -181,7 +181,7 @@ const spansPerStep = 256;
 
 /** By span id, for TracesData bytes that hold a whole trace. A job that can pause. */
 function* findingWarnings(trace: Uint8Array): Generator<void, ReadonlyMap<string, string>, void> {
-  const { spanCount, scopes, spans } = yield* walkingExport(trace, noSpanLimits);
+  const { spanCount, scopes, spans } = yield* walkExport(trace, noSpanLimits);
   const hosts = scopes.map(hostOf);
   const bytes = Buffer.from(trace.buffer, trace.byteOffset, trace.length);
   const fields = new SpanFields();
@@ -189,11 +189,11 @@ function* findingWarnings(trace: Uint8Array): Generator<void, ReadonlyMap<string
   for (let row = 0; row < spanCount; row += 1) {
     if (row % spansPerStep === 0) yield;
     fields.read(bytes, spans.start[row] as number, spans.end[row] as number);
-    const { spanIdAt, parentSpanIdAt, parentSpanIdLength, startNs } = fields;
-    const id = bytes.toString('hex', spanIdAt, spanIdAt + 8);
+    const { spanIdOffset, parentSpanIdOffset, parentSpanIdLength, startNs } = fields;
+    const id = bytes.toString('hex', spanIdOffset, spanIdOffset + 8);
     const parent = fields.isRoot(bytes)
       ? ''
-      : bytes.toString('hex', parentSpanIdAt, parentSpanIdAt + parentSpanIdLength);
+      : bytes.toString('hex', parentSpanIdOffset, parentSpanIdOffset + parentSpanIdLength);
     placed.set(id, { id, parent, startNs, host: hosts[spans.scope[row] as number] ?? '' });
   }
   const warnings = new Map<string, string>();
@@ -212,5 +212,5 @@ function* findingWarnings(trace: Uint8Array): Generator<void, ReadonlyMap<string
 
 function hostOf(scope: Scope): string {
   const attributes = new Map(readScope(scope).resource.attributes);
-  return plainText(attributes.get(hostKeys.find((key) => attributes.has(key)) ?? '') ?? null);
+  return formatAttributeValue(attributes.get(hostKeys.find((key) => attributes.has(key)) ?? '') ?? null);
 }

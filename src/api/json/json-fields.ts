@@ -1,5 +1,5 @@
 /** Fields of objects from outside. A field of another type counts as absent. */
-import type { JsonObject } from '../../otlp/trace-object.ts';
+import type { JsonObject } from '../../otlp/read-object.ts';
 
 export const isObject = (value: unknown): value is JsonObject =>
   typeof value === 'object' && value !== null && !Array.isArray(value);

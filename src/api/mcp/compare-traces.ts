@@ -1,8 +1,8 @@
 /** How one trace differs from another, by operation: what took longer, what is only in one, and what failed in one. */
 import { formatDuration } from '../../common/format.ts';
-import type { AttributeValue, ReadSpan } from '../../otlp/read-trace.ts';
-import { durationOf, hasFailed } from '../../otlp/span-outcome.ts';
-import { valueText } from '../../otlp/value-text.ts';
+import type { AttributeValue, DecodedSpan } from '../../otlp/read-trace.ts';
+import { computeDurationNs, hasFailed } from '../../otlp/span-outcome.ts';
+import { formatValueAsJson } from '../../otlp/format-value.ts';
 import { cut, operationOf, selfTimes, sumOf, textOf } from './outline.ts';
 
 const linesMax = 25;
@@ -18,7 +18,7 @@ interface Totals {
 const nothing: Totals = { calls: 0, errors: 0, selfNs: 0n };
 
 /** The operations with the largest differences come first. */
-export function compareTraces(one: readonly ReadSpan[], other: readonly ReadSpan[]): string {
+export function compareTraces(one: readonly DecodedSpan[], other: readonly DecodedSpan[]): string {
   const [first, second] = [totalsByOperation(one), totalsByOperation(other)];
   const lines = [...new Set([...first.keys(), ...second.keys()])]
     .map((operation) => {
@@ -44,7 +44,7 @@ export function compareTraces(one: readonly ReadSpan[], other: readonly ReadSpan
 }
 
 /** Attributes of operations that both traces have once. */
-function differentValues(one: readonly ReadSpan[], other: readonly ReadSpan[]): string[] {
+function differentValues(one: readonly DecodedSpan[], other: readonly DecodedSpan[]): string[] {
   const theirs = Map.groupBy(other, operationOf);
   const lines = [...Map.groupBy(one, operationOf)].flatMap(([operation, [a, ...more]]) => {
     const [b, ...others] = theirs.get(operation) ?? [];
@@ -61,11 +61,11 @@ function differentValues(one: readonly ReadSpan[], other: readonly ReadSpan[]): 
 }
 
 const shownValue = (value: AttributeValue | undefined): string =>
-  value === undefined ? 'absent' : cut(valueText(value), valueLengthMax);
+  value === undefined ? 'absent' : cut(formatValueAsJson(value), valueLengthMax);
 
 const abs = (ns: bigint): bigint => (ns < 0n ? -ns : ns);
 
-function totalsByOperation(spans: readonly ReadSpan[]): Map<string, Totals> {
+function totalsByOperation(spans: readonly DecodedSpan[]): Map<string, Totals> {
   const self = selfTimes(spans);
   return new Map(
     [...Map.groupBy(spans, operationOf)].map(([operation, alike]) => [
@@ -79,7 +79,7 @@ function totalsByOperation(spans: readonly ReadSpan[]): Map<string, Totals> {
   );
 }
 
-function totalOf(spans: readonly ReadSpan[]): string {
-  const longest = spans.map(durationOf).reduce((most, ns) => (ns > most ? ns : most), 0n);
+function totalOf(spans: readonly DecodedSpan[]): string {
+  const longest = spans.map(computeDurationNs).reduce((most, ns) => (ns > most ? ns : most), 0n);
   return `${formatDuration(longest)}, ${spans.length} spans, ${spans.filter(hasFailed).length} failed`;
 }

@@ -6,9 +6,9 @@ import { formatDuration } from '../../common/format.ts';
 import type { Usage } from '../../common/http-answers.ts';
 import type { Step, TraceSteps } from '../../otlp/agents/conversation.ts';
 import type { Part } from '../../otlp/agents/messages.ts';
-import type { AttributeValue, ReadSpan } from '../../otlp/read-trace.ts';
-import { durationOf, hasFailed, whyFailed } from '../../otlp/span-outcome.ts';
-import { valueText } from '../../otlp/value-text.ts';
+import type { AttributeValue, DecodedSpan } from '../../otlp/read-trace.ts';
+import { computeDurationNs, hasFailed, describeFailure } from '../../otlp/span-outcome.ts';
+import { formatValueAsJson } from '../../otlp/format-value.ts';
 import { operationOf, quoted, shortId, timeText } from './outline.ts';
 import { quotationOf } from './quotation.ts';
 import { costText, tokensText } from './usage-text.ts';
@@ -46,7 +46,11 @@ export class ConversationPage {
   }
 
   /** `usage`: of the calls of models in the trace. */
-  add(spans: readonly ReadSpan[], { steps, tokens, conversation, isPartial }: TraceSteps, usage: Usage | null): void {
+  add(
+    spans: readonly DecodedSpan[],
+    { steps, tokens, conversation, isPartial }: TraceSteps,
+    usage: Usage | null,
+  ): void {
     const byId = new Map(spans.map((span) => [span.spanId, span]));
     const startNs = spans.reduce(
       (first, one) => (one.startTimeUnixNano < first ? one.startTimeUnixNano : first),
@@ -95,13 +99,13 @@ export class ConversationPage {
     return [...notes, ...partial, ...silent, ...past, ...this.#lines, '', ...whole, ...more].join('\n').trim();
   }
 
-  #linesOf(step: Step, span: ReadSpan, { startNs, byId, ran }: Around): string[] {
+  #linesOf(step: Step, span: DecodedSpan, { startNs, byId, ran }: Around): string[] {
     const { agents, model, tool, tokens, earlier, rewritten, said } = step;
     const who = agents.length === 0 ? 'The agent' : agents.slice(-agentsShown).map(nameOf).join(' > ');
     const what =
       tool !== null ? `uses the tool ${nameOf(tool.name)}` : model === null ? 'is asked' : `asks ${nameOf(model)}`;
     const counted = tokens.read + tokens.written === 0 ? '' : `, ${tokensText(tokens)}`;
-    const took = `+${formatDuration(span.startTimeUnixNano - startNs)}, took ${formatDuration(durationOf(span))}`;
+    const took = `+${formatDuration(span.startTimeUnixNano - startNs)}, took ${formatDuration(computeDurationNs(span))}`;
     const lines = new CutLines(stepCharactersMax);
     lines.add(`${this.#steps}. ${who} ${what} (${took}${counted}) [${shortId(span)}]`);
     if (earlier > 0) lines.add(`${earlier} messages of earlier turns are left out.`);
@@ -109,10 +113,10 @@ export class ConversationPage {
       lines.add(
         `The history was rewritten: of ${rewritten.of} messages, the first ${rewritten.kept} were kept. The provider's cache ends there.`,
       );
-    if (hasFailed(span)) lines.text('It failed', whyFailed(span));
+    if (hasFailed(span)) lines.text('It failed', describeFailure(span));
     const below = byId.get(step.failedBelow ?? '');
     if (below !== undefined)
-      lines.text(`A call in it failed, ${operationOf(below)} [${shortId(below)}]`, whyFailed(below));
+      lines.text(`A call in it failed, ${operationOf(below)} [${shortId(below)}]`, describeFailure(below));
     if (tool !== null) {
       lines.value('Arguments', tool.args);
       if (tool.result !== span.status.message) lines.value('Result', tool.result);
@@ -127,7 +131,7 @@ export class ConversationPage {
 interface Around {
   /** When the trace began. */
   readonly startNs: bigint;
-  readonly byId: ReadonlyMap<string, ReadSpan>;
+  readonly byId: ReadonlyMap<string, DecodedSpan>;
   /** The ids of calls whose tools have steps of their own, with the arguments. */
   readonly ran: ReadonlySet<string | null>;
 }
@@ -180,7 +184,7 @@ class CutLines {
   }
 
   value(title: string, value: AttributeValue): void {
-    if (value !== null) this.text(title, typeof value === 'string' ? value : valueText(value));
+    if (value !== null) this.text(title, typeof value === 'string' ? value : formatValueAsJson(value));
   }
 
   /** A text from outside. */

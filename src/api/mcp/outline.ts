@@ -4,12 +4,12 @@
  */
 import { formatDuration } from '../../common/format.ts';
 import { nsPerMs } from '../../common/units.ts';
-import { addressPlace, hasAddress } from '../../otlp/address-keys.ts';
-import { tellingAddress } from '../../otlp/called-address.ts';
-import type { ReadSpan } from '../../otlp/read-trace.ts';
-import { durationOf, hasFailed, whyFailed } from '../../otlp/span-outcome.ts';
-import { type TreePlace, walkTree } from '../../otlp/span-tree.ts';
-import { valueText } from '../../otlp/value-text.ts';
+import { rankAddress, hasAddress } from '../../otlp/address-keys.ts';
+import { getDistinguishingAddress } from '../../otlp/peer-address.ts';
+import type { DecodedSpan } from '../../otlp/read-trace.ts';
+import { computeDurationNs, hasFailed, describeFailure } from '../../otlp/span-outcome.ts';
+import { type SpanTreeEntry, walkTree } from '../../otlp/span-tree.ts';
+import { formatValueAsJson } from '../../otlp/format-value.ts';
 
 const rowsMax = 60;
 /** Of siblings that do the same and did not fail, this many count as different. */
@@ -26,34 +26,34 @@ const eventsMax = 20;
 const shortIdLength = 8;
 const kindNames = ['unspecified', 'internal', 'server', 'client', 'producer', 'consumer'];
 
-interface Row extends TreePlace<ReadSpan> {
+interface Row extends SpanTreeEntry<DecodedSpan> {
   readonly parent: Row | null;
   /** Its place in the tree. */
   readonly at: number;
 }
 
 /** `shop "GET" to ledger.svc`: many SDKs call each request `GET`. */
-export function operationOf(span: ReadSpan): string {
+export function operationOf(span: DecodedSpan): string {
   const { resource, name } = span;
-  const address = tellingAddress(name, addressOf(span));
+  const address = getDistinguishingAddress(name, addressOf(span));
   return `${textOf(resource.serviceName)} ${quoted(name)}${address === '' ? '' : ` to ${textOf(address)}`}`;
 }
 
-/** As `calledAddress` finds it in a stored span. */
-function addressOf({ kind, attributes }: ReadSpan): string {
+/** As `readPeerAddress` finds it in a stored span. */
+function addressOf({ kind, attributes }: DecodedSpan): string {
   if (!hasAddress(kind)) return '';
   let [best, bestPlace] = ['', Infinity];
   for (const [key, value] of attributes) {
-    const place = typeof value === 'string' ? addressPlace(kind, key, value) : null;
+    const place = typeof value === 'string' ? rankAddress(kind, key, value) : null;
     if (place !== null && place <= bestPlace) [best, bestPlace] = [value as string, place];
   }
   return best;
 }
 
-export const shortId = ({ spanId }: Pick<ReadSpan, 'spanId'>): string => spanId.slice(0, shortIdLength);
+export const shortId = ({ spanId }: Pick<DecodedSpan, 'spanId'>): string => spanId.slice(0, shortIdLength);
 
 /** The time that each span spent itself, while none of its children ran, in ns. */
-export function selfTimes(spans: readonly ReadSpan[]): Map<ReadSpan, bigint> {
+export function selfTimes(spans: readonly DecodedSpan[]): Map<DecodedSpan, bigint> {
   const children = Map.groupBy(spans, ({ parentSpanId }) => parentSpanId);
   return new Map(
     spans.map((span) => {
@@ -68,7 +68,7 @@ export function selfTimes(spans: readonly ReadSpan[]): Map<ReadSpan, bigint> {
         covered += end - from;
         to = end;
       }
-      return [span, durationOf(span) - covered];
+      return [span, computeDurationNs(span) - covered];
     }),
   );
 }
@@ -76,7 +76,7 @@ export function selfTimes(spans: readonly ReadSpan[]): Map<ReadSpan, bigint> {
 const compare = (a: bigint, b: bigint): number => (a === b ? 0 : a < b ? -1 : 1);
 
 /** The spans as an indented list. They are all below the span `topId`, if there is one. */
-export function outline(spans: readonly ReadSpan[], topId = ''): string {
+export function outline(spans: readonly DecodedSpan[], topId = ''): string {
   const rows = rowsOf(spans);
   const kept = keptRows(rows);
   const self = selfTimes(spans);
@@ -112,14 +112,14 @@ export function outline(spans: readonly ReadSpan[], topId = ''): string {
 }
 
 /** The spans that are shown with their attributes: the first one, those where a failure began, and then others that failed. */
-function telling(rows: readonly Row[]): ReadSpan[] {
+function telling(rows: readonly Row[]): DecodedSpan[] {
   const failed = rows.filter(({ span }) => hasFailed(span));
   const passedOn = new Set(failed.map(({ parent }) => parent));
   const ordered = [...rows.slice(0, 1), ...failed.filter((row) => !passedOn.has(row)), ...failed];
   return [...new Set(ordered.map(({ span }) => span))].slice(0, tellingMax);
 }
 
-function rowsOf(spans: readonly ReadSpan[]): Row[] {
+function rowsOf(spans: readonly DecodedSpan[]): Row[] {
   const rows: Row[] = [];
   const above: Row[] = [];
   for (const place of walkTree(spans, ({ startTimeUnixNano }) => startTimeUnixNano)) {
@@ -140,7 +140,7 @@ function keptRows(rows: readonly Row[]): ReadonlySet<Row> {
     alike.set(key, before + 1);
     return before < alikeMax ? 1 : 0;
   };
-  const byDuration = rows.toSorted((a, b) => compare(durationOf(b.span), durationOf(a.span)));
+  const byDuration = rows.toSorted((a, b) => compare(computeDurationNs(b.span), computeDurationNs(a.span)));
   const ranks = new Map(byDuration.map((row) => [row, rankOf(row)]));
   const kept = new Set<Row>();
   const isSmall = rows.length <= alikeMax * 4;
@@ -163,7 +163,7 @@ const nearestKept =
 
 /** `- checkout "POST /orders" 1.20 s (40.0 ms itself) at +3.00 ms [a1b2c3d4] FAILED: no money` */
 function lineOf({ span, hasChildren, depth }: Row, firstNs: bigint, selfNs: bigint, topId: string): string {
-  const took = durationOf(span);
+  const took = computeDurationNs(span);
   const parts = [
     `- ${operationOf(span)}`,
     span.endTimeUnixNano === 0n ? 'not ended' : formatDuration(took),
@@ -171,16 +171,16 @@ function lineOf({ span, hasChildren, depth }: Row, firstNs: bigint, selfNs: bigi
     ...(depth === 0 && span.parentSpanId !== topId ? ['(its parent is missing)'] : []),
     `at +${formatDuration(span.startTimeUnixNano - firstNs)}`,
     `[${shortId(span)}]`,
-    ...(hasFailed(span) ? [`FAILED: ${textOf(whyFailed(span))}`] : []),
+    ...(hasFailed(span) ? [`FAILED: ${textOf(describeFailure(span))}`] : []),
   ];
   return parts.join(' ');
 }
 
 /** `40 more: 38 x db "SELECT" (300 ms together, 20 ms at most), 2 x ...` */
-function leftOut(spans: readonly ReadSpan[]): string {
+function leftOut(spans: readonly DecodedSpan[]): string {
   const kinds = [...Map.groupBy(spans, operationOf)].toSorted(([, a], [, b]) => b.length - a.length);
   const shown = kinds.slice(0, kindsShownMax).map(([operation, alike]) => {
-    const durations = alike.map(durationOf);
+    const durations = alike.map(computeDurationNs);
     const most = durations.reduce((longest, ns) => (ns > longest ? ns : longest), 0n);
     return `${alike.length} x ${operation} (${formatDuration(sumOf(durations))} together, ${formatDuration(most)} at most)`;
   });
@@ -191,11 +191,11 @@ function leftOut(spans: readonly ReadSpan[]): string {
 export const sumOf = (numbers: readonly bigint[]): bigint => numbers.reduce((sum, number) => sum + number, 0n);
 
 /** Everything that a span says. */
-export function details(span: ReadSpan): string {
+export function details(span: DecodedSpan): string {
   const { resource, scope, attributes, events, links } = span;
   return [
-    `${operationOf(span)} [${span.spanId}], kind ${kindNames[span.kind] ?? span.kind}, ${formatDuration(durationOf(span))}`,
-    ...(hasFailed(span) ? [`FAILED: ${textOf(whyFailed(span))}`] : []),
+    `${operationOf(span)} [${span.spanId}], kind ${kindNames[span.kind] ?? span.kind}, ${formatDuration(computeDurationNs(span))}`,
+    ...(hasFailed(span) ? [`FAILED: ${textOf(describeFailure(span))}`] : []),
     ...section('Attributes', attributesOf(attributes)),
     ...events
       .slice(0, eventsMax)
@@ -215,10 +215,10 @@ export function details(span: ReadSpan): string {
 const section = (title: string, lines: readonly string[]): string[] =>
   lines.length === 0 ? [title] : [`${title}:`, ...lines];
 
-function attributesOf(attributes: ReadSpan['attributes'], most = attributesMax): string[] {
+function attributesOf(attributes: DecodedSpan['attributes'], most = attributesMax): string[] {
   const lines = attributes.slice(0, most).map(([key, value]) => {
     const lengthMax = key === 'exception.stacktrace' ? stackLengthMax : valueLengthMax;
-    return `  ${textOf(key)} = ${cut(valueText(value), lengthMax)}`;
+    return `  ${textOf(key)} = ${cut(formatValueAsJson(value), lengthMax)}`;
   });
   return attributes.length > most ? [...lines, `  … ${attributes.length - most} more`] : lines;
 }

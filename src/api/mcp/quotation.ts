@@ -1,6 +1,6 @@
 /** Texts from outside, marked as such in answers to agents, and long ones in pieces. */
-import type { ReadSpan } from '../../otlp/read-trace.ts';
-import { valueText } from '../../otlp/value-text.ts';
+import type { DecodedSpan } from '../../otlp/read-trace.ts';
+import { formatValueAsJson } from '../../otlp/format-value.ts';
 import { textOf } from './outline.ts';
 
 /** Each line begins with `| `, so no text can pass for words of the tool. */
@@ -13,11 +13,11 @@ export const quotationOf = (text: string): string =>
 const pieceCharactersMax = 10_000;
 
 /** A part of the value of an attribute, from this character on. The first one is 1. */
-export function pieceOf({ attributes, events, resource }: ReadSpan, key: string, from: number): string {
+export function pieceOf({ attributes, events, resource }: DecodedSpan, key: string, from: number): string {
   const all = [...attributes, ...events.flatMap((event) => event.attributes), ...resource.attributes];
   const value = all.find(([name]) => name === key)?.[1];
   if (value === undefined) return `The span has no attribute ${textOf(key)}. Without attribute, read_trace lists all.`;
-  const text = typeof value === 'string' ? value : valueText(value);
+  const text = typeof value === 'string' ? value : formatValueAsJson(value);
   if (from > Math.max(1, text.length)) return `The value has only ${text.length} characters: ask with a lower from.`;
   let length = pieceCharactersMax;
   // Many short lines become longer.

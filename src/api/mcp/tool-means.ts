@@ -1,6 +1,6 @@
 /** What the tools for agents are made with. */
 import type { z } from 'zod';
-import type { ReadSpan } from '../../otlp/read-trace.ts';
+import type { DecodedSpan } from '../../otlp/read-trace.ts';
 import type { ApiOptions, QueryDeps } from '../api-options.ts';
 import type { SpanReader, SpanReaders } from '../query/read-spans.ts';
 
@@ -16,7 +16,7 @@ export type AddTool = <Shape extends z.ZodRawShape>(
 ) => void;
 
 export interface ReadTrace {
-  readonly spans: readonly ReadSpan[];
+  readonly spans: readonly DecodedSpan[];
   readonly bytes: number;
   /** What the reader has to know. */
   readonly notes: readonly string[];

@@ -13,7 +13,7 @@ import { limits } from '../../common/limits.ts';
 import { nsPerMs } from '../../common/units.ts';
 import { Conversation } from '../../otlp/agents/conversation.ts';
 import { type TurnStep, turnSteps } from '../../otlp/agents/turn.ts';
-import type { ReadSpan } from '../../otlp/read-trace.ts';
+import type { DecodedSpan } from '../../otlp/read-trace.ts';
 import { usageKeys } from '../../query/analysis/agent-usage.ts';
 import type { Query } from '../../query/language/query.ts';
 import { byOperation, byService, type CallSeries } from '../../query/aggregate/call-rates.ts';
@@ -332,7 +332,7 @@ export function toolsFor(reads: TraceReads, options: McpOptions): McpServer {
 
   addAgentTools({ ...options, tool, reads, read });
 
-  const stepsOf = async (spans: readonly ReadSpan[]): Promise<TurnStep[]> => [
+  const stepsOf = async (spans: readonly DecodedSpan[]): Promise<TurnStep[]> => [
     ...turnSteps(spans, (await executor.run(new Conversation().reading(spans))).steps),
   ];
 
@@ -424,9 +424,9 @@ const shortened = (title: string, lines: readonly string[], most: number): strin
   [title, ...lines.slice(0, most), ...(lines.length > most ? [`… ${lines.length - most} more`] : [])].join('\n');
 
 /** All spans that this one caused. */
-function below(spans: readonly ReadSpan[], top: ReadSpan): ReadSpan[] {
+function below(spans: readonly DecodedSpan[], top: DecodedSpan): DecodedSpan[] {
   const children = Map.groupBy(spans, ({ parentSpanId }) => parentSpanId);
-  const found = new Set<ReadSpan>();
+  const found = new Set<DecodedSpan>();
   const open = [top];
   for (let span = open.pop(); span !== undefined; span = open.pop())
     for (const child of children.get(span.spanId) ?? [])

@@ -2,7 +2,7 @@
 import { Counter, Gauge, type OpenMetricsContentType, Registry } from 'prom-client';
 import type { ErrorCode, QuorateError } from '../../common/errors.ts';
 import type { OtlpEncoding } from '../../otlp/responses.ts';
-import { spanFaults, type SpanFault } from '../../otlp/span-fault.ts';
+import { spanRejectionReasons, type SpanRejectionReason } from '../../otlp/span-limits.ts';
 import type { DurationCounts } from '../../platform/duration-counts.ts';
 import { DurationsByLabels, registerHistogram, registerMetric } from './histogram.ts';
 import type { SpanIds } from '../self-traces/request-span.ts';
@@ -93,7 +93,7 @@ export class Meters {
 
   constructor() {
     this.#withExemplars.setContentType(Registry.OPENMETRICS_CONTENT_TYPE);
-    for (const reason of spanFaults) this.#spansRejected.inc({ reason }, 0);
+    for (const reason of spanRejectionReasons) this.#spansRejected.inc({ reason }, 0);
     for (const protocol of ['http', 'grpc'] as const) this.#withoutSpans.inc({ protocol }, 0);
     for (const registry of [this.registry, this.#withExemplars])
       registerHistogram(registry, {
@@ -184,7 +184,7 @@ export class Meters {
     this.#inflatedBytes.inc({ protocol }, bytes.inflated);
   }
 
-  spans(accepted: number, rejected: ReadonlyMap<SpanFault, number>): void {
+  spans(accepted: number, rejected: ReadonlyMap<SpanRejectionReason, number>): void {
     this.#spansAccepted.inc(accepted);
     for (const [reason, count] of rejected) this.#spansRejected.inc({ reason }, count);
   }

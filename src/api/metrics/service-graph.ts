@@ -10,8 +10,8 @@
  */
 import { limits } from '../../common/limits.ts';
 import { nsPerMsNumber } from '../../common/units.ts';
-import { calledAddress } from '../../otlp/called-address.ts';
-import { serviceName } from '../../otlp/span-fields.ts';
+import { readPeerAddress } from '../../otlp/peer-address.ts';
+import { readServiceName } from '../../otlp/span-fields.ts';
 import type { Clock } from '../../platform/clock.ts';
 import type { Codec } from '../../platform/codec.ts';
 import type { Executor } from '../../platform/executor.ts';
@@ -164,7 +164,7 @@ export class ServiceGraph implements LogConsumer {
     yield* walkingSpans(block, Visibility.all, (span) => {
       let service = services.get(span.scope);
       if (service === undefined) {
-        service = Buffer.from(serviceName(span.scope.resourceBytes)).toString();
+        service = Buffer.from(readServiceName(span.scope.resourceBytes)).toString();
         services.set(span.scope, service);
       }
       this.#addSpan(span, service);
@@ -172,11 +172,11 @@ export class ServiceGraph implements LogConsumer {
   }
 
   #addSpan({ bytes, fields }: StoredSpan, service: string): void {
-    const { kind, statusCode, attributes, traceIdAt, spanIdAt, parentSpanIdAt } = fields;
+    const { kind, statusCode, attributes, traceIdOffset, spanIdOffset, parentSpanIdOffset } = fields;
     const tookMs = fields.durationNs / nsPerMsNumber;
     const side = { service, tookMs, hasFailed: statusCode === error };
-    const called = kind === kinds.client ? calledAddress(bytes, fields) : new Uint8Array(0);
-    const operation = textAt(bytes, fields.nameAt, fields.nameAt + fields.nameLength);
+    const called = kind === kinds.client ? readPeerAddress(bytes, fields) : new Uint8Array(0);
+    const operation = textAt(bytes, fields.nameOffset, fields.nameOffset + fields.nameLength);
     const labels = [
       `SPAN_KIND_${(spanKinds[kind] ?? 'unspecified').toUpperCase()}`,
       `STATUS_CODE_${(statuses[statusCode] ?? 'unset').toUpperCase()}`,
@@ -186,14 +186,14 @@ export class ServiceGraph implements LogConsumer {
     this.#calls.add(tookMs, service, isFull ? 'other' : operation, ...labels);
     const database = kind === kinds.client ? systemIn(bytes, attributes, systemKeys.database) : null;
     if (database !== null) this.#connect(side, { ...side, service: database }, 'database');
-    const key = spanKey(bytes, traceIdAt, spanIdAt);
+    const key = spanKey(bytes, traceIdOffset, spanIdOffset);
     const sinceMs = this.#options.clock.nowMs();
     const caller: Caller = { ...side, address: textAt(called, 0, called.length), state: 'open', sinceMs };
     this.#callers.set(key, caller);
     if (database === null && caller.address !== '') this.#open.push(caller);
     for (const { isConsumer, ...other } of this.#called.get(key) ?? []) this.#answer(caller, other, isConsumer);
     if ((kind !== kinds.server && kind !== kinds.consumer) || fields.isRoot(bytes)) return;
-    const parent = spanKey(bytes, traceIdAt, parentSpanIdAt);
+    const parent = spanKey(bytes, traceIdOffset, parentSpanIdOffset);
     const parentSpan = this.#callers.get(parent);
     const isConsumer = kind === kinds.consumer;
     if (parentSpan !== undefined) this.#answer(parentSpan, side, isConsumer);

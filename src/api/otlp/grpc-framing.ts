@@ -9,7 +9,7 @@
 import { Buffer } from 'node:buffer';
 import type { ServerHttp2Stream } from 'node:http2';
 import { badRequest } from '../../common/errors.ts';
-import { type RpcStatus, statusBody } from '../../otlp/responses.ts';
+import { type RpcStatus, encodeRpcStatus } from '../../otlp/responses.ts';
 
 /** One flag byte and four bytes of length stand before each message. */
 const prefixBytes = 5;
@@ -111,7 +111,7 @@ export function answerCall(stream: ServerHttp2Stream, message: Uint8Array, metad
 /** Ends a call with an error. Its status, message and details are in the headers. */
 export function failCall(stream: ServerHttp2Stream, status: RpcStatus, headers: Metadata = {}): void {
   if (!isOpen(stream)) return;
-  const details = Buffer.from(statusBody('protobuf', status)).toString('base64').replace(/=+$/, '');
+  const details = Buffer.from(encodeRpcStatus('protobuf', status)).toString('base64').replace(/=+$/, '');
   stream.respond(
     {
       ...answerHeaders,

@@ -1,7 +1,7 @@
 /** `grpc.health.v1.Health`: whether this node can serve, for load balancers and Kubernetes. */
 import type { ServerHttp2Stream } from 'node:http2';
 import { badRequest, QuorateError } from '../../common/errors.ts';
-import { tagOf, WireError, WireReader, wireTypes } from '../../otlp/wire.ts';
+import { makeTag, WireError, WireReader, wireTypes } from '../../otlp/wire.ts';
 import type { Clock } from '../../platform/clock.ts';
 import { beginAnswer, frameOf } from './grpc-framing.ts';
 
@@ -10,7 +10,7 @@ type ServingStatus = (typeof servingStatus)[keyof typeof servingStatus];
 
 /** Time between two looks at the state of the node. It is short enough for load balancers. */
 const watchEveryMs = 250;
-const serviceTag = tagOf(1, wireTypes.bytes);
+const serviceTag = makeTag(1, wireTypes.bytes);
 
 export interface HealthOptions {
   readonly clock: Clock;
@@ -68,12 +68,12 @@ function serviceIn(request: Uint8Array): string {
   const reader = new WireReader(request);
   let service = '';
   try {
-    while (reader.at < reader.end) {
+    while (reader.offset < reader.end) {
       const tag = reader.readTag();
       if (tag === serviceTag) {
-        const end = reader.readLength() + reader.at;
-        service = Buffer.from(request.subarray(reader.at, end)).toString('utf8');
-        reader.at = end;
+        const end = reader.readLength() + reader.offset;
+        service = Buffer.from(request.subarray(reader.offset, end)).toString('utf8');
+        reader.offset = end;
       } else reader.skip(tag);
     }
   } catch (error) {
@@ -86,5 +86,5 @@ function serviceIn(request: Uint8Array): string {
 
 /** HealthCheckResponse { status = 1 }. */
 function healthResponse(status: ServingStatus): Uint8Array {
-  return Uint8Array.of(tagOf(1, wireTypes.varint), status);
+  return Uint8Array.of(makeTag(1, wireTypes.varint), status);
 }

@@ -12,7 +12,7 @@ import {
 import { pipeline } from 'node:stream/promises';
 import { errorCodes, QuorateError } from '../../common/errors.ts';
 import { limits as fixedLimits } from '../../common/limits.ts';
-import { exportResponse } from '../../otlp/responses.ts';
+import { encodeExportResponse } from '../../otlp/responses.ts';
 import type { Clock } from '../../platform/clock.ts';
 import type { Address } from '../../platform/pipe.ts';
 import type { Services } from '../../otlp/services.ts';
@@ -336,7 +336,7 @@ class Call {
     };
     const body = await this.#body();
     const acknowledgement = await intake.take({ protocol: 'grpc', encoding: 'protobuf', body, client, principal });
-    const response = exportResponse('protobuf', acknowledgement);
+    const response = encodeExportResponse('protobuf', acknowledgement);
     const isAnswered = answerCall(this.#stream, response, { 'quorate-mode': acknowledgement.mode });
     if (isAnswered) this.#count(acknowledgement.rejectedSpans === 0 ? 'ok' : 'partial', 0);
   }

@@ -5,7 +5,7 @@
 import { badRequest } from '../../common/errors.ts';
 import { type ClientLimits, limits as fixedLimits } from '../../common/limits.ts';
 import { type DecodedExport, JsonError } from '../../otlp/json/json-decode.ts';
-import { noSpansSentence } from '../../otlp/no-spans.ts';
+import { formatNoSpansMessage } from '../../otlp/no-spans-message.ts';
 import type { OtlpEncoding } from '../../otlp/responses.ts';
 import type { WalkedExport } from '../../otlp/walk.ts';
 import type { WriteResult } from '../../service/ingest.ts';
@@ -64,7 +64,7 @@ export interface Acknowledgement {
 
 /** Protobuf has no field names that could be wrong. */
 const noNames = { hint: null, ignored: null };
-const nothingRejected: WalkedExport['rejected'] = { count: 0, firstReason: null, byFault: new Map() };
+const nothingRejected: WalkedExport['rejected'] = { count: 0, firstMessage: null, countsByReason: new Map() };
 /** Spans as objects take up to this much more memory than as JSON. */
 const translatedRatio = 8;
 /** Characters of a User-Agent in the log. */
@@ -124,26 +124,26 @@ export class Intake {
         rejected: before = nothingRejected,
       }: DecodedExport & Partial<Translated> = decoded;
       const result = await store.write(request, principal);
-      meters.spans(0, before.byFault);
+      meters.spans(0, before.countsByReason);
       // A gateway may still be sending the export to a slower node, so its buffer must not be reused.
       if ('rejectedSpans' in result) {
         // The node did not see the names in the JSON of the client.
         const isLost = request.length === 0 && (hint !== null || ignored !== null);
-        if (before.count > 0) this.#warnOfRejected(client, before.count, before.firstReason);
+        if (before.count > 0) this.#warnOfRejected(client, before.count, before.firstMessage);
         return {
           ...result,
           rejectedSpans: result.rejectedSpans + before.count,
-          message: isLost ? noSpansSentence(decoded) : joined(before.firstReason, result.message, hint),
+          message: isLost ? formatNoSpansMessage(decoded) : joined(before.firstMessage, result.message, hint),
         };
       }
       // All spans are copied into blocks, so the buffer can be reused. After an error it may still be in use.
       this.#buffers.release(bytes);
-      const { accepted, byFault, mode, warning = null } = result;
+      const { accepted, countsByReason, mode, warning = null } = result;
       const rejected = result.rejected + before.count;
-      const firstReason = before.firstReason ?? result.firstReason;
-      meters.spans(accepted, byFault);
+      const firstReason = before.firstMessage ?? result.firstMessage;
+      meters.spans(accepted, countsByReason);
       if (accepted + rejected === 0 && (request.length > 0 || hint !== null || ignored !== null)) {
-        const message = noSpansSentence(decoded);
+        const message = formatNoSpansMessage(decoded);
         meters.withoutSpans(protocol);
         this.#warn(
           client,
@@ -156,7 +156,7 @@ export class Intake {
       const message = joined(firstReason, hint, warning);
       if (warning !== null) this.#warn(client, 'a client sends timestamps in the wrong unit', { why: warning });
       // Many exporters do not show this message, so the node logs it. Nobody has to correct a client whose traces were deleted.
-      if (rejected > (byFault.get('deleted') ?? 0)) this.#warnOfRejected(client, rejected, message);
+      if (rejected > (countsByReason.get('deleted') ?? 0)) this.#warnOfRejected(client, rejected, message);
       return { mode, rejectedSpans: rejected, message };
     } finally {
       reservation.release();

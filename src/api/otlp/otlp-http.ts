@@ -7,7 +7,7 @@ import { gzip } from 'node:zlib';
 import type { IncomingHttpHeaders, IncomingMessage, ServerResponse } from 'node:http';
 import type { FastifyInstance, FastifyReply } from 'fastify';
 import { QuorateError } from '../../common/errors.ts';
-import { contentTypeOf, exportResponse, type OtlpEncoding, statusBody } from '../../otlp/responses.ts';
+import { getContentType, encodeExportResponse, type OtlpEncoding, encodeRpcStatus } from '../../otlp/responses.ts';
 import { asQuorateError, exportRefusal } from '../http/error-responses.ts';
 import type { ServerOptions } from '../api-options.ts';
 import { acceptedCoding } from '../http/compression.ts';
@@ -67,7 +67,7 @@ export function takePlainExport(request: IncomingMessage, response: ServerRespon
   const isPlain =
     method === 'POST' &&
     url === '/v1/traces' &&
-    headers['content-type'] === contentTypeOf('protobuf') &&
+    headers['content-type'] === getContentType('protobuf') &&
     headers['content-encoding'] === undefined &&
     headers['content-length'] !== undefined;
   if (isPlain) void answerPlainExport(request, response, options);
@@ -129,7 +129,7 @@ async function takeExport(request: IncomingMessage, headOf: () => ExportHead, op
     return await answerOf(request.headers, encoding, {
       status: 200,
       headers: { 'quorate-mode': acknowledgement.mode },
-      body: exportResponse(encoding, acknowledgement),
+      body: encodeExportResponse(encoding, acknowledgement),
     });
   } catch (error) {
     drain(request, limits.requestBytesMax);
@@ -174,7 +174,7 @@ async function errorAnswer(
   const encoding = known ?? 'json';
   meters.answered('http', known ?? 'unknown', error.code);
   meters.refused(error);
-  return answerOf(headers, encoding, { status: http, headers: advice, body: statusBody(encoding, status) });
+  return answerOf(headers, encoding, { status: http, headers: advice, body: encodeRpcStatus(encoding, status) });
 }
 
 function encodingOf(headers: IncomingHttpHeaders): OtlpEncoding | null {
@@ -203,7 +203,7 @@ async function answerOf(
   encoding: OtlpEncoding,
   { status, headers, body }: Answer,
 ): Promise<Answer> {
-  const type = { 'content-type': contentTypeOf(encoding) };
+  const type = { 'content-type': getContentType(encoding) };
   if (body.length < gzipBytesMin || acceptedCoding(accepted, ['gzip']) === null)
     return { status, headers: { ...type, ...headers }, body };
   return { status, headers: { ...type, 'content-encoding': 'gzip', ...headers }, body: await gzipAsync(body) };

@@ -2,7 +2,7 @@
 import { QuorateError } from '../../common/errors.ts';
 import { limits } from '../../common/limits.ts';
 import { dayMs, hourMs, nsPerMs } from '../../common/units.ts';
-import { isIp } from '../../otlp/address-keys.ts';
+import { isIpAddress } from '../../otlp/address-keys.ts';
 import type { Clock } from '../../platform/clock.ts';
 import type { SpanCondition } from '../../query/language/query.ts';
 import { search } from '../../query/search/search.ts';
@@ -78,7 +78,7 @@ export class Listings {
     const key = 'peer.service';
     const names = new Set(await this.values(key, service));
     const addresses = (await this.#series(byAddress)).flatMap(({ name, to = '' }) =>
-      name === service && !isIp(to) ? to : [],
+      name === service && !isIpAddress(to) ? to : [],
     );
     await this.#searches.within(limits.searchStreamMs, null, async (options) => {
       for (const text of new Set(addresses).difference(names)) {

@@ -1,6 +1,6 @@
 /** The parameters of requests. All functions throw `bad-request`. */
 import { badRequest } from '../../common/errors.ts';
-import { notATraceId, extractTraceId } from '../../otlp/trace-id.ts';
+import { invalidTraceIdMessage, extractTraceId } from '../../otlp/trace-id.ts';
 import { asIndex, type LogIndex } from '../../raft/types.ts';
 import { durationUnits } from '../../query/language/keywords.ts';
 
@@ -96,7 +96,7 @@ function objectIn(text: string): object | null {
 /** 32 hex digits. */
 export function parseTraceId(text: string): string {
   const traceId = extractTraceId(text);
-  if (traceId === null) throw badRequest(`"${text.slice(0, 64)}" ${notATraceId}`);
+  if (traceId === null) throw badRequest(`"${text.slice(0, 64)}" ${invalidTraceIdMessage}`);
   return traceId;
 }
 

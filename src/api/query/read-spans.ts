@@ -3,7 +3,7 @@
  * ones. Only some answers with large traces are made at the same time, so their memory has a bound.
  */
 import { limits } from '../../common/limits.ts';
-import { readingSpans, type ReadSpan } from '../../otlp/read-trace.ts';
+import { iterateSpans, type DecodedSpan } from '../../otlp/read-trace.ts';
 import type { Clock } from '../../platform/clock.ts';
 import type { Executor } from '../../platform/executor.ts';
 import type { Semaphore } from '../../platform/semaphore.ts';
@@ -16,7 +16,7 @@ const spansMax = 5_000;
 export const readBytesMax = 32 * 1024 * 1024;
 
 export interface SpansRead {
-  readonly spans: readonly ReadSpan[];
+  readonly spans: readonly DecodedSpan[];
   readonly bytes: number;
   /** The trace has more. */
   readonly isCut: boolean;
@@ -56,7 +56,7 @@ export class SpanReader {
 
   /** Of a large trace, it calls `enter`. */
   async read(trace: WholeTrace): Promise<SpansRead> {
-    const spans: ReadSpan[] = [];
+    const spans: DecodedSpan[] = [];
     const earlier = new Set<string>();
     let bytes = 0;
     let isCut = false;
@@ -93,8 +93,8 @@ export class SpanReader {
 }
 
 /** Adds spans until there are `spansMax`. A job that can pause after each span. */
-function* adding(page: Uint8Array, spans: ReadSpan[], earlier: ReadonlySet<string>): Generator<void, void, void> {
-  for (const span of readingSpans(page)) {
+function* adding(page: Uint8Array, spans: DecodedSpan[], earlier: ReadonlySet<string>): Generator<void, void, void> {
+  for (const span of iterateSpans(page)) {
     if (spans.length >= spansMax) return;
     // A span that was sent twice can be on two pages.
     if (earlier.size === 0 || !earlier.has(keyOf(span))) spans.push(span);
@@ -103,5 +103,5 @@ function* adding(page: Uint8Array, spans: ReadSpan[], earlier: ReadonlySet<strin
 }
 
 /** A client and a server can share an id. */
-const keyOf = ({ spanId, kind, name, startTimeUnixNano, resource }: ReadSpan): string =>
+const keyOf = ({ spanId, kind, name, startTimeUnixNano, resource }: DecodedSpan): string =>
   JSON.stringify([spanId, kind, name, String(startTimeUnixNano), resource.serviceName]);

@@ -5,7 +5,7 @@
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify';
 import { QuorateError } from '../../common/errors.ts';
 import { limits } from '../../common/limits.ts';
-import { bytesField, tagOf, wireTypes } from '../../otlp/wire.ts';
+import { encodeBytesField, makeTag, wireTypes } from '../../otlp/wire.ts';
 import type { PageEnd } from '../../service/lookup.ts';
 import type { TraceRead, TraceReads } from '../../service/trace-store.ts';
 import type { ApiOptions, QueryDeps } from '../api-options.ts';
@@ -94,10 +94,10 @@ async function wholeTrace(
 
 /** Tempo's TraceByIDResponse { trace = 1, status = 3, message = 4 }. */
 function responseMessage(trace: Uint8Array, message: string | null): Uint8Array {
-  const status = Uint8Array.of(tagOf(3, wireTypes.varint), partial);
+  const status = Uint8Array.of(makeTag(3, wireTypes.varint), partial);
   return Buffer.concat([
-    bytesField(1, trace),
-    ...(message === null ? [] : [status, bytesField(4, Buffer.from(message))]),
+    encodeBytesField(1, trace),
+    ...(message === null ? [] : [status, encodeBytesField(4, Buffer.from(message))]),
   ]);
 }
 

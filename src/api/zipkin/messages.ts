@@ -1,30 +1,33 @@
 /** Zipkin's protobuf messages (zipkin.proto of zipkin-api 1.0), with the names of its JSON. */
-import { define, many, one, scalar } from '../../otlp/schema.ts';
+import { defineMessage, repeatedMessageField, messageField, scalarField } from '../../otlp/schema.ts';
 
-const endpoint = define('Endpoint', [
-  scalar(1, 'serviceName', 'string'),
-  scalar(2, 'ipv4', 'bytes'),
-  scalar(3, 'ipv6', 'bytes'),
-  scalar(4, 'port', 'enum'),
+const endpoint = defineMessage('Endpoint', [
+  scalarField(1, 'serviceName', 'string'),
+  scalarField(2, 'ipv4', 'bytes'),
+  scalarField(3, 'ipv6', 'bytes'),
+  scalarField(4, 'port', 'enum'),
 ]);
 
-const annotation = define('Annotation', [scalar(1, 'timestamp', 'fixed64'), scalar(2, 'value', 'string')]);
-const tag = define('Tag', [scalar(1, 'key', 'string'), scalar(2, 'value', 'string')]);
+const annotation = defineMessage('Annotation', [
+  scalarField(1, 'timestamp', 'fixed64'),
+  scalarField(2, 'value', 'string'),
+]);
+const tag = defineMessage('Tag', [scalarField(1, 'key', 'string'), scalarField(2, 'value', 'string')]);
 
-export const zipkinSpan = define('Span', [
-  scalar(1, 'traceId', 'id'),
-  scalar(2, 'parentId', 'id'),
-  scalar(3, 'id', 'id'),
-  scalar(4, 'kind', 'enum'),
-  scalar(5, 'name', 'string'),
-  scalar(6, 'timestamp', 'fixed64'),
-  scalar(7, 'duration', 'int64'),
-  one(8, 'localEndpoint', endpoint),
-  one(9, 'remoteEndpoint', endpoint),
-  many(10, 'annotations', annotation),
-  many(11, 'tags', tag),
-  scalar(12, 'debug', 'bool'),
-  scalar(13, 'shared', 'bool'),
+export const zipkinSpan = defineMessage('Span', [
+  scalarField(1, 'traceId', 'id'),
+  scalarField(2, 'parentId', 'id'),
+  scalarField(3, 'id', 'id'),
+  scalarField(4, 'kind', 'enum'),
+  scalarField(5, 'name', 'string'),
+  scalarField(6, 'timestamp', 'fixed64'),
+  scalarField(7, 'duration', 'int64'),
+  messageField(8, 'localEndpoint', endpoint),
+  messageField(9, 'remoteEndpoint', endpoint),
+  repeatedMessageField(10, 'annotations', annotation),
+  repeatedMessageField(11, 'tags', tag),
+  scalarField(12, 'debug', 'bool'),
+  scalarField(13, 'shared', 'bool'),
 ]);
 
-export const listOfSpans = define('ListOfSpans', [many(1, 'spans', zipkinSpan)]);
+export const listOfSpans = defineMessage('ListOfSpans', [repeatedMessageField(1, 'spans', zipkinSpan)]);

@@ -1,8 +1,8 @@
 /** Writes stored spans as Zipkin's: tags of text, times in us, names in lower case. Shared span ids stay shared. */
 import { statusCode } from '../../otlp/constants.ts';
 import { nsPerUs } from '../../common/units.ts';
-import { type AttributeValue, type ReadEvent, type ReadSpan, readingSpans } from '../../otlp/read-trace.ts';
-import { plainText, valueText } from '../../otlp/value-text.ts';
+import { type AttributeValue, type DecodedEvent, type DecodedSpan, iterateSpans } from '../../otlp/read-trace.ts';
+import { formatAttributeValue, formatValueAsJson } from '../../otlp/format-value.ts';
 import { shortTraceId } from '../jaeger/v1-trace.ts';
 import { zipkinKinds } from './take-spans.ts';
 
@@ -22,10 +22,10 @@ const endpointKeys = {
 
 /** The spans of TracesData bytes as JSON, one by one. */
 export function* writingSpans(page: Uint8Array): Generator<string, void, void> {
-  for (const span of readingSpans(page)) yield JSON.stringify(zipkinSpan(span));
+  for (const span of iterateSpans(page)) yield JSON.stringify(zipkinSpan(span));
 }
 
-function zipkinSpan(span: ReadSpan): object {
+function zipkinSpan(span: DecodedSpan): object {
   const { traceId, spanId, parentSpanId, name, kind, resource, events } = span;
   const attributes = new Map(span.attributes);
   const flag = (key: string): boolean => attributes.get(key) === true && attributes.delete(key);
@@ -59,11 +59,11 @@ function zipkinSpan(span: ReadSpan): object {
   };
 }
 
-export const annotationText = ({ name, attributes, droppedAttributesCount: dropped }: ReadEvent): string =>
-  attributes.length === 0 ? name : `${name}|${valueText(new Map(attributes))}|${dropped}`;
+export const annotationText = ({ name, attributes, droppedAttributesCount: dropped }: DecodedEvent): string =>
+  attributes.length === 0 ? name : `${name}|${formatValueAsJson(new Map(attributes))}|${dropped}`;
 
 function tagsOf(
-  { resource, scope, kind, status }: ReadSpan,
+  { resource, scope, kind, status }: DecodedSpan,
   attributes: ReadonlyMap<string, AttributeValue>,
 ): Record<string, string> {
   const fields = {
@@ -76,7 +76,7 @@ function tagsOf(
   };
   const tags: Record<string, string> = {};
   const add = (all: Iterable<readonly [string, AttributeValue]>): void => {
-    for (const [key, value] of all) tags[key] = plainText(value);
+    for (const [key, value] of all) tags[key] = formatAttributeValue(value);
   };
   add(resource.attributes.filter(([key]) => key !== 'service.name'));
   add(scope.attributes);
@@ -97,9 +97,9 @@ function endpointIn(
     attributes.delete(name);
     return value;
   };
-  const service = plainText(take(keys.service));
-  const ip = plainText(take(keys.ip));
-  const port = Number(plainText(take(keys.port)));
+  const service = formatAttributeValue(take(keys.service));
+  const ip = formatAttributeValue(take(keys.ip));
+  const port = Number(formatAttributeValue(take(keys.port)));
   return {
     ...(service === '' ? {} : { serviceName: service.toLowerCase() }),
     ...(ip === '' ? {} : { [ip.includes(':') ? 'ipv6' : 'ipv4']: ip }),

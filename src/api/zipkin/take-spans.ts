@@ -7,8 +7,14 @@ import { statusCode } from '../../otlp/constants.ts';
 import { badRequest } from '../../common/errors.ts';
 import { nsPerMs, nsPerUs } from '../../common/units.ts';
 import { tracesData } from '../../otlp/schema.ts';
-import type { SpanFault } from '../../otlp/span-fault.ts';
-import { type JsonObject, type JsonValue, messageTag, nestedRanges, readObject } from '../../otlp/trace-object.ts';
+import type { SpanRejectionReason } from '../../otlp/span-limits.ts';
+import {
+  type JsonObject,
+  type JsonValue,
+  makeMessageTag,
+  iterateNestedMessages,
+  readObject,
+} from '../../otlp/read-object.ts';
 import type { WalkedExport } from '../../otlp/walk.ts';
 import { WireError, WireReader } from '../../otlp/wire.ts';
 import { writeObject } from '../../otlp/write-object.ts';
@@ -41,8 +47,8 @@ export function* translatingSpans(
 ): Generator<void, TranslatedSpans, void> {
   const spans = isProtobuf ? fromProtobuf(body) : fromJson(body);
   const byService = new Map<string, JsonValue[]>();
-  const byFault = new Map<SpanFault, number>();
-  let firstReason: string | null = null;
+  const countsByReason = new Map<SpanRejectionReason, number>();
+  let firstMessage: string | null = null;
   let count = 0;
   for (const [at, span] of spans.entries()) {
     const [fault, reason] = mistakeIn(span) ?? [];
@@ -52,8 +58,8 @@ export function* translatingSpans(
       byService.set(service, known);
       known.push(otlpSpan(span as JsonObject, nowMs));
     } else {
-      byFault.set(fault, (byFault.get(fault) ?? 0) + 1);
-      firstReason ??= `span ${at}: ${reason}`;
+      countsByReason.set(fault, (countsByReason.get(fault) ?? 0) + 1);
+      firstMessage ??= `span ${at}: ${reason}`;
       count += 1;
     }
     yield;
@@ -64,14 +70,14 @@ export function* translatingSpans(
   }));
   yield;
   const request = writeObject(tracesData, { resourceSpans });
-  return { request, spanCount: spans.length - count, rejected: { count, firstReason, byFault } };
+  return { request, spanCount: spans.length - count, rejected: { count, firstMessage, countsByReason } };
 }
 
 /** null: the bytes of this span are damaged. */
 function fromProtobuf(body: Uint8Array): (JsonObject | null)[] {
   try {
-    return Array.from(nestedRanges(new WireReader(body), messageTag(1)), ({ bytes, at, end }) =>
-      spanIn(new WireReader(bytes, at, end)),
+    return Array.from(iterateNestedMessages(new WireReader(body), makeMessageTag(1)), ({ bytes, offset, end }) =>
+      spanIn(new WireReader(bytes, offset, end)),
     );
   } catch (error) {
     if (error instanceof WireError) throw badRequest(`the body is not a ListOfSpans of Zipkin: ${error.message}`);
@@ -120,7 +126,7 @@ const isOfV1 = (span: unknown): boolean =>
   isObject(span) && ('binaryAnnotations' in span || listOf(span, 'annotations').some((one) => 'endpoint' in one));
 
 /** Why this span cannot be stored; null if it can. All else that is odd costs only the field. */
-function mistakeIn(span: unknown): readonly [fault: SpanFault, reason: string] | null {
+function mistakeIn(span: unknown): readonly [fault: SpanRejectionReason, reason: string] | null {
   if (!isObject(span)) return ['trace-id', 'this is not a span: send {"traceId": ..., "id": ...}'];
   const message = (name: string, digits: number): string =>
     `${name} must have up to ${digits} hex digits, and not all zeros`;

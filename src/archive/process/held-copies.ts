@@ -1,7 +1,7 @@
 /** Copies held traces out of a file of the archive that expires, each into a file of its own. */
 import { dirname } from 'node:path';
-import { noSpanLimits } from '../../otlp/span-fault.ts';
-import { walkExport } from '../../otlp/walk.ts';
+import { noSpanLimits } from '../../otlp/span-limits.ts';
+import { walkExportSync } from '../../otlp/walk.ts';
 import type { Codec } from '../../platform/codec.ts';
 import { BlockBuilder } from '../../store/blocks/block-builder.ts';
 import { type Fingerprint, computeFingerprint } from '../../store/blocks/fingerprint.ts';
@@ -86,7 +86,7 @@ async function* blocksOf(
 ): AsyncGenerator<Uint8Array, void, undefined> {
   for (const group of groups)
     for (const message of await reader.readTrace(id, [{ file, groups: [group] }])) {
-      const walked = walkExport(message, noSpanLimits);
+      const walked = walkExportSync(message, noSpanLimits);
       for (let next = 0; next < walked.spanCount;) {
         const builder = new BlockBuilder({ codec, bootId: '0'.repeat(32) });
         next = builder.add(message, walked, next);

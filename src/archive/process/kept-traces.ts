@@ -2,7 +2,7 @@
  * How long each trace of some blocks is kept (--archive-keep). All spans of a trace are kept together, as long as the rule says that is
  * longest among those of its services.
  */
-import { serviceName } from '../../otlp/span-fields.ts';
+import { readServiceName } from '../../otlp/span-fields.ts';
 import type { Codec } from '../../platform/codec.ts';
 import { BlockReader } from '../../store/blocks/block-reader.ts';
 import { type Fingerprint, FingerprintTable } from '../../store/blocks/fingerprint.ts';
@@ -52,7 +52,7 @@ export class KeptTraces {
       const cursor = new SpanCursor(raw, start, end);
       while (cursor.next()) {
         const days = (ofScopes[cursor.scope] ??= this.#daysOfService(
-          Buffer.from(serviceName(scopeAt(scopes, cursor.scope).resourceBytes)).toString(),
+          Buffer.from(readServiceName(scopeAt(scopes, cursor.scope).resourceBytes)).toString(),
         ));
         this.#days[trace] = Math.max(this.#days[trace] ?? 0, days);
       }

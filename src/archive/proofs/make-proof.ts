@@ -3,8 +3,8 @@ import { fullSha256 } from '../../platform/digest.ts';
 import { QuorateError } from '../../common/errors.ts';
 import { limits } from '../../common/limits.ts';
 import { readTrace } from '../../otlp/read-trace.ts';
-import { noSpanLimits } from '../../otlp/span-fault.ts';
-import { walkExport } from '../../otlp/walk.ts';
+import { noSpanLimits } from '../../otlp/span-limits.ts';
+import { walkExportSync } from '../../otlp/walk.ts';
 import { type ArchivedFile, decodeArchive } from '../../store/log/archive-record.ts';
 import type { FileFault } from '../../common/archive-faults.ts';
 import { type ArchiveReader, UnknownFilesError } from '../archive-reader.ts';
@@ -70,7 +70,7 @@ export async function makeProof(traceId: Uint8Array, { files, payloads, reader }
 
 /** A span that was stored twice is listed once. */
 function scopesIn(message: Uint8Array): Part['scopes'][number][] {
-  const { spanCount, scopes, spans } = walkExport(message, noSpanLimits);
+  const { spanCount, scopes, spans } = walkExportSync(message, noSpanLimits);
   const found = scopes.map(({ resourceBytes, scopeBytes }) => ({
     resource: Buffer.from(resourceBytes),
     scope: Buffer.from(scopeBytes),

@@ -28,7 +28,7 @@ interface PlacedRow {
   readonly raw: Uint8Array;
   readonly start: number;
   readonly end: number;
-  readonly traceIdAt: number;
+  readonly traceIdOffset: number;
   readonly scope: number;
 }
 
@@ -38,9 +38,9 @@ export class LeafBuilder {
   /** Spans: their messages in raw[start, end). `scope` is a number among `scopes`. */
   addGroup({ rows, scopes }: { readonly rows: readonly PlacedRow[]; readonly scopes: readonly Scope[] }): void {
     const ofScopes = scopes.map(scopeHash);
-    for (const { raw, start, end, traceIdAt, scope } of rows)
+    for (const { raw, start, end, traceIdOffset, scope } of rows)
       this.#spans.add(
-        raw.subarray(traceIdAt, traceIdAt + traceIdBytes),
+        raw.subarray(traceIdOffset, traceIdOffset + traceIdBytes),
         spanHash(ofScopes[scope] as Buffer, raw.subarray(start, end)),
       );
   }

@@ -4,7 +4,7 @@
  * have expired, or that the archive did not give: `missing` says it.
  */
 import { type FileFault, parseSkippedHeader } from '../../common/archive-faults.ts';
-import { mergeTrace } from '../../otlp/trace-merge.ts';
+import { mergeTraceSync } from '../../otlp/trace-merge.ts';
 import { WireError } from '../../otlp/wire.ts';
 import { CommandError } from '../command.ts';
 import { limits } from '../../common/limits.ts';
@@ -53,7 +53,7 @@ export async function fetchTrace(
     }
   }
   try {
-    const trace = mergeTrace(pages, Buffer.from(traceId, 'hex'));
+    const trace = mergeTraceSync(pages, Buffer.from(traceId, 'hex'));
     if (trace.length === 0) throw new CommandError(notFound);
     return { trace, missing, skippedFiles };
   } catch (error) {

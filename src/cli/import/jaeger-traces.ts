@@ -5,7 +5,7 @@
 import { storedService } from '../../api/jaeger/service-names.ts';
 import { nsPerUs } from '../../common/units.ts';
 import { statusCode } from '../../otlp/constants.ts';
-import type { JsonObject, JsonValue } from '../../otlp/trace-object.ts';
+import type { JsonObject, JsonValue } from '../../otlp/read-object.ts';
 import { spanKinds, durationUnits } from '../../query/language/keywords.ts';
 
 interface Tag {

@@ -1,6 +1,6 @@
 /** How the traces of a running Jaeger, Tempo, Zipkin or Quorate are found and read. */
 import { z } from 'zod';
-import { tagOf, WireError, WireReader, wireTypes } from '../../otlp/wire.ts';
+import { makeTag, WireError, WireReader, wireTypes } from '../../otlp/wire.ts';
 import type { Piece } from './read-pieces.ts';
 import { JsonSplitter } from './split-json.ts';
 import { jsonIn, type StoreClient } from './store-client.ts';
@@ -196,13 +196,13 @@ const held = (id: string, json: Buffer): FoundTrace => ({ id, read: async () => 
 function unwrapTrace(body: Buffer): { readonly trace: Buffer; readonly isPartial: boolean } {
   const result = { trace: body.subarray(0, 0), isPartial: false };
   try {
-    for (const reader = new WireReader(body); reader.at < reader.end;) {
+    for (const reader = new WireReader(body); reader.offset < reader.end;) {
       const tag = reader.readTag();
-      if (tag === tagOf(1, wireTypes.bytes)) {
+      if (tag === makeTag(1, wireTypes.bytes)) {
         const length = reader.readLength();
-        result.trace = body.subarray(reader.at, reader.at + length);
-        reader.at += length;
-      } else if (tag === tagOf(3, wireTypes.varint)) result.isPartial = reader.readUint32() === 1;
+        result.trace = body.subarray(reader.offset, reader.offset + length);
+        reader.offset += length;
+      } else if (tag === makeTag(3, wireTypes.varint)) result.isPartial = reader.readUint32() === 1;
       else reader.skip(tag);
     }
   } catch (error) {

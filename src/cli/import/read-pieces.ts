@@ -7,7 +7,7 @@
  */
 import { zstdDecompressSync } from 'node:zlib';
 import { MiB } from '../../common/units.ts';
-import { bytesField, tagOf, wireTypes } from '../../otlp/wire.ts';
+import { encodeBytesField, makeTag, wireTypes } from '../../otlp/wire.ts';
 import { JsonSplitter, pieceBytesMax, truncatedByTempo } from './split-json.ts';
 import { peek, SourceError } from './unpack.ts';
 
@@ -27,8 +27,8 @@ const messageBytesMax = 128 * MiB;
 const zstdMagic = Buffer.from('28b52ffd', 'hex');
 const jsonBegins = /^[\s\0\u001E]*(\{\s*["}]|\[\s*["{}[\]])/;
 /** In Tempo's TraceByIDResponse, 1 means that the trace is truncated. */
-const tempoStatusTag = tagOf(3, wireTypes.varint);
-const pieceTag = tagOf(1, wireTypes.bytes);
+const tempoStatusTag = makeTag(3, wireTypes.varint);
+const pieceTag = makeTag(1, wireTypes.bytes);
 
 export async function* readPieces(chunks: AsyncIterable<Buffer>): AsyncGenerator<Piece, void, undefined> {
   const { head, all } = await peek(chunks);
@@ -111,7 +111,7 @@ async function* fieldsOf(bytes: Bytes): AsyncGenerator<Piece, void, undefined> {
     if (size == null || size > pieceBytesMax) throw new SourceError(`has no traces in a known form (${where})`);
     const content = await bytes.take(size);
     const fault = content.length < size ? 'the file ends in the middle of a message' : null;
-    if (tag === pieceTag) yield { form: 'protobuf', bytes: Buffer.from(bytesField(1, content)), where, fault };
+    if (tag === pieceTag) yield { form: 'protobuf', bytes: Buffer.from(encodeBytesField(1, content)), where, fault };
   }
 }
 

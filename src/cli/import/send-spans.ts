@@ -4,8 +4,8 @@
  */
 import { setTimeout as delay } from 'node:timers/promises';
 import { MiB } from '../../common/units.ts';
-import { splittingTraces } from '../../otlp/regroup-spans.ts';
-import { readExportResponse, readStatus } from '../../otlp/responses.ts';
+import { splitTraces } from '../../otlp/regroup-spans.ts';
+import { readExportResponse, readRpcStatus } from '../../otlp/responses.ts';
 import { Backoff } from '../../platform/backoff.ts';
 import { finish } from '../../platform/executor.ts';
 import { CommandError } from '../command.ts';
@@ -97,16 +97,14 @@ export class SpanSender {
     if (exports.length === 0) return;
     // Messages behind one another are one message.
     const joined = exports.length === 1 ? (exports[0] as Uint8Array) : Buffer.concat(exports);
-    for (const request of finish(splittingTraces(joined, requestBytesMax))) {
+    for (const request of finish(splitTraces(joined, requestBytesMax))) {
       const refusal = await this.#post(request);
       if (refusal === null) continue;
       const spans = this.#spansIn(request);
       // One odd span must not cost the others.
-      const halves = finish(splittingTraces(request, request.length / 2));
+      const halves = finish(splitTraces(request, request.length / 2));
       if (spans <= 1) count(this.rejected, refusal, spans);
-      else
-        for (const part of halves.length > 1 ? halves : finish(splittingTraces(request, 1)))
-          await this.#deliver([part]);
+      else for (const part of halves.length > 1 ? halves : finish(splitTraces(request, 1))) await this.#deliver([part]);
     }
   }
 
@@ -160,7 +158,7 @@ export class SpanSender {
     this.spans += spanCount + rejected.count - rejectedSpans;
     if (rejectedSpans > 0) count(this.rejected, message.replace(/^span \d+: /, ''), rejectedSpans);
     for (let row = 0; row < spanCount && this.#traces.size < tracesMax; row += 1) {
-      const at = spans.traceIdAt[row] as number;
+      const at = spans.traceIdOffset[row] as number;
       this.#traces.add(Buffer.from(request.buffer, request.byteOffset + at, 16).toString('latin1'));
     }
   }
@@ -169,7 +167,7 @@ export class SpanSender {
 /** The message of google.rpc.Status, if the answer is one. */
 function said(body: Uint8Array): string {
   try {
-    const { message } = readStatus(body);
+    const { message } = readRpcStatus(body);
     return message === '' ? '' : ` (${message.replace(/\.$/, '')})`;
   } catch {
     return '';

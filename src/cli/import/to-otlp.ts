@@ -3,9 +3,9 @@ import { translatingSpans, zipkinKinds } from '../../api/zipkin/take-spans.ts';
 import { QuorateError } from '../../common/errors.ts';
 import { enumNames, exportFromJson, JsonError } from '../../otlp/json/json-decode.ts';
 import { type MessageSchema, resourceSpans, scopeSpans, span as spanSchema, tracesData } from '../../otlp/schema.ts';
-import type { JsonObject, JsonValue } from '../../otlp/trace-object.ts';
-import { walkExport, type WalkedExport } from '../../otlp/walk.ts';
-import { noSpanLimits } from '../../otlp/span-fault.ts';
+import type { JsonObject, JsonValue } from '../../otlp/read-object.ts';
+import { walkExportSync, type WalkedExport } from '../../otlp/walk.ts';
+import { noSpanLimits } from '../../otlp/span-limits.ts';
 import { WireError, WireReader } from '../../otlp/wire.ts';
 import { writeObject } from '../../otlp/write-object.ts';
 import { finish } from '../../platform/executor.ts';
@@ -198,8 +198,8 @@ function fromZipkin(spans: readonly JsonObject[], rejected: Map<string, number>)
   );
   try {
     const found = finish(translatingSpans(Buffer.from(JSON.stringify(timed)), false, 0));
-    if (found.rejected.firstReason !== null)
-      count(rejected, found.rejected.firstReason.replace(/^span \d+: /, ''), found.rejected.count);
+    if (found.rejected.firstMessage !== null)
+      count(rejected, found.rejected.firstMessage.replace(/^span \d+: /, ''), found.rejected.count);
     return found.spanCount === 0 ? [] : [found.request];
   } catch (error) {
     if (!(error instanceof QuorateError)) throw error;
@@ -215,12 +215,12 @@ function fromProtobuf(bytes: Buffer, found: Sorted): Uint8Array {
   const reader = new WireReader(bytes);
   reader.readTag();
   const length = reader.readLength();
-  const inner = bytes.subarray(reader.at, reader.at + length);
+  const inner = bytes.subarray(reader.offset, reader.offset + length);
   if (hasSpans(inner)) return inner;
   try {
     const { request, rejected } = finish(translatingSpans(bytes, true, 0));
-    if (rejected.firstReason !== null)
-      count(found.rejected, rejected.firstReason.replace(/^span \d+: /, ''), rejected.count);
+    if (rejected.firstMessage !== null)
+      count(found.rejected, rejected.firstMessage.replace(/^span \d+: /, ''), rejected.count);
     return request;
   } catch (error) {
     if (!(error instanceof QuorateError)) throw error;
@@ -236,7 +236,7 @@ function hasSpans(bytes: Uint8Array): boolean {
 /** null if the bytes are no export. The columns are valid until the next call. */
 export function walk(bytes: Uint8Array): WalkedExport | null {
   try {
-    return walkExport(bytes, noSpanLimits);
+    return walkExportSync(bytes, noSpanLimits);
   } catch (error) {
     if (error instanceof WireError) return null;
     throw error;

@@ -3,7 +3,7 @@
  * them again does no harm: equal spans appear once. Opening the log changes its files, so pass a copy.
  */
 import { localStores, openOwnLog } from '../../replication/ap/own-log.ts';
-import { resourceSpansWith } from '../../otlp/regroup-spans.ts';
+import { encodeResourceSpans } from '../../otlp/regroup-spans.ts';
 import type { Platform } from '../../platform/platform.ts';
 import { asIndex, type LogIndex } from '../../raft/types.ts';
 import { BlockReader } from '../../store/blocks/block-reader.ts';
@@ -60,6 +60,6 @@ function* resourceSpansOf(block: BlockReader): Generator<Uint8Array, void, void>
       if (ofScope === undefined) spans.set(cursor.scope, [span]);
       else ofScope.push(span);
     }
-    for (const [scope, ofScope] of spans) yield resourceSpansWith(scopeAt(scopes, scope), ofScope);
+    for (const [scope, ofScope] of spans) yield encodeResourceSpans(scopeAt(scopes, scope), ofScope);
   }
 }

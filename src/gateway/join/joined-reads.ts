@@ -5,7 +5,7 @@
 import { badRequest } from '../../common/errors.ts';
 import { limits } from '../../common/limits.ts';
 import type { Services } from '../../otlp/services.ts';
-import { mergingTrace } from '../../otlp/trace-merge.ts';
+import { mergeTrace } from '../../otlp/trace-merge.ts';
 import { Semaphore } from '../../platform/semaphore.ts';
 import { CalledNames } from '../../query/analysis/called-names.ts';
 import { Visibility } from '../../query/visibility.ts';
@@ -56,7 +56,7 @@ export class JoinedReads implements TraceReads {
     const release = (): void => cells.release();
     try {
       const { slices, next, ...gaps } = await readPage(cells, traceId, placesIn(after));
-      const trace = await this.#options.executor.run(mergingTrace(slices, traceId, this.#visibility.allowsScope));
+      const trace = await this.#options.executor.run(mergeTrace(slices, traceId, this.#visibility.allowsScope));
       const isUnknown = trace.length === 0 && after === null && next.size === 0;
       return {
         ...cells.freshness,

@@ -2,13 +2,13 @@
  * A span as the call of a model, a tool or an agent, whichever SDK has sent it. It runs in the server and in browsers, so it uses
  * nothing of Node.js.
  */
-import type { Attributes, AttributeValue, ReadSpan } from '../read-trace.ts';
+import type { Attributes, AttributeValue, DecodedSpan } from '../read-trace.ts';
 import { entryOf, isMap, textOf, valueIn, type ValueMap } from './json-value.ts';
 import { indexedMessages, type Message, messagesIn, resultIn } from './messages.ts';
 import { type CallKind, type Fact, factNames, kindNames } from './names.ts';
 
 /** What is read of a span. */
-export type CalledSpan = Pick<ReadSpan, 'name' | 'attributes'> & {
+export type CalledSpan = Pick<DecodedSpan, 'name' | 'attributes'> & {
   readonly events: readonly { readonly name: string; readonly attributes: Attributes }[];
 };
 

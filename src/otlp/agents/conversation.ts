@@ -3,7 +3,7 @@
  * step has only what is new. It also says where a history was rewritten, because the cache of the provider ends there.
  */
 import { statusCode } from '../constants.ts';
-import type { AttributeValue, ReadSpan } from '../read-trace.ts';
+import type { AttributeValue, DecodedSpan } from '../read-trace.ts';
 import { walkTree } from '../span-tree.ts';
 import { type Call, type CalledSpan, readCall, type Tokens, type ToolUse } from './call.ts';
 import { type Evaluation, evaluationsIn } from './evaluations.ts';
@@ -12,7 +12,7 @@ import { findModelCalls, type ReportingSpan, sumTokens } from './model-calls.ts'
 
 export type TracedSpan = CalledSpan &
   Pick<
-    ReadSpan,
+    DecodedSpan,
     'spanId' | 'parentSpanId' | 'startTimeUnixNano' | 'endTimeUnixNano' | 'droppedAttributesCount' | 'status'
   >;
 

@@ -3,9 +3,9 @@
  * Times are ns as decimal digits. Maps and lists are written as JSON, with all digits of their numbers.
  */
 import type { FoundTrace } from '../../common/http-answers.ts';
-import type { AttributeValue, ReadSpan } from '../read-trace.ts';
-import { durationOf, hasFailed, whyFailed } from '../span-outcome.ts';
-import { valueText } from '../value-text.ts';
+import type { AttributeValue, DecodedSpan } from '../read-trace.ts';
+import { computeDurationNs, hasFailed, describeFailure } from '../span-outcome.ts';
+import { formatValueAsJson } from '../format-value.ts';
 import type { ToolUse } from './call.ts';
 import type { Step, TracedSpan, TraceSteps } from './conversation.ts';
 import type { Message, Part } from './messages.ts';
@@ -45,7 +45,7 @@ export interface FailedCall {
   readonly error: string;
 }
 
-export type TurnSpan = TracedSpan & { readonly resource: Pick<ReadSpan['resource'], 'serviceName'> };
+export type TurnSpan = TracedSpan & { readonly resource: Pick<DecodedSpan['resource'], 'serviceName'> };
 
 /** `spans`: those that the steps were made of. Each step can be long, so they come one by one. */
 export function* turnSteps(spans: readonly TurnSpan[], steps: readonly Step[]): Generator<TurnStep, void, void> {
@@ -60,8 +60,8 @@ function stepOf({ said, tool, ...step }: Step, span: TurnSpan, failed: TurnSpan 
   return {
     ...step,
     startNs: String(span.startTimeUnixNano),
-    durationNs: String(durationOf(span)),
-    error: hasFailed(span) ? whyFailed(span) : null,
+    durationNs: String(computeDurationNs(span)),
+    error: hasFailed(span) ? describeFailure(span) : null,
     said: inTexts(said),
     tool: tool && { ...tool, args: textOf(tool.args), result: textOf(tool.result) },
     failedBelow: failed === undefined ? null : failedCall(failed),
@@ -75,7 +75,7 @@ const failedCall = (span: TurnSpan): FailedCall => ({
   spanId: span.spanId,
   service: span.resource.serviceName,
   name: span.name,
-  error: whyFailed(span),
+  error: describeFailure(span),
 });
 
 function partOf(part: Part): Part<Text> {
@@ -84,4 +84,4 @@ function partOf(part: Part): Part<Text> {
 }
 
 const textOf = (value: AttributeValue): Text =>
-  value === null || typeof value === 'string' ? value : valueText(value);
+  value === null || typeof value === 'string' ? value : formatValueAsJson(value);

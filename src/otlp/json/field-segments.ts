@@ -5,16 +5,16 @@
  * Always holds: the segments of a message follow one another without a gap, and the last one ends at the end of the
  * written bytes.
  */
-import type { ForwardWriter } from '../forward-writer.ts';
+import type { WireWriter } from '../wire-writer.ts';
 
 export class FieldSegments {
-  readonly #writer: ForwardWriter;
+  readonly #writer: WireWriter;
   readonly #numbers: number[] = [];
   readonly #starts: number[] = [];
   /** The number of segments of all open messages. The next message to be opened uses it as its `mark`. */
   count = 0;
 
-  constructor(writer: ForwardWriter) {
+  constructor(writer: WireWriter) {
     this.#writer = writer;
   }
 

@@ -12,13 +12,13 @@
 import { bug } from '../../common/errors.ts';
 import { limits } from '../../common/limits.ts';
 import { FieldSegments } from './field-segments.ts';
-import { ForwardWriter } from '../forward-writer.ts';
+import { WireWriter } from '../wire-writer.ts';
 import { fieldNamed, type JsonField, type JsonMessage, jsonMessageOf, nameBytesMax } from './json-fields.ts';
 import { DecimalInteger, doubleOf, numberEnd } from './json-number.ts';
 import { ascii, hexValues, JsonError, JsonReader, noValue } from './json-reader.ts';
 import { anyValue, keyValue, type MessageSchema, resourceSpans, scopeSpans, span, tracesData } from '../schema.ts';
 
-import { tagOf, wireTypes } from '../wire.ts';
+import { makeTag, wireTypes } from '../wire.ts';
 
 export { JsonError } from './json-reader.ts';
 
@@ -76,7 +76,7 @@ export const enumNames: ReadonlyMap<string, number> = new Map(
     ['UNSET', 'OK', 'ERROR'].map((name) => `STATUS_CODE_${name}`),
   ].flatMap((names) => names.map((name, value) => [name, value] as const)),
 );
-const doubleTag = tagOf(4, wireTypes.fixed64);
+const doubleTag = makeTag(4, wireTypes.fixed64);
 /** The client is told at most this many bytes of an unknown name. */
 const ignoredBytesMax = 40;
 
@@ -85,7 +85,7 @@ const twoTo32 = 2 ** 32;
 
 class JsonExport {
   readonly #reader: JsonReader;
-  readonly #writer = new ForwardWriter();
+  readonly #writer = new WireWriter();
   readonly #segments = new FieldSegments(this.#writer);
   readonly #integer = new DecimalInteger();
   readonly #anyValueDepthMax: number;

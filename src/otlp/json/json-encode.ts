@@ -3,7 +3,7 @@
  * exact value: 64-bit integers become decimal strings, and NaN and the infinities become strings, too.
  */
 import { resourceSpans, scopeSpans, span } from '../schema.ts';
-import { messageTag, nestedRanges, readObject, type JsonObject } from '../trace-object.ts';
+import { makeMessageTag, iterateNestedMessages, readObject, type JsonObject } from '../read-object.ts';
 import { WireReader } from '../wire.ts';
 
 /** The OTLP JSON text of TracesData bytes. Throws WireError when they are damaged. */
@@ -11,8 +11,8 @@ export function tracesToJson(traces: Uint8Array): string {
   return [...encodingJson(traces)].join('');
 }
 
-const resourceSpansTag = messageTag(1);
-const childTag = messageTag(2);
+const resourceSpansTag = makeMessageTag(1);
+const childTag = makeMessageTag(2);
 
 /**
  * The same text in pieces, one for each span. A trace may have 100,000 spans, so the work must be able to pause, and
@@ -34,11 +34,11 @@ export class TracesText {
 
   *adding(traces: Uint8Array): Generator<string, void, void> {
     const text = this.#text;
-    for (const resource of nestedRanges(new WireReader(traces), resourceSpansTag)) {
+    for (const resource of iterateNestedMessages(new WireReader(traces), resourceSpansTag)) {
       text.open(readObject(resourceSpans, copyOf(resource), childTag), 'scopeSpans');
-      for (const scope of nestedRanges(resource, childTag)) {
+      for (const scope of iterateNestedMessages(resource, childTag)) {
         text.open(readObject(scopeSpans, copyOf(scope), childTag), 'spans');
-        for (const range of nestedRanges(scope, childTag)) {
+        for (const range of iterateNestedMessages(scope, childTag)) {
           text.item(readObject(span, range));
           yield text.take();
         }
@@ -66,8 +66,8 @@ export function* joining(pieces: Iterable<string>): Generator<void, string, void
 }
 
 /** A second reader, because each message is read twice: once for its own fields, once for its children. */
-function copyOf({ bytes, at, end }: WireReader): WireReader {
-  return new WireReader(bytes, at, end);
+function copyOf({ bytes, offset, end }: WireReader): WireReader {
+  return new WireReader(bytes, offset, end);
 }
 
 /** Builds JSON text from objects that end in a list. An empty list is left out. */

@@ -4,8 +4,8 @@
  * one comparison confirms this guess.
  */
 import { bug } from '../../common/errors.ts';
-import { type FieldSchema, type MessageSchema, wireTypeOf } from '../schema.ts';
-import { tagOf } from '../wire.ts';
+import { type FieldSchema, type MessageSchema, getWireType } from '../schema.ts';
+import { makeTag } from '../wire.ts';
 
 export interface JsonField {
   readonly schema: FieldSchema;
@@ -40,7 +40,7 @@ export function jsonMessageOf(schema: MessageSchema): JsonMessage {
   const fields: JsonField[] = [];
   const message: JsonMessage = { schema, fields, first: null };
   messages.set(schema, message);
-  for (const field of [...schema.fields, ...schema.oldFields]) {
+  for (const field of [...schema.fields, ...schema.legacyFields]) {
     const entry = jsonFieldOf(field);
     fields.push(entry);
     // C++ wrote trace_id for traceId until 2023, and so do programs that use the protobuf schema. The Collector reads both.
@@ -57,7 +57,7 @@ function jsonFieldOf(field: FieldSchema): JsonField {
     number: field.number,
     // Field numbers of one message differ in their last five bits: most are below 32, and the old 1000 becomes 8.
     bit: 1 << (field.number & 31),
-    tag: tagOf(field.number, wireTypeOf(field)),
+    tag: makeTag(field.number, getWireType(field)),
     quotedName: Buffer.from(`"${field.name}"`),
     message: field.message && jsonMessageOf(field.message),
     follower: null,

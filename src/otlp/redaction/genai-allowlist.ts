@@ -72,36 +72,38 @@ export function isKeptText(kind: KeptText, bytes: Uint8Array, start = 0, end = b
 export function isKeptAttribute(bytes: Uint8Array, start: number, end: number, exempt: AttributeNames): boolean {
   const reader = new WireReader(bytes, start, end);
   let [keyAt, keyLength, valueAt, valueLength] = [-1, 0, -1, 0];
-  while (reader.at < end) {
+  while (reader.offset < end) {
     const tag = reader.readTag();
     if (tag === keyTag && keyAt < 0) {
       keyLength = reader.readLength();
-      keyAt = reader.at;
+      keyAt = reader.offset;
       reader.advance(keyLength);
     } else if (tag === valueTag && valueAt < 0) {
       valueLength = reader.readLength();
-      valueAt = reader.at;
+      valueAt = reader.offset;
       reader.advance(valueLength);
     } else return false;
   }
   if (keyAt < 0 || valueLength === 0) return false;
   if (exempt.has(bytes, keyAt, keyLength)) return true;
 
-  reader.at = valueAt;
+  reader.offset = valueAt;
   reader.end = valueAt + valueLength;
   const tag = reader.readTag();
   if (tag === integerTag || tag === doubleTag || tag === boolTag) {
     reader.skip(tag);
     // A name can be content too, for example the key of a flattened map.
     return (
-      reader.at === reader.end && isPlainName(bytes, keyAt, keyAt + keyLength) && !content.has(bytes, keyAt, keyLength)
+      reader.offset === reader.end &&
+      isPlainName(bytes, keyAt, keyAt + keyLength) &&
+      !content.has(bytes, keyAt, keyLength)
     );
   }
-  if ((tag !== textTag && tag !== arrayTag) || reader.readLength() !== reader.end - reader.at) return false;
+  if ((tag !== textTag && tag !== arrayTag) || reader.readLength() !== reader.end - reader.offset) return false;
   const kind = keptTextOf(bytes, keyAt, keyLength);
   if (kind === null) return false;
-  if (tag === textTag) return isKeptText(kind, bytes, reader.at, reader.end);
-  return kind !== 'numeric' && kind !== 'counts' && isKeptArray(kind, bytes.subarray(reader.at, reader.end));
+  if (tag === textTag) return isKeptText(kind, bytes, reader.offset, reader.end);
+  return kind !== 'numeric' && kind !== 'counts' && isKeptArray(kind, bytes.subarray(reader.offset, reader.end));
 }
 
 /** Only strings qualify. An array of numbers is an embedding or a list of token IDs, from which text can be recovered. */

@@ -22,16 +22,16 @@ import {
   textTag,
   valueTag,
 } from '../span-tags.ts';
-import { isPlainKeyValue } from '../structure.ts';
-import { tagOf, WireReader, wireTypes } from '../wire.ts';
+import { isPlainKeyValue } from '../structure-validator.ts';
+import { makeTag, WireReader, wireTypes } from '../wire.ts';
 
 /** Ordered, so that the verdict on a span is the maximum of the verdicts on its parts. */
 export const verdicts = { ordinary: 0, hasAmbiguousContent: 1, genAi: 2 } as const;
 export type Verdict = (typeof verdicts)[keyof typeof verdicts];
 
-const scopeNameTag = tagOf(1, wireTypes.bytes);
-const eventNameTag = tagOf(2, wireTypes.bytes);
-const mapTag = tagOf(6, wireTypes.bytes);
+const scopeNameTag = makeTag(1, wireTypes.bytes);
+const eventNameTag = makeTag(2, wireTypes.bytes);
+const mapTag = makeTag(6, wireTypes.bytes);
 
 const isGenAiScopeName = (name: string): boolean => genAiScopePattern.test(name);
 
@@ -72,18 +72,18 @@ function classifyMessage(reader: WireReader, ownNameTag: number | null, ownAttri
   const { bytes, end } = reader;
   const isSpan = ownAttributesTag === attributesTag;
   let verdict: Verdict = verdicts.ordinary;
-  while (reader.at < end && verdict !== verdicts.genAi) {
+  while (reader.offset < end && verdict !== verdicts.genAi) {
     const tag = reader.readTag();
     if ((tag & 7) !== wireTypes.bytes) {
       reader.skip(tag);
       continue;
     }
     const length = reader.readLength();
-    const { at } = reader;
-    if (tag === ownAttributesTag) verdict = max(verdict, classifyAttribute(bytes, at, at + length));
-    else if (tag === ownNameTag && hasGenAiName(bytes, at, at + length)) verdict = verdicts.genAi;
+    const { offset } = reader;
+    if (tag === ownAttributesTag) verdict = max(verdict, classifyAttribute(bytes, offset, offset + length));
+    else if (tag === ownNameTag && hasGenAiName(bytes, offset, offset + length)) verdict = verdicts.genAi;
     else if (isSpan && (tag === eventsTag || tag === linksTag)) {
-      reader.end = at + length;
+      reader.end = offset + length;
       const inner =
         tag === eventsTag
           ? classifyMessage(reader, eventNameTag, eventAttributesTag)
@@ -91,7 +91,7 @@ function classifyMessage(reader: WireReader, ownNameTag: number | null, ownAttri
       verdict = max(verdict, inner);
       reader.end = end;
     }
-    reader.at = at + length;
+    reader.offset = offset + length;
   }
   return verdict;
 }
@@ -117,15 +117,15 @@ export function classifyAttribute(bytes: Uint8Array, start: number, end: number)
 
 /** Rules out long strings and large numbers without allocating a view for each field. */
 function isIrrelevantScalar(reader: WireReader): boolean {
-  if (reader.at === reader.end || reader.readTag() !== keyTag) return false;
+  if (reader.offset === reader.end || reader.readTag() !== keyTag) return false;
   const keyLength = reader.readLength();
-  if (relevant.has(reader.bytes, reader.at, keyLength)) return false;
+  if (relevant.has(reader.bytes, reader.offset, keyLength)) return false;
   reader.advance(keyLength);
-  if (reader.at === reader.end || reader.readTag() !== valueTag) return false;
-  if (reader.readLength() !== reader.end - reader.at || reader.at === reader.end) return false;
+  if (reader.offset === reader.end || reader.readTag() !== valueTag) return false;
+  if (reader.readLength() !== reader.end - reader.offset || reader.offset === reader.end) return false;
   const tag = reader.readTag();
   reader.skip(tag);
-  return tag !== arrayTag && tag !== mapTag && reader.at === reader.end;
+  return tag !== arrayTag && tag !== mapTag && reader.offset === reader.end;
 }
 
 /** `path` names the map that holds the entry, so a map `gen_ai` with the entry `prompt` counts as `gen_ai.prompt`. */
@@ -142,7 +142,7 @@ function classifyEntry(entry: Uint8Array, path: Uint8Array): Verdict {
     const test = relevant.has(key) ? valueTests.get(decodeLatin1(key)) : undefined;
     if (test !== undefined) tests.add(test);
     // Truncated, because every entry of a map copies the path.
-    innerPath = fullName.subarray(0, relevant.longest + 1);
+    innerPath = fullName.subarray(0, relevant.maxNameBytes + 1);
   }
   for (const test of tests)
     if (values.some((value) => readValues(value, textTag).map(decodeLatin1).some(test))) return verdicts.genAi;

@@ -10,7 +10,7 @@ import { isKeptAttribute, isKeptEventName, isKeptSpanName } from './genai-allowl
 import { classifyAttribute, classifySpan, verdicts } from './genai-detection.ts';
 import { exemptNamesOf, type RedactionRules } from './redaction-rules.ts';
 import { keyValue, type MessageSchema, resourceSpans, scopeSpans, span } from '../schema.ts';
-import { bytesField, WireReader, wireTypes } from '../wire.ts';
+import { encodeBytesField, WireReader, wireTypes } from '../wire.ts';
 
 /** The new value of a field. null removes the field, and undefined leaves it unchanged. */
 type Replacement = Uint8Array | null | undefined;
@@ -75,8 +75,8 @@ export class GenAiFilter {
     const reader = new WireReader(message);
     const pieces: Uint8Array[] = [];
     let keptFrom = 0;
-    while (reader.at < message.length) {
-      const fieldAt = reader.at;
+    while (reader.offset < message.length) {
+      const fieldAt = reader.offset;
       const tag = reader.readTag();
       const rule = rules[tag >>> 3];
       let replacement: Replacement;
@@ -86,12 +86,12 @@ export class GenAiFilter {
       } else {
         const length = reader.readLength();
         reader.advance(length);
-        replacement = this.#replace(rule, message, reader.at - length, reader.at, isGenAi);
+        replacement = this.#replace(rule, message, reader.offset - length, reader.offset, isGenAi);
       }
       if (replacement === undefined) continue;
       if (fieldAt > keptFrom) pieces.push(message.subarray(keptFrom, fieldAt));
-      if (replacement !== null) pieces.push(bytesField(tag >>> 3, replacement));
-      keptFrom = reader.at;
+      if (replacement !== null) pieces.push(encodeBytesField(tag >>> 3, replacement));
+      keptFrom = reader.offset;
     }
     return keptFrom === 0 ? null : Buffer.concat([...pieces, message.subarray(keptFrom)]);
   }

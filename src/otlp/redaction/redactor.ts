@@ -16,9 +16,9 @@ import { hashValue, type RedactionRules } from './redaction-rules.ts';
 import { keyValue, type MessageSchema, resourceSpans, scopeSpans, span as spanSchema } from '../schema.ts';
 import { SpanFields } from '../span-fields.ts';
 import type { SpanTable } from '../span-table.ts';
-import { isPlainKeyValue } from '../structure.ts';
+import { isPlainKeyValue } from '../structure-validator.ts';
 import type { Scope, WalkedExport } from '../walk.ts';
-import { bytesField, putBytes, tagOf, WireReader, wireTypes } from '../wire.ts';
+import { encodeBytesField, putBytes, makeTag, WireReader, wireTypes } from '../wire.ts';
 
 export type { RedactionRules };
 
@@ -80,7 +80,7 @@ export class Redactor {
     this.#hashKey = hashKey;
     this.#cards = cards;
     this.#genAi = prompts ? new GenAiFilter(rules, this.counts) : null;
-    this.#tellingBytes = 1 + Math.max(this.#remove.longest, this.#hash.longest);
+    this.#tellingBytes = 1 + Math.max(this.#remove.maxNameBytes, this.#hash.maxNameBytes);
   }
 
   /** A job that can pause (Executor.run). */
@@ -136,7 +136,13 @@ export class Redactor {
     const { spanCount, spans } = walked;
     const joined = new Uint8Array(bytes);
     const columns = (): Uint32Array => new Uint32Array(spanCount);
-    const moved: SpanTable = { ...spans, start: columns(), end: columns(), traceIdAt: columns(), spanIdAt: columns() };
+    const moved: SpanTable = {
+      ...spans,
+      start: columns(),
+      end: columns(),
+      traceIdOffset: columns(),
+      spanIdOffset: columns(),
+    };
     let at = 0;
     for (let row = 0; row < spanCount; row += 1) {
       const start = spans.start[row] as number;
@@ -145,12 +151,12 @@ export class Redactor {
       moved.start[row] = at;
       moved.end[row] = end;
       if (redacted === undefined) {
-        moved.traceIdAt[row] = (spans.traceIdAt[row] as number) - start + at;
-        moved.spanIdAt[row] = (spans.spanIdAt[row] as number) - start + at;
+        moved.traceIdOffset[row] = (spans.traceIdOffset[row] as number) - start + at;
+        moved.spanIdOffset[row] = (spans.spanIdOffset[row] as number) - start + at;
       } else {
         this.#fields.read(joined, at, end);
-        moved.traceIdAt[row] = this.#fields.traceIdAt;
-        moved.spanIdAt[row] = this.#fields.spanIdAt;
+        moved.traceIdOffset[row] = this.#fields.traceIdOffset;
+        moved.spanIdOffset[row] = this.#fields.spanIdOffset;
       }
       at = end;
     }
@@ -169,18 +175,18 @@ export class Redactor {
     const reader = new WireReader(bytes, start, end);
     const pieces: Uint8Array[] = [];
     let keptFrom = start;
-    while (reader.at < end) {
-      const fieldAt = reader.at;
+    while (reader.offset < end) {
+      const fieldAt = reader.offset;
       const tag = reader.readTag();
       const field = known[tag >>> 3];
       let replacement: Replacement;
       if (field === undefined) {
         // Nobody knows what is in it. So it only stays if it cannot hold a card number.
         reader.skip(tag);
-        if (hasCards && mayHoldCard(bytes, fieldAt, reader.at)) replacement = null;
+        if (hasCards && mayHoldCard(bytes, fieldAt, reader.offset)) replacement = null;
       } else if ((tag & 7) === wireTypes.bytes) {
         const length = reader.readLength();
-        const range = { start: reader.at, end: reader.at + length, path };
+        const range = { start: reader.offset, end: reader.offset + length, path };
         reader.advance(length);
         if (field.message === keyValue) replacement = this.#attribute(bytes, range, hasCards);
         else if (field.message !== null) replacement = this.#message(field.message, bytes, range) ?? undefined;
@@ -188,8 +194,8 @@ export class Redactor {
       } else reader.skip(tag);
       if (replacement === undefined) continue;
       pieces.push(bytes.subarray(keptFrom, fieldAt));
-      if (replacement !== null) pieces.push(bytesField(tag >>> 3, replacement));
-      keptFrom = reader.at;
+      if (replacement !== null) pieces.push(encodeBytesField(tag >>> 3, replacement));
+      keptFrom = reader.offset;
     }
     return keptFrom === start ? null : Buffer.concat([...pieces, bytes.subarray(keptFrom, end)]);
   }
@@ -216,8 +222,8 @@ export class Redactor {
       this.counts.hashed += 1;
       const hashed = this.#hashed(lastOf(bytes.subarray(start, end), valueField));
       return Buffer.concat([
-        bytesField(keyField, (hasCards ? this.#text(key) : undefined) ?? key),
-        bytesField(valueField, hashed),
+        encodeBytesField(keyField, (hasCards ? this.#text(key) : undefined) ?? key),
+        encodeBytesField(valueField, hashed),
       ]);
     }
     if (isPlain && !hasCards) return undefined;
@@ -237,12 +243,13 @@ export class Redactor {
     for (const { tag, value: bytes } of readFields(value)) {
       const field = tag >>> 3;
       if (field === valueFields.array) {
-        const elements = readValues(bytes, tagOf(elementField, wireTypes.bytes));
-        hashed = bytesField(
+        const elements = readValues(bytes, makeTag(elementField, wireTypes.bytes));
+        hashed = encodeBytesField(
           field,
-          Buffer.concat(elements.map((element) => bytesField(elementField, this.#hashed(element)))),
+          Buffer.concat(elements.map((element) => encodeBytesField(elementField, this.#hashed(element)))),
         );
-      } else if (field <= valueFields.bytes) hashed = bytesField(valueFields.text, this.#hashOf(textOf(field, bytes)));
+      } else if (field <= valueFields.bytes)
+        hashed = encodeBytesField(valueFields.text, this.#hashOf(textOf(field, bytes)));
     }
     return hashed;
   }
@@ -271,7 +278,7 @@ export class Redactor {
 
 /** The value of a field. If it occurs several times, the last one counts. */
 const lastOf = (message: Uint8Array, field: number): Uint8Array =>
-  readValues(message, tagOf(field, wireTypes.bytes)).at(-1) ?? noBytes;
+  readValues(message, makeTag(field, wireTypes.bytes)).at(-1) ?? noBytes;
 
 /** A value as text, so that 42 has the same hash as "42". A map is taken as it was encoded. */
 function textOf(field: number, bytes: Uint8Array): Uint8Array {

@@ -1,7 +1,7 @@
 /** Lists the names and values of attributes. Names come from the index where possible, and values from a sample. */
 import { limits } from '../../common/limits.ts';
-import { type AttributeRanges, resourceAttributes, scopeAttributes } from '../../otlp/span-fields.ts';
-import { tagOf, WireReader, wireTypes } from '../../otlp/wire.ts';
+import { type AttributeRanges, getResourceAttributes, getScopeAttributes } from '../../otlp/span-fields.ts';
+import { makeTag, WireReader, wireTypes } from '../../otlp/wire.ts';
 import { manyValues } from '../../store/blocks/block-summary.ts';
 import { canonicalType, canonicalValues, valueTypes } from '../../store/blocks/canonical-value.ts';
 import type { Scope } from '../../store/blocks/scope-table.ts';
@@ -46,7 +46,7 @@ interface SharedValues {
 }
 
 const none: readonly string[] = [];
-const keyTag = tagOf(1, wireTypes.bytes);
+const keyTag = makeTag(1, wireTypes.bytes);
 
 export interface AttributeValueRequest {
   readonly key: string;
@@ -121,8 +121,8 @@ class AttributeValues {
 
   #sharedIn({ resourceBytes, scopeBytes }: Scope): SharedValues {
     const values = new Set([
-      ...this.#valuesIn(resourceBytes, resourceAttributes(resourceBytes)),
-      ...this.#valuesIn(scopeBytes, scopeAttributes(scopeBytes)),
+      ...this.#valuesIn(resourceBytes, getResourceAttributes(resourceBytes)),
+      ...this.#valuesIn(scopeBytes, getScopeAttributes(scopeBytes)),
     ]);
     return { values, spans: 0 };
   }
@@ -268,8 +268,8 @@ export function visitAttributes(
     visit(bytes, fields.attributes);
     if (scopes.has(scope)) return;
     scopes.add(scope);
-    visit(scope.resourceBytes, resourceAttributes(scope.resourceBytes));
-    visit(scope.scopeBytes, scopeAttributes(scope.scopeBytes));
+    visit(scope.resourceBytes, getResourceAttributes(scope.resourceBytes));
+    visit(scope.scopeBytes, getScopeAttributes(scope.scopeBytes));
   });
 }
 
@@ -294,10 +294,10 @@ export function textOf(type: number, message: Uint8Array): string {
   switch (type) {
     case valueTypes.text: {
       const length = reader.readLength();
-      return textAt(message, reader.at, reader.at + length);
+      return textAt(message, reader.offset, reader.offset + length);
     }
     case valueTypes.double:
-      return String(toDataView(message).getFloat64(reader.at, true));
+      return String(toDataView(message).getFloat64(reader.offset, true));
     default:
       reader.readVarint64();
       if (type === valueTypes.bool) return String(reader.low === 1);

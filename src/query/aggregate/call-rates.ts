@@ -10,7 +10,7 @@ import type { Counted } from '../../common/http-answers.ts';
 import { limits } from '../../common/limits.ts';
 import { minuteMs } from '../../common/units.ts';
 import { hasAddress } from '../../otlp/address-keys.ts';
-import { tellingAddress } from '../../otlp/called-address.ts';
+import { getDistinguishingAddress } from '../../otlp/peer-address.ts';
 import { statusCode } from '../../otlp/constants.ts';
 import type { Labels } from '../../store/blocks/block-summary.ts';
 import type { RollupLabels, Rollup, Rollups } from '../../store/blocks/rollups.ts';
@@ -91,12 +91,12 @@ export const byOperation = (service: string): Grouping => ({
     labels.service === service ? { name: labels.operation, kind: kindName(labels.kind), isCall: true } : null,
 });
 
-/** The same, and apart by what the calls went to: see `tellingAddress`. */
+/** The same, and apart by what the calls went to: see `getDistinguishingAddress`. */
 export const byCall = (service: string): Grouping => ({
   by: 'call',
   service,
   seriesOf: ({ service: own, operation: name, kind, to }) =>
-    own === service ? { name, kind: kindName(kind), to: tellingAddress(name, to), isCall: true } : null,
+    own === service ? { name, kind: kindName(kind), to: getDistinguishingAddress(name, to), isCall: true } : null,
 });
 
 /** The service as one series: see `byService`. */

@@ -1,5 +1,5 @@
 /** Reads what a span is grouped by. */
-import { resourceAttributes, scopeAttributes, type SpanFields } from '../../otlp/span-fields.ts';
+import { getResourceAttributes, getScopeAttributes, type SpanFields } from '../../otlp/span-fields.ts';
 import type { Scope } from '../../store/blocks/scope-table.ts';
 import type { RollupLabels } from '../../store/blocks/rollups.ts';
 import { AttributeCheck } from '../filter/attribute-check.ts';
@@ -95,7 +95,7 @@ class AttributeTexts implements GroupValues {
   }
 
   #inScope({ resourceBytes, scopeBytes }: Scope): GroupTexts {
-    const [resource, scope] = [resourceAttributes(resourceBytes), scopeAttributes(scopeBytes)];
+    const [resource, scope] = [getResourceAttributes(resourceBytes), getScopeAttributes(scopeBytes)];
     this.#found.clear();
     this.#values.passes(resourceBytes, resource);
     this.#values.passes(scopeBytes, scope);

@@ -93,7 +93,7 @@ export class SeenSpans {
   }
 
   /** `fields` has read the span in `bytes`. */
-  isNew(scope: Scope, bytes: Uint8Array, { start, end, traceIdAt, spanIdAt }: SpanFields): boolean {
+  isNew(scope: Scope, bytes: Uint8Array, { start, end, traceIdOffset, spanIdOffset }: SpanFields): boolean {
     let ofScope = this.#scopes.get(scope);
     if (ofScope === undefined) {
       const { resourceBytes, scopeBytes } = scope;
@@ -102,7 +102,7 @@ export class SeenSpans {
     }
     // Both ends of a call can have the same id. The order of attributes can differ, so it must not matter.
     const content = `${end - start} ${sumOfBytes(bytes, start, end)} ${ofScope}`;
-    const key = `${spanKey(bytes, traceIdAt, spanIdAt)} ${content}`;
+    const key = `${spanKey(bytes, traceIdOffset, spanIdOffset)} ${content}`;
     if (this.#seen.has(key)) return false;
     if (this.#seen.size < this.#most) this.#seen.add(key);
     return true;

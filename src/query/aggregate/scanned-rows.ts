@@ -3,8 +3,8 @@
  * has made yet.
  */
 import { nsPerMinute, nsPerUsNumber } from '../../common/units.ts';
-import { calledAddress } from '../../otlp/called-address.ts';
-import { resourceAttributes, serviceName, serviceVersion, type SpanFields } from '../../otlp/span-fields.ts';
+import { readPeerAddress } from '../../otlp/peer-address.ts';
+import { getResourceAttributes, readServiceName, readServiceVersion, type SpanFields } from '../../otlp/span-fields.ts';
 import type { Scope } from '../../store/blocks/scope-table.ts';
 import { fineBucketOf, type RollupLabels, type Rollup, type Rollups } from '../../store/blocks/rollups.ts';
 import { nameBytesMax } from '../../store/blocks/summary-numbers.ts';
@@ -69,12 +69,12 @@ export class ScannedRows implements Rollups {
   /** The place of the span's labels in `labels`. */
   seriesOf(scope: Scope, bytes: Buffer, fields: SpanFields): number {
     const place = this.#placeOf(scope);
-    const nameEnd = fields.nameAt + fields.nameLength;
+    const nameEnd = fields.nameOffset + fields.nameLength;
     const kind = Math.min(fields.kind >>> 0, 7);
     const status = Math.min(fields.statusCode >>> 0, 3);
     const isRoot = fields.isRoot(bytes);
-    const to = keptText(calledAddress(bytes, fields));
-    const name = bytes.toString('latin1', fields.nameAt, nameEnd);
+    const to = keptText(readPeerAddress(bytes, fields));
+    const name = bytes.toString('latin1', fields.nameOffset, nameEnd);
     const key = `${place.number} ${kind}${status}${isRoot}${to?.length} ${to}${name}`;
     let series = this.#series.get(key);
     if (series === undefined) {
@@ -82,7 +82,7 @@ export class ScannedRows implements Rollups {
       this.#series.set(key, series);
       const { service, version } = place;
       const bits = { kind, status, isRoot };
-      const operation = textAt(bytes, fields.nameAt, Math.min(nameEnd, fields.nameAt + nameBytesMax));
+      const operation = textAt(bytes, fields.nameOffset, Math.min(nameEnd, fields.nameOffset + nameBytesMax));
       const isCut = fields.nameLength > nameBytesMax;
       this.labels.push(
         service === null
@@ -99,9 +99,9 @@ export class ScannedRows implements Rollups {
     let place = this.#places.get(scope);
     if (place === undefined) {
       const { resourceBytes } = scope;
-      const attributes = resourceAttributes(resourceBytes);
-      const service = keptText(serviceName(resourceBytes, attributes), this.#serviceBytesMax);
-      const version = keptText(serviceVersion(resourceBytes, attributes));
+      const attributes = getResourceAttributes(resourceBytes);
+      const service = keptText(readServiceName(resourceBytes, attributes), this.#serviceBytesMax);
+      const version = keptText(readServiceVersion(resourceBytes, attributes));
       const key = JSON.stringify([service, version]);
       place = this.#known.get(key) ?? { number: this.#known.size, service, version };
       this.#known.set(key, place);

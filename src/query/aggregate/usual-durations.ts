@@ -6,7 +6,7 @@ import { type DurationHistogram, DurationSum, joinedDurations, withinNs } from '
 import type { Counted, UsualCalls } from '../../common/http-answers.ts';
 import { limits } from '../../common/limits.ts';
 import { minuteMs } from '../../common/units.ts';
-import { tellingAddress } from '../../otlp/called-address.ts';
+import { getDistinguishingAddress } from '../../otlp/peer-address.ts';
 import type { RollupLabels, Rollup, Rollups } from '../../store/blocks/rollups.ts';
 import { toDurationHistogram, sumCounts } from '../counts.ts';
 import { compilePruner, type Pruner } from '../filter/pruning.ts';
@@ -164,7 +164,7 @@ export function slowForTheirKind(operations: readonly UsualCalls[]): SpanConditi
   const slow: SpanCondition[] = [];
   let characters = 0;
   const alikeCalls = [...byName.values()].flatMap((calls) => {
-    const byAddress = Map.groupBy(calls, ({ name, to }) => tellingAddress(name, to));
+    const byAddress = Map.groupBy(calls, ({ name, to }) => getDistinguishingAddress(name, to));
     return Array.from(byAddress, ([address, alike]) => ({ alike, went: wentTo(address, [...byAddress.keys()]) }));
   });
   for (const { alike, went } of alikeCalls) {

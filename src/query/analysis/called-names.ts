@@ -4,7 +4,7 @@
  * a map is the same after each reload.
  */
 import { nsPerMinute, nsPerMs } from '../../common/units.ts';
-import { serviceName, SpanFields } from '../../otlp/span-fields.ts';
+import { readServiceName, SpanFields } from '../../otlp/span-fields.ts';
 import { BoundedCache } from '../../platform/bounded-cache.ts';
 import type { Clock } from '../../platform/clock.ts';
 import type { Scope } from '../../store/blocks/scope-table.ts';
@@ -128,11 +128,11 @@ function* answering(trace: readonly FoundSpan[], matcher: SpanMatcher): Generato
   for (const [at, { scope, bytes, start, end }] of trace.entries()) {
     if (at % spansPerStep === 0) yield;
     fields.read(bytes, start, end);
-    const { spanIdAt, parentSpanIdAt, parentSpanIdLength, kind, attributes } = fields;
-    const service = services.get(scope) ?? Buffer.from(serviceName(scope.resourceBytes)).toString();
+    const { spanIdOffset, parentSpanIdOffset, parentSpanIdLength, kind, attributes } = fields;
+    const service = services.get(scope) ?? Buffer.from(readServiceName(scope.resourceBytes)).toString();
     services.set(scope, service);
-    const span = { id: bytes.toString('latin1', spanIdAt, spanIdAt + 8), service, kind };
-    put(bytes.toString('latin1', parentSpanIdAt, parentSpanIdAt + parentSpanIdLength), span);
+    const span = { id: bytes.toString('latin1', spanIdOffset, spanIdOffset + 8), service, kind };
+    put(bytes.toString('latin1', parentSpanIdOffset, parentSpanIdOffset + parentSpanIdLength), span);
     if (served.has(kind)) put(span.id, span);
     if (!matcher.forScope(scope).matches(bytes, fields)) continue;
     const systemOf = (keys: readonly Uint8Array[]): string | null => systemIn(bytes, attributes, keys);

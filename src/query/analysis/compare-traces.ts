@@ -1,6 +1,6 @@
 /** Says how some traces differ from others, from a sample of both. */
 import { limits } from '../../common/limits.ts';
-import { serviceName, SpanFields } from '../../otlp/span-fields.ts';
+import { readServiceName, SpanFields } from '../../otlp/span-fields.ts';
 import { compileSpanCondition, type SpanMatcher } from '../filter/span-matcher.ts';
 import { textAt } from '../filter/text-check.ts';
 import { getPrimarySpanCondition, narrowQuery } from '../language/query-rewrites.ts';
@@ -117,9 +117,9 @@ class OperationCounts {
     for (const { scope, bytes, start, end } of spans) {
       fields.read(bytes, start, end);
       if (!this.#matcher.forScope(scope).matches(bytes, fields)) continue;
-      const service = serviceName(scope.resourceBytes);
-      const { nameAt, nameLength } = fields;
-      this.#count(textAt(service, 0, service.length), textAt(bytes, nameAt, nameAt + nameLength));
+      const service = readServiceName(scope.resourceBytes);
+      const { nameOffset, nameLength } = fields;
+      this.#count(textAt(service, 0, service.length), textAt(bytes, nameOffset, nameOffset + nameLength));
       return;
     }
   }

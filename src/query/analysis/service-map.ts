@@ -5,9 +5,9 @@
  */
 import { DurationSum, scaledDurations, singleDuration } from '../../common/duration-quantile.ts';
 import type { MapEdge, MapNode } from '../../common/http-answers.ts';
-import { calledAddress } from '../../otlp/called-address.ts';
+import { readPeerAddress } from '../../otlp/peer-address.ts';
 import { spanIdBytes, statusCode as statusCodes } from '../../otlp/constants.ts';
-import { type AttributeRanges, serviceName, SpanFields } from '../../otlp/span-fields.ts';
+import { type AttributeRanges, readServiceName, SpanFields } from '../../otlp/span-fields.ts';
 import type { BlockReader } from '../../store/blocks/block-reader.ts';
 import { canonicalType, valueTypes } from '../../store/blocks/canonical-value.ts';
 import type { Fingerprint } from '../../store/blocks/fingerprint.ts';
@@ -96,7 +96,7 @@ export class ServiceMap {
     yield* walkingTraces(block, this.#visibility, isMeant, (span) => {
       let service = names.get(span.scope);
       if (service === undefined) {
-        const name = serviceName(span.scope.resourceBytes);
+        const name = readServiceName(span.scope.resourceBytes);
         service = textAt(name, 0, name.length);
         names.set(span.scope, service);
       }
@@ -111,18 +111,19 @@ export class ServiceMap {
     for (const [at, { scope, bytes, start, end }] of spans.entries()) {
       if (at % spansPerStep === 0) yield;
       fields.read(bytes, start, end);
-      this.#addSpan({ bytes, fields, scope }, Buffer.from(serviceName(scope.resourceBytes)).toString(), true);
+      this.#addSpan({ bytes, fields, scope }, Buffer.from(readServiceName(scope.resourceBytes)).toString(), true);
     }
     this.join();
   }
 
   /** `counts`: otherwise it is only known as a caller. */
   #addSpan({ bytes, fields }: StoredSpan, service: string, counts: boolean): void {
-    const { traceIdAt, spanIdAt, parentSpanIdAt, parentSpanIdLength, kind, statusCode, attributes } = fields;
-    const key = spanKey(bytes, traceIdAt, spanIdAt);
+    const { traceIdOffset, spanIdOffset, parentSpanIdOffset, parentSpanIdLength, kind, statusCode, attributes } =
+      fields;
+    const key = spanKey(bytes, traceIdOffset, spanIdOffset);
     const series = this.sampled.seriesOf(service, bytes, fields);
     this.#known.set(key, { service, series });
-    const isAddressed = calledAddress(bytes, fields).length > 0;
+    const isAddressed = readPeerAddress(bytes, fields).length > 0;
     if (isAddressed) this.#addressed.add(key);
     if (!counts) return;
     const { startNs } = fields;
@@ -143,7 +144,13 @@ export class ServiceMap {
       else this.#count(broker, service, [series], call);
     } else if (parentSpanIdLength === spanIdBytes && !(isAddressed && kind === kinds.consumer)) {
       const served = kind === kinds.server || kind === kinds.consumer ? key : null;
-      this.#called.push({ ...call, service, series, parent: spanKey(bytes, traceIdAt, parentSpanIdAt), served });
+      this.#called.push({
+        ...call,
+        service,
+        series,
+        parent: spanKey(bytes, traceIdOffset, parentSpanIdOffset),
+        served,
+      });
     }
   }
 

@@ -37,12 +37,12 @@ export class SampledSpans {
   spans = 0;
 
   /** `fields` has read the span in `bytes`. */
-  seriesOf(service: string, bytes: Uint8Array, { nameAt, nameLength, kind }: SpanFields): SampledSeries {
+  seriesOf(service: string, bytes: Uint8Array, { nameOffset, nameLength, kind }: SpanFields): SampledSeries {
     const key = keyOf(service, Math.min(kind >>> 0, kindMax));
     let group = this.#groups.get(key);
     if (group === undefined)
       this.#groups.set(key, (group = { series: new Map(), isLong: isLongService(service), spans: 0 }));
-    const operation = textAt(bytes, nameAt, nameAt + Math.min(nameLength, nameBytesMax));
+    const operation = textAt(bytes, nameOffset, nameOffset + Math.min(nameLength, nameBytesMax));
     let series = group.series.get(operation);
     if (series === undefined) {
       group.series.set(operation, (series = { number: this.#series, group, spans: 0 }));

@@ -10,7 +10,7 @@ import {
   sumTokens,
 } from '../../otlp/agents/model-calls.ts';
 import { spanIdBytes, statusCode } from '../../otlp/constants.ts';
-import type { ReadSpan } from '../../otlp/read-trace.ts';
+import type { DecodedSpan } from '../../otlp/read-trace.ts';
 import { SpanFields } from '../../otlp/span-fields.ts';
 import { walkTree } from '../../otlp/span-tree.ts';
 import { compileSpanCondition } from '../filter/span-matcher.ts';
@@ -26,7 +26,7 @@ export type CostOf = (call: BilledCall) => number | null;
 const inheritedFacts = ['agent', 'user', 'conversation'] as const;
 type Inherited = Pick<CallFacts, (typeof inheritedFacts)[number]>;
 
-export interface CallSpan<Source> extends Omit<ReportingSpan, 'depth'>, Pick<ReadSpan, 'spanId' | 'parentSpanId'> {
+export interface CallSpan<Source> extends Omit<ReportingSpan, 'depth'>, Pick<DecodedSpan, 'spanId' | 'parentSpanId'> {
   readonly source: Source;
   readonly isError: boolean;
 }
@@ -39,7 +39,7 @@ const relevant = compileSpanCondition({
   of: [usageReportCondition, buildCallCondition('agent'), buildCallCondition('tool')],
 });
 
-export const toCallSpan = <Source>(span: ReadSpan, source: Source): CallSpan<Source> => ({
+export const toCallSpan = <Source>(span: DecodedSpan, source: Source): CallSpan<Source> => ({
   source,
   spanId: span.spanId,
   parentSpanId: span.parentSpanId,
@@ -58,11 +58,11 @@ export function* readCallSpans(spans: readonly FoundSpan[]): Generator<void, Cal
     if (at % spansPerStep === 0) yield;
     const { scope, bytes, start, end } = source;
     fields.read(bytes, start, end);
-    const { spanIdAt, parentSpanIdAt, parentSpanIdLength, startNs, endNs } = fields;
+    const { spanIdOffset, parentSpanIdOffset, parentSpanIdLength, startNs, endNs } = fields;
     if (relevant.forScope(scope).matches(bytes, fields)) result.push(toCallSpan(readShort(source), source));
     else {
-      const spanId = bytes.toString('hex', spanIdAt, spanIdAt + spanIdBytes);
-      const parentSpanId = bytes.toString('hex', parentSpanIdAt, parentSpanIdAt + parentSpanIdLength);
+      const spanId = bytes.toString('hex', spanIdOffset, spanIdOffset + spanIdBytes);
+      const parentSpanId = bytes.toString('hex', parentSpanIdOffset, parentSpanIdOffset + parentSpanIdLength);
       result.push({ source, spanId, parentSpanId, name: '', startNs, endNs, isError: false, facts: null });
     }
   }
@@ -133,7 +133,7 @@ export function toUsage(
 }
 
 /** Returns the sum of all model calls in a trace, or null if it has none. */
-export function sumTraceUsage(spans: readonly ReadSpan[], costOf: CostOf): Usage | null {
+export function sumTraceUsage(spans: readonly DecodedSpan[], costOf: CostOf): Usage | null {
   const [first, ...others] = findTraceCalls(spans.map((span) => toCallSpan(span, null))).map((call) =>
     toUsage(call, call.model, costOf),
   );

@@ -3,13 +3,13 @@
  * and it counts in how many traces of each side it occurs. What remains are differences that chance does not explain.
  */
 import { nsPerMsNumber } from '../../common/units.ts';
-import { calledAddress, tellingAddress } from '../../otlp/called-address.ts';
+import { readPeerAddress, getDistinguishingAddress } from '../../otlp/peer-address.ts';
 import { spanIdBytes, statusCode } from '../../otlp/constants.ts';
 import {
   type AttributeRanges,
-  resourceAttributes,
-  scopeAttributes,
-  serviceName,
+  getResourceAttributes,
+  getScopeAttributes,
+  readServiceName,
   SpanFields,
 } from '../../otlp/span-fields.ts';
 import { canonicalType, canonicalValues, valueTypes } from '../../store/blocks/canonical-value.ts';
@@ -134,7 +134,7 @@ export class TraceDifferences {
       if (at % spansPerStep === 0) yield;
       const fields = this.#fields;
       fields.read(bytes, start, end);
-      const { nameAt, nameLength, spanIdAt, parentSpanIdAt, parentSpanIdLength } = fields;
+      const { nameOffset, nameLength, spanIdOffset, parentSpanIdOffset, parentSpanIdLength } = fields;
       const textIn = (from: number, length: number): string => bytes.toString('latin1', from, from + length);
       const { service, keys } = this.#sharedBy(scope);
       if (!scopes.has(scope)) for (const key of keys) note(key);
@@ -148,14 +148,14 @@ export class TraceDifferences {
       }
       if (fields.statusCode === statusCode.error) note(errorMark);
       if (nameLength > valueBytesMax) continue;
-      const name = textIn(nameAt, nameLength);
-      const address = Buffer.from(calledAddress(bytes, fields)).toString('latin1');
-      const operation = `${service}\0${address.length > valueBytesMax ? '' : tellingAddress(name, address)}\0${name}`;
+      const name = textIn(nameOffset, nameLength);
+      const address = Buffer.from(readPeerAddress(bytes, fields)).toString('latin1');
+      const operation = `${service}\0${address.length > valueBytesMax ? '' : getDistinguishingAddress(name, address)}\0${name}`;
       note(operationMark + operation);
       callsOf.set(operation, (callsOf.get(operation) ?? 0) + 1);
       if (fields.isRoot(bytes)) continue;
-      parents.add(textIn(parentSpanIdAt, parentSpanIdLength));
-      calls.push({ id: textIn(spanIdAt, spanIdBytes), operation, ns: fields.durationNs });
+      parents.add(textIn(parentSpanIdOffset, parentSpanIdLength));
+      calls.push({ id: textIn(spanIdOffset, spanIdBytes), operation, ns: fields.durationNs });
     }
     for (const [at, { id, operation, ns }] of calls.entries()) {
       if (at % spansPerStep === 0) yield;
@@ -177,10 +177,10 @@ export class TraceDifferences {
     if (known !== undefined) return known;
     const { resourceBytes, scopeBytes } = scope;
     const shared = {
-      service: Buffer.from(serviceName(resourceBytes)).toString('latin1'),
+      service: Buffer.from(readServiceName(resourceBytes)).toString('latin1'),
       keys: [
-        ...attributesIn(resourceBytes, resourceAttributes(resourceBytes)),
-        ...attributesIn(scopeBytes, scopeAttributes(scopeBytes)),
+        ...attributesIn(resourceBytes, getResourceAttributes(resourceBytes)),
+        ...attributesIn(scopeBytes, getScopeAttributes(scopeBytes)),
       ],
     };
     this.#shared.set(scope, shared);

@@ -4,9 +4,9 @@
  */
 import type { FoundTurn } from '../../common/http-answers.ts';
 import { type CallFacts, readCall } from '../../otlp/agents/call.ts';
-import type { ReadSpan } from '../../otlp/read-trace.ts';
+import type { DecodedSpan } from '../../otlp/read-trace.ts';
 import { SpanFields } from '../../otlp/span-fields.ts';
-import { hasFailed, whyFailed } from '../../otlp/span-outcome.ts';
+import { hasFailed, describeFailure } from '../../otlp/span-outcome.ts';
 import { buildCallCondition, usageReportCondition } from '../language/agent-keywords.ts';
 import { compileSpanCondition } from '../filter/span-matcher.ts';
 import { type CallSpan, type CostOf, findTraceCalls, isBillable, priceCall, toCallSpan } from './trace-calls.ts';
@@ -91,11 +91,11 @@ export class TraceTurns {
   }
 }
 
-const foundCall = (found: FoundSpan, span: ReadSpan, facts: CallFacts): FoundCall => ({
+const foundCall = (found: FoundSpan, span: DecodedSpan, facts: CallFacts): FoundCall => ({
   found,
   facts,
   startNs: span.startTimeUnixNano,
-  error: hasFailed(span) ? whyFailed(span) : null,
+  error: hasFailed(span) ? describeFailure(span) : null,
 });
 
 /** What people said, as the first call has it. */

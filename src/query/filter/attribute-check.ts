@@ -3,22 +3,22 @@
  * searched, so the loop passes over these without a call.
  */
 import type { AttributeRanges } from '../../otlp/span-fields.ts';
-import { nestedRanges } from '../../otlp/trace-object.ts';
-import { tagOf, WireReader, wireTypes } from '../../otlp/wire.ts';
+import { iterateNestedMessages } from '../../otlp/read-object.ts';
+import { makeTag, WireReader, wireTypes } from '../../otlp/wire.ts';
 import type { ValueTest } from '../language/query.ts';
 import { isAt } from './text-check.ts';
 import { compileValue, type ValueCheck } from './value-check.ts';
 
-const keyTag = tagOf(1, wireTypes.bytes);
-const valueTag = tagOf(2, wireTypes.bytes);
-const stringValueTag = tagOf(1, wireTypes.bytes);
-const boolValueTag = tagOf(2, wireTypes.varint);
-const intValueTag = tagOf(3, wireTypes.varint);
-const doubleValueTag = tagOf(4, wireTypes.fixed64);
-const arrayValueTag = tagOf(5, wireTypes.bytes);
-const kvlistValueTag = tagOf(6, wireTypes.bytes);
-const bytesValueTag = tagOf(7, wireTypes.bytes);
-const elementTag = tagOf(1, wireTypes.bytes);
+const keyTag = makeTag(1, wireTypes.bytes);
+const valueTag = makeTag(2, wireTypes.bytes);
+const stringValueTag = makeTag(1, wireTypes.bytes);
+const boolValueTag = makeTag(2, wireTypes.varint);
+const intValueTag = makeTag(3, wireTypes.varint);
+const doubleValueTag = makeTag(4, wireTypes.fixed64);
+const arrayValueTag = makeTag(5, wireTypes.bytes);
+const kvlistValueTag = makeTag(6, wireTypes.bytes);
+const bytesValueTag = makeTag(7, wireTypes.bytes);
+const elementTag = makeTag(1, wireTypes.bytes);
 
 export class AttributeCheck {
   /** null: any attribute. */
@@ -62,15 +62,15 @@ export class AttributeCheck {
   }
 
   #passesInAnyForm(attribute: WireReader): boolean {
-    const start = attribute.at;
+    const start = attribute.offset;
     if (this.#key !== null && !hasKey(attribute, this.#key)) return false;
-    attribute.at = start;
+    attribute.offset = start;
     return this.#value === null || valuePasses(valueOf(attribute), this.#value);
   }
 
   #range(bytes: Uint8Array, start: number, end: number): WireReader {
     if (this.#reader.bytes !== bytes) this.#reader = new WireReader(bytes);
-    this.#reader.at = start;
+    this.#reader.offset = start;
     this.#reader.end = end;
     return this.#reader;
   }
@@ -79,11 +79,11 @@ export class AttributeCheck {
 /** Reads a KeyValue to its end. If the key occurs twice, the last one counts. */
 function hasKey(attribute: WireReader, key: Uint8Array): boolean {
   let isKey = key.length === 0;
-  while (attribute.at < attribute.end) {
+  while (attribute.offset < attribute.end) {
     const tag = attribute.readTag();
     if (tag === keyTag) {
       const length = attribute.readLength();
-      isKey = length === key.length && isAt(key, attribute.bytes, attribute.at);
+      isKey = length === key.length && isAt(key, attribute.bytes, attribute.offset);
       attribute.advance(length);
     } else attribute.skip(tag);
   }
@@ -92,7 +92,9 @@ function hasKey(attribute: WireReader, key: Uint8Array): boolean {
 
 /** The AnyValue of a KeyValue. If it occurs twice, protobuf merges both, which is the same as joining their bytes. */
 function valueOf(attribute: WireReader): WireReader {
-  const parts = Array.from(nestedRanges(attribute, valueTag), ({ bytes, at, end }) => bytes.subarray(at, end));
+  const parts = Array.from(iterateNestedMessages(attribute, valueTag), ({ bytes, offset, end }) =>
+    bytes.subarray(offset, end),
+  );
   return new WireReader(Buffer.concat(parts));
 }
 
@@ -103,12 +105,12 @@ function valueOf(attribute: WireReader): WireReader {
 function valuePasses(reader: WireReader, check: ValueCheck): boolean {
   let passes = false;
   let before = 0;
-  while (reader.at < reader.end) {
+  while (reader.offset < reader.end) {
     const tag = reader.readTag();
     switch (tag) {
       case stringValueTag: {
         const length = reader.readLength();
-        passes = check.text(reader.bytes, reader.at, reader.at + length);
+        passes = check.text(reader.bytes, reader.offset, reader.offset + length);
         reader.advance(length);
         break;
       }
@@ -151,17 +153,17 @@ function entryPasses(entry: WireReader, check: ValueCheck): boolean {
 /** Whether an element of the ArrayValue, or of the KeyValueList, at the reader's cursor passes. The cursor moves to its end. */
 function elementPasses(reader: WireReader, check: ValueCheck, passesSo = valuePasses): boolean {
   const outerEnd = reader.end;
-  const listEnd = reader.readLength() + reader.at;
+  const listEnd = reader.readLength() + reader.offset;
   let passes = false;
-  while (!passes && reader.at < listEnd) {
+  while (!passes && reader.offset < listEnd) {
     reader.end = listEnd;
     const tag = reader.readTag();
     if (tag === elementTag) {
-      reader.end = reader.readLength() + reader.at;
+      reader.end = reader.readLength() + reader.offset;
       passes = passesSo(reader, check);
     } else reader.skip(tag);
   }
-  reader.at = listEnd;
+  reader.offset = listEnd;
   reader.end = outerEnd;
   return passes;
 }

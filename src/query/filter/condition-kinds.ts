@@ -3,11 +3,11 @@
  * it, and how a stored span is checked. Their combinations are in format-query.ts, pruning.ts and span-matcher.ts.
  */
 import { addressKeys, hasAddress } from '../../otlp/address-keys.ts';
-import { calledAddress } from '../../otlp/called-address.ts';
+import { readPeerAddress } from '../../otlp/peer-address.ts';
 import { isSaid } from '../../otlp/agents/said.ts';
 import { readScope, readSpan } from '../../otlp/read-trace.ts';
 import { resourceSpans, scopeSpans, span } from '../../otlp/schema.ts';
-import { type AttributeRanges, serviceVersion, type SpanFields } from '../../otlp/span-fields.ts';
+import { type AttributeRanges, readServiceVersion, type SpanFields } from '../../otlp/span-fields.ts';
 import type { Scope } from '../../store/blocks/scope-table.ts';
 import { AttributeCheck } from './attribute-check.ts';
 import { formatAttributeTest, formatQueryDuration, formatStringTest } from '../language/format-value.ts';
@@ -84,7 +84,7 @@ export const conditionKinds: {
     },
     inSpan: () => {
       const check = compileText(test);
-      return bySpan((bytes, { nameAt, nameLength }) => check(bytes, nameAt, nameAt + nameLength));
+      return bySpan((bytes, { nameOffset, nameLength }) => check(bytes, nameOffset, nameOffset + nameLength));
     },
     cost: 1,
   }),
@@ -96,7 +96,7 @@ export const conditionKinds: {
     inSpan: () => {
       const check = compileText(test);
       return ({ resourceBytes, resource }) => {
-        const version = serviceVersion(resourceBytes, resource);
+        const version = readServiceVersion(resourceBytes, resource);
         return check(version, 0, version.length);
       };
     },
@@ -110,7 +110,7 @@ export const conditionKinds: {
     inSpan: () => {
       const check = compileText(test);
       return bySpan((bytes, fields) => {
-        const address = calledAddress(bytes, fields);
+        const address = readPeerAddress(bytes, fields);
         return check(address, 0, address.length);
       });
     },
@@ -134,7 +134,7 @@ export const conditionKinds: {
     inSummary: () => byRow(() => maybe),
     inSpan: () => {
       const bytesOfId = Buffer.from(id, 'hex');
-      return bySpan((bytes, { traceIdAt }) => isAt(bytesOfId, bytes, traceIdAt));
+      return bySpan((bytes, { traceIdOffset }) => isAt(bytesOfId, bytes, traceIdOffset));
     },
     cost: 0,
   }),

@@ -2,7 +2,7 @@
  * Checks a stored span against a condition, in the span's own bytes. Whatever the index says of a block, this check
  * decides what a search finds.
  */
-import { resourceAttributes, scopeAttributes, serviceName, type SpanFields } from '../../otlp/span-fields.ts';
+import { getResourceAttributes, getScopeAttributes, readServiceName, type SpanFields } from '../../otlp/span-fields.ts';
 import { ScopeTable, type Scope } from '../../store/blocks/scope-table.ts';
 import { describe, type ScopeCheck, type ScopeFacts, type SpanMatch } from './condition-kinds.ts';
 import type { SpanCondition } from '../language/query.ts';
@@ -55,13 +55,13 @@ function matcherOf(outcome: boolean | SpanMatch): ScopeMatcher {
 }
 
 function factsOf({ resourceBytes, scopeBytes }: Scope): ScopeFacts {
-  const resource = resourceAttributes(resourceBytes);
+  const resource = getResourceAttributes(resourceBytes);
   return {
     resourceBytes,
     scopeBytes,
-    service: serviceName(resourceBytes),
+    service: readServiceName(resourceBytes),
     resource,
-    scope: scopeAttributes(scopeBytes),
+    scope: getScopeAttributes(scopeBytes),
   };
 }
 

@@ -1,6 +1,6 @@
 /** Decides whether a whole trace matches a query, and sums it up: which services took part, how long, how many errors. */
 import { statusCode } from '../../otlp/constants.ts';
-import { serviceName, SpanFields } from '../../otlp/span-fields.ts';
+import { readServiceName, SpanFields } from '../../otlp/span-fields.ts';
 import type { Scope } from '../../store/blocks/scope-table.ts';
 import type { TraceCondition } from '../language/query.ts';
 import type { FoundSpan } from '../scan/trace-spans.ts';
@@ -137,7 +137,7 @@ export class TraceChecker {
     if (fields.isRoot(bytes) && (this.#root === null || startNs < this.#root.startNs))
       this.#root = {
         service,
-        name: textAt(bytes, fields.nameAt, fields.nameAt + fields.nameLength),
+        name: textAt(bytes, fields.nameOffset, fields.nameOffset + fields.nameLength),
         durationNs: endNs > startNs && startNs !== 0n ? endNs - startNs : 0n,
         startNs,
       };
@@ -166,7 +166,7 @@ export class TraceChecker {
     let known = this.#scopes.get(scope);
     if (known === undefined) {
       known = {
-        service: Buffer.from(serviceName(scope.resourceBytes)).toString(),
+        service: Buffer.from(readServiceName(scope.resourceBytes)).toString(),
         matchers: [...this.#leaves.values()].map(({ matcher }) => matcher.forScope(scope)),
       };
       this.#scopes.set(scope, known);

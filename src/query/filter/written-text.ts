@@ -3,7 +3,7 @@
  * writes it, and with `\u00fc` for `ü`, as Python does. Arguments of tools are often JSON inside JSON, so this counts, too.
  */
 import type { MessageSchema } from '../../otlp/schema.ts';
-import { type JsonObject, readObject } from '../../otlp/trace-object.ts';
+import { type JsonObject, readObject } from '../../otlp/read-object.ts';
 import { WireReader } from '../../otlp/wire.ts';
 
 /** Parts of a resource or scope that describe it, and are the same on nearly all spans. */

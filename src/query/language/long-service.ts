@@ -1,5 +1,5 @@
 /** Services whose names are too long for the index. Their rollups have no labels, so their spans must be scanned. */
-import { serviceName } from '../../otlp/span-fields.ts';
+import { readServiceName } from '../../otlp/span-fields.ts';
 import { nameBytesMax } from '../../store/blocks/summary-numbers.ts';
 import type { SpanCondition } from './query.ts';
 
@@ -12,5 +12,5 @@ export const isLongService = (name: string): boolean => Buffer.byteLength(name) 
 export const longServiceCondition: SpanCondition = {
   kind: 'checked',
   of: { kind: 'service', test: { kind: 'pattern', pattern: `(?s).{${minLongNameCharacters}}` } },
-  passes: ({ resourceBytes }) => serviceName(resourceBytes).length > nameBytesMax,
+  passes: ({ resourceBytes }) => readServiceName(resourceBytes).length > nameBytesMax,
 };

@@ -52,7 +52,7 @@ export type LeafCondition =
   /** Tests the resource attribute `service.name` ('' if absent), or the span name. */
   | { readonly kind: 'service' | 'operation'; readonly test: StringTest }
   /**
-   * Tests the resource attribute `service.version`, or the address that the span called (otlp/called-address.ts). Both
+   * Tests the resource attribute `service.version`, or the address that the span called (otlp/peer-address.ts). Both
    * are '' if absent.
    */
   | { readonly kind: 'version' | 'to'; readonly test: StringTest }

@@ -65,7 +65,7 @@ export function walkingTrace(
   opener?: Pick<BlockReader, 'frame'>,
 ): Generator<void, void, void> {
   return walking(block.slicesOf(computeFingerprint(traceId), opener), visibility, (span) => {
-    const at = span.fields.traceIdAt;
+    const at = span.fields.traceIdOffset;
     // Two traces can share a fingerprint.
     for (let byte = 0; byte < traceId.length; byte += 1) if (span.bytes[at + byte] !== traceId[byte]) return;
     take(span);

@@ -1,7 +1,7 @@
 /** The spans of one trace, each once: what a lookup would answer, without putting it together. */
-import { FoundSpans } from '../../otlp/found-spans.ts';
+import { SpanCollection } from '../../otlp/span-collection.ts';
 import { SpanFields } from '../../otlp/span-fields.ts';
-import { findingSpans, groupingSpans } from '../../otlp/trace-merge.ts';
+import { collectSpans, groupByScope } from '../../otlp/trace-merge.ts';
 import type { Scope } from '../../store/blocks/scope-table.ts';
 import { getUint32 } from '../../store/record.ts';
 import type { ReadView } from '../read-view.ts';
@@ -49,16 +49,16 @@ function* extractFromBlocks(
 ): Generator<void, FoundSpan[], void> {
   const spans: FoundSpan[] = [];
   const ids = new Set<number>();
-  const take = ({ scope, bytes, fields: { start, end, spanIdAt } }: StoredSpan): void => {
+  const take = ({ scope, bytes, fields: { start, end, spanIdOffset } }: StoredSpan): void => {
     // 52 bits of the ID. A collision only costs time: the merge below compares whole IDs.
-    const high = getUint32(bytes, spanIdAt);
-    ids.add(((high >>> 12) ^ (high & 0xfff)) * 2 ** 32 + getUint32(bytes, spanIdAt + 4));
+    const high = getUint32(bytes, spanIdOffset);
+    ids.add(((high >>> 12) ^ (high & 0xfff)) * 2 ** 32 + getUint32(bytes, spanIdOffset + 4));
     spans.push({ scope, bytes, start, end });
   };
   for (const block of blocks) yield* walkingTrace(block.reader, { traceId, visibility }, take, block);
   if (ids.size === spans.length) return spans;
   // Spans with the same id can be one that was sent twice. Only the merge of a lookup can tell.
-  const found = new FoundSpans();
+  const found = new SpanCollection();
   const fields = new SpanFields();
   for (const { scope, bytes, start, end } of spans) {
     fields.read(bytes, start, end);
@@ -74,15 +74,15 @@ export function* extractFromMessages(
   traceId: Uint8Array,
   visibility: Visibility,
 ): Generator<void, FoundSpan[], void> {
-  return yield* distinct(yield* findingSpans(messages, traceId, visibility.allowsScope));
+  return yield* distinct(yield* collectSpans(messages, traceId, visibility.allowsScope));
 }
 
-function* distinct(found: FoundSpans): Generator<void, FoundSpan[], void> {
-  const resources = yield* groupingSpans(found);
+function* distinct(found: SpanCollection): Generator<void, FoundSpan[], void> {
+  const resources = yield* groupByScope(found);
   return resources.flat().flatMap(({ scope, rows }) =>
     rows.map((row) => ({
       scope,
-      bytes: found.sliceOf(row),
+      bytes: found.getSlice(row),
       start: found.start[row] as number,
       end: found.end[row] as number,
     })),

@@ -4,7 +4,7 @@
  */
 import type { MatchingSpan, RankedTrace } from '../../common/http-answers.ts';
 import { spanIdBytes, statusCode as statusCodes } from '../../otlp/constants.ts';
-import { serviceName, SpanFields } from '../../otlp/span-fields.ts';
+import { readServiceName, SpanFields } from '../../otlp/span-fields.ts';
 import { compileSpanCondition } from '../filter/span-matcher.ts';
 import { textAt } from '../filter/text-check.ts';
 import { getPrimarySpanCondition } from '../language/query-rewrites.ts';
@@ -87,12 +87,12 @@ export class MatchingSpans {
   #read({ scope, bytes, start, end }: FoundSpan): MatchingSpan {
     const fields = this.#fields;
     fields.read(bytes, start, end);
-    const { spanIdAt, nameAt, nameLength, startNs, durationNs, statusCode } = fields;
+    const { spanIdOffset, nameOffset, nameLength, startNs, durationNs, statusCode } = fields;
     const columns = this.#columnsOf?.(scope, bytes, fields);
     return {
-      spanId: bytes.toString('hex', spanIdAt, spanIdAt + spanIdBytes),
-      service: Buffer.from(serviceName(scope.resourceBytes)).toString(),
-      name: textAt(bytes, nameAt, nameAt + nameLength),
+      spanId: bytes.toString('hex', spanIdOffset, spanIdOffset + spanIdBytes),
+      service: Buffer.from(readServiceName(scope.resourceBytes)).toString(),
+      name: textAt(bytes, nameOffset, nameOffset + nameLength),
       startNs: String(startNs),
       durationNs: String(durationNs),
       failed: statusCode === statusCodes.error,

@@ -312,9 +312,10 @@ class Search {
   *#searchingBlock(block: OpenBlock, frames: number): Generator<void, void, void> {
     const newest = new Map<string, bigint>();
     let id = '';
-    yield* this.#scan.searching(block, frames, (_, bytes, { traceIdAt, startNs }) => {
+    yield* this.#scan.searching(block, frames, (_, bytes, { traceIdOffset, startNs }) => {
       // The spans of a trace are adjacent, so most of them can reuse the previous ID.
-      if (!isTraceIdAt(id, bytes, traceIdAt)) id = bytes.toString('latin1', traceIdAt, traceIdAt + traceIdBytes);
+      if (!isTraceIdAt(id, bytes, traceIdOffset))
+        id = bytes.toString('latin1', traceIdOffset, traceIdOffset + traceIdBytes);
       if (startNs > (newest.get(id) ?? -1n)) newest.set(id, startNs);
     });
     for (const [traceId, boundNs] of newest) this.#addTrace(traceId, boundNs);

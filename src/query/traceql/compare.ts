@@ -6,7 +6,7 @@
  * the shares of the values are then right, but the counts are lower.
  */
 import { limits } from '../../common/limits.ts';
-import type { ReadSpan } from '../../otlp/read-trace.ts';
+import type { DecodedSpan } from '../../otlp/read-trace.ts';
 import type { SpanCondition } from '../language/query.ts';
 import { sampleSpans } from '../scan/sample.ts';
 import type { FoundSpan } from '../scan/trace-spans.ts';
@@ -78,7 +78,7 @@ async function countSpans(
   let isSample = false;
   for (const part of parts) {
     if (part.time.fromNs > part.time.toNs) continue;
-    const found: { readonly span: ReadSpan; readonly standsFor: number }[] = [];
+    const found: { readonly span: DecodedSpan; readonly standsFor: number }[] = [];
     const condition: SpanCondition = { kind: 'and', of: part.of };
     const wanted = { condition, time: part.time, most: limits.comparedSpansMax };
     const deadlineMs = Math.min(options.untilMs, options.clock.monotonicMs() + limits.sampleMs);
@@ -101,7 +101,7 @@ async function countTraces(
   counts: ComparedValues,
 ): Promise<boolean> {
   const [run, meets] = [compileStages(stage), compileCheck(selection)];
-  const isSelected = (span: ReadSpan, place: SpanPlace): boolean =>
+  const isSelected = (span: DecodedSpan, place: SpanPlace): boolean =>
     (selectedTime === null || isWithin(selectedTime, place.startNs)) && meets(span, place);
   const sample = (side: Side, of: Stage, within: TimeRangeNs): Promise<TraceSample> => {
     const visit = function* (spans: readonly FoundSpan[]): Generator<void, void, void> {
@@ -155,7 +155,7 @@ class ComparedValues {
   }
 
   /** `place`: null if the rest of the trace is not known. */
-  add(side: Side, span: ReadSpan, place: SpanPlace | null, standsFor: number): void {
+  add(side: Side, span: DecodedSpan, place: SpanPlace | null, standsFor: number): void {
     const at = sampleAt(this.#grid, span.startTimeUnixNano);
     if (at === null) return;
     for (const [name, values] of valuesOf(span, place)) {
@@ -222,7 +222,7 @@ function count(of: Counted, at: number, spans: number): void {
 }
 
 /** By name, as TraceQL names it. A list stands for each of its elements, and so do the events of a span. */
-function valuesOf(span: ReadSpan, place: SpanPlace | null): ReadonlyMap<string, ReadonlySet<Scalar>> {
+function valuesOf(span: DecodedSpan, place: SpanPlace | null): ReadonlyMap<string, ReadonlySet<Scalar>> {
   const found = new Map<string, Set<Scalar>>();
   const add = (name: string, values: readonly Scalar[]): void => {
     if (values.length === 0) return;

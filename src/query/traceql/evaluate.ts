@@ -1,5 +1,5 @@
 /** What an expression comes to for one span. */
-import type { Attributes, AttributeValue, ReadEvent, ReadLink, ReadSpan } from '../../otlp/read-trace.ts';
+import type { Attributes, AttributeValue, DecodedEvent, DecodedLink, DecodedSpan } from '../../otlp/read-trace.ts';
 import { spanKinds, statuses } from '../language/keywords.ts';
 import { calculate, compares } from './arithmetic.ts';
 import type { SpanPlace } from './span-tree.ts';
@@ -16,18 +16,18 @@ import {
 import { fits } from './text-pattern.ts';
 
 export interface Subject {
-  readonly span: ReadSpan;
+  readonly span: DecodedSpan;
   /** null: the rest of the trace is not known. */
   readonly place: SpanPlace | null;
-  readonly event: ReadEvent | null;
-  readonly link: ReadLink | null;
+  readonly event: DecodedEvent | null;
+  readonly link: DecodedLink | null;
 }
 
 /**
  * Whether a span meets a condition. All that a condition says about events must hold for one event of the span, and the same
  * is true of links.
  */
-export function compileCheck(condition: Expression): (span: ReadSpan, place: SpanPlace | null) => boolean {
+export function compileCheck(condition: Expression): (span: DecodedSpan, place: SpanPlace | null) => boolean {
   const views = viewsFor(fieldsIn(condition));
   return (span, place) =>
     views({ span, place, event: null, link: null }).some((one) => valueOf(condition, one) === true);
@@ -140,7 +140,7 @@ function attributeOf(
   }
 }
 
-export const hasAttribute = ({ attributes }: Pick<ReadSpan, 'attributes'>, name: string): boolean =>
+export const hasAttribute = ({ attributes }: Pick<DecodedSpan, 'attributes'>, name: string): boolean =>
   attributes.some(([key]) => key === name);
 
 /** If a key occurs twice, the last value counts. */
@@ -186,6 +186,6 @@ const intrinsicOf: Readonly<Record<IntrinsicName, (subject: Subject) => Value>> 
 };
 
 /** A span that ends before it starts has no duration. */
-function durationOf({ startTimeUnixNano, endTimeUnixNano }: ReadSpan): bigint {
+function durationOf({ startTimeUnixNano, endTimeUnixNano }: DecodedSpan): bigint {
   return endTimeUnixNano > startTimeUnixNano ? endTimeUnixNano - startTimeUnixNano : 0n;
 }

@@ -1,5 +1,5 @@
 /** Runs the stages of a TraceQL query over the spans of one trace. */
-import type { ReadSpan } from '../../otlp/read-trace.ts';
+import type { DecodedSpan } from '../../otlp/read-trace.ts';
 import { SpanFields } from '../../otlp/span-fields.ts';
 import { compileSpanCondition } from '../filter/span-matcher.ts';
 import { calculate, compares } from './arithmetic.ts';
@@ -189,7 +189,7 @@ class Aggregate {
 }
 
 function valueFor(expression: Expression, place: SpanPlace): Value {
-  const span: ReadSpan = readStored(place.found);
+  const span: DecodedSpan = readStored(place.found);
   const [event = null] = span.events;
   const [link = null] = span.links;
   return valueOf(expression, { span, place, event, link });

@@ -3,7 +3,7 @@
  * numbers between those of the other.
  */
 import { SpanFields } from '../../otlp/span-fields.ts';
-import { serviceName } from '../../otlp/span-fields.ts';
+import { readServiceName } from '../../otlp/span-fields.ts';
 import { textAt } from '../filter/text-check.ts';
 import type { FoundSpan } from '../scan/trace-spans.ts';
 
@@ -65,11 +65,11 @@ export function* placing(spans: readonly FoundSpan[]): Generator<void, SpanPlace
     };
     if (at === 0 || place.startNs < trace.startNs) trace.startNs = place.startNs;
     if (place.endNs > endNs) endNs = place.endNs;
-    const { spanIdAt, parentSpanIdAt, parentSpanIdLength, kind } = fields;
-    const id = bytes.toString('latin1', spanIdAt, spanIdAt + 8);
+    const { spanIdOffset, parentSpanIdOffset, parentSpanIdLength, kind } = fields;
+    const id = bytes.toString('latin1', spanIdOffset, spanIdOffset + 8);
     const parentId = fields.isRoot(bytes)
       ? ''
-      : bytes.toString('latin1', parentSpanIdAt, parentSpanIdAt + parentSpanIdLength);
+      : bytes.toString('latin1', parentSpanIdOffset, parentSpanIdOffset + parentSpanIdLength);
     const node = { place, id, parentId, kind, below: [] };
     nodes.push(node);
     const alike = byId.get(id);
@@ -77,11 +77,11 @@ export function* placing(spans: readonly FoundSpan[]): Generator<void, SpanPlace
     else alike.push(node);
     if (parentId !== '' || (root !== null && root.place.startNs <= place.startNs)) continue;
     root = node;
-    trace.rootName = textAt(bytes, fields.nameAt, fields.nameAt + fields.nameLength);
+    trace.rootName = textAt(bytes, fields.nameOffset, fields.nameOffset + fields.nameLength);
   }
   trace.durationNs = endNs - trace.startNs;
   if (root !== null) {
-    trace.rootService = Buffer.from(serviceName(root.place.found.scope.resourceBytes)).toString();
+    trace.rootService = Buffer.from(readServiceName(root.place.found.scope.resourceBytes)).toString();
     for (const [at, node] of nodes.entries()) {
       if (at % spansPerStep === 0) yield;
       if (node.parentId !== '') parentOf(node, byId.get(node.parentId) ?? [])?.below.push(node);

@@ -1,6 +1,6 @@
 /** The names of attributes, and where they stand: for people who type a query. */
 import { nsPerMs } from '../../common/units.ts';
-import type { Attributes, ReadSpan } from '../../otlp/read-trace.ts';
+import type { Attributes, DecodedSpan } from '../../otlp/read-trace.ts';
 import type { Scope } from '../../store/blocks/scope-table.ts';
 import { textAt } from '../filter/text-check.ts';
 import { everySpan, type SpanCondition } from '../language/query.ts';
@@ -48,7 +48,7 @@ export async function tagNames(
       (scope, bytes, fields) => {
         let ofScope = seen.get(scope);
         if (ofScope === undefined) seen.set(scope, (ofScope = new Map<string, number>()));
-        const kind = `${fields.statusCode} ${textAt(bytes, fields.nameAt, fields.nameAt + fields.nameLength)}`;
+        const kind = `${fields.statusCode} ${textAt(bytes, fields.nameOffset, fields.nameOffset + fields.nameLength)}`;
         const alike = ofScope.get(kind) ?? 0;
         ofScope.set(kind, alike + 1);
         spans += 1;
@@ -86,7 +86,7 @@ export async function tagNames(
 }
 
 function note(
-  { attributes, resource, scope, events, links }: ReadSpan,
+  { attributes, resource, scope, events, links }: DecodedSpan,
   names: ReadonlyMap<TagLevel, Set<string>>,
 ): void {
   const add = (level: TagLevel, list: Attributes): void => {

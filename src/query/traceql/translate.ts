@@ -255,12 +255,12 @@ function ownAttributeCheck(expression: Expression): SpanPredicate | null {
 /** The attribute of the span that `fields` has read. If the key occurs twice, the last value counts. */
 function attributeIn(
   span: StoredSpan,
-  { attributes, ownAttributes }: SpanFields,
+  { attributes, spanAttributeCount }: SpanFields,
   name: string,
   key: Uint8Array,
 ): AttributeValue | undefined {
   const { bytes } = span;
-  for (let at = (ownAttributes ?? 0) - 1; at >= 0; at -= 1) {
+  for (let at = (spanAttributeCount ?? 0) - 1; at >= 0; at -= 1) {
     const start = attributes.start[at] as number;
     const length = bytes[start + 1] as number;
     // The key is not where it usually is.
@@ -268,5 +268,5 @@ function attributeIn(
     if (length === key.length && isAt(key, bytes, start + 2))
       return readAttribute(bytes, start, attributes.end[at] as number);
   }
-  return ownAttributes === null || key.length >= 0x80 ? valueIn(readStored(span).attributes, name) : undefined;
+  return spanAttributeCount === null || key.length >= 0x80 ? valueIn(readStored(span).attributes, name) : undefined;
 }

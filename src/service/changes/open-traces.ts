@@ -3,7 +3,7 @@
  * after the other. Only the time of the log counts, so all nodes get the same traces.
  */
 import { traceIdBytes } from '../../otlp/constants.ts';
-import { resourceAttributes, serviceName } from '../../otlp/span-fields.ts';
+import { getResourceAttributes, readServiceName } from '../../otlp/span-fields.ts';
 import type { StoredSpan } from '../../query/scan/block-spans.ts';
 import type { Scope } from '../../store/blocks/scope-table.ts';
 import { addText, isShort } from './attribute-texts.ts';
@@ -30,8 +30,8 @@ export class OpenTraces {
   #spans = 0;
 
   add(span: StoredSpan, nowMs: number): void {
-    const { traceIdAt } = span.fields;
-    const id = span.bytes.toString('latin1', traceIdAt, traceIdAt + traceIdBytes);
+    const { traceIdOffset } = span.fields;
+    const id = span.bytes.toString('latin1', traceIdOffset, traceIdOffset + traceIdBytes);
     const record = this.#packed.add(span);
     const place = this.#places.of(span.scope);
     let trace = this.#traces.get(id);
@@ -106,7 +106,7 @@ class Places {
 }
 
 function placeIn(resource: Buffer): Place {
-  const ranges = resourceAttributes(resource);
+  const ranges = getResourceAttributes(resource);
   const { length, start, end } = ranges;
   const attributes = new Map<string, string>();
   for (let at = 0; at < length; at += 1) {
@@ -114,7 +114,7 @@ function placeIn(resource: Buffer): Place {
     if (isShort(resource, from, to)) addText(attributes, resource, from, to);
   }
   // Whatever its length.
-  const service = Buffer.from(serviceName(resource, ranges)).toString();
+  const service = Buffer.from(readServiceName(resource, ranges)).toString();
   attributes.delete('service.name');
   return { service, attributes };
 }

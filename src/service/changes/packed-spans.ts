@@ -6,7 +6,7 @@
  * name, and the attributes, each after its length.
  */
 import { nsPerMsNumber } from '../../common/units.ts';
-import { addressKeys, addressPlace } from '../../otlp/address-keys.ts';
+import { addressKeys, rankAddress } from '../../otlp/address-keys.ts';
 import { spanIdBytes, statusCode } from '../../otlp/constants.ts';
 import { isAt } from '../../query/filter/text-check.ts';
 import type { StoredSpan } from '../../query/scan/block-spans.ts';
@@ -66,7 +66,7 @@ export class PackedSpans {
 
   /** Returns the place of the record. Later ones have higher places. */
   add({ bytes, fields }: StoredSpan): number {
-    const { kind, nameAt, attributes, parentSpanIdAt, spanIdAt } = fields;
+    const { kind, nameOffset, attributes, parentSpanIdOffset, spanIdOffset } = fields;
     const isRoot = fields.isRoot(bytes);
     const counts = isCall({ kind }) || isRequest({ kind, parent: isRoot ? noParent : unknownParent });
     const nameLength = counts ? fields.nameLength : 0;
@@ -74,17 +74,17 @@ export class PackedSpans {
     const { chunk, start } = this.#room(length);
     chunk.writeDoubleLE((fields.startHigh * 2 ** 32 + fields.startLow) / nsPerMsNumber, start + at.start);
     chunk.writeDoubleLE(fields.durationNs / nsPerMsNumber, start + at.took);
-    bytes.copy(chunk, start + at.id, spanIdAt, spanIdAt + spanIdBytes);
+    bytes.copy(chunk, start + at.id, spanIdOffset, spanIdOffset + spanIdBytes);
     // No span has the id 0.
     if (fields.parentSpanIdLength === spanIdBytes)
-      bytes.copy(chunk, start + at.parent, parentSpanIdAt, parentSpanIdAt + spanIdBytes);
+      bytes.copy(chunk, start + at.parent, parentSpanIdOffset, parentSpanIdOffset + spanIdBytes);
     else chunk.fill(0, start + at.parent, start + at.parent + spanIdBytes);
     chunk.writeInt32LE(kind, start + at.kind);
     const hasFailed = fields.statusCode === statusCode.error;
     chunk.writeInt32LE((hasFailed ? hasFailedFlag : 0) | (isRoot ? isRootFlag : 0), start + at.flags);
     chunk.writeInt32LE(nameLength, start + at.nameLength);
     chunk.writeInt32LE(length, start + at.length);
-    bytes.copy(chunk, start + at.name, nameAt, nameAt + nameLength);
+    bytes.copy(chunk, start + at.name, nameOffset, nameOffset + nameLength);
     let next = start + at.name + nameLength;
     for (const index of counts ? this.#attributes : []) {
       const [from, to] = [attributes.start[index] as number, attributes.end[index] as number];
@@ -96,11 +96,11 @@ export class PackedSpans {
 
   /** Those of a request, and the address of a call. Returns the bytes that they take. */
   #findAttributes({ bytes, fields }: Pick<StoredSpan, 'bytes' | 'fields'>): number {
-    const { kind, attributes, ownAttributes } = fields;
+    const { kind, attributes, spanAttributeCount } = fields;
     const { start, end } = attributes;
     this.#attributes.length = 0;
     let length = 0;
-    for (let index = 0; index < (ownAttributes ?? attributes.length); index += 1) {
+    for (let index = 0; index < (spanAttributeCount ?? attributes.length); index += 1) {
       const [from, to] = [start[index] as number, end[index] as number];
       if (!isShort(bytes, from, to) || (isCall({ kind }) && !isAddress(bytes, from))) continue;
       this.#attributes.push(index);
@@ -208,7 +208,7 @@ function findAddress(kind: number, attributes: ReadonlyMap<string, string>): Att
   let best: Attribute | null = null;
   let bestRank = Infinity;
   for (const [key, value] of attributes) {
-    const rank = addressPlace(kind, key, value) ?? Infinity;
+    const rank = rankAddress(kind, key, value) ?? Infinity;
     if (rank < bestRank) [best, bestRank] = [{ key, value }, rank];
   }
   return best;

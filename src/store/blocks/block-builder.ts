@@ -27,8 +27,8 @@ export interface WalkedSpans {
     readonly scope: Uint32Array;
     readonly start: Uint32Array;
     readonly end: Uint32Array;
-    readonly traceIdAt: Uint32Array;
-    readonly spanIdAt: Uint32Array;
+    readonly traceIdOffset: Uint32Array;
+    readonly spanIdOffset: Uint32Array;
     readonly startTimeHigh: Uint32Array;
     readonly startTimeLow: Uint32Array;
     readonly endTimeHigh: Uint32Array;
@@ -127,7 +127,7 @@ export class BlockBuilder {
    * add the rest to the next one. `request` must not change before the block is sealed.
    */
   add(request: Uint8Array, walked: WalkedSpans, from = 0, origin: ExportOrigin = {}): number {
-    const { scope, start, end, traceIdAt } = walked.spans;
+    const { scope, start, end, traceIdOffset } = walked.spans;
     const buffer = Buffer.from(request.buffer, request.byteOffset, request.length);
     const view = toDataView(request);
     let walkedScope = none;
@@ -150,7 +150,7 @@ export class BlockBuilder {
       this.#source[row] = this.#sources.length - 1;
       this.#start[row] = start[span] as number;
       this.#end[row] = end[span] as number;
-      this.#chain(this.#traces.add(fingerprintAt(view, traceIdAt[span] as number)), row, bytes);
+      this.#chain(this.#traces.add(fingerprintAt(view, traceIdOffset[span] as number)), row, bytes);
       this.#rawBytes += bytes;
       this.#noteTimes(walked.spans, span);
     }

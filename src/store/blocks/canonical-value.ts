@@ -68,14 +68,14 @@ export function canonicalValues(bytes: Uint8Array, start: number, end: number): 
   const reader = new WireReader(bytes, start, end);
   let key = new Uint8Array(0);
   const values: { type: number; value: Uint8Array }[] = [];
-  while (reader.at < end) {
+  while (reader.offset < end) {
     const tag = reader.readTag();
     if (tag !== keyTag && tag !== valueTag) {
       reader.skip(tag);
       continue;
     }
     const length = reader.readLength();
-    const inner = reader.at;
+    const inner = reader.offset;
     reader.advance(length);
     if (tag === keyTag) key = bytes.slice(inner, inner + length);
     else {
@@ -92,12 +92,15 @@ export function canonicalValues(bytes: Uint8Array, start: number, end: number): 
 
 /** Collects the single values of an AnyValue message, each in its canonical encoding. */
 function collect(reader: WireReader, values: { type: number; value: Uint8Array }[]): void {
-  if (reader.at === reader.end) values.push(noValue);
-  while (reader.at < reader.end) {
+  if (reader.offset === reader.end) values.push(noValue);
+  while (reader.offset < reader.end) {
     const tag = reader.readTag();
     if (tag === textTag) {
       const length = reader.readLength();
-      values.push({ type: valueTypes.text, value: textValue(reader.bytes.subarray(reader.at, reader.at + length)) });
+      values.push({
+        type: valueTypes.text,
+        value: textValue(reader.bytes.subarray(reader.offset, reader.offset + length)),
+      });
       reader.advance(length);
     } else if (tag === boolTag) {
       reader.readVarint64();
@@ -106,13 +109,13 @@ function collect(reader: WireReader, values: { type: number; value: Uint8Array }
       reader.readVarint64();
       values.push({ type: valueTypes.integer, value: integerValue((BigInt(reader.high) << 32n) | BigInt(reader.low)) });
     } else if (tag === doubleTag) {
-      const { at } = reader;
+      const { offset } = reader;
       reader.advance(8);
-      values.push({ type: valueTypes.double, value: doubleValue(toDataView(reader.bytes).getFloat64(at, true)) });
+      values.push({ type: valueTypes.double, value: doubleValue(toDataView(reader.bytes).getFloat64(offset, true)) });
     } else if (tag === arrayTag) {
       const length = reader.readLength();
       const before = values.length;
-      collectElements(new WireReader(reader.bytes, reader.at, reader.at + length), values);
+      collectElements(new WireReader(reader.bytes, reader.offset, reader.offset + length), values);
       if (values.length === before) values.push(noValue);
       reader.advance(length);
     } else {
@@ -125,14 +128,14 @@ function collect(reader: WireReader, values: { type: number; value: Uint8Array }
 const noValue = { type: valueTypes.other, value: new Uint8Array(0) };
 
 function collectElements(reader: WireReader, values: { type: number; value: Uint8Array }[]): void {
-  while (reader.at < reader.end) {
+  while (reader.offset < reader.end) {
     const tag = reader.readTag();
     if (tag !== elementTag) {
       reader.skip(tag);
       continue;
     }
     const length = reader.readLength();
-    collect(new WireReader(reader.bytes, reader.at, reader.at + length), values);
+    collect(new WireReader(reader.bytes, reader.offset, reader.offset + length), values);
     reader.advance(length);
   }
 }

@@ -37,8 +37,8 @@ interface WalkedIds {
   readonly scopes: readonly Scope[];
   readonly spans: {
     readonly scope: Uint32Array;
-    readonly traceIdAt: Uint32Array;
-    readonly spanIdAt: Uint32Array;
+    readonly traceIdOffset: Uint32Array;
+    readonly spanIdOffset: Uint32Array;
   };
 }
 
@@ -83,8 +83,8 @@ function nameOf(request: Uint8Array, { spans }: WalkedIds, first: number, end: n
     low = mixed(Math.imul(low, 0x9e3779b1) ^ word);
   };
   for (const span of [first, end - 1]) {
-    const trace = fingerprintAt(view, spans.traceIdAt[span] as number);
-    const idAt = spans.spanIdAt[span] as number;
+    const trace = fingerprintAt(view, spans.traceIdOffset[span] as number);
+    const idAt = spans.spanIdOffset[span] as number;
     for (const word of [trace, trace / 2 ** 32, view.getUint32(idAt), view.getUint32(idAt + 4)]) take(word);
   }
   return (high * nameLowBits + (low % nameLowBits)) as Fingerprint;

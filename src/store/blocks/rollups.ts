@@ -11,7 +11,7 @@ export { coarseBucketOf, fineBucketOf, fineBuckets } from '../../common/duration
 export interface RollupLabels extends Labels {
   /** `service.version`; empty: none. */
   readonly version: string;
-  /** What a call went to, or where a message came from: see `calledAddress`. Empty: nowhere, or no attribute says it. */
+  /** What a call went to, or where a message came from: see `readPeerAddress`. Empty: nowhere, or no attribute says it. */
   readonly to: string;
   /** A block has too many series: these spans have any operation, version and address. */
   readonly isOthers: boolean;

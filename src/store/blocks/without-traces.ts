@@ -115,7 +115,7 @@ function keptOf(slices: Iterable<Slice>, traces: TraceSet, usedScopes: Set<numbe
     for (const cursor = new SpanCursor(raw, start, end); cursor.next(); from = cursor.end) {
       if (isSuspect) {
         fields.read(raw, cursor.start, cursor.end);
-        if (traces.has(raw, fields.traceIdAt)) {
+        if (traces.has(raw, fields.traceIdOffset)) {
           isChanged = true;
           continue;
         }

@@ -3,7 +3,7 @@ import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { answers, requests } from '../../../src/api/jaeger/grpc-messages.ts';
 import { limits } from '../../../src/common/limits.ts';
 import { type MessageSchema, tracesData } from '../../../src/otlp/schema.ts';
-import { type JsonObject, readObject } from '../../../src/otlp/trace-object.ts';
+import { type JsonObject, readObject } from '../../../src/otlp/read-object.ts';
 import { WireReader } from '../../../src/otlp/wire.ts';
 import { writeObject } from '../../../src/otlp/write-object.ts';
 import {

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { compareTraces } from '../../../src/api/mcp/compare-traces.ts';
 import { outline, selfTimes } from '../../../src/api/mcp/outline.ts';
-import type { ReadSpan } from '../../../src/otlp/read-trace.ts';
+import type { DecodedSpan } from '../../../src/otlp/read-trace.ts';
 
 const beginNs = 1_798_000_000_000_000_000n;
 
@@ -12,8 +12,8 @@ function span(
   name: string,
   [from, to]: [number, number],
   failure = '',
-): ReadSpan {
-  const attributes: ReadSpan['attributes'] = [];
+): DecodedSpan {
+  const attributes: DecodedSpan['attributes'] = [];
   return {
     resource: { serviceName: 'shop', attributes, schemaUrl: '' },
     scope: { name: '', version: '', attributes, schemaUrl: '' },
@@ -101,7 +101,7 @@ test('a comparison begins with what failed in one trace only', () => {
 });
 
 test('requests to different servers are compared apart, although all are called GET', () => {
-  const get = (id: string, server: string, took: number): ReadSpan => ({
+  const get = (id: string, server: string, took: number): DecodedSpan => ({
     ...span(id, 'a', 'GET', [10, 10 + took]),
     ...{ kind: 3, attributes: [['server.address', server]] },
   });

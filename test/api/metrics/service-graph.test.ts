@@ -4,7 +4,7 @@ import { expect, test } from 'vitest';
 import { Meters } from '../../../src/api/metrics/meters.ts';
 import { ServiceGraph } from '../../../src/api/metrics/service-graph.ts';
 import { limits } from '../../../src/common/limits.ts';
-import { walkExport } from '../../../src/otlp/walk.ts';
+import { walkExportSync } from '../../../src/otlp/walk.ts';
 import { realClock as clock } from '../../../src/platform/real/clock.ts';
 import { realCodec as codec } from '../../../src/platform/real/codec.ts';
 import { openRealExecutor } from '../../../src/platform/real/executor.ts';
@@ -50,7 +50,7 @@ test('each span counts on one node, also when the leader changes', async () => {
   for (const [at, input] of inputs.entries()) {
     const { request } = exportFromJson(Buffer.from(input), limits);
     const builder = new BlockBuilder({ codec, bootId: 'ab'.repeat(16) });
-    const walked = walkExport(request, limits);
+    const walked = walkExportSync(request, limits);
     spans += walked.spanCount;
     builder.add(request, walked);
     leader = at < 8 ? 1 : 2;
@@ -84,7 +84,7 @@ test('calls to an address count without a span of the other side, as on the serv
     const input = { resourceSpans: [{ resource, scopeSpans: [{ spans: [{ name: 'GET', ...span }] }] }] };
     const { request } = exportFromJson(Buffer.from(JSON.stringify(input)), limits);
     const builder = new BlockBuilder({ codec, bootId: 'ab'.repeat(16) });
-    builder.add(request, walkExport(request, limits));
+    builder.add(request, walkExportSync(request, limits));
     last = entryAfter(last, { term: 1, payload: builder.seal(0, 0).payload });
     graph.apply(last as Parameters<ServiceGraph['apply']>[0]);
   };
@@ -138,7 +138,7 @@ test('once traces are deleted, no metric has a name that only they had', async (
     const input = { resourceSpans: [{ scopeSpans: [{ spans: [span] }] }] };
     const { request } = exportFromJson(Buffer.from(JSON.stringify(input)), limits);
     const builder = new BlockBuilder({ codec, bootId: 'ab'.repeat(16) });
-    builder.add(request, walkExport(request, limits));
+    builder.add(request, walkExportSync(request, limits));
     return builder.seal(0, 0).payload;
   };
   apply(blockWith('GET /users/ada'));

@@ -3,7 +3,7 @@ import { afterAll, beforeAll, expect, test } from 'vitest';
 import type { CountedGroup, GroupsAnswer } from '../../../src/common/http-answers.ts';
 import { limits } from '../../../src/common/limits.ts';
 import { tracesToJson } from '../../../src/otlp/json/json-encode.ts';
-import { walkExport } from '../../../src/otlp/walk.ts';
+import { walkExportSync } from '../../../src/otlp/walk.ts';
 import { formatQuery } from '../../../src/query/language/format-query.ts';
 import { parseQuery } from '../../../src/query/language/parse-query.ts';
 import type { SpanCondition } from '../../../src/query/language/query.ts';
@@ -34,7 +34,7 @@ const startOf = ({ startTimeUnixNano = '0' }: NaiveSpan): bigint => BigInt(start
 const starts = spans.map(startOf).filter((ns) => ns > 1_749_990_000_000_000_000n && ns < 1_750_500_000_000_000_000n);
 
 const exportIdentities = [...new Set(log.exports)].map((request) => {
-  const ids = naiveSpans(tracesToJson(encodeStoredSpans(request, walkExport(request, limits)))).map(
+  const ids = naiveSpans(tracesToJson(encodeStoredSpans(request, walkExportSync(request, limits)))).map(
     ({ traceId, spanId }) => `${traceId}/${spanId}`,
   );
   return `${ids.length} ${ids[0]} ${ids.at(-1)}`;

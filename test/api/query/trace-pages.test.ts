@@ -6,7 +6,7 @@ import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { limits } from '../../../src/common/limits.ts';
 import { tracesToJson } from '../../../src/otlp/json/json-encode.ts';
 import { readTrace } from '../../../src/otlp/read-trace.ts';
-import { mergeTrace } from '../../../src/otlp/trace-merge.ts';
+import { mergeTraceSync } from '../../../src/otlp/trace-merge.ts';
 import { deepTest, sampleCases } from '../../support/depth.ts';
 import { HttpClient } from '../../support/http.ts';
 import { smallExport } from '../../support/otlp-workload.ts';
@@ -50,7 +50,7 @@ describe('pages', () => {
   beforeAll(async () => {
     const stored = await store(2 * blocksMax + 5, 2);
     traceId = stored.traceId;
-    whole = mergeTrace(stored.bodies, Buffer.from(traceId, 'hex'));
+    whole = mergeTraceSync(stored.bodies, Buffer.from(traceId, 'hex'));
   });
 
   test.each([
@@ -72,7 +72,7 @@ describe('pages', () => {
     }
     expect(partial).toEqual(['page', 'page', null]);
     expect(pages.map((page) => readTrace(page).length)).toEqual([2 * blocksMax, 2 * blocksMax, 10]);
-    expect(Buffer.compare(mergeTrace(pages, Buffer.from(traceId, 'hex')), whole)).toBe(0);
+    expect(Buffer.compare(mergeTraceSync(pages, Buffer.from(traceId, 'hex')), whole)).toBe(0);
   });
 
   test('JSON comes in the same pages', async () => {
@@ -111,7 +111,7 @@ describe('a large trace', () => {
   beforeAll(async () => {
     const stored = await store(blocksMax, 2_500);
     traceId = stored.traceId;
-    whole = mergeTrace(stored.bodies, Buffer.from(traceId, 'hex'));
+    whole = mergeTraceSync(stored.bodies, Buffer.from(traceId, 'hex'));
     expect(whole.length).toBeGreaterThan(4 * limits.largeLookupBytes);
   });
 

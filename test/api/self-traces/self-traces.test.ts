@@ -14,7 +14,7 @@ import { spanSender } from '../../../src/api/self-traces/span-sender.ts';
 import type { ClusterAdmin } from '../../../src/replication/cluster-admin.ts';
 import { limits } from '../../../src/common/limits.ts';
 import { silentLogger } from '../../../src/common/logger.ts';
-import { walkExport } from '../../../src/otlp/walk.ts';
+import { walkExportSync } from '../../../src/otlp/walk.ts';
 import type { Clock } from '../../../src/platform/clock.ts';
 import { asNodeId } from '../../../src/raft/types.ts';
 import { smallExport } from '../../support/otlp-workload.ts';
@@ -74,7 +74,7 @@ test('only slow exports become spans, at most ten a second, in one write', () =>
     after: (_, fire) => (due.push(fire), () => undefined),
   };
   const write = async (request: Uint8Array): Promise<never> => {
-    written.push(walkExport(request, limits).spanCount);
+    written.push(walkExportSync(request, limits).spanCount);
     throw new Error('there is no majority');
   };
   const traces = new SelfTraces({ clock, meters: new Meters(), id: asNodeId('n1'), write });

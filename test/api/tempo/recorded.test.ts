@@ -6,7 +6,7 @@ import { readFileSync } from 'node:fs';
 import { gunzipSync } from 'node:zlib';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { type Attributes, readTrace } from '../../../src/otlp/read-trace.ts';
-import { messageTag, nestedRanges } from '../../../src/otlp/trace-object.ts';
+import { makeMessageTag, iterateNestedMessages } from '../../../src/otlp/read-object.ts';
 import { WireReader } from '../../../src/otlp/wire.ts';
 import { freePort } from '../../../cluster/local-ports.ts';
 import { OneNode } from '../one-node.ts';
@@ -206,9 +206,9 @@ const byKey = (attributes: Attributes): Attributes => inOrder(attributes, ([key]
 
 /** `{1: trace}` */
 function traceIn(response: Uint8Array): Uint8Array {
-  const [first] = nestedRanges(new WireReader(response), messageTag(1));
+  const [first] = iterateNestedMessages(new WireReader(response), makeMessageTag(1));
   if (first === undefined) throw new Error('there is no trace');
-  return first.bytes.subarray(first.at, first.end);
+  return first.bytes.subarray(first.offset, first.end);
 }
 
 describe('a trace', () => {

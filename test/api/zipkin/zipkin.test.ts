@@ -14,7 +14,7 @@ import {
 } from '../../support/corpus.ts';
 import { listOfSpans } from '../../../src/api/zipkin/messages.ts';
 import { writeObject } from '../../../src/otlp/write-object.ts';
-import type { JsonObject } from '../../../src/otlp/trace-object.ts';
+import type { JsonObject } from '../../../src/otlp/read-object.ts';
 import { metric } from '../../support/metrics.ts';
 import { freePort } from '../../../cluster/local-ports.ts';
 import { OneGateway } from '../../gateway/one-gateway.ts';

@@ -8,7 +8,7 @@ import { placeAt } from '../../../src/archive/process/object-store/open-place.ts
 import { type BlockEntry, writeFiles } from '../../../src/archive/process/range-writer.ts';
 import { readTrace } from '../../../src/archive/process/parquet/read-trace.ts';
 import { VerifiedFiles } from '../../../src/archive/process/object-store/verified-files.ts';
-import { mergeTrace } from '../../../src/otlp/trace-merge.ts';
+import { mergeTraceSync } from '../../../src/otlp/trace-merge.ts';
 import { realCodec } from '../../../src/platform/real/codec.ts';
 import { asIndex } from '../../../src/raft/types.ts';
 import type { ArchivedFile } from '../../../src/store/log/archive-record.ts';
@@ -50,7 +50,9 @@ test('each held trace gets a file of its own with the very spans that it had', a
     const { buffer } = new Uint8Array(readFileSync(join(directory, spansKey(name))));
     const bytes = { byteLength: buffer.byteLength, slice: async (from: number, to?: number) => buffer.slice(from, to) };
     const id = Buffer.from(traceInName(name) ?? '', 'hex');
-    expect(mergeTrace([(await readTrace(bytes, id, [0])) ?? new Uint8Array(0)], id)).toEqual(mergeTrace(sent, id));
+    expect(mergeTraceSync([(await readTrace(bytes, id, [0])) ?? new Uint8Array(0)], id)).toEqual(
+      mergeTraceSync(sent, id),
+    );
   }
   // After a leader has died, the next one does it again.
   expect(await copyTraces(verified, realCodec, file, [first.traceId, other.traceId])).toEqual(copies);

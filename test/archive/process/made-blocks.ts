@@ -1,13 +1,13 @@
 /** Blocks for tests of the archive, made from exports as a node makes them. */
 import { type Piece, spansOfBlocks } from '../../../src/archive/process/parquet/row-groups.ts';
 import { limits } from '../../../src/common/limits.ts';
-import { walkExport } from '../../../src/otlp/walk.ts';
+import { walkExportSync } from '../../../src/otlp/walk.ts';
 import { realCodec } from '../../../src/platform/real/codec.ts';
 import { BlockBuilder } from '../../../src/store/blocks/block-builder.ts';
 
 export function blockOf(body: Uint8Array, counter = 0): Uint8Array {
   const builder = new BlockBuilder({ codec: realCodec, bootId: 'ab'.repeat(16) });
-  builder.add(body, walkExport(body, limits));
+  builder.add(body, walkExportSync(body, limits));
   return builder.seal(counter, 1_797_516_000_000).payload;
 }
 

@@ -36,7 +36,7 @@ const groupsOf = (file: number): readonly (readonly number[])[] => [
 
 function filterOf(file: number): Buffer {
   const filter = new FilterBuilder();
-  for (const group of groupsOf(file)) filter.endGroup(group.map((trace) => ({ raw: idOf(trace), traceIdAt: 0 })));
+  for (const group of groupsOf(file)) filter.endGroup(group.map((trace) => ({ raw: idOf(trace), traceIdOffset: 0 })));
   return Buffer.from(filter.finish());
 }
 

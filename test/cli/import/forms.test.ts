@@ -6,10 +6,10 @@ import { readPieces } from '../../../src/cli/import/read-pieces.ts';
 import { PieceError, translate } from '../../../src/cli/import/to-otlp.ts';
 import { SourceError, unpacked } from '../../../src/cli/import/unpack.ts';
 import { exportFromJson } from '../../../src/otlp/json/json-decode.ts';
-import { readingSpans } from '../../../src/otlp/read-trace.ts';
+import { iterateSpans } from '../../../src/otlp/read-trace.ts';
 import { listOfSpans } from '../../../src/api/zipkin/messages.ts';
 import { writeObject } from '../../../src/otlp/write-object.ts';
-import { bytesField } from '../../../src/otlp/wire.ts';
+import { encodeBytesField } from '../../../src/otlp/wire.ts';
 
 const exportOf = (id: string, service = 'till') => ({
   resourceSpans: [
@@ -77,7 +77,7 @@ async function read(file: Uint8Array | string, chunkBytes = 1_000): Promise<Foun
       if (piece.fault === null) {
         try {
           const { requests, rejected, others, warnings, truncated } = translate([piece]);
-          found.spans.push(...requests.flatMap((request) => [...readingSpans(request)]));
+          found.spans.push(...requests.flatMap((request) => [...iterateSpans(request)]));
           found.faults.push(...rejected.keys(), ...others.keys(), ...warnings.keys(), ...truncated);
         } catch (error) {
           if (!(error instanceof PieceError)) throw error;
@@ -118,7 +118,7 @@ test.each<[string, Uint8Array | string]>([
   ['packed messages with lengths', framed(messages.map((one) => zstdCompressSync(one)))],
   ['packed JSON with lengths', framed(lines.map((one) => zstdCompressSync(Buffer.from(one))))],
   ['one message', Buffer.concat(messages)],
-  ['the protobuf of Tempo', bytesField(1, Buffer.concat(messages))],
+  ['the protobuf of Tempo', encodeBytesField(1, Buffer.concat(messages))],
   [
     'the JSON of Tempo',
     tempo.replace('"kind":2', '"kind":"SPAN_KIND_SERVER"').replace('"code":2', '"code":"STATUS_CODE_ERROR"'),
@@ -126,7 +126,7 @@ test.each<[string, Uint8Array | string]>([
   ['names with underscores', text.replaceAll('resourceSpans', 'resource_spans').replaceAll('traceId', 'trace_id')],
   ['the JSON of an older Tempo', tempo.replaceAll('scopeSpans', 'instrumentationLibrarySpans')],
 ])('%s', async (_, file) => {
-  const expected = messages.flatMap((one) => [...readingSpans(one)]);
+  const expected = messages.flatMap((one) => [...iterateSpans(one)]);
   for (const chunkBytes of [7, 1_000, 1_000_000]) {
     const { spans, faults } = await read(file, chunkBytes);
     expect(faults).toEqual([]);
@@ -194,7 +194,7 @@ test.each<[string, Uint8Array | string, number, readonly string[]]>([
   ['JSON that Tempo truncated', JSON.stringify({ trace: exports[0], status: 'PARTIAL' }), 1, [mentions('truncated')]],
   [
     'protobuf that Tempo truncated',
-    Buffer.concat([bytesField(1, Buffer.concat(messages)), Buffer.of(0x18, 1)]),
+    Buffer.concat([encodeBytesField(1, Buffer.concat(messages)), Buffer.of(0x18, 1)]),
     3,
     [mentions('truncated')],
   ],

@@ -2,23 +2,24 @@
 import { expect, test } from 'vitest';
 import { type JaegerTrace, otlpOfJaeger } from '../../../src/cli/import/jaeger-traces.ts';
 import { exportFromJson } from '../../../src/otlp/json/json-decode.ts';
-import { type ReadSpan, readingSpans } from '../../../src/otlp/read-trace.ts';
+import { type DecodedSpan, iterateSpans } from '../../../src/otlp/read-trace.ts';
 import { tracesData } from '../../../src/otlp/schema.ts';
 import { writeObject } from '../../../src/otlp/write-object.ts';
 import { type Exchange, type Json, readCorpus } from '../../support/corpus.ts';
 
 const sent = readCorpus<{ readonly body: Json }>('input', 0).flatMap(({ body }) => [
-  ...readingSpans(exportFromJson(Buffer.from(JSON.stringify(body))).request),
+  ...iterateSpans(exportFromJson(Buffer.from(JSON.stringify(body))).request),
 ]);
 const recorded = new Map(readCorpus<Exchange>('jaeger-v1', 0).map((one) => [one.name, one]));
 
-const spansOf = (trace: JaegerTrace): ReadSpan[] => [
-  ...readingSpans(writeObject(tracesData, { resourceSpans: otlpOfJaeger(trace) })),
+const spansOf = (trace: JaegerTrace): DecodedSpan[] => [
+  ...iterateSpans(writeObject(tracesData, { resourceSpans: otlpOfJaeger(trace) })),
 ];
 
 /** Jaeger sorts attributes, and drops flags. */
-function comparable({ attributes, events, resource, ...span }: ReadSpan): object {
-  const sorted = (all: ReadSpan['attributes']): ReadSpan['attributes'] => all.toSorted(([a], [b]) => (a < b ? -1 : 1));
+function comparable({ attributes, events, resource, ...span }: DecodedSpan): object {
+  const sorted = (all: DecodedSpan['attributes']): DecodedSpan['attributes'] =>
+    all.toSorted(([a], [b]) => (a < b ? -1 : 1));
   return {
     ...span,
     flags: 0,
@@ -36,7 +37,7 @@ test.each(['usual', 'errors', 'two-roots', 'unicode', 'short-id-16', 'clock-skew
     const ids = found.map(({ traceId, spanId }) => traceId + spanId);
     expect(found.length).toBeGreaterThan(1);
     expect(found.map(comparable)).toEqual(
-      ids.map((id) => comparable(sent.find((span) => span.traceId + span.spanId === id) as ReadSpan)),
+      ids.map((id) => comparable(sent.find((span) => span.traceId + span.spanId === id) as DecodedSpan)),
     );
   },
 );

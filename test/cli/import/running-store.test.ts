@@ -5,7 +5,7 @@ import { describe, expect, onTestFinished, test } from 'vitest';
 import { CommandError } from '../../../src/cli/command.ts';
 import { periodsLeft, RunningStore } from '../../../src/cli/import/running-store.ts';
 import { StoreClient } from '../../../src/cli/import/store-client.ts';
-import { bytesField } from '../../../src/otlp/wire.ts';
+import { encodeBytesField } from '../../../src/otlp/wire.ts';
 import { exportOf, spanFields } from '../../otlp/bytes.ts';
 
 const nowMs = 1_797_523_200_000;
@@ -17,7 +17,7 @@ const traces = [
 const within = (fromMs: number, toMs: number, limit: number): typeof traces =>
   traces.filter(({ atMs }) => atMs >= fromMs && atMs <= toMs).slice(0, limit);
 
-const tempoTrace = Buffer.from(bytesField(1, exportOf(spanFields())));
+const tempoTrace = Buffer.from(encodeBytesField(1, exportOf(spanFields())));
 
 /** A response other than 200 with JSON. */
 class Reply {

@@ -8,7 +8,7 @@
 import { isDeepStrictEqual } from 'node:util';
 import { limits } from '../../../src/common/limits.ts';
 import { tracesToJson } from '../../../src/otlp/json/json-encode.ts';
-import { walkExport } from '../../../src/otlp/walk.ts';
+import { walkExportSync } from '../../../src/otlp/walk.ts';
 import { WireError } from '../../../src/otlp/wire.ts';
 import { generateExport } from '../generate-export.ts';
 import { productDecoder, referenceDecoder } from '../json-decoders.ts';
@@ -43,8 +43,8 @@ export const jsonTarget: Target = {
         : '';
       return { outcome: 'rejected', signature, finding: null };
     }
-    const { spanCount, rejected } = walkExport(decoded, limits);
-    const signature = `${Math.min(spanCount, 4)} ${rejected.firstReason?.replaceAll(/\d+/g, '')} ${sizeClass} ${decoded.length >>> 4}`;
+    const { spanCount, rejected } = walkExportSync(decoded, limits);
+    const signature = `${Math.min(spanCount, 4)} ${rejected.firstMessage?.replaceAll(/\d+/g, '')} ${sizeClass} ${decoded.length >>> 4}`;
     const finding = checkCanonicalRoundTrip(decoded);
     return { outcome: finding === null ? 'accepted' : 'finding', signature, finding };
   },
@@ -58,7 +58,7 @@ function isJson(input: Uint8Array): boolean {
 /** Returns the accepted spans of `request` in stored form, or null if there are none. */
 function extractStoredSpans(request: Uint8Array): Uint8Array | null {
   try {
-    const walked = walkExport(request, limits);
+    const walked = walkExportSync(request, limits);
     return walked.spanCount === 0 ? null : encodeStoredSpans(request, walked);
   } catch (error) {
     if (error instanceof WireError) return null;

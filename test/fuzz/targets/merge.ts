@@ -3,10 +3,10 @@
  * ordered.
  */
 import { limits } from '../../../src/common/limits.ts';
-import { withSortedAttributes } from '../../../src/otlp/attribute-order.ts';
+import { sortAttributes } from '../../../src/otlp/attribute-order.ts';
 import { tracesData } from '../../../src/otlp/schema.ts';
-import { mergeTrace } from '../../../src/otlp/trace-merge.ts';
-import { walkExport, type WalkedExport } from '../../../src/otlp/walk.ts';
+import { mergeTraceSync } from '../../../src/otlp/trace-merge.ts';
+import { walkExportSync, type WalkedExport } from '../../../src/otlp/walk.ts';
 import { WireError } from '../../../src/otlp/wire.ts';
 import { SeededRandom } from '../../support/seeded-random.ts';
 import { generateExport } from '../generate-export.ts';
@@ -33,7 +33,7 @@ export const mergeTarget: Target = {
 
 function walkOrNull(request: Uint8Array): WalkedExport | null {
   try {
-    return walkExport(request, limits);
+    return walkExportSync(request, limits);
   } catch (error) {
     if (error instanceof WireError) return null;
     throw error;
@@ -49,18 +49,18 @@ function checkMerge(
   const distinct = new Set(
     rows
       .filter((row) => readTraceId(request, walked, row).equals(traceId))
-      .map((row) => decodeLatin1(withSortedAttributes(tracesData, encodeStoredSpan(request, walked, row)))),
+      .map((row) => decodeLatin1(sortAttributes(tracesData, encodeStoredSpan(request, walked, row)))),
   );
-  const merged = mergeTrace([encodeStoredSpans(request, walked)], traceId);
+  const merged = mergeTraceSync([encodeStoredSpans(request, walked)], traceId);
   const toFinding = (kind: string, bytes: Uint8Array): { distinctSpans: number; finding: Finding } => {
     const hex = [merged, bytes].map((trace) => Buffer.from(trace).toString('hex'));
     return { distinctSpans: distinct.size, finding: { kind, detail: hex.join(' | ') } };
   };
-  if (walkExport(merged, limits).spanCount !== distinct.size) return toFinding('span count mismatch', merged);
-  const remerged = mergeTrace([merged], traceId);
+  if (walkExportSync(merged, limits).spanCount !== distinct.size) return toFinding('span count mismatch', merged);
+  const remerged = mergeTraceSync([merged], traceId);
   if (!merged.every((byte, index) => byte === remerged[index]) || merged.length !== remerged.length)
     return toFinding('trace mismatch when merged again', remerged);
-  const redistributed = mergeTrace(redistributeSpans(request, walked), traceId);
+  const redistributed = mergeTraceSync(redistributeSpans(request, walked), traceId);
   if (Buffer.compare(redistributed, merged) !== 0)
     return toFinding('trace mismatch when sliced differently', redistributed);
   return { distinctSpans: distinct.size, finding: null };
@@ -83,7 +83,7 @@ function redistributeSpans(request: Uint8Array, walked: WalkedExport): readonly 
 }
 
 function readTraceId(request: Uint8Array, { spans }: WalkedExport, row: number): Buffer {
-  const offset = spans.traceIdAt[row] ?? 0;
+  const offset = spans.traceIdOffset[row] ?? 0;
   return Buffer.from(request.subarray(offset, offset + 16));
 }
 

@@ -5,8 +5,8 @@
  * finding.
  */
 import { limits } from '../../../src/common/limits.ts';
-import { noSpanLimits, type SpanLimits } from '../../../src/otlp/span-fault.ts';
-import { walkExport, type WalkedExport } from '../../../src/otlp/walk.ts';
+import { noSpanLimits, type SpanLimits } from '../../../src/otlp/span-limits.ts';
+import { walkExportSync, type WalkedExport } from '../../../src/otlp/walk.ts';
 import { WireError } from '../../../src/otlp/wire.ts';
 import { generateExport } from '../generate-export.ts';
 import { mutateWire, reduceWire } from '../mutate-wire.ts';
@@ -116,7 +116,7 @@ function checkWithLimits(
     return { outcome: 'finding', signature, finding: { kind, detail: walked.message } };
   }
   const { spanCount, rejected, scopes } = walked;
-  const signature = `${Math.min(spanCount, 6)} ${Math.min(rejected.count, 4)} ${Math.min(scopes.length, 4)} ${sizeClass} ${[...rejected.byFault.keys()].join(' ')}`;
+  const signature = `${Math.min(spanCount, 6)} ${Math.min(rejected.count, 4)} ${Math.min(scopes.length, 4)} ${sizeClass} ${[...rejected.countsByReason.keys()].join(' ')}`;
   if (traces !== null)
     return { outcome: 'accepted', signature, finding: compareSpans(request, walked, spans, spanLimits) };
   // The walker stops examining a span once it exceeds a limit. The malformed data must be in that unexamined part, and
@@ -133,7 +133,7 @@ function checkWithLimits(
 
 function tryWalk(request: Uint8Array, spanLimits: SpanLimits): WalkedExport | WireError {
   try {
-    return walkExport(request, spanLimits);
+    return walkExportSync(request, spanLimits);
   } catch (error) {
     if (error instanceof WireError) return error;
     throw error;
@@ -167,7 +167,7 @@ function compareSpans(
   const { spanCount, rejected, spans } = walked;
   if (spanCount + rejected.count !== expected.length)
     return { kind: 'span count mismatch', detail: `${spanCount} + ${rejected.count}, not ${expected.length}` };
-  const countByReason = [...rejected.byFault.values()].reduce((sum, count) => sum + count, 0);
+  const countByReason = [...rejected.countsByReason.values()].reduce((sum, count) => sum + count, 0);
   if (countByReason !== rejected.count)
     return { kind: 'rejection count mismatch', detail: `${countByReason}, not ${rejected.count}` };
   let row = 0;
@@ -180,7 +180,7 @@ function compareSpans(
       if (mismatched !== null) return { kind: `${mismatched} mismatch`, detail: `span ${position}` };
       row += 1;
     } else {
-      const reason = rejected.firstReason ?? '';
+      const reason = rejected.firstMessage ?? '';
       if (violations.certain.length === 0 && violations.possible.length === 0)
         return { kind: 'valid span rejected', detail: `span ${position} (the first is ${reason})` };
       const isFirst = row === position;
@@ -202,8 +202,8 @@ function findMismatchedColumn(
   const { content } = span;
   const scope = scopes[spans.scope[row] ?? -1];
   if (spans.end[row] !== span.end) return 'span end offset';
-  if (!hasBytesAt(request, spans.traceIdAt[row], content.traceId)) return 'trace ID';
-  if (!hasBytesAt(request, spans.spanIdAt[row], content.spanId)) return 'span ID';
+  if (!hasBytesAt(request, spans.traceIdOffset[row], content.traceId)) return 'trace ID';
+  if (!hasBytesAt(request, spans.spanIdOffset[row], content.spanId)) return 'span ID';
   const { startTimeUnixNano: start, endTimeUnixNano: end } = content;
   if (spans.startTimeHigh[row] !== start.high >>> 0 || spans.startTimeLow[row] !== start.low >>> 0) return 'start time';
   if (spans.endTimeHigh[row] !== end.high >>> 0 || spans.endTimeLow[row] !== end.low >>> 0) return 'end time';

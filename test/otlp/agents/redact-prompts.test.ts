@@ -5,7 +5,7 @@ import { Conversation } from '../../../src/otlp/agents/conversation.ts';
 import { exportFromJson } from '../../../src/otlp/json/json-decode.ts';
 import { readTrace } from '../../../src/otlp/read-trace.ts';
 import { Redactor } from '../../../src/otlp/redaction/redactor.ts';
-import { walkExport } from '../../../src/otlp/walk.ts';
+import { walkExportSync } from '../../../src/otlp/walk.ts';
 import { finish } from '../../../src/platform/executor.ts';
 import { formNames } from '../../support/agents/forms.ts';
 import { Talk } from '../../support/agents/talk.ts';
@@ -16,7 +16,7 @@ const rules = { remove: [], hash: [], hashKey: new Uint8Array(0), cards: false, 
 
 function redacted(request: Uint8Array): Uint8Array {
   const redactor = new Redactor(rules);
-  const { request: bytes, walked } = finish(redactor.redacting({ request, walked: walkExport(request, limits) }));
+  const { request: bytes, walked } = finish(redactor.redacting({ request, walked: walkExportSync(request, limits) }));
   const { spanCount, spans } = walked;
   return exportOf(...Array.from({ length: spanCount }, (_, row) => bytes.subarray(spans.start[row], spans.end[row])));
 }

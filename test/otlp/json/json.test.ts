@@ -162,7 +162,7 @@ describe('faults of one span reach the walk, which rejects that span alone', () 
     [{ attributes: [{ value: nested(500) }] }, 'span 0: attribute values must not be nested deeper than 32'],
   ])('%j', (fault, reason) => {
     const document = { resourceSpans: [{ scopeSpans: [{ spans: [{ ...ids, ...fault }, ids] }] }] };
-    expect(walk(fromJson(document))).toMatchObject({ spanCount: 1, rejected: { count: 1, firstReason: reason } });
+    expect(walk(fromJson(document))).toMatchObject({ spanCount: 1, rejected: { count: 1, firstMessage: reason } });
   });
 
   test('nesting that would exhaust our stack', () => {

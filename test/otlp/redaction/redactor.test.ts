@@ -31,7 +31,7 @@ function decoded({ request, walked }: ExportWithSpans): Json[] {
   const { scopes, spans, spanCount } = walked;
   return Array.from({ length: spanCount }, (_, row) => {
     const scope = scopes[spans.scope[row] ?? -1];
-    const [traceIdAt = 0, spanIdAt = 0] = [spans.traceIdAt[row], spans.spanIdAt[row]];
+    const [traceIdAt = 0, spanIdAt = 0] = [spans.traceIdOffset[row], spans.spanIdOffset[row]];
     return {
       resource: referenceObject('ResourceSpans', scope?.resourceBytes ?? request),
       scope: referenceObject('ScopeSpans', scope?.scopeBytes ?? request),

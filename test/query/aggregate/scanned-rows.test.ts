@@ -1,7 +1,7 @@
 /** Spans that are looked at one by one give the rows that a full scan gives, and so those of whole minutes. */
 import { expect, test } from 'vitest';
 import { limits } from '../../../src/common/limits.ts';
-import { walkExport } from '../../../src/otlp/walk.ts';
+import { walkExportSync } from '../../../src/otlp/walk.ts';
 import { finish } from '../../../src/platform/executor.ts';
 import { realCodec } from '../../../src/platform/real/codec.ts';
 import { walkingSpans } from '../../../src/query/scan/block-spans.ts';
@@ -19,7 +19,7 @@ import { Visibility } from '../../../src/query/visibility.ts';
 
 function rowsOf(request: Uint8Array): ScannedRows {
   const builder = new BlockBuilder({ codec: realCodec, bootId: 'ab'.repeat(16), frameRawBytesTarget: 4_000 });
-  builder.add(request, walkExport(request, limits));
+  builder.add(request, walkExportSync(request, limits));
   const rows = new ScannedRows();
   const block = new BlockReader(builder.seal(1, 1).payload, realCodec);
   finish(walkingSpans(block, Visibility.all, ({ scope, bytes, fields }) => rows.add(scope, bytes, fields)));

@@ -17,7 +17,7 @@ import type { RollupWindow } from '../../../src/query/read-view.ts';
 import { parseQuery } from '../../../src/query/language/parse-query.ts';
 import { spanKinds } from '../../../src/query/language/keywords.ts';
 import { CallSamples } from '../../../src/query/analysis/joined-calls.ts';
-import { tellingAddress } from '../../../src/otlp/called-address.ts';
+import { getDistinguishingAddress } from '../../../src/otlp/peer-address.ts';
 import { type SpansOverTime, spansOverTime } from '../../../src/query/aggregate/spans-over-time.ts';
 import { endOf, stepsBetween, stepsWithin } from '../../../src/query/scan/time-steps.ts';
 import { minuteMs } from '../../../src/common/units.ts';
@@ -125,7 +125,7 @@ describe('calls, errors and durations', () => {
           naiveService(span) === service &&
           span.name === one.name &&
           spanKinds[span.kind ?? 0] === one.kind &&
-          tellingAddress(one.name, naiveAddress(span)) === one.to;
+          getDistinguishingAddress(one.name, naiveAddress(span)) === one.to;
         expect(one.calls).toEqual(naiveCounts(isCounted));
       }
     const labels = { service: 'loans', isCut: false, kind: 3, status: 0, isRoot: false, version: '', isOthers: false };

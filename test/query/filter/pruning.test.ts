@@ -4,7 +4,7 @@ import { asIndex } from '../../../src/raft/types.ts';
 import { compilePruner } from '../../../src/query/filter/pruning.ts';
 import { finish } from '../../../src/platform/executor.ts';
 import { limits } from '../../../src/common/limits.ts';
-import { walkExport } from '../../../src/otlp/walk.ts';
+import { walkExportSync } from '../../../src/otlp/walk.ts';
 import { realCodec } from '../../../src/platform/real/codec.ts';
 import { BlockBuilder } from '../../../src/store/blocks/block-builder.ts';
 import { BlockReader } from '../../../src/store/blocks/block-reader.ts';
@@ -46,7 +46,7 @@ test('"others" of a service can be of any operation, and of no other service', (
   const made = spans.map((span) => bytesField(2, span));
   const request = messageField(1, [resource, messageField(2, made)]);
   const builder = new BlockBuilder({ codec: realCodec, bootId: 'ab'.repeat(16) });
-  builder.add(request, walkExport(request, limits));
+  builder.add(request, walkExportSync(request, limits));
   const block = new BlockReader(builder.seal(1, 0, 2).payload, realCodec).summary(new Summarizer(), 0);
   const window = new WindowSummary();
   window.add(asIndex(1), block);

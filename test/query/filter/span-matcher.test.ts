@@ -4,7 +4,7 @@ import { describe, expect, test } from 'vitest';
 import { limits } from '../../../src/common/limits.ts';
 import { tracesToJson } from '../../../src/otlp/json/json-encode.ts';
 import { SpanFields } from '../../../src/otlp/span-fields.ts';
-import { walkExport } from '../../../src/otlp/walk.ts';
+import { walkExportSync } from '../../../src/otlp/walk.ts';
 import { WireError } from '../../../src/otlp/wire.ts';
 import { NeedleFinder } from '../../../src/query/filter/needle-finder.ts';
 import type { SpanCondition, StringTest, ValueTest } from '../../../src/query/language/query.ts';
@@ -27,7 +27,7 @@ function found(request: Uint8Array, condition: SpanCondition): boolean[] {
   const matcher = compileSpanCondition(condition);
   const fields = new SpanFields();
   const needles = new NeedleFinder(Buffer.from(request));
-  const { scopes, spans, spanCount } = walkExport(request, limits);
+  const { scopes, spans, spanCount } = walkExportSync(request, limits);
   return Array.from({ length: spanCount }, (_, row) => {
     const scope = scopes[spans.scope[row] ?? -1];
     if (scope === undefined) throw new Error(`row ${row} has no scope`);
@@ -275,7 +275,7 @@ test('random conditions find what a naive reading finds, in spans of every form'
       const random = new SeededRandom(seed);
       const request = random.below(4) === 0 ? workload.body(random.below(40)) : generateExport(random);
       fc.pre(isAccepted(request));
-      const walked = walkExport(request, limits);
+      const walked = walkExportSync(request, limits);
       const spans = Array.from({ length: walked.spanCount }, (_, row) =>
         naiveSpans(tracesToJson(encodeStoredSpan(request, walked, row))),
       ).flat();
@@ -293,7 +293,7 @@ test('random conditions find what a naive reading finds, in spans of every form'
 /** The generator also makes exports that are refused. */
 function isAccepted(request: Uint8Array): boolean {
   try {
-    return walkExport(request, limits).spanCount > 0;
+    return walkExportSync(request, limits).spanCount > 0;
   } catch (error) {
     if (error instanceof WireError) return false;
     throw error;

@@ -1,7 +1,7 @@
 /** Names that people can choose from while they type a query. */
 import { expect, test } from 'vitest';
 import { limits } from '../../../src/common/limits.ts';
-import { walkExport } from '../../../src/otlp/walk.ts';
+import { walkExportSync } from '../../../src/otlp/walk.ts';
 import { realCodec } from '../../../src/platform/real/codec.ts';
 import { asIndex } from '../../../src/raft/types.ts';
 import { tagValues } from '../../../src/query/traceql/tag-values.ts';
@@ -18,7 +18,7 @@ test('the "others" of a block with too many operations have no name to choose', 
   const spans = Array.from({ length: 1_100 }, (_, number) => spanFields(bytesField(5, `operation ${number}`)));
   const request = exportOf(...spans);
   const builder = new BlockBuilder({ codec: realCodec, bootId: 'ab'.repeat(16) });
-  builder.add(request, walkExport(request, limits));
+  builder.add(request, walkExportSync(request, limits));
   const summary = new WindowSummary();
   summary.add(asIndex(1), new BlockReader(builder.seal(1, 0, 2).payload, realCodec).summary(new Summarizer(), 0));
   const window = { times: summary, summary: async () => summary, hasDeletedSpans: async () => false };

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
 import { limits } from '../../../src/common/limits.ts';
 import { silentLogger } from '../../../src/common/logger.ts';
-import { walkExport } from '../../../src/otlp/walk.ts';
+import { walkExportSync } from '../../../src/otlp/walk.ts';
 import { type VerifiedDirectory, verifyDirectory } from '../../../src/cli/offline/verify-directory.ts';
 import { Pause } from '../../../src/platform/pause.ts';
 import type { Platform } from '../../../src/platform/platform.ts';
@@ -50,7 +50,7 @@ function entries(platform: Platform, count: number): Entry[] {
     }));
     const request = exportOf(spans);
     const builder = new BlockBuilder({ codec: platform.codec, bootId: 'ab'.repeat(16) });
-    builder.add(request, walkExport(request, limits));
+    builder.add(request, walkExportSync(request, limits));
     const last = made.at(-1);
     const { payload } = builder.seal(at, 1_000, 2);
     made.push(entryAfter(last === undefined ? emptyLog : getPosition(last), { payload }));

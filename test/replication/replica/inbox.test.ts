@@ -1,7 +1,7 @@
 /** What a leader takes into its log of the blocks that come to it (rules C1, H2). */
 import { beforeEach, describe, expect, test } from 'vitest';
 import { limits } from '../../../src/common/limits.ts';
-import { walkExport } from '../../../src/otlp/walk.ts';
+import { walkExportSync } from '../../../src/otlp/walk.ts';
 import { realCodec } from '../../../src/platform/real/codec.ts';
 import type { Proposal, ProposeResult } from '../../../src/raft/options.ts';
 import { asIndex, asReplicaId, asTerm, emptyLog, type Term } from '../../../src/raft/types.ts';
@@ -48,7 +48,7 @@ beforeEach(() => {
 function payloadOf(number: number): Uint8Array {
   const request = exportOf([{ trace: number, resource: 'r', scope: 's', text: 't', startNs: 1, endNs: 2 }]);
   const blocks = new BlockBuilder({ codec: realCodec, bootId: '0'.repeat(32) });
-  blocks.add(request, walkExport(request, limits), 0);
+  blocks.add(request, walkExportSync(request, limits), 0);
   return blocks.seal(number, 0).payload;
 }
 

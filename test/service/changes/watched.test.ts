@@ -3,7 +3,7 @@ import { expect, test } from 'vitest';
 import { Watched } from '../../../src/service/changes/watcher.ts';
 import { limits } from '../../../src/common/limits.ts';
 import { exportFromJson } from '../../../src/otlp/json/json-decode.ts';
-import { walkExport } from '../../../src/otlp/walk.ts';
+import { walkExportSync } from '../../../src/otlp/walk.ts';
 import { finish } from '../../../src/platform/executor.ts';
 import { realCodec } from '../../../src/platform/real/codec.ts';
 import { emptyLog } from '../../../src/raft/types.ts';
@@ -37,7 +37,7 @@ function blockOf(spans: readonly Sent[]): Uint8Array {
   }));
   const { request } = exportFromJson(Buffer.from(JSON.stringify({ resourceSpans })), limits);
   const builder = new BlockBuilder({ codec: realCodec, bootId: 'ab'.repeat(16) });
-  builder.add(request, walkExport(request, limits));
+  builder.add(request, walkExportSync(request, limits));
   return builder.seal(1, nowMs).payload;
 }
 

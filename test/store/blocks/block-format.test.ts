@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { walkExport } from '../../../src/otlp/walk.ts';
+import { walkExportSync } from '../../../src/otlp/walk.ts';
 import type { Codec } from '../../../src/platform/codec.ts';
 import { realCodec } from '../../../src/platform/real/codec.ts';
 import { blockIdOf, readBlockHeader } from '../../../src/store/blocks/block-format.ts';
@@ -24,7 +24,7 @@ function build(exports: readonly (readonly SpanText[])[], options = targets): Se
   let current = new BlockBuilder({ codec: realCodec, bootId, ...options });
   for (const spans of exports) {
     const request = exportOf(spans);
-    const walked = walkExport(request, walkLimits);
+    const walked = walkExportSync(request, walkLimits);
     let from = 0;
     for (;;) {
       from = current.add(request, walked, from);
@@ -106,7 +106,7 @@ describe('block', () => {
     ];
     const request = exportOf(spans);
     const started = new BlockBuilder({ codec: realCodec, bootId });
-    started.add(request, walkExport(request, walkLimits));
+    started.add(request, walkExportSync(request, walkLimits));
     const { id, payload, spanCount } = started.seal(2 ** 33 + 7, 0);
     expect([id, spanCount]).toEqual([`${bootId}:8589934599`, 3]);
     expect(blockIdOf(payload)).toBe(id);
@@ -138,7 +138,7 @@ describe('block', () => {
     const spans = oneTrace(20, 'y'.repeat(100));
     const request = exportOf(spans);
     const started = new BlockBuilder({ codec: measuring, bootId, frameRawBytesTarget: 600 });
-    started.add(request, walkExport(request, walkLimits));
+    started.add(request, walkExportSync(request, walkLimits));
     const slices = slicesOf(new BlockReader(started.seal(1, 0).payload, realCodec), 1);
     expect(slices.length).toBeGreaterThan(3);
     // The last one is the summary.
@@ -210,7 +210,7 @@ describe('block', () => {
     const request = messageField(1, [bytesField(3, 'r'.repeat(1_000_000)), ...scopes]);
     const started = new BlockBuilder({ codec: realCodec, bootId });
     const unbounded = { ...walkLimits, sharedRatioMax: Number.POSITIVE_INFINITY };
-    expect(started.add(request, walkExport(request, unbounded))).toBe(300);
+    expect(started.add(request, walkExportSync(request, unbounded))).toBe(300);
     expect(started.rawBytes).toBeLessThan(1_100_000);
   });
 

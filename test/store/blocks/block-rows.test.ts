@@ -1,7 +1,7 @@
 /** The rows of a block against a full scan of its spans (acceptance test 1 of issue 35). */
 import { describe, expect, test, vi } from 'vitest';
 import { limits } from '../../../src/common/limits.ts';
-import { walkExport } from '../../../src/otlp/walk.ts';
+import { walkExportSync } from '../../../src/otlp/walk.ts';
 import { finish } from '../../../src/platform/executor.ts';
 import { realCodec } from '../../../src/platform/real/codec.ts';
 import { BlockBuilder } from '../../../src/store/blocks/block-builder.ts';
@@ -25,7 +25,7 @@ const summariser = new Summarizer();
 function blockOf(requests: readonly Uint8Array[], frameRawBytesTarget = limits.frameRawBytesTarget): Uint8Array {
   const builder = new BlockBuilder({ codec: realCodec, bootId: 'ab'.repeat(16), frameRawBytesTarget });
   for (const request of requests) {
-    const walked = walkExport(request, limits);
+    const walked = walkExportSync(request, limits);
     expect(builder.add(request, walked)).toBe(walked.spanCount);
   }
   return builder.seal(1, nowMs, 2).payload;
@@ -206,7 +206,7 @@ test('a damaged table is refused, or still makes sense', () => {
 test.each([1, 2] as const)('the summary of a block in format %i is compared with its spans', (format) => {
   const builder = new BlockBuilder({ codec: realCodec, bootId: 'ab'.repeat(16), frameRawBytesTarget: 1_000 });
   const payloadOf = (requests: readonly Uint8Array[]): Uint8Array => {
-    for (const request of requests) builder.add(request, walkExport(request, limits));
+    for (const request of requests) builder.add(request, walkExportSync(request, limits));
     const { payload } = builder.seal(1, nowMs, format);
     builder.reuse();
     return payload;

@@ -5,7 +5,7 @@
 import { describe, expect, test } from 'vitest';
 import { limits } from '../../../src/common/limits.ts';
 import { tracesToJson } from '../../../src/otlp/json/json-encode.ts';
-import { walkExport } from '../../../src/otlp/walk.ts';
+import { walkExportSync } from '../../../src/otlp/walk.ts';
 import { WireError } from '../../../src/otlp/wire.ts';
 import { realCodec } from '../../../src/platform/real/codec.ts';
 import { BlockBuilder } from '../../../src/store/blocks/block-builder.ts';
@@ -83,7 +83,7 @@ function summaryOf(
   format: SummaryFormat,
 ): { summary: BlockSummary; spans: readonly FramedSpan[] } {
   for (const request of requests) {
-    const walked = walkExport(request, limits);
+    const walked = walkExportSync(request, limits);
     expect(builder.add(request, walked)).toBe(walked.spanCount);
   }
   const { payload } = builder.seal(1, blockTimeMs, format);
@@ -277,7 +277,7 @@ describe('random blocks', () => {
       while (spans < 60) {
         const request = Uint8Array.from(generateExport(random));
         try {
-          const { spanCount } = walkExport(request, limits);
+          const { spanCount } = walkExportSync(request, limits);
           if (spanCount > 0) requests.push(request);
           spans += spanCount;
         } catch (error) {

@@ -5,7 +5,7 @@
 import { createHash } from 'node:crypto';
 import { expect, test } from 'vitest';
 import { limits } from '../../../src/common/limits.ts';
-import { walkExport } from '../../../src/otlp/walk.ts';
+import { walkExportSync } from '../../../src/otlp/walk.ts';
 import { realCodec } from '../../../src/platform/real/codec.ts';
 import { BlockBuilder } from '../../../src/store/blocks/block-builder.ts';
 import { BlockReader } from '../../../src/store/blocks/block-reader.ts';
@@ -22,7 +22,7 @@ test('summaries in format 1 are those of 0.3.1', () => {
   // The last block has too many series.
   for (const operations of [5, 50, 3_000]) {
     const request = randomExport(random, 2_000, { nowMs, services: 3, versions: 3, operations, addresses: 80 });
-    builder.add(request, walkExport(request, limits));
+    builder.add(request, walkExportSync(request, limits));
     const summary = new BlockReader(builder.seal(1, nowMs, 1).payload, realCodec).storedSummary;
     builder.reuse();
     hash.update(summary?.table ?? '').update(summary?.filter.bytes ?? '');
@@ -37,7 +37,7 @@ test('blocks below level 3 are those of 0.3.1, also joined ones', () => {
   const builder = new BlockBuilder({ codec: simCodec, bootId: 'ab'.repeat(16), frameRawBytesTarget: 2_000 });
   const blockOf = (spans: number, operations: number): Uint8Array => {
     const request = randomExport(random, spans, { nowMs, services: 3, versions: 3, operations, addresses: 80 });
-    builder.add(request, walkExport(request, limits));
+    builder.add(request, walkExportSync(request, limits));
     const { payload } = builder.seal(1, nowMs, 1);
     builder.reuse();
     return payload;

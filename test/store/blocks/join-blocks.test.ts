@@ -2,7 +2,7 @@
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { limits } from '../../../src/common/limits.ts';
-import { walkExport } from '../../../src/otlp/walk.ts';
+import { walkExportSync } from '../../../src/otlp/walk.ts';
 import { realCodec } from '../../../src/platform/real/codec.ts';
 import { BlockBuilder, type SealedBlock } from '../../../src/store/blocks/block-builder.ts';
 import { readBlockHeader } from '../../../src/store/blocks/block-format.ts';
@@ -17,7 +17,7 @@ const blocksOf = (exports: readonly (readonly SpanText[])[]): SealedBlock[] =>
   exports.map((spans, node) => {
     const request = exportOf(spans);
     const builder = new BlockBuilder({ codec: realCodec, bootId: `${node}`.padStart(32, 'a') });
-    builder.add(request, walkExport(request, limits));
+    builder.add(request, walkExportSync(request, limits));
     return builder.seal(7 + node, 0);
   });
 

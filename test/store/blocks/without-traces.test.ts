@@ -2,7 +2,7 @@
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { limits } from '../../../src/common/limits.ts';
-import { walkExport } from '../../../src/otlp/walk.ts';
+import { walkExportSync } from '../../../src/otlp/walk.ts';
 import { finish } from '../../../src/platform/executor.ts';
 import { realCodec } from '../../../src/platform/real/codec.ts';
 import { BlockBuilder } from '../../../src/store/blocks/block-builder.ts';
@@ -29,7 +29,7 @@ function blockOf(exports: readonly (readonly SpanText[])[], frameRawBytesTarget 
   const builder = new BlockBuilder({ codec: realCodec, bootId: 'ab'.repeat(16), frameRawBytesTarget });
   for (const spans of exports) {
     const request = exportOf(spans);
-    builder.add(request, walkExport(request, limits));
+    builder.add(request, walkExportSync(request, limits));
   }
   return builder.seal(7, 1_000, 2).payload;
 }

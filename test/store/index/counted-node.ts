@@ -1,7 +1,7 @@
 /** The log of a node with its index, and how many spans started in each minute: by the index, and by a full scan of the exports. */
 import { limits } from '../../../src/common/limits.ts';
 import { silentLogger } from '../../../src/common/logger.ts';
-import { walkExport } from '../../../src/otlp/walk.ts';
+import { walkExportSync } from '../../../src/otlp/walk.ts';
 import { createVoterConfiguration } from '../../../src/raft/configuration.ts';
 import { asIndex, asReplicaId, emptyLog, type LogIndex } from '../../../src/raft/types.ts';
 import { BlockBuilder } from '../../../src/store/blocks/block-builder.ts';
@@ -114,7 +114,7 @@ export class CountedNode {
       // Such small frames that most blocks have several, and a summary.
       const frameRawBytesTarget = isJoined ? limits.frameRawBytesTarget : 2_000;
       const builder = new BlockBuilder({ codec, bootId: 'ab'.repeat(16), frameRawBytesTarget });
-      for (const request of some) builder.add(request, walkExport(request, limits));
+      for (const request of some) builder.add(request, walkExportSync(request, limits));
       return builder.seal(this.exports.length, nowMs, format).payload;
     };
     const payload = isJoined ? new BlockJoiner(codec).join(requests.map((one) => blockOf([one]))) : blockOf(requests);
@@ -167,7 +167,7 @@ export class CountedNode {
       for (const request of requests) {
         const text = Buffer.from(request).toString('latin1');
         const before = last.get(text) ?? 0;
-        if (before > this.base) found[at + 1] = (found[at + 1] ?? 0) + walkExport(request, limits).spanCount;
+        if (before > this.base) found[at + 1] = (found[at + 1] ?? 0) + walkExportSync(request, limits).spanCount;
         last.set(text, at + 1);
       }
     return found;

@@ -1,7 +1,7 @@
 /** Exports that were sent twice: the index says how many spans came again, as a scan of all exports does (issue 35, step 7). */
 import { describe, expect, test } from 'vitest';
 import { limits } from '../../../src/common/limits.ts';
-import { walkExport } from '../../../src/otlp/walk.ts';
+import { walkExportSync } from '../../../src/otlp/walk.ts';
 import { realCodec } from '../../../src/platform/real/codec.ts';
 import { asIndex } from '../../../src/raft/types.ts';
 import { BlockBuilder } from '../../../src/store/blocks/block-builder.ts';
@@ -50,7 +50,7 @@ test('whatever is joined, flushed, crashed and trimmed', async () => {
 
 test('an export that did not fit into one block comes again, cut at another place', () => {
   const request = randomExport(new SeededRandom(1), 60, few);
-  const walked = walkExport(request, limits);
+  const walked = walkExportSync(request, limits);
   const recent = new RecentExports();
   let entry = 0;
   const store = (blockRawBytesTarget: number): number => {
@@ -78,7 +78,7 @@ test('a gateway joins an export with others when it comes again', () => {
   const store = (entry: number, requests: readonly Uint8Array[]): number => {
     const request = Buffer.concat(requests);
     const builder = new BlockBuilder({ codec: realCodec, bootId: 'ab'.repeat(16) });
-    builder.add(request, walkExport(request, limits), 0, { isFromGateway: true });
+    builder.add(request, walkExportSync(request, limits), 0, { isFromGateway: true });
     const { exportList } = new BlockReader(builder.seal(entry, nowMs, 2).payload, realCodec);
     return recent.add(asIndex(entry), nowMs, exportList).reduce((sum, { spans }) => sum + spans, 0);
   };
@@ -107,7 +107,7 @@ describe('a list of exports', () => {
   test('is not in blocks that 0.3 must compare with their spans', () => {
     const request = randomExport(new SeededRandom(2), 3, few);
     const builder = new BlockBuilder({ codec: realCodec, bootId: 'ab'.repeat(16) });
-    builder.add(request, walkExport(request, limits));
+    builder.add(request, walkExportSync(request, limits));
     expect(new BlockReader(builder.seal(1, nowMs, 1).payload, realCodec).exportList).toHaveLength(0);
   });
 });

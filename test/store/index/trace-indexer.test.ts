@@ -3,7 +3,7 @@ import { describe, expect, test } from 'vitest';
 import { QuorateError } from '../../../src/common/errors.ts';
 import { silentLogger } from '../../../src/common/logger.ts';
 import { limits } from '../../../src/common/limits.ts';
-import { walkExport } from '../../../src/otlp/walk.ts';
+import { walkExportSync } from '../../../src/otlp/walk.ts';
 import { createVoterConfiguration } from '../../../src/raft/configuration.ts';
 import { asIndex, asReplicaId, emptyLog, type Entry, type LogPosition } from '../../../src/raft/types.ts';
 import { BlockBuilder } from '../../../src/store/blocks/block-builder.ts';
@@ -26,7 +26,7 @@ function blocks(machine: Machine, count: number): Entry[] {
     const span = { trace: at % 3, resource: 'r', scope: 's', text: `${at}`, startNs: at, endNs: at };
     const request = exportOf([{ ...span, trace: span.trace + 1 }]);
     const builder = new BlockBuilder({ codec: machine.platform.codec, bootId: 'ab'.repeat(16) });
-    builder.add(request, walkExport(request, limits));
+    builder.add(request, walkExportSync(request, limits));
     const last = entries.at(-1);
     entries.push(
       entryAfter(last === undefined ? emptyLog : getPosition(last), { payload: builder.seal(at, 0).payload }),

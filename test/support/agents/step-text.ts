@@ -1,7 +1,7 @@
 /** The step of an agent in plain words: what is new to the model and its answer, or a tool with its result. */
 import type { Step } from '../../../src/otlp/agents/conversation.ts';
 import type { Message, Part } from '../../../src/otlp/agents/messages.ts';
-import { valueText } from '../../../src/otlp/value-text.ts';
+import { formatValueAsJson } from '../../../src/otlp/format-value.ts';
 
 function partText(part: Part): string {
   switch (part.kind) {
@@ -10,13 +10,13 @@ function partText(part: Part): string {
     case 'thinking':
       return '';
     case 'call':
-      return `${part.name}(${valueText(part.args)})`;
+      return `${part.name}(${formatValueAsJson(part.args)})`;
     case 'result':
-      return `= ${valueText(part.value)}`;
+      return `= ${formatValueAsJson(part.value)}`;
     case 'file':
       return '';
     default:
-      return `?${valueText(part.value)}`;
+      return `?${formatValueAsJson(part.value)}`;
   }
 }
 
@@ -29,4 +29,4 @@ const messageText = ({ role, parts }: Message): string =>
 export const stepText = ({ tool, said }: Step): string =>
   tool === null
     ? said.map(messageText).join('\n')
-    : `${tool.name}(${valueText(tool.args)}) = ${valueText(tool.result)}`;
+    : `${tool.name}(${formatValueAsJson(tool.args)}) = ${formatValueAsJson(tool.result)}`;

@@ -1,6 +1,6 @@
 /** The UI must derive the same destination address from a span as the server's search does. */
 import { expect, test } from 'vitest';
-import { calledAddress as getServerAddress } from '../../../src/otlp/called-address.ts';
+import { readPeerAddress as getServerAddress } from '../../../src/otlp/peer-address.ts';
 import { SpanFields } from '../../../src/otlp/span-fields.ts';
 import { WireReader } from '../../../src/otlp/wire.ts';
 import { findCalledAddress } from '../../../ui/trace/called-address.ts';

@@ -2,7 +2,7 @@
 import { factNames, kindNames } from '../../../src/otlp/agents/names.ts';
 import type { TurnSpan } from '../../../src/otlp/agents/turn.ts';
 import { anyValue, span as spanSchema } from '../../../src/otlp/schema.ts';
-import { tagOf, WireReader, wireTypes } from '../../../src/otlp/wire.ts';
+import { makeTag, WireReader, wireTypes } from '../../../src/otlp/wire.ts';
 import { findLastField, scanFields } from '../protobuf-fields.ts';
 import { getMessages, type Message, readMessage, getString } from '../protobuf-message.ts';
 import type { Envelope, SpanColumns } from '../span-columns.ts';
@@ -10,9 +10,9 @@ import { bytesEqual } from '../string-table.ts';
 
 type AttributeValue = TurnSpan['attributes'][number][1];
 
-const attributesTag = tagOf(9, wireTypes.bytes);
-const keyTag = tagOf(1, wireTypes.bytes);
-const valueTag = tagOf(2, wireTypes.bytes);
+const attributesTag = makeTag(9, wireTypes.bytes);
+const keyTag = makeTag(1, wireTypes.bytes);
+const valueTag = makeTag(2, wireTypes.bytes);
 
 interface CallMarker {
   readonly key: Uint8Array;

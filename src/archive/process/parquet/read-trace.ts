@@ -5,7 +5,7 @@
 import { zstdDecompressSync } from 'node:zlib';
 import { type FileMetaData, parquetMetadataAsync, parquetReadObjects } from 'hyparquet';
 import { KiB, nsPerUs } from '../../../common/units.ts';
-import { resourceSpansWith } from '../../../otlp/regroup-spans.ts';
+import { encodeResourceSpans } from '../../../otlp/regroup-spans.ts';
 import { FilterBuilder } from '../../filter-file.ts';
 import { SpanColumns } from './span-columns.ts';
 import { SpanRebuilder } from './span-form.ts';
@@ -88,7 +88,7 @@ export async function buildTraceFilter(file: FileBytes): Promise<Uint8Array> {
   for (const { num_rows: rows } of metadata.row_groups) {
     const rowEnd = rowStart + Number(rows);
     const ids = await parquetReadObjects({ file, metadata, compressors, columns: ['TraceId'], rowStart, rowEnd });
-    filter.endGroup(ids.map(({ TraceId: id }) => ({ raw: Buffer.from(String(id), 'hex'), traceIdAt: 0 })));
+    filter.endGroup(ids.map(({ TraceId: id }) => ({ raw: Buffer.from(String(id), 'hex'), traceIdOffset: 0 })));
     rowStart = rowEnd;
   }
   return filter.finish();
@@ -108,7 +108,7 @@ class SpansOfScopes {
 
   finish(): Uint8Array | null {
     const scopes = [...this.#scopes.values()].map(({ row, spans }) =>
-      resourceSpansWith({ resourceBytes: row.ResourcePart, scopeBytes: row.ScopePart }, spans),
+      encodeResourceSpans({ resourceBytes: row.ResourcePart, scopeBytes: row.ScopePart }, spans),
     );
     return scopes.length === 0 ? null : Buffer.concat(scopes);
   }

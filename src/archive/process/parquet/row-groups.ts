@@ -15,7 +15,7 @@ export interface Row {
   readonly raw: Uint8Array;
   readonly start: number;
   readonly end: number;
-  readonly traceIdAt: number;
+  readonly traceIdOffset: number;
   /** Its scope, by number. */
   readonly scope: number;
   /** Trace id, start time and span id, as characters of one byte. */
@@ -67,7 +67,7 @@ class GroupBuilder {
     for (let one = before; one !== null; one = one.before)
       if (one.scope === scope && Buffer.compare(one.raw.subarray(one.start, one.end), raw.subarray(start, end)) === 0)
         return;
-    const row = { raw, start, end, traceIdAt: fields.traceIdAt, scope, key, before };
+    const row = { raw, start, end, traceIdOffset: fields.traceIdOffset, scope, key, before };
     this.#rows.set(key, row);
     this.#all.push(row);
     this.#bytes += end - start;
@@ -80,12 +80,12 @@ class GroupBuilder {
   }
 
   #keyOf(raw: Uint8Array): string {
-    const { traceIdAt, spanIdAt, startHigh, startLow } = this.#fields;
+    const { traceIdOffset, spanIdOffset, startHigh, startLow } = this.#fields;
     const key = this.#key;
-    for (let n = 0; n < traceIdBytes; n += 1) key[n] = raw[traceIdAt + n] as number;
+    for (let n = 0; n < traceIdBytes; n += 1) key[n] = raw[traceIdOffset + n] as number;
     key.writeUInt32BE(startHigh, traceIdBytes);
     key.writeUInt32BE(startLow, traceIdBytes + 4);
-    for (let n = 0; n < spanIdBytes; n += 1) key[traceIdBytes + timeBytes + n] = raw[spanIdAt + n] as number;
+    for (let n = 0; n < spanIdBytes; n += 1) key[traceIdBytes + timeBytes + n] = raw[spanIdOffset + n] as number;
     return key.toString('latin1');
   }
 }

@@ -1,6 +1,6 @@
 /** The columns that say where spans come from: each span repeats those of its scope and resource. */
 import { readScope } from '../../../otlp/read-trace.ts';
-import { plainText } from '../../../otlp/value-text.ts';
+import { formatAttributeValue } from '../../../otlp/format-value.ts';
 import type { Scope } from '../../../store/blocks/scope-table.ts';
 import { AttributeColumn, TextColumn } from './text-column.ts';
 
@@ -21,7 +21,7 @@ export interface ReadableScope {
 export function readableScope(bytes: Scope): ReadableScope {
   const { resource, scope } = readScope(bytes);
   const attributes = (given: typeof scope.attributes): readonly Attribute[] =>
-    given.map(([key, value]) => [Buffer.from(key), Buffer.from(plainText(value))]);
+    given.map(([key, value]) => [Buffer.from(key), Buffer.from(formatAttributeValue(value))]);
   return {
     service: Buffer.from(resource.serviceName),
     resource: attributes(resource.attributes),

@@ -8,7 +8,7 @@
  * a double (d) or true or false (b). In upper case, the value stands before the key, as the Collector writes it. After 15 come the
  * message (m) and the code (c). What no column has follows `=`.
  */
-import { putTagged, putVarint, taggedSize, varintSize } from '../../../otlp/wire.ts';
+import { putFieldHeader, putVarint, bytesFieldSize, varintSize } from '../../../otlp/wire.ts';
 import type { SpanColumns } from './span-columns.ts';
 import { kindNames, statusNames } from './span-columns.ts';
 import type { TextColumn } from './text-column.ts';
@@ -96,8 +96,8 @@ export class SpanRebuilder {
     const code = numberOf(statusNames, columns.statusCode, row);
     let length = 0;
     for (const part of parts)
-      length += part === messageLetter ? taggedSize(2, sizeAt(columns.statusMessage, row)) : 1 + varintSize(code);
-    this.#at = putTagged(this.#out, this.#at, 15, length);
+      length += part === messageLetter ? bytesFieldSize(2, sizeAt(columns.statusMessage, row)) : 1 + varintSize(code);
+    this.#at = putFieldHeader(this.#out, this.#at, 15, length);
     for (const part of parts) {
       if (part === messageLetter) this.#text(2, columns.statusMessage, row);
       else this.#number(3, code);
@@ -110,15 +110,20 @@ export class SpanRebuilder {
     const integer = type === letters.integer ? integerAt(values, row) : 0;
     const valueSize =
       type === letters.text
-        ? taggedSize(1, sizeAt(values, row))
+        ? bytesFieldSize(1, sizeAt(values, row))
         : type === letters.integer
           ? 1 + varintSize(integer)
           : type === letters.bool
             ? 2
             : 9;
-    this.#at = putTagged(this.#out, this.#at, 9, taggedSize(1, sizeAt(keys, row)) + taggedSize(2, valueSize));
+    this.#at = putFieldHeader(
+      this.#out,
+      this.#at,
+      9,
+      bytesFieldSize(1, sizeAt(keys, row)) + bytesFieldSize(2, valueSize),
+    );
     if (!isValueFirst) this.#text(1, keys, row);
-    this.#at = putTagged(this.#out, this.#at, 2, valueSize);
+    this.#at = putFieldHeader(this.#out, this.#at, 2, valueSize);
     if (type === letters.text) this.#text(1, values, row);
     else if (type === letters.integer) this.#number(3, integer);
     else if (type === letters.bool) this.#number(2, values.data[values.offsets[row] as number] === 0x74 ? 1 : 0);
@@ -132,7 +137,7 @@ export class SpanRebuilder {
   #text(field: number, { data, offsets }: TextColumn, row: number): void {
     const start = offsets[row] as number;
     const length = (offsets[row + 1] as number) - start;
-    const at = putTagged(this.#out, this.#at, field, length);
+    const at = putFieldHeader(this.#out, this.#at, field, length);
     if (length < 48) for (let n = 0; n < length; n += 1) this.#out[at + n] = data[start + n] as number;
     else data.copy(this.#out, at, start, start + length);
     this.#at = at + length;
@@ -141,7 +146,7 @@ export class SpanRebuilder {
   #hex(field: number, { data, offsets }: TextColumn, row: number): void {
     const end = offsets[row + 1] as number;
     let from = offsets[row] as number;
-    this.#at = putTagged(this.#out, this.#at, field, (end - from) / 2);
+    this.#at = putFieldHeader(this.#out, this.#at, field, (end - from) / 2);
     for (; from < end; from += 2) {
       this.#out[this.#at] = (digitOf(data[from] as number) << 4) | digitOf(data[from + 1] as number);
       this.#at += 1;

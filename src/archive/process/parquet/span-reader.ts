@@ -26,14 +26,14 @@ import {
   traceStateTag,
   valueTag,
 } from '../../../otlp/span-tags.ts';
-import { plainText } from '../../../otlp/value-text.ts';
-import { tagOf, WireReader, wireTypes } from '../../../otlp/wire.ts';
+import { formatAttributeValue } from '../../../otlp/format-value.ts';
+import { makeTag, WireReader, wireTypes } from '../../../otlp/wire.ts';
 import { kindNames, type SpanColumns, statusNames } from './span-columns.ts';
 import { letters, valueFirst } from './span-form.ts';
 import type { AttributeColumn, TextColumn } from './text-column.ts';
 
-const flagsTag = tagOf(16, wireTypes.fixed32);
-const droppedTags = new Set([10, 12, 14].map((field) => tagOf(field, wireTypes.varint)));
+const flagsTag = makeTag(16, wireTypes.fixed32);
+const droppedTags = new Set([10, 12, 14].map((field) => makeTag(field, wireTypes.varint)));
 /** `time_unix_nano`, `name` of Span.Event; `trace_id`, `span_id`, `trace_state` of Span.Link; `message` of Status. */
 const [timeTag, eventNameTag, linkTraceTag, linkSpanTag, linkStateTag, messageTag] = [9, 18, 10, 18, 26, 18];
 
@@ -45,9 +45,9 @@ class Place {
   /** Notes the value of a length-delimited field, and goes behind it. */
   note(reader: WireReader): void {
     const length = reader.readLength();
-    this.start = reader.at;
+    this.start = reader.offset;
     reader.advance(length);
-    this.end = reader.at;
+    this.end = reader.offset;
   }
 
   copyTo(column: TextColumn, bytes: Uint8Array): void {
@@ -87,12 +87,12 @@ export class SpanReader {
   read(bytes: Uint8Array, start: number, end: number): string | null {
     if (this.#reader.bytes !== bytes) this.#reader = new WireReader(bytes);
     const [reader, columns] = [this.#reader, this.#columns];
-    reader.at = start;
+    reader.offset = start;
     reader.end = end;
     this.#formLength = 0;
     this.#hasForm = true;
     let [kind, code, startNs, endNs, wasAttribute] = [0, 0, 0n, 0n, false];
-    while (reader.at < end) {
+    while (reader.offset < end) {
       const tag = reader.readTag();
       if (tag === attributesTag) {
         if (!wasAttribute) this.#noteField(9);
@@ -145,8 +145,8 @@ export class SpanReader {
     const reader = this.#reader;
     const { end } = reader;
     const length = reader.readLength();
-    reader.end = reader.at + length;
-    while (reader.at < reader.end) field(reader.readTag());
+    reader.end = reader.offset + length;
+    while (reader.offset < reader.end) field(reader.readTag());
     reader.end = end;
   }
 
@@ -203,10 +203,10 @@ export class SpanReader {
     const [reader, key, value] = [this.#reader, this.#key, this.#value];
     const { bytes, end } = reader;
     const length = reader.readLength();
-    const start = reader.at;
+    const start = reader.offset;
     reader.end = start + length;
     let [fields, isKeyFirst] = [0, false];
-    while (reader.at < reader.end) {
+    while (reader.offset < reader.end) {
       const tag = reader.readTag();
       if (tag === keyTag) {
         isKeyFirst ||= fields === 0;
@@ -215,15 +215,15 @@ export class SpanReader {
       else reader.skip(tag);
       fields += 1;
     }
-    const behind = reader.at;
+    const behind = reader.offset;
     key.copyTo(keys, bytes);
-    reader.at = value.start;
+    reader.offset = value.start;
     reader.end = value.end;
     value.end = value.start;
     let letter = this.#simpleValue(values);
-    if (letter === 0) values.text(plainText(readAttribute(bytes, start, behind)));
+    if (letter === 0) values.text(formatAttributeValue(readAttribute(bytes, start, behind)));
     if (fields !== 2) letter = 0;
-    reader.at = behind;
+    reader.offset = behind;
     reader.end = end;
     return letter === 0 || isKeyFirst ? letter : letter + valueFirst;
   }
@@ -231,30 +231,30 @@ export class SpanReader {
   /** Adds the AnyValue message between `at` and `end` if it has one field of a simple type. */
   #simpleValue(values: TextColumn): number {
     const reader = this.#reader;
-    if (reader.at === reader.end) return 0;
+    if (reader.offset === reader.end) return 0;
     const tag = reader.readTag();
     if (tag === textTag) {
       const length = reader.readLength();
-      if (reader.at + length !== reader.end) return 0;
-      values.copy(reader.bytes, reader.at, reader.end);
+      if (reader.offset + length !== reader.end) return 0;
+      values.copy(reader.bytes, reader.offset, reader.end);
       return letters.text;
     }
     if (tag === integerTag) {
       reader.readVarint64();
       // Above 2^53, doubles are not exact.
-      if (reader.at !== reader.end || reader.high >= 0x20_0000) return 0;
+      if (reader.offset !== reader.end || reader.high >= 0x20_0000) return 0;
       values.text(String(reader.high * 2 ** 32 + reader.low));
       return letters.integer;
     }
     if (tag === boolTag) {
       reader.readVarint64();
-      if (reader.at !== reader.end || reader.high !== 0 || reader.low > 1) return 0;
+      if (reader.offset !== reader.end || reader.high !== 0 || reader.low > 1) return 0;
       values.text(reader.low === 1 ? 'true' : 'false');
       return letters.bool;
     }
-    if (tag !== doubleTag || reader.end - reader.at !== 8) return 0;
+    if (tag !== doubleTag || reader.end - reader.offset !== 8) return 0;
     const { buffer, byteOffset } = reader.bytes;
-    values.text(String(new DataView(buffer, byteOffset + reader.at, 8).getFloat64(0, true)));
+    values.text(String(new DataView(buffer, byteOffset + reader.offset, 8).getFloat64(0, true)));
     return letters.double;
   }
 

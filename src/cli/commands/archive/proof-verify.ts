@@ -6,8 +6,8 @@ import type { ProvenPart } from '../../../archive/proofs/trace-proof.ts';
 import { proofSettings } from '../../../config/command-flags.ts';
 import { toError } from '../../../common/errors.ts';
 import { textOf } from '../../../platform/file-text.ts';
-import { resourceSpansWith } from '../../../otlp/regroup-spans.ts';
-import { mergeTrace } from '../../../otlp/trace-merge.ts';
+import { encodeResourceSpans } from '../../../otlp/regroup-spans.ts';
+import { mergeTraceSync } from '../../../otlp/trace-merge.ts';
 import { command, CommandError } from '../../command.ts';
 import { counted } from '../trace/deletions.ts';
 import { zonedTime } from '../../output/local-time.ts';
@@ -50,11 +50,11 @@ export const proofVerify = command({
     });
     const trace = proven.flatMap(({ scopes }) =>
       scopes.map(({ resource, scope, spans }) =>
-        resourceSpansWith({ resourceBytes: resource, scopeBytes: scope }, spans),
+        encodeResourceSpans({ resourceBytes: resource, scopeBytes: scope }, spans),
       ),
     );
     const width = process.stdout.columns ?? widthWithoutTerminal;
-    const tree = renderTrace(mergeTrace(trace, proofs[0]?.traceId ?? new Uint8Array(0)), {
+    const tree = renderTrace(mergeTraceSync(trace, proofs[0]?.traceId ?? new Uint8Array(0)), {
       width,
       colour: wantsColour(process.stdout),
     });

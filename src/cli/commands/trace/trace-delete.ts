@@ -7,7 +7,7 @@ import { deleteSettings, type Given } from '../../../config/command-flags.ts';
 import { ConfigError } from '../../../config/settings.ts';
 import type { DeletablePart, DeletableTraces, DeletionGap, DeletionResult } from '../../../common/http-answers.ts';
 import { limits } from '../../../common/limits.ts';
-import { notATraceId, extractTraceId } from '../../../otlp/trace-id.ts';
+import { invalidTraceIdMessage, extractTraceId } from '../../../otlp/trace-id.ts';
 import { TraceIdList } from '../../../service/trace-id-list.ts';
 import { ask } from '../../output/ask-user.ts';
 import { command, CommandError } from '../../command.ts';
@@ -47,7 +47,7 @@ export const traceDelete = command({
       );
     const traceId = extractTraceId(given ?? '');
     if (traceId === null)
-      throw new CommandError(`${JSON.stringify(given)} ${notATraceId}. For a condition, use --where.`);
+      throw new CommandError(`${JSON.stringify(given)} ${invalidTraceIdMessage}. For a condition, use --where.`);
     const { url, ticket } = settings;
     // Only a server older than 0.7.0 responds with 404.
     const notFound = `No span of trace ${traceId} was found. Check the trace id; the trace may also have expired.`;

@@ -5,8 +5,8 @@ import { slowerText, usualCallsMin } from '../../../common/format.ts';
 import type { UsualCalls } from '../../../common/http-answers.ts';
 import { clientSettings } from '../../../config/command-flags.ts';
 import { encodingJson } from '../../../otlp/json/json-encode.ts';
-import { readingSpans, type ReadSpan } from '../../../otlp/read-trace.ts';
-import { notATraceId, extractTraceId } from '../../../otlp/trace-id.ts';
+import { iterateSpans, type DecodedSpan } from '../../../otlp/read-trace.ts';
+import { invalidTraceIdMessage, extractTraceId } from '../../../otlp/trace-id.ts';
 import { formatQuery } from '../../../query/language/format-query.ts';
 import { spanKinds } from '../../../query/language/keywords.ts';
 import { queryString } from '../../client/trace-pages.ts';
@@ -31,7 +31,7 @@ export const traceGet = command({
   run: async ({ url, consistency, format, json }, argv) => {
     const given = String(argv['trace-id']);
     const traceId = extractTraceId(given);
-    if (traceId === null) throw new CommandError(`${JSON.stringify(given)} ${notATraceId}.`);
+    if (traceId === null) throw new CommandError(`${JSON.stringify(given)} ${invalidTraceIdMessage}.`);
     await showTrace(url, { traceId, consistency, format: json ? 'json' : format });
   },
 });
@@ -103,9 +103,9 @@ async function slownessSentence(url: string, trace: Uint8Array, consistency: str
   }
 }
 
-function firstRoot(trace: Uint8Array): ReadSpan | null {
-  let root: ReadSpan | null = null;
-  for (const span of readingSpans(trace)) {
+function firstRoot(trace: Uint8Array): DecodedSpan | null {
+  let root: DecodedSpan | null = null;
+  for (const span of iterateSpans(trace)) {
     const isRoot = /^0*$/.test(span.parentSpanId) || span.parentSpanId === span.spanId;
     if (isRoot && (root === null || span.startTimeUnixNano < root.startTimeUnixNano)) root = span;
   }

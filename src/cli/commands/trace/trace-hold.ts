@@ -1,7 +1,7 @@
 /** `quorate trace hold`, `release` and `holds`: traces that do not expire from the archive. */
 import type { Hold } from '../../../store/log/archive-record.ts';
 import { holdSettings, holdsSettings, releaseSettings } from '../../../config/command-flags.ts';
-import { notATraceId, extractTraceId } from '../../../otlp/trace-id.ts';
+import { invalidTraceIdMessage, extractTraceId } from '../../../otlp/trace-id.ts';
 import { command, CommandError } from '../../command.ts';
 import { fetchJson, type FetchOptions, getPartialResult } from '../../client/fetch-json.ts';
 import { shortTime } from '../../output/local-time.ts';
@@ -84,7 +84,7 @@ async function printHolds(holds: HoldsResponse['holds'], json: boolean): Promise
 function traceIdOf(argv: Readonly<Record<string, unknown>>): string {
   const given = String(argv['trace-id']);
   const traceId = extractTraceId(given);
-  if (traceId === null) throw new CommandError(`${JSON.stringify(given)} ${notATraceId}.`);
+  if (traceId === null) throw new CommandError(`${JSON.stringify(given)} ${invalidTraceIdMessage}.`);
   return traceId;
 }
 

@@ -1,7 +1,7 @@
 /** `quorate trace prove`: a file by which an auditor can check an archived trace without a node. */
 import { describeFaults, type FileFault } from '../../../common/archive-faults.ts';
 import { nodeAccess } from '../../../config/command-flags.ts';
-import { notATraceId, extractTraceId } from '../../../otlp/trace-id.ts';
+import { invalidTraceIdMessage, extractTraceId } from '../../../otlp/trace-id.ts';
 import { command, CommandError } from '../../command.ts';
 import { counted } from './deletions.ts';
 import { fetchJson, repairAdvice } from '../../client/fetch-json.ts';
@@ -28,7 +28,7 @@ export const traceProve = command({
   run: async ({ url }, argv) => {
     const given = String(argv['trace-id']);
     const traceId = extractTraceId(given);
-    if (traceId === null) throw new CommandError(`${JSON.stringify(given)} ${notATraceId}.`);
+    if (traceId === null) throw new CommandError(`${JSON.stringify(given)} ${invalidTraceIdMessage}.`);
     const notFound = `No span of trace ${traceId} was found. Check the trace id; the trace may also have expired.`;
     const answer = (await fetchJson(url, `/api/v1/cluster/proofs/${traceId}`, { notFound })) as Answer;
     const { proof, unproven, provableFromMs, skippedFiles = [], cells = [] } = answer;

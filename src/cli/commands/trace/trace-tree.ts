@@ -5,7 +5,7 @@
 import { formatDuration } from '../../../common/format.ts';
 import { nsPerMs } from '../../../common/units.ts';
 import { statusCode } from '../../../otlp/constants.ts';
-import { type Attributes, type ReadSpan, readingSpans } from '../../../otlp/read-trace.ts';
+import { type Attributes, type DecodedSpan, iterateSpans } from '../../../otlp/read-trace.ts';
 import { walkTree } from '../../../otlp/span-tree.ts';
 import { zonedTime } from '../../output/local-time.ts';
 import { clean, columnsOf, fit, painter } from '../../output/terminal-text.ts';
@@ -26,7 +26,7 @@ const depthShownMax = 24;
 /** What the tree shows of a span. */
 type TreeSpan = Readonly<ReturnType<typeof treeSpan>>;
 
-function treeSpan({ resource, traceId, spanId, parentSpanId, name, status, events, links, ...times }: ReadSpan) {
+function treeSpan({ resource, traceId, spanId, parentSpanId, name, status, events, links, ...times }: DecodedSpan) {
   const isError = status.code === statusCode.error;
   const exception = events.find((event) => event.name === 'exception');
   const said = status.message || textIn(exception?.attributes ?? [], 'exception.message');
@@ -53,7 +53,7 @@ function textIn(attributes: Attributes, name: string): string | undefined {
 
 /** `trace` is TracesData bytes. */
 export function renderTrace(trace: Uint8Array, { width, colour }: TreeOptions): string {
-  const spans = Array.from(readingSpans(trace), treeSpan);
+  const spans = Array.from(iterateSpans(trace), treeSpan);
   const [first] = spans;
   if (first === undefined) return 'An empty trace.';
   const paint = painter(colour);

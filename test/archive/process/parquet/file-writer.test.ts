@@ -7,8 +7,8 @@ import { writeFile } from '../../../../src/archive/process/parquet/file-writer.t
 import { type FileBytes, readTrace } from '../../../../src/archive/process/parquet/read-trace.ts';
 import { storedSpans } from '../../../../src/archive/process/parquet/stored-spans.ts';
 import { limits } from '../../../../src/common/limits.ts';
-import { mergeTrace } from '../../../../src/otlp/trace-merge.ts';
-import { walkExport } from '../../../../src/otlp/walk.ts';
+import { mergeTraceSync } from '../../../../src/otlp/trace-merge.ts';
+import { walkExportSync } from '../../../../src/otlp/walk.ts';
 import { computeFingerprint } from '../../../../src/store/blocks/fingerprint.ts';
 import { toTraceSet } from '../../../../src/store/erased-traces.ts';
 import { directoryForTest } from '../../../support/for-test.ts';
@@ -18,10 +18,10 @@ import { blockOf, spansOf } from '../made-blocks.ts';
 const directory = directoryForTest('archive-files', afterAll);
 
 function traceIdsOf(body: Buffer): Buffer[] {
-  const { spanCount, spans } = walkExport(body, limits);
+  const { spanCount, spans } = walkExportSync(body, limits);
   const ids = new Set<string>();
   for (let row = 0; row < spanCount; row += 1) {
-    const at = spans.traceIdAt[row] as number;
+    const at = spans.traceIdOffset[row] as number;
     ids.add(body.toString('hex', at, at + 16));
   }
   return [...ids].map((id) => Buffer.from(id, 'hex'));
@@ -46,7 +46,7 @@ test('each trace comes back byte for byte, and the filter names its row groups',
   for (const id of bodies.flatMap(traceIdsOf).slice(0, 12)) {
     const groups = filter.groupsWithTrace(computeFingerprint(id));
     const found = await readTrace(file, id, groups);
-    expect(mergeTrace([found ?? Buffer.alloc(0)], id)).toEqual(mergeTrace(bodies, id));
+    expect(mergeTraceSync([found ?? Buffer.alloc(0)], id)).toEqual(mergeTraceSync(bodies, id));
   }
   expect(await readTrace(file, Buffer.alloc(16, 1), [0, 1, 2])).toBeNull();
 
@@ -91,7 +91,7 @@ test('a file is written again without some traces, and the others come back byte
     const groups = filter.groupsWithTrace(computeFingerprint(bytes));
     const found = await readTrace(file, bytes, erased.has(id) ? [0, 1] : groups);
     if (erased.has(id)) expect([found, groups]).toEqual([null, []]);
-    else expect(mergeTrace([found ?? Buffer.alloc(0)], bytes)).toEqual(mergeTrace(bodies, bytes));
+    else expect(mergeTraceSync([found ?? Buffer.alloc(0)], bytes)).toEqual(mergeTraceSync(bodies, bytes));
   }
   expect(written?.spans).toBeLessThan(1_000);
 

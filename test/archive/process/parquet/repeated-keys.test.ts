@@ -6,7 +6,7 @@ import { askDuckDb } from '../../../../src/archive/process/duckdb.ts';
 import { writeFile } from '../../../../src/archive/process/parquet/file-writer.ts';
 import { readTrace } from '../../../../src/archive/process/parquet/read-trace.ts';
 import { spanSql } from '../../../../src/archive/span-sql.ts';
-import { mergeTrace } from '../../../../src/otlp/trace-merge.ts';
+import { mergeTraceSync } from '../../../../src/otlp/trace-merge.ts';
 import { exportOf, spanFields, traceIdA } from '../../../otlp/bytes.ts';
 import { directoryForTest } from '../../../support/for-test.ts';
 import { bytesField, messageField } from '../../../support/protobuf-writer.ts';
@@ -40,7 +40,7 @@ test('the maps of a file have unique keys, and lose no value', async () => {
     traceIdA,
     [0],
   );
-  expect(mergeTrace([stored ?? Buffer.alloc(0)], traceIdA)).toEqual(mergeTrace([request], traceIdA));
+  expect(mergeTraceSync([stored ?? Buffer.alloc(0)], traceIdA)).toEqual(mergeTraceSync([request], traceIdA));
 });
 
 test('an error of the bundled DuckDB is reported with its reason', async () => {

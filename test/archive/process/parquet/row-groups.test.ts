@@ -19,7 +19,7 @@ const raw = new Uint8Array(0);
 
 /** The sizes of the batches of rows of so many bytes, whose resource has `resourceBytes`. */
 function sizes(rowBytes: readonly number[], resourceBytes: number): number[] {
-  const rows = rowBytes.map((end): Row => ({ raw, start: 0, end, traceIdAt: 0, scope: 0, key: '', before: null }));
+  const rows = rowBytes.map((end): Row => ({ raw, start: 0, end, traceIdOffset: 0, scope: 0, key: '', before: null }));
   const scopes = [{ resourceBytes: new Uint8Array(resourceBytes), scopeBytes: raw }];
   return [...batchesOf({ rows, scopes })].map(({ length }) => length);
 }

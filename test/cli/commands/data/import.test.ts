@@ -8,7 +8,7 @@ import { join } from 'node:path';
 import { afterAll, beforeEach, expect, onTestFinished, test, vi } from 'vitest';
 import { ImportRun } from '../../../../src/cli/import/import-run.ts';
 import { readTrace } from '../../../../src/otlp/read-trace.ts';
-import { exportResponse } from '../../../../src/otlp/responses.ts';
+import { encodeExportResponse } from '../../../../src/otlp/responses.ts';
 import { deepTest } from '../../../support/depth.ts';
 import { cleanEnvironment, quorate, run } from '../../run-quorate.ts';
 import { directoryForTest } from '../../../support/for-test.ts';
@@ -41,7 +41,7 @@ async function cluster(statusOf: (number: number) => number | null = () => 200, 
       const isOdd = names.includes('odd');
       response.writeHead(status, { 'content-type': 'application/x-protobuf' });
       return response.end(
-        exportResponse('protobuf', { rejectedSpans: isOdd ? 1 : 0, message: isOdd ? 'span 7: it is odd' : '' }),
+        encodeExportResponse('protobuf', { rejectedSpans: isOdd ? 1 : 0, message: isOdd ? 'span 7: it is odd' : '' }),
       );
     });
   });

@@ -1,19 +1,19 @@
 /**
- * Reads encoded messages into plain objects with the shape of OTLP JSON: hex ids, integers for enums, decimal strings
- * for 64-bit integers, base64, defaults left out, unknown fields dropped. If a message occurs twice, both are merged,
- * as protobuf prescribes. If a scalar occurs twice, the last one counts.
+ * Decodes protobuf messages into plain objects with the shape of OTLP JSON: hex IDs, integers for enums, decimal
+ * strings for 64-bit integers, and base64 for bytes. Defaults and unknown fields are omitted. As protobuf prescribes,
+ * two occurrences of a singular message field are merged, and the last occurrence of a scalar wins.
  */
 import { bug } from '../common/errors.ts';
-import { wireTypeOf, type FieldSchema, type MessageSchema } from './schema.ts';
-import { tagOf, WireError, WireReader, wireTypes } from './wire.ts';
+import { getWireType, type FieldSchema, type MessageSchema } from './schema.ts';
+import { makeTag, WireError, WireReader, wireTypes } from './wire.ts';
 
 export type JsonValue = string | number | boolean | JsonObject | JsonValue[];
 export interface JsonObject {
   [name: string]: JsonValue;
 }
 
-/** Messages may be nested at most this deep. Stored spans stay far below, because the walk limits their depth. */
-const depthMax = 200;
+/** Maximum nesting of messages. Stored spans stay far below it, because their depth is limited on ingest. */
+const maxDepth = 200;
 
 interface FieldTable {
   readonly byTag: ReadonlyMap<number, FieldSchema>;
@@ -21,11 +21,11 @@ interface FieldTable {
 }
 const fieldTables = new Map<MessageSchema, FieldTable>();
 
-function fieldTableOf(message: MessageSchema): FieldTable {
+function getFieldTable(message: MessageSchema): FieldTable {
   let table = fieldTables.get(message);
   if (!table) {
     table = {
-      byTag: new Map(message.fields.map((field) => [tagOf(field.number, wireTypeOf(field)), field])),
+      byTag: new Map(message.fields.map((field) => [makeTag(field.number, getWireType(field)), field])),
       numbers: new Set(message.fields.map(({ number }) => number)),
     };
     fieldTables.set(message, table);
@@ -34,9 +34,9 @@ function fieldTableOf(message: MessageSchema): FieldTable {
 }
 
 /**
- * Reads the message in the reader's range, to its end. Fields with the tag `skipTag` are left out.
+ * Decodes the message in the reader's range, omitting fields with the tag `skipTag`.
  *
- * @throws WireError if the bytes are not such a message.
+ * @throws WireError if the bytes do not match the schema.
  */
 export function readObject(message: MessageSchema, reader: WireReader, skipTag = 0): JsonObject {
   const object: JsonObject = {};
@@ -51,14 +51,17 @@ function readInto(
   skipTag: number,
   depth: number,
 ): void {
-  if (depth > depthMax) throw new WireError(`messages are nested deeper than ${depthMax}`, reader.at);
-  const { byTag, numbers } = fieldTableOf(message);
-  while (reader.at < reader.end) {
+  if (depth > maxDepth) throw new WireError(`messages are nested deeper than ${maxDepth}`, reader.offset);
+  const { byTag, numbers } = getFieldTable(message);
+  while (reader.offset < reader.end) {
     const tag = reader.readTag();
     const field = byTag.get(tag);
     if (tag === skipTag || !field) {
       if (!field && numbers.has(tag >>> 3))
-        throw new WireError(`field ${tag >>> 3} has wire type ${tag & 7}, which the schema does not allow`, reader.at);
+        throw new WireError(
+          `field ${tag >>> 3} has wire type ${tag & 7}, which the schema does not allow`,
+          reader.offset,
+        );
       reader.skip(tag);
     } else if (field.repeated) {
       const list = object[field.name];
@@ -66,10 +69,10 @@ function readInto(
       if (Array.isArray(list)) list.push(item);
       else object[field.name] = [item];
     } else {
-      const before = object[field.name];
+      const existing = object[field.name];
       if (message.oneof) for (const name of Object.keys(object)) if (name !== field.name) delete object[name];
       if (field.message) {
-        const nested = typeof before === 'object' && !Array.isArray(before) ? before : {};
+        const nested = typeof existing === 'object' && !Array.isArray(existing) ? existing : {};
         object[field.name] = readNested(nested, field.message, reader, depth);
       } else {
         const value = readScalar(field, reader);
@@ -83,7 +86,7 @@ function readInto(
 function readNested(object: JsonObject, message: MessageSchema, reader: WireReader, depth: number): JsonObject {
   const length = reader.readLength();
   const outerEnd = reader.end;
-  reader.end = reader.at + length;
+  reader.end = reader.offset + length;
   readInto(object, message, reader, 0, depth + 1);
   reader.end = outerEnd;
   return object;
@@ -112,15 +115,15 @@ function readScalar(field: FieldSchema, reader: WireReader): JsonValue {
       return reader.readFixed32();
     case 'int64':
       reader.readVarint64();
-      return decimal(reader.high | 0, reader.low);
+      return formatInt64(reader.high | 0, reader.low);
     case 'fixed64':
       reader.readFixed64();
-      // Zero is returned as a number, which is left out as a default. The string "0" could be a string field's value.
-      return reader.high === 0 && reader.low === 0 ? 0 : decimal(reader.high, reader.low);
+      // Return zero as a number, so that it is omitted as a default. The string "0" is not a default for string fields.
+      return reader.high === 0 && reader.low === 0 ? 0 : formatInt64(reader.high, reader.low);
     case 'double': {
-      const at = reader.at;
+      const offset = reader.offset;
       reader.advance(8);
-      return jsonDouble(Buffer.from(reader.bytes.buffer, reader.bytes.byteOffset + at, 8).readDoubleLE());
+      return toJsonDouble(Buffer.from(reader.bytes.buffer, reader.bytes.byteOffset + offset, 8).readDoubleLE());
     }
     case 'message':
       break;
@@ -130,36 +133,36 @@ function readScalar(field: FieldSchema, reader: WireReader): JsonValue {
 
 function readBuffer(reader: WireReader): Buffer {
   const length = reader.readLength();
-  const at = reader.at;
+  const offset = reader.offset;
   reader.advance(length);
-  return Buffer.from(reader.bytes.buffer, reader.bytes.byteOffset + at, length);
+  return Buffer.from(reader.bytes.buffer, reader.bytes.byteOffset + offset, length);
 }
 
-/** high * 2^32 + low as decimal digits. */
-function decimal(high: number, low: number): string {
+/** Formats high * 2^32 + low in decimal. */
+function formatInt64(high: number, low: number): string {
   const isSafe = high >= -0x20_0000 && high < 0x20_0000;
   return isSafe ? String(high * 2 ** 32 + low) : String((BigInt(high) << 32n) + BigInt(low));
 }
 
-/** Values that JSON has no number for become strings. So does -0, because JSON.stringify would drop its sign. */
-function jsonDouble(value: number): JsonValue {
+/** NaN and the infinities become strings. So does -0, because JSON.stringify would drop its sign. */
+function toJsonDouble(value: number): JsonValue {
   if (Object.is(value, -0)) return '-0';
   return Number.isFinite(value) ? value : String(value);
 }
 
 /** Yields a reader for the value of each length-delimited field with `tag` in the reader's range, in order. */
-export function* nestedRanges(reader: WireReader, tag: number): Generator<WireReader, void, void> {
-  while (reader.at < reader.end) {
-    const found = reader.readTag();
-    if (found === tag) {
+export function* iterateNestedMessages(reader: WireReader, tag: number): Generator<WireReader, void, void> {
+  while (reader.offset < reader.end) {
+    const currentTag = reader.readTag();
+    if (currentTag === tag) {
       const length = reader.readLength();
-      yield new WireReader(reader.bytes, reader.at, reader.at + length);
+      yield new WireReader(reader.bytes, reader.offset, reader.offset + length);
       reader.advance(length);
-    } else reader.skip(found);
+    } else reader.skip(currentTag);
   }
 }
 
-/** The tag of field `number`, if the field holds a message. */
-export function messageTag(number: number): number {
-  return tagOf(number, wireTypes.bytes);
+/** Returns the tag of a field that holds a nested message. */
+export function makeMessageTag(number: number): number {
+  return makeTag(number, wireTypes.bytes);
 }

@@ -1,37 +1,40 @@
 /**
- * The reasons why one span of an export is rejected while the others are accepted (rule C3), each with its sentence. A
- * span is never shortened to fit: if it exceeds a limit, it is rejected whole.
+ * Limits on spans, and the reasons for which one span of an export is rejected while the others are accepted (rule C3).
+ * A span that exceeds a limit is rejected, never truncated.
  */
 
-/** What one span, and one request, may hold. Sizes are bytes. */
+/** Limits on one span and on one request. Sizes are in bytes. */
 export interface SpanLimits {
   /** Encoded size of one span. The same limit applies to its resource and scope together. */
   readonly spanBytesMax: number;
-  /** Nesting of AnyValue: the value of an attribute is at depth 1, a value in its list at depth 2. */
+  /** Nesting depth of AnyValue. The value of an attribute is at depth 1, and an element of that value at depth 2. */
   readonly anyValueDepthMax: number;
   /** Attributes of one span, event, link, resource or scope. */
   readonly attributesMax: number;
   readonly eventsMax: number;
   readonly linksMax: number;
-  /** Encoded fields of one span, one resource or one scope, at every depth. This bounds the time to check them. */
+  /** Encoded fields in one span, resource or scope, at all depths. This bounds the validation time. */
   readonly fieldsMax: number;
-  /** The key of one attribute. At least 127, because the walk accepts keys up to that size without a check. */
+  /** Size of one attribute key. Must be at least 127, because the fast path accepts keys up to that size unchecked. */
   readonly keyBytesMax: number;
-  /** The encoded value of one attribute. At least 127, for the same reason. */
+  /** Encoded size of one attribute value. Must be at least 127, for the same reason. */
   readonly valueBytesMax: number;
   /**
-   * A block repeats each resource for each of its scopes. The resources and scopes, repeated like this, may have at
-   * most this many times the bytes of the request.
+   * Bounds write amplification. A block stores a resource once for each of its scopes, and the total size of these
+   * resources and scopes may be at most this multiple of the request size.
    */
   readonly sharedRatioMax: number;
-  /** Spans of one request, faulty ones included. More than twice as many resources and scopes count as damage. */
+  /**
+   * Spans in one request, including rejected ones. A request with more than twice as many resources and scopes is
+   * malformed.
+   */
   readonly spansPerRequestMax: number;
 }
 
-/** For stored spans, which were accepted earlier, perhaps under other limits. */
+/** For reading stored spans, which may have been accepted under other limits. */
 export const noSpanLimits: SpanLimits = {
   spanBytesMax: Number.POSITIVE_INFINITY,
-  // This limit remains, because it bounds the memory of the check.
+  // This limit stays finite, because it bounds the stack of the validator.
   anyValueDepthMax: 1_000,
   attributesMax: Number.POSITIVE_INFINITY,
   eventsMax: Number.POSITIVE_INFINITY,
@@ -43,7 +46,7 @@ export const noSpanLimits: SpanLimits = {
   spansPerRequestMax: Number.POSITIVE_INFINITY,
 };
 
-export const spanFaults = [
+export const spanRejectionReasons = [
   'trace-id',
   'span-id',
   'span-bytes',
@@ -57,14 +60,14 @@ export const spanFaults = [
   'key-bytes',
   'value-bytes',
   'spans-per-request',
-  /** Its trace was deleted, so nothing is wrong with the client. */
+  /** The span is valid, but its trace has been deleted. */
   'deleted',
 ] as const;
-export type SpanFault = (typeof spanFaults)[number];
+export type SpanRejectionReason = (typeof spanRejectionReasons)[number];
 
-/** The sentence for each limit that a span, its resource or its scope can exceed. */
-export const limitSentences: Readonly<
-  Record<Exclude<SpanFault, 'trace-id' | 'span-id' | 'deleted'>, (limits: SpanLimits) => string>
+/** The error message for each limit that a span, its resource or its scope can exceed. */
+export const limitMessages: Readonly<
+  Record<Exclude<SpanRejectionReason, 'trace-id' | 'span-id' | 'deleted'>, (limits: SpanLimits) => string>
 > = {
   'span-bytes': ({ spanBytesMax }) => `a span must have at most ${spanBytesMax} bytes`,
   'shared-bytes': ({ spanBytesMax }) => `its resource and scope must have at most ${spanBytesMax} bytes`,

@@ -1,0 +1,34 @@
+/** Reads the peer address of an encoded span: the target of a call, or the source of a message. */
+import { rankAddress, hasAddress, isAddressKeyLength, isIpAddress } from './address-keys.ts';
+import { getSpanAttributes, type SpanFields, readStringAttribute } from './span-fields.ts';
+
+const keyTag = 0x0a;
+const noBytes: Uint8Array = new Uint8Array(0);
+
+/**
+ * Returns the address as UTF-8 bytes, which are empty if the span has none. `fields` must have been read from `bytes`.
+ */
+export function readPeerAddress(bytes: Uint8Array, fields: SpanFields): Uint8Array {
+  if (!hasAddress(fields.kind)) return noBytes;
+  const { length, start, end } = getSpanAttributes(bytes, fields);
+  let [best, bestRank]: [Uint8Array, number] = [noBytes, Infinity];
+  for (let index = 0; index < length; index += 1) {
+    const offset = start[index] as number;
+    if (bytes[offset] === keyTag && !isAddressKeyLength(bytes[offset + 1] as number)) continue;
+    const { key, text } = readStringAttribute(bytes, offset, end[index] as number);
+    const rank = rankAddress(fields.kind, toLatin1(key), toLatin1(text));
+    // On a tie, the last attribute wins.
+    if (rank !== null && rank <= bestRank) [best, bestRank] = [text, rank];
+  }
+  return best;
+}
+
+/**
+ * Returns the address if it helps to distinguish calls with the same span name, such as `GET`, which OpenTelemetry uses
+ * for every HTTP GET request. Returns '' if the name already contains it, or if it is an IP address, because the
+ * machines behind a service come and go.
+ */
+export const getDistinguishingAddress = (name: string, address: string): string =>
+  isIpAddress(address) || name.includes(address) ? '' : address;
+
+const toLatin1 = (bytes: Uint8Array): string => Buffer.from(bytes).toString('latin1');

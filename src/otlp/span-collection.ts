@@ -1,0 +1,127 @@
+/**
+ * The spans collected for one trace, as a struct of arrays. One object per span would mean up to 100,000 objects that
+ * live as long as the lookup, and garbage-collecting them would stall the node.
+ *
+ * Invariants for each row: slices[slice].subarray(start, end) is a complete span, and scope is an index into `scopes`.
+ */
+import { KiB } from '../common/units.ts';
+import type { SpanFields } from './span-fields.ts';
+import { growColumn } from './span-table.ts';
+import type { Scope } from './walk.ts';
+
+/** Spans are copied into shared arenas of up to this size. */
+const maxArenaBytes = 64 * KiB;
+
+export class SpanCollection {
+  length = 0;
+  /** The total size of the spans and scopes that were copied. */
+  bytes = 0;
+  readonly slices: Buffer[] = [];
+  /** Deduplicated. Equal resources share one object. */
+  readonly scopes: Scope[] = [];
+  slice = new Uint32Array(256);
+  start = new Uint32Array(256);
+  end = new Uint32Array(256);
+  scope = new Uint32Array(256);
+  /** The sort key: start time and big-endian span ID, split into 32-bit halves that compare as numbers. */
+  timeHigh = new Uint32Array(256);
+  timeLow = new Uint32Array(256);
+  idHigh = new Uint32Array(256);
+  idLow = new Uint32Array(256);
+  readonly #scopeIndexes = new WeakMap<Scope, number>();
+  /**
+   * Keyed by the bytes of a resource. Holds a copy of them, and the indexes of the resource's scopes keyed by their
+   * bytes.
+   */
+  readonly #resources = new Map<string, { readonly bytes: Uint8Array; readonly scopes: Map<string, number> }>();
+  /** The slice that currently receives copies. */
+  #arena = Buffer.alloc(0);
+  #arenaUsedBytes = 0;
+
+  /** Adds a slice without copying it. Returns its index, to be passed to `add`. */
+  addSlice(slice: Uint8Array): number {
+    return this.slices.push(Buffer.from(slice.buffer, slice.byteOffset, slice.length)) - 1;
+  }
+
+  /** Adds a copy of the span that `fields` describes in `bytes`, to avoid retaining the much larger frame around it. */
+  addCopy(scope: Scope, bytes: Buffer, fields: SpanFields): void {
+    const length = fields.end - fields.start;
+    if (length > this.#arena.length - this.#arenaUsedBytes) {
+      this.#arena = Buffer.allocUnsafeSlow(Math.max(length, Math.min(2 * this.#arena.length, maxArenaBytes)));
+      this.#arenaUsedBytes = 0;
+      this.slices.push(this.#arena);
+    }
+    bytes.copy(this.#arena, this.#arenaUsedBytes, fields.start, fields.end);
+    this.add(scope, this.slices.length - 1, fields, this.#arenaUsedBytes);
+    this.#arenaUsedBytes += length;
+    this.bytes += length;
+  }
+
+  /** Adds the span that `fields` describes, which is located at offset `start` of the slice. */
+  add(scope: Scope, slice: number, fields: SpanFields, start = fields.start): void {
+    const row = this.length;
+    if (row === this.slice.length) this.#grow();
+    this.length = row + 1;
+    const bytes = this.slices[slice] as Buffer;
+    const spanIdAt = start + fields.spanIdOffset - fields.start;
+    this.slice[row] = slice;
+    this.start[row] = start;
+    this.end[row] = start + fields.end - fields.start;
+    this.scope[row] = this.#internScope(scope);
+    this.timeHigh[row] = fields.startHigh;
+    this.timeLow[row] = fields.startLow;
+    this.idHigh[row] = bytes.readUInt32BE(spanIdAt);
+    this.idLow[row] = bytes.readUInt32BE(spanIdAt + 4);
+  }
+
+  #internScope(scope: Scope): number {
+    let index = this.#scopeIndexes.get(scope);
+    if (index !== undefined) return index;
+    const resourceKey = toLatin1(scope.resourceBytes);
+    const scopeKey = toLatin1(scope.scopeBytes);
+    let resource = this.#resources.get(resourceKey);
+    if (resource === undefined) {
+      resource = { bytes: this.#copy(scope.resourceBytes), scopes: new Map() };
+      this.#resources.set(resourceKey, resource);
+    }
+    index = resource.scopes.get(scopeKey);
+    if (index === undefined) {
+      index = this.scopes.push({ resourceBytes: resource.bytes, scopeBytes: this.#copy(scope.scopeBytes) }) - 1;
+      resource.scopes.set(scopeKey, index);
+    }
+    this.#scopeIndexes.set(scope, index);
+    return index;
+  }
+
+  #copy(bytes: Uint8Array): Uint8Array {
+    this.bytes += bytes.length;
+    return new Uint8Array(bytes);
+  }
+
+  #grow(): void {
+    this.slice = growColumn(this.slice);
+    this.start = growColumn(this.start);
+    this.end = growColumn(this.end);
+    this.scope = growColumn(this.scope);
+    this.timeHigh = growColumn(this.timeHigh);
+    this.timeLow = growColumn(this.timeLow);
+    this.idHigh = growColumn(this.idHigh);
+    this.idLow = growColumn(this.idLow);
+  }
+
+  getSlice(row: number): Buffer {
+    return this.slices[this.slice[row] as number] as Buffer;
+  }
+
+  getScope(row: number): Scope {
+    return this.scopes[this.scope[row] as number] as Scope;
+  }
+
+  getSpanBytes(row: number): Uint8Array {
+    return this.getSlice(row).subarray(this.start[row], this.end[row]);
+  }
+}
+
+function toLatin1(bytes: Uint8Array): string {
+  return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).toString('latin1');
+}
