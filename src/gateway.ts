@@ -3,7 +3,7 @@ import { Audit } from './api/auth/audit.ts';
 import { openAuth } from './api/auth/auth-files.ts';
 import { ClientWarnings } from './api/http/client-warnings.ts';
 import { deletionRoutes } from './api/deletion/deletion-routes.ts';
-import { JsonWork } from './api/json/json-work.ts';
+import { JsonCodec } from './api/json/json-codec.ts';
 import { Meters } from './api/metrics/meters.ts';
 import { WatchedFile } from './api/watched-file.ts';
 import { createGrpcServer } from './api/otlp/grpc-server.ts';
@@ -61,7 +61,7 @@ export async function startGateway(config: GatewayConfig, logger: Logger): Promi
   );
   const followed: Pick<WatchedFile, 'begin' | 'look' | 'close'>[] = [...files, ...auth.files];
   const executor = openRealExecutor();
-  const json = new JsonWork({ clock, executor, logger });
+  const json = new JsonCodec({ clock, executor, logger });
   const cells = new Cells(config.members === null ? [] : [{ name: '', state: 'write', urls: config.members }], {
     clock,
     logger,

@@ -1,5 +1,5 @@
 /** Assembles one node from the platform, the peer transport, the trace store and the API, and stops them in order. */
-import { portTaken } from './api/http/port-taken.ts';
+import { toListenError } from './api/http/listen-errors.ts';
 import { ServiceGraph } from './api/metrics/service-graph.ts';
 import { localStores } from './replication/ap/own-log.ts';
 import type { NodeConfig } from './config/node-flags.ts';
@@ -137,7 +137,7 @@ async function startOn(
     signal,
     fatal: fail,
   }).catch((error: unknown) => {
-    throw portTaken(error, '--peer', config.peer) ?? error;
+    throw toListenError(error, '--peer', config.peer) ?? error;
   });
   opened = store;
   await removeTemporaryArchiveFiles(config.data, logger);

@@ -12,7 +12,7 @@ import type { ClientWarnings } from './http/client-warnings.ts';
 import type { Authorizer } from './auth/authorizer.ts';
 import type { ClientTls } from './http/tls.ts';
 import type { Intake } from './otlp/intake.ts';
-import type { JsonWork } from './json/json-work.ts';
+import type { JsonCodec } from './json/json-codec.ts';
 import type { LoopDelay } from './metrics/loop-delay.ts';
 import type { Meters } from './metrics/meters.ts';
 import type { PriceList } from './prices/prices.ts';
@@ -61,7 +61,7 @@ export interface ApiOptions extends ServerOptions {
   /** The redaction flags of this node, or null if it has none. */
   readonly redaction: RedactionRules | null;
   readonly executor: Executor;
-  readonly json: JsonWork;
+  readonly json: JsonCodec;
   /** Token prices of AI models. Undefined without `--prices`. */
   readonly prices?: PriceList | undefined;
 }

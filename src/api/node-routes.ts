@@ -9,7 +9,7 @@ import { logRoute } from './admin/log-route.ts';
 import { LoopDelay } from './metrics/loop-delay.ts';
 import { metricsRoutes } from './metrics/metrics-routes.ts';
 import type { ApiOptions, QueryDeps, StatusOptions } from './api-options.ts';
-import { compressAnswer } from './http/compression.ts';
+import { compressResponse } from './http/compression.ts';
 import { deletionRoutes } from './deletion/deletion-routes.ts';
 import { nodeDeleting } from './deletion/node-deleting.ts';
 import { jaegerV1Routes } from './jaeger/v1-routes.ts';
@@ -40,7 +40,7 @@ export const createServer = (options: ApiOptions): Promise<HttpServer> =>
     server.addHook('onClose', async () => loopDelay.close());
     const statusOptions = { ...options, loopDelay };
     // The OTLP route is registered earlier and compresses its own responses.
-    server.addHook('onSend', compressAnswer);
+    server.addHook('onSend', compressResponse);
     await server.register(zipkinTakeRoutes, { ...options, prefix: '/zipkin' });
     await registerDataRoutes(server, statusOptions);
     await server.register(healthRoutes, options);

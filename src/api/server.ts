@@ -13,15 +13,15 @@ import { isProbe } from './admin/health-routes.ts';
 import type { ServerOptions } from './api-options.ts';
 import { sendError } from './http/error-responses.ts';
 import { describeRequest } from './auth/audit.ts';
-import { ConnectionUse } from './http/connection-use.ts';
-import { boundConnections } from './http/connections.ts';
+import { ConnectionTracker } from './http/connection-tracker.ts';
+import { limitConnections } from './http/connections.ts';
 import { assertRouteHasRole } from './auth/authorizer.ts';
-import { isExport, otlpHttp, sendOtlpError, takePlainExport } from './otlp/otlp-http.ts';
+import { isExport, otlpHttpRoutes, sendOtlpError, tryFastPathExport } from './otlp/otlp-http.ts';
 import { within } from './self-traces/request-span.ts';
 import { requireTls } from './http/tls.ts';
-import { WebPages } from './http/web-pages.ts';
-import { acceptSockets } from './http/web-sockets.ts';
-import { endWith, noSuchPath, refuseOtherProtocol } from './http/wrong-endpoint.ts';
+import { OriginPolicy } from './http/origin-policy.ts';
+import { acceptWebSockets } from './http/web-sockets.ts';
+import { sendRawResponse, noSuchPathError, rejectOtherProtocol } from './http/wrong-endpoint.ts';
 
 /** Interval at which Node.js checks for requests that have timed out. */
 const timeoutCheckIntervalMs = 1_000;
@@ -43,7 +43,7 @@ export async function createHttpServer(
   const { audit, authorizer, limits, logger, meters, selfTraces } = options;
   /** Path prefixes by local port. */
   const prefixes = new Map<number | undefined, string>();
-  const tracker = new ConnectionUse(options);
+  const tracker = new ConnectionTracker(options);
   const server = Fastify({
     rewriteUrl: ({ method, url: rawUrl = '/', headers, socket }) => {
       // Proxies may send an absolute URL as the request target.
@@ -84,19 +84,19 @@ export async function createHttpServer(
   // otherwise drop.
   Object.assign(server.server, { httpAllowHalfOpen: true });
   if (options.tls !== null) requireTls(server.server, options.tls, { ...options, protocol: 'http' });
-  acceptSockets(server.server);
-  const connections = boundConnections(server.server, {
+  acceptWebSockets(server.server);
+  const connections = limitConnections(server.server, {
     clock: options.clock,
     protocol: 'http',
-    perSourceMax: limits.connectionsPerSourceMax,
-    max: options.maxConnections,
+    maxPerSource: limits.connectionsPerSourceMax,
+    maxTotal: options.maxConnections,
     meters,
   });
   server.setErrorHandler((error, { is404, headers }, reply) =>
     is404 && isExport(headers) ? sendOtlpError(reply, error, options) : sendError(reply, error, logger),
   );
   limitJsonBodies(server);
-  const originPolicy = new WebPages(options);
+  const originPolicy = new OriginPolicy(options);
   // Hooks apply only to routes that are registered after them.
   server.addHook('onRoute', assertRouteHasRole);
   // Requests are checked before their body is read, in this order:
@@ -110,12 +110,12 @@ export async function createHttpServer(
   server.decorateRequest('span', null);
   server.decorateRequest('outcome', null);
   server.addHook('onRequest', async (request, reply) => {
-    if (request.is404) throw noSuchPath(request, options);
+    if (request.is404) throw noSuchPathError(request, options);
     const { role, isAudited = role === 'read' || role === 'admin', isTraced = true } = request.routeOptions.config;
     request.principal = await audit.guard(
       () => describeRequest(request),
       () => {
-        originPolicy.guard(request);
+        originPolicy.checkOrigin(request);
         return authorizer.authorize(request.raw, role);
       },
     );
@@ -131,15 +131,15 @@ export async function createHttpServer(
   server.addHook('onResponse', async ({ method, routeOptions }, { elapsedTime, statusCode }) =>
     meters.httpRequest(elapsedTime, { method, route: routeOptions.url ?? '', status: statusCode }),
   );
-  await server.register(otlpHttp, options);
+  await server.register(otlpHttpRoutes, options);
   await registerRoutes(server);
   let isClosing = false;
   const fastifyListeners = server.server.listeners('request') as RequestListener[];
   server.server.removeAllListeners('request');
   server.server.on('request', (request, response) => {
-    if (!tracker.accepts(request, response) || originPolicy.applyCors(request, response)) return;
+    if (!tracker.admitRequest(request, response) || originPolicy.applyCors(request, response)) return;
     // During shutdown, Fastify handles all requests, because it asks clients to close their connections.
-    if (!isClosing && takePlainExport(request, response, options)) return;
+    if (!isClosing && tryFastPathExport(request, response, options)) return;
     for (const listener of fastifyListeners) listener(request, response);
   });
   return {
@@ -167,9 +167,9 @@ function handleClientError(
   if (error.code === 'ERR_HTTP_REQUEST_TIMEOUT') {
     options.meters.refused({ limit: 'requestTimeoutMs' });
     // Exporters retry after a 503, but drop their spans after a 408.
-    endWith(socket, options.isExport ? 503 : 408, 'the request did not arrive in time: send it again');
+    sendRawResponse(socket, options.isExport ? 503 : 408, 'the request did not arrive in time: send it again');
   } else if (error.code === 'HPE_HEADER_OVERFLOW') {
-    endWith(
+    sendRawResponse(
       socket,
       431,
       `the URL and headers exceed ${fixedLimits.headerBytesMax} bytes: shorten the query, or have the identity provider put fewer groups in the token`,
@@ -177,6 +177,6 @@ function handleClientError(
   } else {
     // `rawPacket` is a Buffer despite its declared type. Only HTTP parser errors have it.
     const firstBytes = error.rawPacket as unknown as Uint8Array | undefined;
-    refuseOtherProtocol(socket, firstBytes ?? new Uint8Array(0), options);
+    rejectOtherProtocol(socket, firstBytes ?? new Uint8Array(0), options);
   }
 }

@@ -6,9 +6,9 @@ import { Readable } from 'node:stream';
 import { buffer } from 'node:stream/consumers';
 import type { FastifyInstance } from 'fastify';
 import { Agent } from 'undici';
-import { exportRefusal } from '../api/http/error-responses.ts';
-import { drain } from '../api/otlp/otlp-http.ts';
-import type { Body } from '../api/otlp/request-body.ts';
+import { toExportRejection } from '../api/http/error-responses.ts';
+import { discardBody } from '../api/otlp/otlp-http.ts';
+import type { IncomingBody } from '../api/otlp/request-body.ts';
 import { QuorateError } from '../common/errors.ts';
 import { limits } from '../common/limits.ts';
 import { getContentType, encodeExportResponse, type OtlpEncoding, encodeRpcStatus } from '../otlp/responses.ts';
@@ -51,7 +51,7 @@ export class OtherSignals {
     server.setErrorHandler((error, { raw }, reply) => {
       // The handler around this one knows what to do.
       if (!(error instanceof QuorateError)) throw error;
-      const { http, status, headers } = exportRefusal(error);
+      const { http, status, headers } = toExportRejection(error);
       const encoding = encodingFor(raw.headers['content-type']);
       return reply.code(http).headers(headers).type(getContentType(encoding)).send(encodeRpcStatus(encoding, status));
     });
@@ -68,22 +68,22 @@ export class OtherSignals {
           const encoding = encodingFor(type);
           return await reply.type(getContentType(encoding)).send(encodeExportResponse(encoding, fullSuccess));
         } catch (error) {
-          drain(raw, limits.requestBytesMax);
+          discardBody(raw, limits.requestBytesMax);
           throw error;
         }
       });
   };
 
   /** The same for gRPC, by path. */
-  get calls(): ReadonlyMap<string, (body: Body) => Promise<Uint8Array>> {
+  get calls(): ReadonlyMap<string, (body: IncomingBody) => Promise<Uint8Array>> {
     return new Map(
       [...this.#urls.keys()].map((signal) => [
         `/opentelemetry.proto.collector.${signal}.v1.${signal === 'logs' ? 'Logs' : 'Metrics'}Service/Export`,
-        async ({ source, coding, announcedBytes }) => {
+        async ({ source, coding, declaredBytes }) => {
           const headers = {
             'content-type': getContentType('protobuf'),
             ...(coding === null ? {} : { 'content-encoding': coding }),
-            'content-length': String(announcedBytes),
+            'content-length': String(declaredBytes),
           };
           const answer = await this.#send(signal, headers, Readable.from(source, { objectMode: false }));
           const body = await buffer(answer.body);

@@ -2,7 +2,7 @@
 import type { FastifyInstance } from 'fastify';
 import { serveMetrics } from '../api/metrics/metrics-routes.ts';
 import type { ServerOptions } from '../api/api-options.ts';
-import { answerProbes } from '../api/admin/health-routes.ts';
+import { serveHealthProbes } from '../api/admin/health-routes.ts';
 import { openApiRoute } from '../api/v1/openapi-route.ts';
 import type { Cell } from './cell.ts';
 import type { Cells } from './cells.ts';
@@ -12,7 +12,7 @@ export async function ownRoutes(
   { cells, ...options }: ServerOptions & { readonly cells: Cells },
 ): Promise<void> {
   // Without a quorum the gateway still passes on stale lookups, and the members' 503 says when to come back. So it is ready.
-  answerProbes(server, () => {
+  serveHealthProbes(server, () => {
     const ready = cells.all.some((cell) => cell.answers);
     const waiting = ready
       ? null

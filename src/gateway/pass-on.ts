@@ -6,7 +6,7 @@ import type { IncomingHttpHeaders } from 'node:http';
 import type { Duplex, Readable } from 'node:stream';
 import Fastify, { type FastifyInstance, type FastifyReply, type FastifyRequest, type RouteOptions } from 'fastify';
 import type { ServerOptions, StatusOptions } from '../api/api-options.ts';
-import { isUpgrade, joinSocket } from '../api/http/web-sockets.ts';
+import { isUpgrade, proxyWebSocket } from '../api/http/web-sockets.ts';
 import { Meters } from '../api/metrics/meters.ts';
 import { registerDataRoutes } from '../api/node-routes.ts';
 import type { Cell, CellRequest } from './cell.ts';
@@ -66,7 +66,7 @@ export async function passOnRoutes(server: FastifyInstance, options: PassOnOptio
       const { status, socket, body: refusal, ...answer } = await cellForSocket().openSocket(asked);
       if (socket === null) return reply.code(status).headers(withoutOwn(answer.headers)).send(Buffer.concat(refusal));
       keep(socket);
-      return joinSocket(reply, socket, answer.headers);
+      return proxyWebSocket(reply, socket, answer.headers);
     }
     const answer = await ask({
       kind: method === 'GET' || method === 'HEAD' ? 'read' : 'change',

@@ -5,9 +5,9 @@ import { networkInterfaces } from 'node:os';
 import { Readable } from 'node:stream';
 import Fastify, { type FastifyInstance } from 'fastify';
 import { describe, expect, test } from 'vitest';
-import { boundConnections, type Connections } from '../../src/api/http/connections.ts';
+import { limitConnections, type Connections } from '../../src/api/http/connections.ts';
 import { Meters } from '../../src/api/metrics/meters.ts';
-import { bytesOf } from '../../src/api/otlp/request-body.ts';
+import { readChunks } from '../../src/api/otlp/request-body.ts';
 import { realClock } from '../../src/platform/real/clock.ts';
 
 async function everything(chunks: AsyncIterable<Uint8Array>): Promise<Uint8Array[]> {
@@ -23,8 +23,8 @@ async function withEndlessRequest(): Promise<{
   reading: Promise<unknown>;
 }> {
   const server = Fastify({ forceCloseConnections: 'idle' });
-  const connections = boundConnections(server.server, {
-    ...{ clock: realClock, protocol: 'http', perSourceMax: 9, max: 9, meters: new Meters() },
+  const connections = limitConnections(server.server, {
+    ...{ clock: realClock, protocol: 'http', maxPerSource: 9, maxTotal: 9, meters: new Meters() },
   });
   const { promise: started, resolve: start } = Promise.withResolvers<{ readonly body: Promise<Uint8Array[]> }>();
   server.removeAllContentTypeParsers();
@@ -33,7 +33,7 @@ async function withEndlessRequest(): Promise<{
     method: 'POST',
     url: '/',
     handler: (request) => {
-      const body = everything(bytesOf(request.raw));
+      const body = everything(readChunks(request.raw));
       start({ body });
       return body;
     },
@@ -55,7 +55,7 @@ test('a stop does not wait for ever for a body that never ends', async () => {
 
 test('a body that is cut off can be sent again', async () => {
   const stream = new Readable({ read: () => undefined });
-  const body = everything(bytesOf(stream));
+  const body = everything(readChunks(stream));
   stream.destroy(new Error('aborted'));
   await expect(body).rejects.toMatchObject({ code: 'unavailable', message: expect.stringContaining('send it again') });
 });
@@ -68,11 +68,11 @@ describe('where a server listens', () => {
     ['127.0.0.1', ['127.0.0.1']],
   ])('at %s it is reached at %j, until it is closed', async (host, reached) => {
     const server = createServer((socket) => socket.end('served'));
-    const connections = boundConnections(server, {
+    const connections = limitConnections(server, {
       clock: realClock,
       protocol: 'http',
-      perSourceMax: 9,
-      max: 9,
+      maxPerSource: 9,
+      maxTotal: 9,
       meters: new Meters(),
     });
     const address = await connections.listenAt({ host, port: 0 }, (one) => once(server.listen(one), 'listening'));
@@ -94,11 +94,11 @@ describe('where a server listens', () => {
   test('all addresses together hold no more connections than it may have', async () => {
     const server = createServer((socket) => socket.write('served'));
     const meters = new Meters();
-    const connections = boundConnections(server, {
+    const connections = limitConnections(server, {
       clock: realClock,
       protocol: 'http',
-      perSourceMax: 9,
-      max: 2,
+      maxPerSource: 9,
+      maxTotal: 2,
       meters,
     });
     const { host, port } = await connections.listenAt({ host: '127.0.0.1', port: 0 }, (one) =>
@@ -116,11 +116,11 @@ describe('where a server listens', () => {
 
   test.runIf(hasIpv6)('gRPC clients that leave ::1 leave no connection behind', async () => {
     const server = createServer((socket) => socket.resume());
-    const connections = boundConnections(server, {
+    const connections = limitConnections(server, {
       clock: realClock,
       protocol: 'grpc',
-      perSourceMax: 9,
-      max: 9,
+      maxPerSource: 9,
+      maxTotal: 9,
       meters: new Meters(),
     });
     const { port } = await connections.listenAt({ host: 'localhost', port: 0 }, (one) =>
@@ -136,11 +136,11 @@ describe('where a server listens', () => {
     await once(other, 'listening');
     const { port } = other.address() as AddressInfo;
     const server = createServer();
-    const connections = boundConnections(server, {
+    const connections = limitConnections(server, {
       clock: realClock,
       protocol: 'http',
-      perSourceMax: 9,
-      max: 9,
+      maxPerSource: 9,
+      maxTotal: 9,
       meters: new Meters(),
     });
     const listening = connections.listenAt({ host: 'localhost', port }, (one) => once(server.listen(one), 'listening'));

@@ -1,4 +1,7 @@
-/** `/api/v1/cluster/archive`: skips, verifies and accepts archive files, and hands the archive to a restored cluster. */
+/**
+ * `/api/v1/cluster/archive`: skips, verifies and accepts archive files, and transfers ownership of the archive to a
+ * restored cluster.
+ */
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify';
 import { QuorateError } from '../../common/errors.ts';
 import { limits } from '../../common/limits.ts';
@@ -6,7 +9,7 @@ import type { StatusOptions } from '../api-options.ts';
 import { createRouter, checkServiceScope } from '../v1/route.ts';
 import { routes } from '../v1/routes.ts';
 
-/** Nothing is sent while a large file is downloaded or rewritten. */
+/** The connection is idle while a large file is downloaded or rewritten. */
 const socketTimeoutMs = 300_000;
 
 export async function archiveRoutes(

@@ -1,6 +1,6 @@
 /**
- * `/api/v1/cluster`: the cluster as this node sees it, a digest to compare the data of the nodes, and changes of the
- * members, the leader and the mode. Any node takes these requests.
+ * `/api/v1/cluster`: the cluster status as this node sees it, a digest for comparing replicas, and changes of
+ * membership, leader and mode. Any node accepts these requests.
  */
 import type { FastifyInstance } from 'fastify';
 import { QuorateError } from '../../common/errors.ts';
@@ -22,7 +22,7 @@ export async function clusterRoutes(
       cluster.status;
     const { lastHandOver, retention, clockAlarm, leaderSinceMs, stalledMs, acks, lastWrite } = status;
     const { disk, logWrites, queues } = cluster.health;
-    const at = replica?.configuration;
+    const current = replica?.configuration;
     return {
       mode: mode.mode,
       modeEpoch: mode.epoch,
@@ -40,9 +40,10 @@ export async function clusterRoutes(
       appliedIndex: replica?.applied ?? 0,
       lastIndex: replica?.last ?? 0,
       promisedIndex: replica?.lostTail?.index ?? null,
-      configurationIndex: at?.index ?? null,
-      joint: at !== undefined && isJoint(at.configuration),
-      voterSets: at === undefined ? [] : getVoterSets(at.configuration).map((half) => half.map(toNodeId)),
+      configurationIndex: current?.index ?? null,
+      joint: current !== undefined && isJoint(current.configuration),
+      voterSets:
+        current === undefined ? [] : getVoterSets(current.configuration).map((voterSet) => voterSet.map(toNodeId)),
       stalledMs,
       acks,
       lastWrite,

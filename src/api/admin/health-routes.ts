@@ -1,6 +1,7 @@
 /**
- * `/livez`: the process answers. `/readyz`: 200 if it can take writes and linearizable reads, otherwise 503 and why. Proxies and load
- * balancers ask with GET, HEAD or OPTIONS, and many for `/` unless they are told a path.
+ * Health probes. `/livez` succeeds while the process responds. `/readyz` returns 200 if the node can serve writes and
+ * linearizable reads, and otherwise 503 with the reason. Proxies and load balancers probe with GET, HEAD or OPTIONS,
+ * and many request `/` by default.
  */
 import type { IncomingHttpHeaders } from 'node:http';
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify';
@@ -8,40 +9,40 @@ import type { ApiOptions } from '../api-options.ts';
 
 export interface Readiness {
   readonly ready: boolean;
-  /** What it waits for. */
+  /** Why the server is not ready, or null if it is. */
   readonly waiting: string | null;
 }
 
 export async function healthRoutes(server: FastifyInstance, { cluster }: Pick<ApiOptions, 'cluster'>): Promise<void> {
-  answerProbes(server, () => {
+  serveHealthProbes(server, () => {
     const { ready, waiting } = cluster.status;
     return { ready, waiting };
   });
 }
 
-export function answerProbes(server: FastifyInstance, readiness: () => Readiness): void {
-  const open = { config: { role: 'open' } } as const;
-  const live = async () => ({ alive: true });
-  const ready = async (_request: FastifyRequest, reply: FastifyReply) => {
-    const now = readiness();
-    return reply.code(now.ready ? 200 : 503).send(now);
+export function serveHealthProbes(server: FastifyInstance, getReadiness: () => Readiness): void {
+  const publicRoute = { config: { role: 'open' } } as const;
+  const handleLiveness = async () => ({ alive: true });
+  const handleReadiness = async (_request: FastifyRequest, reply: FastifyReply) => {
+    const state = getReadiness();
+    return reply.code(state.ready ? 200 : 503).send(state);
   };
-  // Each GET also answers HEAD.
-  server.get('/livez', open, live).options('/livez', open, live);
-  server.get('/readyz', open, ready).options('/readyz', open, ready);
+  // Fastify adds a HEAD route for each GET route.
+  server.get('/livez', publicRoute, handleLiveness).options('/livez', publicRoute, handleLiveness);
+  server.get('/readyz', publicRoute, handleReadiness).options('/readyz', publicRoute, handleReadiness);
 }
 
-interface Asked {
+interface ProbeRequest {
   readonly method?: string | undefined;
   readonly url: string;
   readonly headers: IncomingHttpHeaders;
 }
 
 /**
- * Whether this is the probe of a load balancer that was told no path. Apache asks for `*`, and the oldest of Amazon for
- * `/index.html`. A browser gets the web UI there.
+ * Returns true for a load balancer's probe of its default path: usually `/`, but `*` for Apache and `/index.html` for
+ * Amazon's Classic Load Balancer. Browsers are excluded, so that they reach the web UI.
  */
-export const isProbe = ({ method = '', url, headers }: Asked): boolean =>
+export const isProbe = ({ method = '', url, headers }: ProbeRequest): boolean =>
   /^(?:\*|\/|\/index\.html)(?:\?|$)/.test(url) &&
   /^(?:GET|HEAD|OPTIONS)$/.test(method) &&
   headers.accept?.includes('text/html') !== true;

@@ -1,4 +1,4 @@
-/** `/api/v1/cluster/holds`: legal holds, which keep traces in the archive. Any node takes these requests. */
+/** `/api/v1/cluster/holds`: legal holds, which keep traces in the archive. Any node accepts these requests. */
 import type { FastifyInstance } from 'fastify';
 import { QuorateError } from '../../common/errors.ts';
 import { limits } from '../../common/limits.ts';
@@ -29,7 +29,7 @@ export async function holdRoutes(
   serve(routes.placeHold, async ({ body: { traceId, ticket }, principal, query }) => {
     const seen = archive.newest;
     const isMissing = !query.allowMissing && !(await isStored(traceId));
-    // A missing archive is reported first, by the leader.
+    // If there is no archive, let the leader report that instead of the missing trace.
     const { holdsBack = false, place = null } = archive.status ?? {};
     if (isMissing && (holdsBack || place !== null))
       throw new QuorateError(
@@ -41,16 +41,16 @@ export async function holdRoutes(
       if (!isMissing || !(error instanceof QuorateError) || error.code !== 'conflict') throw error;
       throw new QuorateError('conflict', error.message, { details: { isStored: false } });
     });
-    // Checked afterwards, because a deletion can commit between the lookup and the hold.
+    // Checked afterward, because a deletion can commit between the lookup and the hold.
     if (cluster.isDeleted(Buffer.from(traceId, 'hex'))) {
       await archive.change({ what: 'release', traceId, ticket });
       throw new QuorateError('conflict', `trace ${traceId} was deleted, so it cannot be held`);
     }
-    return { holds: archive.holds.filter((one) => one.traceId === traceId) };
+    return { holds: archive.holds.filter((hold) => hold.traceId === traceId) };
   });
 
   serve(routes.releaseHold, async ({ query: { ticket }, params: { traceId } }) => {
     await archive.change({ what: 'release', traceId, ticket });
-    return { holds: archive.holds.filter((one) => one.traceId === traceId) };
+    return { holds: archive.holds.filter((hold) => hold.traceId === traceId) };
   });
 }

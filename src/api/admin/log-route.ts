@@ -1,8 +1,8 @@
-/** For `quorate backup`: the committed log of this node, and all traces that were ever deleted. */
+/** Routes for `quorate backup`: this node's committed log, and the tombstones of all deleted traces. */
 import type { FastifyInstance } from 'fastify';
 import { encodeDeletions } from '../../store/log/deletion-list.ts';
 import type { ApiOptions } from '../api-options.ts';
-import { sendText } from '../http/streaming.ts';
+import { sendStream } from '../http/streaming.ts';
 import { createRouter } from '../v1/route.ts';
 import { routes } from '../v1/routes.ts';
 
@@ -11,11 +11,11 @@ export async function logRoute(server: FastifyInstance, { clock, cluster }: ApiO
 
   serve(routes.downloadLog, async ({ query }, reply) => {
     const { commit, piece } = await cluster.copyLog(query.after);
-    // The spans in it are compressed already. `identity` keeps the server from trying again.
+    // The spans are already compressed. `identity` disables response compression.
     void reply
       .type('application/octet-stream')
       .headers({ 'content-encoding': 'identity', 'quorate-commit-index': commit, 'quorate-mode': cluster.mode.mode });
-    return sendText(reply, piece);
+    return sendStream(reply, piece);
   });
 
   serve(routes.downloadTombstones, async ({ query }, reply) => {

@@ -1,4 +1,7 @@
-/** `/api/v1/cluster/checkpoint` and `/api/v1/cluster/proofs`: what an auditor needs to believe a trace. */
+/**
+ * `/api/v1/cluster/checkpoint` and `/api/v1/cluster/proofs`: checkpoints and Merkle proofs with which an auditor
+ * verifies a trace.
+ */
 import type { FastifyInstance } from 'fastify';
 import { QuorateError } from '../../common/errors.ts';
 import { readTrace } from '../../otlp/read-trace.ts';
@@ -17,7 +20,7 @@ export async function proofRoutes(
   serve(routes.proveTrace, async ({ params, request }) => {
     const traceId = Buffer.from(params.traceId, 'hex');
     const { proof, spanIds, lacksTree, provableFromMs, skippedFiles } = await archive.proofs.prove(traceId);
-    // Afterwards: the trace may have been deleted meanwhile.
+    // Read the trace after building the proof, because it may have been deleted in the meantime.
     const { trace, release } = await store.readsFor(null).read(traceId, null);
     release();
     if (trace === null)

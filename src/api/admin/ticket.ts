@@ -1,14 +1,17 @@
-/** Why somebody holds or deletes traces: a number of another system, which stays for ever. */
+/**
+ * A ticket records the reason for a legal hold or a deletion, usually as an ID from another system. It is stored
+ * permanently.
+ */
 import { badRequest } from '../../common/errors.ts';
 import { limits } from '../../common/limits.ts';
 
-/** Throws `bad-request`. */
-export function parseTicket(given: string): string {
-  const ticket = given.trim();
+/** Returns the trimmed ticket. Throws `bad-request` if it is invalid. */
+export function parseTicket(value: string): string {
+  const ticket = value.trim();
   if (ticket === '') throw badRequest('the ticket is empty: say why, for example "case 12"');
   if (ticket.length > limits.ticketCharactersMax)
     throw badRequest(`the ticket has ${ticket.length} characters: give at most ${limits.ticketCharactersMax}`);
-  // A list shows it in one line.
+  // Listings print a ticket on one line.
   if (/[\p{Cc}\p{Cs}\u2028\u2029]/u.test(ticket)) throw badRequest('the ticket has control characters: leave them out');
   return ticket;
 }

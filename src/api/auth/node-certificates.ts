@@ -55,7 +55,7 @@ export async function openCertificates(
     tls: tls &&
       clients && {
         createServer: (serverOptions) => clients.createServer(serverOptions),
-        allowsPlain: tls.mode === 'prefer',
+        allowsPlaintext: tls.mode === 'prefer',
       },
     peerTls: peerTls && peers && new PeerTls({ ...peerTls, certificates: peers }),
     files: certificates.map(({ files }) => files),

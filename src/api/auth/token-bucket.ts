@@ -58,13 +58,13 @@ export class TokenBucket {
 
   /** Charges or refunds the difference between the actual and the declared size of a request. */
   reconcile({
-    announcedBytes,
+    declaredBytes,
     inflatedBytes,
   }: {
-    readonly announcedBytes: number;
+    readonly declaredBytes: number;
     readonly inflatedBytes: number;
   }): void {
     this.sentBytes += inflatedBytes;
-    this.#availableBytes -= inflatedBytes - announcedBytes;
+    this.#availableBytes -= inflatedBytes - declaredBytes;
   }
 }

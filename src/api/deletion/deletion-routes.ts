@@ -8,7 +8,7 @@ import { readGaps, summarizeGaps } from './gaps.ts';
 import { badRequest, QuorateError } from '../../common/errors.ts';
 import type { DeletablePart, DeletableTraces, DeletionResult } from '../../common/http-answers.ts';
 import type { ApiOptions } from '../api-options.ts';
-import { ndjson, sendText, whenCancelled } from '../http/streaming.ts';
+import { ndjson, sendStream, onCancel } from '../http/streaming.ts';
 import type { Deleting } from './deleting.ts';
 import { deletableParts, lastOf, resolveDeletion, sumsOf } from './deletion-request.ts';
 import { createRouter, checkServiceScope } from '../v1/route.ts';
@@ -35,7 +35,7 @@ export async function deletionRoutes(
     if (request.headers.accept?.includes(ndjson) !== true) return end(await lastOf(parts));
     // A mistake in the condition is answered as such, not by a broken connection.
     const first = await parts.next();
-    return sendText(reply.type(ndjson), linesOf(first, parts, end));
+    return sendStream(reply.type(ndjson), linesOf(first, parts, end));
   });
 
   serve(routes.deleteTraces, async ({ body, query, principal, request }, reply): Promise<DeletionResult> => {
@@ -85,7 +85,7 @@ export async function deletionRoutes(
 
 function cancelledWith(reply: FastifyReply): AbortSignal {
   const ending = new AbortController();
-  whenCancelled(reply, () => ending.abort(new QuorateError('unavailable', 'the client has left')));
+  onCancel(reply, () => ending.abort(new QuorateError('unavailable', 'the client has left')));
   // Nothing is sent while the archive is read.
   reply.raw.setTimeout(0);
   return ending.signal;

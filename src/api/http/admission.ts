@@ -1,30 +1,30 @@
 /**
- * One memory budget, in bytes, for all requests that are being read, decompressed and stored. When it is used up, a
- * request is refused before its body is read (rule C6). A client that is known by its name gets half of the budget at most.
- * Otherwise a few bodies that it announces and never sends would keep all others out.
+ * Admission control: one memory budget for all requests that are being read, decompressed and stored. When it is
+ * exhausted, requests are rejected before their body is read (rule C6). A named client may reserve at most half of the
+ * budget. Otherwise it could starve all others by declaring a few large bodies and never sending them.
  */
 export class Admission {
-  readonly #bytesMax: number;
-  #bytes = 0;
-  /** Reserved bytes by client. */
-  readonly #byClient = new Map<object, number>();
+  readonly #maxBytes: number;
+  #reservedBytes = 0;
+  readonly #bytesByClient = new Map<object, number>();
 
-  constructor(bytesMax: number) {
-    this.#bytesMax = bytesMax;
+  constructor(maxBytes: number) {
+    this.#maxBytes = maxBytes;
   }
 
   get bytes(): number {
-    return this.#bytes;
+    return this.#reservedBytes;
   }
 
-  /** A reservation of `bytes`, or null when there is no room for them. `client` is null if it has no name. */
+  /** Reserves `bytes`, or returns null if they are not available. `client` is null for a client without a name. */
   admit(bytes: number, client: object | null = null): Reservation | null {
     let reserved = 0;
     const grow = (total: number): boolean => {
-      const more = Math.max(0, total - reserved);
-      if (this.#bytes + more > this.#bytesMax || !this.#isFair(client, reserved, more)) return false;
-      this.#take(more, client);
-      reserved += more;
+      const extraBytes = Math.max(0, total - reserved);
+      if (this.#reservedBytes + extraBytes > this.#maxBytes || !this.#isWithinClientShare(client, reserved, extraBytes))
+        return false;
+      this.#adjust(extraBytes, client);
+      reserved += extraBytes;
       return true;
     };
     if (!grow(bytes)) return null;
@@ -34,32 +34,34 @@ export class Admission {
       },
       grow,
       release: () => {
-        this.#take(-reserved, client);
+        this.#adjust(-reserved, client);
         reserved = 0;
       },
     };
   }
 
-  /** The only request of a client may have any size. */
-  #isFair(client: object | null, reserved: number, more: number): boolean {
+  /** A client's only request is exempt from the per-client limit. */
+  #isWithinClientShare(client: object | null, reserved: number, extraBytes: number): boolean {
     if (client === null) return true;
-    const held = this.#byClient.get(client) ?? 0;
-    return held === reserved || held + more <= this.#bytesMax / 2;
+    const clientBytes = this.#bytesByClient.get(client) ?? 0;
+    return clientBytes === reserved || clientBytes + extraBytes <= this.#maxBytes / 2;
   }
 
-  #take(bytes: number, client: object | null): void {
-    this.#bytes += bytes;
+  #adjust(bytes: number, client: object | null): void {
+    this.#reservedBytes += bytes;
     if (client === null) return;
-    const held = (this.#byClient.get(client) ?? 0) + bytes;
-    if (held === 0) this.#byClient.delete(client);
-    else this.#byClient.set(client, held);
+    const clientBytes = (this.#bytesByClient.get(client) ?? 0) + bytes;
+    if (clientBytes === 0) this.#bytesByClient.delete(client);
+    else this.#bytesByClient.set(client, clientBytes);
   }
 }
 
 export interface Reservation {
-  /** What is reserved now. */
+  /** Bytes currently reserved. */
   readonly bytes: number;
-  /** Raises the reservation to `total` bytes, before they are used. False when there is no room for them. */
+  /**
+   * Raises the reservation to `total` bytes. Call it before allocating them. Returns false if they are not available.
+   */
   readonly grow: (total: number) => boolean;
   /** Returns all reserved bytes to the budget. Safe to call twice. */
   readonly release: () => void;

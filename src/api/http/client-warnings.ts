@@ -1,6 +1,6 @@
 /**
- * Logs the mistakes of clients. A client repeats its mistake with every export, so each mistake is logged once a
- * minute. The number of lines in a minute is limited, for each client and for all together.
+ * Rate-limited log of client errors. A misconfigured client repeats its error with every export, so each error is
+ * logged once a minute. The number of lines per minute is also limited, both per client and in total.
  */
 import { limits } from '../../common/limits.ts';
 import type { Logger } from '../../common/logger.ts';
@@ -11,20 +11,22 @@ export class ClientWarnings {
   readonly #logger: Logger;
   readonly #logged = new Set<string>();
   readonly #countByClient = new Map<string, number>();
-  #sinceMs = -Infinity;
+  #windowStartMs = -Infinity;
 
   constructor({ clock, logger }: { readonly clock: Clock; readonly logger: Logger }) {
     this.#clock = clock;
     this.#logger = logger;
   }
 
-  /** Logs `sentence`, unless it was logged for the same client in this minute, or a limit is reached. */
+  /**
+   * Logs `message`, unless it was already logged for this client in the current minute, or a limit has been reached.
+   */
   warn(client: string, message: string, fields: object = {}): void {
     const nowMs = this.#clock.monotonicMs();
-    if (nowMs - this.#sinceMs >= limits.clientWarningsMs) {
+    if (nowMs - this.#windowStartMs >= limits.clientWarningsMs) {
       this.#logged.clear();
       this.#countByClient.clear();
-      this.#sinceMs = nowMs;
+      this.#windowStartMs = nowMs;
     }
     const line = `${client} ${message}`;
     const count = this.#countByClient.get(client) ?? 0;

@@ -1,14 +1,14 @@
 /**
- * Compresses large answers for clients that accept it. Compression runs on the thread pool, which log writes need, too.
- * So it uses the lowest level, compresses one piece at a time, and pauses while the client does not read.
+ * Compresses large responses for clients that accept it. Compression shares the thread pool with log writes, so it uses
+ * the lowest level, processes one chunk at a time, and respects backpressure from the client.
  */
 import { pipeline, Readable } from 'node:stream';
 import { constants, createGzip, createZstdCompress } from 'node:zlib';
 import type { FastifyReply, FastifyRequest } from 'fastify';
 
-/** A shorter answer is sent uncompressed: compression would not make it arrive sooner. */
-const compressedBytesMin = 4 * 1024;
-/** Compressed bytes made in one step. */
+/** Smaller responses are sent uncompressed, because compression would not make them arrive sooner. */
+const minCompressibleBytes = 4 * 1024;
+/** Size of each compressed output chunk, in bytes. */
 const chunkSize = 64 * 1024;
 
 const compressors = {
@@ -17,28 +17,32 @@ const compressors = {
 } as const;
 type Coding = keyof typeof compressors;
 
-/** An `onSend` hook. Returns what is sent instead of `payload`. */
-export async function compressAnswer(
+/** An `onSend` hook. Returns the payload to send. */
+export async function compressResponse(
   { method, headers }: FastifyRequest,
   reply: FastifyReply,
   payload: unknown,
 ): Promise<unknown> {
   const isStream = payload instanceof Readable;
-  const isLong = (typeof payload === 'string' || payload instanceof Uint8Array) && payload.length >= compressedBytesMin;
-  if (method !== 'GET' || !(isStream || isLong) || reply.hasHeader('content-encoding')) return payload;
-  // `WebPages` may have set this header, too, so the value is added.
+  const isLarge =
+    (typeof payload === 'string' || payload instanceof Uint8Array) && payload.length >= minCompressibleBytes;
+  if (method !== 'GET' || !(isStream || isLarge) || reply.hasHeader('content-encoding')) return payload;
+  // Append, because `OriginPolicy` may have set this header too.
   reply.raw.appendHeader('vary', 'accept-encoding');
-  const coding = acceptedCoding(headers['accept-encoding'], ['zstd', 'gzip']);
+  const coding = negotiateCoding(headers['accept-encoding'], ['zstd', 'gzip']);
   if (coding === null) return payload;
   void reply.header('content-encoding', coding).removeHeader('content-length');
   const compressor = compressors[coding]();
   if (!isStream) return compressor.end(payload);
-  // When the payload or the compressor fails, or the client disconnects, both streams end.
+  // `pipeline` destroys both streams if either fails or the client disconnects.
   return pipeline(payload, compressor, () => undefined);
 }
 
-/** The coding that an Accept-Encoding header prefers, the first of equals; null: it accepts none of `codings`. */
-export function acceptedCoding<Name extends Coding>(
+/**
+ * Returns the coding that an Accept-Encoding header prefers, or null if it accepts none of `codings`. The earlier
+ * coding wins a tie.
+ */
+export function negotiateCoding<Name extends Coding>(
   header: string | string[] | undefined,
   codings: readonly Name[],
 ): Name | null {
@@ -49,8 +53,8 @@ export function acceptedCoding<Name extends Coding>(
     const [name = '', weight] = offer.replaceAll(/\s/g, '').split(/;q=/);
     weights.set(name.replace(/^x-/, ''), weight === undefined ? 1 : Number(weight));
   }
-  // `*` stands for gzip only: an old client that sends it may not know zstd.
-  const weightOf = (name: Name): number => weights.get(name) ?? (name === 'gzip' ? weights.get('*') : undefined) ?? 0;
-  const [best] = codings.toSorted((a, b) => weightOf(b) - weightOf(a));
-  return best !== undefined && weightOf(best) > 0 ? best : null;
+  // `*` matches only gzip, because an old client that sends it may not support zstd.
+  const getWeight = (name: Name): number => weights.get(name) ?? (name === 'gzip' ? weights.get('*') : undefined) ?? 0;
+  const [best] = codings.toSorted((a, b) => getWeight(b) - getWeight(a));
+  return best !== undefined && getWeight(best) > 0 ? best : null;
 }

@@ -1,6 +1,6 @@
 /**
- * Listens for connections, and limits how many one remote address may hold: a client that leaks connections must not
- * shut out the others. All addresses together must not use up the files that the node may open.
+ * Listens for connections and limits their number. The limit per remote address keeps a client that leaks connections
+ * from locking out the others. The total limit keeps the node from running out of file descriptors.
  */
 import { once } from 'node:events';
 import { type AddressInfo, createServer, type Server, type Socket } from 'node:net';
@@ -12,114 +12,114 @@ import type { Meters, Protocol } from '../metrics/meters.ts';
 export interface ConnectionsOptions {
   readonly clock: Clock;
   readonly protocol: Protocol;
-  readonly perSourceMax: number;
-  /** Of all addresses together. */
-  readonly max: number;
+  readonly maxPerSource: number;
+  /** Maximum number of connections from all addresses together. */
+  readonly maxTotal: number;
   readonly meters: Meters;
 }
 
 /** The connections of one server. */
 export interface Connections {
   /**
-   * Listens at `address` by calling `listen`. `localhost` means 127.0.0.1 and ::1, because some clients try only one of
-   * them. Resolves with the address and its real port. Rejects when a port is taken.
+   * Binds `address` by calling `listen`. `localhost` binds both 127.0.0.1 and ::1, because some clients try only one of
+   * them. Resolves with the address and the bound port. Rejects if the port is in use.
    */
   readonly listenAt: (address: Address, listen: (address: Address) => Promise<unknown>) => Promise<Address>;
-  /** Also takes connections at this address. Resolves with its real port. Rejects when the port is taken. */
+  /** Accepts connections on an additional address. Resolves with the bound port. Rejects if the port is in use. */
   readonly alsoListenAt: (address: Address) => Promise<number>;
   /**
-   * Closes the server by calling `end`, and the listeners that were added to it. Requests in progress may finish. After
-   * `patienceMs`, all connections that are left are closed: Node.js does not apply its request timeout while a server closes, so a
-   * body that never ends would block the stop for ever.
+   * Calls `closeServer` and closes the additional listeners. Requests in progress may finish, but the remaining
+   * connections are destroyed after `timeoutMs`. Node.js does not enforce its request timeout while a server is
+   * closing, so an unfinished body would otherwise block shutdown forever.
    */
-  readonly close: (end: () => Promise<unknown>, timeoutMs?: number) => Promise<void>;
+  readonly close: (closeServer: () => Promise<unknown>, timeoutMs?: number) => Promise<void>;
 }
 
-/** Limits the connections of `server`. A connection above the limit is closed at once. */
-export function boundConnections(
+/** Enforces the connection limits on `server`. A connection above a limit is closed immediately. */
+export function limitConnections(
   server: Server,
-  { clock, protocol, perSourceMax, max, meters }: ConnectionsOptions,
+  { clock, protocol, maxPerSource, maxTotal, meters }: ConnectionsOptions,
 ): Connections {
-  const bySource = new Map<string, number>();
+  const countBySource = new Map<string, number>();
   const sockets = new Set<Socket>();
-  // This listener runs before the server's own, which would begin to read.
+  // This listener must run before the server's own, which would start reading.
   server.prependListener('connection', (socket: Socket) => {
     const source = socket.remoteAddress ?? '';
-    const open = bySource.get(source) ?? 0;
-    if (open >= perSourceMax) {
+    const openCount = countBySource.get(source) ?? 0;
+    if (openCount >= maxPerSource) {
       meters.refused({ limit: 'connectionsPerSourceMax' });
       socket.destroy();
       return;
     }
-    bySource.set(source, open + 1);
+    countBySource.set(source, openCount + 1);
     sockets.add(socket);
     meters.connections(protocol, 1);
     socket.once('close', () => {
       sockets.delete(socket);
-      const left = (bySource.get(source) ?? 1) - 1;
-      if (left === 0) bySource.delete(source);
-      else bySource.set(source, left);
+      const remaining = (countBySource.get(source) ?? 1) - 1;
+      if (remaining === 0) countBySource.delete(source);
+      else countBySource.set(source, remaining);
       meters.connections(protocol, -1);
     });
   });
-  // With TLS, only the socket inside it knows whether the client has sent anything.
+  // With TLS, only the decrypted socket shows whether the client has sent a request.
   server.on('secureConnection', (socket: Socket) => {
     sockets.add(socket);
     socket.once('close', () => sockets.delete(socket));
   });
-  const limitAll = (listener: Server): void => {
-    listener.maxConnections = max;
+  const applyTotalLimit = (listener: Server): void => {
+    listener.maxConnections = maxTotal;
     listener.on('drop', () => meters.refused({ limit: 'connectionsPercentMax' }));
   };
-  limitAll(server);
-  const added: Server[] = [];
-  const add = async (address: Address): Promise<number> => {
-    const other = await listenToo(server, address, protocol);
-    limitAll(other);
-    added.push(other);
-    return (other.address() as AddressInfo).port;
+  applyTotalLimit(server);
+  const extraListeners: Server[] = [];
+  const addListener = async (address: Address): Promise<number> => {
+    const listener = await createForwardingListener(server, address, protocol);
+    applyTotalLimit(listener);
+    extraListeners.push(listener);
+    return (listener.address() as AddressInfo).port;
   };
-  /** On a machine without IPv6, 127.0.0.1 must do. */
+  /** On a machine without IPv6, listen only on 127.0.0.1. */
   const addIpv6 = (port: number): Promise<unknown> =>
-    add({ host: '::1', port }).catch((error: unknown) => {
+    addListener({ host: '::1', port }).catch((error: unknown) => {
       const { code } = error as NodeJS.ErrnoException;
       if (code !== 'EADDRNOTAVAIL' && code !== 'EAFNOSUPPORT') throw error;
     });
   return {
     listenAt: async (address, listen) => {
-      const isEveryLoopback = address.host === 'localhost';
-      await listen(isEveryLoopback ? { ...address, host: '127.0.0.1' } : address);
+      const isLocalhost = address.host === 'localhost';
+      await listen(isLocalhost ? { ...address, host: '127.0.0.1' } : address);
       const { port } = server.address() as AddressInfo;
-      if (isEveryLoopback) await addIpv6(port);
+      if (isLocalhost) await addIpv6(port);
       return { host: address.host, port };
     },
     alsoListenAt: async ({ host, port }) => {
-      if (host !== 'localhost') return add({ host, port });
-      const real = await add({ host: '127.0.0.1', port });
-      await addIpv6(real);
-      return real;
+      if (host !== 'localhost') return addListener({ host, port });
+      const boundPort = await addListener({ host: '127.0.0.1', port });
+      await addIpv6(boundPort);
+      return boundPort;
     },
-    close: async (end, timeoutMs = limits.stopPatienceMs) => {
+    close: async (closeServer, timeoutMs = limits.stopPatienceMs) => {
       const cancel = clock.after(timeoutMs, () => {
         for (const socket of sockets) socket.destroy();
       });
-      // A client that has sent nothing waits for no answer.
+      // A client that has sent nothing is not waiting for a response.
       for (const socket of sockets) if (socket.bytesRead === 0) socket.destroy();
-      const closed = added.map((other) => once(other, 'close'));
-      for (const other of added) other.close();
-      await Promise.all([end(), ...closed]);
+      const closed = extraListeners.map((listener) => once(listener, 'close'));
+      for (const listener of extraListeners) listener.close();
+      await Promise.all([closeServer(), ...closed]);
       cancel();
     },
   };
 }
 
-/** Listens and passes the connections on to `server`. */
-async function listenToo(server: Server, address: Address, protocol: Protocol): Promise<Server> {
-  // An HTTP client may close its side and still wait for the answer. gRPC clients do not do this, and nobody would
-  // close the server's side of their connections.
+/** Listens on `address` and passes its connections to `server`. */
+async function createForwardingListener(server: Server, address: Address, protocol: Protocol): Promise<Server> {
+  // An HTTP client may half-close and still wait for the response. gRPC clients never do, and their half-open
+  // connections would leak.
   const options = { allowHalfOpen: protocol === 'http', noDelay: true };
-  const other = createServer(options, (socket) => server.emit('connection', socket));
-  other.listen(address);
-  await once(other, 'listening');
-  return other;
+  const listener = createServer(options, (socket) => server.emit('connection', socket));
+  listener.listen(address);
+  await once(listener, 'listening');
+  return listener;
 }

@@ -1,15 +1,17 @@
-/** Turns failures into answers, so that every route answers the same error code with the same words. */
+/** Converts errors to responses, so that an error code maps to the same status and body on every route. */
 import type { FastifyReply, FastifyRequest } from 'fastify';
 import { badRequest, errorCodes, toError, QuorateError, statusesForExport } from '../../common/errors.ts';
 import type { Logger } from '../../common/logger.ts';
 import type { RpcStatus } from '../../otlp/responses.ts';
 import type { SpanIds } from '../self-traces/request-span.ts';
 
-/** The answer to metrics, logs and profiles, which SDKs send by default. */
-export const tracesOnly =
+/** The error message for metrics, logs and profiles, which SDKs send by default. */
+export const tracesOnlyMessage =
   'this node stores traces only: set OTEL_METRICS_EXPORTER=none OTEL_LOGS_EXPORTER=none in the application, or send those signals elsewhere';
 
-/** Turns anything thrown into a QuorateError. Logs an unexpected error with its stack, and answers `internal`. */
+/**
+ * Converts any thrown value to a `QuorateError`. An unexpected error is logged with its stack, and becomes `internal`.
+ */
 export function asQuorateError(thrown: unknown, logger: Logger): QuorateError {
   if (thrown instanceof QuorateError) return thrown;
   const error = toError(thrown);
@@ -27,85 +29,91 @@ export function asQuorateError(thrown: unknown, logger: Logger): QuorateError {
   );
 }
 
-/** In seconds: what a client of the API is told to wait if nobody knows how long it takes. */
-const usualWait = 1;
+/** The Retry-After for API clients if the error does not specify one. */
+const defaultRetryAfterSeconds = 1;
 /**
- * In seconds. Exporters have few tries, and wait as long as they are told in place of their own back-off, which grows from 1 s
- * to about 9 s in all. Told to wait for less than `least`, they would give up sooner. Told to wait for more than `most`, many
- * would give up at once.
+ * Bounds of Retry-After for exports. Exporters make few attempts, and Retry-After replaces their own backoff, which
+ * starts at 1 s and totals about 9 s. With less than `min` they would give up sooner. With more than `max`, many would
+ * give up immediately.
  */
-const exportWait = { least: 3, most: 8 } as const;
+const exportRetryAfterSeconds = { min: 3, max: 8 } as const;
 
-/** In an answer to an export: the node, or the allowance of the `client`, has no room now. Another node must not be asked. */
+/**
+ * Marks an export that was rejected because the `node` or the `client`'s quota is at capacity. It must not be retried
+ * on another node.
+ */
 export const busyHeader = 'quorate-busy';
 
-/** How an export is refused: its statuses, and its headers over HTTP. */
-interface ExportRefusal {
+/** The HTTP status, RPC status and HTTP headers of a rejected export. */
+interface ExportRejection {
   readonly http: number;
   readonly status: RpcStatus;
   readonly headers: Readonly<Record<string, string>>;
 }
 
-/** The error as exporters get it, over HTTP and over gRPC. */
-export function exportRefusal(error: QuorateError): ExportRefusal {
-  const { code, client, retryAfterSeconds: known } = error;
+/** Converts an error to the response for an exporter, over HTTP or gRPC. */
+export function toExportRejection(error: QuorateError): ExportRejection {
+  const { code, client, retryAfterSeconds: requestedSeconds } = error;
   const { http, grpc } = statusesForExport(code);
-  const isKnown = errorCodes[code].retryable && known !== null && known <= exportWait.most;
-  const retryAfterSeconds = isKnown ? Math.max(known, exportWait.least) : null;
+  const hasUsableDelay =
+    errorCodes[code].retryable && requestedSeconds !== null && requestedSeconds <= exportRetryAfterSeconds.max;
+  const retryAfterSeconds = hasUsableDelay ? Math.max(requestedSeconds, exportRetryAfterSeconds.min) : null;
   return {
     http,
-    status: { ...rpcStatusOf(error), code: grpc, retryAfterSeconds },
+    status: { ...toRpcStatus(error), code: grpc, retryAfterSeconds },
     headers: {
-      ...(errorCodes[code].retryable ? {} : adviceHeaders(error)),
+      ...(errorCodes[code].retryable ? {} : buildErrorHeaders(error)),
       ...(retryAfterSeconds === null ? {} : { 'retry-after': String(retryAfterSeconds) }),
       ...(code === 'overloaded' ? { [busyHeader]: client === null ? 'node' : 'client' } : {}),
     },
   };
 }
 
-/** The error as other clients get it over gRPC. */
-export function rpcStatusOf({ code, message, field, retryAfterSeconds }: QuorateError): RpcStatus {
+/** Converts an error to the status for gRPC clients other than exporters. */
+export function toRpcStatus({ code, message, field, retryAfterSeconds }: QuorateError): RpcStatus {
   const { grpc, retryable } = errorCodes[code];
   return {
     code: grpc,
     message,
-    retryAfterSeconds: retryable ? (retryAfterSeconds ?? usualWait) : null,
+    retryAfterSeconds: retryable ? (retryAfterSeconds ?? defaultRetryAfterSeconds) : null,
     ...(code === 'bad-request' ? { badField: field ?? 'body' } : {}),
   };
 }
 
-/** Headers that tell a client over HTTP what it can do about an error. */
-function adviceHeaders({ code, retryAfterSeconds }: QuorateError): Readonly<Record<string, string>> {
-  if (errorCodes[code].retryable) return { 'retry-after': String(retryAfterSeconds ?? usualWait) };
-  // Browsers would show a window of their own for `Basic`, and the web UI asks by itself.
+/** Returns the Retry-After or WWW-Authenticate header for an error. */
+function buildErrorHeaders({ code, retryAfterSeconds }: QuorateError): Readonly<Record<string, string>> {
+  if (errorCodes[code].retryable) return { 'retry-after': String(retryAfterSeconds ?? defaultRetryAfterSeconds) };
+  // `Basic` would make browsers show their own dialog, but the web UI prompts for credentials itself.
   return code === 'unauthenticated' ? { 'www-authenticate': 'Bearer' } : {};
 }
 
-/** The error as all other clients get it. */
-export const errorBody = ({ code, message, details }: QuorateError, span: SpanIds | null = null): object => ({
-  // undefined: JSON leaves it out.
+/** Returns the JSON error body of the native API. */
+export const buildErrorBody = ({ code, message, details }: QuorateError, span: SpanIds | null = null): object => ({
+  // JSON serialization omits an undefined `traceId`.
   error: { code, message, ...details, traceId: span?.traceId },
 });
 
-/** `bodyOf`: the error as the clients of another tool read it; a text is sent as it is. */
+/**
+ * Sends an error response. `formatBody` builds the body for a compatibility API; a string result is sent as plain text.
+ */
 export function sendError(
   reply: FastifyReply,
   thrown: unknown,
   logger: Logger,
-  bodyOf?: (message: string, http: number) => object | string,
+  formatBody?: (message: string, http: number) => object | string,
 ): FastifyReply {
   const error = asQuorateError(thrown, logger);
   const { http } = errorCodes[error.code];
-  const body = bodyOf?.(error.message, http) ?? errorBody(error, reply.request.span);
+  const body = formatBody?.(error.message, http) ?? buildErrorBody(error, reply.request.span);
   return reply
     .code(http)
-    .headers(adviceHeaders(error))
+    .headers(buildErrorHeaders(error))
     .type(typeof body === 'string' ? 'text/plain' : 'application/json')
     .send(body);
 }
 
-/** An error handler for the API of another tool. */
-export const answeringErrors =
-  (logger: Logger, bodyOf: (message: string, http: number) => object | string) =>
+/** Returns a Fastify error handler for a compatibility API. */
+export const createErrorHandler =
+  (logger: Logger, formatBody: (message: string, http: number) => object | string) =>
   (thrown: unknown, _request: FastifyRequest, reply: FastifyReply): FastifyReply =>
-    sendError(reply, thrown, logger, bodyOf);
+    sendError(reply, thrown, logger, formatBody);

@@ -6,7 +6,7 @@ import type { FastifyInstance } from 'fastify';
 import { badRequest, QuorateError } from '../../common/errors.ts';
 import { limits } from '../../common/limits.ts';
 
-/** Replaces Fastify's JSON parser. The size limit also holds on routes that allow larger bodies of other types. */
+/** Replaces Fastify's JSON parser. The size limit also applies on routes that allow larger bodies of other types. */
 export function limitJsonBodies(server: FastifyInstance): void {
   const parse = server.getDefaultJsonParser('error', 'error');
   server.addContentTypeParser<string>('application/json', { parseAs: 'string' }, (request, body, done) => {
@@ -23,21 +23,21 @@ export function limitJsonBodies(server: FastifyInstance): void {
 
 /** Returns the error for a body that is nested too deeply to be parsed, or null. */
 export function findNestingError(json: string): QuorateError | null {
-  const depthMax = limits.jsonBodyDepthMax;
-  return isNestedDeeperThan(json, depthMax)
-    ? badRequest(`the JSON body is nested more than ${depthMax} levels deep`, { limit: 'jsonBodyDepthMax' })
+  const maxDepth = limits.jsonBodyDepthMax;
+  return isNestedDeeperThan(json, maxDepth)
+    ? badRequest(`the JSON body is nested more than ${maxDepth} levels deep`, { limit: 'jsonBodyDepthMax' })
     : null;
 }
 
-function isNestedDeeperThan(json: string, depthMax: number): boolean {
+function isNestedDeeperThan(json: string, maxDepth: number): boolean {
   let depth = 0;
   let isInString = false;
-  for (let at = 0; at < json.length && depth <= depthMax; at += 1) {
-    const character = json[at];
+  for (let index = 0; index < json.length && depth <= maxDepth; index += 1) {
+    const character = json[index];
     if (character === '"') isInString = !isInString;
-    else if (isInString) at += character === '\\' ? 1 : 0;
+    else if (isInString) index += character === '\\' ? 1 : 0;
     else if (character === '[' || character === '{') depth += 1;
     else if (character === ']' || character === '}') depth -= 1;
   }
-  return depth > depthMax;
+  return depth > maxDepth;
 }

@@ -1,66 +1,66 @@
-/** Answers that are sent while they are made. */
+/** Helpers for streaming responses. */
 import { PassThrough, Readable } from 'node:stream';
 import type { FastifyReply } from 'fastify';
 import { toError } from '../../common/errors.ts';
 import { limits } from '../../common/limits.ts';
 
 /**
- * Calls `end` when the connection of the client closes, also if it has closed already. Otherwise a trace that nobody reads
- * would keep others waiting. A client that reads nothing is disconnected.
+ * Calls `callback` when the client's connection closes, or immediately if it is already closed, so that an abandoned
+ * large lookup does not block others. Also disconnects a client that stops reading.
  */
-export function whenGone({ raw }: FastifyReply, end: () => void): void {
-  if (raw.closed) end();
-  raw.once('close', end).setTimeout(limits.answerStallMs);
+export function onDisconnect({ raw }: FastifyReply, callback: () => void): void {
+  if (raw.closed) callback();
+  raw.once('close', callback).setTimeout(limits.answerStallMs);
 }
 
 /**
- * As `whenGone`, and also when the client has closed only its own side. Somebody who cancels a request does that. A few clients then still
- * wait for the answer, so this is for work that costs much.
+ * Like `onDisconnect`, but also fires when the client half-closes the connection, as clients do to cancel a request. A
+ * few clients still expect a response after a half-close, so use this only for expensive work.
  */
-export function whenCancelled(reply: FastifyReply, end: () => void): void {
+export function onCancel(reply: FastifyReply, callback: () => void): void {
   const { raw } = reply;
   const { socket } = raw;
-  whenGone(reply, end);
+  onDisconnect(reply, callback);
   if (socket === null || raw.closed) return;
-  if (socket.readableEnded) end();
-  socket.once('end', end);
-  raw.once('close', () => socket.off('end', end));
+  if (socket.readableEnded) callback();
+  socket.once('end', callback);
+  raw.once('close', () => socket.off('end', callback));
 }
 
-/** If the text fails half way, the connection breaks, so that a cut answer never looks complete. */
-export const sendText = (reply: FastifyReply, text: AsyncIterable<string | Uint8Array>): FastifyReply =>
-  reply.send(Readable.from(text, { objectMode: false }));
+/** If `chunks` fails midway, the connection is aborted, so that a truncated response never appears complete. */
+export const sendStream = (reply: FastifyReply, chunks: AsyncIterable<string | Uint8Array>): FastifyReply =>
+  reply.send(Readable.from(chunks, { objectMode: false }));
 
-/** The content type of JSON line by line. */
+/** The content type of newline-delimited JSON. */
 export const ndjson = 'application/x-ndjson';
 
 /**
- * Sends what `ask` gives to `takePart` and then its answer, a line each. If the answer fails before there is anything to send, this
- * rejects. Later the connection breaks.
+ * Streams NDJSON: one line for each partial result that `compute` passes to `onPartial`, then the final result. Rejects
+ * if `compute` fails before the first line. A later failure aborts the connection.
  */
-export async function sendParts(
+export async function sendPartialResults(
   reply: FastifyReply,
-  ask: (takePart: (part: object) => void) => Promise<object>,
+  compute: (onPartial: (partial: object) => void) => Promise<object>,
 ): Promise<FastifyReply> {
   const lines = new PassThrough();
-  // Without a listener, an error before the first line would end the process.
+  // Without a listener, an error before the first line would crash the process.
   lines.on('error', () => undefined);
-  const begun = Promise.withResolvers<void>();
-  const answering = ask((part) => {
-    lines.write(`${JSON.stringify({ ...part, isPart: true })}\n`);
-    begun.resolve();
+  const firstLine = Promise.withResolvers<void>();
+  const pending = compute((partial) => {
+    lines.write(`${JSON.stringify({ ...partial, isPart: true })}\n`);
+    firstLine.resolve();
   });
-  answering.then(
-    (answer) => lines.end(`${JSON.stringify(answer)}\n`),
+  pending.then(
+    (result) => lines.end(`${JSON.stringify(result)}\n`),
     (error: unknown) => lines.destroy(toError(error)),
   );
-  await Promise.race([begun.promise, answering]);
-  whenGone(reply, () => lines.destroy());
+  await Promise.race([firstLine.promise, pending]);
+  onDisconnect(reply, () => lines.destroy());
   return reply.type(ndjson).send(lines);
 }
 
-/** Sends JSON that is made of stored traces. `release` frees them when the client has gone. */
-export function sendJson(reply: FastifyReply, text: AsyncIterable<string>, release: () => void): FastifyReply {
-  whenGone(reply, release);
-  return sendText(reply.type('application/json'), text);
+/** Streams JSON that is generated from stored traces, and calls `release` to free them once the response has closed. */
+export function sendJsonStream(reply: FastifyReply, chunks: AsyncIterable<string>, release: () => void): FastifyReply {
+  onDisconnect(reply, release);
+  return sendStream(reply.type('application/json'), chunks);
 }

@@ -1,6 +1,6 @@
 /**
- * Makes a server of clients speak TLS. A client that connects without TLS gets an answer that says so. What goes
- * wrong in a handshake is logged, because the client often shows no more than a closed connection.
+ * Adds TLS to a client-facing server. Plaintext clients get an error that explains the problem. Handshake failures are
+ * logged, because the client often reports only a closed connection.
  */
 import { AsyncLocalStorage } from 'node:async_hooks';
 import type { Server, Socket } from 'node:net';
@@ -9,57 +9,59 @@ import type { ClientLimits } from '../../common/limits.ts';
 import type { Clock } from '../../platform/clock.ts';
 import type { Protocol } from '../metrics/meters.ts';
 import type { ClientWarnings } from './client-warnings.ts';
-import { linger, lookFirst, type Spoken } from './first-bytes.ts';
-import { endWith } from './wrong-endpoint.ts';
+import { lingerAndClose, sniffConnections, type DetectedProtocol } from './protocol-detection.ts';
+import { sendRawResponse } from './wrong-endpoint.ts';
 
-/** The certificates that clients see. */
+/** The TLS configuration for client connections. */
 export interface ClientTls {
-  /** A server that does not listen, and speaks TLS on the connections that its event `connection` gives it. */
+  /**
+   * Creates a server that does not listen, but performs the handshake on sockets emitted to it as `connection` events.
+   */
   createServer(options: Pick<TlsOptions, 'ALPNProtocols' | 'handshakeTimeout'>): TlsServer;
-  /** Whether clients without TLS get in, too. */
-  readonly allowsPlain: boolean;
+  /** Whether plaintext connections are accepted too. */
+  readonly allowsPlaintext: boolean;
 }
 
-const names = {
+const protocolInfo = {
   http: { port: 'HTTP port', alpn: 'http/1.1' },
   grpc: { port: 'gRPC port', alpn: 'h2' },
 } as const satisfies Record<Protocol, object>;
 
-interface TlsDoorOptions {
+interface RequireTlsOptions {
   readonly clock: Clock;
   readonly limits: ClientLimits;
   readonly warnings: ClientWarnings;
   readonly protocol: Protocol;
 }
 
-/** `server` emits `secureConnection` for each connection with TLS, as the HTTPS server of Node.js does. */
-export function requireTls(server: Server, tls: ClientTls, options: TlsDoorOptions): void {
+/** Makes `server` emit `secureConnection` for each TLS connection, like Node.js's HTTPS server. */
+export function requireTls(server: Server, tls: ClientTls, options: RequireTlsOptions): void {
   const { clock, warnings, limits, protocol } = options;
-  const { port, alpn } = names[protocol];
-  const layer = tls.createServer({ ALPNProtocols: [alpn], handshakeTimeout: limits.headersTimeoutMs });
-  // A socket whose handshake failed does not know its client any more.
-  const clients = new AsyncLocalStorage<string>();
+  const { port, alpn } = protocolInfo[protocol];
+  const tlsServer = tls.createServer({ ALPNProtocols: [alpn], handshakeTimeout: limits.headersTimeoutMs });
+  // A socket no longer has its remote address after a failed handshake.
+  const clientAddress = new AsyncLocalStorage<string>();
   for (const listener of server.listeners('connection')) server.on('secureConnection', listener as () => void);
-  layer.on('secureConnection', (socket) => server.emit('secureConnection', socket));
-  layer.on('tlsClientError', (error: NodeJS.ErrnoException, socket) => {
-    // Node.js leaves this to its caller, also after a timeout.
+  tlsServer.on('secureConnection', (socket) => server.emit('secureConnection', socket));
+  tlsServer.on('tlsClientError', (error: NodeJS.ErrnoException, socket) => {
+    // Node.js does not destroy the socket, even after a timeout.
     socket.destroy();
-    const message = mistakeIn(error.code ?? '', protocol);
-    if (message !== null) warnings.warn(clients.getStore() ?? '', `the ${port} refused a client: ${message}`);
+    const message = describeHandshakeError(error.code ?? '', protocol);
+    if (message !== null) warnings.warn(clientAddress.getStore() ?? '', `the ${port} refused a client: ${message}`);
   });
-  lookFirst(server, {
+  sniffConnections(server, {
     clock,
-    silenceMs: limits.headersTimeoutMs,
-    takes: (socket, spoken) => {
-      if (spoken === 'tls') clients.run(socket.remoteAddress ?? '', () => layer.emit('connection', socket));
-      else return !tls.allowsPlain && refusePlain(socket, spoken, options);
+    idleTimeoutMs: limits.headersTimeoutMs,
+    intercept: (socket, detected) => {
+      if (detected === 'tls') clientAddress.run(socket.remoteAddress ?? '', () => tlsServer.emit('connection', socket));
+      else return !tls.allowsPlaintext && rejectPlaintext(socket, detected, options);
       return true;
     },
   });
 }
 
-/** What a client did wrong, by the code of a failed handshake; null if it only went away. */
-function mistakeIn(code: string, protocol: Protocol): string | null {
+/** Explains a handshake error code. Returns null if the client merely disconnected. */
+function describeHandshakeError(code: string, protocol: Protocol): string | null {
   if (code === 'ECONNRESET' || code === 'EPIPE') return null;
   if (/ALERT_(UNKNOWN_CA|BAD_CERTIFICATE|CERTIFICATE_UNKNOWN)$/.test(code))
     return 'it does not trust the certificate of this node. Give it ca.crt, for example by OTEL_EXPORTER_OTLP_CERTIFICATE, and use a name of the node that is in the certificate';
@@ -70,18 +72,24 @@ function mistakeIn(code: string, protocol: Protocol): string | null {
   return `the TLS handshake failed (${code})`;
 }
 
-/** What a client without TLS is told. */
-export const useTls = 'this port takes only TLS: use https:// in the endpoint';
+export const tlsRequiredMessage = 'this port takes only TLS: use https:// in the endpoint';
 
-/** False if the server itself must refuse each call, because a client of gRPC understands no other answer. */
-function refusePlain(socket: Socket, spoken: Spoken, { clock, warnings, protocol }: TlsDoorOptions): boolean {
-  if (spoken !== 'unknown')
+/**
+ * Returns false for a gRPC client, which understands only gRPC errors, so the server must reject each of its calls
+ * instead.
+ */
+function rejectPlaintext(
+  socket: Socket,
+  detected: DetectedProtocol,
+  { clock, warnings, protocol }: RequireTlsOptions,
+): boolean {
+  if (detected !== 'unknown')
     warnings.warn(
       socket.remoteAddress ?? '',
-      `a client connected to the ${names[protocol].port} without TLS and was refused: use https:// in its endpoint`,
+      `a client connected to the ${protocolInfo[protocol].port} without TLS and was refused: use https:// in its endpoint`,
     );
-  if (protocol === 'grpc' && spoken === 'http/2') return false;
-  endWith(socket, 400, useTls);
-  linger(socket, clock);
+  if (protocol === 'grpc' && detected === 'http/2') return false;
+  sendRawResponse(socket, 400, tlsRequiredMessage);
+  lingerAndClose(socket, clock);
   return true;
 }

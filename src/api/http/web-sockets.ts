@@ -1,34 +1,35 @@
 /**
- * WebSockets. A request for one passes the same listeners, hooks and routes as any other request, so the door, the audit and all
- * errors are the same. Only a route that calls `openSocket` turns it into a WebSocket.
+ * WebSocket support. An upgrade request passes through the same listeners, hooks and routes as any other request, so
+ * authorization, auditing and errors work the same way. The connection is upgraded only when a route calls
+ * `openWebSocket`.
  */
 import { type IncomingMessage, type Server, ServerResponse } from 'node:http';
 import { type Duplex, pipeline } from 'node:stream';
 import type { FastifyReply } from 'fastify';
 import { type WebSocket, WebSocketServer } from 'ws';
 
-/** Clients have nothing to say. */
-const messageBytesMax = 1_024;
-/** The HTTP status of an answer that opens a WebSocket. */
+/** Clients are not expected to send messages. */
+const maxMessageBytes = 1_024;
+/** The HTTP status of a successful WebSocket upgrade. */
 export const switchingProtocols = 101;
 
-const upgrader = new WebSocketServer({ noServer: true, maxPayload: messageBytesMax, perMessageDeflate: false });
-/** What Node.js hands over with the request: the connection, and the bytes that came after the head. */
+const upgrader = new WebSocketServer({ noServer: true, maxPayload: maxMessageBytes, perMessageDeflate: false });
+/** The socket of an upgrade request, and the bytes that followed its headers. */
 interface Upgrade {
   readonly socket: Duplex;
   readonly head: Buffer;
 }
 const upgrades = new WeakMap<IncomingMessage, Upgrade>();
 
-/** Whether the client asks for a WebSocket. Others, such as Java's HTTP client, offer to change to HTTP/2, and need not. */
-export const wantsSocket = ({ headers }: Pick<IncomingMessage, 'headers'>): boolean =>
+/** Other upgrade offers, such as HTTP/2 from Java's HTTP client, are ignored. */
+export const wantsWebSocket = ({ headers }: Pick<IncomingMessage, 'headers'>): boolean =>
   headers.upgrade?.toLowerCase() === 'websocket';
 
-/** Whether the connection of the request can become a WebSocket: it has all headers for that. */
+/** Returns true if the request has all the headers required for a WebSocket upgrade. */
 export const isUpgrade = (request: IncomingMessage): boolean => upgrades.has(request);
 
-export function acceptSockets(server: Server): void {
-  Object.assign(server, { shouldUpgradeCallback: wantsSocket });
+export function acceptWebSockets(server: Server): void {
+  Object.assign(server, { shouldUpgradeCallback: wantsWebSocket });
   server.on('upgrade', (request: IncomingMessage, socket: Duplex, head: Buffer) => {
     upgrades.set(request, { socket, head });
     socket.on('error', () => socket.destroy());
@@ -40,29 +41,36 @@ export function acceptSockets(server: Server): void {
   });
 }
 
-/** Takes the connection from the framework. Resolves once the client has its WebSocket. */
-export function openSocket(reply: FastifyReply): Promise<WebSocket> {
-  const { socket, head } = takeConnection(reply);
+/** Takes over the connection from Fastify. Resolves once the handshake is complete. */
+export function openWebSocket(reply: FastifyReply): Promise<WebSocket> {
+  const { socket, head } = hijackConnection(reply);
   return new Promise((resolve) => upgrader.handleUpgrade(reply.request.raw, socket, head, resolve));
 }
 
-/** Takes the connection from the framework, and joins it with `other`, whose server has opened the WebSocket. */
-export function joinSocket(reply: FastifyReply, other: Duplex, headers: Readonly<Record<string, unknown>>): void {
-  const { socket, head } = takeConnection(reply);
+/**
+ * Takes over the connection from Fastify, and pipes it to and from `upstream`, whose server has already accepted the
+ * upgrade.
+ */
+export function proxyWebSocket(
+  reply: FastifyReply,
+  upstream: Duplex,
+  headers: Readonly<Record<string, unknown>>,
+): void {
+  const { socket, head } = hijackConnection(reply);
   const lines = Object.entries(headers).map(([name, value]) => `${name}: ${String(value)}\r\n`);
   socket.write(`HTTP/1.1 101 Switching Protocols\r\n${lines.join('')}\r\n`);
-  other.write(head);
-  // Either end closes both.
-  pipeline(socket, other, socket, () => undefined);
+  upstream.write(head);
+  // Closing either end closes both.
+  pipeline(socket, upstream, socket, () => undefined);
 }
 
-function takeConnection(reply: FastifyReply): Upgrade {
+function hijackConnection(reply: FastifyReply): Upgrade {
   const upgrade = upgrades.get(reply.request.raw);
   if (upgrade === undefined) throw new Error('the request does not ask for a WebSocket');
   const { raw: response } = reply.hijack();
   response.detachSocket(upgrade.socket as Parameters<ServerResponse['detachSocket']>[0]);
   response.statusCode = switchingProtocols;
-  // The audit waits for the end of the answer, and this one ends with the connection.
+  // The audit log waits for the response to close, which for a WebSocket is when the connection closes.
   upgrade.socket.once('close', () => response.emit('close'));
   return upgrade;
 }

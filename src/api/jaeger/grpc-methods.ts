@@ -13,7 +13,7 @@ import { WireError, WireReader } from '../../otlp/wire.ts';
 import { writeObject } from '../../otlp/write-object.ts';
 import type { TraceReads } from '../../service/trace-store.ts';
 import type { ApiOptions } from '../api-options.ts';
-import { listOf, objectOf, textOf } from '../json/json-fields.ts';
+import { getObjectArrayField, getObjectField, getStringField } from '../json/json-fields.ts';
 import { Listings } from '../query/listings.ts';
 import { type NamedTrace, openingFound, openingTraces, WholeTrace } from '../query/whole-trace.ts';
 import { answers, requests } from './grpc-messages.ts';
@@ -63,13 +63,15 @@ export const jaegerMethods: ReadonlyMap<string, JaegerMethod> = new Map(
     [`${storage}.TraceReader/FindTraces`]: findWhole(requests.storageSearch),
     [`${query}/GetTrace`]: async function* (request, reads, means) {
       const asked = read(requests.queryTrace, request);
-      const traceId = parseTraceId(textOf(asked, 'traceId'));
+      const traceId = parseTraceId(getStringField(asked, 'traceId'));
       const trace = await WholeTrace.openComplete(reads, traceId, null);
       if (trace === null) throw new QuorateError('not-found', 'trace not found');
       yield* sendTraces([{ traceId, trace }], asked['rawTraces'] === true, means);
     },
     [`${storage}.TraceReader/GetTraces`]: async function* (request, reads, means) {
-      const asked = listOf(read(requests.storageTraces, request), 'query').map((one) => textOf(one, 'traceId'));
+      const asked = getObjectArrayField(read(requests.storageTraces, request), 'query').map((one) =>
+        getStringField(one, 'traceId'),
+      );
       const ids = asked.filter((id) => id.length === 32);
       yield* sendTraces(openingTraces(reads, ids, null), true, means);
     },
@@ -94,7 +96,7 @@ async function* listOperations(
   { clock }: JaegerMeans,
 ): AsyncGenerator<Uint8Array, void, void> {
   const asked = read(requests.operations, request);
-  const [service, kind] = [textOf(asked, 'service'), textOf(asked, 'spanKind')];
+  const [service, kind] = [getStringField(asked, 'service'), getStringField(asked, 'spanKind')];
   const all = service === '' ? [] : await new Listings(reads, clock).operations(storedService(service));
   const operations = all
     .filter((one) => kind === '' || one.kind === kind)
@@ -128,7 +130,8 @@ function summarise(schema: MessageSchema, answer: MessageSchema): JaegerMethod {
 
 function findWhole(schema: MessageSchema): JaegerMethod {
   return async function* (request, reads, means) {
-    const isRaw = schema === requests.storageSearch || objectOf(read(schema, request), 'query')['rawTraces'] === true;
+    const isRaw =
+      schema === requests.storageSearch || getObjectField(read(schema, request), 'query')['rawTraces'] === true;
     const found = await findTraces(reads.searches, searchIn(request, schema, means.clock.nowMs()));
     yield* sendTraces(openingFound(reads, found), isRaw, means);
   };
@@ -150,7 +153,7 @@ async function* sendTraces(
 function searchIn(request: Uint8Array, schema: MessageSchema, nowMs: number): JaegerSearch {
   const message = read(schema, request);
   if (message['query'] === undefined) throw badRequest('query is missing: say what to search');
-  const asked = objectOf(message, 'query');
+  const asked = getObjectField(message, 'query');
   for (const name of ['filter', 'pagination'])
     if (asked[name] !== undefined) throw badRequest(`this node does not know ${name} of a query: leave it out`);
   const [from, to] = [timeIn(asked, 'startTimeMin'), timeIn(asked, 'startTimeMax')];
@@ -158,11 +161,11 @@ function searchIn(request: Uint8Array, schema: MessageSchema, nowMs: number): Ja
     throw badRequest('start_time_min and start_time_max are missing: give the time to search');
   return {
     isOfV1: false,
-    service: textOf(asked, 'serviceName') || null,
-    operation: textOf(asked, 'operationName') || null,
+    service: getStringField(asked, 'serviceName') || null,
+    operation: getStringField(asked, 'operationName') || null,
     minNs: timeIn(asked, 'durationMin'),
     maxNs: timeIn(asked, 'durationMax'),
-    tags: listOf(asked, 'attributes').map((one) => [textOf(one, 'key'), valueText(one)]),
+    tags: getObjectArrayField(asked, 'attributes').map((one) => [getStringField(one, 'key'), valueText(one)]),
     time: { fromNs: from ?? 0n, toNs: to ?? BigInt(Math.floor(nowMs + 60_000)) * nsPerMs },
     limit: Math.max(0, Number(asked['searchDepth'] ?? 0)) || depthDefault,
   };
@@ -170,14 +173,14 @@ function searchIn(request: Uint8Array, schema: MessageSchema, nowMs: number): Ja
 
 /** The value of an attribute: a text, or an AnyValue. */
 function valueText(attribute: JsonObject): string {
-  if (typeof attribute['value'] !== 'object') return textOf(attribute, 'value');
+  if (typeof attribute['value'] !== 'object') return getStringField(attribute, 'value');
   const bytes = writeObject(keyValue, attribute);
   return formatAttributeValue(readAttribute(bytes, 0, bytes.length));
 }
 
 /** ns of a Timestamp or a Duration; null if there is none. Jaeger sends the year 1 for no time. */
 function timeIn(object: JsonObject, name: string): bigint | null {
-  const { seconds = '0', nanos = 0 } = objectOf(object, name);
+  const { seconds = '0', nanos = 0 } = getObjectField(object, name);
   const ns = BigInt(seconds as string) * nsPerSecond + BigInt(nanos as number);
   return ns > 0n ? ns : null;
 }

@@ -1,5 +1,5 @@
 /** The bodies of Jaeger's first HTTP API. Traces are written as they are read: an answer can have a thousand. */
-import type { JsonWork } from '../json/json-work.ts';
+import type { JsonCodec } from '../json/json-codec.ts';
 import { describeArchiveGap, type NamedTrace } from '../query/whole-trace.ts';
 import { shortTraceId, V1Trace } from './v1-trace.ts';
 
@@ -29,7 +29,7 @@ export interface V1Form {
 export async function* writingTraces(
   traces: Iterable<NamedTrace> | AsyncIterable<NamedTrace>,
   { isRaw, isPretty, warning }: V1Form,
-  json: Pick<JsonWork, 'write'>,
+  json: Pick<JsonCodec, 'toChunks'>,
 ): AsyncGenerator<string, void, void> {
   const errors: V1Error[] = [];
   let before = '{"data":[';
@@ -42,7 +42,7 @@ export async function* writingTraces(
     if (last !== null) before = `${last.tail},`;
     last = new V1Trace(traceId, { isRaw, isPretty, isOnePage: trace.isLastPage });
     yield before + last.head;
-    for await (const page of trace.pages()) yield* json.write(last.writing(page));
+    for await (const page of trace.pages()) yield* json.toChunks(last.writing(page));
     if (trace.lacksArchive) last.warnings.push(describeArchiveGap(trace.skippedFiles));
     else if (trace.hasExpired) last.warnings.push('a part of this trace has expired');
   }

@@ -5,10 +5,10 @@
 import type { FastifyInstance, FastifyReply } from 'fastify';
 import { badRequest, QuorateError } from '../../common/errors.ts';
 import { nsPerUs } from '../../common/units.ts';
-import { answeringErrors } from '../http/error-responses.ts';
+import { createErrorHandler } from '../http/error-responses.ts';
 import type { ApiOptions, QueryDeps } from '../api-options.ts';
 import type { Principal } from '../auth/authorizer.ts';
-import { sendJson } from '../http/streaming.ts';
+import { sendJsonStream } from '../http/streaming.ts';
 import { describeFound } from '../query/find-at-once.ts';
 import { freshnessHeaders } from '../query/freshness.ts';
 import { openingFound, openingTraces, WholeTrace } from '../query/whole-trace.ts';
@@ -40,7 +40,7 @@ const dependenciesMs = 24 * 3_600_000;
 const cutWarning = 'the search took too long, so there can be more traces: choose a shorter time';
 
 export async function jaegerV1Routes(server: FastifyInstance, { store, clock, json, logger }: Options): Promise<void> {
-  server.setErrorHandler(answeringErrors(logger, (message, http) => v1Body(null, [{ code: http, msg: message }])));
+  server.setErrorHandler(createErrorHandler(logger, (message, http) => v1Body(null, [{ code: http, msg: message }])));
   for (const [route, message] of Object.entries(notServed)) {
     const [method = '', url = ''] = route.split(' ');
     server.route({
@@ -96,7 +96,7 @@ export async function jaegerV1Routes(server: FastifyInstance, { store, clock, js
     const trace = await WholeTrace.open(store.readsFor(principal.services), traceId, null);
     if (trace === null) throw new QuorateError('not-found', 'trace not found');
     void reply.headers(freshnessHeaders(store.id, trace.freshness));
-    return sendJson(reply, writingTraces([{ traceId, trace }], form, json), () => trace.release());
+    return sendJsonStream(reply, writingTraces([{ traceId, trace }], form, json), () => trace.release());
   });
 
   server.get<Asked>('/api/traces', read, async ({ query, principal }, reply) => {
@@ -107,7 +107,7 @@ export async function jaegerV1Routes(server: FastifyInstance, { store, clock, js
     if (found !== null) describeFound(reply, store.id, found);
     const traces = found === null ? openingTraces(reads, asked, null) : openingFound(reads, found);
     const warning = found?.isCut === true ? cutWarning : null;
-    return sendJson(reply, writingTraces(traces, { ...form, warning }, json), () => void traces.return());
+    return sendJsonStream(reply, writingTraces(traces, { ...form, warning }, json), () => void traces.return());
   });
 }
 

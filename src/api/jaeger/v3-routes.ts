@@ -5,10 +5,10 @@
 import type { FastifyInstance, FastifyReply } from 'fastify';
 import { badRequest, QuorateError } from '../../common/errors.ts';
 import { TracesText } from '../../otlp/json/json-encode.ts';
-import { answeringErrors } from '../http/error-responses.ts';
+import { createErrorHandler } from '../http/error-responses.ts';
 import type { ApiOptions, QueryDeps } from '../api-options.ts';
-import type { JsonWork } from '../json/json-work.ts';
-import { sendJson } from '../http/streaming.ts';
+import type { JsonCodec } from '../json/json-codec.ts';
+import { sendJsonStream } from '../http/streaming.ts';
 import { describeFound } from '../query/find-at-once.ts';
 import { parseTime } from '../query/time-range.ts';
 import { type NamedTrace, openingFound, openingTraces } from '../query/whole-trace.ts';
@@ -26,7 +26,7 @@ const read = { config: { role: 'read' } } as const;
 const depthDefault = 100;
 
 export async function jaegerV3Routes(server: FastifyInstance, { store, clock, json, logger }: Options): Promise<void> {
-  server.setErrorHandler(answeringErrors(logger, (message, http) => ({ error: { httpCode: http, message } })));
+  server.setErrorHandler(createErrorHandler(logger, (message, http) => ({ error: { httpCode: http, message } })));
 
   server.get<Asked>('/services', read, async ({ principal }, reply) => {
     const services = await new Listings(store.readsFor(principal.services), clock, reply).services();
@@ -80,7 +80,7 @@ export async function jaegerV3Routes(server: FastifyInstance, { store, clock, js
       yield first.value;
       yield* text;
     })();
-    return sendJson(reply, whole, () => void text.return());
+    return sendJsonStream(reply, whole, () => void text.return());
   }
 }
 
@@ -88,7 +88,7 @@ export async function jaegerV3Routes(server: FastifyInstance, { store, clock, js
 async function* writingOtlp(
   traces: AsyncIterable<NamedTrace>,
   isRaw: boolean,
-  json: Pick<JsonWork, 'write'>,
+  json: Pick<JsonCodec, 'toChunks'>,
 ): AsyncGenerator<string, void, void> {
   const text = new TracesText();
   let before = '{"result":';
@@ -98,7 +98,7 @@ async function* writingOtlp(
   for await (const { trace } of traces)
     if (trace !== null)
       for await (const page of trace.pages())
-        for await (const chunk of json.write(writing(page))) {
+        for await (const chunk of json.toChunks(writing(page))) {
           yield before + chunk;
           before = '';
         }

@@ -1,6 +1,6 @@
 /**
- * One worker thread that writes and reads JSON. It answers questions. After the thread has failed or was closed, every
- * question gets an error.
+ * Client for one worker thread that encodes and decodes JSON. After the thread has failed or been closed, every request
+ * is rejected.
  */
 import { Worker } from 'node:worker_threads';
 import { bug, toError, QuorateError } from '../../common/errors.ts';
@@ -11,7 +11,7 @@ import {
   type Chunk,
   type DecodeLimits,
   type FromWorker,
-  owned,
+  toTransferable,
   type ToWorker,
   type WorkerData,
 } from './json-messages.ts';
@@ -21,29 +21,29 @@ export interface JsonThreadOptions {
   readonly url?: URL | undefined;
 }
 
-/** Megabytes. Objects here are short-lived: a larger young generation would only take memory. */
+/** Objects in the worker are short-lived, so a larger young generation would only waste memory. */
 const youngGenerationMb = 3;
 
 export class JsonThread {
   readonly #worker: Worker;
   readonly #pending = new PendingRequests();
-  #lastTextId = 0;
-  #textsUnderWay = 0;
+  #lastStreamId = 0;
+  #activeStreams = 0;
   #failure: Error | null = null;
 
-  /** `failed` is called once if the thread ends by itself. `nice` lowers the priority of the thread, on Linux. */
-  constructor(failed: (error: Error) => void, { nice = 0, url = jsonWorker }: JsonThreadOptions = {}) {
+  /** `onFailure` is called once if the thread exits unexpectedly. `nice` lowers the thread's priority on Linux. */
+  constructor(onFailure: (error: Error) => void, { nice = 0, url = jsonWorker }: JsonThreadOptions = {}) {
     this.#worker = new Worker(url, {
       name: 'json',
       workerData: { nice } satisfies WorkerData,
       resourceLimits: { maxYoungGenerationSizeMb: youngGenerationMb },
     });
-    // A node that stops does not wait for the thread.
+    // The thread must not keep the process alive.
     this.#worker.unref();
     const fail = (error: Error): void => {
       if (this.#failure !== null) return;
-      this.#end(error);
-      failed(error);
+      this.#markFailed(error);
+      onFailure(error);
     };
     this.#worker.on('message', (message: FromWorker) => this.#receive(message));
     this.#worker.on('error', (error) => fail(toError(error)));
@@ -51,50 +51,59 @@ export class JsonThread {
     this.#worker.on('exit', (code) => fail(new Error(`the thread that converts JSON ended with exit code ${code}`)));
   }
 
-  /** True while a question has no answer yet, or a text is not yet complete. */
+  /** True while a request is pending or a stream is incomplete. */
   get isInUse(): boolean {
-    return this.#textsUnderWay > 0 || this.#pending.size > 0;
+    return this.#activeStreams > 0 || this.#pending.size > 0;
   }
 
   /**
-   * The JSON text of TracesData in chunks of UTF-8. The thread makes the next chunk while the caller uses the last one.
-   * `traces` must not be used afterwards.
+   * Encodes TracesData as JSON, in chunks of UTF-8. The worker prepares the next chunk while the caller consumes the
+   * current one. `traces` is transferred, and must not be used afterward.
    */
   async *encode(traces: Uint8Array): AsyncGenerator<Uint8Array, void, void> {
-    this.#lastTextId += 1;
-    const text = this.#lastTextId;
-    const bytes = owned(traces);
-    let next = this.#requestChunk((number) => ({ kind: 'encode', number, text, traces: bytes }), [bytes.buffer]);
-    this.#textsUnderWay += 1;
+    this.#lastStreamId += 1;
+    const streamId = this.#lastStreamId;
+    const bytes = toTransferable(traces);
+    let next = this.#requestChunk(
+      (requestId) => ({ kind: 'encode', requestId, streamId, traces: bytes }),
+      [bytes.buffer],
+    );
+    this.#activeStreams += 1;
     let isLast = false;
     try {
       while (!isLast) {
         const chunk = await next;
         isLast = chunk.isLast;
         if (!isLast) {
-          next = this.#requestChunk((number) => ({ kind: 'more', number, text }));
-          // If the caller stops here, an error of this chunk must not count as unhandled.
+          next = this.#requestChunk((requestId) => ({ kind: 'more', requestId, streamId }));
+          // Avoid an unhandled rejection if the caller stops iterating here.
           next.catch(() => undefined);
         }
         yield chunk.bytes;
       }
     } finally {
-      if (!isLast) this.#worker.postMessage({ kind: 'forget', text } satisfies ToWorker, []);
-      this.#textsUnderWay -= 1;
+      if (!isLast) this.#worker.postMessage({ kind: 'cancel', streamId } satisfies ToWorker, []);
+      this.#activeStreams -= 1;
     }
   }
 
-  /** The result of `exportFromJson` for the body. Rejects with its JsonError. `body` must not be used afterwards. */
+  /**
+   * Runs `exportFromJson` in the worker, and rejects with its `JsonError`. `body` is transferred, and must not be used
+   * afterward.
+   */
   async decode(body: Uint8Array, { anyValueDepthMax }: DecodeLimits): Promise<DecodedExport> {
-    const bytes = owned(body);
+    const bytes = toTransferable(body);
     const limits = { anyValueDepthMax };
-    const answer = await this.#request((number) => ({ kind: 'decode', number, body: bytes, limits }), [bytes.buffer]);
-    if (answer.kind !== 'decoded') throw bug(`The thread that converts JSON answered ${answer.kind}`);
-    return answer.decoded;
+    const response = await this.#request(
+      (requestId) => ({ kind: 'decode', requestId, body: bytes, limits }),
+      [bytes.buffer],
+    );
+    if (response.kind !== 'decoded') throw bug(`The thread that converts JSON answered ${response.kind}`);
+    return response.decoded;
   }
 
   async close(): Promise<void> {
-    this.#end(new Error('the thread that converts JSON was stopped'));
+    this.#markFailed(new Error('the thread that converts JSON was stopped'));
     await this.#worker.terminate();
   }
 
@@ -110,14 +119,14 @@ export class JsonThread {
   }
 
   #receive(message: FromWorker): void {
-    const request = this.#pending.take(message.number);
+    const request = this.#pending.take(message.requestId);
     if (message.kind !== 'failed') request?.resolve(message);
     else if (message.name === 'JsonError') request?.reject(new JsonError(message.message, message.field));
     else request?.reject(new Error(message.message));
   }
 
-  #end(error: Error): void {
-    // Clients may retry: the next thread may succeed.
+  #markFailed(error: Error): void {
+    // The error is retryable, because a new thread may succeed.
     this.#failure ??= new QuorateError('unavailable', `${error.message}: send it again`);
     this.#pending.rejectAll(this.#failure);
   }

@@ -1,7 +1,6 @@
 /**
- * The thread that writes and reads large JSON (rule D4); json-thread.ts sends it the questions. It writes a text chunk
- * by chunk, and each chunk only when it is asked for. So several texts take turns, and a client that stops reading
- * costs no work.
+ * The worker thread that encodes and decodes large JSON payloads (rule D4) for json-thread.ts. It encodes each chunk
+ * only on request, so concurrent streams are interleaved, and a client that stops reading costs no CPU.
  */
 import { getPriority, platform, setPriority } from 'node:os';
 import { parentPort, workerData } from 'node:worker_threads';
@@ -9,101 +8,101 @@ import { bug } from '../../common/errors.ts';
 import { limits } from '../../common/limits.ts';
 import { type DecodedExport, exportFromJson, JsonError } from '../../otlp/json/json-decode.ts';
 import { encodingJson } from '../../otlp/json/json-encode.ts';
-import { type Chunk, type FromWorker, owned, type ToWorker, type WorkerData } from './json-messages.ts';
+import { type Chunk, type FromWorker, toTransferable, type ToWorker, type WorkerData } from './json-messages.ts';
 
 if (parentPort === null) throw bug('json-worker.ts was not started as a worker thread');
 const port = parentPort;
 const { nice } = workerData as WorkerData;
-if (nice > 0 && platform() === 'linux') standBack(nice);
-const texts = new Map<number, Text>();
+if (nice > 0 && platform() === 'linux') lowerPriority(nice);
+const streams = new Map<number, EncodeStream>();
 
-interface Text {
+interface EncodeStream {
   readonly pieces: Iterator<string, void, void>;
-  /** The spans of the text. Their memory is freed when the text ends, also after an error. */
+  /** The spans being encoded. Their memory is freed when the stream ends or fails. */
   readonly traces: Uint8Array;
 }
 
-/** Lowers the priority of this thread, for good. For Linux only: elsewhere it would change the whole process. */
-function standBack(steps: number): void {
+/** Permanently lowers the priority of this thread. Linux only: on other systems it would affect the whole process. */
+function lowerPriority(increment: number): void {
   try {
-    setPriority(0, Math.min(19, getPriority(0) + steps));
+    setPriority(0, Math.min(19, getPriority(0) + increment));
   } catch {
-    // This is not allowed here, so the thread keeps its normal priority.
+    // Not permitted on this system, so keep the normal priority.
   }
 }
 
 port.on('message', (message: ToWorker) => {
-  if (message.kind === 'forget') {
-    end(message.text);
+  if (message.kind === 'cancel') {
+    closeStream(message.streamId);
     return;
   }
   try {
-    answer(message);
+    handleRequest(message);
   } catch (error) {
-    const { name, message: sentence } = error instanceof Error ? error : new Error(String(error));
+    const { name, message: errorMessage } = error instanceof Error ? error : new Error(String(error));
     const field = error instanceof JsonError ? error.field : null;
-    post({ kind: 'failed', number: message.number, name, message: sentence, field }, []);
+    post({ kind: 'failed', requestId: message.requestId, name, message: errorMessage, field }, []);
   }
 });
 
-function answer(message: Exclude<ToWorker, { kind: 'forget' }>): void {
-  const { number } = message;
+function handleRequest(message: Exclude<ToWorker, { kind: 'cancel' }>): void {
+  const { requestId } = message;
   if (message.kind === 'decode') {
-    const { decoded, buffers } = handOver(decodeOnce(message));
-    post({ kind: 'decoded', number, decoded }, buffers);
+    const { decoded, buffers } = prepareTransfer(decodeAndFree(message));
+    post({ kind: 'decoded', requestId, decoded }, buffers);
     return;
   }
   if (message.kind === 'encode') {
-    const { text, traces } = message;
-    texts.set(text, { pieces: encodingJson(traces), traces });
+    const { streamId, traces } = message;
+    streams.set(streamId, { pieces: encodingJson(traces), traces });
   }
-  const chunk = nextChunk(message.text);
-  post({ kind: 'chunk', number, chunk }, [chunk.bytes.buffer as ArrayBuffer]);
+  const chunk = nextChunk(message.streamId);
+  post({ kind: 'chunk', requestId, chunk }, [chunk.bytes.buffer as ArrayBuffer]);
 }
 
-/** The text is gone before its result is copied. Together they would take twice the memory. */
-function decodeOnce({ body, limits: asked }: Extract<ToWorker, { kind: 'decode' }>): DecodedExport {
+/** Frees the input before the result is copied, because holding both would take twice the memory. */
+function decodeAndFree({ body, limits: decodeLimits }: Extract<ToWorker, { kind: 'decode' }>): DecodedExport {
   try {
-    return exportFromJson(body, asked);
+    return exportFromJson(body, decodeLimits);
   } finally {
     free(body);
   }
 }
 
-function nextChunk(number: number): Chunk {
-  const text = texts.get(number);
-  if (text === undefined) throw bug(`The JSON text ${number} is unknown to the thread that converts JSON`);
+function nextChunk(streamId: number): Chunk {
+  const stream = streams.get(streamId);
+  if (stream === undefined) throw bug(`The JSON text ${streamId} is unknown to the thread that converts JSON`);
   let chunk = '';
   try {
     while (chunk.length < limits.jsonChunkBytes) {
-      const step = text.pieces.next();
+      const step = stream.pieces.next();
       if (step.done === true) {
-        end(number);
-        return { bytes: encoded(chunk), isLast: true };
+        closeStream(streamId);
+        return { bytes: encodeUtf8(chunk), isLast: true };
       }
       chunk += step.value;
     }
   } catch (error) {
-    end(number);
+    closeStream(streamId);
     throw error;
   }
-  return { bytes: encoded(chunk), isLast: false };
+  return { bytes: encodeUtf8(chunk), isLast: false };
 }
 
-function end(number: number): void {
-  const text = texts.get(number);
-  texts.delete(number);
-  if (text !== undefined) free(text.traces);
+function closeStream(streamId: number): void {
+  const stream = streams.get(streamId);
+  streams.delete(streamId);
+  if (stream !== undefined) free(stream.traces);
 }
 
-function encoded(text: string): Uint8Array {
-  return owned(new TextEncoder().encode(text));
+function encodeUtf8(text: string): Uint8Array {
+  return toTransferable(new TextEncoder().encode(text));
 }
 
-/** The result in a buffer that can be transferred. */
-function handOver({ request, ...told }: DecodedExport): { decoded: DecodedExport; buffers: ArrayBuffer[] } {
-  const bytes = owned(request);
-  return { decoded: { request: bytes, ...told }, buffers: [bytes.buffer] };
+/** Moves the decoded request into a transferable buffer. */
+function prepareTransfer({ request, ...rest }: DecodedExport): { decoded: DecodedExport; buffers: ArrayBuffer[] } {
+  const bytes = toTransferable(request);
+  return { decoded: { request: bytes, ...rest }, buffers: [bytes.buffer] };
 }
 
 function post(message: FromWorker, buffers: ArrayBuffer[]): void {
@@ -111,8 +110,8 @@ function post(message: FromWorker, buffers: ArrayBuffer[]): void {
 }
 
 /**
- * Frees the bytes that came with a question at once. Each question brings a buffer of its own, so nothing else uses it.
- * The garbage collector would free large buffers late, because it does not know that this thread is idle.
+ * Frees a request's buffer immediately, which is safe because each request owns its buffer. The garbage collector would
+ * free large buffers late, since it cannot detect that this thread is idle.
  */
 function free({ buffer }: Uint8Array): void {
   if (buffer instanceof ArrayBuffer) buffer.transfer(0);

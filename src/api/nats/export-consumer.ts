@@ -11,7 +11,7 @@ import { addConsumer, consumerOf } from './own-consumer.ts';
 
 export interface ConsumerOptions extends BrokerOptions {
   readonly events: Pick<Events, 'ancestors' | 'epoch'>;
-  readonly intake: Pick<Intake, 'take'>;
+  readonly intake: Pick<Intake, 'ingest'>;
   readonly subject: string;
 }
 
@@ -67,10 +67,10 @@ export class ExportConsumer {
     const { data, seq } = message;
     const isJson = data[0] === '{'.charCodeAt(0);
     try {
-      await this.#options.intake.take({
+      await this.#options.intake.ingest({
         protocol: 'nats',
         encoding: isJson ? 'json' : 'protobuf',
-        body: { source: oneChunk(data), coding: null, announcedBytes: data.length },
+        body: { source: oneChunk(data), coding: null, declaredBytes: data.length },
         client: { address: 'NATS', userAgent: undefined },
         principal: { quota: null },
       });

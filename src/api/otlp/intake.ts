@@ -1,6 +1,6 @@
 /**
- * Takes every export, over HTTP and gRPC alike: admission, body, JSON, storing, counting. The two protocols differ only
- * in how they read a request and write an answer.
+ * The ingest pipeline for exports over every protocol: admission control, reading the body, decoding, storing and
+ * metrics. The protocols differ only in how they read the request and write the response.
  */
 import { badRequest } from '../../common/errors.ts';
 import { type ClientLimits, limits as fixedLimits } from '../../common/limits.ts';
@@ -15,17 +15,24 @@ import type { Mode } from '../../raft/types.ts';
 import { Admission, type Reservation } from '../http/admission.ts';
 import type { ClientWarnings } from '../http/client-warnings.ts';
 import type { Principal } from '../auth/authorizer.ts';
-import type { JsonWork } from '../json/json-work.ts';
+import type { JsonCodec } from '../json/json-codec.ts';
 import type { ExportProtocol, Meters } from '../metrics/meters.ts';
-import { type Body, noRoom, readBody, type ReadBody, tooLarge, unannouncedBytes } from './request-body.ts';
-import { RequestBuffers } from './request-buffers.ts';
+import {
+  type IncomingBody,
+  admissionError,
+  readBody,
+  type DecompressedBody,
+  requestTooLargeError,
+  defaultReservationBytes,
+} from './request-body.ts';
+import { RequestBufferPool } from './request-buffer-pool.ts';
 
 export interface IntakeOptions {
-  /** A gateway has no store. There `write` resolves with the acknowledgement of a node, which has counted the spans. */
+  /** On a gateway, `write` resolves with the acknowledgment from a node, which has already counted the spans. */
   readonly store: Pick<TraceService, 'refusal'> & {
     readonly write: (request: Uint8Array, principal: ExportingClient) => Promise<WriteResult | Acknowledgement>;
   };
-  readonly json: Pick<JsonWork, 'decode'>;
+  readonly json: Pick<JsonCodec, 'decode'>;
   readonly limits: ClientLimits;
   readonly meters: Meters;
   readonly warnings: Pick<ClientWarnings, 'warn'>;
@@ -34,113 +41,118 @@ export interface IntakeOptions {
 export interface IncomingExport {
   readonly protocol: ExportProtocol;
   readonly encoding: OtlpEncoding;
-  readonly body: Body;
-  readonly client: Client;
+  readonly body: IncomingBody;
+  readonly client: ClientInfo;
   readonly principal: ExportingClient;
-  /** Turns a body in another form into an OTLP request. Spans for which OTLP has no place are rejected here. */
-  readonly translate?: (body: Uint8Array) => Promise<Translated>;
+  /** Converts a body in another format to an OTLP request, and rejects the spans that OTLP cannot represent. */
+  readonly translate?: (body: Uint8Array) => Promise<TranslatedExport>;
 }
 
-export type Translated = Pick<DecodedExport, 'request'> & Pick<WalkedExport, 'rejected'>;
+export type TranslatedExport = Pick<DecodedExport, 'request'> & Pick<WalkedExport, 'rejected'>;
 
 export interface ExportingClient extends Pick<Principal, 'quota' | 'authorization'> {
-  /** Absent: the export came from the client itself. */
+  /** Absent if the export came directly from the client. */
   readonly origin?: ExportOrigin;
 }
 
-/** The sender of an export, for the log. */
-export interface Client {
+/** Identifies the sender of an export in the log. */
+export interface ClientInfo {
   readonly address: string | undefined;
   readonly userAgent: string | undefined;
 }
 
-/** The content of an acknowledgement: 0 and '' when every span was stored and the client gets no warning. */
+/** The result of an export. If every span was stored without warnings, `rejectedSpans` is 0 and `message` is empty. */
 export interface Acknowledgement {
-  /** What it means: `ap` if the spans are on the disk of this node alone so far. */
+  /** The durability guarantee: `ap` means that the spans may be on this node's disk only. */
   readonly mode: Mode;
   readonly rejectedSpans: number;
   readonly message: string;
 }
 
-/** Protobuf has no field names that could be wrong. */
-const noNames = { hint: null, ignored: null };
+/** Only OTLP JSON has field names that can be misspelled. */
+const noFieldWarnings = { hint: null, ignored: null };
 const nothingRejected: WalkedExport['rejected'] = { count: 0, firstMessage: null, countsByReason: new Map() };
-/** Spans as objects take up to this much more memory than as JSON. */
-const translatedRatio = 8;
-/** Characters of a User-Agent in the log. */
-const userAgentLengthMax = 200;
+/** Translated spans take up to this many times the memory of their JSON. */
+const translationMemoryFactor = 8;
+/** A longer User-Agent is truncated in the log. */
+const maxUserAgentLength = 200;
 
-const joined = (...parts: readonly (string | null)[]): string =>
+const joinMessages = (...parts: readonly (string | null)[]): string =>
   parts.filter((part) => part !== null && part !== '').join('; ');
 
 export class Intake {
   readonly #options: IntakeOptions;
   readonly #admission: Admission;
-  readonly #buffers = new RequestBuffers();
+  readonly #buffers = new RequestBufferPool();
 
   constructor(options: IntakeOptions) {
     this.#options = options;
     this.#admission = new Admission(options.limits.admissionBytesMax);
   }
 
-  /** Bytes of all requests being read, inflated and built. */
+  /** Bytes reserved by all requests in progress. */
   get admittedBytes(): number {
     return this.#admission.bytes;
   }
 
   /**
-   * Resolves once all valid spans are stored as the mode says. Rejects with a `QuorateError`; when there is no room for the body, it
-   * rejects before the body is read.
+   * Resolves once all valid spans are stored with the durability of the current mode. Rejects with a `QuorateError`,
+   * and does so before reading the body if there is no memory for it.
    */
-  async take({ protocol, encoding, body, client, principal, translate }: IncomingExport): Promise<Acknowledgement> {
+  async ingest({ protocol, encoding, body, client, principal, translate }: IncomingExport): Promise<Acknowledgement> {
     const { store, limits, meters } = this.#options;
-    // A request that is too large gets that answer even when there is no room, because a retry would never help.
-    if ((body.announcedBytes ?? 0) > limits.requestBytesMax) throw tooLarge(limits.requestBytesMax);
+    // Check the size first: an oversized request must get a permanent error even under overload, because a retry cannot
+    // succeed.
+    if ((body.declaredBytes ?? 0) > limits.requestBytesMax) throw requestTooLargeError(limits.requestBytesMax);
     const { refusal } = store;
     if (refusal !== null) throw refusal;
-    const announcedBytes = body.announcedBytes ?? unannouncedBytes;
-    const reservation = this.#admission.admit(announcedBytes, principal.quota);
-    if (reservation === null) throw noRoom();
+    const declaredBytes = body.declaredBytes ?? defaultReservationBytes;
+    const reservation = this.#admission.admit(declaredBytes, principal.quota);
+    if (reservation === null) throw admissionError();
     try {
       const { quota } = principal;
-      quota?.consume(announcedBytes);
+      quota?.consume(declaredBytes);
       const { bytes, receivedBytes } = await this.#read(body, reservation).catch((error: unknown) => {
-        // A client pays for what was inflated before it was refused. Otherwise it could keep the node busy with bombs.
-        quota?.reconcile({ announcedBytes, inflatedBytes: reservation.bytes });
+        // Charge for the bytes decompressed before the failure. Otherwise a client could keep the node busy with
+        // decompression bombs.
+        quota?.reconcile({ declaredBytes, inflatedBytes: reservation.bytes });
         throw error;
       });
-      quota?.reconcile({ announcedBytes, inflatedBytes: bytes.length });
+      quota?.reconcile({ declaredBytes, inflatedBytes: bytes.length });
       meters.received(protocol, { received: receivedBytes, inflated: bytes.length });
       const decoded =
         translate !== undefined
-          ? await this.#translated(bytes, reservation, translate)
+          ? await this.#translate(bytes, reservation, translate)
           : encoding === 'json'
-            ? await this.#fromJson(bytes, reservation)
-            : { request: bytes, ...noNames };
+            ? await this.#decodeJson(bytes, reservation)
+            : { request: bytes, ...noFieldWarnings };
       const {
         request,
         hint,
         ignored,
-        rejected: before = nothingRejected,
-      }: DecodedExport & Partial<Translated> = decoded;
+        rejected: rejectedInTranslation = nothingRejected,
+      }: DecodedExport & Partial<TranslatedExport> = decoded;
       const result = await store.write(request, principal);
-      meters.spans(0, before.countsByReason);
-      // A gateway may still be sending the export to a slower node, so its buffer must not be reused.
+      meters.spans(0, rejectedInTranslation.countsByReason);
+      // This is a gateway. It may still be sending the export to a slower node, so the buffer must not be reused.
       if ('rejectedSpans' in result) {
-        // The node did not see the names in the JSON of the client.
-        const isLost = request.length === 0 && (hint !== null || ignored !== null);
-        if (before.count > 0) this.#warnOfRejected(client, before.count, before.firstMessage);
+        // The node received protobuf, so it cannot report misspelled fields in the client's JSON.
+        const isEmptyWithWarnings = request.length === 0 && (hint !== null || ignored !== null);
+        if (rejectedInTranslation.count > 0)
+          this.#warnAboutRejectedSpans(client, rejectedInTranslation.count, rejectedInTranslation.firstMessage);
         return {
           ...result,
-          rejectedSpans: result.rejectedSpans + before.count,
-          message: isLost ? formatNoSpansMessage(decoded) : joined(before.firstMessage, result.message, hint),
+          rejectedSpans: result.rejectedSpans + rejectedInTranslation.count,
+          message: isEmptyWithWarnings
+            ? formatNoSpansMessage(decoded)
+            : joinMessages(rejectedInTranslation.firstMessage, result.message, hint),
         };
       }
-      // All spans are copied into blocks, so the buffer can be reused. After an error it may still be in use.
+      // All spans have been copied into blocks, so the buffer can be reused. After an error, it may still be in use.
       this.#buffers.release(bytes);
       const { accepted, countsByReason, mode, warning = null } = result;
-      const rejected = result.rejected + before.count;
-      const firstReason = before.firstMessage ?? result.firstMessage;
+      const rejected = result.rejected + rejectedInTranslation.count;
+      const firstReason = rejectedInTranslation.firstMessage ?? result.firstMessage;
       meters.spans(accepted, countsByReason);
       if (accepted + rejected === 0 && (request.length > 0 || hint !== null || ignored !== null)) {
         const message = formatNoSpansMessage(decoded);
@@ -152,18 +164,19 @@ export class Intake {
         );
         return { mode, rejectedSpans: 0, message };
       }
-      // A hint without a rejection is a warning: the node ignored a part of the request that the client probably meant.
-      const message = joined(firstReason, hint, warning);
+      // A hint without rejected spans is a warning that part of the request was ignored, probably against the client's
+      // intent.
+      const message = joinMessages(firstReason, hint, warning);
       if (warning !== null) this.#warn(client, 'a client sends timestamps in the wrong unit', { why: warning });
-      // Many exporters do not show this message, so the node logs it. Nobody has to correct a client whose traces were deleted.
-      if (rejected > (countsByReason.get('deleted') ?? 0)) this.#warnOfRejected(client, rejected, message);
+      // Log the message, because many exporters do not show it. Spans of deleted traces are not the client's error.
+      if (rejected > (countsByReason.get('deleted') ?? 0)) this.#warnAboutRejectedSpans(client, rejected, message);
       return { mode, rejectedSpans: rejected, message };
     } finally {
       reservation.release();
     }
   }
 
-  #warnOfRejected(client: Client, spans: number, why: string | null): void {
+  #warnAboutRejectedSpans(client: ClientInfo, spans: number, why: string | null): void {
     this.#warn(
       client,
       'spans of a client were rejected and not stored: correct the client, "why" names the first mistake',
@@ -171,33 +184,33 @@ export class Intake {
     );
   }
 
-  #warn({ address = '', userAgent = '' }: Client, message: string, fields: object): void {
-    this.#options.warnings.warn(address, message, { userAgent: userAgent.slice(0, userAgentLengthMax), ...fields });
+  #warn({ address = '', userAgent = '' }: ClientInfo, message: string, fields: object): void {
+    this.#options.warnings.warn(address, message, { userAgent: userAgent.slice(0, maxUserAgentLength), ...fields });
   }
 
-  #read(body: Body, reservation: Reservation): Promise<ReadBody> {
-    const { coding, announcedBytes, fill } = body;
-    if (coding !== null || announcedBytes === null || fill === undefined)
+  #read(body: IncomingBody, reservation: Reservation): Promise<DecompressedBody> {
+    const { coding, declaredBytes, fill } = body;
+    if (coding !== null || declaredBytes === null || fill === undefined)
       return readBody(body, this.#options.limits, reservation.grow);
-    const bytes = this.#buffers.take(announcedBytes, reservation.grow);
-    return fill(bytes).then(() => ({ bytes, receivedBytes: announcedBytes }));
+    const bytes = this.#buffers.acquire(declaredBytes, reservation.grow);
+    return fill(bytes).then(() => ({ bytes, receivedBytes: declaredBytes }));
   }
 
-  async #translated(
+  async #translate(
     bytes: Uint8Array,
     reservation: Reservation,
-    translate: (body: Uint8Array) => Promise<Translated>,
-  ): Promise<DecodedExport & Translated> {
-    if (bytes.length > fixedLimits.translatedBytesMax) throw tooLarge(fixedLimits.translatedBytesMax);
-    if (!reservation.grow(bytes.length * translatedRatio)) throw noRoom();
-    return { ...(await translate(bytes)), ...noNames };
+    translate: (body: Uint8Array) => Promise<TranslatedExport>,
+  ): Promise<DecodedExport & TranslatedExport> {
+    if (bytes.length > fixedLimits.translatedBytesMax) throw requestTooLargeError(fixedLimits.translatedBytesMax);
+    if (!reservation.grow(bytes.length * translationMemoryFactor)) throw admissionError();
+    return { ...(await translate(bytes)), ...noFieldWarnings };
   }
 
-  async #fromJson(text: Uint8Array, reservation: Reservation): Promise<DecodedExport> {
-    // Protobuf is at most as long as its JSON, and mostly half as long.
-    if (!reservation.grow(Math.ceil(text.length * 1.5))) throw noRoom();
+  async #decodeJson(json: Uint8Array, reservation: Reservation): Promise<DecodedExport> {
+    // The protobuf form is at most as large as the JSON, and usually half as large.
+    if (!reservation.grow(Math.ceil(json.length * 1.5))) throw admissionError();
     try {
-      return await this.#options.json.decode(text, this.#options.limits);
+      return await this.#options.json.decode(json, this.#options.limits);
     } catch (error) {
       if (error instanceof JsonError) throw badRequest(error.message, { field: error.field });
       throw error;

@@ -1,6 +1,6 @@
 /**
- * `POST /v1/traces`: OTLP over HTTP, protobuf and JSON. Answers in the encoding of the request, errors
- * as google.rpc.Status.
+ * `POST /v1/traces`: OTLP over HTTP, in protobuf or JSON. Responses use the encoding of the request, and errors are
+ * sent as google.rpc.Status.
  */
 import { promisify } from 'node:util';
 import { gzip } from 'node:zlib';
@@ -8,21 +8,28 @@ import type { IncomingHttpHeaders, IncomingMessage, ServerResponse } from 'node:
 import type { FastifyInstance, FastifyReply } from 'fastify';
 import { QuorateError } from '../../common/errors.ts';
 import { getContentType, encodeExportResponse, type OtlpEncoding, encodeRpcStatus } from '../../otlp/responses.ts';
-import { asQuorateError, exportRefusal } from '../http/error-responses.ts';
+import { asQuorateError, toExportRejection } from '../http/error-responses.ts';
 import type { ServerOptions } from '../api-options.ts';
-import { acceptedCoding } from '../http/compression.ts';
+import { negotiateCoding } from '../http/compression.ts';
 import { gatewayHeader, type Principal, failoverHeader } from '../auth/authorizer.ts';
 import type { ExportOrigin } from '../../store/blocks/export-list.ts';
-import type { Client } from './intake.ts';
-import { type Body, bytesOf, codingNames, codingOf, type Coding, fillFrom } from './request-body.ts';
-import { noSuchPath } from '../http/wrong-endpoint.ts';
+import type { ClientInfo } from './intake.ts';
+import {
+  type IncomingBody,
+  readChunks,
+  codingNames,
+  parseContentCoding,
+  type ContentCoding,
+  fillBuffer,
+} from './request-body.ts';
+import { noSuchPathError } from '../http/wrong-endpoint.ts';
 
 const gzipAsync = promisify(gzip);
-/** Compression makes a shorter answer no smaller. */
-const gzipBytesMin = 150;
+/** Compression does not shrink smaller responses. */
+const minGzipBytes = 150;
 
-export async function otlpHttp(server: FastifyInstance, options: ServerOptions): Promise<void> {
-  // The framework leaves the body as a stream. It is read after admission, with limits of its own.
+export async function otlpHttpRoutes(server: FastifyInstance, options: ServerOptions): Promise<void> {
+  // Make Fastify pass the body as a stream. It is read after admission control, with separate limits.
   server.removeAllContentTypeParsers();
   server.addContentTypeParser('*', (_request, payload, done) => done(null, payload));
   server.setErrorHandler(async (thrown, _request, reply) => sendOtlpError(reply, thrown, options));
@@ -35,53 +42,53 @@ export async function otlpHttp(server: FastifyInstance, options: ServerOptions):
         'traces are sent here with POST, and read at /api/v1/traces/TRACE_ID',
       );
     }
-    const encoding = encodingOf(request.headers);
+    const encoding = parseEncoding(request.headers);
     if (encoding === null) {
       throw new QuorateError(
         'unsupported-media-type',
         'Content-Type must be application/x-protobuf or application/json',
       );
     }
-    const coding = codingOf(request.headers['content-encoding']);
+    const coding = parseContentCoding(request.headers['content-encoding']);
     if (coding === undefined) {
       void reply.header('accept-encoding', codingNames);
       throw new QuorateError('unsupported-media-type', `Content-Encoding must be one of ${codingNames}, or none`);
     }
     const { raw, principal } = request;
-    return send(reply, await takeExport(raw, () => ({ encoding, coding, principal }), options));
+    return send(reply, await ingestExport(raw, () => ({ encoding, coding, principal }), options));
   });
 
-  // These are metrics, logs, profiles, and wrong paths of exporters.
+  // Metrics, logs, profiles, and misconfigured exporter paths.
   server.all('/v1/*', { config: { role: 'open' } }, (request) => {
-    throw noSuchPath(request, options);
+    throw noSuchPathError(request, options);
   });
 }
 
 /**
- * Takes exports as nearly every exporter sends them: protobuf, uncompressed, with a Content-Length. They bypass the
- * framework, which would cost as much as walking their spans. Returns true when it took the request. All others go to
- * the route, which gives the same answers.
+ * Fast path for the most common kind of export: uncompressed protobuf with a Content-Length. It bypasses Fastify, which
+ * would cost as much as walking the spans. Returns true if it handles the request. All other requests go to the route,
+ * which behaves identically.
  */
-export function takePlainExport(request: IncomingMessage, response: ServerResponse, options: ServerOptions): boolean {
+export function tryFastPathExport(request: IncomingMessage, response: ServerResponse, options: ServerOptions): boolean {
   const { method, url, headers } = request;
-  const isPlain =
+  const isEligible =
     method === 'POST' &&
     url === '/v1/traces' &&
     headers['content-type'] === getContentType('protobuf') &&
     headers['content-encoding'] === undefined &&
     headers['content-length'] !== undefined;
-  if (isPlain) void answerPlainExport(request, response, options);
-  return isPlain;
+  if (isEligible) void serveFastPathExport(request, response, options);
+  return isEligible;
 }
 
-async function answerPlainExport(
+async function serveFastPathExport(
   request: IncomingMessage,
   response: ServerResponse,
   options: ServerOptions,
 ): Promise<void> {
   const { audit, clock, authorizer, meters, selfTraces } = options;
-  const sinceMs = clock.monotonicMs();
-  const headOf = (): ExportHead => ({
+  const startMs = clock.monotonicMs();
+  const getHead = (): ExportHead => ({
     encoding: 'protobuf',
     coding: null,
     principal: audit.guard(
@@ -89,12 +96,13 @@ async function answerPlainExport(
       () => authorizer.authorize(request, 'write'),
     ),
   });
-  const { status, headers, body } = await takeExport(request, headOf, options);
+  const { status, headers, body } = await ingestExport(request, getHead, options);
   response.writeHead(status, { ...headers, 'content-length': body.length });
-  // With a body, even an empty one, Node.js would write head and body by themselves. Nearly all answers to exports are empty.
+  // Passing even an empty body would make Node.js write headers and body separately, and nearly all export responses
+  // are empty.
   if (body.length === 0) response.end();
   else response.end(body);
-  const tookMs = clock.monotonicMs() - sinceMs;
+  const tookMs = clock.monotonicMs() - startMs;
   meters.httpRequest(tookMs, { method: 'POST', route: '/v1/traces', status });
   selfTraces?.exported(request.headers, {
     name: 'POST /v1/traces',
@@ -106,118 +114,127 @@ async function answerPlainExport(
 
 interface ExportHead {
   readonly encoding: OtlpEncoding;
-  readonly coding: Coding;
+  readonly coding: ContentCoding;
   readonly principal: Principal | Promise<Principal>;
 }
 
-/** Stores an export. Resolves with the answer that acknowledges it, or says why not. `headOf` can refuse the client. */
-async function takeExport(request: IncomingMessage, headOf: () => ExportHead, options: ServerOptions): Promise<Answer> {
+/** Stores an export, and resolves with the success or error response. `getHead` may throw to reject the client. */
+async function ingestExport(
+  request: IncomingMessage,
+  getHead: () => ExportHead,
+  options: ServerOptions,
+): Promise<OtlpResponse> {
   const { intake, limits, meters } = options;
   try {
-    const { encoding, coding, principal: client } = headOf();
-    // Nearly all clients are known at once, and a turn of the event loop for each export would cost.
-    const principal = client instanceof Promise ? await client : client;
-    const body = bodyOf(request, coding);
-    const acknowledgement = await intake.take({
+    const { encoding, coding, principal: pendingPrincipal } = getHead();
+    // Authorization is almost always synchronous, so avoid the cost of an `await` for every export.
+    const principal = pendingPrincipal instanceof Promise ? await pendingPrincipal : pendingPrincipal;
+    const body = toIncomingBody(request, coding);
+    const acknowledgement = await intake.ingest({
       protocol: 'http',
       encoding,
       body,
-      client: clientOf(request),
-      principal: request.headers[gatewayHeader] === undefined ? principal : { ...principal, origin: originOf(request) },
+      client: getClientInfo(request),
+      principal:
+        request.headers[gatewayHeader] === undefined ? principal : { ...principal, origin: getExportOrigin(request) },
     });
     meters.answered('http', encoding, acknowledgement.rejectedSpans === 0 ? 'ok' : 'partial');
-    return await answerOf(request.headers, encoding, {
+    return await finalizeResponse(request.headers, encoding, {
       status: 200,
       headers: { 'quorate-mode': acknowledgement.mode },
       body: encodeExportResponse(encoding, acknowledgement),
     });
   } catch (error) {
-    drain(request, limits.requestBytesMax);
-    return errorAnswer(error, request.headers, options);
+    discardBody(request, limits.requestBytesMax);
+    return buildErrorResponse(error, request.headers, options);
   }
 }
 
-const originOf = ({ headers }: IncomingMessage): ExportOrigin => ({
+const getExportOrigin = ({ headers }: IncomingMessage): ExportOrigin => ({
   isFromGateway: true,
   isSecondTry: headers[failoverHeader] !== undefined,
 });
 
-/** Whether a request has the content type of an exporter, at any path. */
-export const isExport = (headers: IncomingHttpHeaders): boolean => encodingOf(headers) === 'protobuf';
+/** Returns true if the request has an exporter's content type, regardless of its path. */
+export const isExport = (headers: IncomingHttpHeaders): boolean => parseEncoding(headers) === 'protobuf';
 
 export async function sendOtlpError(
   reply: FastifyReply,
   thrown: unknown,
   options: ServerOptions,
 ): Promise<FastifyReply> {
-  return send(reply, await errorAnswer(thrown, reply.request.headers, options));
+  return send(reply, await buildErrorResponse(thrown, reply.request.headers, options));
 }
 
-function send(reply: FastifyReply, { status, headers, body }: Answer): FastifyReply {
+function send(reply: FastifyReply, { status, headers, body }: OtlpResponse): FastifyReply {
   return reply.code(status).headers(headers).send(body);
 }
 
-interface Answer {
+interface OtlpResponse {
   readonly status: number;
   readonly headers: Readonly<Record<string, string | number>>;
   readonly body: Uint8Array;
 }
 
-async function errorAnswer(
+async function buildErrorResponse(
   thrown: unknown,
   headers: IncomingHttpHeaders,
   { logger, meters }: ServerOptions,
-): Promise<Answer> {
+): Promise<OtlpResponse> {
   const error = asQuorateError(thrown, logger);
-  const { http, status, headers: advice } = exportRefusal(error);
-  const known = encodingOf(headers);
-  const encoding = known ?? 'json';
-  meters.answered('http', known ?? 'unknown', error.code);
+  const { http, status, headers: errorHeaders } = toExportRejection(error);
+  const requestEncoding = parseEncoding(headers);
+  const encoding = requestEncoding ?? 'json';
+  meters.answered('http', requestEncoding ?? 'unknown', error.code);
   meters.refused(error);
-  return answerOf(headers, encoding, { status: http, headers: advice, body: encodeRpcStatus(encoding, status) });
+  return finalizeResponse(headers, encoding, {
+    status: http,
+    headers: errorHeaders,
+    body: encodeRpcStatus(encoding, status),
+  });
 }
 
-function encodingOf(headers: IncomingHttpHeaders): OtlpEncoding | null {
+function parseEncoding(headers: IncomingHttpHeaders): OtlpEncoding | null {
   const type = headers['content-type']?.split(';')[0]?.trim().toLowerCase();
   if (type === 'application/x-protobuf') return 'protobuf';
   return type === 'application/json' ? 'json' : null;
 }
 
-export function bodyOf(request: IncomingMessage, coding: Coding): Body {
+export function toIncomingBody(request: IncomingMessage, coding: ContentCoding): IncomingBody {
   const length = request.headers['content-length'];
   return {
-    source: bytesOf(request),
+    source: readChunks(request),
     coding,
-    announcedBytes: length === undefined ? null : Number(length),
-    fill: (buffer) => fillFrom(request, buffer),
+    declaredBytes: length === undefined ? null : Number(length),
+    fill: (buffer) => fillBuffer(request, buffer),
   };
 }
 
-export function clientOf({ socket, headers }: IncomingMessage): Client {
+export function getClientInfo({ socket, headers }: IncomingMessage): ClientInfo {
   return { address: socket.remoteAddress, userAgent: headers['user-agent'] };
 }
 
-/** The answer with the headers of its body, which is compressed if that is worth it and the client takes it. */
-async function answerOf(
+/** Adds the content headers, and compresses the body if it is large enough and the client accepts gzip. */
+async function finalizeResponse(
   { 'accept-encoding': accepted }: IncomingHttpHeaders,
   encoding: OtlpEncoding,
-  { status, headers, body }: Answer,
-): Promise<Answer> {
+  { status, headers, body }: OtlpResponse,
+): Promise<OtlpResponse> {
   const type = { 'content-type': getContentType(encoding) };
-  if (body.length < gzipBytesMin || acceptedCoding(accepted, ['gzip']) === null)
+  if (body.length < minGzipBytes || negotiateCoding(accepted, ['gzip']) === null)
     return { status, headers: { ...type, ...headers }, body };
   return { status, headers: { ...type, 'content-encoding': 'gzip', ...headers }, body: await gzipAsync(body) };
 }
 
 /**
- * Reads and drops the rest of a refused body, because many clients read the answer only after they have sent
- * everything. A body that is larger than any request may be ends the connection.
+ * Reads and discards the rest of a rejected body, because many clients read the response only after sending the whole
+ * request. Closes the connection if the body exceeds `maxBytes`.
  */
-export function drain(request: IncomingMessage, bytesMax: number): void {
+export function discardBody(request: IncomingMessage, maxBytes: number): void {
   let bytes = 0;
   request.on('error', () => undefined);
   request.on('data', (chunk: Uint8Array) => {
     bytes += chunk.length;
-    if (bytes > bytesMax) request.destroy();
+    if (bytes > maxBytes) request.destroy();
   });
 }

@@ -1,49 +1,49 @@
 /**
- * Reads snappy bodies. The name stands for two formats: a single block, and a stream of frames with checksums
- * (google/snappy, framing_format.txt). The OpenTelemetry Collector sends the stream under either name, so its first
- * bytes decide.
+ * Decodes Snappy request bodies. The name covers two formats: a single block, and a stream of frames with checksums
+ * (google/snappy, framing_format.txt). The OpenTelemetry Collector sends the framed format under either name, so the
+ * format is detected from the first bytes.
  */
 import { maskedCrc32c } from '../../platform/crc32c.ts';
 import { snappyDecompressing, snappyHead } from '../../platform/snappy.ts';
 
-const streamHead = Buffer.from('\u00ff\u0006\u0000\u0000sNaPpY', 'latin1');
-const frameHeadBytes = 4;
+const streamHeader = Buffer.from('\u00ff\u0006\u0000\u0000sNaPpY', 'latin1');
+const frameHeaderBytes = 4;
 const checksumBytes = 4;
 /** The largest frame that the format allows. The largest request has 1,024 frames of this size. */
-const frameRawBytesMax = 64 * 1024;
-const framesMax = 4 * 1024;
-const [compressed, plain, firstSkippable] = [0x00, 0x01, 0x80];
+const maxFrameRawBytes = 64 * 1024;
+const maxFrames = 4 * 1024;
+const [compressedKind, uncompressedKind, firstSkippableKind] = [0x00, 0x01, 0x80];
 
-interface Piece {
+interface Frame {
   readonly rawBytes: number;
   readonly bytes: Uint8Array;
   readonly isCompressed: boolean;
-  /** Checksum of the decompressed bytes; null for a single block. */
+  /** Checksum of the decompressed bytes. Null for the block format. */
   readonly checksum: number | null;
 }
 
 export interface SnappyBody {
-  /** Decompressed size, as the body states it. */
+  /** The decompressed size that the body declares. */
   readonly rawBytes: number;
   /**
-   * Decompresses the body into `raw`, which must be as long as `rawBytes` above says. Pauses after each piece. Throws a
-   * RangeError when the body is damaged.
+   * Decompresses the body into `raw`, whose length must be `rawBytes`. Yields after each frame. Throws a RangeError if
+   * the body is corrupt.
    */
-  readonly unpack: (raw: Uint8Array) => Generator<void, void, void>;
+  readonly decompress: (raw: Uint8Array) => Generator<void, void, void>;
 }
 
-/** Reads the sizes that `body` states, and decompresses nothing yet. Throws a RangeError when the body is damaged. */
+/** Reads the declared sizes without decompressing anything. Throws a RangeError if the body is corrupt. */
 export function openSnappy(body: Buffer): SnappyBody {
   // An empty body is a stream without frames.
-  const isFramed = body.length === 0 || body.subarray(0, streamHead.length).equals(streamHead);
-  const pieces = isFramed
-    ? [...framesOf(body)]
+  const isFramed = body.length === 0 || body.subarray(0, streamHeader.length).equals(streamHeader);
+  const frames = isFramed
+    ? [...parseFrames(body)]
     : [{ rawBytes: snappyHead(body).rawBytes, bytes: body, isCompressed: true, checksum: null }];
   return {
-    rawBytes: pieces.reduce((sum, { rawBytes }) => sum + rawBytes, 0),
-    unpack: function* (raw) {
+    rawBytes: frames.reduce((sum, { rawBytes }) => sum + rawBytes, 0),
+    decompress: function* (raw) {
       let filled = 0;
-      for (const { rawBytes, bytes, isCompressed, checksum } of pieces) {
+      for (const { rawBytes, bytes, isCompressed, checksum } of frames) {
         const part = raw.subarray(filled, filled + rawBytes);
         if (isCompressed) yield* snappyDecompressing(bytes, part);
         else part.set(bytes);
@@ -55,23 +55,24 @@ export function openSnappy(body: Buffer): SnappyBody {
   };
 }
 
-function* framesOf(body: Buffer): Generator<Piece, void, void> {
-  let frames = 0;
-  for (let at = 0; at < body.length;) {
-    frames += 1;
-    if (frames > framesMax) throw new RangeError(`it has more than ${framesMax} frames`);
-    if (at + frameHeadBytes > body.length) throw new RangeError('a frame is cut');
-    const kind = body.readUInt8(at);
-    const begin = at + frameHeadBytes;
-    at = begin + body.readUIntLE(at + 1, 3);
-    if (at > body.length) throw new RangeError('a frame is cut');
-    if (kind >= firstSkippable) continue;
-    if (kind > plain || at - begin < checksumBytes) throw new RangeError(`a frame of kind ${kind} cannot be read`);
-    const bytes = body.subarray(begin + checksumBytes, at);
-    const checksum = body.readUInt32LE(begin);
-    const isCompressed = kind === compressed;
+function* parseFrames(body: Buffer): Generator<Frame, void, void> {
+  let frameCount = 0;
+  for (let offset = 0; offset < body.length;) {
+    frameCount += 1;
+    if (frameCount > maxFrames) throw new RangeError(`it has more than ${maxFrames} frames`);
+    if (offset + frameHeaderBytes > body.length) throw new RangeError('a frame is cut');
+    const kind = body.readUInt8(offset);
+    const start = offset + frameHeaderBytes;
+    offset = start + body.readUIntLE(offset + 1, 3);
+    if (offset > body.length) throw new RangeError('a frame is cut');
+    if (kind >= firstSkippableKind) continue;
+    if (kind > uncompressedKind || offset - start < checksumBytes)
+      throw new RangeError(`a frame of kind ${kind} cannot be read`);
+    const bytes = body.subarray(start + checksumBytes, offset);
+    const checksum = body.readUInt32LE(start);
+    const isCompressed = kind === compressedKind;
     const rawBytes = isCompressed ? snappyHead(bytes).rawBytes : bytes.length;
-    if (rawBytes > frameRawBytesMax) throw new RangeError(`a frame holds more than ${frameRawBytesMax} bytes`);
+    if (rawBytes > maxFrameRawBytes) throw new RangeError(`a frame holds more than ${maxFrameRawBytes} bytes`);
     yield { rawBytes, bytes, isCompressed, checksum };
   }
 }

@@ -9,8 +9,8 @@ import { waitUntil } from '../../platform/pause.ts';
 import type { LogIndex } from '../../raft/types.ts';
 import type { Events } from '../../service/events.ts';
 import type { ApiOptions } from '../api-options.ts';
-import { isUpgrade, openSocket } from '../http/web-sockets.ts';
-import { sendText } from '../http/streaming.ts';
+import { isUpgrade, openWebSocket } from '../http/web-sockets.ts';
+import { sendStream } from '../http/streaming.ts';
 
 /** A message of the stream, without its line ends. */
 export interface Message {
@@ -95,7 +95,7 @@ export function sendNews(
 export function sendEventText(reply: FastifyReply, text: AsyncIterable<string>): FastifyReply {
   // Compression and proxies would hold back a message until there are more.
   void reply.headers({ ...lastAnswer, 'content-encoding': 'identity', 'x-accel-buffering': 'no' }).type(eventStream);
-  return sendText(reply, text);
+  return sendStream(reply, text);
 }
 
 /**
@@ -115,7 +115,7 @@ export async function sendToSocket(
   reply: FastifyReply,
   follow: (hasLeft: () => boolean) => AsyncIterable<{ readonly messages: readonly Pick<Message, 'json'>[] }>,
 ): Promise<void> {
-  const socket = await openSocket(reply);
+  const socket = await openWebSocket(reply);
   /** The client has answered the last ping. */
   let isThere = true;
   socket.on('pong', () => (isThere = true));

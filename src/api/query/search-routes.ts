@@ -10,7 +10,7 @@ import type { TraceSummary } from '../../query/filter/trace-check.ts';
 import type { FoundTrace, RankedTrace } from '../../common/http-answers.ts';
 import type { FoundTraces, SearchPageEnd, SearchRequest } from '../../service/searches.ts';
 import type { ApiOptions, QueryDeps } from '../api-options.ts';
-import { ndjson, sendText, whenCancelled, whenGone } from '../http/streaming.ts';
+import { ndjson, sendStream, onCancel, onDisconnect } from '../http/streaming.ts';
 import { freshnessHeaders } from './freshness.ts';
 import { noPrices } from '../prices/prices.ts';
 import { orderedTraces } from './ordered-traces.ts';
@@ -66,7 +66,7 @@ function includeArchive(order: string, reply: FastifyReply): Pick<SearchRequest,
   if (order !== 'newest')
     throw badRequest(`a search of the archive gives the newest traces first: leave out order=${order}`);
   const ending = new AbortController();
-  whenCancelled(reply, () => ending.abort());
+  onCancel(reply, () => ending.abort());
   // While DuckDB reads a file, there is nothing to send.
   reply.raw.setTimeout(2 * limits.archiveSearchMs);
   return { archive: ending.signal, workMs: limits.archiveSearchMs / 2 };
@@ -77,9 +77,9 @@ type BodyOf = (found: RankedSummary) => RankedTrace;
 function sendLines(reply: FastifyReply, found: FoundTraces, search: SearchRequest, bodyOf: BodyOf): FastifyReply {
   const end = (): void =>
     void found.return({ next: null, searchedToNs: null, isCut: true, hasExpired: false }).catch(() => undefined);
-  if (search.archive === undefined) whenGone(reply, end);
+  if (search.archive === undefined) onDisconnect(reply, end);
   else search.archive.addEventListener('abort', end);
-  return sendText(reply, linesOf(found, search, bodyOf));
+  return sendStream(reply, linesOf(found, search, bodyOf));
 }
 
 async function* linesOf(found: FoundTraces, search: SearchRequest, bodyOf: BodyOf): AsyncGenerator<string, void, void> {

@@ -16,7 +16,7 @@ import type { TimeRangeMs } from '../../query/time-range.ts';
 import type { TraceReads } from '../../service/trace-store.ts';
 import type { StatisticsRead } from '../../service/consistency.ts';
 import type { ApiOptions, QueryDeps } from '../api-options.ts';
-import { ndjson, sendParts } from '../http/streaming.ts';
+import { ndjson, sendPartialResults } from '../http/streaming.ts';
 import { countedBetween } from './counted-between.ts';
 import { freshnessHeaders } from './freshness.ts';
 import { findGroups } from './group-answer.ts';
@@ -98,7 +98,10 @@ export async function statisticsRoutes(
     if (hasOnlySpanConditions(traces)) {
       if (headers.accept?.includes(ndjson) !== true)
         return send(reply, await statistics.histogram(asked, steps, traces));
-      return sendParts(reply, async (takePart) => (await statistics.histogram(asked, steps, traces, takePart)).answer);
+      return sendPartialResults(
+        reply,
+        async (takePart) => (await statistics.histogram(asked, steps, traces, takePart)).answer,
+      );
     }
     const { counted: found, sample, steps: longer, ...freshness } = await searches.histogram(traces, steps, asked);
     void reply.headers(freshnessHeaders(store.id, freshness));

@@ -9,7 +9,7 @@ import { QuorateError } from '../../common/errors.ts';
 import { DurationCounts } from '../../platform/duration-counts.ts';
 import type { PageEnd } from '../../service/lookup.ts';
 import type { ApiOptions, QueryDeps } from '../api-options.ts';
-import { sendText, whenGone } from '../http/streaming.ts';
+import { sendStream, onDisconnect } from '../http/streaming.ts';
 import { freshnessHeaders } from './freshness.ts';
 import { createRouter } from '../v1/route.ts';
 import { routes } from '../v1/routes.ts';
@@ -36,7 +36,7 @@ export async function traceRoutes(
     durations.add(clock.monotonicMs() - sinceMs);
     const { trace, next, expired, lacksArchive, skippedFiles = [], consistency, release } = found;
     // A large lookup keeps its turn until the answer is sent.
-    whenGone(reply, release);
+    onDisconnect(reply, release);
     void reply.headers(freshnessHeaders(store.id, found));
     if (trace === null)
       throw new QuorateError(
@@ -59,7 +59,7 @@ export async function traceRoutes(
     if (partial.length > 0) void reply.header('quorate-partial', partial.join(', '));
     if (skippedFiles.length > 0) void reply.header('quorate-skipped-files', formatSkippedHeader(skippedFiles));
     void reply.type(wantsJson ? 'application/json' : protobuf);
-    return typeof body === 'string' || body instanceof Uint8Array ? reply.send(body) : sendText(reply, body);
+    return typeof body === 'string' || body instanceof Uint8Array ? reply.send(body) : sendStream(reply, body);
   });
 }
 

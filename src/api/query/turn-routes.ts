@@ -9,7 +9,7 @@ import { turnSteps } from '../../otlp/agents/turn.ts';
 import type { TraceSummary } from '../../query/filter/trace-check.ts';
 import type { TraceReads } from '../../service/trace-store.ts';
 import type { ApiOptions, QueryDeps } from '../api-options.ts';
-import { sendJson } from '../http/streaming.ts';
+import { sendJsonStream } from '../http/streaming.ts';
 import { freshnessHeaders } from './freshness.ts';
 import { orderedTraces } from './ordered-traces.ts';
 import { readBytesMax, type SpanReader, type SpanReaders, type SpansRead } from './read-spans.ts';
@@ -48,7 +48,9 @@ export async function turnRoutes(server: FastifyInstance, { store, clock, json, 
     // Once the answer has begun, an error could only break it off.
     await reader.enter();
     void reply.headers(freshnessHeaders(store.id, freshness));
-    return sendJson(reply, writingPage(reads, { traces, before, isCut }, { reader, json }), () => reader.release());
+    return sendJsonStream(reply, writingPage(reads, { traces, before, isCut }, { reader, json }), () =>
+      reader.release(),
+    );
   });
 }
 
@@ -70,7 +72,7 @@ async function* writingPage(
     if (trace === null) continue;
     const read = await reader.read(trace);
     yield separator;
-    yield* json.write(writingTurn(summary, { ...read, isCut: read.isCut || trace.missing !== null }, said));
+    yield* json.toChunks(writingTurn(summary, { ...read, isCut: read.isCut || trace.missing !== null }, said));
     separator = ',';
     bytes += read.bytes;
     if (bytes >= readBytesMax) break;

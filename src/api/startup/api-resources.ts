@@ -1,6 +1,7 @@
 /**
- * Opens what a node's API needs besides the store: metrics, credentials, certificates, the audit log and other configured files. They are
- * opened first, so that a mistake in one of them fails startup before the node joins its cluster.
+ * Opens what a node's API needs besides the store: metrics, credentials, certificates, the audit log and other
+ * configured files. They are opened first, so that an error in one of them fails startup before the node joins its
+ * cluster.
  */
 import type { ServerOptions } from '../api-options.ts';
 import { ClientWarnings } from '../http/client-warnings.ts';

@@ -2,7 +2,7 @@
 import type { ApiOptions } from '../api-options.ts';
 import { createGrpcServer } from '../otlp/grpc-server.ts';
 import { Intake } from '../otlp/intake.ts';
-import { JsonWork } from '../json/json-work.ts';
+import { JsonCodec } from '../json/json-codec.ts';
 import { ChangeAlerts } from '../changes/change-alerts.ts';
 import type { Webhook } from '../changes/webhook.ts';
 import { traceLeaders } from '../self-traces/leader-spans.ts';
@@ -71,7 +71,7 @@ function createApiOptions(
 ): ApiOptions {
   const { clock, executor, random } = platform;
   const { audit, auth, meters, prices, tls, warnings } = resources;
-  const json = new JsonWork({ clock, executor, logger });
+  const json = new JsonCodec({ clock, executor, logger });
   if (redactor !== null)
     meters.counters(
       'what',

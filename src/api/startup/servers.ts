@@ -1,7 +1,7 @@
-/** The steps for setting up the HTTP and gRPC servers that a node and a gateway have in common. */
+/** Server setup that is shared by nodes and gateways. */
 import type { ServerOptions } from '../api-options.ts';
 import type { GrpcServer } from '../otlp/grpc-server.ts';
-import { portTaken } from '../http/port-taken.ts';
+import { toListenError } from '../http/listen-errors.ts';
 import type { AuthSetup } from '../auth/auth-files.ts';
 import { withClientCertificateCheck } from '../auth/client-certificate.ts';
 import { allowAllAuthorizer } from '../auth/authorizer.ts';
@@ -46,7 +46,7 @@ export async function listen(
   const rethrow =
     (flag: string, address: Address) =>
     (error: unknown): never => {
-      throw portTaken(error, flag, address) ?? error;
+      throw toListenError(error, flag, address) ?? error;
     };
   const http = await servers.http.listen(config.http).catch(rethrow('--http', config.http));
   for (const [tool, address] of Object.entries(config.toolPorts ?? {}))

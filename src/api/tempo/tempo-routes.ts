@@ -11,7 +11,7 @@ import type { FastifyInstance } from 'fastify';
 import { badRequest, QuorateError } from '../../common/errors.ts';
 import { limits } from '../../common/limits.ts';
 import { findTraces } from '../../query/traceql/find-traces.ts';
-import { answeringErrors } from '../http/error-responses.ts';
+import { createErrorHandler } from '../http/error-responses.ts';
 import type { ApiOptions, QueryDeps } from '../api-options.ts';
 import { freshnessHeaders } from '../query/freshness.ts';
 import { type Asked, textIn } from '../query/parameters.ts';
@@ -46,7 +46,7 @@ export async function tempoTraceRoutes(
   options: Pick<ApiOptions, 'clock' | 'json' | 'logger'> & QueryDeps,
 ): Promise<void> {
   const { clock, logger, store } = options;
-  server.setErrorHandler(answeringErrors(logger, (message) => message));
+  server.setErrorHandler(createErrorHandler(logger, (message) => message));
   server.get('/api/echo', open, async (_request, reply) => reply.type('text/plain').send('echo'));
   server.get('/ready', open, async (_request, reply) => {
     if (!store.ready) throw new QuorateError('not-ready', 'this node is not ready: /readyz says why');

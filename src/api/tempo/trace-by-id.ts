@@ -9,7 +9,7 @@ import { encodeBytesField, makeTag, wireTypes } from '../../otlp/wire.ts';
 import type { PageEnd } from '../../service/lookup.ts';
 import type { TraceRead, TraceReads } from '../../service/trace-store.ts';
 import type { ApiOptions, QueryDeps } from '../api-options.ts';
-import { sendText, whenGone } from '../http/streaming.ts';
+import { sendStream, onDisconnect } from '../http/streaming.ts';
 import { freshnessHeaders } from '../query/freshness.ts';
 import { type Asked, parseTraceId } from '../query/parameters.ts';
 import { describeArchiveGap } from '../query/whole-trace.ts';
@@ -27,7 +27,7 @@ export async function traceByIdRoutes(
     askedTimeIn(query, clock.nowMs());
     const id = parseTraceId(params.traceId);
     const found = await wholeTrace(store.readsFor(principal.services), Buffer.from(id, 'hex'));
-    whenGone(reply, found.last.release);
+    onDisconnect(reply, found.last.release);
     void reply.headers(freshnessHeaders(store.id, found.last));
     const { trace, missing } = found;
     if (missing !== null) void reply.header('quorate-partial', missing.word);
@@ -40,7 +40,7 @@ export async function traceByIdRoutes(
     const body = await json.encode(trace);
     const chunks = typeof body === 'string' ? [Buffer.from(body)] : body;
     void reply.type('application/json');
-    return sendText(reply, wrapped(chunks, isV2 ? null : 'batches', prefix, suffix));
+    return sendStream(reply, wrapped(chunks, isV2 ? null : 'batches', prefix, suffix));
   };
   const read = { config: { role: 'read' } } as const;
   server.get<Asked>('/api/v2/traces/:traceId', read, (request, reply) => answer(request, reply, true));

@@ -8,8 +8,8 @@ import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify';
 import { QuorateError } from '../../common/errors.ts';
 import { builtUi } from '../../common/own-files.ts';
 import type { ServerOptions } from '../api-options.ts';
-import { acceptedCoding } from '../http/compression.ts';
-import { noSuchPath } from '../http/wrong-endpoint.ts';
+import { negotiateCoding } from '../http/compression.ts';
+import { noSuchPathError } from '../http/wrong-endpoint.ts';
 import { policyFor } from './security-policy.ts';
 import { readdir, readFile } from 'node:fs/promises';
 import { extname, join, relative, sep } from 'node:path';
@@ -47,7 +47,7 @@ export async function uiRoutes(
   ): FastifyReply => {
     const policy = policyFor(name, query as object);
     void reply.headers({ ...commonHeaders, 'content-security-policy': policy, 'cache-control': keep }).type(file.type);
-    if (acceptedCoding(headers['accept-encoding'], ['gzip']) === null) return reply.send(file.plain);
+    if (negotiateCoding(headers['accept-encoding'], ['gzip']) === null) return reply.send(file.plain);
     return reply.header('content-encoding', 'gzip').send(file.gzipped);
   };
 
@@ -87,7 +87,7 @@ export async function uiRoutes(
   });
 
   server.get('/', open, async (request, reply) => {
-    if (request.headers.accept?.includes('text/html') !== true) throw noSuchPath(request, options);
+    if (request.headers.accept?.includes('text/html') !== true) throw noSuchPathError(request, options);
     // `/quorate` without a slash becomes `/` here, too, and only this header of Traefik and others tells.
     const [, path = ''] = /^((?:\/[\w.~%:@-]+)+)\/?$/.exec(String(request.headers['x-forwarded-prefix'])) ?? [];
     return reply.redirect(path === '' ? 'ui/' : `${path}/ui/`);

@@ -1,10 +1,10 @@
 /** Zipkin's API v2 for its reporters, which write spans (docs/integrations.md). */
 import type { FastifyInstance, FastifyRequest } from 'fastify';
 import { badRequest, QuorateError } from '../../common/errors.ts';
-import { asQuorateError, exportRefusal } from '../http/error-responses.ts';
+import { asQuorateError, toExportRejection } from '../http/error-responses.ts';
 import type { ApiOptions, ServerOptions } from '../api-options.ts';
-import { bodyOf, clientOf, drain } from '../otlp/otlp-http.ts';
-import { codingNames, codingOf } from '../otlp/request-body.ts';
+import { toIncomingBody, getClientInfo, discardBody } from '../otlp/otlp-http.ts';
+import { codingNames, parseContentCoding } from '../otlp/request-body.ts';
 import { translatingSpans } from './take-spans.ts';
 
 export async function zipkinTakeRoutes(
@@ -14,7 +14,7 @@ export async function zipkinTakeRoutes(
   server.setErrorHandler((thrown, _request, reply) => {
     const error = asQuorateError(thrown, logger);
     meters.refused(error);
-    const { http, headers } = exportRefusal(error);
+    const { http, headers } = toExportRejection(error);
     return reply.code(http).headers(headers).type('text/plain').send(error.message);
   });
   // As for exports in OTLP, the body is read after admission.
@@ -23,16 +23,16 @@ export async function zipkinTakeRoutes(
   server.post('/api/v2/spans', { config: { role: 'write' } }, async (request: FastifyRequest, reply) => {
     const { raw, principal, headers } = request;
     try {
-      const coding = codingOf(headers['content-encoding']);
+      const coding = parseContentCoding(headers['content-encoding']);
       if (coding === undefined)
         throw new QuorateError('unsupported-media-type', `Content-Encoding must be one of ${codingNames}, or none`);
       const isProtobuf = headers['content-type']?.startsWith('application/x-protobuf') === true;
       let sent = 0;
-      const { mode, rejectedSpans, message } = await intake.take({
+      const { mode, rejectedSpans, message } = await intake.ingest({
         protocol: 'http',
         encoding: isProtobuf ? 'protobuf' : 'json',
-        body: bodyOf(raw, coding),
-        client: clientOf(raw),
+        body: toIncomingBody(raw, coding),
+        client: getClientInfo(raw),
         principal,
         translate: async (body) => {
           const translated = await executor.run(translatingSpans(body, isProtobuf, clock.nowMs()));
@@ -47,7 +47,7 @@ export async function zipkinTakeRoutes(
         return await (message === '' ? reply.send() : reply.type('text/plain').send(`${message}\n`));
       return await reply.type('text/plain').send(`${rejectedSpans} of ${sent} spans were not stored: ${message}\n`);
     } catch (error) {
-      drain(raw, limits.requestBytesMax);
+      discardBody(raw, limits.requestBytesMax);
       throw error;
     }
   });

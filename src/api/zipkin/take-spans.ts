@@ -19,7 +19,7 @@ import type { WalkedExport } from '../../otlp/walk.ts';
 import { WireError, WireReader } from '../../otlp/wire.ts';
 import { writeObject } from '../../otlp/write-object.ts';
 import { findNestingError } from '../http/json-body.ts';
-import { isObject, listOf, objectOf, textOf } from '../json/json-fields.ts';
+import { isObject, getObjectArrayField, getObjectField, getStringField } from '../json/json-fields.ts';
 import { zipkinSpan } from './messages.ts';
 
 /** In the order of their numbers in protobuf, and as the kinds of OTLP. */
@@ -53,7 +53,7 @@ export function* translatingSpans(
   for (const [at, span] of spans.entries()) {
     const [fault, reason] = mistakeIn(span) ?? [];
     if (fault === undefined) {
-      const service = textOf(objectOf(span as JsonObject, 'localEndpoint'), 'serviceName');
+      const service = getStringField(getObjectField(span as JsonObject, 'localEndpoint'), 'serviceName');
       const known = byService.get(service) ?? [];
       byService.set(service, known);
       known.push(otlpSpan(span as JsonObject, nowMs));
@@ -91,7 +91,9 @@ function spanIn(message: WireReader): JsonObject | null {
     return {
       ...span,
       ...(kind === undefined ? {} : { kind: kindNames[Number(kind)] ?? '' }),
-      tags: Object.fromEntries(((tags ?? []) as JsonObject[]).map((one) => [textOf(one, 'key'), textOf(one, 'value')])),
+      tags: Object.fromEntries(
+        ((tags ?? []) as JsonObject[]).map((one) => [getStringField(one, 'key'), getStringField(one, 'value')]),
+      ),
     };
   } catch (error) {
     if (error instanceof WireError) return null;
@@ -123,7 +125,8 @@ function fromJson(body: Uint8Array): unknown[] {
 }
 
 const isOfV1 = (span: unknown): boolean =>
-  isObject(span) && ('binaryAnnotations' in span || listOf(span, 'annotations').some((one) => 'endpoint' in one));
+  isObject(span) &&
+  ('binaryAnnotations' in span || getObjectArrayField(span, 'annotations').some((one) => 'endpoint' in one));
 
 /** Why this span cannot be stored; null if it can. All else that is odd costs only the field. */
 function mistakeIn(span: unknown): readonly [fault: SpanRejectionReason, reason: string] | null {
@@ -133,35 +136,35 @@ function mistakeIn(span: unknown): readonly [fault: SpanRejectionReason, reason:
   if (idOf(span, 'traceId', 32) === '') return ['trace-id', message('traceId', 32)];
   if (idOf(span, 'id', 16) === '') return ['span-id', message('id', 16)];
   // Zeros mean that there is no parent.
-  if (idOf(span, 'parentId', 16) === '' && !/^0*$/.test(textOf(span, 'parentId')))
+  if (idOf(span, 'parentId', 16) === '' && !/^0*$/.test(getStringField(span, 'parentId')))
     return ['span-id', 'parentId must have up to 16 hex digits'];
   return null;
 }
 
 function otlpSpan(span: JsonObject, nowMs: number): JsonObject {
-  const annotations = listOf(span, 'annotations').map((one) => ({
+  const annotations = getObjectArrayField(span, 'annotations').map((one) => ({
     timeNs: nsOf(one, 'timestamp'),
-    value: textOf(one, 'value'),
+    value: getStringField(one, 'value'),
   }));
   const times = [nsOf(span, 'timestamp'), ...annotations.map(({ timeNs }) => timeNs)].filter((ns) => ns > 0n);
   const start = times[0] ?? BigInt(Math.floor(nowMs)) * nsPerMs;
   const end = start + nsOf(span, 'duration');
-  const tags = Object.entries(objectOf(span, 'tags')).map(([key, value]) => [key, textIn(value)] as const);
-  const kind = kindsByName.get(textOf(span, 'kind').toUpperCase());
+  const tags = Object.entries(getObjectField(span, 'tags')).map(([key, value]) => [key, textIn(value)] as const);
+  const kind = kindsByName.get(getStringField(span, 'kind').toUpperCase());
   const [spanId, parentSpanId] = [idOf(span, 'id', 16), idOf(span, 'parentId', 16)];
   return {
     traceId: idOf(span, 'traceId', 32),
     spanId,
     // As in Zipkin, a span is not its own parent.
     ...(parentSpanId === '' || parentSpanId === spanId ? {} : { parentSpanId }),
-    name: textOf(span, 'name'),
+    name: getStringField(span, 'name'),
     ...(kind === undefined ? {} : { kind }),
     startTimeUnixNano: String(start),
     endTimeUnixNano: String(end > timeMaxNs ? timeMaxNs : end),
     attributes: [
       ...tags.map(([key, value]) => attribute(key, value)),
-      ...endpointAttributes(objectOf(span, 'localEndpoint'), 'net.host'),
-      ...endpointAttributes(objectOf(span, 'remoteEndpoint'), 'net.peer'),
+      ...endpointAttributes(getObjectField(span, 'localEndpoint'), 'net.host'),
+      ...endpointAttributes(getObjectField(span, 'remoteEndpoint'), 'net.peer'),
       ...['shared', 'debug'].flatMap((name) =>
         span[name] === true ? [{ key: `zipkin.${name}`, value: { boolValue: true } }] : [],
       ),
@@ -183,7 +186,7 @@ function statusOf(tags: ReadonlyMap<string, string>): JsonObject {
 }
 
 function endpointAttributes(endpoint: JsonObject, prefix: 'net.host' | 'net.peer'): JsonObject[] {
-  const service = prefix === 'net.peer' ? textOf(endpoint, 'serviceName') : '';
+  const service = prefix === 'net.peer' ? getStringField(endpoint, 'serviceName') : '';
   // Of addresses that are none, Zipkin takes no notice.
   const ip = [addressOf(endpoint, 'ipv4'), addressOf(endpoint, 'ipv6')].find((one) => isIPv4(one) || isIPv6(one));
   const port = Math.trunc(Number(endpoint['port'] ?? 0));
@@ -196,7 +199,7 @@ function endpointAttributes(endpoint: JsonObject, prefix: 'net.host' | 'net.peer
 
 /** Text in JSON, and bytes in protobuf, which `readObject` makes base64 of. */
 function addressOf(endpoint: JsonObject, name: 'ipv4' | 'ipv6'): string {
-  const text = textOf(endpoint, name);
+  const text = getStringField(endpoint, name);
   if (text === '' || isIPv4(text) || isIPv6(text)) return text;
   const bytes = Buffer.from(text, 'base64');
   if (bytes.length === 4) return bytes.join('.');
@@ -209,7 +212,7 @@ const attribute = (key: string, value: string): JsonObject => ({ key, value: { s
 
 /** '' if the span has no such id. */
 function idOf(span: JsonObject, name: string, digits: 16 | 32): string {
-  const id = textOf(span, name).toLowerCase();
+  const id = getStringField(span, name).toLowerCase();
   return /^[\da-f]+$/.test(id) && id.length <= digits && !/^0+$/.test(id) ? id.padStart(digits, '0') : '';
 }
 

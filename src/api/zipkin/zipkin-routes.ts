@@ -2,10 +2,10 @@
 import type { FastifyInstance, FastifyReply } from 'fastify';
 import { badRequest, QuorateError } from '../../common/errors.ts';
 import { dayMs } from '../../common/units.ts';
-import { answeringErrors } from '../http/error-responses.ts';
+import { createErrorHandler } from '../http/error-responses.ts';
 import type { ApiOptions, QueryDeps } from '../api-options.ts';
 import type { Principal } from '../auth/authorizer.ts';
-import { sendJson } from '../http/streaming.ts';
+import { sendJsonStream } from '../http/streaming.ts';
 import { describeFound } from '../query/find-at-once.ts';
 import { Listings } from '../query/listings.ts';
 import { type Asked, parseTraceId, positiveIn, requiredIn } from '../query/parameters.ts';
@@ -31,7 +31,7 @@ export async function zipkinRoutes(
   server: FastifyInstance,
   { clock, json, logger, store }: Pick<ApiOptions, 'clock' | 'json' | 'logger'> & QueryDeps,
 ): Promise<void> {
-  server.setErrorHandler(answeringErrors(logger, (message) => message));
+  server.setErrorHandler(createErrorHandler(logger, (message) => message));
   const listingsFor = ({ services }: Principal, reply: FastifyReply): Listings =>
     new Listings(store.readsFor(services), clock, reply);
   /** Lower case, sorted, each once, without ''. */
@@ -80,7 +80,7 @@ export async function zipkinRoutes(
     const traceId = parseTraceId(params.traceId);
     const trace = await WholeTrace.openComplete(store.readsFor(principal.services), traceId, null);
     if (trace === null) throw new QuorateError('not-found', `${params.traceId} not found`);
-    return sendJson(reply, writingTrace(trace), () => trace.release());
+    return sendJsonStream(reply, writingTrace(trace), () => trace.release());
   });
 
   server.get<Asked>('/api/v2/traceMany', read, async ({ query, principal }, reply) => {
@@ -99,7 +99,7 @@ export async function zipkinRoutes(
   });
 
   const send = (reply: FastifyReply, traces: AsyncGenerator<NamedTrace, void, void>): FastifyReply =>
-    sendJson(reply, writingTraces(traces), () => void traces.return());
+    sendJsonStream(reply, writingTraces(traces), () => void traces.return());
 
   async function* writingTrace(trace: WholeTrace): AsyncGenerator<string, void, void> {
     let separator = '[';
@@ -109,7 +109,7 @@ export async function zipkinRoutes(
         separator = ',';
       }
     };
-    for await (const page of trace.pages()) yield* json.write(writing(page));
+    for await (const page of trace.pages()) yield* json.toChunks(writing(page));
     yield separator === '[' ? '[]' : ']';
   }
 

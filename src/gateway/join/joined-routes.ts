@@ -3,9 +3,9 @@ import type { PriceList } from '../../api/prices/prices.ts';
 import type { PricesAnswer } from '../../common/http-answers.ts';
 import { AskedCells, type AskOptions } from './asked-cells.ts';
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify';
-import { answeringErrors } from '../../api/http/error-responses.ts';
+import { createErrorHandler } from '../../api/http/error-responses.ts';
 import type { ApiOptions } from '../../api/api-options.ts';
-import { compressAnswer } from '../../api/http/compression.ts';
+import { compressResponse } from '../../api/http/compression.ts';
 import { registerReadRoutes } from '../../api/node-routes.ts';
 import { tempoTraceRoutes } from '../../api/tempo/tempo-routes.ts';
 import { asNodeId } from '../../raft/types.ts';
@@ -30,7 +30,7 @@ export async function joinedRoutes(server: FastifyInstance, options: JoinedRoute
     readsFor: (services) => new JoinedReads(options, services),
     changes: joinedChanges(options),
   };
-  server.addHook('onSend', compressAnswer);
+  server.addHook('onSend', compressResponse);
   const clients = new WeakMap<FastifyRequest, AskingClient>();
   server.addHook('onRequest', (request, reply, done) => {
     const client = clientOf(request, reply, options.credentialsFor(request));
@@ -54,7 +54,7 @@ export async function joinedRoutes(server: FastifyInstance, options: JoinedRoute
   await server.register(tempoTraceRoutes, { ...routes, prefix: '/tempo' });
   await server.register(
     async (tempo) => {
-      tempo.setErrorHandler(answeringErrors(options.logger, (message) => message));
+      tempo.setErrorHandler(createErrorHandler(options.logger, (message) => message));
       await tempo.register(tempoTagRoutes, routes);
       await tempo.register(joinedMetricRoutes, routes);
     },

@@ -17,7 +17,7 @@ function limited(): { quota: TokenBucket; send: (bytes: number) => number | 'tak
       expect(error).toMatchObject({ code: 'overloaded' });
       return (error as { retryAfterSeconds: number }).retryAfterSeconds;
     }
-    quota.reconcile({ announcedBytes: bytes, inflatedBytes: bytes });
+    quota.reconcile({ declaredBytes: bytes, inflatedBytes: bytes });
     return 'taken';
   };
   return { quota, send, pass: (ms) => (nowMs += ms) };
@@ -49,7 +49,7 @@ test('the time after which the client is told to come back is enough', () => {
 test('what a compressed request grows to is paid for afterwards', () => {
   const { quota, send, pass } = limited();
   quota.consume(1_000);
-  quota.reconcile({ announcedBytes: 1_000, inflatedBytes: 10 * MB });
+  quota.reconcile({ declaredBytes: 1_000, inflatedBytes: 10 * MB });
   expect(send(1)).toBe(9);
   pass(8_000);
   expect([send(1), send(MB)]).toEqual([1, 1]);

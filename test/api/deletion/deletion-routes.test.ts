@@ -4,7 +4,7 @@ import Fastify, { type FastifyInstance } from 'fastify';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { deletionRoutes } from '../../../src/api/deletion/deletion-routes.ts';
 import type { Principal } from '../../../src/api/auth/authorizer.ts';
-import { errorBody } from '../../../src/api/http/error-responses.ts';
+import { buildErrorBody } from '../../../src/api/http/error-responses.ts';
 import type { DeletionOrder } from '../../../src/service/deletion/deletions.ts';
 import { errorCodes, QuorateError } from '../../../src/common/errors.ts';
 import { realClock as clock } from '../../../src/platform/real/clock.ts';
@@ -36,7 +36,7 @@ beforeEach(async () => {
   server.decorateRequest('outcome', null);
   server.setErrorHandler((error, _request, reply) => {
     if (!(error instanceof QuorateError)) throw error;
-    return reply.code(errorCodes[error.code].http).send(errorBody(error));
+    return reply.code(errorCodes[error.code].http).send(buildErrorBody(error));
   });
   server.addHook('onRequest', async (request) => void (request.principal = principal));
   server.addHook('onResponse', async ({ outcome }) => void outcomes.push(outcome));

@@ -3,23 +3,28 @@ import { Readable } from 'node:stream';
 import { deflateSync, gzipSync, zstdCompressSync } from 'node:zlib';
 import { describe, expect, test } from 'vitest';
 import { Admission } from '../../../src/api/http/admission.ts';
-import { type Coding, readBody, type ReadBody, type Reserve } from '../../../src/api/otlp/request-body.ts';
+import {
+  type ContentCoding,
+  readBody,
+  type DecompressedBody,
+  type ReserveMemory,
+} from '../../../src/api/otlp/request-body.ts';
 
 const MiB = 1024 * 1024;
 const always = (): boolean => true;
 
 interface Asked {
-  readonly coding?: Coding;
+  readonly coding?: ContentCoding;
   readonly requestBytesMax?: number;
   readonly inflationRatioMax?: number;
-  readonly announcedBytes?: number;
-  readonly reserve?: Reserve;
+  readonly declaredBytes?: number;
+  readonly reserve?: ReserveMemory;
 }
 
-function read(chunks: readonly Uint8Array[], asked: Asked = {}): Promise<ReadBody> {
-  const { coding = null, announcedBytes = null, reserve = always } = asked;
+function read(chunks: readonly Uint8Array[], asked: Asked = {}): Promise<DecompressedBody> {
+  const { coding = null, declaredBytes = null, reserve = always } = asked;
   const { requestBytesMax = 64 * MiB, inflationRatioMax = Number.POSITIVE_INFINITY } = asked;
-  const body = { source: Readable.from(chunks), coding, announcedBytes };
+  const body = { source: Readable.from(chunks), coding, declaredBytes };
   return readBody(body, { requestBytesMax, inflationRatioMax }, reserve);
 }
 
@@ -66,9 +71,9 @@ describe('room for a body', () => {
   });
 
   test('is what was announced, when that is enough', async () => {
-    expect(await asked(zeros(10, 10), { announcedBytes: 20 })).toEqual([20]);
-    expect(await asked(zeros(20), { announcedBytes: 20 })).toEqual([20]);
-    expect(await asked(zeros(10, 20), { announcedBytes: 20 })).toEqual([20, 64 * KiB]);
+    expect(await asked(zeros(10, 10), { declaredBytes: 20 })).toEqual([20]);
+    expect(await asked(zeros(20), { declaredBytes: 20 })).toEqual([20]);
+    expect(await asked(zeros(10, 20), { declaredBytes: 20 })).toEqual([20, 64 * KiB]);
   });
 
   test('is never more than a request may have', async () => {

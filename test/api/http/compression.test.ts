@@ -5,7 +5,7 @@ import type { AddressInfo } from 'node:net';
 import { Readable } from 'node:stream';
 import Fastify from 'fastify';
 import { expect, test } from 'vitest';
-import { acceptedCoding, compressAnswer } from '../../../src/api/http/compression.ts';
+import { negotiateCoding, compressResponse } from '../../../src/api/http/compression.ts';
 
 test.each([
   ['gzip', 'gzip'],
@@ -18,13 +18,13 @@ test.each([
   ['gzip;q=x', null],
   [undefined, null],
 ])('who takes "%s" gets %s', (header, coding) => {
-  expect(acceptedCoding(header, ['zstd', 'gzip'])).toBe(coding);
+  expect(negotiateCoding(header, ['zstd', 'gzip'])).toBe(coding);
 });
 
 test.each(['its source fails', 'its client goes away'])('a compressed answer ends when %s', async (end) => {
   const source = new Readable({ read: () => undefined });
   const server = Fastify();
-  server.addHook('onSend', compressAnswer);
+  server.addHook('onSend', compressResponse);
   server.get('/', async (_request, reply) => reply.send(source));
   await server.listen({ host: '127.0.0.1', port: 0 });
   const { port } = server.server.address() as AddressInfo;

@@ -4,7 +4,7 @@ import { Agent, request } from 'node:http';
 import { connect as connectHttp2, createServer as createHttp2Server, type ServerHttp2Session } from 'node:http2';
 import { type AddressInfo, connect, createServer, type Socket } from 'node:net';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { endGently } from '../../../src/api/otlp/grpc-server.ts';
+import { drainSession } from '../../../src/api/otlp/grpc-server.ts';
 import { GrpcClient } from '../../support/grpc-client.ts';
 import { smallExport } from '../../support/otlp-workload.ts';
 import { ManualClock } from '../../support/manual-clock.ts';
@@ -59,7 +59,7 @@ test('a gRPC connection that breaks in the same moment ends nothing else', async
   client.on('error', () => undefined);
   const [session] = await begun;
   session.destroy();
-  expect(() => endGently(session, new ManualClock())).not.toThrow();
+  expect(() => drainSession(session, new ManualClock())).not.toThrow();
   client.destroy();
   server.close();
 });

@@ -1,10 +1,10 @@
 /** What exporters are told when an export is refused. */
 import { expect, test } from 'vitest';
-import { exportRefusal } from '../../../src/api/http/error-responses.ts';
+import { toExportRejection } from '../../../src/api/http/error-responses.ts';
 import { type ErrorCode, errorCodes, QuorateError } from '../../../src/common/errors.ts';
 
 const refusalOf = (code: ErrorCode, facts: ConstructorParameters<typeof QuorateError>[2] = {}) =>
-  exportRefusal(new QuorateError(code, 'a sentence', facts));
+  toExportRejection(new QuorateError(code, 'a sentence', facts));
 
 test('what can be sent again has a status after which every exporter that retries at all does so', () => {
   for (const [code, { retryable }] of Object.entries(errorCodes)) {

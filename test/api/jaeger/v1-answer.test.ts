@@ -16,7 +16,7 @@ test('a client that goes away frees the place of a large trace', async () => {
   }) as unknown as TraceReads['read'];
   const form = { isRaw: true, isPretty: false, warning: null };
   const text = writingTraces(openingTraces({ read }, ['01', '02'], null), form, {
-    write: async function* () {
+    toChunks: async function* () {
       yield 'spans';
     },
   });

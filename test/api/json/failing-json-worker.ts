@@ -8,7 +8,7 @@ parentPort?.on('message', (message: ToWorker) => {
   parentPort?.postMessage(
     {
       kind: 'chunk',
-      number: message.number,
+      requestId: message.requestId,
       chunk: { bytes, isLast: false },
     } satisfies FromWorker,
     [],

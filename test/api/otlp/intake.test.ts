@@ -29,9 +29,9 @@ function setUp({ refusal = null }: { refusal?: QuorateError | null } = {}) {
     warnings: { warn: (...warning) => warnings.push(warning) },
   });
   let reads = 0;
-  const body = (bytes: Uint8Array, announcedBytes: number | null = bytes.length) => ({
+  const body = (bytes: Uint8Array, declaredBytes: number | null = bytes.length) => ({
     coding: null,
-    announcedBytes,
+    declaredBytes,
     source: (async function* () {
       reads += 1;
       yield bytes;
@@ -39,7 +39,7 @@ function setUp({ refusal = null }: { refusal?: QuorateError | null } = {}) {
   });
   const client = { address: '10.0.0.7', userAgent: 'OTel-Test/1' };
   const take = (encoding: 'protobuf' | 'json', of: ReturnType<typeof body>): Promise<Acknowledgement> =>
-    intake.take({ protocol: 'http', encoding, body: of, client, principal: { quota: null } });
+    intake.ingest({ protocol: 'http', encoding, body: of, client, principal: { quota: null } });
   return { intake, take, written, warnings, meters, body, reads: () => reads };
 }
 
@@ -149,16 +149,16 @@ test('a gateway may still be sending an export after its acknowledgement, so the
     warnings: { warn: () => undefined },
   });
   // Smaller buffers are never reused.
-  const announcedBytes = 100_000;
+  const declaredBytes = 100_000;
   for (const value of [1, 2]) {
     const body = {
       coding: null,
-      announcedBytes,
+      declaredBytes,
       source: (async function* () {})(),
       fill: async (buffer: Uint8Array) => void buffer.fill(value),
     };
     const client = { address: '', userAgent: '' };
-    await intake.take({ protocol: 'http', encoding: 'protobuf', body, client, principal: { quota: null } });
+    await intake.ingest({ protocol: 'http', encoding: 'protobuf', body, client, principal: { quota: null } });
   }
   expect(sent.map((bytes) => new Set(bytes))).toEqual([new Set([1]), new Set([2])]);
 });

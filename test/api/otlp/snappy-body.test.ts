@@ -1,6 +1,6 @@
 /** Bodies in snappy as the reference implementation writes them, and damaged ones. */
 import { describe, expect, test } from 'vitest';
-import { codingOf, readBody, type ReadBody } from '../../../src/api/otlp/request-body.ts';
+import { parseContentCoding, readBody, type DecompressedBody } from '../../../src/api/otlp/request-body.ts';
 import { limits } from '../../../src/common/limits.ts';
 
 const text = Buffer.concat([Buffer.from('hello snappy '.repeat(8)), Buffer.from([...Array(20).keys()])]);
@@ -9,13 +9,13 @@ const head = 'ff060000734e61507059';
 const frame = `002e00007f639f59${block}`;
 const padding = 'fe030000000000';
 
-function read(hex: string, reserve: (total: number) => boolean = () => true): Promise<ReadBody> {
+function read(hex: string, reserve: (total: number) => boolean = () => true): Promise<DecompressedBody> {
   const bytes = Buffer.from(hex, 'hex');
   const source = (async function* () {
     yield bytes.subarray(0, 7);
     yield bytes.subarray(7);
   })();
-  return readBody({ source, coding: 'snappy', announcedBytes: bytes.length }, limits, reserve);
+  return readBody({ source, coding: 'snappy', declaredBytes: bytes.length }, limits, reserve);
 }
 
 test.each([
@@ -53,5 +53,9 @@ describe('refused', () => {
 });
 
 test('either name stands for either format', () => {
-  expect([codingOf('Snappy'), codingOf('x-snappy-framed'), codingOf('lz4')]).toEqual(['snappy', 'snappy', undefined]);
+  expect([parseContentCoding('Snappy'), parseContentCoding('x-snappy-framed'), parseContentCoding('lz4')]).toEqual([
+    'snappy',
+    'snappy',
+    undefined,
+  ]);
 });

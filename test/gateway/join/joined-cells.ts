@@ -4,7 +4,7 @@ import { Readable } from 'node:stream';
 import { setTimeout as delay } from 'node:timers/promises';
 import { sendError } from '../../../src/api/http/error-responses.ts';
 import { allowAllAuthorizer } from '../../../src/api/auth/authorizer.ts';
-import { JsonWork } from '../../../src/api/json/json-work.ts';
+import { JsonCodec } from '../../../src/api/json/json-codec.ts';
 import { Meters } from '../../../src/api/metrics/meters.ts';
 import type { AskedCell } from '../../../src/gateway/join/asked-cells.ts';
 import { boundedReads } from '../../../src/gateway/join/joined-reads.ts';
@@ -23,9 +23,9 @@ export class JoinedCells {
   /** Changes the answers of a cell. */
   readonly changes = new Map<number, (body: Buffer) => Buffer>();
   readonly #server: FastifyInstance;
-  readonly #json: JsonWork;
+  readonly #json: JsonCodec;
 
-  private constructor(nodes: readonly OneNode[], server: FastifyInstance, json: JsonWork) {
+  private constructor(nodes: readonly OneNode[], server: FastifyInstance, json: JsonCodec) {
     this.nodes = nodes;
     this.#server = server;
     this.#json = json;
@@ -37,7 +37,7 @@ export class JoinedCells {
 
   static async of(nodes: readonly OneNode[]): Promise<JoinedCells> {
     const executor = openRealExecutor();
-    const json = new JsonWork({ clock, executor, logger: silent });
+    const json = new JsonCodec({ clock, executor, logger: silent });
     const server = Fastify({ routerOptions: { maxParamLength: 1_000 } });
     const cells = new JoinedCells(nodes, server, json);
     server.setErrorHandler((error, _request, reply) => sendError(reply, error, silent));

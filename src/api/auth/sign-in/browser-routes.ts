@@ -45,6 +45,7 @@ const publicRoute = { config: { role: 'open' } } as const;
 interface PendingSignIn {
   readonly verifier: string;
   readonly nonce: string;
+  /** The URL to return to after sign-in. */
   readonly to: string;
   /** Absent if a node running version 0.6.0 started the sign-in. */
   readonly state?: string;

@@ -1,6 +1,6 @@
 /** Which protocol the first bytes of a connection belong to. */
 import { expect, test } from 'vitest';
-import { spokenIn } from '../../../src/api/http/first-bytes.ts';
+import { detectProtocol } from '../../../src/api/http/protocol-detection.ts';
 
 test.each([
   ['PRI * HTTP/2.0\r\n', 'http/2'],
@@ -11,5 +11,5 @@ test.each([
   ['PR', 'unknown'],
   ['', 'unknown'],
 ] as const)('%j is %s', (first, spoken) => {
-  expect(spokenIn(Buffer.from(first, 'latin1'))).toBe(spoken);
+  expect(detectProtocol(Buffer.from(first, 'latin1'))).toBe(spoken);
 });

@@ -5,7 +5,7 @@ import type { AddressInfo } from 'node:net';
 import type { FastifyRequest } from 'fastify';
 import { expect, test } from 'vitest';
 import { ClientWarnings } from '../../../src/api/http/client-warnings.ts';
-import { WebPages } from '../../../src/api/http/web-pages.ts';
+import { OriginPolicy } from '../../../src/api/http/origin-policy.ts';
 import { silentLogger } from '../../../src/common/logger.ts';
 import { realClock } from '../../../src/platform/real/clock.ts';
 
@@ -17,7 +17,7 @@ test.each([
   [['*'], { '/v1/traces': [origin, 'true'], '/api/v1/cluster': [origin, null] }],
   [[origin], { '/v1/traces': [origin, 'true'], '/api/v1/cluster': [origin, 'true'] }],
 ])('with %j the page reads answers, and where it sends its cookies', async (corsOrigins, expected) => {
-  const pages = new WebPages({ corsOrigins, warnings });
+  const pages = new OriginPolicy({ corsOrigins, warnings });
   const server = createServer((request, response) => {
     if (!pages.applyCors(request, response)) response.end();
   }).listen(0, '127.0.0.1');
@@ -33,13 +33,15 @@ test.each([
 
 test('a page of any origin may not change the cluster, unless it is named', () => {
   const change = changeOf(origin);
-  expect(() => new WebPages({ corsOrigins: ['*'], warnings }).guard(change)).toThrow('tried to change this cluster');
-  expect(() => new WebPages({ corsOrigins: ['*', origin], warnings }).guard(change)).not.toThrow();
+  expect(() => new OriginPolicy({ corsOrigins: ['*'], warnings }).checkOrigin(change)).toThrow(
+    'tried to change this cluster',
+  );
+  expect(() => new OriginPolicy({ corsOrigins: ['*', origin], warnings }).checkOrigin(change)).not.toThrow();
 });
 
 test('a page that was opened from a file is not told to name its origin: it has none', () => {
-  const pages = new WebPages({ corsOrigins: [], warnings });
-  expect(() => pages.guard(changeOf('null'))).toThrow('open it from a web server');
+  const pages = new OriginPolicy({ corsOrigins: [], warnings });
+  expect(() => pages.checkOrigin(changeOf('null'))).toThrow('open it from a web server');
 });
 
 function changeOf(page: string): FastifyRequest {

@@ -7,7 +7,7 @@ import { Worker } from 'node:worker_threads';
 import Fastify, { type FastifyInstance } from 'fastify';
 import { afterEach, describe, expect, test } from 'vitest';
 import type { ToWorker, WorkerData } from '../../../src/api/json/json-messages.ts';
-import { JsonWork } from '../../../src/api/json/json-work.ts';
+import { JsonCodec } from '../../../src/api/json/json-codec.ts';
 import { Meters } from '../../../src/api/metrics/meters.ts';
 import { traceRoutes } from '../../../src/api/query/trace-routes.ts';
 import { limits } from '../../../src/common/limits.ts';
@@ -51,9 +51,9 @@ afterEach(() => looks.fires.clear());
 const failures: string[] = [];
 const logger = { ...silentLogger, error: (_fields: object, message: string) => failures.push(message) };
 
-function jsonWork(workerUrl?: URL): JsonWork {
+function jsonWork(workerUrl?: URL): JsonCodec {
   failures.length = 0;
-  const work = new JsonWork({
+  const work = new JsonCodec({
     clock: looks,
     executor: openRealExecutor(),
     logger,
@@ -63,7 +63,7 @@ function jsonWork(workerUrl?: URL): JsonWork {
   return work;
 }
 
-const failing = (): JsonWork => jsonWork(new URL('failing-json-worker.ts', import.meta.url));
+const failing = (): JsonCodec => jsonWork(new URL('failing-json-worker.ts', import.meta.url));
 
 /** From now on, how many JSON threads were started. */
 function countingThreads(): () => number {
@@ -215,7 +215,7 @@ describe('a thread that fails', () => {
 });
 
 describe('a thread that is not used', () => {
-  const read = async (work: JsonWork): Promise<void> => {
+  const read = async (work: JsonCodec): Promise<void> => {
     expect((await textOf(await work.encode(large.slice()))).text === tracesToJson(large)).toBe(true);
   };
 
@@ -271,19 +271,19 @@ test('what a text was made of is freed when it is over, not when somebody collec
   const say = (message: ToWorker, buffers: ArrayBuffer[] = []): void => worker.postMessage(message, buffers);
   const external = async (): Promise<number> => (await worker.getHeapStatistics()).external_memory;
   const traces = new Uint8Array(large);
-  say({ kind: 'encode', number: 1, text: 1, traces }, [traces.buffer]);
+  say({ kind: 'encode', requestId: 1, streamId: 1, traces }, [traces.buffer]);
   await once(worker, 'message');
   const before = await external();
-  say({ kind: 'forget', text: 1 });
+  say({ kind: 'forget', streamId: 1 });
   // It takes one after the other: with the answer to this it has forgotten.
-  say({ kind: 'decode', number: 2, body: Buffer.from('{}'), limits });
+  say({ kind: 'decode', requestId: 2, body: Buffer.from('{}'), limits });
   await once(worker, 'message');
   expect(await external()).toBeLessThan(before - large.length / 2);
 });
 
 describe('as an answer', () => {
   /** The routes over a store that always gives `large`; `released` counts what was let go. */
-  async function serving(json: JsonWork): Promise<{ url: string; released: () => number }> {
+  async function serving(json: JsonCodec): Promise<{ url: string; released: () => number }> {
     let released = 0;
     const reads = {
       read: async () => ({

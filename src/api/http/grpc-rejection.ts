@@ -1,0 +1,46 @@
+/**
+ * Responds to HTTP/2, usually gRPC, that arrives on the HTTP port, so that the client shows a helpful message instead
+ * of a protocol error. Grafana makes such calls if streaming is enabled.
+ */
+import { createServer, type IncomingHttpHeaders, type ServerHttp2Stream } from 'node:http2';
+import type { Socket } from 'node:net';
+import { failCall, canRespond } from '../otlp/grpc-framing.ts';
+
+const unimplemented = 12;
+const unavailable = 14;
+/** An idle client is disconnected after this time. */
+const idleTimeoutMs = 5_000;
+
+/** Returns the error message for a Tempo gRPC call from Grafana or Kiali, or null for any other path. */
+export const getTempoStreamingAdvice = (path: string): string | null =>
+  path.startsWith('/tempopb.')
+    ? 'Quorate streams no results: switch off Streaming in the settings of the Tempo data source, or gRPC in those of Kiali'
+    : null;
+
+/**
+ * `firstBytes` is what the client has sent so far. `advice` is the message for all calls other than Tempo's, which can
+ * be retried on the correct port.
+ */
+export function rejectGrpc(socket: Socket, firstBytes: Uint8Array, advice: string): void {
+  const respond = (stream: ServerHttp2Stream, headers: IncomingHttpHeaders): void => {
+    const tempoAdvice = getTempoStreamingAdvice(headers[':path'] ?? '');
+    stream.on('error', () => undefined);
+    if (headers['content-type']?.startsWith('application/grpc') === true)
+      failCall(stream, { code: tempoAdvice === null ? unavailable : unimplemented, message: tempoAdvice ?? advice });
+    else if (canRespond(stream)) {
+      stream.respond({ ':status': 400, 'content-type': 'text/plain' });
+      stream.end(`${advice}\n`);
+    }
+    stream.resume();
+  };
+  const server = createServer({ settings: { maxConcurrentStreams: 10 } });
+  server.on('sessionError', () => undefined);
+  server.on('session', (session) => session.setTimeout(idleTimeoutMs, () => session.destroy()));
+  server.on('stream', respond);
+  // Adding a listener makes Node.js detach the socket from its HTTP/1 parser. Copy `firstBytes`, because the parser
+  // reuses that buffer.
+  const bytes = Buffer.from(firstBytes);
+  socket.on('data', () => undefined).removeAllListeners('data');
+  socket.pause().unshift(bytes);
+  server.emit('connection', socket);
+}

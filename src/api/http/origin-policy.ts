@@ -1,0 +1,130 @@
+/**
+ * The policy for cross-origin browser requests (`--cors-origins`). CORS keeps a disallowed origin from reading
+ * responses and sending exports. Browsers send no preflight for a POST without a body, so the node itself rejects
+ * cross-origin requests that would change the cluster (CSRF). Clients other than browsers do not send these headers,
+ * and are not restricted.
+ */
+import type { IncomingMessage, ServerResponse } from 'node:http';
+import { isIP } from 'node:net';
+import type { FastifyRequest } from 'fastify';
+import { errorCodes, QuorateError } from '../../common/errors.ts';
+import { buildErrorBody } from './error-responses.ts';
+import type { ApiOptions } from '../api-options.ts';
+import { wantsWebSocket } from './web-sockets.ts';
+
+/** The wildcard in `--cors-origins`. It lets every origin export and read, but not change the cluster. */
+const anyOrigin = '*';
+/** Response headers that pages may read, in addition to the CORS-safelisted ones. */
+const exposedHeaders = [
+  'link',
+  'quorate-applied-index',
+  'quorate-consistency',
+  'quorate-ignored-parameters',
+  'quorate-mode',
+  'quorate-node',
+  'quorate-partial',
+  'quorate-unsettled',
+  'retry-after',
+].join(', ');
+/** How long a browser may cache a preflight response. Chrome caps it at two hours. */
+const preflightMaxAgeSeconds = '7200';
+
+export class OriginPolicy {
+  readonly #origins: ReadonlySet<string>;
+  readonly #warnings: ApiOptions['warnings'];
+
+  constructor({ corsOrigins, warnings }: Pick<ApiOptions, 'corsOrigins' | 'warnings'>) {
+    this.#origins = new Set(corsOrigins);
+    this.#warnings = warnings;
+  }
+
+  /**
+   * Sets the CORS headers for an allowed origin. Returns true if the request was a preflight and the response has been
+   * sent.
+   */
+  applyCors(request: IncomingMessage, response: ServerResponse): boolean {
+    const { method, url = '', headers } = request;
+    const { origin } = headers;
+    if (this.#origins.size > 0) response.setHeader('vary', 'origin');
+    if (origin === undefined) return false;
+    const isListed = this.#origins.has(origin);
+    const isAllowed = isListed || this.#origins.has(anyOrigin);
+    if (isAllowed) {
+      response.setHeader('access-control-allow-origin', origin);
+      response.setHeader('access-control-expose-headers', exposedHeaders);
+      // Exports allow credentials, because browser exporters use sendBeacon, which always sends cookies. Reads allow
+      // them only for listed origins: any other page could read traces with the visitor's cookies for an authenticating
+      // proxy.
+      if (isListed || url.startsWith('/v1/')) response.setHeader('access-control-allow-credentials', 'true');
+    }
+    if (method !== 'OPTIONS' || headers['access-control-request-method'] === undefined) return false;
+    if (isAllowed) {
+      response.writeHead(204, {
+        'access-control-allow-methods': 'GET, POST, DELETE',
+        'access-control-allow-headers': headers['access-control-request-headers'] ?? '',
+        'access-control-max-age': preflightMaxAgeSeconds,
+      });
+      response.end();
+    } else {
+      const error = this.#createRejection(request, 'use this node');
+      response.writeHead(errorCodes[error.code].http, { 'content-type': 'application/json' });
+      response.end(JSON.stringify(buildErrorBody(error)));
+    }
+    return true;
+  }
+
+  /**
+   * Throws `foreign-page` if an origin other than this node's own or a listed one attempts a change. WebSockets have no
+   * preflight, so their permission to read is checked here too.
+   */
+  checkOrigin({ method, raw, routeOptions }: FastifyRequest): void {
+    if (wantsWebSocket(raw) && !this.#origins.has(anyOrigin))
+      return this.#requireTrustedOrigin(raw, 'read from this node');
+    const isMutation = method !== 'GET' && method !== 'HEAD' && method !== 'OPTIONS';
+    if (isMutation && routeOptions.url?.startsWith('/v1/') !== true)
+      this.#requireTrustedOrigin(raw, 'change this cluster');
+  }
+
+  #requireTrustedOrigin(request: IncomingMessage, action: string): void {
+    const { headers } = request;
+    const { origin, host } = headers;
+    const site = headers['sec-fetch-site'];
+    if (origin === undefined && (site === undefined || site === 'same-origin' || site === 'none')) return;
+    if (origin !== undefined && (this.#origins.has(origin) || isTrustedSameOrigin({ origin, host, site }))) return;
+    throw this.#createRejection(request, action);
+  }
+
+  #createRejection({ socket, headers }: IncomingMessage, action: string): QuorateError {
+    const { origin = 'null' } = headers;
+    // Browsers send `null` for a page opened from a file, for example. `--cors-origins` cannot list such a page.
+    const [page, advice] =
+      origin === 'null'
+        ? [
+            'without an address',
+            'open it from a web server, not from a file, and start the nodes with --cors-origins and the address of that server',
+          ]
+        : [`of ${origin}`, `start the nodes with --cors-origins ${origin}`];
+    const message = `a web page ${page} tried to ${action}, which does not allow it. If you trust the page, ${advice}`;
+    this.#warnings.warn(socket.remoteAddress ?? '', message.slice(0, 500));
+    return new QuorateError('foreign-page', message.slice(0, 500));
+  }
+}
+
+interface OriginHeaders {
+  readonly origin: string;
+  readonly host: string | undefined;
+  readonly site: string | string[] | undefined;
+}
+
+/**
+ * Returns true if the page was served from the address that it is requesting. An attacker can point a host name at this
+ * node (DNS rebinding), so only names that cannot be rebound are trusted: HTTPS hosts, `localhost` and IP addresses.
+ */
+function isTrustedSameOrigin({ origin, host, site }: OriginHeaders): boolean {
+  if (!URL.canParse(origin)) return false;
+  const url = new URL(origin);
+  // Browsers omit Sec-Fetch-Site over plain HTTP, so compare Host instead. Over HTTPS, a proxy may have rewritten Host.
+  const isSameOrigin = site === undefined ? url.host === host?.toLowerCase() : site === 'same-origin';
+  const hostname = url.hostname.replace(/^\[(.*)\]$/, '$1');
+  return isSameOrigin && (url.protocol === 'https:' || hostname === 'localhost' || isIP(hostname) > 0);
+}

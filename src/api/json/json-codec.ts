@@ -1,0 +1,141 @@
+/**
+ * Converts spans to and from JSON (rule D4). Small payloads are converted on the main thread, and large ones on two
+ * worker threads, one for encoding and one for decoding. The workers start on demand and stop when idle. JSON costs
+ * about ten times as much CPU as protobuf, so a large response on the main thread would delay heartbeats and other
+ * lookups.
+ */
+import { QuorateError } from '../../common/errors.ts';
+import { limits } from '../../common/limits.ts';
+import type { Logger } from '../../common/logger.ts';
+import { type DecodedExport, exportFromJson } from '../../otlp/json/json-decode.ts';
+import { encodingJson, joining } from '../../otlp/json/json-encode.ts';
+import type { Clock } from '../../platform/clock.ts';
+import type { Executor } from '../../platform/executor.ts';
+import type { DecodeLimits } from './json-messages.ts';
+import { JsonThread } from './json-thread.ts';
+
+export interface JsonCodecOptions {
+  readonly clock: Pick<Clock, 'after'>;
+  readonly executor: Executor;
+  readonly logger: Logger;
+  /** Overrides the worker script. Tests use one that fails. */
+  readonly workerUrl?: URL;
+}
+
+export class JsonCodec {
+  readonly #executor: Executor;
+  /**
+   * Runs at low priority, because a client can wait for a large response. `#decoder` has normal priority, because an
+   * exporter is waiting for its acknowledgment.
+   */
+  readonly #encoder: LazyThread;
+  readonly #decoder: LazyThread;
+
+  constructor(options: JsonCodecOptions) {
+    this.#executor = options.executor;
+    this.#encoder = new LazyThread(options, limits.jsonNice);
+    this.#decoder = new LazyThread(options, 0);
+  }
+
+  /**
+   * Encodes TracesData as OTLP JSON. Returns a string, or for a large input, UTF-8 chunks that are produced on demand.
+   * Ending the iteration early cancels the work. `traces` must not be used afterward.
+   */
+  async encode(traces: Uint8Array): Promise<string | AsyncIterable<Uint8Array>> {
+    if (traces.length < limits.jsonInlineBytesMax) return this.#executor.run(joining(encodingJson(traces)));
+    return this.#encoder.get().encode(traces);
+  }
+
+  /**
+   * Concatenates string pieces into chunks, on the main thread. `pieces` may yield without a value to let other work
+   * run.
+   */
+  async *toChunks(pieces: Iterator<string | void, void, void>): AsyncGenerator<string, void, void> {
+    for (let isDone = false; !isDone;) {
+      let chunk = '';
+      isDone = await this.#executor.run(fillChunk(pieces, (piece) => (chunk += piece)));
+      if (chunk !== '') yield chunk;
+    }
+  }
+
+  /** Returns the result of `exportFromJson`, or rejects with `JsonError`. `body` must not be used afterward. */
+  async decode(body: Uint8Array, decodeLimits: DecodeLimits): Promise<DecodedExport> {
+    if (body.length < limits.jsonInlineBytesMax) return exportFromJson(body, decodeLimits);
+    return this.#decoder.get().decode(body, decodeLimits);
+  }
+
+  /** Stops the workers. Conversions in progress are rejected. */
+  async close(): Promise<void> {
+    await Promise.all([this.#encoder.close(), this.#decoder.close()]);
+  }
+}
+
+/** Appends pieces until a chunk is full. Returns true once there are no more. */
+function* fillChunk(
+  pieces: Iterator<string | void, void, void>,
+  append: (piece: string) => void,
+): Generator<void, boolean, void> {
+  for (let length = 0; length < limits.jsonChunkBytes;) {
+    const { done, value } = pieces.next();
+    if (done === true) return true;
+    append(value ?? '');
+    length += value?.length ?? 0;
+    yield;
+  }
+  return false;
+}
+
+/** A worker thread that starts on demand and stops when idle. */
+class LazyThread {
+  readonly #options: JsonCodecOptions;
+  readonly #nice: number;
+  #thread: JsonThread | null = null;
+  #wasUsed = false;
+  #isClosed = false;
+  #cancelIdleCheck: () => void = () => {};
+
+  constructor(options: JsonCodecOptions, nice: number) {
+    this.#options = options;
+    this.#nice = nice;
+  }
+
+  get(): JsonThread {
+    if (this.#isClosed) throw new QuorateError('not-ready', 'this node is stopping: ask another node');
+    this.#wasUsed = true;
+    return this.#thread ?? this.#start();
+  }
+
+  #start(): JsonThread {
+    const onFailure = (error: Error): void => {
+      this.#cancelIdleCheck();
+      this.#thread = null;
+      this.#options.logger.error(
+        { error: error.message },
+        'the thread that converts JSON failed. The node starts a new one by itself; only the requests in progress have failed',
+      );
+    };
+    const get = new JsonThread(onFailure, { nice: this.#nice, url: this.#options.workerUrl });
+    this.#thread = get;
+    this.#stopWhenIdle(get);
+    return get;
+  }
+
+  /** Stops the thread, freeing its heap, if it was not used between two checks. */
+  #stopWhenIdle(get: JsonThread): void {
+    this.#cancelIdleCheck = this.#options.clock.after(limits.jsonThreadIdleMs, () => {
+      if (this.#wasUsed || get.isInUse) {
+        this.#wasUsed = false;
+        this.#stopWhenIdle(get);
+        return;
+      }
+      this.#thread = null;
+      void get.close();
+    });
+  }
+
+  async close(): Promise<void> {
+    this.#isClosed = true;
+    this.#cancelIdleCheck();
+    await this.#thread?.close();
+  }
+}
