@@ -7,7 +7,7 @@
 import { dayMs, nsPerMs } from '../common/units.ts';
 import { emptyLog } from '../raft/types.ts';
 import type { ArchivedFile, SkippedFile } from '../store/log/archive-record.ts';
-import type { JournalEntry } from '../store/log/journal.ts';
+import type { JournalEntry } from '../store/log/archive-journal.ts';
 import { isRenamed, nameOfRenamed, rangeInName, revisionOf, stemOf, traceInName } from './file-name.ts';
 import { expiresAtMs, filesOf, keptFiles, skippedRanges } from './kept-files.ts';
 import type { FileContents, LocationSurvey } from './location-control.ts';

@@ -3,7 +3,7 @@ import { hourMs } from '../common/units.ts';
 import type { RaftNode } from '../replication/raft-node.ts';
 import { formatLevelOfTakeOver } from '../raft/format-level.ts';
 import { asIndex } from '../raft/types.ts';
-import { getArchiveState } from '../store/log/log-facts.ts';
+import { getArchiveState } from '../store/log/log-metadata.ts';
 import type { ArchiveChange, ArchiveChangeResult } from '../replication/transport/transport.ts';
 import type { Archiver, ArchiveStep } from './archivist.ts';
 import { heldIn, heldSentence, holdsAfter, isNotHeld, refused } from './held-traces.ts';
@@ -27,7 +27,7 @@ export async function beginChange(
   const { group, parts } = node;
   const { journal, log, logger } = parts;
   if (group?.replica.status.role !== 'leader') return noLeader;
-  const archive = getArchiveState(group.facts.now, log.clusterId);
+  const archive = getArchiveState(group.facts.current, log.clusterId);
   const isTakeOver = change.what === 'take-over';
   if (isTakeOver && archivist === null)
     return refused('conflict', 'the leader runs without --archive: start all nodes with the same --archive');
@@ -60,8 +60,8 @@ export async function beginChange(
     const holds = holdsAfter(journal, change, parts.platform.clock.nowMs());
     if (holds === null) return { outcome: 'begun', index: newest.index };
     if ('outcome' in holds) return holds;
-    const { isWhole, ...changes } = holds;
-    if (isWhole) links = { previous: links.previous };
+    const { isSnapshot, ...changes } = holds;
+    if (isSnapshot) links = { previous: links.previous };
     step = { what: 'holds', to, holdsBack, ...changes };
   } else if (isTakeOver) {
     step = { ...change, to, atMs: Math.round(parts.platform.clock.nowMs()) };

@@ -6,8 +6,8 @@ import { limits } from '../common/limits.ts';
 import { Pause, within } from '../platform/pause.ts';
 import { type ArchiveState, emptyLog, type LogIndex } from '../raft/types.ts';
 import type { ArchivedFile, ArchiveSettings, Hold } from '../store/log/archive-record.ts';
-import type { JournalEntry } from '../store/log/journal.ts';
-import { getArchiveState } from '../store/log/log-facts.ts';
+import type { JournalEntry } from '../store/log/archive-journal.ts';
+import { getArchiveState } from '../store/log/log-metadata.ts';
 import type { ArchiveChange, ArchiveChangeResult } from '../replication/transport/transport.ts';
 import { beginChange, isLate, noAnswer, noLeader } from './archive-changes.ts';
 import { ArchiveIntegrity } from './archive-integrity.ts';
@@ -81,7 +81,7 @@ export class Archive {
   /** All files that the log names. Rejects with `unavailable` if a part of the list is missing here, and no other node sends it. */
   async whole(): Promise<readonly ArchivedFile[]> {
     const { journal, log } = this.#node.parts;
-    const archive = getArchiveState(this.#node.requireGroup().facts.now, log.clusterId);
+    const archive = getArchiveState(this.#node.requireGroup().facts.current, log.clusterId);
     if (archive !== null) await journal.upTo(archive);
     return archive === null ? [] : this.files;
   }
@@ -94,13 +94,13 @@ export class Archive {
   /** The newest entry about the archive that this node has applied. */
   get newest(): LogIndex {
     const { group, parts } = this.#node;
-    return (group && getArchiveState(group.facts.now, parts.log.clusterId)?.newest.index) ?? emptyLog.index;
+    return (group && getArchiveState(group.facts.current, parts.log.clusterId)?.newest.index) ?? emptyLog.index;
   }
 
   /** null: there never was an archive, and this node runs without --archive. Cheap. */
   get status(): (ArchiveStatus & OwnershipStatus) | null {
     const { group, parts } = this.#node;
-    const archive = group === null ? null : getArchiveState(group.facts.now, parts.log.clusterId);
+    const archive = group === null ? null : getArchiveState(group.facts.current, parts.log.clusterId);
     if (group === null || (archive === null && this.#place === null)) return null;
     const { files } = this;
     const work = this.#workOf(group, archive);

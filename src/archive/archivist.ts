@@ -35,13 +35,13 @@ import { isRecovered, isSameLineage } from '../raft/cluster-epoch.ts';
 import { formatLevelOfProofs, formatLevelOfTakeOver } from '../raft/format-level.ts';
 import { BlockReader } from '../store/blocks/block-reader.ts';
 import { takingTracesOut } from '../store/blocks/without-traces.ts';
-import { epochOf } from '../store/epoch.ts';
-import type { TombstoneSet } from '../store/erased-traces.ts';
+import { getClusterEpoch } from '../store/epoch.ts';
+import type { TombstoneSet } from '../store/tombstone-set.ts';
 import type { ArchivedFile, ArchiveRecord, ArchiveSettings, Hold } from '../store/log/archive-record.ts';
 import { NotInLogError } from '../store/log/block-log.ts';
 import type { HoldChange } from '../store/log/hold-list.ts';
-import { settingsAt } from '../store/log/journal.ts';
-import { getArchiveState } from '../store/log/log-facts.ts';
+import { findArchiveSettings } from '../store/log/archive-journal.ts';
+import { getArchiveState } from '../store/log/log-metadata.ts';
 import { type ArchiveWork, noWork } from './archive-status.ts';
 import type { ArchiveReader } from './archive-reader.ts';
 import type { ArchiveWorker } from './archive-worker.ts';
@@ -147,7 +147,7 @@ export class Archiver {
   /** The oldest file that could be written; null: none, or this node does not lead. */
   get due(): FileRange | null {
     const { group, parts } = this.#node;
-    const archivedTo = (group && getArchiveState(group.facts.now, parts.log.clusterId)?.to) ?? emptyLog.index;
+    const archivedTo = (group && getArchiveState(group.facts.current, parts.log.clusterId)?.to) ?? emptyLog.index;
     // The log may have gone on since the last look.
     return this.#next?.ended.find(({ first }) => first > archivedTo) ?? null;
   }
@@ -248,7 +248,7 @@ export class Archiver {
       this.#publisher = null;
       return;
     }
-    const archive = getArchiveState(group.facts.now, this.#node.parts.log.clusterId);
+    const archive = getArchiveState(group.facts.current, this.#node.parts.log.clusterId);
     if (archive?.holdsBack !== true) {
       if (archive !== null) await this.#node.parts.journal.upTo(archive);
       this.#begin(group, archive);
@@ -366,17 +366,17 @@ export class Archiver {
     seenTo,
   }: Pick<FileRange, 'first' | 'last' | 'seenTo'>): Promise<readonly ArchivedFile[] | null> {
     const { group, parts } = this.#node;
-    const archive = group && getArchiveState(group.facts.now, parts.log.clusterId);
+    const archive = group && getArchiveState(group.facts.current, parts.log.clusterId);
     // What is not applied may still change, and what is archived is not written again.
     if (archive === null || group === null || group.replica.status.applied < seenTo || archive.to >= first) return null;
-    const settings = settingsAt(await parts.journal.upTo(archive).catch(() => []), first);
+    const settings = findArchiveSettings(await parts.journal.upTo(archive).catch(() => []), first);
     const isFree = !this.#stopped && this.#writing === null && this.#leading === null;
     if (settings === null || !isFree || this.#isNew || ownershipOf(parts.journal.entries) !== 'owned') return null;
     return this.#write({ first, last, seenTo, settings }, true).catch(() => null);
   }
 
   get #epoch(): string {
-    return epochOf(this.#node.parts.log.clusterId ?? '');
+    return getClusterEpoch(this.#node.parts.log.clusterId ?? '');
   }
 
   /** From then on nothing expires before it is archived. What has expired by now is not archived. */
@@ -410,7 +410,7 @@ export class Archiver {
       next = new NextFiles({
         // Entries that expired before they were archived are lost. The rest is not.
         first: asIndex(Math.max(archive.to, replica.base.position.index) + 1),
-        settingsAt: (first) => settingsAt(journal.entries, first) ?? this.#options.settings,
+        settingsAt: (first) => findArchiveSettings(journal.entries, first) ?? this.#options.settings,
         rawBytesMax: own.archiveRawBytesMax,
         aroundMs: own.archiveAroundMs,
         rawBytesOf: ({ payload }) => new BlockReader(payload, platform.codec).rawBytes,
@@ -522,7 +522,7 @@ export class Archiver {
     const { facts, index, replica } = this.#node.requireGroup();
     // This writer is late. The minute before the file may have expired, and without it traces would get into other files. The base can be
     // newer than what this node has applied.
-    const known = [facts.now, replica.base.facts].map((of) => (of && getArchiveState(of, log.clusterId)?.to) ?? 0);
+    const known = [facts.current, replica.base.facts].map((of) => (of && getArchiveState(of, log.clusterId)?.to) ?? 0);
     if (Math.max(...known) >= range.first)
       throw new NotInLogError(
         `another node has archived the entries from ${range.first} on, or an operator gave them up`,

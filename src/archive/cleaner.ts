@@ -15,7 +15,7 @@ import type { RaftNode } from '../replication/raft-node.ts';
 import { limits } from '../common/limits.ts';
 import { type ArchiveState, emptyLog, type LogIndex } from '../raft/types.ts';
 import type { ArchivedFile } from '../store/log/archive-record.ts';
-import { type ErasePart, idsDeleted } from '../store/log/erase-record.ts';
+import { type TombstonePart, collectDeletedIds } from '../store/log/tombstone-record.ts';
 import { type ArchiveReader, UnknownFilesError } from './archive-reader.ts';
 import type { ArchiveWorker } from './archive-worker.ts';
 import type { FileAcceptance } from './file-acceptance.ts';
@@ -118,7 +118,7 @@ export class Cleaner {
     const cleanTo = group.replica.status.applied;
     try {
       // All deletions, because the contents may come from an old copy.
-      const traceIds = idsDeleted(await this.#deletions(group), { after: emptyLog.index, upTo: cleanTo });
+      const traceIds = collectDeletedIds(await this.#deletions(group), { after: emptyLog.index, upTo: cleanTo });
       const heldTraceIds = node.parts.journal.holds.map(({ traceId }) => traceId);
       const files = await worker.clean({ file, traceIds, cleanTo, accepted: { sha256, heldTraceIds } });
       this.#retryAtMs = 0;
@@ -181,7 +181,7 @@ export class Cleaner {
     await this.#look(unclean, parts, erasedTo);
     for (const { file, cleanTo: before } of this.#candidates(unclean)) {
       this.#faulty.delete(file.name);
-      const traceIds = idsDeleted(parts, { after: before, upTo: cleanTo });
+      const traceIds = collectDeletedIds(parts, { after: before, upTo: cleanTo });
       try {
         const written = await this.#options.worker.clean({ file, traceIds, cleanTo });
         if (written[0]?.name === file.name) {
@@ -219,7 +219,7 @@ export class Cleaner {
   }
 
   /** Finds out which files may have such traces. The table of archived traces on this node knows it. */
-  async #look(unclean: readonly UncleanFile[], parts: readonly ErasePart[], erasedTo: LogIndex): Promise<void> {
+  async #look(unclean: readonly UncleanFile[], parts: readonly TombstonePart[], erasedTo: LogIndex): Promise<void> {
     const { reader = null } = this.#options;
     if (this.#lookedTo !== erasedTo) this.#looked.clear();
     this.#lookedTo = erasedTo;
@@ -228,7 +228,7 @@ export class Cleaner {
     const files = unknown.map(({ file }) => file);
     const found = new Set(reader === null ? files.map(({ name }) => name) : []);
     const oldest = unknown.reduce((least, { cleanTo }) => (cleanTo < least ? cleanTo : least), erasedTo);
-    const traceIds = reader === null ? new Uint8Array(0) : idsDeleted(parts, { after: oldest, upTo: erasedTo });
+    const traceIds = reader === null ? new Uint8Array(0) : collectDeletedIds(parts, { after: oldest, upTo: erasedTo });
     for (let at = 0; at < traceIds.length && found.size < files.length; at += traceIdBytes)
       for (const { name } of await this.#filesWith(traceIds.subarray(at, at + traceIdBytes), files)) found.add(name);
     for (const { name } of files) this.#looked.set(name, found.has(name));
@@ -244,8 +244,8 @@ export class Cleaner {
     }
   }
 
-  async #deletions({ facts }: LogGroup): Promise<readonly ErasePart[]> {
-    const { erased } = facts.now;
+  async #deletions({ facts }: LogGroup): Promise<readonly TombstonePart[]> {
+    const { erased } = facts.current;
     return erased === undefined ? [] : this.#options.node.parts.eraseJournal.upTo(erased);
   }
 

@@ -1,14 +1,14 @@
 /** Decides which holds and deletions a take-over must add, because the previous cluster made them after the restored log ends. Pure. */
 import { traceIdBytes } from '../otlp/constants.ts';
-import { type TombstoneSet, toTraceSet } from '../store/erased-traces.ts';
+import { type TombstoneSet, toTraceSet } from '../store/tombstone-set.ts';
 import type { Hold } from '../store/log/archive-record.ts';
 import { decodeDeletions } from '../store/log/deletion-list.ts';
-import type { EraseRecord } from '../store/log/erase-record.ts';
-import { holdsMissingFrom } from '../store/log/hold-list.ts';
+import type { TombstoneRecord } from '../store/log/tombstone-record.ts';
+import { findMissingHolds } from '../store/log/hold-list.ts';
 import { traceInName } from './file-name.ts';
 import type { LogVersion, PublishedState } from './location-control.ts';
 
-export type CarriedDeletion = Pick<EraseRecord, 'traceIds' | 'spans' | 'ticket' | 'by' | 'atMs'>;
+export type CarriedDeletion = Pick<TombstoneRecord, 'traceIds' | 'spans' | 'ticket' | 'by' | 'atMs'>;
 
 export interface CompliancePlan {
   readonly addedHolds: readonly Hold[];
@@ -75,7 +75,7 @@ export function planCompliance(input: ComplianceInput): CompliancePlan {
     .flatMap((name) => traceInName(name) ?? [])
     .filter((traceId) => !held.has(traceId))
     .map((traceId) => ({ traceId, ticket: unknownHoldTicket, sinceMs: Math.round(nowMs), by: 'take-over' }));
-  const addedHolds = holdsMissingFrom(holds, [...known, ...implied]).filter(
+  const addedHolds = findMissingHolds(holds, [...known, ...implied]).filter(
     ({ traceId }) => !deleted.has(idBytes(traceId)) && !erased.has(idBytes(traceId)),
   );
   return { addedHolds, endedHolds: affected.filter((hold) => !conflicts.includes(hold)), deletions, conflicts };

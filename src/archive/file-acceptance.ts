@@ -9,7 +9,7 @@ import type { RaftNode } from '../replication/raft-node.ts';
 import { waitUntil } from '../platform/pause.ts';
 import { formatLevelOfDeletion } from '../raft/format-level.ts';
 import type { ArchivedFile } from '../store/log/archive-record.ts';
-import type { JournalEntry } from '../store/log/journal.ts';
+import type { JournalEntry } from '../store/log/archive-journal.ts';
 import { spansKey } from './file-name.ts';
 
 export interface Acceptance {

@@ -6,7 +6,7 @@
  * The checksum covers all but the parts. Nodes copy that beginning into their tables (trace-filters.ts). A part has a checksum, and a
  * shard of each row group (value-filter.ts). So a search for an attribute reads one part.
  */
-import { CorruptionError } from '../store/damaged.ts';
+import { CorruptionError } from '../store/storage-errors.ts';
 import {
   type Fingerprint,
   fingerprintBytes,
@@ -17,7 +17,7 @@ import {
   writeFingerprint,
 } from '../store/blocks/fingerprint.ts';
 import { filterShardBytes, filterShardOf, filterShards, ValueFilter } from '../store/blocks/value-filter.ts';
-import { checkedBody, checksumBytes, toDataView, writeChecksum } from '../store/record.ts';
+import { verifyChecksum, checksumBytes, toDataView, writeChecksum } from '../store/record.ts';
 
 /** In the header, one for each row group. */
 interface GroupHead {
@@ -105,7 +105,7 @@ export class FilterReader {
     this.#groups = headOf(file.subarray(headerAt, headerEnd), where);
     this.bytes = this.#groups.reduce((sum, { traceBytes }) => sum + traceBytes, headerEnd);
     if (this.bytes > file.length) throw new CorruptionError(where, 'it is cut');
-    checkedBody(file.subarray(0, this.bytes), where);
+    verifyChecksum(file.subarray(0, this.bytes), where);
     let at = headerEnd;
     this.#traces = this.#groups.map(({ traceBytes }) => {
       at += traceBytes;
@@ -133,7 +133,7 @@ export class FilterReader {
 
   /** The row groups that may have an attribute with this hash. Throws `DamagedError`. */
   groupsWithAttribute(hash: number, part: Uint8Array): number[] {
-    checkedBody(part, this.#where);
+    verifyChecksum(part, this.#where);
     let at = checksumBytes;
     return this.#groups.flatMap(({ shardBytes }, group) => {
       at += shardBytes;

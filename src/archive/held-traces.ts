@@ -4,8 +4,8 @@ import { limits } from '../common/limits.ts';
 import { computeFingerprint } from '../store/blocks/fingerprint.ts';
 import type { TraceIndexer } from '../store/index/trace-indexer.ts';
 import type { Hold } from '../store/log/archive-record.ts';
-import { nextHolds } from '../store/log/hold-list.ts';
-import type { Journal } from '../store/log/journal.ts';
+import { createHoldsUpdate } from '../store/log/hold-list.ts';
+import type { ArchiveJournal } from '../store/log/archive-journal.ts';
 import type { ArchiveChange, ArchiveChangeResult } from '../replication/transport/transport.ts';
 
 type HoldChange = Extract<ArchiveChange, { readonly what: 'hold' | 'release' }>;
@@ -21,10 +21,10 @@ export const isNotHeld = ({ traceId }: Pick<HoldChange, 'traceId'>): Refused =>
 
 /** The next `holds` entry; null: the trace is held for this ticket already. */
 export function holdsAfter(
-  { entries, holds, holdsEntries }: Pick<Journal, 'entries' | 'holds' | 'holdsEntries'>,
+  { entries, holds, holdsEntries }: Pick<ArchiveJournal, 'entries' | 'holds' | 'holdsEntries'>,
   change: HoldChange,
   nowMs: number,
-): ReturnType<typeof nextHolds> | Refused | null {
+): ReturnType<typeof createHoldsUpdate> | Refused | null {
   const { traceId, ticket } = change;
   const ofTrace = holds.filter((one) => one.traceId === traceId);
   const found = ofTrace.filter((one) => ticket === null || one.ticket === ticket);
@@ -35,7 +35,7 @@ export function holdsAfter(
       return refused('conflict', `trace ${traceId} is not held for that ticket, but for ${ticketsText(ofTrace)}`);
     if (another !== undefined)
       return refused('conflict', `trace ${traceId} is held for ${ticketsText(found)}: give the ticket that has ended`);
-    return nextHolds(holdsEntries, { added: [], ended: [{ traceId, ticket: one.ticket }] });
+    return createHoldsUpdate(holdsEntries, { added: [], ended: [{ traceId, ticket: one.ticket }] });
   }
   if (found.length > 0) return null;
   // The trace may have been in a file that has expired since it was looked up.
@@ -43,7 +43,7 @@ export function holdsAfter(
     return refused('unavailable', 'a part of the archive has expired in the meantime: retry');
   if (holds.length >= limits.holdsMax)
     return refused('conflict', `there are ${limits.holdsMax} holds, and there cannot be more: release some first`);
-  return nextHolds(holdsEntries, {
+  return createHoldsUpdate(holdsEntries, {
     added: [{ traceId, ticket: change.ticket, sinceMs: nowMs, by: change.by }],
     ended: [],
   });

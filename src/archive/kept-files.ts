@@ -2,7 +2,7 @@
 import { dayMs } from '../common/units.ts';
 import { asIndex, type LogIndex } from '../raft/types.ts';
 import type { ArchivedFile } from '../store/log/archive-record.ts';
-import type { Journal, JournalEntry } from '../store/log/journal.ts';
+import type { ArchiveJournal, JournalEntry } from '../store/log/archive-journal.ts';
 import { type RangeInName, traceInName } from './file-name.ts';
 
 /** The files that an entry adds. */
@@ -82,7 +82,7 @@ export function expiresAtMs({ name, lastMs }: ArchivedFile): number {
 
 /** The files that expire by this time. That of a held trace does once the trace is released. */
 export function expiredFiles(
-  { entries, holds }: Pick<Journal, 'entries' | 'holds'>,
+  { entries, holds }: Pick<ArchiveJournal, 'entries' | 'holds'>,
   timeMs: number,
 ): readonly ArchivedFile[] {
   const held = new Set(holds.map(({ traceId }) => traceId));
@@ -93,7 +93,10 @@ export function expiredFiles(
 }
 
 /** The names of all copies of held traces; null: no trace was ever held. */
-export const copiesIn = ({ entries, holdsEntries }: Pick<Journal, 'entries' | 'holdsEntries'>): string[] | null =>
+export const copiesIn = ({
+  entries,
+  holdsEntries,
+}: Pick<ArchiveJournal, 'entries' | 'holdsEntries'>): string[] | null =>
   holdsEntries.length === 0
     ? null
     : keptFiles(entries).flatMap(({ name }) => (traceInName(name) === null ? [] : [name]));

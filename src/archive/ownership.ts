@@ -1,6 +1,6 @@
 /** What the journal records about the ownership of the archive (rule J8). */
-import { epochOf } from '../store/epoch.ts';
-import type { JournalEntry } from '../store/log/journal.ts';
+import { getClusterEpoch } from '../store/epoch.ts';
+import type { JournalEntry } from '../store/log/archive-journal.ts';
 import { rangeInName, stemOf } from './file-name.ts';
 import { filesOf, keptFiles } from './kept-files.ts';
 import type { OwnerClaim } from './location-control.ts';
@@ -32,7 +32,7 @@ export function buildClaim(entries: readonly JournalEntry[], cluster: string): O
     cluster,
     isNew: names.length === 0,
     newest: newest?.name ?? null,
-    epochs: [epochOf(cluster), ...epochsIn(names)],
+    epochs: [getClusterEpoch(cluster), ...epochsIn(names)],
   };
 }
 

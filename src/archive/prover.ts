@@ -3,10 +3,10 @@ import { fullSha256 } from '../platform/digest.ts';
 import { QuorateError } from '../common/errors.ts';
 import type { RaftNode } from '../replication/raft-node.ts';
 import { asIndex } from '../raft/types.ts';
-import { epochOf } from '../store/epoch.ts';
+import { getClusterEpoch } from '../store/epoch.ts';
 import type { ArchivedFile } from '../store/log/archive-record.ts';
-import { settingsAt } from '../store/log/journal.ts';
-import { getArchiveState } from '../store/log/log-facts.ts';
+import { findArchiveSettings } from '../store/log/archive-journal.ts';
+import { getArchiveState } from '../store/log/log-metadata.ts';
 import { chainBegin, chainHash, checkpointLine } from './proofs/checkpoint.ts';
 import { makeProof, type MadeProof, type ProofReader } from './proofs/make-proof.ts';
 import { hasTree } from './proofs/trees-in.ts';
@@ -34,10 +34,10 @@ export class Prover {
         'no file of the archive has proofs yet: start all nodes with --archive and --archive-proofs, and wait for the next file',
       );
     const { journal, log, platform } = this.#node.parts;
-    const payloads = await journal.payloads();
+    const payloads = await journal.readPayloads();
     const hash = payloads.reduce<Buffer>((before, payload) => chainHash(before, fullSha256(payload)), chainBegin);
     return checkpointLine({
-      epoch: epochOf(log.clusterId ?? ''),
+      epoch: getClusterEpoch(log.clusterId ?? ''),
       entries: payloads.length,
       hash: hash.toString('hex'),
       timeMs: platform.clock.nowMs(),
@@ -47,7 +47,7 @@ export class Prover {
   /** The caller makes sure that the trace was not deleted. */
   async prove(traceId: Uint8Array): Promise<MadeProof & { readonly provableFromMs: number | null }> {
     const files = await this.#files();
-    const payloads = await this.#node.parts.journal.payloads();
+    const payloads = await this.#node.parts.journal.readPayloads();
     const made = this.#reader === null ? noProof : await makeProof(traceId, { files, payloads, reader: this.#reader });
     return { ...made, provableFromMs: this.#provableFromMs };
   }
@@ -55,8 +55,8 @@ export class Prover {
   /** What is stored now can be proven from then on: when the file ends that is open, if it gets a hash tree. Otherwise null. */
   get #provableFromMs(): number | null {
     const { journal, log, platform } = this.#node.parts;
-    const archive = getArchiveState(this.#node.requireGroup().facts.now, log.clusterId);
-    const settings = archive?.holdsBack === true ? settingsAt(journal.entries, asIndex(archive.to + 1)) : null;
+    const archive = getArchiveState(this.#node.requireGroup().facts.current, log.clusterId);
+    const settings = archive?.holdsBack === true ? findArchiveSettings(journal.entries, asIndex(archive.to + 1)) : null;
     if (settings?.proofs !== true) return null;
     return (Math.floor(platform.clock.nowMs() / settings.everyMs) + 1) * settings.everyMs;
   }

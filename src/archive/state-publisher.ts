@@ -8,9 +8,9 @@ import type { LogGroup } from '../replication/log-group.ts';
 import type { RaftNode } from '../replication/raft-node.ts';
 import { limits } from '../common/limits.ts';
 import { formatLevelOfTakeOver } from '../raft/format-level.ts';
-import { epochOf } from '../store/epoch.ts';
+import { getClusterEpoch } from '../store/epoch.ts';
 import { encodeDeletions } from '../store/log/deletion-list.ts';
-import { finishedDeletions } from '../store/log/erase-record.ts';
+import { groupCompleteDeletions } from '../store/log/tombstone-record.ts';
 import { keptFiles } from './kept-files.ts';
 import type { LocationControl, PublishedState } from './location-control.ts';
 import { hasNamedFiles } from './ownership.ts';
@@ -61,16 +61,20 @@ export class StatePublisher {
     if (holdsEntries.length === 0 && erased.isEmpty && !hasNamedFiles(entries)) return;
     const publish = async (kind: PublishedState['kind'], index: number, build: () => PublishedState): Promise<void> => {
       if (this.#published.get(kind) === index) return;
-      await this.#control.publish({ epoch: epochOf(clusterId), state: build() });
+      await this.#control.publish({ epoch: getClusterEpoch(clusterId), state: build() });
       this.#published.set(kind, index);
     };
-    const asOf = { epoch: epochOf(clusterId), term: replica.status.term, index: holdsEntries.at(-1)?.index ?? 0 };
+    const asOf = {
+      epoch: getClusterEpoch(clusterId),
+      term: replica.status.term,
+      index: holdsEntries.at(-1)?.index ?? 0,
+    };
     await publish('holds', asOf.index, () => ({ kind: 'holds', holds, asOf }));
-    if (facts.now.erased !== undefined) {
-      const all = await eraseJournal.upTo(facts.now.erased);
+    if (facts.current.erased !== undefined) {
+      const all = await eraseJournal.upTo(facts.current.erased);
       await publish('deletions', all.at(-1)?.index ?? 0, () => ({
         kind: 'deletions',
-        list: encodeDeletions({ clusterId, atMs: all.at(-1)?.atMs ?? 0, parts: finishedDeletions(all).flat() }),
+        list: encodeDeletions({ clusterId, atMs: all.at(-1)?.atMs ?? 0, parts: groupCompleteDeletions(all).flat() }),
       }));
     }
     await publish('files', entries.at(-1)?.index ?? 0, () => ({ kind: 'files', files: keptFiles(entries) }));

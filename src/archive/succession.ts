@@ -1,9 +1,9 @@
 /** The requests through which an archive passes to a restored or recovered cluster: a copy of the journal for backups, and the take-over. */
 import { toError, QuorateError } from '../common/errors.ts';
 import type { RaftNode } from '../replication/raft-node.ts';
-import { epochOf } from '../store/epoch.ts';
+import { getClusterEpoch } from '../store/epoch.ts';
 import { encodeJournal } from '../store/log/journal-chain.ts';
-import { getArchiveState } from '../store/log/log-facts.ts';
+import { getArchiveState } from '../store/log/log-metadata.ts';
 import type { ArchiveChange } from '../replication/transport/transport.ts';
 import type { LocationControl } from './location-control.ts';
 import { previewTakeOver, type TakeOverOptions, type TakeOverPreview } from './take-over-plan.ts';
@@ -23,8 +23,8 @@ export class Succession {
   /** Returns the journal and the holds in the format of journal-chain.ts. It is empty if there never was an archive. */
   async copyJournal(): Promise<Uint8Array> {
     const { journal, log } = this.#node.parts;
-    const archive = getArchiveState(this.#node.requireGroup().facts.now, log.clusterId);
-    return encodeJournal(archive && (await journal.chain(archive)));
+    const archive = getArchiveState(this.#node.requireGroup().facts.current, log.clusterId);
+    return encodeJournal(archive && (await journal.readChain(archive)));
   }
 
   /** Rejects with `conflict` without --archive, and with `unavailable` if the location cannot be read. */
@@ -36,7 +36,7 @@ export class Succession {
       );
     await this.#node.requireGroup().replica.linearize();
     const survey = await this.#control
-      .survey({ epoch: epochOf(this.#node.parts.log.clusterId ?? '') })
+      .survey({ epoch: getClusterEpoch(this.#node.parts.log.clusterId ?? '') })
       .catch((error: unknown) => {
         throw new QuorateError('unavailable', toError(error).message);
       });

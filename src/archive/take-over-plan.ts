@@ -4,9 +4,9 @@ import { traceIdBytes } from '../otlp/constants.ts';
 import type { RaftNode } from '../replication/raft-node.ts';
 import { isSameLineage } from '../raft/cluster-epoch.ts';
 import { formatLevelOfTakeOver, formatReleases } from '../raft/format-level.ts';
-import { epochOf } from '../store/epoch.ts';
-import { decodeArchive, type Hold, type SkippedFile } from '../store/log/archive-record.ts';
-import { getArchiveState } from '../store/log/log-facts.ts';
+import { getClusterEpoch } from '../store/epoch.ts';
+import { decodeArchiveRecord, type Hold, type SkippedFile } from '../store/log/archive-record.ts';
+import { getArchiveState } from '../store/log/log-metadata.ts';
 import { type AdoptionPlan, planAdoption } from './adoption-plan.ts';
 import { type CompliancePlan, planCompliance } from './compliance-plan.ts';
 import { revisionOf } from './file-name.ts';
@@ -27,9 +27,9 @@ export async function planTakeOver(
   const { journal, log, platform } = node.parts;
   const group = node.requireGroup();
   const cluster = log.clusterId ?? '';
-  const archive = getArchiveState(group.facts.now, cluster);
+  const archive = getArchiveState(group.facts.current, cluster);
   if (archive !== null) await journal.upTo(archive);
-  const abandoned = await journal.abandoned();
+  const abandoned = await journal.findAbandoned();
   if (group.erasures.rebuilding)
     throw new QuorateError('unavailable', 'this node is still loading the list of deleted traces: retry');
   const { entries, holds } = journal;
@@ -38,9 +38,9 @@ export async function planTakeOver(
     entries,
     survey,
     otherRecords: (abandoned?.entries ?? []).flatMap(({ index, payload }) =>
-      filesOf({ ...decodeArchive(payload), index }),
+      filesOf({ ...decodeArchiveRecord(payload), index }),
     ),
-    epoch: epochOf(cluster),
+    epoch: getClusterEpoch(cluster),
     isFromOther: from !== cluster,
     renames: !inPlace && !survey.hasState,
     nowMs,
@@ -53,7 +53,7 @@ export async function planTakeOver(
     erased: group.erased,
     inheritedLogs: entries.flatMap((entry) =>
       entry.what === 'inherit' && entry.holdsAsOf !== undefined
-        ? [{ epoch: epochOf(entry.cluster), ...entry.holdsAsOf }]
+        ? [{ epoch: getClusterEpoch(entry.cluster), ...entry.holdsAsOf }]
         : [],
     ),
     inheritedAtMs: entries.findLast((entry) => entry.what === 'inherit')?.atMs ?? 0,

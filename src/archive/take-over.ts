@@ -13,13 +13,13 @@ import type { RaftNode } from '../replication/raft-node.ts';
 import { limits } from '../common/limits.ts';
 import { waitUntil } from '../platform/pause.ts';
 import { type ArchiveState, asIndex, emptyLog, type LogIndex } from '../raft/types.ts';
-import { epochOf } from '../store/epoch.ts';
-import { toTraceSet } from '../store/erased-traces.ts';
+import { getClusterEpoch } from '../store/epoch.ts';
+import { toTraceSet } from '../store/tombstone-set.ts';
 import type { ArchivedFile, ArchiveRecord, ArchiveSettings, SkippedFile } from '../store/log/archive-record.ts';
-import { encodeErase } from '../store/log/erase-record.ts';
-import { nextHolds } from '../store/log/hold-list.ts';
-import type { JournalEntry } from '../store/log/journal.ts';
-import { getArchiveState } from '../store/log/log-facts.ts';
+import { encodeTombstoneRecord } from '../store/log/tombstone-record.ts';
+import { createHoldsUpdate } from '../store/log/hold-list.ts';
+import type { JournalEntry } from '../store/log/archive-journal.ts';
+import { getArchiveState } from '../store/log/log-metadata.ts';
 import { type Adoption, buildAdoptedFile } from './adoption-plan.ts';
 import type { CarriedDeletion } from './compliance-plan.ts';
 import { traceInName } from './file-name.ts';
@@ -58,14 +58,16 @@ export class TakeOver {
     this.#parts = parts;
     this.#group = parts.node.requireGroup();
     this.#term = this.#group.replica.status.term;
-    this.#epoch = epochOf(parts.node.parts.log.clusterId ?? '');
+    this.#epoch = getClusterEpoch(parts.node.parts.log.clusterId ?? '');
   }
 
   async run(request: JournalEntry & { readonly what: 'take-over' }): Promise<void> {
     const { node, control } = this.#parts;
     const { journal, log, logger } = node.parts;
     const epoch = this.#epoch;
-    const previous = journal.entries.flatMap((entry) => (entry.what === 'inherit' ? [epochOf(entry.cluster)] : []));
+    const previous = journal.entries.flatMap((entry) =>
+      entry.what === 'inherit' ? [getClusterEpoch(entry.cluster)] : [],
+    );
     const epochs = [...previous, ...epochsIn((await control.survey({ epoch })).names)];
     await control.fence({ cluster: log.clusterId ?? '', from: request.from, epochs });
 
@@ -95,7 +97,7 @@ export class TakeOver {
     await this.#commit(() => ({
       what: 'holds',
       holdsBack: true,
-      ...nextHolds(journal.holdsEntries, { added, ended }),
+      ...createHoldsUpdate(journal.holdsEntries, { added, ended }),
     }));
   }
 
@@ -104,14 +106,14 @@ export class TakeOver {
     const { facts, replica } = this.#group;
     const traces = toTraceSet(deletion.traceIds);
     await this.#append(async () => {
-      const { erased } = facts.now;
+      const { erased } = facts.current;
       const newest = erased === undefined ? undefined : (await eraseJournal.upTo(erased)).at(-1);
       await this.#readJournal();
       if (journal.holds.some(({ traceId }) => traces.has(Buffer.from(traceId, 'hex'))))
         throw new Error('a hold was placed during the take-over, so it starts over');
       const { index, hash } = newest ?? emptyLog;
       const record = { ...deletion, previous: { index, hash }, deletion: (newest?.deletion ?? 0) + 1, isLast: true };
-      return replica.control.proposeErase(encodeErase(record)) === 'appended';
+      return replica.control.proposeErase(encodeTombstoneRecord(record)) === 'appended';
     });
   }
 
@@ -218,7 +220,7 @@ export class TakeOver {
   async #readJournal(): Promise<ArchiveState> {
     const { journal, log } = this.#parts.node.parts;
     for (;;) {
-      const archive = getArchiveState(this.#group.facts.now, log.clusterId);
+      const archive = getArchiveState(this.#group.facts.current, log.clusterId);
       if (archive === null) throw new Error('the log has no archive');
       if (journal.has(archive)) return archive;
       await journal.upTo(archive);

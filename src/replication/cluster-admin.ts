@@ -16,14 +16,14 @@ import {
 } from '../raft/types.ts';
 import type { ReplicaStatus } from './replica/replica.ts';
 import type { WriteSummary } from './replica/write-times.ts';
-import { isAp } from '../store/log/log-facts.ts';
+import { isAp } from '../store/log/log-metadata.ts';
 import { type MemberChange, type ModeChange, nothingUncopied, type Uncopied } from './transport/transport.ts';
 import { retentionStatus } from './maintenance/expiry.ts';
 import type { ScrubStatus } from './maintenance/scrub.ts';
 import type { SpaceStatus } from './maintenance/space-watch.ts';
 import type { RaftNode } from './raft-node.ts';
 import type { DeletionList } from '../store/log/deletion-list.ts';
-import { finishedDeletions } from '../store/log/erase-record.ts';
+import { groupCompleteDeletions } from '../store/log/tombstone-record.ts';
 import { copyLog } from './log-copy.ts';
 
 /** The state of a node's disk and of its queues. */
@@ -242,10 +242,10 @@ export class ClusterAdmin {
   /** All deletions that this node has applied, with their traces. */
   async copyDeletions(): Promise<DeletionList> {
     const { eraseJournal, log, platform } = this.#node.parts;
-    const { erased } = this.#node.requireGroup().facts.now;
+    const { erased } = this.#node.requireGroup().facts.current;
     const parts = erased === undefined ? [] : await eraseJournal.upTo(erased);
     const list = { clusterId: log.clusterId ?? '', atMs: platform.clock.nowMs() };
-    return { ...list, parts: finishedDeletions(parts).flat() };
+    return { ...list, parts: groupCompleteDeletions(parts).flat() };
   }
 
   /** See `copyLog`. */

@@ -6,14 +6,14 @@ import { toError } from '../common/errors.ts';
 import type { Logger } from '../common/logger.ts';
 import { emptyLog, type Entry, type LogIndex } from '../raft/types.ts';
 import type { LogConsumer } from './replica/log-consumer.ts';
-import { type TombstoneSet, ErasedTraceTable } from '../store/erased-traces.ts';
-import { decodeErase } from '../store/log/erase-record.ts';
-import type { EraseJournal } from '../store/log/erase-journal.ts';
-import type { LogMetadataTracker } from '../store/log/log-facts.ts';
+import { type TombstoneSet, TombstoneTable } from '../store/tombstone-set.ts';
+import { decodeTombstoneRecord } from '../store/log/tombstone-record.ts';
+import type { TombstoneJournal } from '../store/log/tombstone-journal.ts';
+import type { LogMetadataTracker } from '../store/log/log-metadata.ts';
 
 export interface ErasuresOptions {
-  readonly eraseJournal: EraseJournal;
-  readonly facts: Pick<LogMetadataTracker, 'now'>;
+  readonly eraseJournal: TombstoneJournal;
+  readonly facts: Pick<LogMetadataTracker, 'current'>;
   readonly logger: Logger;
 }
 
@@ -21,7 +21,7 @@ export class Erasures implements LogConsumer {
   readonly name = 'list of deleted traces';
   readonly applied = null;
   readonly #options: ErasuresOptions;
-  readonly #table = new ErasedTraceTable();
+  readonly #table = new TombstoneTable();
   #loading: Promise<void> | null = null;
 
   constructor(options: ErasuresOptions) {
@@ -33,25 +33,25 @@ export class Erasures implements LogConsumer {
   }
 
   get #newest(): LogIndex {
-    return this.#options.facts.now.erased?.newest.index ?? emptyLog.index;
+    return this.#options.facts.current.erased?.newest.index ?? emptyLog.index;
   }
 
   get rebuilding(): boolean {
-    return this.#table.taken < this.#newest;
+    return this.#table.applied < this.#newest;
   }
 
   apply({ kind, index, payload }: Entry): void {
-    if (kind !== 'erase' || index <= this.#table.taken) return;
-    const record = decodeErase(payload);
+    if (kind !== 'erase' || index <= this.#table.applied) return;
+    const record = decodeTombstoneRecord(payload);
     // Otherwise entries before this one are missing, and `load` brings it with them. In a restored cluster, the list begins anew.
     const { index: before } = record.previous;
-    if (before === this.#table.taken || before === emptyLog.index) this.#table.take({ ...record, index });
+    if (before === this.#table.applied || before === emptyLog.index) this.#table.apply({ ...record, index });
   }
 
   /** Gets what the journal lacks, and with it what is missing here. Called again until that succeeds. Never rejects. */
   load(): Promise<void> {
     const { eraseJournal, facts } = this.#options;
-    const { erased } = facts.now;
+    const { erased } = facts.current;
     if (erased === undefined || eraseJournal.has(erased)) return Promise.resolve();
     this.#loading ??= this.#load()
       .catch((error: unknown) => this.#options.logger.debug({}, toError(error).message))
@@ -61,9 +61,13 @@ export class Erasures implements LogConsumer {
 
   async #load(): Promise<void> {
     const { eraseJournal, facts } = this.#options;
-    for (let { erased } = facts.now; erased !== undefined && !eraseJournal.has(erased); { erased } = facts.now) {
+    for (
+      let { erased } = facts.current;
+      erased !== undefined && !eraseJournal.has(erased);
+      { erased } = facts.current
+    ) {
       const entries = await eraseJournal.upTo(erased);
-      for (const entry of entries) if (entry.index > this.#table.taken) this.#table.take(entry);
+      for (const entry of entries) if (entry.index > this.#table.applied) this.#table.apply(entry);
     }
   }
 

@@ -7,7 +7,7 @@ import { Founder } from './membership/founding.ts';
 import { createVoterConfiguration } from '../raft/configuration.ts';
 import type { LogBase, Mode, NodeId, TermRun } from '../raft/types.ts';
 import type { LogConsumer } from './replica/log-consumer.ts';
-import { CorruptEntryError } from '../store/damaged.ts';
+import { CorruptEntryError } from '../store/storage-errors.ts';
 import type { HardState } from '../store/log/hard-state.ts';
 import type { Founding, Hello } from './transport/transport.ts';
 import { LogGroup, type LogGroupOptions, type NodeContext } from './log-group.ts';

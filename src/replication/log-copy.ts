@@ -5,17 +5,17 @@
 import { QuorateError } from '../common/errors.ts';
 import { limits } from '../common/limits.ts';
 import { asIndex, type Entry, type LogIndex } from '../raft/types.ts';
-import { factsToStore } from '../store/log/log-facts.ts';
+import { toStoredMetadata } from '../store/log/log-metadata.ts';
 import { NotInLogError } from '../store/log/block-log.ts';
 import { encodeEntry } from '../store/log/entry.ts';
-import { encodePieceStart } from '../store/log/log-piece.ts';
+import { encodeSegmentHeader } from '../store/log/log-segment.ts';
 import { baseAt } from './maintenance/base-at.ts';
 import type { RaftNode } from './raft-node.ts';
 
 export interface LogCopy {
   /** The last entry that this node knew to be committed. The copy may end before it. */
   readonly commit: LogIndex;
-  /** In the form of log-piece.ts. */
+  /** In the form of log-segment.ts. */
   readonly piece: AsyncGenerator<Uint8Array, void, undefined>;
 }
 
@@ -59,7 +59,7 @@ export async function copyLog(
           );
         });
   async function* pieceOf(): LogCopy['piece'] {
-    yield encodePieceStart({ ...start, clusterId, facts: factsToStore(facts.now) });
+    yield encodeSegmentHeader({ ...start, clusterId, facts: toStoredMetadata(facts.current) });
     let bytes = 0;
     for (let next = asIndex(first + 1); next <= commit && bytes < bytesTarget;) {
       const found = await read(next, commit).catch((error: unknown) => {

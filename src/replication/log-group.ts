@@ -34,15 +34,15 @@ import {
 import type { LogConsumer } from './replica/log-consumer.ts';
 import { Replica } from './replica/replica.ts';
 import { BlockReader } from '../store/blocks/block-reader.ts';
-import type { TombstoneSet } from '../store/erased-traces.ts';
+import type { TombstoneSet } from '../store/tombstone-set.ts';
 import { TraceIndexer } from '../store/index/trace-indexer.ts';
 import type { BlockLog } from '../store/log/block-log.ts';
-import { cleanToOf } from '../store/log/cleaning-record.ts';
+import { getPurgedIndex } from '../store/log/purge-record.ts';
 import { unlimited } from '../platform/semaphore.ts';
 import type { HardStateFile } from '../store/log/hard-state.ts';
-import { getArchiveState, LogMetadataTracker, isAp } from '../store/log/log-facts.ts';
-import { type EraseJournal, newestErased } from '../store/log/erase-journal.ts';
-import type { Journal } from '../store/log/journal.ts';
+import { getArchiveState, LogMetadataTracker, isAp } from '../store/log/log-metadata.ts';
+import { type TombstoneJournal, findNewestTombstone } from '../store/log/tombstone-journal.ts';
+import type { ArchiveJournal } from '../store/log/archive-journal.ts';
 import type { LogReader } from '../store/log/log-reader.ts';
 import type { PeerLink } from './transport/peer-link.ts';
 import type { Founding, Hello, Transport } from './transport/transport.ts';
@@ -71,8 +71,8 @@ export interface NodeContext {
   /** The log as it is stored. What answers clients reads `shown` instead. */
   readonly entries: LogReader;
   readonly shown: FilteredLog;
-  readonly journal: Journal;
-  readonly eraseJournal: EraseJournal;
+  readonly journal: ArchiveJournal;
+  readonly eraseJournal: TombstoneJournal;
   readonly transport: Transport;
   readonly link: PeerLink;
   readonly peers: Peers;
@@ -186,7 +186,7 @@ export class LogGroup {
     const facts = new LogMetadataTracker();
     facts.merge(log.base?.facts);
     facts.merge({ modeEpoch: hardState.state?.modeEpoch ?? 0, early: {} });
-    const erased = await newestErased(log, hardState.state);
+    const erased = await findNewestTombstone(log, hardState.state);
     if (erased !== null) facts.merge({ modeEpoch: 0, early: {}, erased });
     const index = await TraceIndexer.open({
       platform,
@@ -207,7 +207,7 @@ export class LogGroup {
     const common = { platform, erased: erasures.traces };
     const unclean = new UncleanBlocks({
       ...common,
-      cleanTo: async () => cleanToOf(await log.compactor.readCleaning()),
+      cleanTo: async () => getPurgedIndex(await log.compactor.readCleaning()),
       indexedFrom: () => index.first,
       lookup: (trace) => index.lookup(trace),
       index,
@@ -253,7 +253,7 @@ export class LogGroup {
    */
   get unsettled(): readonly NodeId[] {
     const { self, peers } = this.#node;
-    const { modeEpoch } = this.facts.now;
+    const { modeEpoch } = this.facts.current;
     if (modeEpoch === 0 || isAp({ modeEpoch })) return [];
     const { voters } = this.replica.configuration.configuration;
     const isUnsettled = (voter: ReplicaId): boolean =>
@@ -340,7 +340,7 @@ export class LogGroup {
     const wasFounder = base.configuration.voters.includes(hello.replica);
     if (!wasFounder && !hasMember(this.replica.configuration.configuration, hello.replica)) return;
     const { clusterId, formatLevel } = base;
-    const { modeEpoch } = this.facts.now;
+    const { modeEpoch } = this.facts.current;
     const founding: Founding = { clusterId, voters: base.configuration.voters, formatLevel, modeEpoch };
     link.send(hello.node, { kind: 'found', founding, admits: wasFounder ? null : hello.replica });
   }
@@ -380,7 +380,7 @@ export class LogGroup {
   /** This node lacks what was trimmed before it came. It has copied it before the others are gone. */
   #copyJournal(): void {
     const { journal, log } = this.#node;
-    const archive = getArchiveState(this.facts.now, log.clusterId);
+    const archive = getArchiveState(this.facts.current, log.clusterId);
     // Without an answer, it asks again.
     if (archive !== null && !journal.has(archive)) void journal.upTo(archive).catch(() => undefined);
   }

@@ -11,10 +11,10 @@ import { Peers, type Report } from './membership/peers.ts';
 import type { Platform } from '../platform/platform.ts';
 import { type FormatRange, formatRange } from '../raft/format-level.ts';
 import { asBootId, asIndex, type Entry, type EntryRef, type NodeId, toReplicaId } from '../raft/types.ts';
-import { rewrittenEntry } from '../store/log/entry.ts';
-import { EraseJournal } from '../store/log/erase-journal.ts';
-import { Journal } from '../store/log/journal.ts';
-import type { TombstoneSet } from '../store/erased-traces.ts';
+import { withPurgedPayload } from '../store/log/entry.ts';
+import { TombstoneJournal } from '../store/log/tombstone-journal.ts';
+import { ArchiveJournal } from '../store/log/archive-journal.ts';
+import type { TombstoneSet } from '../store/tombstone-set.ts';
 import { LogReader } from '../store/log/log-reader.ts';
 import { PeerLink } from './transport/peer-link.ts';
 import {
@@ -84,8 +84,8 @@ export class RaftNode {
     };
     const cleaned = (entry: Entry): Promise<Entry | null> => this.#cleaned(entry);
     const entries = new LogReader({ log, clock, logger, ...others, cleaned, fatal });
-    const journal = new Journal({ log, clock, ...others });
-    const eraseJournal = new EraseJournal({ log, clock, ...others });
+    const journal = new ArchiveJournal({ log, clock, ...others });
+    const eraseJournal = new TombstoneJournal({ log, clock, ...others });
     link.answer({
       fetch: (wanted, from) => void this.#give(from.node, wanted),
       fetched: ({ entry }, from) => {
@@ -187,7 +187,7 @@ export class RaftNode {
     }
     const { erasedTo } = shown;
     const { payload } = await shown.shown(entry);
-    return payload === entry.payload ? entry : rewrittenEntry(entry, payload, erasedTo);
+    return payload === entry.payload ? entry : withPurgedPayload(entry, payload, erasedTo);
   }
 
   /** Throws `not-ready` if this node belongs to no cluster yet, or stops. */
@@ -235,7 +235,7 @@ export class RaftNode {
       boot,
       clusterId: this.#start.clusterId,
       founded: this.group !== null,
-      hardStateCounter: hardState.counterFound,
+      hardStateCounter: hardState.initialCounter,
       http,
       peer: address,
       members: addresses.forHello,

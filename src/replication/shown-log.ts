@@ -6,9 +6,9 @@
  */
 import { emptyLog, type Entry, type LogIndex } from '../raft/types.ts';
 import { mayHaveTraces, takingTracesOut } from '../store/blocks/without-traces.ts';
-import type { TombstoneSet } from '../store/erased-traces.ts';
+import type { TombstoneSet } from '../store/tombstone-set.ts';
 import type { Limiter } from '../platform/semaphore.ts';
-import { rewrittenEntry } from '../store/log/entry.ts';
+import { withPurgedPayload } from '../store/log/entry.ts';
 import type { LogReader } from '../store/log/log-reader.ts';
 import type { Platform } from '../platform/platform.ts';
 
@@ -47,7 +47,7 @@ export class FilteredLog {
     if (erased === null || entry.kind !== 'block' || !mayHaveTraces(entry.payload, erased, codec)) return entry;
     const { newest } = erased;
     const payload = await executor.run(takingTracesOut(entry.payload, erased, codec));
-    return payload === entry.payload ? entry : rewrittenEntry(entry, payload, newest);
+    return payload === entry.payload ? entry : withPurgedPayload(entry, payload, newest);
   }
 
   /**

@@ -11,7 +11,7 @@ import type { Platform } from '../platform/platform.ts';
 import type { LogConsumer } from './replica/log-consumer.ts';
 import type { Fingerprint } from '../store/blocks/fingerprint.ts';
 import { mayHaveTraces } from '../store/blocks/without-traces.ts';
-import type { TombstoneSet } from '../store/erased-traces.ts';
+import type { TombstoneSet } from '../store/tombstone-set.ts';
 import type { TraceIndexer } from '../store/index/trace-indexer.ts';
 
 export interface UncleanBlocksOptions {

@@ -129,7 +129,7 @@ function* readingTotals(block: BlockReader): Generator<void, Totals | null, void
   const services = new Set<string>();
   let errors = 0;
   for (let series = 1; series < columns.bits.length; series += 1) {
-    services.add(columns.texts.textAt(columns.service[series] as number));
+    services.add(columns.texts.stringAt(columns.service[series] as number));
     const isError = (((columns.bits[series] as number) >>> labelBits.status) & 3) === statusCodes.error;
     if (isError) errors += spans[series] as number;
   }

@@ -8,7 +8,7 @@ import type { LogGroup } from '../replication/log-group.ts';
 import type { Clock } from '../platform/clock.ts';
 import { DiskError } from '../platform/disk-error.ts';
 import type { LogIndex, Mode, NodeId } from '../raft/types.ts';
-import { CorruptionError } from '../store/damaged.ts';
+import { CorruptionError } from '../store/storage-errors.ts';
 
 export type Consistency = 'linearizable' | 'stale';
 

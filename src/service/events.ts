@@ -14,11 +14,11 @@ import { asIndex, type Entry, type LogIndex } from '../raft/types.ts';
 import type { NodeContext } from '../replication/log-group.ts';
 import type { RaftNode } from '../replication/raft-node.ts';
 import { BlockReader } from '../store/blocks/block-reader.ts';
-import { epochOf } from '../store/epoch.ts';
+import { getClusterEpoch } from '../store/epoch.ts';
 import type { BaseRecord } from '../store/log/base-record.ts';
 import { NotInLogError } from '../store/log/block-log.ts';
 import { decodeConfiguration } from '../store/log/configuration-record.ts';
-import { DiskReads } from '../store/log/disk-reads.ts';
+import { DiskReadSemaphore } from '../store/log/disk-read-semaphore.ts';
 import {
   type BlockEvent,
   type BlockFacts,
@@ -71,7 +71,7 @@ export class EventMeans {
   readonly #log: NodeContext['log'];
   readonly #shown: NodeContext['shown'];
   /** Reads of listeners that are far behind. Lookups and writes do not wait for them. */
-  readonly #reads: DiskReads;
+  readonly #reads: DiskReadSemaphore;
   readonly #pace: QueryThrottle;
   readonly #platform: NodeContext['platform'];
   /** `whole`: most listeners want events about all spans of a block. */
@@ -84,7 +84,7 @@ export class EventMeans {
     this.#log = log;
     this.#shown = shown;
     this.#shared = shown.keeping(() => ({ whole: new Shared(), facts: new Shared() }));
-    this.#reads = new DiskReads(platform.clock, limits.eventReadsAtOnce);
+    this.#reads = new DiskReadSemaphore(platform.clock, limits.eventReadsAtOnce);
     this.#pace = pace;
   }
 
@@ -181,7 +181,7 @@ export class Events {
     let index = this.#node.requireGroup().replica.status.configuration.index;
     while (index > this.oldest) {
       const { previous, recovery } = decodeConfiguration((await shown.read(index, deadlineMs)).payload);
-      if (recovery !== null) shared.set(epochOf(recovery.clusterId), asIndex(index - 1));
+      if (recovery !== null) shared.set(getClusterEpoch(recovery.clusterId), asIndex(index - 1));
       index = previous;
     }
     return shared;
@@ -258,6 +258,6 @@ export class Events {
 
   /** Another cluster has other ids, and so has this one after a restore. */
   get epoch(): string {
-    return epochOf(this.#base.clusterId);
+    return getClusterEpoch(this.#base.clusterId);
   }
 }

@@ -19,7 +19,7 @@ import { ReturningSenders } from '../platform/returning-senders.ts';
 import { BlockBuilder } from '../store/blocks/block-builder.ts';
 import { summaryFormatAt } from '../store/blocks/block-summary.ts';
 import type { ExportOrigin } from '../store/blocks/export-list.ts';
-import type { TombstoneSet } from '../store/erased-traces.ts';
+import type { TombstoneSet } from '../store/tombstone-set.ts';
 import type { LogIndex, Mode } from '../raft/types.ts';
 
 export interface IngestOptions {

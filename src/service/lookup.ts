@@ -28,7 +28,7 @@ import type { Visibility } from '../query/visibility.ts';
 import { emptyLog, type Entry, type LogIndex } from '../raft/types.ts';
 import { BlockReader } from '../store/blocks/block-reader.ts';
 import { type Fingerprint, computeFingerprint } from '../store/blocks/fingerprint.ts';
-import { CorruptEntryError, CorruptionError } from '../store/damaged.ts';
+import { CorruptEntryError, CorruptionError } from '../store/storage-errors.ts';
 import { type BlockLog, NotInLogError } from '../store/log/block-log.ts';
 
 /** The most that one answer covers; it always covers at least one block. */

@@ -10,16 +10,16 @@ import type { Visibility } from '../query/visibility.ts';
 import { emptyLog, type LogIndex } from '../raft/types.ts';
 import type { LogGroup, NodeContext } from '../replication/log-group.ts';
 import type { RaftNode } from '../replication/raft-node.ts';
-import { CorruptEntryError } from '../store/damaged.ts';
+import { CorruptEntryError } from '../store/storage-errors.ts';
 import { NotInLogError } from '../store/log/block-log.ts';
-import { DiskReads } from '../store/log/disk-reads.ts';
+import { DiskReadSemaphore } from '../store/log/disk-read-semaphore.ts';
 import { type Consistency, type Freshness, type FreshNode, readFresh } from './consistency.ts';
 
 /** What the reads of all clients share, so that they do not disturb the node's other work. */
 export class ReadResources {
   /** Disk reads of lookups and aggregations, which must not queue behind those of searches. */
-  readonly lookupReads: DiskReads;
-  readonly searchReads: DiskReads;
+  readonly lookupReads: DiskReadSemaphore;
+  readonly searchReads: DiskReadSemaphore;
   readonly searches: Semaphore;
   /** Each archive search runs DuckDB. */
   readonly archiveSearches: Semaphore;
@@ -35,8 +35,8 @@ export class ReadResources {
   constructor(node: RaftNode, countLookups: () => number) {
     const { platform, shown } = node.parts;
     const { clock } = platform;
-    this.lookupReads = new DiskReads(clock, node.parts.limits.lookupReadsAtOnce);
-    this.searchReads = new DiskReads(clock, limits.searchReadsAtOnce);
+    this.lookupReads = new DiskReadSemaphore(clock, node.parts.limits.lookupReadsAtOnce);
+    this.searchReads = new DiskReadSemaphore(clock, limits.searchReadsAtOnce);
     this.searches = new Semaphore({
       clock,
       permits: limits.searchesAtOnce,

@@ -1,8 +1,8 @@
-/** Something that a check of a data directory found, as `quorate verify` prints it. */
+/** A problem found in a data directory by `quorate verify`. The field names are part of its JSON output. */
 export interface Finding {
   readonly part: 'files' | 'hard state' | 'log' | 'own log' | 'index';
-  /** `entry 17`. */
+  /** The location of the problem, for example `entry 17`. */
   readonly where: string;
-  /** `its checksum does not match`. */
+  /** The problem itself, for example `its checksum does not match`. */
   readonly what: string;
 }

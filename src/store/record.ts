@@ -1,9 +1,9 @@
 /**
- * What all stored records share: big-endian numbers, and a CRC-32 of all following bytes in the first four bytes.
- * The checksum's place never changes between formats, so damage and a newer format can be told apart.
+ * The encoding that all stored records share: integers are big-endian, and the first four bytes hold a CRC-32 of the
+ * rest. The checksum has the same position in every format, so corruption can be distinguished from a newer format.
  */
 import { crc32 } from '../platform/digest.ts';
-import { CorruptionError } from './damaged.ts';
+import { CorruptionError } from './storage-errors.ts';
 import { type Reader, ShapeError } from './shape.ts';
 
 export const checksumBytes = 4;
@@ -13,64 +13,70 @@ export function toDataView(bytes: Uint8Array): DataView {
 }
 
 /** Reads a big-endian integer without allocating a DataView. The caller checks the bounds. */
-export function getUint32(bytes: Uint8Array, at: number): number {
+export function getUint32(bytes: Uint8Array, offset: number): number {
   return (
-    (((bytes[at] ?? 0) << 24) | ((bytes[at + 1] ?? 0) << 16) | ((bytes[at + 2] ?? 0) << 8) | (bytes[at + 3] ?? 0)) >>> 0
+    (((bytes[offset] ?? 0) << 24) |
+      ((bytes[offset + 1] ?? 0) << 16) |
+      ((bytes[offset + 2] ?? 0) << 8) |
+      (bytes[offset + 3] ?? 0)) >>>
+    0
   );
 }
 
 /** Writes a big-endian integer without allocating a DataView. The caller checks the bounds. */
-export function setUint32(bytes: Uint8Array, at: number, value: number): void {
-  bytes[at] = value >>> 24;
-  bytes[at + 1] = value >>> 16;
-  bytes[at + 2] = value >>> 8;
-  bytes[at + 3] = value;
+export function setUint32(bytes: Uint8Array, offset: number, value: number): void {
+  bytes[offset] = value >>> 24;
+  bytes[offset + 1] = value >>> 16;
+  bytes[offset + 2] = value >>> 8;
+  bytes[offset + 3] = value;
 }
 
-/** Fills in the checksum of a record, its first four bytes. `seed` binds the record to a place, such as its key. */
+/**
+ * Writes the checksum into the first four bytes of a record. `seed` binds the record to its location, such as its key.
+ */
 export function writeChecksum(record: Uint8Array, seed = 0): void {
   setUint32(record, 0, crc32(record.subarray(checksumBytes), seed));
 }
 
-/** The bytes after the checksum, as a view. Throws `DamagedError` when the checksum does not match. */
-export function checkedBody(record: Uint8Array, where: string, seed = 0): Uint8Array {
-  if (record.length <= checksumBytes) throw new CorruptionError(where, `it has only ${record.length} bytes`);
+/** Returns a view of the bytes after the checksum. Throws `CorruptionError` if the checksum does not match. */
+export function verifyChecksum(record: Uint8Array, location: string, seed = 0): Uint8Array {
+  if (record.length <= checksumBytes) throw new CorruptionError(location, `it has only ${record.length} bytes`);
   const body = record.subarray(checksumBytes);
-  if (getUint32(record, 0) !== crc32(body, seed)) throw new CorruptionError(where, 'its checksum does not match');
+  if (getUint32(record, 0) !== crc32(body, seed)) throw new CorruptionError(location, 'its checksum does not match');
   return body;
 }
 
-/** A small record of named fields: JSON behind the checksum. */
+/** Encodes a small record as a checksum followed by JSON. */
 export function encodeJsonRecord(fields: object, seed = 0): Uint8Array {
-  const text = Buffer.from(JSON.stringify(fields), 'utf8');
-  const record = new Uint8Array(checksumBytes + text.length);
-  record.set(text, checksumBytes);
+  const json = Buffer.from(JSON.stringify(fields), 'utf8');
+  const record = new Uint8Array(checksumBytes + json.length);
+  record.set(json, checksumBytes);
   writeChecksum(record, seed);
   return record;
 }
 
-/** The fields of a record made by `encodeJsonRecord`, still to be checked. Throws `DamagedError`. */
-export function decodeJsonRecord(record: Uint8Array, where: string, seed = 0): Record<string, unknown> {
-  const fields = parseJson(checkedBody(record, where, seed), where);
-  if (typeof fields !== 'object' || fields === null) throw new CorruptionError(where, 'it has no fields');
+/** Decodes a record from `encodeJsonRecord` without validating its fields. Throws `CorruptionError`. */
+export function decodeJsonRecord(record: Uint8Array, location: string, seed = 0): Record<string, unknown> {
+  const fields = parseJson(verifyChecksum(record, location, seed), location);
+  if (typeof fields !== 'object' || fields === null) throw new CorruptionError(location, 'it has no fields');
   return fields as Record<string, unknown>;
 }
 
-/** Throws `DamagedError` for bytes that are not JSON. */
-export function parseJson(bytes: Uint8Array, where: string): unknown {
+/** Throws `CorruptionError` if the bytes are not valid JSON. */
+export function parseJson(bytes: Uint8Array, location: string): unknown {
   try {
     return JSON.parse(Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).toString('utf8'));
   } catch (error) {
-    throw new CorruptionError(where, 'it is not JSON', { cause: error });
+    throw new CorruptionError(location, 'it is not JSON', { cause: error });
   }
 }
 
-/** What `read` finds in fields from JSON. Throws `DamagedError` for fields that no version writes. */
-export function readFields<T>(read: Reader<T>, fields: unknown, where: string): T {
+/** Validates parsed JSON with `read`. Throws `CorruptionError` if the fields do not match the schema. */
+export function readFields<T>(read: Reader<T>, fields: unknown, location: string): T {
   try {
     return read(fields);
   } catch (error) {
-    throw error instanceof ShapeError ? new CorruptionError(where, error.message, { cause: error }) : error;
+    throw error instanceof ShapeError ? new CorruptionError(location, error.message, { cause: error }) : error;
   }
 }
 
@@ -80,11 +86,11 @@ export function setUint64(view: DataView, offset: number, value: number): void {
   view.setUint32(offset + 4, value >>> 0);
 }
 
-/** 8 bytes as a number; beyond 2^53 it is no safe integer, which the caller checks. */
+/** Reads 8 bytes as a number. The caller must check that the result is a safe integer. */
 export function getUint64(view: DataView, offset: number): number {
   return view.getUint32(offset) * 0x1_0000_0000 + view.getUint32(offset + 4);
 }
 
-export function hexOf(bytes: Uint8Array): string {
+export function toHex(bytes: Uint8Array): string {
   return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).toString('hex');
 }

@@ -1,7 +1,7 @@
 /**
- * One description for each message between nodes and for each record on disk. A `shape` has a reader for each field, and
- * is itself the reader of the whole; `Read` is the type of what it reads. So a new field takes one line. Fields without
- * a reader are skipped: a newer version may have written them.
+ * Schema combinators for peer messages and on-disk records. `shape` combines one reader per field into a reader for the
+ * whole object, and `Read` infers the resulting type. Property names are the serialized keys. Unknown fields are
+ * ignored, because a newer version may have written them.
  */
 import {
   asIndex,
@@ -15,171 +15,183 @@ import {
   type Term,
 } from '../raft/types.ts';
 
-/** Checks a value from msgpack or JSON, and returns it. A field that is missing is undefined. Throws `ShapeError`. */
+/**
+ * Validates and returns a value decoded from msgpack or JSON. A missing field is passed as undefined. Throws
+ * `ShapeError`.
+ */
 export type Reader<T> = (value: unknown) => T;
-export type Read<Of extends Reader<unknown>> = ReturnType<Of>;
+export type Read<Schema extends Reader<unknown>> = ReturnType<Schema>;
 
-/** A reader for each field of `T`. For a type that is declared elsewhere, the compiler asks for those of new fields. */
+/**
+ * One reader per field of `T`. Use it with `satisfies`, so that adding a field to `T` without a reader fails to
+ * compile.
+ */
 export type ReadersOf<T> = { readonly [Name in keyof T]-?: Reader<T[Name]> };
 type Readers = Readonly<Record<string, Reader<unknown>>>;
-type Fields<Of extends Readers> = {
-  readonly [Name in keyof Of as undefined extends Read<Of[Name]> ? never : Name]: Read<Of[Name]>;
+type Fields<Schema extends Readers> = {
+  readonly [Name in keyof Schema as undefined extends Read<Schema[Name]> ? never : Name]: Read<Schema[Name]>;
 } & {
-  readonly [Name in keyof Of as undefined extends Read<Of[Name]> ? Name : never]?: Exclude<Read<Of[Name]>, undefined>;
+  readonly [Name in keyof Schema as undefined extends Read<Schema[Name]> ? Name : never]?: Exclude<
+    Read<Schema[Name]>,
+    undefined
+  >;
 };
 
-/** A value that does not have its shape. The message names it and the fields around it. */
+/** A value does not match its schema. The message includes the path to the offending field. */
 export class ShapeError extends Error {
   override readonly name = 'ShapeError';
-  readonly #fault: string;
+  readonly #reason: string;
   readonly #path: readonly string[];
 
-  constructor(fault: string, path: readonly string[] = []) {
-    super(`${path.length === 0 ? 'it' : path.join(' in ')} ${fault}`);
-    this.#fault = fault;
+  constructor(reason: string, path: readonly string[] = []) {
+    super(`${path.length === 0 ? 'it' : path.join(' in ')} ${reason}`);
+    this.#reason = reason;
     this.#path = path;
   }
 
-  in(name: string): ShapeError {
-    return new ShapeError(this.#fault, [...this.#path, name]);
+  within(name: string): ShapeError {
+    return new ShapeError(this.#reason, [...this.#path, name]);
   }
 }
 
-/** Nothing else has a short text. */
-const shown = (value: unknown): string => (typeof value === 'string' ? value.slice(0, 64) : typeof value);
+/** Describes a value for an error message: the start of a string, or only the type of any other value. */
+const describeValue = (value: unknown): string => (typeof value === 'string' ? value.slice(0, 64) : typeof value);
 
 const isRecord = (value: unknown): value is Record<string, unknown> =>
   typeof value === 'object' && value !== null && !Array.isArray(value);
 
-/** A map of msgpack, or an object of JSON. */
-function mapIn(value: unknown): ReadonlyMap<unknown, unknown> {
+/** Accepts a msgpack map or a JSON object. */
+function toMap(value: unknown): ReadonlyMap<unknown, unknown> {
   if (value instanceof Map) return value;
   if (isRecord(value)) return new Map(Object.entries(value));
   throw new ShapeError('is not a map');
 }
 
-export function shape<Of extends Readers>(readers: Of): Reader<Fields<Of>> {
+export function shape<Schema extends Readers>(readers: Schema): Reader<Fields<Schema>> {
   const fields = Object.entries(readers).map(([name, read]) => ({ name, read }));
   return (value) => {
     const isMap = value instanceof Map;
     if (!isMap && !isRecord(value)) throw new ShapeError('is not a map');
-    const found: Record<string, unknown> = {};
-    let at = '';
+    const result: Record<string, unknown> = {};
+    let currentField = '';
     try {
       for (const { name, read } of fields) {
-        at = name;
+        currentField = name;
         const field = read(isMap ? value.get(name) : Object.hasOwn(value, name) ? value[name] : undefined);
-        if (field !== undefined) found[name] = field;
+        if (field !== undefined) result[name] = field;
       }
     } catch (error) {
-      throw error instanceof ShapeError ? error.in(at) : error;
+      throw error instanceof ShapeError ? error.within(currentField) : error;
     }
-    return found as Fields<Of>;
+    return result as Fields<Schema>;
   };
 }
 
 type Kinds = Readonly<Record<string, Readers>>;
-type Variants<Tag extends string, Of extends Kinds, Common extends Readers> = {
-  [Kind in keyof Of]: Fields<Common> & { readonly [Name in Tag]: Kind } & Fields<Of[Kind]>;
-}[keyof Of];
+type Variants<Tag extends string, Schema extends Kinds, Common extends Readers> = {
+  [Kind in keyof Schema]: Fields<Common> & { readonly [Name in Tag]: Kind } & Fields<Schema[Kind]>;
+}[keyof Schema];
 
-/** Several shapes, which begin with the fields of `common`. The field `tag` says which one a value has. */
-export function variants<Tag extends string, Of extends Kinds, Common extends Readers = Record<never, never>>(
+/**
+ * Reads a discriminated union. The field `tag` selects the variant, and every variant starts with the fields in
+ * `common`.
+ */
+export function variants<Tag extends string, Schema extends Kinds, Common extends Readers = Record<never, never>>(
   tag: Tag,
-  kinds: Of,
+  kinds: Schema,
   common = {} as Common,
-): Reader<Variants<Tag, Of, Common>> {
+): Reader<Variants<Tag, Schema, Common>> {
   const shapes = new Map<unknown, Reader<unknown>>(
-    Object.entries(kinds).map(([kind, own]) => [kind, shape({ ...common, [tag]: () => kind, ...own })]),
+    Object.entries(kinds).map(([kind, readers]) => [kind, shape({ ...common, [tag]: () => kind, ...readers })]),
   );
   return (value) => {
-    const kind = mapIn(value).get(tag);
+    const kind = toMap(value).get(tag);
     const read = shapes.get(kind);
-    if (read === undefined) throw new ShapeError(`has an unknown ${tag} (${shown(kind)})`);
-    return read(value) as Variants<Tag, Of, Common>;
+    if (read === undefined) throw new ShapeError(`has an unknown ${tag} (${describeValue(kind)})`);
+    return read(value) as Variants<Tag, Schema, Common>;
   };
 }
 
-/** A field that may be missing. */
+/** Accepts a missing field. */
 export const optional =
   <T>(read: Reader<T>): Reader<T | undefined> =>
   (value) =>
     value === undefined ? undefined : read(value);
 
-/** A field that older versions do not write. */
-export const orElse =
-  <T, Else>(read: Reader<T>, missing: Else): Reader<T | Else> =>
+/** Supplies a default for a field that older versions do not write. */
+export const withDefault =
+  <T, Default>(read: Reader<T>, defaultValue: Default): Reader<T | Default> =>
   (value) =>
-    value === undefined ? missing : read(value);
+    value === undefined ? defaultValue : read(value);
 
 export const nullable =
   <T>(read: Reader<T>): Reader<T | null> =>
   (value) =>
     value === null ? null : read(value);
 
-/** A whole number from 0 to 2^53 - 1. */
+/** An integer from 0 to 2^53 - 1. */
 export const wholeNumber: Reader<number> = (value) => {
   if (!Number.isSafeInteger(value) || (value as number) < 0) throw new ShapeError('is not a whole number');
   return value as number;
 };
 
-export const yesOrNo: Reader<boolean> = (value) => {
+export const boolean: Reader<boolean> = (value) => {
   if (typeof value !== 'boolean') throw new ShapeError('is not true or false');
   return value;
 };
 
-export const exactly =
-  <const T extends boolean>(wanted: T): Reader<T> =>
+export const literal =
+  <const T extends boolean>(expected: T): Reader<T> =>
   (value) => {
-    if (value !== wanted) throw new ShapeError(`is not ${wanted}`);
-    return wanted;
+    if (value !== expected) throw new ShapeError(`is not ${expected}`);
+    return expected;
   };
 
-export const text: Reader<string> = (value) => {
+export const string: Reader<string> = (value) => {
   if (typeof value !== 'string') throw new ShapeError('is not a string');
   return value;
 };
 
-export const textUpTo =
-  (lengthMax: number): Reader<string> =>
+export const boundedString =
+  (maxLength: number): Reader<string> =>
   (value) => {
-    if (typeof value === 'string' && value.length <= lengthMax) return value;
-    throw new ShapeError(`is not a string of at most ${lengthMax} characters`);
+    if (typeof value === 'string' && value.length <= maxLength) return value;
+    throw new ShapeError(`is not a string of at most ${maxLength} characters`);
   };
 
-export const choice =
+export const oneOf =
   <const Choice extends string>(choices: readonly Choice[]): Reader<Choice> =>
   (value) => {
-    const chosen = choices.find((one) => one === value);
-    if (chosen === undefined) throw new ShapeError(`is none of ${choices.join(', ')} (${shown(value)})`);
+    const chosen = choices.find((candidate) => candidate === value);
+    if (chosen === undefined) throw new ShapeError(`is none of ${choices.join(', ')} (${describeValue(value)})`);
     return chosen;
   };
 
 export const list =
-  <T>(item: Reader<T>, lengthMax = Infinity): Reader<readonly T[]> =>
+  <T>(item: Reader<T>, maxLength = Infinity): Reader<readonly T[]> =>
   (value) => {
     if (!Array.isArray(value)) throw new ShapeError('is not a list');
-    if (value.length > lengthMax) throw new ShapeError(`is a list of more than ${lengthMax} items`);
-    return value.map((one) => item(one));
+    if (value.length > maxLength) throw new ShapeError(`is a list of more than ${maxLength} items`);
+    return value.map((element) => item(element));
   };
 
 export const dictionary =
   <Key extends string, T>(key: Reader<Key>, item: Reader<T>): Reader<Readonly<Record<Key, T>>> =>
   (value) =>
-    Object.fromEntries([...mapIn(value)].map(([name, one]) => [key(name), item(one)])) as Record<Key, T>;
+    Object.fromEntries([...toMap(value)].map(([name, element]) => [key(name), item(element)])) as Record<Key, T>;
 
-/** No name is longer. */
-export const shortText: Reader<string> = textUpTo(256);
+/** A string of at most 256 characters, which is enough for any identifier. */
+export const shortString: Reader<string> = boundedString(256);
 
 export const term: Reader<Term> = (value) => asTerm(wholeNumber(value));
 export const logIndex: Reader<LogIndex> = (value) => asIndex(wholeNumber(value));
-export const nodeId = shortText as Reader<NodeId>;
-export const bootId = shortText as Reader<BootId>;
+export const nodeId = shortString as Reader<NodeId>;
+export const bootId = shortString as Reader<BootId>;
 
 export const replicaId: Reader<ReplicaId> = (value) => {
-  const replica = shortText(value);
-  const at = replica.indexOf('#');
-  if (at < 1 || at === replica.length - 1 || replica.includes('#', at + 1))
+  const replica = shortString(value);
+  const separator = replica.indexOf('#');
+  if (separator < 1 || separator === replica.length - 1 || replica.includes('#', separator + 1))
     throw new ShapeError('does not name a replica');
   return replica as ReplicaId;
 };
@@ -189,7 +201,10 @@ export const hash: Reader<EntryHash> = (value) => {
   return value as EntryHash;
 };
 
-/** In records, which have checksums. Names and hashes there are what any version wrote, in whatever form. */
-export const storedReplica = text as Reader<ReplicaId>;
-export const storedHash = text as Reader<EntryHash>;
+/**
+ * Lenient readers for checksummed records, which must accept replica IDs and hashes in any form that an earlier version
+ * wrote.
+ */
+export const storedReplica = string as Reader<ReplicaId>;
+export const storedHash = string as Reader<EntryHash>;
 export const storedPosition: Reader<LogPosition> = shape({ index: logIndex, term, hash: storedHash });

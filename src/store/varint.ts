@@ -1,4 +1,8 @@
-/** Unsigned 32-bit numbers in as few bytes as they need, as protobuf writes them. */
+/**
+ * Varint encoding of unsigned 32-bit integers, as in protobuf, and a writer and reader for the columnar formats built
+ * on it.
+ */
+/** Returns the encoded size of `value`. */
 
 export function varintBytes(value: number): number {
   let bytes = 1;
@@ -6,9 +10,9 @@ export function varintBytes(value: number): number {
   return bytes;
 }
 
-/** Writes a number and returns where it ends. */
-export function writeVarint(target: Uint8Array, at: number, value: number): number {
-  let end = at;
+/** Writes `value` and returns the offset after it. */
+export function writeVarint(target: Uint8Array, offset: number, value: number): number {
+  let end = offset;
   let rest = value;
   for (; rest >= 0x80; rest >>>= 7) {
     target[end] = (rest & 0x7f) | 0x80;
@@ -18,88 +22,88 @@ export function writeVarint(target: Uint8Array, at: number, value: number): numb
   return end + 1;
 }
 
-/** Bytes that grow as they are written. */
+/** A growable byte buffer. */
 export class ByteWriter {
-  #room = new Uint8Array(1_024);
+  #buffer = new Uint8Array(1_024);
   #length = 0;
 
-  /** All that was written, as a view. */
+  /** A view of the bytes written so far. */
   get bytes(): Uint8Array {
-    return this.#room.subarray(0, this.#length);
+    return this.#buffer.subarray(0, this.#length);
   }
 
   byte(value: number): void {
     this.#reserve(1);
-    this.#room[this.#length] = value;
+    this.#buffer[this.#length] = value;
     this.#length += 1;
   }
 
   varint(value: number): void {
-    this.#reserve(varintBytesMax);
-    this.#length = writeVarint(this.#room, this.#length, value);
+    this.#reserve(maxVarintBytes);
+    this.#length = writeVarint(this.#buffer, this.#length, value);
   }
 
-  /** The numbers from `from` to before `end`. */
-  varints(numbers: Uint8Array | Uint32Array, from = 0, end = numbers.length): void {
-    if (end <= from) return;
-    this.#reserve(varintBytesMax * (end - from));
-    let to = this.#length;
-    for (let number = from; number < end; number += 1) to = writeVarint(this.#room, to, numbers[number] as number);
-    this.#length = to;
+  /** Writes the numbers at positions [start, end). */
+  varints(numbers: Uint8Array | Uint32Array, start = 0, end = numbers.length): void {
+    if (end <= start) return;
+    this.#reserve(maxVarintBytes * (end - start));
+    let offset = this.#length;
+    for (let i = start; i < end; i += 1) offset = writeVarint(this.#buffer, offset, numbers[i] as number);
+    this.#length = offset;
   }
 
   put(bytes: Uint8Array): void {
     this.#reserve(bytes.length);
-    this.#room.set(bytes, this.#length);
+    this.#buffer.set(bytes, this.#length);
     this.#length += bytes.length;
   }
 
-  /** Their number, their lengths in bytes, and all of them in UTF-8. */
-  texts(texts: readonly string[]): void {
-    const encoded = texts.map((text) => Buffer.from(text, 'utf8'));
-    this.varint(texts.length);
+  /** Writes the number of strings, then their byte lengths, then their UTF-8 bytes. */
+  strings(strings: readonly string[]): void {
+    const encoded = strings.map((value) => Buffer.from(value, 'utf8'));
+    this.varint(strings.length);
     for (const { length } of encoded) this.varint(length);
     for (const bytes of encoded) this.put(bytes);
   }
 
-  /** Texts that need no encoding, like `texts`. */
-  textColumn({ view, ends }: TextColumn): void {
+  /** Writes already encoded strings in the same layout as `strings`. */
+  stringColumn({ view, ends }: StringColumn): void {
     this.varint(ends.length);
-    this.varints(ends.map((end, text) => end - (ends[text - 1] ?? 0)));
+    this.varints(ends.map((end, i) => end - (ends[i - 1] ?? 0)));
     this.put(new Uint8Array(view.buffer, view.byteOffset, view.byteLength));
   }
 
   #reserve(bytes: number): void {
-    if (this.#length + bytes <= this.#room.length) return;
-    const larger = new Uint8Array(Math.max(2 * this.#room.length, this.#length + bytes));
-    larger.set(this.#room);
-    this.#room = larger;
+    if (this.#length + bytes <= this.#buffer.length) return;
+    const larger = new Uint8Array(Math.max(2 * this.#buffer.length, this.#length + bytes));
+    larger.set(this.#buffer);
+    this.#buffer = larger;
   }
 }
 
-const varintBytesMax = 5;
+const maxVarintBytes = 5;
 
-/** Reads number after number. `ok` turns false at the first one that is cut or too long; then it reads zeros. */
+/** A sequential reader. After the first truncated or oversized value, `ok` is false and `next` returns zeros. */
 export class VarintReader {
   readonly #bytes: Uint8Array;
-  at: number;
+  offset: number;
   ok = true;
 
-  constructor(bytes: Uint8Array, at = 0) {
+  constructor(bytes: Uint8Array, offset = 0) {
     this.#bytes = bytes;
-    this.at = at;
+    this.offset = offset;
   }
 
   get atEnd(): boolean {
-    return !this.ok || this.at >= this.#bytes.length;
+    return !this.ok || this.offset >= this.#bytes.length;
   }
 
   next(): number {
     let value = 0;
     for (let scale = 1; scale <= 0x1000_0000; scale *= 0x80) {
-      const byte = this.#bytes[this.at];
+      const byte = this.#bytes[this.offset];
       if (byte === undefined) break;
-      this.at += 1;
+      this.offset += 1;
       value += (byte & 0x7f) * scale;
       if (byte < 0x80) return value;
     }
@@ -107,91 +111,91 @@ export class VarintReader {
     return 0;
   }
 
-  /** The next `length` numbers, each below 65,536. */
+  /** Reads `length` varints, each below 65,536. */
   uint16s(length: number): Uint16Array {
-    return this.#fill(new Uint16Array(this.#sound(length)));
+    return this.#fill(new Uint16Array(this.#checkLength(length)));
   }
 
   uint32s(length: number): Uint32Array {
-    return this.#fill(new Uint32Array(this.#sound(length)));
+    return this.#fill(new Uint32Array(this.#checkLength(length)));
   }
 
-  /** Each number takes a byte or more, so a damaged length does not take all memory. */
-  #sound(length: number): number {
-    if (length > this.#bytes.length - this.at) this.ok = false;
+  /** Every value takes at least one byte, so this check keeps a corrupt length from causing a huge allocation. */
+  #checkLength(length: number): number {
+    if (length > this.#bytes.length - this.offset) this.ok = false;
     return this.ok ? length : 0;
   }
 
   #fill<Column extends Uint16Array | Uint32Array>(numbers: Column): Column {
     const bytes = this.#bytes;
-    let { at } = this;
-    for (let number = 0; number < numbers.length; number += 1) {
-      let value = bytes[at] as number;
-      at += 1;
+    let { offset } = this;
+    for (let i = 0; i < numbers.length; i += 1) {
+      let value = bytes[offset] as number;
+      offset += 1;
       if (value >= 0x80) {
-        const second = bytes[at] as number;
-        // Most of the others have two bytes.
+        const second = bytes[offset] as number;
+        // Fast path for two-byte varints, the next most common case.
         if (second < 0x80) {
           value += (second - 1) * 0x80;
-          at += 1;
+          offset += 1;
         } else {
-          this.at = at - 1;
+          this.offset = offset - 1;
           value = this.next();
-          ({ at } = this);
+          ({ offset } = this);
         }
       }
-      numbers[number] = value;
+      numbers[i] = value;
     }
-    this.at = at;
+    this.offset = offset;
     return numbers;
   }
 
   byte(): number {
-    const byte = this.#bytes[this.at];
+    const byte = this.#bytes[this.offset];
     if (byte === undefined) this.ok = false;
-    else this.at += 1;
+    else this.offset += 1;
     return byte ?? 0;
   }
 
-  /** Eight bytes, the highest first. Beyond 2^53 it is no safe integer. */
+  /** Reads eight big-endian bytes. The result is not a safe integer beyond 2^53. */
   uint64(): number {
     let value = 0;
     for (let byte = 0; byte < 8; byte += 1) value = value * 256 + this.byte();
     return value;
   }
 
-  /** What `ByteWriter.texts` wrote. */
-  texts(): string[] {
+  /** Reads strings written by `ByteWriter.strings`. */
+  strings(): string[] {
     const count = this.next();
     const lengths: number[] = [];
     while (lengths.length < count && this.ok) lengths.push(this.next());
     return lengths.map((length) => Buffer.from(this.take(length)).toString('utf8'));
   }
 
-  /** The same without decoding them. */
-  textColumn(): TextColumn {
+  /** Like `strings`, but leaves the strings encoded. */
+  stringColumn(): StringColumn {
     const ends = this.uint32s(this.next());
     let end = 0;
-    for (let text = 0; text < ends.length; text += 1) {
-      end += ends[text] as number;
-      ends[text] = end;
+    for (let i = 0; i < ends.length; i += 1) {
+      end += ends[i] as number;
+      ends[i] = end;
     }
-    return new TextColumn(this.take(end), ends);
+    return new StringColumn(this.take(end), ends);
   }
 
-  /** The next `length` bytes, as a view. */
+  /** Returns a view of the next `length` bytes. */
   take(length: number): Uint8Array {
-    if (length > this.#bytes.length - this.at) this.ok = false;
-    const taken = this.#bytes.subarray(this.at, this.at + length);
-    this.at += length;
-    return taken;
+    if (length > this.#bytes.length - this.offset) this.ok = false;
+    const bytes = this.#bytes.subarray(this.offset, this.offset + length);
+    this.offset += length;
+    return bytes;
   }
 }
 
-/** Texts in UTF-8, one after the other. */
-export class TextColumn {
+/** Concatenated UTF-8 strings, addressed by ID and decoded on demand. */
+export class StringColumn {
   readonly view: DataView;
-  /** By number: where the text ends. It begins where the one before ends. */
+  /** The end offset of each string. A string starts where the previous one ends. */
   readonly ends: Uint32Array;
 
   constructor(bytes: Uint8Array, ends: Uint32Array) {
@@ -203,12 +207,12 @@ export class TextColumn {
     return this.ends.length;
   }
 
-  startOf(number: number): number {
-    return number === 0 ? 0 : (this.ends[number - 1] as number);
+  startOffset(id: number): number {
+    return id === 0 ? 0 : (this.ends[id - 1] as number);
   }
 
-  textAt(number: number): string {
+  stringAt(id: number): string {
     const { buffer, byteOffset, byteLength } = this.view;
-    return Buffer.from(buffer, byteOffset, byteLength).toString('utf8', this.startOf(number), this.ends[number]);
+    return Buffer.from(buffer, byteOffset, byteLength).toString('utf8', this.startOffset(id), this.ends[id]);
   }
 }

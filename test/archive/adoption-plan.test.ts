@@ -7,10 +7,10 @@ import { filesToDelete, keptFiles } from '../../src/archive/kept-files.ts';
 import { findAdoptedFiles } from '../../src/archive/ownership.ts';
 import { sweep } from '../../src/archive/sweep.ts';
 import { asIndex, emptyLog } from '../../src/raft/types.ts';
-import { toTraceSet } from '../../src/store/erased-traces.ts';
+import { toTraceSet } from '../../src/store/tombstone-set.ts';
 import type { ArchivedFile } from '../../src/store/log/archive-record.ts';
 import { encodeDeletions } from '../../src/store/log/deletion-list.ts';
-import type { JournalEntry } from '../../src/store/log/journal.ts';
+import type { JournalEntry } from '../../src/store/log/archive-journal.ts';
 import { createMemoryStore } from './memory-store.ts';
 
 const [previous, epoch] = ['aaaaaaaa', 'bbbbbbbb'];

@@ -2,7 +2,7 @@
 import { afterEach, expect, test, vi } from 'vitest';
 import { asIndex, emptyLog, type LogBase } from '../../src/raft/types.ts';
 import { Replica } from '../../src/replication/replica/replica.ts';
-import { epochOf } from '../../src/store/epoch.ts';
+import { getClusterEpoch } from '../../src/store/epoch.ts';
 import { type ClusterNode, StoreCluster } from '../service/store-cluster.ts';
 import { MemoryWorker } from './memory-worker.ts';
 
@@ -54,7 +54,13 @@ test('an archive that lacks entries that have expired goes on with the first one
   expect(begins).toBeGreaterThan(5);
   const { clusterId } = cluster.nodes[0].opened.cluster.status;
   const previous = { index: emptyLog.index, hash: emptyLog.hash };
-  const record = { what: 'begin', to: asIndex(3), epoch: epochOf(clusterId ?? ''), previous, settings } as const;
+  const record = {
+    what: 'begin',
+    to: asIndex(3),
+    epoch: getClusterEpoch(clusterId ?? ''),
+    previous,
+    settings,
+  } as const;
   expect(leader.control.proposeArchive(record, emptyLog.index)).toBe('appended');
   await cluster.runFor(1_000);
   for (const node of cluster.nodes) {

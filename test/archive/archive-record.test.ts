@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { asIndex, asTerm, type Entry, zeroHash } from '../../src/raft/types.ts';
-import { CorruptionError } from '../../src/store/damaged.ts';
-import { type ArchiveRecord, decodeArchive, encodeArchive } from '../../src/store/log/archive-record.ts';
+import { CorruptionError } from '../../src/store/storage-errors.ts';
+import { type ArchiveRecord, decodeArchiveRecord, encodeArchiveRecord } from '../../src/store/log/archive-record.ts';
 import { hashPayload, sealEntry } from '../../src/store/log/entry.ts';
 import { MemoryWorker } from './memory-worker.ts';
 
@@ -35,6 +35,6 @@ test('an archive entry names the files of a range, and comes back as it was', as
     ...{ what: 'files', epoch: '687f40c2', previous: { index: asIndex(1), hash: zeroHash } },
     ...{ first: asIndex(2), to: asIndex(4), settings: { everyMs: 3_600_000, keep: [] }, files },
   };
-  expect(decodeArchive(encodeArchive(record))).toEqual(record);
-  expect(() => decodeArchive(Buffer.from('{"what":"files"}'))).toThrow(CorruptionError);
+  expect(decodeArchiveRecord(encodeArchiveRecord(record))).toEqual(record);
+  expect(() => decodeArchiveRecord(Buffer.from('{"what":"files"}'))).toThrow(CorruptionError);
 });

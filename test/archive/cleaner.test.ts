@@ -13,7 +13,7 @@ import { limits } from '../../src/common/limits.ts';
 import { silentLogger } from '../../src/common/logger.ts';
 import { type ArchiveState, asIndex } from '../../src/raft/types.ts';
 import type { ArchivedFile } from '../../src/store/log/archive-record.ts';
-import type { JournalEntry } from '../../src/store/log/journal.ts';
+import type { JournalEntry } from '../../src/store/log/archive-journal.ts';
 import { MemoryWorker } from './memory-worker.ts';
 
 const erasedTo = asIndex(10);
@@ -51,7 +51,7 @@ function createCleaner(
     erased: { isEmpty: false, newest: erasedTo },
     erasures: { rebuilding: false },
     replica: { status: { applied: asIndex(20) } },
-    facts: { now: { erased: {} } },
+    facts: { current: { erased: {} } },
   };
   const archive = { epoch: '687f40c2', to: asIndex(9), newest: { index: asIndex(12) } } as ArchiveState;
   const cleaner = new Cleaner({ node: node as unknown as RaftNode, ...options });

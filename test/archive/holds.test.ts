@@ -4,7 +4,7 @@ import { traceInName } from '../../src/archive/file-name.ts';
 import { toError } from '../../src/common/errors.ts';
 import { asIndex } from '../../src/raft/types.ts';
 import type { Hold } from '../../src/store/log/archive-record.ts';
-import { changesMax } from '../../src/store/log/hold-list.ts';
+import { maxHoldChanges } from '../../src/store/log/hold-list.ts';
 import { parseEntryKey, journalKey } from '../../src/store/log/log-keys.ts';
 import { traceIdOf } from '../store/exports.ts';
 import { type ClusterNode, StoreCluster, type StoreClusterOptions } from '../service/store-cluster.ts';
@@ -179,7 +179,7 @@ test('the journal forgets old holds, and a new node learns of all that are left'
   await cluster.begin();
   const [, , away] = cluster.nodes;
   await cluster.scheduler.complete(away.stop());
-  const count = changesMax + 10;
+  const count = maxHoldChanges + 10;
   for (let trace = 1; trace <= count; trace += 1) expect(await cluster.hold(trace, `case ${trace}`)).toBeNull();
   for (let trace = 1; trace <= count; trace += 1) if (trace % 10 > 0) expect(await cluster.release(trace)).toBeNull();
   await cluster.start(away);

@@ -3,7 +3,7 @@ import { expect, test } from 'vitest';
 import { cleanedFor, filesToDelete, keptFiles, uncleanFiles } from '../../src/archive/kept-files.ts';
 import { asIndex, zeroHash } from '../../src/raft/types.ts';
 import type { ArchivedFile } from '../../src/store/log/archive-record.ts';
-import type { JournalEntry } from '../../src/store/log/journal.ts';
+import type { JournalEntry } from '../../src/store/log/archive-journal.ts';
 
 const file = (name: string, first: number, cleanTo = 0): ArchivedFile => ({
   ...{ name, first: asIndex(first), last: asIndex(first + 9), firstMs: 0, lastMs: 0, earliestNanos: '0' },

@@ -6,7 +6,7 @@ import type { Entry } from '../../src/raft/types.ts';
 import { BlockReader } from '../../src/store/blocks/block-reader.ts';
 import { computeFingerprint } from '../../src/store/blocks/fingerprint.ts';
 import { withoutTraces } from '../../src/store/blocks/without-traces.ts';
-import { toTraceSet } from '../../src/store/erased-traces.ts';
+import { toTraceSet } from '../../src/store/tombstone-set.ts';
 import type { ArchivedFile } from '../../src/store/log/archive-record.ts';
 import { simCodec } from '../sim/platform/codec.ts';
 import { createMemoryStore } from './memory-store.ts';

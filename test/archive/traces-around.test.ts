@@ -5,7 +5,7 @@ import { blocksAround } from '../../src/archive/traces-around.ts';
 import { createVoterConfiguration } from '../../src/raft/configuration.ts';
 import { asIndex, emptyLog, type Entry, type LogBase, type LogIndex } from '../../src/raft/types.ts';
 import { NotInLogError } from '../../src/store/log/block-log.ts';
-import { getPosition, weightOf } from '../../src/store/log/entry.ts';
+import { getPosition, getEntryStats } from '../../src/store/log/entry.ts';
 import type { WindowSeen } from '../../src/store/index/window-list.ts';
 import { Retention } from '../../src/replication/maintenance/retention.ts';
 import { entryAfter } from '../store/support.ts';
@@ -49,7 +49,7 @@ class Node {
     return applied.flatMap((entry, at) => {
       const isEnd = entry.index % this.windowEntries === 0 || at === applied.length - 1;
       const first = asIndex(Math.floor(at / this.windowEntries) * this.windowEntries + 1);
-      return isEnd ? [{ first, last: entry.index, ...weightOf(entry) }] : [];
+      return isEnd ? [{ first, last: entry.index, ...getEntryStats(entry) }] : [];
     });
   }
 

@@ -1,7 +1,7 @@
 /** Tests when a raised format level takes effect, and how truncation undoes it (rule B4). */
 import { expect, test } from 'vitest';
 import { asHash, asReplicaId } from '../../src/raft/types.ts';
-import { encodeMode } from '../../src/store/log/log-facts.ts';
+import { encodeMode } from '../../src/store/log/log-metadata.ts';
 import { createDisk } from './test-replica.ts';
 import { SmallCluster } from './small-cluster.ts';
 

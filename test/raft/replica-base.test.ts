@@ -15,7 +15,7 @@ import {
   type EntryKind,
   type LogPosition,
 } from '../../src/raft/types.ts';
-import { LogMetadataTracker } from '../../src/store/log/log-facts.ts';
+import { LogMetadataTracker } from '../../src/store/log/log-metadata.ts';
 import { LogReader } from '../../src/store/log/log-reader.ts';
 import { Replica } from '../../src/replication/replica/replica.ts';
 import { BlockLog } from '../../src/store/log/block-log.ts';

@@ -13,7 +13,7 @@ import { asIndex, emptyLog, type Entry, type LogIndex } from '../../src/raft/typ
 import { BlockBuilder } from '../../src/store/blocks/block-builder.ts';
 import { encodeBaseRecord } from '../../src/store/log/base-record.ts';
 import { NotInLogError, type Pin } from '../../src/store/log/block-log.ts';
-import { CorruptEntryError, CorruptionError } from '../../src/store/damaged.ts';
+import { CorruptEntryError, CorruptionError } from '../../src/store/storage-errors.ts';
 import { baseKey, entryKey } from '../../src/store/log/log-keys.ts';
 import type { Semaphore } from '../../src/platform/semaphore.ts';
 import {

@@ -4,7 +4,7 @@
  */
 import type { Entry, NodeId } from '../../src/raft/types.ts';
 import { ownBlockNameOf } from '../../src/store/blocks/block-format.ts';
-import { decodeMode, isUpTo } from '../../src/store/log/log-facts.ts';
+import { decodeMode, isAtOrBefore } from '../../src/store/log/log-metadata.ts';
 import type { Consistency } from '../../src/service/consistency.ts';
 import type { DiskView } from './disk-view.ts';
 import { demand } from './witness.ts';
@@ -161,7 +161,7 @@ export class ApWitness {
     const { origin, start, number } = block;
     const newest = this.#newest.get(origin);
     demand(
-      newest === undefined || !isUpTo(block, newest),
+      newest === undefined || !isAtOrBefore(block, newest),
       () =>
         `N6: entry ${index} is own block ${start}/${number} of ${origin}, but ${newest?.start}/${newest?.number} is in the log already`,
     );

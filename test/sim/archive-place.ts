@@ -8,10 +8,15 @@ import { nameOfClean, nameOfFile, nameOfHeld, traceInName } from '../../src/arch
 import { removeRanges, sweep } from '../../src/archive/sweep.ts';
 import type { Entry, LogIndex } from '../../src/raft/types.ts';
 import { BlockReader } from '../../src/store/blocks/block-reader.ts';
-import { toTraceSet } from '../../src/store/erased-traces.ts';
+import { toTraceSet } from '../../src/store/tombstone-set.ts';
 import { withoutTraces } from '../../src/store/blocks/without-traces.ts';
-import { type ArchivedFile, type ArchiveRecord, decodeArchive, type Hold } from '../../src/store/log/archive-record.ts';
-import { holdsOf } from '../../src/store/log/hold-list.ts';
+import {
+  type ArchivedFile,
+  type ArchiveRecord,
+  decodeArchiveRecord,
+  type Hold,
+} from '../../src/store/log/archive-record.ts';
+import { replayHolds } from '../../src/store/log/hold-list.ts';
 import { decodeTrim } from '../../src/store/log/trim-record.ts';
 import { createMemoryStore } from '../archive/memory-store.ts';
 import { hasTrace } from '../archive/memory-worker.ts';
@@ -238,7 +243,7 @@ export class ArchivePlace {
   }
 
   #archived({ index, payload }: Entry): void {
-    const record = decodeArchive(payload);
+    const record = decodeArchiveRecord(payload);
     if (record.what === 'files' || record.what === 'clean')
       for (const { name, cleanTo } of record.files) this.#named.set(name, cleanTo);
     if (record.what === 'expire') for (const { name, cleanTo } of record.held) this.#named.set(name, cleanTo);
@@ -266,7 +271,7 @@ export class ArchivePlace {
       for (const name of record.names) this.#expired.add(name);
     }
     if (record.what === 'holds')
-      this.#holds = holdsOf([...(record.holds === undefined ? [] : [{ added: this.#holds, ended: [] }]), record]);
+      this.#holds = replayHolds([...(record.holds === undefined ? [] : [{ added: this.#holds, ended: [] }]), record]);
     if (record.what === 'expire') this.#expire(index, record);
     this.#archivedTo = record.to;
   }

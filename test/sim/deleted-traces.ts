@@ -1,7 +1,7 @@
 /** Which traces the committed log has deleted, and whether some bytes still have their spans. It does not ask the code that takes them out. */
 import { traceIdBytes } from '../../src/otlp/constants.ts';
 import type { Entry, LogIndex } from '../../src/raft/types.ts';
-import { decodeErase } from '../../src/store/log/erase-record.ts';
+import { decodeTombstoneRecord } from '../../src/store/log/tombstone-record.ts';
 
 /** A span begins with the tag and the length of its trace id, and simulated frames are not compressed. A list of traces has the ids alone. */
 const beforeTraceId = Buffer.of(0x0a, traceIdBytes);
@@ -33,7 +33,7 @@ export class DeletedTraces {
   /** An entry is applied for the first time. */
   committed({ kind, index, payload }: Entry): void {
     if (kind !== 'erase') return;
-    const traceIds = Buffer.from(decodeErase(payload).traceIds);
+    const traceIds = Buffer.from(decodeTombstoneRecord(payload).traceIds);
     for (let at = 0; at < traceIds.length; at += traceIdBytes) {
       const id = traceIds.toString('hex', at, at + traceIdBytes);
       if (!this.#deletedBy.has(id)) this.#deletedBy.set(id, index);

@@ -8,7 +8,7 @@ import type { Change } from '../../src/common/http-answers.ts';
 import { asIndex, type Entry } from '../../src/raft/types.ts';
 import { minuteMs } from '../../src/common/units.ts';
 import { NotInLogError } from '../../src/store/log/block-log.ts';
-import { decodeErase } from '../../src/store/log/erase-record.ts';
+import { decodeTombstoneRecord } from '../../src/store/log/tombstone-record.ts';
 import { decodeTrim } from '../../src/store/log/trim-record.ts';
 import type { EventPage } from '../../src/service/events.ts';
 import type { TraceStore } from '../../src/service/trace-store.ts';
@@ -54,7 +54,7 @@ export class NoticeClients {
   /** An entry is applied for the first time. */
   committed({ index, kind, payload, timeMs }: Entry): void {
     if (kind === 'trim') this.#trimmed = decodeTrim(payload).position.index;
-    if (kind === 'erase' && decodeErase(payload).isLast) this.#deletions.push(index);
+    if (kind === 'erase' && decodeTombstoneRecord(payload).isLast) this.#deletions.push(index);
     if (kind !== 'notice') return;
     const { service } = JSON.parse(Buffer.from(payload).toString()) as Change;
     // What was told longer ago than the page looks back is forgotten: the clocks of a cluster can jump by days.

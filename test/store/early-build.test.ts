@@ -38,9 +38,9 @@ test('a hard state keeps all that was promised, and from then on 0.2.0-dev refus
   const rest = { release: '0.2.0', modeEpoch: 0, sealed: false, configuration: { index: 7, configuration }, ...levels };
   await machine.wait(slots.write(2, slotsOf({ format: 2, counter: 3, ...founded, ...rest })));
 
-  for (const counterFound of [3, 4]) {
+  for (const initialCounter of [3, 4]) {
     const file = await machine.wait(HardStateFile.open(slots));
-    expect(file).toMatchObject({ problem: 'none', counterFound });
+    expect(file).toMatchObject({ problem: 'none', initialCounter });
     expect(file.state).toEqual({
       ...founded,
       modeEpoch: 0,

@@ -17,14 +17,14 @@ test('everything that was written is read back', () => {
         if (kind === 'varint') writer.varint(value);
         else if (kind === 'byte') writer.byte(value);
         else if (kind === 'put') writer.put(value);
-        else writer.texts(value);
+        else writer.strings(value);
       }
       const reader = new VarintReader(writer.bytes);
       for (const { kind, value } of pieces) {
         if (kind === 'varint') expect(reader.next()).toBe(value);
         else if (kind === 'byte') expect(reader.byte()).toBe(value);
         else if (kind === 'put') expect(Buffer.compare(reader.take(value.length), value)).toBe(0);
-        else expect(reader.texts()).toEqual(value);
+        else expect(reader.strings()).toEqual(value);
       }
       expect([reader.ok, reader.atEnd]).toEqual([true, true]);
     }),
@@ -36,7 +36,7 @@ test('a reader stops at bytes that are cut', () => {
     (reader: VarintReader) => reader.next(),
     (reader: VarintReader) => reader.byte() + reader.byte(),
     (reader: VarintReader) => reader.take(2),
-    (reader: VarintReader) => reader.texts(),
+    (reader: VarintReader) => reader.strings(),
   ]) {
     const reader = new VarintReader(Uint8Array.of(0x81));
     read(reader);

@@ -10,7 +10,7 @@ import { readTrace } from '../../src/archive/process/parquet/read-trace.ts';
 import { archiveProcess } from '../../src/archive/process/writing-process.ts';
 import { mergeTraceSync } from '../../src/otlp/trace-merge.ts';
 import type { Entry } from '../../src/raft/types.ts';
-import { readPiece } from '../../src/store/log/log-piece.ts';
+import { readSegment } from '../../src/store/log/log-segment.ts';
 import { clusterForTest, directoryForTest } from '../support/for-test.ts';
 import { smallExport, type SmallExport } from '../support/otlp-workload.ts';
 import { eventually, type QuorateClient } from '../support/quorate-client.ts';
@@ -78,7 +78,7 @@ test(
       const { clusterId } = await fetchStatus(follower);
       const entries: Entry[] = [];
       const { body } = await fetch(`${follower.url}/api/v1/log`);
-      for await (const entry of (await readPiece(body as unknown as AsyncIterable<Uint8Array>)).entries)
+      for await (const entry of (await readSegment(body as unknown as AsyncIterable<Uint8Array>)).entries)
         entries.push(entry);
       for (const name of globSync('spans/**/*.parquet', { cwd: location }).toSorted()) {
         const range = rangeInName(name.replace('.parquet', ''));

@@ -8,7 +8,7 @@ import { openAsBlob } from 'node:fs';
 import { open, rm } from 'node:fs/promises';
 import { toError } from '../../common/errors.ts';
 import { computeFingerprint } from '../../store/blocks/fingerprint.ts';
-import { toTraceSet } from '../../store/erased-traces.ts';
+import { toTraceSet } from '../../store/tombstone-set.ts';
 import type { ArchivedFile } from '../../store/log/archive-record.ts';
 import type { AcceptedContents, CleanTask } from '../archive-worker.ts';
 import { listSkippedFiles } from '../../common/archive-faults.ts';

@@ -7,7 +7,7 @@ import { toError } from '../../common/errors.ts';
 import { dayMs } from '../../common/units.ts';
 import { sha256Hex } from '../../platform/digest.ts';
 import { archivedFile, type SkippedFile, storedHold } from '../../store/log/archive-record.ts';
-import { list, shape, text, wholeNumber } from '../../store/shape.ts';
+import { list, shape, string, wholeNumber } from '../../store/shape.ts';
 import type { LocationSurvey, PublishedState } from '../location-control.ts';
 import type { ObjectStore } from './object-store/place.ts';
 
@@ -16,7 +16,7 @@ const keyPattern = /^state\/([\da-f]{8})-(holds|files|deletions)-([\da-f]{32})$/
 
 const publishedHolds = shape({
   holds: list(storedHold),
-  asOf: shape({ epoch: text, term: wholeNumber, index: wholeNumber }),
+  asOf: shape({ epoch: string, term: wholeNumber, index: wholeNumber }),
 });
 
 const encodeJson = (value: unknown): Uint8Array => Buffer.from(JSON.stringify(value));

@@ -16,7 +16,7 @@ import { performance } from 'node:perf_hooks';
 import { toError, QuorateError } from '../../common/errors.ts';
 import { MiB } from '../../common/units.ts';
 import { computeFingerprint } from '../../store/blocks/fingerprint.ts';
-import { CorruptionError } from '../../store/damaged.ts';
+import { CorruptionError } from '../../store/storage-errors.ts';
 import type { ArchivedFile } from '../../store/log/archive-record.ts';
 import { decodeJsonRecord, encodeJsonRecord } from '../../store/record.ts';
 import { type TracePlace, UnknownFilesError } from '../archive-reader.ts';

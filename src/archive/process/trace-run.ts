@@ -10,9 +10,9 @@ import { type FileHandle, open } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { KiB } from '../../common/units.ts';
-import { CorruptionError } from '../../store/damaged.ts';
+import { CorruptionError } from '../../store/storage-errors.ts';
 import type { Fingerprint } from '../../store/blocks/fingerprint.ts';
-import { checkedBody, checksumBytes, toDataView, writeChecksum } from '../../store/record.ts';
+import { verifyChecksum, checksumBytes, toDataView, writeChecksum } from '../../store/record.ts';
 import type { FilterReader } from '../filter-file.ts';
 
 const bucketCount = 65_536;
@@ -167,7 +167,7 @@ export async function openRun(directory: string, name: string): Promise<Run> {
     return buffer;
   };
   try {
-    const head = toDataView(checkedBody(await bytesAt(0, headBytes), where));
+    const head = toDataView(verifyChecksum(await bytesAt(0, headBytes), where));
     const ends = new Uint32Array(bucketCount);
     for (let bucket = 0; bucket < bucketCount; bucket += 1) ends[bucket] = head.getUint32(4 * bucket);
     const placeOf = (bucket: number): number => headBytes + checksumBytes * bucket + entryBytes * startOf(ends, bucket);
@@ -176,7 +176,7 @@ export async function openRun(directory: string, name: string): Promise<Run> {
       const bytes = await bytesAt(start, placeOf(to) - start);
       return Array.from({ length: to - from }, (_, n) => {
         if (startOf(ends, from + n) === ends[from + n]) return none;
-        return checkedBody(bytes.subarray(placeOf(from + n) - start, placeOf(from + n + 1) - start), where);
+        return verifyChecksum(bytes.subarray(placeOf(from + n) - start, placeOf(from + n + 1) - start), where);
       });
     };
     return { name, file, ends, read };

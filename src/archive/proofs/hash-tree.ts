@@ -1,6 +1,6 @@
 /** The hash tree of RFC 9162 (2.1), with SHA-256. Leaves are in one piece of bytes, 32 for each. */
 import { fullSha256 } from '../../platform/digest.ts';
-import type { HashTree } from '../../store/log/archive-record.ts';
+import type { MerkleTreeHead } from '../../store/log/archive-record.ts';
 
 export const hashBytes = 32;
 
@@ -18,7 +18,7 @@ function rootOf(leaves: Uint8Array): Uint8Array {
   return nodeHash(rootOf(leaves.subarray(0, left)), rootOf(leaves.subarray(left)));
 }
 
-export const treeOf = (leaves: Uint8Array): HashTree => ({
+export const treeOf = (leaves: Uint8Array): MerkleTreeHead => ({
   root: Buffer.from(rootOf(leaves)).toString('hex'),
   leaves: leaves.length / hashBytes,
 });

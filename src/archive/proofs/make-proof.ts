@@ -5,7 +5,7 @@ import { limits } from '../../common/limits.ts';
 import { readTrace } from '../../otlp/read-trace.ts';
 import { noSpanLimits } from '../../otlp/span-limits.ts';
 import { walkExportSync } from '../../otlp/walk.ts';
-import { type ArchivedFile, decodeArchive } from '../../store/log/archive-record.ts';
+import { type ArchivedFile, decodeArchiveRecord } from '../../store/log/archive-record.ts';
 import type { FileFault } from '../../common/archive-faults.ts';
 import { type ArchiveReader, UnknownFilesError } from '../archive-reader.ts';
 import { spansKey } from '../file-name.ts';
@@ -110,7 +110,7 @@ async function placeIn(
 
 /** The entries from the first that names one of these trees. A file that was written again has the tree of the first one. */
 function chainWith(payloads: readonly Uint8Array[], found: readonly FoundPart[]): Omit<TraceProof, 'traceId'> {
-  const records = payloads.map(decodeArchive);
+  const records = payloads.map(decodeArchiveRecord);
   const parts = found.map(({ of, ...part }) => {
     const fileIn = (record: (typeof records)[number]): number =>
       treesIn(record).findIndex(({ tree }) => tree.root === of.tree.root);

@@ -6,9 +6,9 @@
  */
 import { traceIdBytes } from '../../otlp/constants.ts';
 import { fullSha256 } from '../../platform/digest.ts';
-import { decodeArchive } from '../../store/log/archive-record.ts';
+import { decodeArchiveRecord } from '../../store/log/archive-record.ts';
 import { readFields } from '../../store/record.ts';
-import { list, type Read, type Reader, shape, ShapeError, text, wholeNumber } from '../../store/shape.ts';
+import { list, type Read, type Reader, shape, ShapeError, string, wholeNumber } from '../../store/shape.ts';
 import { chainHash, type CheckpointAt } from './checkpoint.ts';
 import { hashBytes, rootWith } from './hash-tree.ts';
 import { treesIn } from './trees-in.ts';
@@ -17,7 +17,7 @@ import { scopeHash, spanHash, traceLeaf } from './trace-leaves.ts';
 const bytesIn =
   (encoding: 'hex' | 'base64', length: number | null = null): Reader<Buffer> =>
   (value) => {
-    const bytes = Buffer.from(text(value), encoding);
+    const bytes = Buffer.from(string(value), encoding);
     if (bytes.toString(encoding) !== value || (length !== null && bytes.length !== length))
       throw new ShapeError(`is not ${length ?? 'some'} bytes as ${encoding}`);
     return bytes;
@@ -30,7 +30,7 @@ const proofShape = shape({
   /** How many entries are before those of `chain`, and the hash of the chain there. */
   before: shape({ entries: wholeNumber, hash }),
   /** The payload of an entry, or only its hash. */
-  chain: list((value: unknown): string | Buffer => (/^[\da-f]{64}$/.test(text(value)) ? hash(value) : text(value))),
+  chain: list((value: unknown): string | Buffer => (/^[\da-f]{64}$/.test(string(value)) ? hash(value) : string(value))),
   parts: list(
     shape({
       /** The number of its entry in `chain`, and of its file among those of the entry. */
@@ -103,7 +103,7 @@ export function verifyProof(
   return parts.map(({ entry, file, leaf, path, scopes }) => {
     const payload = chain[entry];
     if (typeof payload !== 'string') throw new Error('it does not say which file of the archive has the trace');
-    const record = decodeArchive(Buffer.from(payload));
+    const record = decodeArchiveRecord(Buffer.from(payload));
     const found = treesIn(record)[file];
     const spans = scopes.flatMap(({ resource, scope, spans: own }) => {
       const ofScope = scopeHash({ resourceBytes: resource, scopeBytes: scope });

@@ -1,7 +1,7 @@
 /** Builds the entries that a recovery appends to the log of the previous cluster. */
 import { asIndex, emptyLog, type Entry, type EntryKind, type LogPosition, type EntryRef } from '../../raft/types.ts';
 import { hashPayload, sealEntry } from '../../store/log/entry.ts';
-import { encodeErase, type EraseRecord } from '../../store/log/erase-record.ts';
+import { encodeTombstoneRecord, type TombstoneRecord } from '../../store/log/tombstone-record.ts';
 
 export class AppendedEntries {
   readonly #end: LogPosition;
@@ -31,8 +31,8 @@ export class AppendedEntries {
   }
 
   /** Starts a new journal of deletions with these parts, so the new cluster does not depend on entries that it may lack. */
-  appendDeletions(parts: readonly EraseRecord[]): void {
+  appendDeletions(parts: readonly TombstoneRecord[]): void {
     let previous: EntryRef = emptyLog;
-    for (const part of parts) previous = this.append('erase', encodeErase({ ...part, previous }));
+    for (const part of parts) previous = this.append('erase', encodeTombstoneRecord({ ...part, previous }));
   }
 }

@@ -1,13 +1,13 @@
 /**
- * The files of a backup. Each is a piece of the log (src/store/log/log-piece.ts), and its name says which entries it has
+ * The files of a backup. Each is a piece of the log (src/store/log/log-segment.ts), and its name says which entries it has
  * and what the hash of the last one is: `000000000001-000000004711.3f2a....log`. So the names alone show that no file is
  * missing, and where the next one begins.
  */
 import { asHash, asIndex, type Entry, type EntryHash, type LogIndex } from '../../raft/types.ts';
-import { CorruptionError } from '../../store/damaged.ts';
+import { CorruptionError } from '../../store/storage-errors.ts';
 import type { BaseRecord } from '../../store/log/base-record.ts';
 import { entryHeadBytes } from '../../store/log/entry.ts';
-import { readPiece } from '../../store/log/log-piece.ts';
+import { readSegment } from '../../store/log/log-segment.ts';
 
 /** What the name of a file says. */
 export interface FileRange {
@@ -55,8 +55,8 @@ export interface OpenedFile {
 
 /** Opens a file and checks it while it is read. Throws `DamagedError` with the name of the file and the entry. */
 export async function openFile(file: BackupFile, before: FileRange | null): Promise<OpenedFile> {
-  const { base, entries } = await readPiece(file.read()).catch((error: unknown) => {
-    throw error instanceof CorruptionError ? new CorruptionError(`the beginning of ${file.name}`, error.what) : error;
+  const { base, entries } = await readSegment(file.read()).catch((error: unknown) => {
+    throw error instanceof CorruptionError ? new CorruptionError(`the beginning of ${file.name}`, error.reason) : error;
   });
   const { index, hash } = base.position;
   if (index + 1 !== file.first || (before !== null && hash !== before.hash))
@@ -83,7 +83,7 @@ async function* namingFile(file: BackupFile, entries: OpenedFile['entries']): Op
 
 function inFile({ name }: BackupFile, error: unknown): unknown {
   return error instanceof CorruptionError
-    ? new CorruptionError(`${error.where} of ${name}`, error.what, { cause: error })
+    ? new CorruptionError(`${error.location} of ${name}`, error.reason, { cause: error })
     : error;
 }
 

@@ -4,11 +4,11 @@
  * suffice, as in a backup by Quorate 0.6.0 or older.
  */
 import type { Entry, LogIndex } from '../../raft/types.ts';
-import { CorruptionError } from '../../store/damaged.ts';
-import { archiveFactOf } from '../../store/log/archive-record.ts';
+import { CorruptionError } from '../../store/storage-errors.ts';
+import { toArchiveState } from '../../store/log/archive-record.ts';
 import type { BaseRecord } from '../../store/log/base-record.ts';
-import { type DeletionList, withLaterDeletions } from '../../store/log/deletion-list.ts';
-import { decodeErase, type ErasePart } from '../../store/log/erase-record.ts';
+import { type DeletionList, addMissingDeletions } from '../../store/log/deletion-list.ts';
+import { decodeTombstoneRecord, type TombstonePart } from '../../store/log/tombstone-record.ts';
 import type { FindEntry } from '../../store/log/journal-chain.ts';
 import { type BackupFile, openFile } from './backup-file.ts';
 import { type CarriedState, incompleteJournal } from './compliance-state.ts';
@@ -28,7 +28,7 @@ export class BackupState {
   readonly #options: BackupStateOptions;
   /** By hash. */
   readonly #archiveEntries = new Map<string, Entry>();
-  readonly #erasures = new Map<LogIndex, ErasePart>();
+  readonly #erasures = new Map<LogIndex, TombstonePart>();
   readonly #losses: string[] = [];
 
   constructor(options: BackupStateOptions) {
@@ -42,7 +42,7 @@ export class BackupState {
     // The payload is a view of a much larger buffer.
     const copyPayload = (): Uint8Array => new Uint8Array(entry.payload);
     if (kind === 'archive') this.#archiveEntries.set(hash, { ...entry, payload: copyPayload() });
-    if (kind === 'erase') this.#erasures.set(index, { ...decodeErase(copyPayload()), index, hash });
+    if (kind === 'erase') this.#erasures.set(index, { ...decodeTombstoneRecord(copyPayload()), index, hash });
   }
 
   /** `losses` lists what cannot be preserved, in sentences, apart from incomplete holds. */
@@ -57,7 +57,7 @@ export class BackupState {
       archive = await this.#readArchive();
     }
     const erasures = [...this.#erasures.values()].toSorted((a, b) => a.index - b.index);
-    const { parts } = withLaterDeletions(listed ?? { clusterId: base.clusterId, atMs: 0, parts: [] }, erasures);
+    const { parts } = addMissingDeletions(listed ?? { clusterId: base.clusterId, atMs: 0, parts: [] }, erasures);
     const isRelisted = (listed?.parts.length ?? 0) > 0 || erasures.some(({ index }) => index > end);
     if (archive !== null && archive.chain?.isComplete !== true) this.#losses.push(incompleteJournal);
     return {
@@ -81,7 +81,10 @@ export class BackupState {
   #readArchive(): Promise<InheritedArchive | null> {
     const { base, end } = this.#options;
     const stored = base.facts?.archive;
-    const facts = [...[...this.#archiveEntries.values()].map(archiveFactOf), ...(stored === undefined ? [] : [stored])];
+    const facts = [
+      ...[...this.#archiveEntries.values()].map(toArchiveState),
+      ...(stored === undefined ? [] : [stored]),
+    ];
     const find: FindEntry = ({ hash }) => Promise.resolve(this.#archiveEntries.get(hash) ?? null);
     return readInheritedArchive(facts, { base: base.position.index, end }, find);
   }

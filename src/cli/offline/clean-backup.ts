@@ -2,10 +2,10 @@
 import type { Codec } from '../../platform/codec.ts';
 import { asIndex, type Entry } from '../../raft/types.ts';
 import { type TraceSet, withoutTraces } from '../../store/blocks/without-traces.ts';
-import { toTraceSet } from '../../store/erased-traces.ts';
+import { toTraceSet } from '../../store/tombstone-set.ts';
 import type { DeletionList } from '../../store/log/deletion-list.ts';
-import { encodeEntry, rewrittenEntry } from '../../store/log/entry.ts';
-import { encodePieceStart } from '../../store/log/log-piece.ts';
+import { encodeEntry, withPurgedPayload } from '../../store/log/entry.ts';
+import { encodeSegmentHeader } from '../../store/log/log-segment.ts';
 import { type BackupFile, openFile } from './backup-file.ts';
 
 export class BackupCleaner {
@@ -28,7 +28,7 @@ export class BackupCleaner {
   /** The bytes of the file without them. */
   async *cleaned(file: BackupFile, before: BackupFile | null): AsyncGenerator<Uint8Array, void, undefined> {
     const { base, entries } = await openFile(file, before);
-    yield encodePieceStart(base);
+    yield encodeSegmentHeader(base);
     for await (const entry of entries) yield encodeEntry(this.#clean(entry));
   }
 
@@ -36,6 +36,6 @@ export class BackupCleaner {
   #clean(entry: Entry): Entry {
     if (entry.kind !== 'block') return entry;
     const payload = withoutTraces(entry.payload, this.#traces, this.#codec);
-    return payload === entry.payload ? entry : rewrittenEntry(entry, payload, this.#cleanTo);
+    return payload === entry.payload ? entry : withPurgedPayload(entry, payload, this.#cleanTo);
   }
 }

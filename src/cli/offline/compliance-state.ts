@@ -2,12 +2,12 @@
 import type { KeyValueStore } from '../../platform/key-value.ts';
 import { RaftLog } from '../../raft/log.ts';
 import { type ArchiveState, asIndex, type LogIndex, type LogPosition } from '../../raft/types.ts';
-import { archiveFactOf } from '../../store/log/archive-record.ts';
+import { toArchiveState } from '../../store/log/archive-record.ts';
 import type { BaseRecord } from '../../store/log/base-record.ts';
-import { joinDeletions } from '../../store/log/deletion-list.ts';
-import { type ErasePart, type EraseRecord, finishedDeletions } from '../../store/log/erase-record.ts';
+import { mergeDeletionLists } from '../../store/log/deletion-list.ts';
+import { type TombstonePart, type TombstoneRecord, groupCompleteDeletions } from '../../store/log/tombstone-record.ts';
 import type { FindEntry } from '../../store/log/journal-chain.ts';
-import { entryKey, indexOfJournalKey, journalKey } from '../../store/log/log-keys.ts';
+import { entryKey, parseJournalKey, journalKey } from '../../store/log/log-keys.ts';
 import { filterHolds, type InheritedArchive, readInheritedArchive } from './inherited-archive.ts';
 import { readStoredEntry, readStoredErasures } from './stored-deletions.ts';
 
@@ -15,7 +15,7 @@ export interface ComplianceState {
   /** Null if there never was an archive. */
   readonly archive: InheritedArchive | null;
   /** The parts of all completed deletions. */
-  readonly deletions: readonly ErasePart[];
+  readonly deletions: readonly TombstonePart[];
   readonly hasAllDeletions: boolean;
 }
 
@@ -23,7 +23,7 @@ export interface ComplianceState {
 export interface CarriedState {
   readonly archive: InheritedArchive | null;
   /** All deletions, or null if the log's own journal of deletions is kept. */
-  readonly deletions: readonly EraseRecord[] | null;
+  readonly deletions: readonly TombstoneRecord[] | null;
 }
 
 /** `end` is the last entry of the log. The base can name an `archive` entry after it, if it came from the leader. */
@@ -40,7 +40,7 @@ export async function readComplianceState(
   const { parts, missing } = await readStoredErasures(log, base);
   return {
     archive: await readInheritedArchive(facts, { base: base.position.index, end }, find),
-    deletions: finishedDeletions(parts).flat(),
+    deletions: groupCompleteDeletions(parts).flat(),
     hasAllDeletions: missing === null,
   };
 }
@@ -49,8 +49,8 @@ export async function readComplianceState(
 async function findNewestArchiveFact(log: KeyValueStore, base: BaseRecord): Promise<ArchiveState | null> {
   const range = { gte: journalKey(asIndex(base.position.index + 1)), lt: journalKey(asIndex(Number.MAX_SAFE_INTEGER)) };
   for (const key of await log.keys({ ...range, reverse: true })) {
-    const entry = await readStoredEntry(log, entryKey(indexOfJournalKey(key)));
-    if (entry?.kind === 'archive') return archiveFactOf(entry);
+    const entry = await readStoredEntry(log, entryKey(parseJournalKey(key)));
+    if (entry?.kind === 'archive') return toArchiveState(entry);
   }
   return null;
 }
@@ -81,7 +81,7 @@ export function planCarryOver(sources: readonly Source[], chosen: Source): Carry
   const hasAllHolds = current.some(({ archive }) => archive?.hasAllHolds ?? true);
 
   const lists = statesFor(hasAllDeletions).map(({ deletions }) => ({ clusterId: '', atMs: 0, parts: deletions }));
-  const deletions = joinDeletions(lists)?.parts ?? [];
+  const deletions = mergeDeletionLists(lists)?.parts ?? [];
   const isRelisted = !own.hasAllDeletions || deletions.length > own.deletions.length;
   const archives = statesFor(hasAllHolds).flatMap(({ archive }) => archive ?? []);
   const [first] = archives;
@@ -94,7 +94,7 @@ export function planCarryOver(sources: readonly Source[], chosen: Source): Carry
   return {
     archive: archive && { ...archive, holds, hasAllHolds },
     deletions: isRelisted ? deletions : null,
-    deletionCount: finishedDeletions(deletions).length,
+    deletionCount: groupCompleteDeletions(deletions).length,
     losses: [
       ...(hasAllDeletions ? [] : ['deletions: the given directories lack a part of the list of deleted traces']),
       ...(hasAllHolds ? [] : ['legal holds: the given directories lack a part of the list of holds']),

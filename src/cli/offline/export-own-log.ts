@@ -9,7 +9,7 @@ import { asIndex, type LogIndex } from '../../raft/types.ts';
 import { BlockReader } from '../../store/blocks/block-reader.ts';
 import { scopeAt } from '../../store/blocks/scope-table.ts';
 import { SpanCursor } from '../../store/blocks/span-cursor.ts';
-import { CorruptionError } from '../../store/damaged.ts';
+import { CorruptionError } from '../../store/storage-errors.ts';
 
 export interface ExportOptions {
   readonly platform: Pick<Platform, 'disk' | 'codec'>;

@@ -5,18 +5,18 @@
  */
 import { keptFiles } from '../../archive/kept-files.ts';
 import { type ArchiveState, emptyLog, type LogIndex, type EntryRef } from '../../raft/types.ts';
-import { epochOf } from '../../store/epoch.ts';
-import { toTraceSet } from '../../store/erased-traces.ts';
+import { getClusterEpoch } from '../../store/epoch.ts';
+import { toTraceSet } from '../../store/tombstone-set.ts';
 import {
   type ArchivedFile,
-  archiveFactOf,
+  toArchiveState,
   type ArchiveSettings,
-  decodeArchive,
-  encodeArchive,
+  decodeArchiveRecord,
+  encodeArchiveRecord,
   type Hold,
 } from '../../store/log/archive-record.ts';
-import type { EraseRecord } from '../../store/log/erase-record.ts';
-import { holdsMissingFrom } from '../../store/log/hold-list.ts';
+import type { TombstoneRecord } from '../../store/log/tombstone-record.ts';
+import { findMissingHolds } from '../../store/log/hold-list.ts';
 import { type FindEntry, type JournalChain, readJournalChain } from '../../store/log/journal-chain.ts';
 import type { AppendedEntries } from './appended-entries.ts';
 
@@ -49,7 +49,7 @@ export async function readInheritedArchive(
   if (atEnd === undefined) return { ...latest, chain: null, to: base };
   if (atEnd === newest) return latest;
   const restored = await readArchiveAt(atEnd, find);
-  const holds = [...restored.holds, ...holdsMissingFrom(restored.holds, latest.holds)];
+  const holds = [...restored.holds, ...findMissingHolds(restored.holds, latest.holds)];
   return { ...restored, holds, hasAllHolds: latest.hasAllHolds };
 }
 
@@ -60,22 +60,22 @@ async function readArchiveAt(fact: ArchiveState, find: FindEntry): Promise<Inher
     return { chain: null, to, holdsBack, settings: defaultSettings, holds: [], hasAllHolds: false };
   }
   const chain = await readJournalChain(newest, find);
-  const { to, holdsBack } = archiveFactOf(newest);
+  const { to, holdsBack } = toArchiveState(newest);
   const { holds, hasAllHolds } = chain;
-  return { chain, to, holdsBack, settings: decodeArchive(newest.payload).settings, holds, hasAllHolds };
+  return { chain, to, holdsBack, settings: decodeArchiveRecord(newest.payload).settings, holds, hasAllHolds };
 }
 
 /**
  * Returns the distinct holds whose traces are not deleted. A hold that was released after the end of the log stays in force otherwise:
  * releasing it again is easy, while an expired trace is gone.
  */
-export function filterHolds(holds: readonly Hold[], deletions: readonly EraseRecord[]): readonly Hold[] {
+export function filterHolds(holds: readonly Hold[], deletions: readonly TombstoneRecord[]): readonly Hold[] {
   const deleted = toTraceSet(Buffer.concat(deletions.map(({ traceIds }) => traceIds)));
-  return holdsMissingFrom([], holds).filter(({ traceId }) => !deleted.has(Buffer.from(traceId, 'hex')));
+  return findMissingHolds([], holds).filter(({ traceId }) => !deleted.has(Buffer.from(traceId, 'hex')));
 }
 
 export const listInheritedFiles = ({ chain }: InheritedArchive): readonly ArchivedFile[] =>
-  keptFiles((chain?.entries ?? []).map(({ index, payload }) => ({ ...decodeArchive(payload), index })));
+  keptFiles((chain?.entries ?? []).map(({ index, payload }) => ({ ...decodeArchiveRecord(payload), index })));
 
 export function appendInheritance(
   appended: AppendedEntries,
@@ -83,18 +83,18 @@ export function appendInheritance(
   { previousCluster, cluster, nowMs }: { previousCluster: string; cluster: string; nowMs: number },
 ): void {
   const { chain, to, holdsBack, settings, holds } = archive;
-  const common = { epoch: epochOf(cluster), to, holdsBack, settings };
+  const common = { epoch: getClusterEpoch(cluster), to, holdsBack, settings };
   const isContinued = chain?.isComplete === true;
   let previous: EntryRef = (isContinued ? chain.entries.at(-1) : undefined) ?? emptyLog;
   const { term, index } = appended.end;
   const holdsAsOf = archive.hasAllHolds ? { holdsAsOf: { term, index } } : {};
   const inherit = { what: 'inherit', cluster: previousCluster, atMs: Math.round(nowMs), ...holdsAsOf } as const;
-  previous = appended.append('archive', encodeArchive({ ...common, ...inherit, previous }));
+  previous = appended.append('archive', encodeArchiveRecord({ ...common, ...inherit, previous }));
   const files = isContinued ? [] : listInheritedFiles(archive);
   for (let at = 0; at < files.length; at += filesPerEntry) {
     const adopt = { what: 'adopt', names: [], files: files.slice(at, at + filesPerEntry) } as const;
-    previous = appended.append('archive', encodeArchive({ ...common, ...adopt, previous }));
+    previous = appended.append('archive', encodeArchiveRecord({ ...common, ...adopt, previous }));
   }
   if (holds.length > 0 || (chain?.holdsEntries.length ?? 0) > 0)
-    appended.append('archive', encodeArchive({ ...common, what: 'holds', added: holds, ended: [], previous }));
+    appended.append('archive', encodeArchiveRecord({ ...common, what: 'holds', added: holds, ended: [], previous }));
 }

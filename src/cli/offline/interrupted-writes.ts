@@ -7,13 +7,13 @@
 import { DiskError } from '../../platform/disk-error.ts';
 import type { KeyValueStore } from '../../platform/key-value.ts';
 import type { Entry, LogIndex, EntryRef } from '../../raft/types.ts';
-import { CorruptionError } from '../../store/damaged.ts';
+import { CorruptionError } from '../../store/storage-errors.ts';
 import type { FlushRecord } from '../../store/index/index-records.ts';
-import { cleanToOf, decodeCleaning } from '../../store/log/cleaning-record.ts';
+import { getPurgedIndex, decodePurgeRecord } from '../../store/log/purge-record.ts';
 import type { HardState } from '../../store/log/hard-state.ts';
 import type { LogCheck } from '../../store/log/log-check.ts';
-import { cleaningKey, entryKey, journalKey } from '../../store/log/log-keys.ts';
-import { replacedIn } from '../../store/log/replaced-entries.ts';
+import { purgeKey, entryKey, journalKey } from '../../store/log/log-keys.ts';
+import { listReplacedMarkers } from '../../store/log/replaced-entries.ts';
 import { readStoredEntry } from './stored-deletions.ts';
 
 export interface StoredNode {
@@ -40,7 +40,7 @@ export async function isPromiseReplaced(node: StoredNode): Promise<boolean> {
   if (tail.term > promised.term) return true;
   // A leader can also replace entries by older ones (figure 8 of the Raft paper). The batch that does so leaves a note, and ends with
   // an entry or a base. A log that was cut because of damage has such a note too, but nothing in the place of its entries.
-  const notes = (await replacedIn(keyValue).catch(ignoreDamage)) ?? [];
+  const notes = (await listReplacedMarkers(keyValue).catch(ignoreDamage)) ?? [];
   return notes.some(
     ({ first, last }) =>
       first > commit &&
@@ -66,10 +66,10 @@ export async function isIndexAhead(node: StoredNode, { applied, hash }: FlushRec
  */
 export async function isCleaningPending({ keyValue }: StoredNode, erasedTo: LogIndex): Promise<boolean> {
   const record = await keyValue
-    .get(cleaningKey)
-    .then((stored) => (stored === undefined ? null : decodeCleaning(stored)))
+    .get(purgeKey)
+    .then((stored) => (stored === undefined ? null : decodePurgeRecord(stored)))
     .catch(ignoreDamage);
-  return cleanToOf(record) < erasedTo;
+  return getPurgedIndex(record) < erasedTo;
 }
 
 /**

@@ -38,8 +38,8 @@ import { type BaseRecord, encodeBaseRecord } from '../../store/log/base-record.t
 import { decodeConfiguration, encodeConfiguration } from '../../store/log/configuration-record.ts';
 import { encodeEntry, getPosition } from '../../store/log/entry.ts';
 import { HardStateFile, hardStateSlots } from '../../store/log/hard-state.ts';
-import { factsToStore } from '../../store/log/log-facts.ts';
-import { baseKey, entryKey, journalKey, journalKindOf } from '../../store/log/log-keys.ts';
+import { toStoredMetadata } from '../../store/log/log-metadata.ts';
+import { baseKey, entryKey, journalKey, getJournalKind } from '../../store/log/log-keys.ts';
 import { AppendedEntries } from './appended-entries.ts';
 import { type CarriedState, readComplianceState } from './compliance-state.ts';
 import { appendInheritance } from './inherited-archive.ts';
@@ -128,7 +128,7 @@ export async function recoverDirectory(
 function factsForNewCluster({ facts }: BaseRecord, { deletions }: CarriedState): LogMetadata | undefined {
   if (facts === undefined) return undefined;
   const { archive: _, erased, ...others } = facts;
-  return factsToStore(deletions === null && erased !== undefined ? { ...others, erased } : others);
+  return toStoredMetadata(deletions === null && erased !== undefined ? { ...others, erased } : others);
 }
 
 /** The format level that the carried entries need. */
@@ -139,7 +139,7 @@ function levelFor({ archive, deletions }: CarriedState): number {
 
 /** A journal's entry also gets its copy, by which the node knows the state before it has read its log up to there. */
 function putEntry(entry: Entry): readonly KeyValueOperation[] {
-  const kind = journalKindOf(entry);
+  const kind = getJournalKind(entry);
   const keys = [entryKey(entry.index), ...(kind === null ? [] : [journalKey(entry.index, kind)])];
   return keys.map((key) => ({ type: 'put', key, value: encodeEntry(entry) }));
 }
@@ -171,7 +171,7 @@ async function finishRecovery(
   const configuration = configurationIn(entry);
   const [replica] = configuration.voters;
   if (replica === undefined) throw new Error('a recovery leaves one voter');
-  await hardState.refound({
+  await hardState.reinitialize({
     clusterId,
     incarnation: replica.slice(replica.indexOf('#') + 1),
     term: entry.term,

@@ -8,7 +8,7 @@ import type { Disk } from '../../platform/platform.ts';
 import { listReplicas } from '../../raft/configuration.ts';
 import type { Configuration, IndexedConfiguration, LogPosition, ReplicaId } from '../../raft/types.ts';
 import { BlockLog } from '../../store/log/block-log.ts';
-import { decodeConfiguration, type RecoveryMark } from '../../store/log/configuration-record.ts';
+import { decodeConfiguration, type RecoveryOrigin } from '../../store/log/configuration-record.ts';
 import type { HardState } from '../../store/log/hard-state.ts';
 import type { Hole } from '../../store/log/verified-tail.ts';
 import { type ComplianceState, readComplianceState } from './compliance-state.ts';
@@ -35,7 +35,7 @@ export interface RecoverySource {
   /** Blocks that the node acknowledged in mode ap, and that the others may lack. */
   readonly ownBlocks: number;
   /** The mark of an interrupted recovery of this directory, or null. */
-  readonly unfinished: RecoveryMark | null;
+  readonly unfinished: RecoveryOrigin | null;
 }
 
 /** Reads the whole log. Rejects with a sentence when there is none. */

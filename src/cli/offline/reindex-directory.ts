@@ -10,8 +10,8 @@ import { asIndex, type LogIndex } from '../../raft/types.ts';
 import { BlockLog } from '../../store/log/block-log.ts';
 import { Summarizer } from '../../store/blocks/summariser.ts';
 import { indexedBlock } from '../../store/blocks/indexed-block.ts';
-import { CorruptEntryError } from '../../store/damaged.ts';
-import { weightOf } from '../../store/log/entry.ts';
+import { CorruptEntryError } from '../../store/storage-errors.ts';
+import { getEntryStats } from '../../store/log/entry.ts';
 import type { HardState } from '../../store/log/hard-state.ts';
 import { TraceIndex } from '../../store/index/trace-index.ts';
 import { openIndexStore } from '../../store/index/trace-indexer.ts';
@@ -89,7 +89,7 @@ async function replay(
       const end = asIndex(Math.min(last, index.applied + entriesAtOnce));
       for (const entry of await log.readRange(asIndex(index.applied + 1), end, limits.appendBytesMax)) {
         const block = indexedBlock(entry, { codec, summariser, whole: true });
-        index.apply(entry.index, entry.hash, block, weightOf(entry));
+        index.apply(entry.index, entry.hash, block, getEntryStats(entry));
       }
       await index.maybeFlush();
       progress?.(index.applied, last);

@@ -13,8 +13,8 @@ import { type BaseRecord, encodeBaseRecord } from '../../store/log/base-record.t
 import type { DeletionList } from '../../store/log/deletion-list.ts';
 import { encodeEntry, getPosition } from '../../store/log/entry.ts';
 import { HardStateFile, hardStateSlots } from '../../store/log/hard-state.ts';
-import { LogMetadataTracker } from '../../store/log/log-facts.ts';
-import { baseKey, entryKey, journalKey, journalKindOf } from '../../store/log/log-keys.ts';
+import { LogMetadataTracker } from '../../store/log/log-metadata.ts';
+import { baseKey, entryKey, journalKey, getJournalKind } from '../../store/log/log-keys.ts';
 import { decodeTrim } from '../../store/log/trim-record.ts';
 import { type BackupFile, openFile } from './backup-file.ts';
 import { BackupState } from './backup-state.ts';
@@ -154,7 +154,7 @@ async function writeLog(
     const value = encodeEntry(entry);
     batch.push({ type: 'put', key: entryKey(entry.index), value });
     // By this copy, the node hides the traces from its start on, and not only once it has read its log up to here.
-    const kind = journalKindOf(entry);
+    const kind = getJournalKind(entry);
     if (kind !== null) batch.push({ type: 'put', key: journalKey(entry.index, kind), value });
     bytes += value.length;
   };
@@ -164,7 +164,7 @@ async function writeLog(
       for await (const entry of (await openFile(file, files[at - 1] ?? null)).entries) {
         if (entry.index <= base.position.index) continue;
         if (entry.index > end.index) break;
-        facts.take(entry);
+        facts.apply(entry);
         level = Math.max(level, getRequiredFormatLevel(entry));
         state.take(entry);
         put(entry);
@@ -175,7 +175,7 @@ async function writeLog(
     }
     batch.push({ type: 'put', key: baseKey, value: encodeBaseRecord(base) });
     await write();
-    return { level, modeEpoch: facts.now.modeEpoch };
+    return { level, modeEpoch: facts.current.modeEpoch };
   } finally {
     await keyValue.close();
   }

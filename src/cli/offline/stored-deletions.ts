@@ -1,10 +1,10 @@
 /** The deleted traces that a stopped node knows of: it keeps every `erase` entry for ever, also when the log is trimmed. */
 import type { KeyValueStore } from '../../platform/key-value.ts';
 import { asIndex, emptyLog, type Entry, type LogIndex, type EntryRef } from '../../raft/types.ts';
-import { CorruptionError } from '../../store/damaged.ts';
+import { CorruptionError } from '../../store/storage-errors.ts';
 import type { BaseRecord } from '../../store/log/base-record.ts';
 import { decodeEntry } from '../../store/log/entry.ts';
-import { decodeErase, type ErasePart } from '../../store/log/erase-record.ts';
+import { decodeTombstoneRecord, type TombstonePart } from '../../store/log/tombstone-record.ts';
 import { walkHashChain } from '../../store/log/hash-chain.ts';
 import { entryKey, journalEnd, journalKey } from '../../store/log/log-keys.ts';
 
@@ -12,11 +12,11 @@ import { entryKey, journalEnd, journalKey } from '../../store/log/log-keys.ts';
 export async function readStoredErasures(
   log: KeyValueStore,
   base: BaseRecord,
-): Promise<{ readonly parts: readonly ErasePart[]; readonly missing: LogIndex | null }> {
-  const { links, stoppedAt } = await walkHashChain<ErasePart>(await newestErase(log, base), {
+): Promise<{ readonly parts: readonly TombstonePart[]; readonly missing: LogIndex | null }> {
+  const { links, stoppedAt } = await walkHashChain<TombstonePart>(await newestErase(log, base), {
     read: async ({ index, hash }) => {
       const entry = await readStoredEntry(log, journalKey(index, 'erase'));
-      return entry?.hash === hash ? { ...decodeErase(entry.payload), index, hash } : null;
+      return entry?.hash === hash ? { ...decodeTombstoneRecord(entry.payload), index, hash } : null;
     },
     previous: (part) => part.previous,
   });

@@ -11,7 +11,7 @@ import type { KeyValueStore } from '../../platform/key-value.ts';
 import type { Disk } from '../../platform/platform.ts';
 import { asIndex, type LogIndex, type LogPosition } from '../../raft/types.ts';
 import { withoutTraces } from '../../store/blocks/without-traces.ts';
-import { ErasedTraceTable } from '../../store/erased-traces.ts';
+import { TombstoneTable } from '../../store/tombstone-set.ts';
 import type { Finding } from '../../store/finding.ts';
 import type { HardState } from '../../store/log/hard-state.ts';
 import { IndexCheck } from '../../store/index/index-check.ts';
@@ -100,12 +100,12 @@ export async function verifyDirectory(options: VerifyOptions): Promise<VerifiedD
 async function checkDeletions(
   node: StoredNode,
   found: VerifyOptions['found'],
-): Promise<{ readonly deleted: ErasedTraceTable; readonly lacksDeletions: boolean }> {
+): Promise<{ readonly deleted: TombstoneTable; readonly lacksDeletions: boolean }> {
   const { parts, missing } = await readStoredErasures(node.keyValue, node.log.base);
   if (missing !== null && !(await isErasureUnfetched(node, missing)))
     found({ part: 'log', where: `erase entry ${missing}`, what: 'it is missing from the list of deleted traces' });
-  const deleted = new ErasedTraceTable();
-  for (const part of parts) deleted.take(part);
+  const deleted = new TombstoneTable();
+  for (const part of parts) deleted.apply(part);
   return { deleted, lacksDeletions: missing !== null };
 }
 
@@ -156,7 +156,7 @@ async function walk(
     codec,
     found,
     progress,
-  }: VerifyOptions & { readonly node: StoredNode; readonly deleted: ErasedTraceTable },
+  }: VerifyOptions & { readonly node: StoredNode; readonly deleted: TombstoneTable },
 ): Promise<Omit<VerifiedDirectory, 'ownBlocks' | 'lacksDeletions'>> {
   const { base } = log;
   const { state } = node;

@@ -7,7 +7,7 @@ import { badRequest, QuorateError } from '../../common/errors.ts';
 import type { DeletableTraces, DeletionGap } from '../../common/http-answers.ts';
 import { limits } from '../../common/limits.ts';
 import type { Executor } from '../../platform/executor.ts';
-import { toTraceSet } from '../../store/erased-traces.ts';
+import { toTraceSet } from '../../store/tombstone-set.ts';
 import { decodeDeletions } from '../../store/log/deletion-list.ts';
 import { type CellAdmin, formatCells } from './cell-admin.ts';
 import { fetchHolds, type JoinedHold, mergeHolds } from './joined-holds.ts';

@@ -3,9 +3,9 @@
  * can complete a deletion even when the spans that matched its condition are gone.
  */
 import { traceIdBytes } from '../../otlp/constants.ts';
-import { ErasedTraceTable } from '../../store/erased-traces.ts';
+import { TombstoneTable } from '../../store/tombstone-set.ts';
 import type { DeletionList } from '../../store/log/deletion-list.ts';
-import { finishedDeletions } from '../../store/log/erase-record.ts';
+import { groupCompleteDeletions } from '../../store/log/tombstone-record.ts';
 
 export interface UnfinishedDeletion {
   /** All traces of the deletion, in hex. */
@@ -20,17 +20,17 @@ export interface UnfinishedDeletion {
 export function* findUnfinishedDeletions(
   lists: ReadonlyMap<string, Pick<DeletionList, 'parts'>>,
 ): Generator<void, UnfinishedDeletion[], void> {
-  const tables: { readonly cell: string; readonly table: ErasedTraceTable }[] = [];
+  const tables: { readonly cell: string; readonly table: TombstoneTable }[] = [];
   for (const [cell, { parts }] of lists) {
-    const table = new ErasedTraceTable();
+    const table = new TombstoneTable();
     tables.push({ cell, table });
     for (const part of parts) {
-      table.take(part);
+      table.apply(part);
       yield;
     }
   }
   const deletions = [...lists.values()]
-    .flatMap(({ parts }) => finishedDeletions(parts))
+    .flatMap(({ parts }) => groupCompleteDeletions(parts))
     .toSorted((a, b) => (b[0]?.atMs ?? 0) - (a[0]?.atMs ?? 0));
   const listed = new Set<string>();
   const unfinished: UnfinishedDeletion[] = [];

@@ -13,7 +13,7 @@ import type { Executor } from '../../platform/executor.ts';
 import { asIndex, type LogIndex, type LocalPosition } from '../../raft/types.ts';
 import type { Replica } from '../replica/replica.ts';
 import { type LocalBlockId, ownBlockNameOf } from '../../store/blocks/block-format.ts';
-import type { LogMetadataTracker } from '../../store/log/log-facts.ts';
+import type { LogMetadataTracker } from '../../store/log/log-metadata.ts';
 import type { Uncopied } from '../transport/transport.ts';
 import { type OwnBlocks, type LocalLog, weightOfBlock } from './own-log.ts';
 

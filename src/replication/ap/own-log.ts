@@ -18,13 +18,13 @@ import { createVoterConfiguration } from '../../raft/configuration.ts';
 import { asIndex, emptyLog, type Entry, type LogIndex, type LogPosition, zeroHash } from '../../raft/types.ts';
 import { nameOwnBlock, spanCountOf } from '../../store/blocks/block-format.ts';
 import type { Fingerprint } from '../../store/blocks/fingerprint.ts';
-import { CorruptEntryError, CorruptionError } from '../../store/damaged.ts';
+import { CorruptEntryError, CorruptionError } from '../../store/storage-errors.ts';
 import type { RecentExports } from '../../store/index/recent-exports.ts';
 import type { SearchableWindow } from '../../store/index/searchable-window.ts';
 import { TraceIndexer } from '../../store/index/trace-indexer.ts';
 import { BlockLog, type Pin } from '../../store/log/block-log.ts';
 import type { Limiter } from '../../platform/semaphore.ts';
-import { decodeEntry, faultOf, hashPayload, getPosition, sealEntry } from '../../store/log/entry.ts';
+import { decodeEntry, findHashError, hashPayload, getPosition, sealEntry } from '../../store/log/entry.ts';
 import { entriesEnd, entryKey, parseEntryKey } from '../../store/log/log-keys.ts';
 import { LogTrimming } from '../maintenance/delete-trimmed.ts';
 
@@ -291,7 +291,7 @@ async function newestIntact(keyValue: KeyValueStore): Promise<LogPosition | null
     if (record === undefined || index === null) continue;
     try {
       const entry = decodeEntry(record, asIndex(index));
-      if (faultOf(entry) === null) return getPosition(entry);
+      if (findHashError(entry) === null) return getPosition(entry);
     } catch (error) {
       if (!(error instanceof CorruptionError)) throw error;
     }

@@ -13,7 +13,7 @@ import type { Replica } from '../replica/replica.ts';
 import { originOf, ownBlockNameOf } from '../../store/blocks/block-format.ts';
 import type { BlockLog } from '../../store/log/block-log.ts';
 import type { HardStateFile } from '../../store/log/hard-state.ts';
-import { type LogMetadataTracker, isAp } from '../../store/log/log-facts.ts';
+import { type LogMetadataTracker, isAp } from '../../store/log/log-metadata.ts';
 import { nothingUncopied, type Uncopied } from '../transport/transport.ts';
 import { Drain } from './drain.ts';
 import { LocalLog } from './own-log.ts';
@@ -68,12 +68,12 @@ export class LocalWrites implements LogConsumer {
   /** Opens the own log if the cluster has ever been in AP. */
   async open(): Promise<void> {
     const { facts, hardState, platform } = this.#options;
-    if (facts.now.modeEpoch === 0 || this.#stopped) return;
+    if (facts.current.modeEpoch === 0 || this.#stopped) return;
     this.#opening ??= LocalLog.open({
       ...this.#options,
       platform,
       origin: this.#origin,
-      start: hardState.counterFound,
+      start: hardState.initialCounter,
       promised: hardState.state?.own ?? null,
     }).then(async (own) => {
       if (this.#stopped) return own.close();
@@ -123,7 +123,7 @@ export class LocalWrites implements LogConsumer {
 
   /** The mode that the log names, as far as this node has applied it. */
   get modeApplied(): Mode {
-    return isAp(this.#options.facts.now) ? 'ap' : 'cp';
+    return isAp(this.#options.facts.current) ? 'ap' : 'cp';
   }
 
   /**
@@ -133,7 +133,7 @@ export class LocalWrites implements LogConsumer {
    */
   get acksAlone(): boolean {
     const { facts, hardState, platform, self } = this.#options;
-    const { modeEpoch } = facts.now;
+    const { modeEpoch } = facts.current;
     if (this.#drain === null || this.#leaving || this.#stopped || !isAp({ modeEpoch })) return false;
     if (hardState.state?.modeEpoch !== modeEpoch || platform.clock.monotonicMs() < this.#pausedUntilMs) return false;
     const status = this.#replica?.status;
@@ -166,7 +166,7 @@ export class LocalWrites implements LogConsumer {
 
   /** The epoch of the mode that the log names, as far as this node has applied it. */
   get modeEpoch(): number {
-    return this.#options.facts.now.modeEpoch;
+    return this.#options.facts.current.modeEpoch;
   }
 
   /** Whether the own log is open. Before that, `uncopied` is empty, whatever the log holds. */
@@ -181,7 +181,7 @@ export class LocalWrites implements LogConsumer {
 
   /** Whether this node has spans in its own log that are not in the Raft log yet, or acknowledges by an older mode. */
   get isUnsettled(): boolean {
-    const isLate = (this.#options.hardState.state?.modeEpoch ?? 0) < this.#options.facts.now.modeEpoch;
+    const isLate = (this.#options.hardState.state?.modeEpoch ?? 0) < this.#options.facts.current.modeEpoch;
     return isLate || this.uncopied.blocks > 0;
   }
 

@@ -11,7 +11,7 @@ import { emptyLog, type LogIndex, type ReplicaId } from '../../raft/types.ts';
 import type { LogReader } from '../../store/log/log-reader.ts';
 import type { Replica } from '../replica/replica.ts';
 import type { BlockLog } from '../../store/log/block-log.ts';
-import { expiresUpTo, type LogMetadataTracker } from '../../store/log/log-facts.ts';
+import { getTrimLimit, type LogMetadataTracker } from '../../store/log/log-metadata.ts';
 import { ClockGuard } from './clock-guard.ts';
 import { LogTrimming } from './delete-trimmed.ts';
 import { Retention, type RetentionOptions } from './retention.ts';
@@ -28,7 +28,7 @@ export interface ExpiryOptions {
   /** Their last clock readings; null: none yet. */
   readonly peers: { clockOf(replica: ReplicaId): ClockReading | null };
   readonly space: { readonly level: SpaceLevel };
-  readonly facts: Pick<LogMetadataTracker, 'now'>;
+  readonly facts: Pick<LogMetadataTracker, 'current'>;
   /** The node must stop: a write failed or an invariant broke (rule A5). */
   readonly fatal: (error: Error) => void;
 }
@@ -88,7 +88,7 @@ export class Expiry {
       log: { readRange: (first, last, bytesMax) => entries.tryReadRange(first, last, bytesMax) },
       replica,
       expiryTimeMs: () => this.#guard.expiryTimeMs,
-      expiresUpTo: () => expiresUpTo(facts.now, log.clusterId),
+      expiresUpTo: () => getTrimLimit(facts.current, log.clusterId),
     });
     // A crash may have left trimmed entries.
     this.#trimming.wake();

@@ -19,7 +19,7 @@ import { DiskError } from '../../platform/disk-error.ts';
 import { asIndex, emptyLog, type Entry, type LogIndex } from '../../raft/types.ts';
 import type { Replica, ReplicaStatus } from '../replica/replica.ts';
 import { NotInLogError } from '../../store/log/block-log.ts';
-import { CorruptionError } from '../../store/damaged.ts';
+import { CorruptionError } from '../../store/storage-errors.ts';
 import type { WindowSeen } from '../../store/index/window-list.ts';
 import { baseAt } from './base-at.ts';
 import { spansFollow } from './spans-follow.ts';

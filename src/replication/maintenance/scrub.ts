@@ -17,7 +17,7 @@ import type { LogReader } from '../../store/log/log-reader.ts';
 import { type BlockLog, NotInLogError } from '../../store/log/block-log.ts';
 import { BlockReader } from '../../store/blocks/block-reader.ts';
 import { Summarizer } from '../../store/blocks/summariser.ts';
-import { CorruptionError } from '../../store/damaged.ts';
+import { CorruptionError } from '../../store/storage-errors.ts';
 import type { Fingerprint } from '../../store/blocks/fingerprint.ts';
 
 export interface ScrubOptions {

@@ -4,7 +4,7 @@
  *
  *   find blocks with such traces -> write them again -> make their index windows again -> have LevelDB forget the former ones
  *
- * - The hash chain stays as it is, because the headers of entries do not change (`rewrittenEntry`).
+ * - The hash chain stays as it is, because the headers of entries do not change (`withPurgedPayload`).
  * - Traces can come back: a client sends them again, or another node does that was not clean. So this never ends.
  * - A block is noted before it is rewritten, until the disk has forgotten what was there. So a crash in between leaves nothing behind.
  */
@@ -16,12 +16,12 @@ import { Pause } from '../../platform/pause.ts';
 import type { Platform } from '../../platform/platform.ts';
 import { emptyLog, type LogIndex, type LogPosition } from '../../raft/types.ts';
 import { takingTracesOut } from '../../store/blocks/without-traces.ts';
-import type { TombstoneSet } from '../../store/erased-traces.ts';
+import type { TombstoneSet } from '../../store/tombstone-set.ts';
 import type { TraceIndexer } from '../../store/index/trace-indexer.ts';
 import type { BlockLog } from '../../store/log/block-log.ts';
 import type { LogCompactor } from '../../store/log/log-compactor.ts';
-import type { CleaningRecord } from '../../store/log/cleaning-record.ts';
-import { rewrittenEntry } from '../../store/log/entry.ts';
+import type { PurgeRecord } from '../../store/log/purge-record.ts';
+import { withPurgedPayload } from '../../store/log/entry.ts';
 import type { LogReader } from '../../store/log/log-reader.ts';
 
 export interface TraceCleanerOptions {
@@ -67,12 +67,12 @@ interface Passing {
 }
 
 const notClean: CleaningState = { cleanTo: emptyLog.index, sinceMs: null };
-const nothingClean: CleaningRecord = { cleanTo: emptyLog.index, sinceMs: 0, blocks: [] };
+const nothingClean: PurgeRecord = { cleanTo: emptyLog.index, sinceMs: 0, blocks: [] };
 
 export class TraceCleaner {
   readonly #options: TraceCleanerOptions;
   readonly #pause: Pause;
-  #record: CleaningRecord | null = null;
+  #record: PurgeRecord | null = null;
   #state = notClean;
   #passing: Passing | null = null;
   #working: Promise<void> | null = null;
@@ -164,7 +164,7 @@ export class TraceCleaner {
     this.#state = { cleanTo: record.cleanTo, sinceMs: record.sinceMs };
   }
 
-  async #note(record: CleaningRecord): Promise<CleaningRecord> {
+  async #note(record: PurgeRecord): Promise<PurgeRecord> {
     await this.#options.log.compactor.noteCleaning(record);
     this.#record = record;
     return record;
@@ -203,7 +203,7 @@ export class TraceCleaner {
     if (entry === null) throw new Error(`entry ${block} is not on the disk yet`);
     const { newest } = erased;
     const payload = await platform.executor.run(takingTracesOut(entry.payload, erased, platform.codec));
-    if (payload !== entry.payload) await entries.rewrite(rewrittenEntry(entry, payload, newest));
+    if (payload !== entry.payload) await entries.rewrite(withPurgedPayload(entry, payload, newest));
   }
 
   stop(): void {

@@ -7,7 +7,7 @@ import { formatLevelOfModes } from '../../raft/format-level.ts';
 import type { Mode } from '../../raft/types.ts';
 import type { Replica } from '../replica/replica.ts';
 import type { HardStateFile } from '../../store/log/hard-state.ts';
-import { type LogMetadataTracker, isAp } from '../../store/log/log-facts.ts';
+import { type LogMetadataTracker, isAp } from '../../store/log/log-metadata.ts';
 import type { PeerLink } from '../transport/peer-link.ts';
 import type { ModeChange, ModeChangeResult } from '../transport/transport.ts';
 import type { LeaderRequests } from './leader-requests.ts';
@@ -65,8 +65,8 @@ export class ModeSwitch {
   #beginHere({ mode, expected }: ModeChange): ModeChangeResult {
     const { replica, facts, logger } = this.#options;
     if (replica.status.role !== 'leader') return noLeader;
-    const { modeEpoch: epoch } = facts.now;
-    const inForce: Mode = isAp(facts.now) ? 'ap' : 'cp';
+    const { modeEpoch: epoch } = facts.current;
+    const inForce: Mode = isAp(facts.current) ? 'ap' : 'cp';
     if (expected !== null && expected !== epoch)
       return {
         outcome: 'refused',

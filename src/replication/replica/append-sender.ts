@@ -8,7 +8,7 @@
 import { limits } from '../../common/limits.ts';
 import type { Logger } from '../../common/logger.ts';
 import type { BlockLog } from '../../store/log/block-log.ts';
-import { CorruptEntryError } from '../../store/damaged.ts';
+import { CorruptEntryError } from '../../store/storage-errors.ts';
 import { invariant } from '../../raft/invariant.ts';
 import type { AppendRange } from '../../raft/message.ts';
 import type { Raft } from '../../raft/raft.ts';

@@ -81,7 +81,7 @@ export class Applier {
       'log entries that this node lacked have expired in the meantime, so its log continues after them; no action is needed',
     );
     this.#deps.facts.merge(base.facts);
-    this.#deps.facts.continueAfter(index);
+    this.#deps.facts.resumeAfter(index);
     for (const consumer of this.#deps.consumers) consumer.installBase(base.position);
     this.#applied = index;
     this.#appliedTerm = term;
@@ -105,7 +105,8 @@ export class Applier {
 
   /** This node acknowledges by the new mode once its hard state names it (rule H6). */
   #saveMode(): void {
-    if (this.#deps.facts.now.modeEpoch > (this.#deps.hardState.requested?.modeEpoch ?? 0)) this.#deps.saveHardState();
+    if (this.#deps.facts.current.modeEpoch > (this.#deps.hardState.requested?.modeEpoch ?? 0))
+      this.#deps.saveHardState();
   }
 
   /**
@@ -119,7 +120,7 @@ export class Applier {
 
   #applyEntry(entry: Entry): void {
     // First: a consumer may write the facts to disk, together with this entry.
-    this.#deps.facts.take(entry);
+    this.#deps.facts.apply(entry);
     for (const consumer of this.#deps.consumers) if (entry.index > (consumer.applied ?? 0)) consumer.apply(entry);
     this.#applied = entry.index;
     this.#appliedTerm = entry.term;

@@ -16,10 +16,10 @@ import {
   type Term,
   zeroHash,
 } from '../../raft/types.ts';
-import { type ArchiveRecord, encodeArchive } from '../../store/log/archive-record.ts';
-import { decodeErase } from '../../store/log/erase-record.ts';
+import { type ArchiveRecord, encodeArchiveRecord } from '../../store/log/archive-record.ts';
+import { decodeTombstoneRecord } from '../../store/log/tombstone-record.ts';
 import { hashPayload } from '../../store/log/entry.ts';
-import { getArchiveState, encodeMode, expiresUpTo, factsToStore } from '../../store/log/log-facts.ts';
+import { getArchiveState, encodeMode, getTrimLimit, toStoredMetadata } from '../../store/log/log-metadata.ts';
 import { encodeTrim } from '../../store/log/trim-record.ts';
 import type { Applier } from './applier.ts';
 import type { ReplicaOptions } from './replica-options.ts';
@@ -55,8 +55,8 @@ export class ControlProposer {
     if (index <= this.#core.base.position.index || index > this.#deps.applier.applied) return 'busy';
     // The leader before may have left an `archive` entry, which holds back what expires once it is applied.
     if (this.#deps.applier.appliedTerm !== this.#core.term) return 'busy';
-    if (index > expiresUpTo(facts.now, this.#deps.log.clusterId) || this.#isSettling) return 'busy';
-    const result = this.#propose('trim', encodeTrim({ ...base, facts: factsToStore(facts.now) }));
+    if (index > getTrimLimit(facts.current, this.#deps.log.clusterId) || this.#isSettling) return 'busy';
+    const result = this.#propose('trim', encodeTrim({ ...base, facts: toStoredMetadata(facts.current) }));
     if (result === 'appended') this.#settling = this.#core.last;
     return result;
   }
@@ -67,17 +67,17 @@ export class ControlProposer {
    */
   proposeArchive(record: ArchiveRecord, after: LogIndex): ProposeResult {
     const { facts, log } = this.#deps;
-    const newest = getArchiveState(facts.now, log.clusterId)?.newest.index ?? 0;
+    const newest = getArchiveState(facts.current, log.clusterId)?.newest.index ?? 0;
     if (after !== newest || this.#isSettling) return 'busy';
-    const result = this.#proposeLevelled('archive', encodeArchive(record));
+    const result = this.#proposeLevelled('archive', encodeArchiveRecord(record));
     if (result === 'appended') this.#settling = this.#core.last;
     return result;
   }
 
   /** As leader, proposes an `erase` entry, which names the newest one. `busy`: it names another one, or that is not known yet. */
   proposeErase(payload: Uint8Array): ProposeResult {
-    const newest = this.#deps.facts.now.erased?.newest.hash ?? zeroHash;
-    if (decodeErase(payload).previous.hash !== newest || this.#isSettling) return 'busy';
+    const newest = this.#deps.facts.current.erased?.newest.hash ?? zeroHash;
+    if (decodeTombstoneRecord(payload).previous.hash !== newest || this.#isSettling) return 'busy';
     const result = this.#proposeLevelled('erase', payload);
     if (result === 'appended') this.#settling = this.#core.last;
     return result;

@@ -19,7 +19,7 @@ import { ReturningSenders } from '../../platform/returning-senders.ts';
 import { blockIdOf, ownBlockNameOf } from '../../store/blocks/block-format.ts';
 import { BlockJoiner } from '../../store/blocks/join-blocks.ts';
 import { hashPayload } from '../../store/log/entry.ts';
-import { type LogMetadataTracker, isUpTo } from '../../store/log/log-facts.ts';
+import { type LogMetadataTracker, isAtOrBefore } from '../../store/log/log-metadata.ts';
 import type { PeerLink } from '../transport/peer-link.ts';
 
 /** A block that came to the leader. */
@@ -39,7 +39,7 @@ export interface InboxOptions {
   readonly link: Pick<PeerLink, 'send'>;
   readonly clock: Clock;
   readonly codec: Codec;
-  readonly facts: Pick<LogMetadataTracker, 'now'>;
+  readonly facts: Pick<LogMetadataTracker, 'current'>;
   /** Whether a leader may take blocks into its log now. Without this option, it always may. */
   readonly takesBlocks?: () => boolean;
   /** Whether a write of the log is under way. */
@@ -202,8 +202,9 @@ export class Inbox {
   #admitsOwn(block: ArrivedBlock, after: LocalPosition | null): boolean {
     const place = ownBlockNameOf(block.payload);
     if (place === null) return false;
-    const newest = [this.#newestOwn.get(place.origin), this.#options.facts.now.early[place.origin]];
-    const isInLog = (one: LocalPosition): boolean => newest.some((known) => known !== undefined && isUpTo(one, known));
+    const newest = [this.#newestOwn.get(place.origin), this.#options.facts.current.early[place.origin]];
+    const isInLog = (one: LocalPosition): boolean =>
+      newest.some((known) => known !== undefined && isAtOrBefore(one, known));
     if (isInLog(place)) return false;
     if (after !== null && !isInLog(after)) {
       const bytes = this.#ahead.reduce((sum, { payload }) => sum + payload.length, block.payload.length);

@@ -7,7 +7,7 @@ import type { Random } from '../../platform/random.ts';
 import type { BootId, LogPosition, ReplicaId, Term, TermRun } from '../../raft/types.ts';
 import type { BlockLog } from '../../store/log/block-log.ts';
 import type { HardStateFile } from '../../store/log/hard-state.ts';
-import type { LogMetadataTracker } from '../../store/log/log-facts.ts';
+import type { LogMetadataTracker } from '../../store/log/log-metadata.ts';
 import type { LogReader } from '../../store/log/log-reader.ts';
 import type { PeerLink } from '../transport/peer-link.ts';
 import type { LogConsumer } from './log-consumer.ts';

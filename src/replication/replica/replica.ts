@@ -128,7 +128,7 @@ export class Replica {
   /** Starts a replica of a founded cluster on an opened log and hard state. */
   static async start(options: ReplicaOptions): Promise<Replica> {
     const applied = appliedBy(options.consumers);
-    options.facts.continueAfter(applied);
+    options.facts.resumeAfter(applied);
     const replica = new Replica(options, await restoreCore(options, applied));
     // After a crash the log may hold a batch that was not promised. Promise it before it is acknowledged.
     await replica.#writeHardState();
@@ -409,7 +409,7 @@ export class Replica {
       vote: this.#core.vote,
       promised: this.#promise(),
       commit,
-      modeEpoch: Math.max(state.modeEpoch, this.#options.facts.now.modeEpoch),
+      modeEpoch: Math.max(state.modeEpoch, this.#options.facts.current.modeEpoch),
       own: this.#options.ownEnd() ?? state.own,
       configuration: isNewer ? inForce : kept,
       formatLevel: Math.max(state.formatLevel, this.#core.formatLevel),

@@ -8,7 +8,7 @@ import { Raft } from '../../raft/raft.ts';
 import { asIndex, type IndexedConfiguration, type LogIndex } from '../../raft/types.ts';
 import type { BaseRecord } from '../../store/log/base-record.ts';
 import { decodeConfiguration, encodeConfiguration } from '../../store/log/configuration-record.ts';
-import { entryHash, hashPayload } from '../../store/log/entry.ts';
+import { computeEntryHash, hashPayload } from '../../store/log/entry.ts';
 import type { HardState } from '../../store/log/hard-state.ts';
 import type { OpenedLog } from '../../store/log/log-opening.ts';
 import type { ReplicaOptions } from './replica-options.ts';
@@ -46,7 +46,7 @@ export async function restoreCore(options: ReplicaOptions, applied: LogIndex): P
     nowMs: () => options.entryTimeMs(log.lastTimeMs),
     lastEntryTimeMs: log.lastTimeMs,
     randomBelow: (bound) => random.below(bound),
-    hashHeader: (draft) => entryHash(draft),
+    hashHeader: (draft) => computeEntryHash(draft),
     hashPayload,
     encodeConfiguration,
     decodeConfiguration: (payload) => decodeConfiguration(payload).configuration,

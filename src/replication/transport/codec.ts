@@ -9,7 +9,7 @@ import { crc32 } from '../../platform/digest.ts';
 import { listReplicas } from '../../raft/configuration.ts';
 import type { Message } from '../../raft/message.ts';
 import { asIndex, type Entry, type LogBase, type LogIndex } from '../../raft/types.ts';
-import { decodeEntry, encodeEntry, recordOf, rememberRecord, verifyEntry } from '../../store/log/entry.ts';
+import { decodeEntry, encodeEntry, getEntryRecord, attachRecord, verifyEntry } from '../../store/log/entry.ts';
 import { decodeTrim, encodeTrim } from '../../store/log/trim-record.ts';
 import { hash, list, logIndex, replicaId, shape, wholeNumber } from '../../store/shape.ts';
 import { packFields, type Fields, FrameError, readHeader } from './fields.ts';
@@ -44,7 +44,7 @@ interface Split {
 function split(message: Message | Exclude<PeerMessage, { kind: 'raft' }>): Split {
   if ('entries' in message) {
     const { entries, ...fields } = message;
-    const body = entries.map((entry) => recordOf(entry));
+    const body = entries.map((entry) => getEntryRecord(entry));
     return { fields: { ...fields, sizes: body.map((record) => record.length) }, body };
   }
   if ('payload' in message) {
@@ -131,7 +131,7 @@ function entryIn(record: Uint8Array, expected: LogIndex): Entry {
   try {
     const entry = decodeEntry(record, expected);
     verifyEntry(entry);
-    rememberRecord(entry, record);
+    attachRecord(entry, record);
     return entry;
   } catch (error) {
     throw new FrameError(`entry ${expected} arrived damaged (${toError(error).message})`);

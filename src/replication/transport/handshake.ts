@@ -9,7 +9,7 @@ import type { Proof } from '../../platform/pipe.ts';
 import { findClusterMismatch } from '../../raft/cluster-epoch.ts';
 import { formatReleases } from '../../raft/format-level.ts';
 import { isNodeId, type NodeId, toNodeId } from '../../raft/types.ts';
-import { choice, nodeId, nullable, type Read, shortText, variants } from '../../store/shape.ts';
+import { oneOf, nodeId, nullable, type Read, shortString, variants } from '../../store/shape.ts';
 import { packFields, FrameError, readHeader } from './fields.ts';
 import { encodeFrame, type Frame, fieldsOf } from './frame.ts';
 import { hello, type Hello, type Refusal, refusalCodes, longText } from './transport.ts';
@@ -18,7 +18,7 @@ import { manualPage } from '../../common/own-files.ts';
 export type Signal = Read<typeof anySignal>;
 const anySignal = variants('signal', {
   /** `to` is the node that the dialer expects at this address; null at the address of `--join`, where any may be. */
-  hello: { to: nullable(nodeId), channel: choice(['control', 'bulk']), hello: validHello },
+  hello: { to: nullable(nodeId), channel: oneOf(['control', 'bulk']), hello: validHello },
   welcome: { hello: validHello },
   refuse: { code: refusalCode, sentence: longText },
   ping: {},
@@ -34,7 +34,7 @@ function validHello(value: unknown): Hello {
 }
 
 function refusalCode(value: unknown): Refusal['code'] {
-  const code = shortText(value);
+  const code = shortString(value);
   return refusalCodes.find((one) => one === code) ?? 'other';
 }
 

@@ -11,33 +11,33 @@ import type { AppendReply, Message } from '../../raft/message.ts';
 import { emptyLog, type Entry, type LogBase, modes, type NodeId, type LocalPosition } from '../../raft/types.ts';
 import {
   bootId,
-  choice,
+  oneOf,
   dictionary,
-  exactly,
+  literal,
   hash,
   list,
   logIndex,
   nodeId,
   nullable,
   optional,
-  orElse,
+  withDefault,
   type Read,
   type Reader,
   type ReadersOf,
   replicaId,
   shape,
-  shortText,
+  shortString,
   term,
-  textUpTo,
+  boundedString,
   variants,
   wholeNumber,
-  yesOrNo,
+  boolean,
 } from '../../store/shape.ts';
 
 /** The version of the handshake. The messages after it depend on the format level, so this number stays the same. */
 export const protocolVersion = 1;
 
-export const longText = textUpTo(1024);
+export const longText = boundedString(1024);
 
 /** What a node says about itself when a connection opens (rule B3). */
 export type Hello = Read<typeof hello>;
@@ -48,9 +48,9 @@ export const hello = shape({
   replica: replicaId,
   boot: bootId,
   /** null while the data directory is empty. */
-  clusterId: nullable(shortText),
+  clusterId: nullable(shortString),
   /** Whether the node holds the founding record. False with a cluster id: the node is a member that lost its log. */
-  founded: yesOrNo,
+  founded: boolean,
   /**
    * How many times the hard state had been written when the process started. Its own writes do not count: a start
    * writes, too, and would hide a missing write. A replica that returns with a lower number has an old copy of its disk
@@ -64,42 +64,42 @@ export const hello = shape({
   /**
    * The members that the node knows, and where they listen. A node that joins learns of the other members from this.
    */
-  members: dictionary(nodeId, shortText),
+  members: dictionary(nodeId, shortString),
   /** The release that the node runs. */
-  version: shortText,
+  version: shortString,
   /** The format levels that the node reads (rule B4). */
   formats: shape({ oldest: wholeNumber, newest: wholeNumber } satisfies ReadersOf<FormatRange>),
   /** The format level of the cluster, as far as the node knows; null while the data directory is empty. */
   formatLevel: nullable(wholeNumber),
   /** `--mode` of the node; null if it was not given, or the node runs Quorate 0.2 (rule H13). */
-  mode: orElse(nullable(choice(modes)), null),
+  mode: withDefault(nullable(oneOf(modes)), null),
 });
 
 /** The founding record: the id and the first voters of the cluster (rule B1). */
 export type Founding = Read<typeof founding>;
 const founding = shape({
-  clusterId: shortText,
+  clusterId: shortString,
   voters: list(replicaId, limits.votersMax),
   /** The format level at the founding, which all voters could read (rule B4). */
   formatLevel: wholeNumber,
   /** The first epoch of the mode: 0 for CP, 1 for AP (rule H9). */
-  modeEpoch: orElse(wholeNumber, 0),
+  modeEpoch: withDefault(wholeNumber, 0),
 });
 
 /** A change of the members, as an operator asks for it. It names nodes; the leader knows their incarnations. */
 export type MemberChange = Read<typeof memberChange>;
 const memberChange = shape({
-  kind: choice(['add', 'remove']),
+  kind: oneOf(['add', 'remove']),
   node: nodeId,
   /** The voter whose place the added node takes once it has caught up. */
   replaces: nullable(nodeId),
   /** The index of the configuration that the operator has seen; null accepts any. */
   expected: nullable(logIndex),
   /** Makes the change even if spans are lost that only the leaving node has (rule H11). */
-  force: optional(yesOrNo),
+  force: optional(boolean),
 });
 
-const refused = { code: choice(Object.keys(errorCodes) as ErrorCode[]), sentence: longText };
+const refused = { code: oneOf(Object.keys(errorCodes) as ErrorCode[]), sentence: longText };
 
 export type MemberChangeResult = Read<typeof memberChangeResult>;
 const memberChangeResult = variants('outcome', {
@@ -111,7 +111,7 @@ const memberChangeResult = variants('outcome', {
 
 /** A change of the mode, as an operator asks for it. `expected`: the epoch that the operator has seen; null: any. */
 export type ModeChange = Read<typeof modeChange>;
-const modeChange = shape({ mode: choice(modes), expected: nullable(wholeNumber) });
+const modeChange = shape({ mode: oneOf(modes), expected: nullable(wholeNumber) });
 
 /** `begun`: the epoch with the wanted mode. It may be in force already. */
 export type ModeChangeResult = Read<typeof modeChangeResult>;
@@ -125,10 +125,10 @@ export type ArchiveChange = Read<typeof archiveChange>;
 const archiveChange = variants('what', {
   skip: { expected: logIndex },
   stop: { expected: logIndex },
-  hold: { traceId: shortText, ticket: longText, by: longText, seen: logIndex },
-  release: { traceId: shortText, ticket: nullable(longText) },
+  hold: { traceId: shortString, ticket: longText, by: longText, seen: logIndex },
+  release: { traceId: shortString, ticket: nullable(longText) },
   /** See the `take-over` record in src/store/log/archive-record.ts. */
-  'take-over': { from: nullable(shortText), inPlace: yesOrNo, by: longText },
+  'take-over': { from: nullable(shortString), inPlace: boolean, by: longText },
 });
 
 /** `begun`: the entry that says so. `waits`: another change is not applied yet. Ask again soon. */
@@ -202,8 +202,8 @@ const entry = (value: unknown): Entry => value as Entry;
 const entries = (value: unknown): readonly Entry[] => value as readonly Entry[];
 const base = (value: unknown): LogBase => value as LogBase;
 
-const accepted = shape({ accepted: exactly(true), match: logIndex });
-const rejected = shape({ accepted: exactly(false), rejected: logIndex, hintIndex: logIndex, hintTerm: term });
+const accepted = shape({ accepted: literal(true), match: logIndex });
+const rejected = shape({ accepted: literal(false), rejected: logIndex, hintIndex: logIndex, hintTerm: term });
 const appendResult: Reader<AppendReply['result']> = (value) =>
   value instanceof Map && value.get('accepted') === true ? accepted(value) : rejected(value);
 
@@ -214,9 +214,9 @@ const raftMessage: Reader<Message> = variants(
   'type',
   {
     'pre-vote': { lastTerm: term, lastIndex: logIndex },
-    'pre-vote-reply': { granted: yesOrNo, campaignTerm: term },
-    vote: { lastTerm: term, lastIndex: logIndex, transfer: yesOrNo },
-    'vote-reply': { granted: yesOrNo },
+    'pre-vote-reply': { granted: boolean, campaignTerm: term },
+    vote: { lastTerm: term, lastIndex: logIndex, transfer: boolean },
+    'vote-reply': { granted: boolean },
     append: {
       session: wholeNumber,
       previousIndex: logIndex,
@@ -226,11 +226,11 @@ const raftMessage: Reader<Message> = variants(
     },
     snapshot: { session: wholeNumber, base },
     'append-reply': { session: wholeNumber, result: appendResult },
-    heartbeat: { session: wholeNumber, round: wholeNumber, commit: logIndex, isNotice: optional(exactly(true)) },
+    heartbeat: { session: wholeNumber, round: wholeNumber, commit: logIndex, isNotice: optional(literal(true)) },
     'heartbeat-reply': { session: wholeNumber, round: wholeNumber },
     'timeout-now': { lastIndex: logIndex },
-    'read-index': { requestId: shortText },
-    'read-index-reply': { requestId: shortText, index: nullable(logIndex) },
+    'read-index': { requestId: shortString },
+    'read-index-reply': { requestId: shortString, index: nullable(logIndex) },
   } satisfies {
     readonly [Type in Message['type']]: ReadersOf<
       Omit<Extract<Message, { type: Type }>, 'type' | keyof typeof envelope>
@@ -268,24 +268,24 @@ export const peerMessage = variants('kind', {
    */
   trimmed: { base },
   /** A follower passes an operator's change of the members to the leader (rule G4). */
-  'change-members': { requestId: shortText, change: memberChange },
-  'members-changed': { requestId: shortText, result: memberChangeResult },
+  'change-members': { requestId: shortString, change: memberChange },
+  'members-changed': { requestId: shortString, result: memberChangeResult },
   /** A follower passes an operator's change of the mode to the leader (rule H9). */
-  'change-mode': { requestId: shortText, change: modeChange },
-  'mode-changed': { requestId: shortText, result: modeChangeResult },
+  'change-mode': { requestId: shortString, change: modeChange },
+  'mode-changed': { requestId: shortString, result: modeChangeResult },
   /** A follower passes an operator's word about the archive to the leader. */
-  'change-archive': { requestId: shortText, change: archiveChange },
+  'change-archive': { requestId: shortString, change: archiveChange },
   /** The leader has too many files to write, and asks a follower for the one with the entries [first, last]. It looks at those up to `seenTo`. */
   'write-archive': { first: logIndex, last: logIndex, seenTo: logIndex },
   /** `payload`: the records of the files, in JSON; none: the sender cannot write them. The leader believes only what it finds in the archive. */
   'archive-written': { first: logIndex, last: logIndex, payload },
-  'archive-changed': { requestId: shortText, result: archiveChangeResult },
+  'archive-changed': { requestId: shortString, result: archiveChangeResult },
   /** A follower passes a part of a deletion to the leader. `payload`: that of an `erase` entry. */
-  'erase-traces': { requestId: shortText, payload },
-  'traces-erased': { requestId: shortText, result: eraseResult },
+  'erase-traces': { requestId: shortString, payload },
+  'traces-erased': { requestId: shortString, result: eraseResult },
   /** The sender is about to stop, and asks the leader whether it may; see src/replication/membership/stop-permits.ts. */
-  'ask-to-stop': { requestId: shortText },
-  'stop-answered': { requestId: shortText, answer: stopAnswer },
+  'ask-to-stop': { requestId: shortString },
+  'stop-answered': { requestId: shortString, answer: stopAnswer },
   /** An operator stops the whole cluster: no node waits for the others. */
   'all-may-stop': {},
   /** The receiver is about to leave the cluster: for a while it acknowledges nothing alone (rule H11). */
@@ -293,34 +293,34 @@ export const peerMessage = variants('kind', {
   /**
    * An operator asked the sender for another leader: `to`, or any node if null. The leader hands over (thesis 3.10).
    */
-  'hand-over': { id: shortText, to: nullable(nodeId) },
+  'hand-over': { id: shortString, to: nullable(nodeId) },
   /** Why the leader does not hand over. Success has no reply: every node sees the new leader. */
-  'not-handed-over': { id: shortText, code: choice(handOverErrors), reason: longText },
+  'not-handed-over': { id: shortString, code: oneOf(handOverErrors), reason: longText },
   /** What a node tells the others about itself, a few times a second. Quorate 0.2 does not send the last seven. */
   report: {
     applied: logIndex,
-    ready: yesOrNo,
-    recovering: yesOrNo,
+    ready: boolean,
+    recovering: boolean,
     /** Durable writes of hard state so far (rule A3). */
     hardStateCounter: wholeNumber,
     /** Median time of recent synced writes of the log; null: nothing was written (rule G3). */
     writeMicros: nullable(wholeNumber),
-    space: choice(spaceLevels),
+    space: oneOf(spaceLevels),
     /** The last hand-over that the node made since it started, as leader of `term`. */
-    handOver: nullable(shape({ term, to: nodeId, why: choice(handOverReasons), agoMs: wholeNumber })),
+    handOver: nullable(shape({ term, to: nodeId, why: oneOf(handOverReasons), agoMs: wholeNumber })),
     /** The node's wall clock (rule E3). */
     clockMs: wholeNumber,
     /** The epoch in the node's hard state, and whether it acknowledges alone at the moment (rule H6). */
-    modeEpoch: orElse(wholeNumber, 0),
-    acksEarly: orElse(yesOrNo, false),
-    uncopied: orElse(uncopied, nothingUncopied),
+    modeEpoch: withDefault(wholeNumber, 0),
+    acksEarly: withDefault(boolean, false),
+    uncopied: withDefault(uncopied, nothingUncopied),
     /** Whether the leader lets the node stop, so that it may be gone at any moment. */
-    mayStop: orElse(yesOrNo, false),
+    mayStop: withDefault(boolean, false),
     /** null: the sender runs a release that does not tell. */
-    vitals: orElse(nullable(vitals), null),
-    clean: orElse(clean, neverClean),
+    vitals: withDefault(nullable(vitals), null),
+    clean: withDefault(clean, neverClean),
     /** The node knows after each start that the log is committed up to here. */
-    committed: orElse(logIndex, emptyLog.index),
+    committed: withDefault(logIndex, emptyLog.index),
   },
 });
 

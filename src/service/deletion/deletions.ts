@@ -14,10 +14,15 @@ import { Pause, waitUntil } from '../../platform/pause.ts';
 import { listReplicas } from '../../raft/configuration.ts';
 import { formatLevelOfDeletion } from '../../raft/format-level.ts';
 import { asIndex, type LogIndex, type NodeId, toNodeId, zeroHash } from '../../raft/types.ts';
-import { toTraceSet } from '../../store/erased-traces.ts';
+import { toTraceSet } from '../../store/tombstone-set.ts';
 import type { Hold } from '../../store/log/archive-record.ts';
-import { decodeErase, encodeErase, type ErasePart, type EraseRecord } from '../../store/log/erase-record.ts';
-import { getArchiveState } from '../../store/log/log-facts.ts';
+import {
+  decodeTombstoneRecord,
+  encodeTombstoneRecord,
+  type TombstonePart,
+  type TombstoneRecord,
+} from '../../store/log/tombstone-record.ts';
+import { getArchiveState } from '../../store/log/log-metadata.ts';
 import type { EraseResult } from '../../replication/transport/transport.ts';
 import { awaitSearchBarrier, type SearchBarrier } from './search-barrier.ts';
 
@@ -52,7 +57,7 @@ export interface DeletionOnNode {
   readonly sinceMs: number | null;
 }
 
-type Draft = Omit<EraseRecord, 'previous' | 'deletion'>;
+type Draft = Omit<TombstoneRecord, 'previous' | 'deletion'>;
 
 const pollIntervalMs = 20;
 const busy: EraseResult = { outcome: 'busy' };
@@ -61,7 +66,7 @@ export class Deletions {
   readonly #node: RaftNode;
   /** One deletion at a time: another one would only have to begin again. */
   #last: Promise<unknown> = Promise.resolve();
-  #listed: { readonly parts: readonly ErasePart[]; readonly deletions: readonly Deletion[] } = {
+  #listed: { readonly parts: readonly TombstonePart[]; readonly deletions: readonly Deletion[] } = {
     parts: [],
     deletions: [],
   };
@@ -105,7 +110,7 @@ export class Deletions {
   }
 
   /** Resolves with the last part, or with null if another deletion came first. */
-  async #appendAll(drafts: Iterable<Draft>, newest: ErasePart | null): Promise<ErasePart | null> {
+  async #appendAll(drafts: Iterable<Draft>, newest: TombstonePart | null): Promise<TombstonePart | null> {
     const deletion = (newest?.deletion ?? 0) + 1;
     let last = newest;
     for (const draft of drafts) {
@@ -116,7 +121,7 @@ export class Deletions {
   }
 
   /** The newest part in the log, once no other deletion is under way. One that does not go on was given up. */
-  async #whenClosed(): Promise<ErasePart | null> {
+  async #whenClosed(): Promise<TombstonePart | null> {
     const { clock } = this.#node.parts.platform;
     let newest = (await this.#parts()).at(-1);
     let deadlineMs = clock.monotonicMs() + limits.writeDeadlineMs;
@@ -130,17 +135,17 @@ export class Deletions {
   }
 
   /** All `erase` entries that were committed when this was called. */
-  async #parts(): Promise<readonly ErasePart[]> {
+  async #parts(): Promise<readonly TombstonePart[]> {
     const { replica, facts } = this.#node.requireGroup();
     await replica.linearize();
-    const { erased } = facts.now;
+    const { erased } = facts.current;
     return erased === undefined ? [] : this.#node.parts.eraseJournal.upTo(erased);
   }
 
   /** Resolves with the part once it is in the log and applied here, or with null if another part took its place. */
-  async #append(record: EraseRecord): Promise<ErasePart | null> {
+  async #append(record: TombstoneRecord): Promise<TombstonePart | null> {
     const { clock } = this.#node.parts.platform;
-    const payload = encodeErase(record);
+    const payload = encodeTombstoneRecord(record);
     const deadlineMs = clock.monotonicMs() + limits.writeDeadlineMs;
     for (;;) {
       const result = await this.#node.requireGroup().requests.ask<EraseResult>({
@@ -170,7 +175,7 @@ export class Deletions {
   #eraseHere(payload: Uint8Array): EraseResult {
     const { group, parts } = this.#node;
     if (group?.replica.status.role !== 'leader') return busy;
-    const { deletion, traceIds, isLast, ticket } = decodeErase(payload);
+    const { deletion, traceIds, isLast, ticket } = decodeTombstoneRecord(payload);
     const [holds, before] = [this.#holds(group), isLast ? this.#partsBefore(group, deletion) : []];
     if (holds === null || before === null) return busy;
     // A trace of an earlier part may be held since then.
@@ -185,7 +190,7 @@ export class Deletions {
   /** The traces in the earlier parts of a deletion; null: this node still reads them. */
   #partsBefore({ facts }: LogGroup, deletion: number): readonly Uint8Array[] | null {
     const { eraseJournal } = this.#node.parts;
-    const { erased } = facts.now;
+    const { erased } = facts.current;
     if (erased !== undefined && !eraseJournal.has(erased)) {
       void eraseJournal.upTo(erased).catch(() => undefined);
       return null;
@@ -196,7 +201,7 @@ export class Deletions {
   /** What is held by now; null: this node still reads the list. `proposeErase` waits until a change of it is applied. */
   #holds(group: LogGroup): readonly Hold[] | null {
     const { journal, log } = this.#node.parts;
-    const archive = getArchiveState(group.facts.now, log.clusterId);
+    const archive = getArchiveState(group.facts.current, log.clusterId);
     if (archive === null) return [];
     if (journal.has(archive)) return journal.holds;
     void journal.upTo(archive).catch(() => undefined);
@@ -204,7 +209,7 @@ export class Deletions {
   }
 
   /** Waits for the nodes that are connected: from then on, not even their stale reads show the traces, also after a restart. */
-  async #whenHidden({ index, deletion }: ErasePart): Promise<void> {
+  async #whenHidden({ index, deletion }: TombstonePart): Promise<void> {
     const { clock } = this.#node.parts.platform;
     // A node that has just died counts as connected for a while.
     const deadlineMs = clock.monotonicMs() + limits.controlSilenceMs + limits.writeDeadlineMs;
@@ -258,7 +263,7 @@ export class Deletions {
   }
 }
 
-const nameOf = (part: ErasePart | null): EraseRecord['previous'] =>
+const nameOf = (part: TombstonePart | null): TombstoneRecord['previous'] =>
   part === null ? { index: asIndex(0), hash: zeroHash } : { index: part.index, hash: part.hash };
 
 const isSame = (one: Draft, other: Draft): boolean =>
@@ -301,7 +306,7 @@ function sortedIds(traceIds: Uint8Array): Uint8Array {
 }
 
 /** Those that took effect: a deletion without its last part was given up. */
-function deletionsOf(parts: readonly ErasePart[]): Deletion[] {
+function deletionsOf(parts: readonly TombstonePart[]): Deletion[] {
   const traces = new Map<number, number>();
   const deletions: Deletion[] = [];
   for (const { deletion, traceIds, isLast, index, spans, ticket, by, atMs } of parts) {

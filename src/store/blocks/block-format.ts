@@ -12,9 +12,9 @@
  * - Nothing is returned from a header, directory or frame whose checksum does not match.
  */
 import { digestBytes } from '../../platform/digest.ts';
-import { CorruptionError, UnsupportedFormatError } from '../damaged.ts';
+import { CorruptionError, UnsupportedFormatError } from '../storage-errors.ts';
 import type { LocalPosition } from '../../raft/types.ts';
-import { checkedBody, checksumBytes, getUint64, hexOf, setUint64, toDataView, writeChecksum } from '../record.ts';
+import { verifyChecksum, checksumBytes, getUint64, toHex, setUint64, toDataView, writeChecksum } from '../record.ts';
 
 export const blockFormatVersion = 1;
 export const blockMagic = 0x51424c4b;
@@ -108,7 +108,7 @@ export function blockIdOf(payload: Uint8Array): string {
   if (payload.length < headerAt.end || view.getUint32(headerAt.magic) !== blockMagic) {
     throw new CorruptionError(where, 'it does not begin like one');
   }
-  const bootId = hexOf(payload.subarray(headerAt.bootId, headerAt.bootId + digestBytes));
+  const bootId = toHex(payload.subarray(headerAt.bootId, headerAt.bootId + digestBytes));
   return blockIdFrom(bootId, getUint64(view, headerAt.counter));
 }
 
@@ -139,7 +139,7 @@ export function ownBlockNameOf(payload: Uint8Array): LocalBlockId | null {
   if (payload.length < headerAt.end || ((payload[headerAt.flags] as number) & ownFlag) === 0) return null;
   const view = toDataView(payload);
   return {
-    origin: hexOf(payload.subarray(headerAt.bootId, headerAt.bootId + originBytes)),
+    origin: toHex(payload.subarray(headerAt.bootId, headerAt.bootId + originBytes)),
     start: getUint64(view, headerAt.bootId + originBytes),
     number: getUint64(view, headerAt.counter),
   };
@@ -154,7 +154,7 @@ export function readBlockHeader(payload: Uint8Array): BlockHeader {
   const view = toDataView(payload);
   const headBytes = headerAt.end + view.getUint32(headerAt.directoryBytes);
   if (headBytes > payload.length) throw new CorruptionError(where, 'its directory reaches behind its end');
-  checkedBody(payload.subarray(0, headBytes), `block ${id}`);
+  verifyChecksum(payload.subarray(0, headBytes), `block ${id}`);
   const version = view.getUint8(headerAt.version);
   if (version > blockFormatVersion) throw new UnsupportedFormatError(`block ${id}`, `block format ${version}`);
   return {

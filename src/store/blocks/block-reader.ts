@@ -16,7 +16,7 @@ import type { Section } from './block-encoding.ts';
 import type { ClosedFrame } from './frame-writer.ts';
 import type { Scope } from './scope-table.ts';
 import type { Summarizer } from './summariser.ts';
-import { CorruptionError } from '../damaged.ts';
+import { CorruptionError } from '../storage-errors.ts';
 import { type Fingerprint, fingerprintBytes, readFingerprint } from './fingerprint.ts';
 import { toDataView } from '../record.ts';
 import { VarintReader } from '../varint.ts';
@@ -289,7 +289,8 @@ export class BlockReader {
     const lengths = new Uint32Array(this.#fingerprints.byteLength / fingerprintBytes);
     const reader = new VarintReader(section);
     for (let slice = 0; slice < lengths.length; slice += 1) lengths[slice] = reader.next();
-    if (!reader.ok || reader.at !== section.length) this.#damaged('its slice lengths do not match its list of traces');
+    if (!reader.ok || reader.offset !== section.length)
+      this.#damaged('its slice lengths do not match its list of traces');
     return lengths;
   }
 

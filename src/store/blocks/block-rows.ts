@@ -2,19 +2,19 @@
  * The rows of a block, made of the columns in its summary. Index windows join the columns themselves, because an object for each
  * row would take longer than its numbers.
  */
-import type { TextColumn } from '../varint.ts';
+import type { StringColumn } from '../varint.ts';
 import { type CountedColumns, startOf } from './row-columns.ts';
 import { labelBits, labelsIn } from './series-labels.ts';
 import type { RollupLabels, Rollup, Rollups } from './rollups.ts';
 
 export class BlockRollups implements Rollups {
   readonly columns: CountedColumns;
-  readonly texts: TextColumn;
+  readonly texts: StringColumn;
   #labels: readonly (RollupLabels | null)[] | null = null;
   /** By number: the texts that were read. Many series share them. */
   readonly #names: string[] = [];
 
-  constructor(columns: CountedColumns, texts: TextColumn) {
+  constructor(columns: CountedColumns, texts: StringColumn) {
     this.columns = columns;
     this.texts = texts;
   }
@@ -33,7 +33,7 @@ export class BlockRollups implements Rollups {
     const flags = bits[series] as number;
     const textOf = (numbers: Uint32Array, at: number): string => {
       const name = numbers[at] as number;
-      return (this.#names[name] ??= this.texts.textAt(name));
+      return (this.#names[name] ??= this.texts.stringAt(name));
     };
     const number = place[series] as number;
     const service = textOf(placeService, number);

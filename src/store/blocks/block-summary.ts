@@ -9,10 +9,10 @@
  */
 import type { Codec } from '../../platform/codec.ts';
 import { sectionTags } from './block-format.ts';
-import { CorruptionError, UnsupportedFormatError } from '../damaged.ts';
+import { CorruptionError, UnsupportedFormatError } from '../storage-errors.ts';
 import { formatLevelOfRollups } from '../../raft/format-level.ts';
 import { getUint64, setUint64, toDataView } from '../record.ts';
-import { ByteWriter, type TextColumn, VarintReader } from '../varint.ts';
+import { ByteWriter, type StringColumn, VarintReader } from '../varint.ts';
 import { BlockRollups } from './block-rows.ts';
 import { checkRowColumns, readRowColumns, type RowColumns } from './row-columns.ts';
 import { readSeries, type SeriesColumns, type CountedSeries } from './series-columns.ts';
@@ -46,9 +46,9 @@ export interface SummaryColumns extends SeriesColumns {
   readonly near: TimeRange;
   readonly far: TimeRange;
   /** The names of services and operations, at most `nameBytesMax` bytes of each. */
-  readonly texts: TextColumn;
+  readonly texts: StringColumn;
   /** The names of attributes. */
-  readonly names: TextColumn;
+  readonly names: StringColumn;
   /** Per name: the types of its values, and `manyValues` if the filter does not keep them by service. */
   readonly nameFlags: Uint8Array;
   /** There are more attribute names than those. */
@@ -60,8 +60,8 @@ export function labelsOf({ texts, service, operation, bits }: SummaryColumns, se
   if (series === 0) return null;
   return {
     ...labelsIn(bits[series] as number),
-    service: texts.textAt(service[series] as number),
-    operation: texts.textAt(operation[series] as number),
+    service: texts.stringAt(service[series] as number),
+    operation: texts.stringAt(operation[series] as number),
   };
 }
 
@@ -173,8 +173,8 @@ function readTable(table: Uint8Array, format: SummaryFormat): Contents {
     format === 1
       ? { counted: readSeries(reader), rows: null }
       : { counted: null, rows: readRowColumns(reader, time(0)) };
-  const texts = reader.textColumn();
-  const names = reader.textColumn();
+  const texts = reader.stringColumn();
+  const names = reader.stringColumn();
   const nameFlags = reader.take(names.length);
   const hasMoreNames = reader.byte() !== 0;
   if (!reader.ok || !reader.atEnd) throw new CorruptionError(where, 'its columns do not fill it');

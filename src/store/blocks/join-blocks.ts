@@ -5,8 +5,8 @@
 import { limits } from '../../common/limits.ts';
 import type { Codec } from '../../platform/codec.ts';
 import { digestBytes } from '../../platform/digest.ts';
-import { CorruptionError } from '../damaged.ts';
-import { getUint64, hexOf, setUint64, toDataView } from '../record.ts';
+import { CorruptionError } from '../storage-errors.ts';
+import { getUint64, toHex, setUint64, toDataView } from '../record.ts';
 import { encodeBlock, type Uint64 } from './block-encoding.ts';
 import { blockIdFrom, blockIdOf, headerAt, sectionHeadBytes, sectionTags } from './block-format.ts';
 import { BlockReader, type Slice } from './block-reader.ts';
@@ -69,7 +69,7 @@ export class BlockJoiner {
     const exportList = Buffer.concat(readers.map((reader) => reader.exportList));
     const [first] = headers as [DataView, ...DataView[]];
     return encodeBlock({
-      bootId: hexOf(new Uint8Array(first.buffer, first.byteOffset + headerAt.bootId, digestBytes)),
+      bootId: toHex(new Uint8Array(first.buffer, first.byteOffset + headerAt.bootId, digestBytes)),
       counter: getUint64(first, headerAt.counter),
       spanCount: headers.reduce((sum, header) => sum + header.getUint32(headerAt.spanCount), 0),
       minStart: extreme(headers, headerAt.minStart, (one, other) => one < other),
@@ -119,7 +119,7 @@ export function blockIdsOf(payload: Uint8Array): string[] {
     const end = start + view.getUint32(at + 1);
     if (view.getUint8(at) === sectionTags.joined) {
       for (let id = start; id + idBytes <= end; id += idBytes)
-        ids.push(blockIdFrom(hexOf(payload.subarray(id, id + digestBytes)), getUint64(view, id + digestBytes)));
+        ids.push(blockIdFrom(toHex(payload.subarray(id, id + digestBytes)), getUint64(view, id + digestBytes)));
     }
     at = end;
   }

@@ -1,5 +1,5 @@
 /** The series of a summary in format 2, and their rows, as they stand in its table (`sectionTags.summary`). */
-import { CorruptionError } from '../damaged.ts';
+import { CorruptionError } from '../storage-errors.ts';
 import type { ByteWriter, VarintReader } from '../varint.ts';
 import { fineBuckets } from './rollups.ts';
 

@@ -2,7 +2,7 @@
  * The scopes of one block, each once, with its resource. One resource may have thousands of scopes, so its bytes are
  * compared once, and not again for each scope.
  */
-import { CorruptionError } from '../damaged.ts';
+import { CorruptionError } from '../storage-errors.ts';
 import { crc32 } from '../../platform/digest.ts';
 
 /** What the walk of an export calls so: all fields of ResourceSpans but its scopes, and of ScopeSpans but its spans. */

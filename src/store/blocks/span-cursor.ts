@@ -1,4 +1,4 @@
-import { CorruptionError } from '../damaged.ts';
+import { CorruptionError } from '../storage-errors.ts';
 import { VarintReader } from '../varint.ts';
 
 /**
@@ -25,10 +25,10 @@ export class SpanCursor {
   next(): boolean {
     if (this.end >= this.#slicesEnd) return false;
     const reader = this.#reader;
-    reader.at = this.end;
+    reader.offset = this.end;
     this.scope = reader.next();
     const length = reader.next();
-    this.start = reader.at;
+    this.start = reader.offset;
     this.end = this.start + length;
     if (!reader.ok || this.end > this.#slicesEnd)
       throw new CorruptionError('a block', 'a slice does not hold whole spans');

@@ -11,7 +11,7 @@ import type { Codec } from '../../platform/codec.ts';
 import { finish } from '../../platform/executor.ts';
 import { SpanFields } from '../../otlp/span-fields.ts';
 import { digestBytes } from '../../platform/digest.ts';
-import { getUint64, hexOf, toDataView } from '../record.ts';
+import { getUint64, toHex, toDataView } from '../record.ts';
 import { encodeBlock, type Uint64 } from './block-encoding.ts';
 import { headerAt } from './block-format.ts';
 import { BlockReader, type Slice } from './block-reader.ts';
@@ -91,7 +91,7 @@ export function* takingTracesOut(
   }
   const view = toDataView(payload);
   return encodeBlock({
-    bootId: hexOf(payload.subarray(headerAt.bootId, headerAt.bootId + digestBytes)),
+    bootId: toHex(payload.subarray(headerAt.bootId, headerAt.bootId + digestBytes)),
     counter: getUint64(view, headerAt.counter),
     flags: view.getUint8(headerAt.flags),
     spanCount: kept.reduce((sum, { spans }) => sum + spans, 0),

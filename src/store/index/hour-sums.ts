@@ -11,7 +11,7 @@ import type { LogIndex } from '../../raft/types.ts';
 import type { BlockRollups } from '../blocks/block-rows.ts';
 import { labelBits } from '../blocks/series-labels.ts';
 import type { RollupLabels } from '../blocks/rollups.ts';
-import type { EntryWeight } from '../log/entry.ts';
+import type { EntryStats } from '../log/entry.ts';
 
 const hourMs = 3_600_000;
 const minutesPerHour = 60;
@@ -27,7 +27,7 @@ export interface HourSum {
 interface SummedWindow {
   readonly number: number;
   readonly first: LogIndex;
-  readonly weight: EntryWeight;
+  readonly weight: EntryStats;
 }
 
 /** Windows of one hour, oldest first. */

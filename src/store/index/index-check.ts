@@ -8,8 +8,8 @@ import type { Codec } from '../../platform/codec.ts';
 import { finish } from '../../platform/executor.ts';
 import type { KeyValueStore } from '../../platform/key-value.ts';
 import { asIndex, type Entry, type LogIndex, zeroHash } from '../../raft/types.ts';
-import { CorruptionError } from '../damaged.ts';
-import { weightOf, type EntryWeight } from '../log/entry.ts';
+import { CorruptionError } from '../storage-errors.ts';
+import { getEntryStats, type EntryStats } from '../log/entry.ts';
 import type { Finding } from '../finding.ts';
 import type { Fingerprint } from '../blocks/fingerprint.ts';
 import {
@@ -43,7 +43,7 @@ export interface IndexCheckOptions {
   readonly found: (finding: Finding) => void;
 }
 
-const noWeight: EntryWeight = { bytes: 0, timeMs: 0 };
+const noWeight: EntryStats = { bytes: 0, timeMs: 0 };
 /** How many differences of a window are reported one by one. */
 const toldPerWindow = 3;
 
@@ -79,7 +79,7 @@ export class IndexCheck {
       const flush = decodeFlushRecord(key, record);
       return new IndexCheck(options, flush, await readWindows(options, flush, lastWindow));
     } catch (error) {
-      if (error instanceof CorruptionError) tell(error.where, error.what);
+      if (error instanceof CorruptionError) tell(error.location, error.reason);
       else if (error instanceof DiskError) tell('its store', error.message);
       else throw error;
       return null;
@@ -93,7 +93,12 @@ export class IndexCheck {
     if (window === undefined) return;
     if (this.#remade === null || this.#remade.first !== window.first) this.#begin(window, index);
     if (entry === null || block === null) this.#unknown.add(index);
-    this.#remade?.add(index, entry?.hash ?? zeroHash, block ?? noBlock, entry === null ? noWeight : weightOf(entry));
+    this.#remade?.add(
+      index,
+      entry?.hash ?? zeroHash,
+      block ?? noBlock,
+      entry === null ? noWeight : getEntryStats(entry),
+    );
     if (index === window.last && this.#remade !== null) await this.#compare(window, this.#remade);
   }
 
@@ -171,7 +176,7 @@ export class IndexCheck {
       return fault === null ? [] : [`${what} ${fault}`];
     } catch (error) {
       if (!(error instanceof CorruptionError || error instanceof DiskError)) throw error;
-      return [`${what} cannot be read: ${error instanceof CorruptionError ? error.what : error.message}`];
+      return [`${what} cannot be read: ${error instanceof CorruptionError ? error.reason : error.message}`];
     }
   }
 
@@ -211,7 +216,7 @@ export class IndexCheck {
       this.#options.found({
         part: 'index',
         where,
-        what: error instanceof CorruptionError ? error.what : error.message,
+        what: error instanceof CorruptionError ? error.reason : error.message,
       });
       return null;
     }
@@ -236,7 +241,7 @@ async function readWindows(
       windows.push(window);
     } catch (error) {
       if (!(error instanceof CorruptionError || error instanceof DiskError)) throw error;
-      const what = error instanceof CorruptionError ? error.what : error.message;
+      const what = error instanceof CorruptionError ? error.reason : error.message;
       found({ part: 'index', where: `window ${number}`, what });
     }
   }

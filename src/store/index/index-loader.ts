@@ -1,6 +1,6 @@
 /** Reads the records that the trace index keeps in memory, at startup. Missing or inconsistent records reject with `DamagedError`. */
 import { limits } from '../../common/limits.ts';
-import { CorruptionError } from '../damaged.ts';
+import { CorruptionError } from '../storage-errors.ts';
 import {
   openRecord,
   earlierTimesKey,

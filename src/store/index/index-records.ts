@@ -7,14 +7,14 @@ import { crc32 } from '../../platform/digest.ts';
 import { invariant } from '../../raft/invariant.ts';
 import { asIndex, type EntryHash, type LogMetadata, type LogIndex } from '../../raft/types.ts';
 import { BloomFilter } from './bloom-filter.ts';
-import { CorruptionError, UnsupportedFormatError } from '../damaged.ts';
+import { CorruptionError, UnsupportedFormatError } from '../storage-errors.ts';
 import type { Fingerprint } from '../blocks/fingerprint.ts';
 import type { HourSum } from './hour-sums.ts';
 import type { EncodedWindow } from './index-window.ts';
 import type { RepeatedSpans } from './recent-exports.ts';
 import { bucketCount, bucketOf } from './postings.ts';
 import {
-  checkedBody,
+  verifyChecksum,
   checksumBytes,
   decodeJsonRecord,
   encodeJsonRecord,
@@ -25,10 +25,10 @@ import {
   setUint32,
   writeChecksum,
 } from '../record.ts';
-import type { EntryWeight } from '../log/entry.ts';
+import type { EntryStats } from '../log/entry.ts';
 import { endsOf, rangeOf, type TimeRange } from '../blocks/block-summary.ts';
-import { logIndex, optional, type Reader, type ReadersOf, shape, storedHash, text, wholeNumber } from '../shape.ts';
-import { logFacts } from '../log/log-facts.ts';
+import { logIndex, optional, type Reader, type ReadersOf, shape, storedHash, string, wholeNumber } from '../shape.ts';
+import { storedMetadata } from '../log/log-metadata.ts';
 
 const formatVersion = 1;
 /** What follows the window's number in a key. More bytes can follow: the number of a bucket, for example. */
@@ -84,12 +84,12 @@ export interface FlushRecord {
 }
 
 const flushRecord: Reader<FlushRecord> = shape({
-  clusterId: text,
-  incarnation: text,
+  clusterId: string,
+  incarnation: string,
   applied: logIndex,
   hash: storedHash,
   firstWindow: wholeNumber,
-  facts: optional(logFacts),
+  facts: optional(storedMetadata),
 } satisfies ReadersOf<FlushRecord>);
 
 export function encodeFlushRecord(key: Uint8Array, flush: FlushRecord): Uint8Array {
@@ -109,7 +109,7 @@ export function decodeFlushRecord(key: Uint8Array, record: Uint8Array): FlushRec
 interface WindowRange {
   readonly first: LogIndex;
   readonly last: LogIndex;
-  readonly weight: EntryWeight;
+  readonly weight: EntryStats;
 }
 
 /** The part of a window on disk that stays in memory. */
@@ -118,7 +118,7 @@ export class StoredWindow {
   readonly first: LogIndex;
   readonly last: LogIndex;
   /** Of all its entries. */
-  readonly weight: EntryWeight;
+  readonly weight: EntryStats;
   /** When its spans start; null if its blocks are not summarised yet. */
   times: SpanTimes | null = null;
   /** Whether its rows are on disk. Then a missing record is damage, and never "no spans". */
@@ -207,7 +207,7 @@ export class StoredWindow {
     if (times === undefined && earlierTimes?.length === earlyWeightBytes)
       return StoredWindow.decode(number, fromEarlyBuild(number, record, earlierTimes));
     const where = `window ${number} of the index`;
-    checkedBody(record, where, crc32(windowKey(number)));
+    verifyChecksum(record, where, crc32(windowKey(number)));
     const view = toDataView(record);
     if (view.getUint8(checksumBytes) > formatVersion) {
       throw new UnsupportedFormatError(where, `index format ${view.getUint8(checksumBytes)}`);
@@ -245,8 +245,8 @@ const weightAt = 24;
  * record of its own, where version 0.3 has the span times: checksum | format u8, three zeros | bytes u64 | time u64.
  */
 function fromEarlyBuild(number: number, record: Uint8Array, weight: Uint8Array): Uint8Array {
-  checkedBody(record, `window ${number} of the index`, crc32(windowKey(number)));
-  checkedBody(weight, `the weight of window ${number} of the index`, crc32(earlierTimesKey(number)));
+  verifyChecksum(record, `window ${number} of the index`, crc32(windowKey(number)));
+  verifyChecksum(weight, `the weight of window ${number} of the index`, crc32(earlierTimesKey(number)));
   const joined = Buffer.concat([record.subarray(0, weightAt), weight.subarray(8), record.subarray(weightAt)]);
   writeChecksum(joined, crc32(windowKey(number)));
   return joined;
@@ -262,7 +262,7 @@ export function sealRecord(key: Uint8Array, bytes: Uint8Array): Uint8Array {
 
 /** What `sealRecord` was given, as a view. Throws `DamagedError`. */
 export function openRecord(key: Uint8Array, record: Uint8Array, where: string): Uint8Array {
-  return checkedBody(record, where, crc32(key));
+  return verifyChecksum(record, where, crc32(key));
 }
 
 /** When spans start: those near the time of their block, and all others. */

@@ -4,7 +4,7 @@
  */
 import type { Executor } from '../../platform/executor.ts';
 import { emptyLog, type LogIndex } from '../../raft/types.ts';
-import { CorruptionError } from '../damaged.ts';
+import { CorruptionError } from '../storage-errors.ts';
 import type { Fingerprint } from '../blocks/fingerprint.ts';
 import { bucketKey, openRecord, type StoredWindow } from './index-records.ts';
 import { IndexDigest } from './index-digest.ts';

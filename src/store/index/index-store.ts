@@ -9,7 +9,7 @@ import type { Codec } from '../../platform/codec.ts';
 import { DiskError } from '../../platform/disk-error.ts';
 import type { Executor } from '../../platform/executor.ts';
 import type { KeyValueStore, KeyValueOperation } from '../../platform/key-value.ts';
-import { CorruptionError } from '../damaged.ts';
+import { CorruptionError } from '../storage-errors.ts';
 import { IndexCleaner } from './index-cleaner.ts';
 import { SummaryReader } from './summary-reader.ts';
 import { TraceMarks } from './trace-marks.ts';

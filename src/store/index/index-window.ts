@@ -7,7 +7,7 @@ import { asIndex } from '../../raft/types.ts';
 import { BloomFilter } from './bloom-filter.ts';
 import { grown } from '../blocks/columns.ts';
 import type { IndexedBlock } from '../blocks/indexed-block.ts';
-import type { EntryWeight } from '../log/entry.ts';
+import type { EntryStats } from '../log/entry.ts';
 import type { BlockSummary } from '../blocks/block-summary.ts';
 import type { BlockRollups } from '../blocks/block-rows.ts';
 import { RollupAccumulator } from './row-sums.ts';
@@ -70,7 +70,7 @@ export class IndexWindow {
     return this.#lastHash;
   }
   /** Of all its entries. */
-  get weight(): EntryWeight {
+  get weight(): EntryStats {
     return { bytes: this.#bytes, timeMs: this.#timeMs };
   }
   /** The time of the first entry. */
@@ -134,7 +134,7 @@ export class IndexWindow {
   }
 
   /** Adds the entry after `last`. */
-  add(index: LogIndex, hash: EntryHash, { fingerprints, summary }: IndexedBlock, weight: EntryWeight): void {
+  add(index: LogIndex, hash: EntryHash, { fingerprints, summary }: IndexedBlock, weight: EntryStats): void {
     invariant(index === this.#last + 1, `entry ${index} does not follow entry ${this.#last} in the index`);
     if (index === this.first) this.#firstTimeMs = weight.timeMs;
     this.#bytes += weight.bytes;

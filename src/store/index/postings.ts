@@ -49,9 +49,9 @@ export function decodePostings(bytes: Uint8Array, bucket: number, firstIndex: Lo
   const reader = new VarintReader(bytes);
   const postings: Posting[] = [];
   while (!reader.atEnd) {
-    if (reader.at + restBytes > bytes.length) return null;
-    const rest = view.getUint8(reader.at) * 0x1_0000_0000 + view.getUint32(reader.at + 1);
-    reader.at += restBytes;
+    if (reader.offset + restBytes > bytes.length) return null;
+    const rest = view.getUint8(reader.offset) * 0x1_0000_0000 + view.getUint32(reader.offset + 1);
+    reader.offset += restBytes;
     const count = reader.next();
     const indices: LogIndex[] = [];
     let index: number = firstIndex;
@@ -71,9 +71,9 @@ export function findPosting(bucket: Uint8Array, fingerprint: Fingerprint, firstI
   const reader = new VarintReader(bucket);
   let found: LogIndex[] = [];
   while (!reader.atEnd) {
-    if (reader.at + restBytes > bucket.length) return null;
-    const rest = view.getUint8(reader.at) * 0x1_0000_0000 + view.getUint32(reader.at + 1);
-    reader.at += restBytes;
+    if (reader.offset + restBytes > bucket.length) return null;
+    const rest = view.getUint8(reader.offset) * 0x1_0000_0000 + view.getUint32(reader.offset + 1);
+    reader.offset += restBytes;
     const count = reader.next();
     const indices: LogIndex[] = [];
     let index: number = firstIndex;

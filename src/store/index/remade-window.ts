@@ -8,7 +8,7 @@ import { asIndex, type LogIndex, zeroHash } from '../../raft/types.ts';
 import { BlockReader } from '../blocks/block-reader.ts';
 import type { Fingerprint } from '../blocks/fingerprint.ts';
 import { Summarizer } from '../blocks/summariser.ts';
-import { weightOf } from '../log/entry.ts';
+import { getEntryStats } from '../log/entry.ts';
 import type { LogReader } from '../log/log-reader.ts';
 import { countedBlock } from './counted-blocks.ts';
 import { IndexWindow } from './index-window.ts';
@@ -44,9 +44,9 @@ export async function remadeWindow(
     if (entry.kind === 'block') {
       const { summary, rows } = await countedBlock(entry, summariser, platform);
       const fingerprints = new BlockReader(entry.payload, platform.codec).fingerprints();
-      remade.add(index, entry.hash, { fingerprints, summary }, weightOf(entry));
+      remade.add(index, entry.hash, { fingerprints, summary }, getEntryStats(entry));
       remade.addRows(index, rows);
-    } else remade.add(index, entry.hash, { fingerprints: [], summary: null }, weightOf(entry));
+    } else remade.add(index, entry.hash, { fingerprints: [], summary: null }, getEntryStats(entry));
     await platform.executor.nextTurn();
   }
   return remade;

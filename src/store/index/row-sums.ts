@@ -80,7 +80,7 @@ export class RollupAccumulator {
     const known = new Int32Array(texts.length).fill(unknown);
     const numberOf = (text: number): number => {
       if (known[text] === unknown)
-        known[text] = this.#texts.add(texts.view, texts.startOf(text), texts.ends[text] as number);
+        known[text] = this.#texts.add(texts.view, texts.startOffset(text), texts.ends[text] as number);
       return known[text] as number;
     };
     const numbers = new Uint32Array(bits.length);
@@ -120,7 +120,7 @@ export class RollupAccumulator {
       if (rows !== null) return rows;
       const texts = new ByteWriter();
       this.#texts.writeTo(texts);
-      rows = new WindowRollups(columnsOf(noted), new VarintReader(texts.bytes).textColumn());
+      rows = new WindowRollups(columnsOf(noted), new VarintReader(texts.bytes).stringColumn());
       return rows;
     };
   }

@@ -9,7 +9,7 @@ import type { LogIndex } from '../../raft/types.ts';
 import { nearMs, noTime } from '../blocks/block-summary.ts';
 import { filterShards } from '../blocks/value-filter.ts';
 import type { Limiter } from '../../platform/semaphore.ts';
-import type { EntryWeight } from '../log/entry.ts';
+import type { EntryStats } from '../log/entry.ts';
 import {
   encodeTimes,
   filterKey,
@@ -31,7 +31,7 @@ import { WindowSummary } from './window-summary.ts';
 export interface SearchableWindow {
   readonly first: LogIndex;
   readonly last: LogIndex;
-  readonly weight: EntryWeight;
+  readonly weight: EntryStats;
   /** When the spans of its blocks start. */
   readonly times: SpanTimes;
   readonly summary: (limiter: Limiter) => Promise<WindowSummary | null>;

@@ -2,7 +2,7 @@
 import { limits } from '../../common/limits.ts';
 import type { Codec } from '../../platform/codec.ts';
 import type { Limiter } from '../../platform/semaphore.ts';
-import { CorruptionError } from '../damaged.ts';
+import { CorruptionError } from '../storage-errors.ts';
 import { filterKey, hourKey, openRecord, rowsKey, type StoredWindow, summaryKey } from './index-records.ts';
 import { NewestWindows } from './newest-windows.ts';
 import { WindowRollups } from './window-rows.ts';

@@ -14,7 +14,7 @@ import { limits } from '../../common/limits.ts';
 import type { Clock } from '../../platform/clock.ts';
 import type { KeyValueStore, KeyValueOperation } from '../../platform/key-value.ts';
 import { emptyLog, type EntryHash, type LogMetadata, type LogIndex } from '../../raft/types.ts';
-import { CorruptionError } from '../damaged.ts';
+import { CorruptionError } from '../storage-errors.ts';
 import { type Limiter, unlimited } from '../../platform/semaphore.ts';
 import type { Fingerprint } from '../blocks/fingerprint.ts';
 import {
@@ -49,7 +49,7 @@ import {
 } from './searchable-window.ts';
 import { invariant } from '../../raft/invariant.ts';
 import { bucketOf, findPosting } from './postings.ts';
-import type { EntryWeight } from '../log/entry.ts';
+import type { EntryStats } from '../log/entry.ts';
 import { loadExports, loadWindows } from './index-loader.ts';
 import { IndexScanner } from './index-scanner.ts';
 import { IndexStore, type IndexStoreOptions } from './index-store.ts';
@@ -232,7 +232,7 @@ export class TraceIndex {
   }
 
   /** Adds the entry after `applied`. */
-  apply(index: LogIndex, hash: EntryHash, block: IndexedBlock, weight: EntryWeight): void {
+  apply(index: LogIndex, hash: EntryHash, block: IndexedBlock, weight: EntryStats): void {
     this.#store.assertSound();
     const { windowTraces, windowMs, windowBytes } = this.#options;
     if (this.#windows.open.entryCount > 0 && weight.timeMs - this.#windows.open.firstTimeMs > windowMs)

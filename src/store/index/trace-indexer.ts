@@ -18,10 +18,10 @@ import type { Disk, Platform } from '../../platform/platform.ts';
 import { asIndex, emptyLog, type Entry, type LogIndex, type LogPosition } from '../../raft/types.ts';
 import { Summarizer } from '../blocks/summariser.ts';
 import { type BlockLog, NotInLogError } from '../log/block-log.ts';
-import { CorruptEntryError, CorruptionError } from '../damaged.ts';
+import { CorruptEntryError, CorruptionError } from '../storage-errors.ts';
 import { type Limiter, unlimited } from '../../platform/semaphore.ts';
-import { weightOf } from '../log/entry.ts';
-import { type LogMetadataTracker, factsToStore } from '../log/log-facts.ts';
+import { getEntryStats } from '../log/entry.ts';
+import { type LogMetadataTracker, toStoredMetadata } from '../log/log-metadata.ts';
 import type { Fingerprint } from '../blocks/fingerprint.ts';
 import { indexedBlock } from '../blocks/indexed-block.ts';
 import { PartialRows } from './partial-rows.ts';
@@ -89,7 +89,7 @@ export class TraceIndexer {
     const { position } = log.base;
     const index = await TraceIndex.open({
       ...options,
-      facts: (upTo) => facts && factsToStore(facts.upTo(upTo)),
+      facts: (upTo) => facts && toStoredMetadata(facts.upTo(upTo)),
       openStore: () => openIndexStore(platform.disk, store, (message) => logger.warn({}, message)),
       destroyStore: () => platform.disk.destroyKeyValue(store),
       clock: platform.clock,
@@ -174,7 +174,7 @@ export class TraceIndexer {
   #add(entry: Entry): void {
     const { codec } = this.#options.platform;
     const block = indexedBlock(entry, { codec, summariser: this.#summariser });
-    this.#index.apply(entry.index, entry.hash, block, weightOf(entry));
+    this.#index.apply(entry.index, entry.hash, block, getEntryStats(entry));
   }
 
   /**

@@ -9,7 +9,7 @@
  */
 import type { KeyValueOperation } from '../../platform/key-value.ts';
 import type { Fingerprint } from '../blocks/fingerprint.ts';
-import { CorruptionError } from '../damaged.ts';
+import { CorruptionError } from '../storage-errors.ts';
 import type { Limiter } from '../../platform/semaphore.ts';
 import { ByteWriter, VarintReader } from '../varint.ts';
 import { marksKey, openRecord, sealRecord, type StoredWindow } from './index-records.ts';
@@ -119,14 +119,14 @@ function holding(key: Uint8Array, record: Uint8Array | undefined, fingerprint: F
   const counts = reader.uint32s(windowsTogether);
   const mark = markOf(fingerprint);
   const [high, low] = [mark >>> 8, mark & 0xff];
-  let { at } = reader;
+  let { offset } = reader;
   const found: boolean[] = [];
   for (const count of counts) {
-    const end = at + 2 * count;
-    while (at < end && (bytes[at] !== high || bytes[at + 1] !== low)) at += 2;
-    found.push(at < end);
-    at = end;
+    const end = offset + 2 * count;
+    while (offset < end && (bytes[offset] !== high || bytes[offset + 1] !== low)) offset += 2;
+    found.push(offset < end);
+    offset = end;
   }
-  if (at !== bytes.length) throw new CorruptionError(where, 'they are cut');
+  if (offset !== bytes.length) throw new CorruptionError(where, 'they are cut');
   return found;
 }

@@ -5,7 +5,7 @@
 import type { Codec } from '../../platform/codec.ts';
 import { BlockRollups } from '../blocks/block-rows.ts';
 import { checkRowColumns, type CountedColumns, readRowColumns, writeRowColumns } from '../blocks/row-columns.ts';
-import { CorruptionError, UnsupportedFormatError } from '../damaged.ts';
+import { CorruptionError, UnsupportedFormatError } from '../storage-errors.ts';
 import { getUint64, setUint64, toDataView } from '../record.ts';
 import { ByteWriter, VarintReader } from '../varint.ts';
 
@@ -30,7 +30,7 @@ export class WindowRollups extends BlockRollups {
     const timeMs = minuteMs * (this.columns.minute.at(-1) ?? 0);
     setUint64(toDataView(time), 0, timeMs);
     raw.put(time);
-    raw.textColumn(this.texts);
+    raw.stringColumn(this.texts);
     // Only searches need the other two columns of a block. Zeros take no room.
     const none = new Uint8Array(this.columns.bits.length);
     writeRowColumns(raw, { ...this.columns, longest: none, frames: none }, timeMs);
@@ -56,7 +56,7 @@ export class WindowRollups extends BlockRollups {
     const reader = new VarintReader(raw);
     const time = reader.take(8);
     const timeMs = reader.ok ? getUint64(toDataView(time), 0) : 0;
-    const texts = reader.textColumn();
+    const texts = reader.stringColumn();
     const columns: CountedColumns = readRowColumns(reader, timeMs);
     if (!reader.ok || !reader.atEnd) throw new CorruptionError(where, 'their columns do not fill them');
     checkRowColumns(columns, texts.length, where);

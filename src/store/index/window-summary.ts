@@ -21,9 +21,9 @@ import {
 import { NameTable } from '../blocks/name-table.ts';
 import { none } from '../blocks/scope-table.ts';
 import { filterShards } from '../blocks/value-filter.ts';
-import { CorruptionError, UnsupportedFormatError } from '../damaged.ts';
+import { CorruptionError, UnsupportedFormatError } from '../storage-errors.ts';
 import { setUint64, toDataView } from '../record.ts';
-import { ByteWriter, type TextColumn, VarintReader } from '../varint.ts';
+import { ByteWriter, type StringColumn, VarintReader } from '../varint.ts';
 
 /** A window with more of them has blocks that may hold anything. Names made of ids would fill the index otherwise. */
 const seriesMax = 8_192;
@@ -139,7 +139,7 @@ export class WindowSummary {
     for (let at = 0; at < names.length; at += 1) {
       const number = numberIn(tables.names, names, at);
       if (number === none) continue;
-      if (number === this.names.length) this.names.push(names.textAt(at));
+      if (number === this.names.length) this.names.push(names.stringAt(at));
       known[length] = (number << 8) | (nameFlags[at] as number);
       length += 1;
     }
@@ -179,7 +179,7 @@ export class WindowSummary {
   columns(): Uint8Array {
     const raw = new ByteWriter();
     writeLabels(raw, this.labels.slice(1) as Labels[]);
-    raw.texts(this.names);
+    raw.strings(this.names);
     raw.varint(this.blocks.length);
     const times = new Uint8Array(8);
     const time = (ms: number): void => {
@@ -222,7 +222,7 @@ export class WindowSummary {
 
   #read(reader: VarintReader): void {
     this.labels.push(...readLabels(reader));
-    this.names.push(...reader.texts());
+    this.names.push(...reader.strings());
     const count = reader.next();
     const number = (): number => reader.next();
     const byte = (): number => reader.byte();
@@ -302,16 +302,16 @@ const headBytes = 5;
 function writeLabels(raw: ByteWriter, labels: readonly Labels[]): void {
   const services = [...new Set(labels.map(({ service }) => service))];
   const numbers = new Map(services.map((service, number) => [service, number]));
-  raw.texts(services);
-  raw.texts(labels.map(({ operation }) => operation));
+  raw.strings(services);
+  raw.strings(labels.map(({ operation }) => operation));
   for (const { service } of labels) raw.varint(numbers.get(service) as number);
   for (const { kind, status, isRoot, isCut } of labels)
     raw.byte(kind | (status << 3) | (Number(isRoot) << 5) | (Number(isCut) << 6));
 }
 
 function readLabels(reader: VarintReader): Labels[] {
-  const services = reader.texts();
-  const operations = reader.texts();
+  const services = reader.strings();
+  const operations = reader.strings();
   const serviceOf = column(operations.length, reader, () => reader.next());
   return operations.map((operation, at) => {
     const bits = reader.byte();
@@ -327,8 +327,8 @@ function readLabels(reader: VarintReader): Labels[] {
 }
 
 /** The number that a text has in a table; `none` if the table is full. */
-function numberIn(table: NameTable, texts: TextColumn, text: number, label = 0): number {
-  return table.add(texts.view, texts.startOf(text), texts.ends[text] as number, label);
+function numberIn(table: NameTable, texts: StringColumn, text: number, label = 0): number {
+  return table.add(texts.view, texts.startOffset(text), texts.ends[text] as number, label);
 }
 
 /** `length` values, or fewer when the reader has failed. */

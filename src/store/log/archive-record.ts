@@ -1,7 +1,7 @@
 /**
- * The payload of an `archive` entry. The newest one says how far the log is archived. Each names the one before it, so together they are
- * the *journal* of the archive: every file that there is. Holds have a chain of their own, whose old entries are forgotten. Otherwise
- * holds and releases would let the journal grow for ever.
+ * The payload of an `archive` entry. The newest entry records how far the log is archived. Each entry links to its
+ * predecessor, so together they form the archive's journal, which lists every file. Legal holds have a separate chain
+ * whose old entries are discarded; otherwise holds and releases would grow the journal without bound.
  */
 import type { ArchiveState, Entry, LogIndex } from '../../raft/types.ts';
 import { parseJson, readFields } from '../record.ts';
@@ -15,194 +15,214 @@ import {
   type ReadersOf,
   shape,
   storedHash,
-  text,
+  string,
   variants,
   wholeNumber,
-  yesOrNo,
+  boolean,
 } from '../shape.ts';
 
 /** One Parquet file and its filter. */
 export interface ArchivedFile {
   /**
-   * For example `keep=30d/date=2026-12-17/687f40c2-000000051870`. The place has `spans/NAME.parquet` and `filters/NAME.filter`. The name
-   * holds the epoch of the cluster, as ids of events do, and `first`.
+   * For example `keep=30d/date=2026-12-17/687f40c2-000000051870`, which ends with the cluster epoch and `first`. The
+   * object store contains `spans/NAME.parquet` and `filters/NAME.filter`.
    */
   readonly name: string;
   /**
-   * The file has the spans of the entries [first, last], all of them or those with one rule of --archive-keep. Both are 0 for a file that
-   * was adopted from the log of another cluster.
+   * The file contains spans from the entries [first, last]: all of them, or those that match one --archive-keep rule.
+   * Both indexes are 0 for a file adopted from another cluster's log.
    */
   readonly first: LogIndex;
   readonly last: LogIndex;
-  /** The entry times there. */
+  /** The entry times of `first` and `last`. */
   readonly firstMs: number;
   readonly lastMs: number;
-  /** The first and the last start of a span, in nanoseconds as decimal digits. Spans may come days late. */
+  /** The earliest and latest span start, in nanoseconds as a decimal string. Spans can arrive days late. */
   readonly earliestNanos: string;
   readonly latestNanos: string;
   readonly spans: number;
   readonly bytes: number;
   readonly filterBytes: number;
-  /** In hexadecimal digits. */
+  /** Hex-encoded. */
   readonly sha256: string;
   readonly filterSha256: string;
-  /** The file respects all deletions up to this entry; 0: there were none when it was written. See `clean`, too. */
+  /**
+   * The file is purged of all traces deleted up to this entry; 0 if there were no deletions when it was written. A
+   * later `clean` record can extend this guarantee.
+   */
   readonly cleanTo: LogIndex;
   /**
-   * The hash tree over its traces (src/archive/proofs/), whose leaves are at the end of the filter. Deleted traces leave theirs. Absent: the
-   * file has no proofs.
+   * The Merkle tree over the file's traces (src/archive/proofs/). The leaves are stored at the end of the filter, and
+   * deleted traces keep their leaves. Absent if the file has no proofs.
    */
-  readonly tree?: HashTree;
+  readonly tree?: MerkleTreeHead;
 }
 
-export interface HashTree {
-  /** In hexadecimal digits. */
+export interface MerkleTreeHead {
+  /** Hex-encoded. */
   readonly root: string;
-  /** How many there are. */
+  /** The number of leaves. */
   readonly leaves: number;
 }
 
 export const archivedFile: Reader<ArchivedFile> = shape({
-  name: text,
+  name: string,
   first: logIndex,
   last: logIndex,
   firstMs: wholeNumber,
   lastMs: wholeNumber,
-  earliestNanos: text,
-  latestNanos: text,
+  earliestNanos: string,
+  latestNanos: string,
   spans: wholeNumber,
   bytes: wholeNumber,
   filterBytes: wholeNumber,
-  sha256: text,
-  filterSha256: text,
+  sha256: string,
+  filterSha256: string,
   cleanTo: logIndex,
-  tree: optional(shape({ root: text, leaves: wholeNumber } satisfies ReadersOf<HashTree>)),
+  tree: optional(shape({ root: string, leaves: wholeNumber } satisfies ReadersOf<MerkleTreeHead>)),
 } satisfies ReadersOf<ArchivedFile>);
 
-/** A rule of --archive-keep: traces that meet `service` are kept for `days`. */
+/** A retention rule from --archive-keep: traces that involve `service` are kept for `days`. */
 export interface KeepRule {
-  /** `*`: all services. */
+  /** `*` matches all services. */
   readonly service: string;
   readonly days: number;
 }
 
-/** What decides where a file ends, and in which folder its traces are. The log has it, because all nodes must decide alike. */
+/**
+ * Determines where a file ends and which folder a trace goes to. The settings are in the log because all nodes must
+ * make the same decisions.
+ */
 export interface ArchiveSettings {
   readonly everyMs: number;
-  /** Empty: all traces are kept for ever. */
+  /** If empty, all traces are kept indefinitely. */
   readonly keep: readonly KeepRule[];
-  /** Files get a hash tree. Absent: they don't. */
+  /** Whether files get a Merkle tree. Defaults to false. */
   readonly proofs?: boolean;
 }
 
 const settings = shape({
   everyMs: wholeNumber,
-  keep: list(shape({ service: text, days: wholeNumber } satisfies ReadersOf<KeepRule>)),
-  proofs: optional(yesOrNo),
+  keep: list(shape({ service: string, days: wholeNumber } satisfies ReadersOf<KeepRule>)),
+  proofs: optional(boolean),
 } satisfies ReadersOf<ArchiveSettings>);
 
-/** A legal hold: the trace does not expire from the archive. A trace can have one for each of several tickets. */
+/**
+ * A legal hold, which keeps a trace from expiring in the archive. A trace can have several holds with different
+ * tickets.
+ */
 export interface Hold {
   /** 32 hex digits. */
   readonly traceId: string;
-  /** Why it is held, for example the number of a case. */
+  /** The reason for the hold, for example a case number. */
   readonly ticket: string;
   readonly sinceMs: number;
-  /** The client that asked for it. */
+  /** The client that requested the hold. */
   readonly by: string;
 }
-const hold = { traceId: text, ticket: text };
+const holdKeyFields = { traceId: string, ticket: string };
 
-export const storedHold: Reader<Hold> = shape({ ...hold, sinceMs: wholeNumber, by: text } satisfies ReadersOf<Hold>);
+export const storedHold: Reader<Hold> = shape({
+  ...holdKeyFields,
+  sinceMs: wholeNumber,
+  by: string,
+} satisfies ReadersOf<Hold>);
 
-/** A file in the archive's location that a take-over could not adopt. */
+/** A file in the object store that a take-over could not adopt. */
 export interface SkippedFile {
   readonly name: string;
   readonly reason: string;
 }
 
-const named = shape({ index: logIndex, hash: storedHash });
+const entryRef = shape({ index: logIndex, hash: storedHash });
 
-const common = {
-  epoch: text,
-  /** The `archive` entry before this one, without those of holds; index 0: there is none. */
-  previous: named,
-  /** The `holds` entry before this one; absent: there is none, or this one has all holds. */
-  holds: optional(named),
-  /** The log is archived up to here. */
+const commonFields = {
+  epoch: string,
+  /** The previous `archive` entry, not counting `holds` entries. Its index is 0 if there is none. */
+  previous: entryRef,
+  /** The previous `holds` entry. Absent if there is none, or if this entry is a snapshot of all holds. */
+  holds: optional(entryRef),
+  /** The log is archived up to this index. */
   to: logIndex,
-  /** They count for files that begin after this entry. */
+  /** The settings for files that start after this entry. */
   settings,
 };
 
 const archiveRecord = variants(
   'what',
   {
-    /** From now on, nothing expires before it is archived. */
+    /** From this entry on, no entry expires before it is archived. */
     begin: {},
-    /** The spans of the entries from `first` to `to` are in these files; none: there are no spans. */
+    /** The spans of the entries [first, to] are in `files`, which is empty if those entries have no spans. */
     files: { first: logIndex, files: list(archivedFile) },
     /**
-     * The files `names` were written again without deleted traces, as `files`. And all files up to this entry respect the deletions up to
-     * `cleanTo`, also those that had none of these traces.
+     * The files in `names` were rewritten as `files`, without deleted traces. Every file up to this entry is now purged
+     * of the deletions up to `cleanTo`, including files that contained none of the traces.
      */
-    clean: { names: list(text), files: list(archivedFile), cleanTo: logIndex, atMs: wholeNumber },
+    clean: { names: list(string), files: list(archivedFile), cleanTo: logIndex, atMs: wholeNumber },
     /**
-     * These files have been kept for as long as their rule says. Nobody reads them any more, and the leader deletes them. Their traces
-     * that are held are in the files `held`, one trace in each.
+     * The files in `names` have reached the end of their retention. They are no longer read, and the leader deletes
+     * them. Their held traces are preserved in `held`, one trace per file.
      */
-    expire: { names: list(text), held: list(archivedFile) },
-    /** Changes of the holds before. `holdsBack`: as before, because a hold can end after the archive. */
+    expire: { names: list(string), held: list(archivedFile) },
+    /**
+     * Changes to the legal holds. `holdsBack` repeats the previous value, because a hold can be released after
+     * archiving has stopped.
+     */
     holds: {
       added: list(storedHold),
-      ended: list(shape(hold)),
-      holdsBack: yesOrNo,
+      ended: list(shape(holdKeyFields)),
+      holdsBack: boolean,
     },
-    /** An operator gave up the entries from `first` to `to`. */
+    /** An operator chose to skip archiving the entries [first, to]. */
     skip: { first: logIndex },
-    /** Nothing more is archived, and the log expires as if there were no archive. */
+    /** Archiving stops, and the log expires as if there were no archive. */
     stop: {},
     /**
-     * Written by a recovery or a restore (format level 6, like the records below). The new cluster reads the files that the journal names,
-     * but writes nothing to the archive until it has taken it over (rule J8). `cluster` is the previous cluster.
-     * `holdsAsOf` is the last entry of its log that this cluster has; it is absent if some holds of that log were lost.
+     * Written by a recovery or a restore (format level 6, like the records below). The new cluster reads the files
+     * listed in the journal, but writes nothing to the archive until it has taken it over (rule J8). `cluster` is the
+     * previous cluster. `holdsAsOf` is the last entry of the previous log that this cluster has; it is absent if some
+     * holds of that log were lost.
      */
     inherit: {
-      cluster: text,
+      cluster: string,
       atMs: wholeNumber,
-      holdsBack: yesOrNo,
+      holdsBack: boolean,
       holdsAsOf: optional(shape({ term: wholeNumber, index: wholeNumber })),
     },
     /**
-     * An operator requested a take-over, which the leader carries out. `from` is the cluster that the archive's marker named then, or null
-     * without a marker. With `inPlace`, no file is renamed.
+     * An operator requested a take-over, which the leader carries out. `from` is the cluster in the archive's marker at
+     * that time, or null if there was no marker. With `inPlace`, no file is renamed.
      */
-    'take-over': { from: nullable(text), inPlace: yesOrNo, by: text, atMs: wholeNumber },
-    /** The archive has `files`, and no longer has the files `names`. Unlike the names of other records, these are never deleted. */
-    adopt: { names: list(text), files: list(archivedFile), holdsBack: yesOrNo },
-    /** The take-over is complete, except for what is listed here. */
+    'take-over': { from: nullable(string), inPlace: boolean, by: string, atMs: wholeNumber },
+    /**
+     * Adds `files` to the journal and removes the files in `names`. Unlike with other records, the removed files are
+     * never deleted from the object store.
+     */
+    adopt: { names: list(string), files: list(archivedFile), holdsBack: boolean },
+    /** The take-over is complete, except for the listed files and warnings. */
     'taken-over': {
-      skipped: list(shape({ name: text, reason: text } satisfies ReadersOf<SkippedFile>)),
-      warnings: list(text),
+      skipped: list(shape({ name: string, reason: string } satisfies ReadersOf<SkippedFile>)),
+      warnings: list(string),
     },
   },
-  common,
+  commonFields,
 );
 export type ArchiveRecord = Read<typeof archiveRecord>;
 
-/** Throws `ShapeError` for what no node could read: such an entry would stop them all. */
-export const encodeArchive = (record: ArchiveRecord): Uint8Array =>
+/** Validates the record first and throws `ShapeError`, because an undecodable entry would stop every node. */
+export const encodeArchiveRecord = (record: ArchiveRecord): Uint8Array =>
   Buffer.from(JSON.stringify(archiveRecord(record)), 'utf8');
 
-/** Throws `DamagedError` for a payload that no version writes. */
-export function decodeArchive(payload: Uint8Array): ArchiveRecord {
-  const where = 'an archive entry';
-  return readFields(archiveRecord, parseJson(payload, where), where);
+/** Throws `CorruptionError` if the payload is malformed. */
+export function decodeArchiveRecord(payload: Uint8Array): ArchiveRecord {
+  const location = 'an archive entry';
+  return readFields(archiveRecord, parseJson(payload, location), location);
 }
 
-/** What the log says once this entry is in it. */
-export function archiveFactOf({ index, hash, payload }: Pick<Entry, 'index' | 'hash' | 'payload'>): ArchiveState {
-  const record = decodeArchive(payload);
+/** Returns the archive state after this entry. */
+export function toArchiveState({ index, hash, payload }: Pick<Entry, 'index' | 'hash' | 'payload'>): ArchiveState {
+  const record = decodeArchiveRecord(payload);
   const { epoch, to, what } = record;
   return { epoch, newest: { index, hash }, to, holdsBack: 'holdsBack' in record ? record.holdsBack : what !== 'stop' };
 }

@@ -1,47 +1,57 @@
 /**
- * The record before the first entry: the cluster of the log, where the log begins, and who votes as of that point (rule
- * E1). Founding writes it with the empty position, and every trim writes it anew. Its configuration is never newer than
- * its position: the current members with an old index would take a follower back through old configurations (bug m8).
+ * The record that precedes the first entry: the cluster ID, the position at which the log starts, and the configuration
+ * at that position (rule E1). Bootstrap writes it with the empty position, and every trim replaces it. Its
+ * configuration is never newer than its position: pairing the current members with an old index would take a follower
+ * back through old configurations (bug m8).
  */
 import type { LogBase } from '../../raft/types.ts';
 import { formatRange } from '../../raft/format-level.ts';
-import { UnsupportedFormatError } from '../damaged.ts';
+import { UnsupportedFormatError } from '../storage-errors.ts';
 import { decodeJsonRecord, encodeJsonRecord, readFields } from '../record.ts';
-import { logIndex, storedPosition, optional, type Reader, type ReadersOf, shape, text, wholeNumber } from '../shape.ts';
+import {
+  logIndex,
+  storedPosition,
+  optional,
+  type Reader,
+  type ReadersOf,
+  shape,
+  string,
+  wholeNumber,
+} from '../shape.ts';
 import { configuration } from './configuration-record.ts';
-import { logFacts } from './log-facts.ts';
+import { storedMetadata } from './log-metadata.ts';
 
 export interface BaseRecord extends LogBase {
   readonly clusterId: string;
 }
 
-const fieldsOfBase = {
+const baseFields = {
   position: storedPosition,
   timeMs: wholeNumber,
   configuration,
   configurationIndex: logIndex,
   formatLevel: wholeNumber,
-  facts: optional(logFacts),
+  facts: optional(storedMetadata),
 } satisfies ReadersOf<LogBase>;
-export const logBase: Reader<LogBase> = shape(fieldsOfBase);
-const baseRecord: Reader<BaseRecord> = shape({ clusterId: text, ...fieldsOfBase });
+export const logBase: Reader<LogBase> = shape(baseFields);
+const baseRecord: Reader<BaseRecord> = shape({ clusterId: string, ...baseFields });
 
 const formatVersion = 1;
-/** The build 0.2.0-dev gave this number to the same fields. */
-const formatOfEarlyBuild = 2;
-const where = 'the base record of the log';
+/** The 0.2.0-dev build used this format number for the same fields. */
+const earlyBuildFormat = 2;
+const location = 'the base record of the log';
 
 export function encodeBaseRecord(base: BaseRecord): Uint8Array {
   return encodeJsonRecord({ format: formatVersion, ...base });
 }
 
-/** Throws `DamagedError`, or `UnsupportedFormatError` for a cluster above the format level `newest`. */
-export function decodeBaseRecord(record: Uint8Array, newest = formatRange.newest): BaseRecord {
-  const fields = decodeJsonRecord(record, where);
+/** Throws `CorruptionError`, or `UnsupportedFormatError` if the cluster's format level exceeds `maxFormatLevel`. */
+export function decodeBaseRecord(record: Uint8Array, maxFormatLevel = formatRange.newest): BaseRecord {
+  const fields = decodeJsonRecord(record, location);
   const { format } = fields;
-  if (typeof format === 'number' && format > formatOfEarlyBuild)
-    throw new UnsupportedFormatError(where, `base format ${format}`);
-  const base = readFields(baseRecord, fields, where);
-  if (base.formatLevel > newest) throw new UnsupportedFormatError(where, `format level ${base.formatLevel}`);
+  if (typeof format === 'number' && format > earlyBuildFormat)
+    throw new UnsupportedFormatError(location, `base format ${format}`);
+  const base = readFields(baseRecord, fields, location);
+  if (base.formatLevel > maxFormatLevel) throw new UnsupportedFormatError(location, `format level ${base.formatLevel}`);
   return base;
 }

@@ -30,15 +30,15 @@ import {
   type TermRun,
 } from '../../raft/types.ts';
 import { type BaseRecord, decodeBaseRecord, encodeBaseRecord } from './base-record.ts';
-import { CorruptEntryError, CorruptionError } from '../damaged.ts';
-import { encodeEntry, faultOf, getPosition, verifyEntry } from './entry.ts';
+import { CorruptEntryError, CorruptionError } from '../storage-errors.ts';
+import { encodeEntry, findHashError, getPosition, verifyEntry } from './entry.ts';
 import { EntryCache } from './entry-cache.ts';
 import { invariant } from '../../raft/invariant.ts';
 import { baseKey, entriesEnd, entryKey } from './log-keys.ts';
 import { deleteEntriesAbove, type OpenedLog, openEntries } from './log-opening.ts';
-import { isBase, StagedWrites } from './staged-writes.ts';
+import { isBaseWrite, StagedWrites } from './staged-writes.ts';
 import type { LogPromise } from './verified-tail.ts';
-import { noteOfReplaced } from './replaced-entries.ts';
+import { createReplacedMarker } from './replaced-entries.ts';
 import { findTermRuns } from './term-runs.ts';
 import { JournalStore } from './journal-store.ts';
 import { assertChained, encodeBatch, markReplacedEntries } from './log-batch.ts';
@@ -241,7 +241,7 @@ export class BlockLog {
   /** Takes a change from the core. Its entries can be read at once; `flush` makes it durable. */
   stage(write: LogWrite): void {
     this.#storage.assertUsable();
-    if (isBase(write)) this.#stageBase(write);
+    if (isBaseWrite(write)) this.#stageBase(write);
     else this.#stageEntries(write);
     this.#staged.push(write);
     this.#cache.evict(this.#written);
@@ -322,7 +322,7 @@ export class BlockLog {
       this.#durable = batch.position;
       if (batch.base !== null) this.#durableBase = batch.base.position;
       // Meanwhile the accepted log may have been truncated below that position.
-      this.#written = this.#staged.agreesUpTo(batch.position.index);
+      this.#written = this.#staged.getMatchingPrefix(batch.position.index);
       this.#cache.evict(this.#written);
       return { position: batch.position, sequence: batch.sequence };
     } catch (error) {
@@ -412,7 +412,7 @@ export class BlockLog {
     this.#assertInLog(index);
     if (index > this.#written) return null;
     const entry = await this.#readDisk(index);
-    const fault = entry === null ? null : faultOf(entry);
+    const fault = entry === null ? null : findHashError(entry);
     if (fault !== null) throw new CorruptEntryError(index, fault);
     return entry;
   }
@@ -453,7 +453,7 @@ export class BlockLog {
       if (name === null || isTrimmed()) return false;
       invariant(entry.hash === name.hash, `entry ${index} is not the one that the log names`);
       this.#storage.assertUsable();
-      const notes = forgets ? [noteOfReplaced(index, index)] : [];
+      const notes = forgets ? [createReplacedMarker(index, index)] : [];
       const written = this.#storage.write([{ type: 'put', key: entryKey(index), value: encodeEntry(entry) }, ...notes]);
       this.#repairWritten = written.catch(() => undefined);
       await written;
@@ -510,7 +510,7 @@ export class BlockLog {
   async removeStranger(index: LogIndex): Promise<void> {
     this.#storage.assertUsable();
     this.#assertInLog(index);
-    await this.#storage.write([{ type: 'del', key: entryKey(index) }, noteOfReplaced(index, index)]);
+    await this.#storage.write([{ type: 'del', key: entryKey(index) }, createReplacedMarker(index, index)]);
     this.compactor.noteReplaced();
   }
 

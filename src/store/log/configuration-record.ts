@@ -1,4 +1,4 @@
-/** Configurations as JSON: the payload of their entries, and a part of the base record and of the hard state. */
+/** The JSON schema of a configuration, used in configuration entries, the base record and the hard state. */
 import type { Configuration, IndexedConfiguration, Learner, LogIndex } from '../../raft/types.ts';
 import { parseJson, readFields } from '../record.ts';
 import {
@@ -7,41 +7,44 @@ import {
   logIndex,
   nodeId,
   nullable,
-  orElse,
+  withDefault,
   type Read,
   type Reader,
   type ReadersOf,
   storedReplica,
   shape,
-  text,
+  string,
 } from '../shape.ts';
 
 export const configuration: Reader<Configuration> = shape({
   voters: list(storedReplica),
   outgoing: list(storedReplica),
   learners: list(shape({ replica: storedReplica, replaces: nullable(storedReplica) } satisfies ReadersOf<Learner>)),
-  addresses: dictionary(nodeId, text),
+  addresses: dictionary(nodeId, string),
 } satisfies ReadersOf<Configuration>);
 
 export const configurationAt: Reader<IndexedConfiguration> = shape({ index: logIndex, configuration });
 
-/** In the entry that `quorate recover` appends: the cluster and the replica that it was made from. */
-export type RecoveryMark = Read<typeof recoveryMark>;
-const recoveryMark = shape({ clusterId: text, replica: storedReplica });
+/**
+ * The cluster and replica that `quorate recover` started from. It is stored in the configuration entry that the
+ * recovery appends.
+ */
+export type RecoveryOrigin = Read<typeof recoveryOrigin>;
+const recoveryOrigin = shape({ clusterId: string, replica: storedReplica });
 
-/** Where the configuration of an entry comes from. `previous` is the index of the configuration before it. */
-const provenance = shape({ previous: logIndex, recovery: orElse(recoveryMark, null) });
+/** The origin of a configuration entry. `previous` is the index of the preceding configuration. */
+const provenance = shape({ previous: logIndex, recovery: withDefault(recoveryOrigin, null) });
 
-/** The payload of a configuration entry. */
-export function encodeConfiguration(members: Configuration, previous: LogIndex, recovery?: RecoveryMark): Uint8Array {
+/** Encodes the payload of a configuration entry. */
+export function encodeConfiguration(members: Configuration, previous: LogIndex, recovery?: RecoveryOrigin): Uint8Array {
   return Buffer.from(JSON.stringify({ ...members, previous, ...(recovery && { recovery }) }), 'utf8');
 }
 
-/** Throws `DamagedError` for a payload that no version writes. */
+/** Throws `CorruptionError` if the payload is malformed. */
 export function decodeConfiguration(
   payload: Uint8Array,
 ): Read<typeof provenance> & { readonly configuration: Configuration } {
-  const where = 'a configuration entry';
-  const fields = parseJson(payload, where);
-  return { configuration: readFields(configuration, fields, where), ...readFields(provenance, fields, where) };
+  const location = 'a configuration entry';
+  const fields = parseJson(payload, location);
+  return { configuration: readFields(configuration, fields, location), ...readFields(provenance, fields, location) };
 }

@@ -1,17 +1,18 @@
 /**
- * Gives back the space of trimmed entries, one step at a time (rule E2). Deleted keys take as much room as before until
- * LevelDB compacts them away. Compacting much of the log at once holds up synced writes for over a second, a step of
- * tens of MiB for some 50 ms. Smaller steps write more: a compaction also rewrites what its step does not delete.
+ * Reclaims the disk space of trimmed entries in small steps (rule E2). Deleted keys use space until LevelDB compacts
+ * them. Compacting much of the log at once stalls synced writes for over a second, while a step of tens of MiB stalls
+ * them for about 50 ms. Smaller steps increase write amplification, because a compaction also rewrites the data that
+ * its step does not delete.
  *
- * A log of several LevelDB directories, dropped one by one, would be no better: removing one of 512 MiB holds up writes for
- * 100 ms, too. And no batch spans two of them, so a crash could leave a truncation half done.
+ * Splitting the log across several LevelDB directories would not help: removing one of 512 MiB also stalls writes for
+ * 100 ms. In addition, a batch cannot span two directories, so a crash could leave a truncation half done.
  *
- * Keys are deleted from the lowest on. A crash may bring deleted keys back: no reader needs them, and the next step
- * finds them.
+ * Keys are deleted in ascending order. A crash can resurrect deleted keys, which is harmless: no reader needs them, and
+ * the next step deletes them again.
  *
- * When a compaction meets an unreadable block, the store takes no more writes, and the same happens after every start.
- * So a step first reads the entries that it deletes, and as many behind them, because a table of LevelDB may reach
- * beyond the step. If a read fails, nothing is deleted, and the log stays usable.
+ * If a compaction encounters an unreadable table block, the store rejects all further writes, and does so again after
+ * every restart. Each step therefore first reads the entries that it will delete, and an equal number after them,
+ * because a LevelDB table can extend beyond the step. If a read fails, nothing is deleted and the log remains usable.
  */
 import { limits } from '../../common/limits.ts';
 import type { KeyValueStore } from '../../platform/key-value.ts';
@@ -21,22 +22,23 @@ import { entriesEnd, entryKey } from './log-keys.ts';
 const keysPerRead = 32;
 
 /**
- * The keys of the next step: the lowest entries up to `end`, about `limits.trimStepBytes` of them; none when nothing is
- * left. Rejects with a `DiskError` when these entries, or those next to them, cannot be read; nothing has changed then.
+ * Returns the keys to delete next: about `limits.trimStepBytes` of the oldest entries up to `end`, or none if all are
+ * deleted. Rejects with `DiskError`, without changing anything, if those entries or their neighbors are unreadable.
  */
-export async function nextStep(keyValue: KeyValueStore, end: LogIndex): Promise<readonly Uint8Array[]> {
+export async function findNextStep(keyValue: KeyValueStore, end: LogIndex): Promise<readonly Uint8Array[]> {
   const limit = limits.trimStepEntriesMax;
-  const found = await keyValue.keys({ gte: entryKey(0), lt: entryKey(end + 1), limit });
-  const keys = found.slice(0, await entriesOfStep(keyValue, found));
+  const candidates = await keyValue.keys({ gte: entryKey(0), lt: entryKey(end + 1), limit });
+  const keys = candidates.slice(0, await estimateStepEntries(keyValue, candidates));
   const last = keys.at(-1);
   if (last === undefined) return [];
-  const behind = await keyValue.keys({ gte: after(last), lt: entriesEnd, limit: keys.length });
-  const looked = [...keys, ...behind];
-  for (let at = 0; at < looked.length; at += keysPerRead) await keyValue.getMany(looked.slice(at, at + keysPerRead));
+  const following = await keyValue.keys({ gte: successorKey(last), lt: entriesEnd, limit: keys.length });
+  const keysToVerify = [...keys, ...following];
+  for (let i = 0; i < keysToVerify.length; i += keysPerRead)
+    await keyValue.getMany(keysToVerify.slice(i, i + keysPerRead));
   return keys;
 }
 
-/** Deletes a step. After a rejection the store cannot be used any more (rule A5). */
+/** Deletes the keys and compacts their range. After a rejection, the store is unusable (rule A5). */
 export async function deleteStep(keyValue: KeyValueStore, keys: readonly Uint8Array[]): Promise<void> {
   const last = keys.at(-1);
   if (last === undefined) return;
@@ -44,31 +46,34 @@ export async function deleteStep(keyValue: KeyValueStore, keys: readonly Uint8Ar
     keys.map((key) => ({ type: 'del', key })),
     { sync: false },
   );
-  await keyValue.compact({ gte: entryKey(0), lt: after(last) });
+  await keyValue.compact({ gte: entryKey(0), lt: successorKey(last) });
 }
 
-/** The range of some entries, to compact it. Rejects with a `DiskError` when they, or those next to them, cannot be read: see above. */
-export async function readableRange(
+/**
+ * Returns the key range of the entries [first, last] once it is known to be safe to compact. Rejects with `DiskError`
+ * if those entries or their neighbors are unreadable.
+ */
+export async function verifyRangeReadable(
   keyValue: KeyValueStore,
   first: LogIndex | number,
   last: LogIndex | number,
 ): Promise<{ gte: Uint8Array; lt: Uint8Array }> {
   const [gte, lt] = [entryKey(first), entryKey(last + 1)];
   await keyValue.getMany(await keyValue.keys({ gte: entryKey(0), lt: gte, reverse: true, limit: keysPerRead }));
-  let read: Uint8Array | undefined = gte;
-  for (let from = gte; read !== undefined && Buffer.compare(read, lt) < 0; from = after(read ?? lt)) {
+  let lastKey: Uint8Array | undefined = gte;
+  for (let from = gte; lastKey !== undefined && Buffer.compare(lastKey, lt) < 0; from = successorKey(lastKey ?? lt)) {
     const keys = await keyValue.keys({ gte: from, lt: entriesEnd, limit: keysPerRead });
     await keyValue.getMany(keys);
-    read = keys.at(-1);
+    lastKey = keys.at(-1);
   }
   return { gte, lt };
 }
 
-/** The least key above this one. */
-const after = (key: Uint8Array): Uint8Array => Uint8Array.of(...key, 0);
+/** Returns the smallest key greater than `key`. */
+const successorKey = (key: Uint8Array): Uint8Array => Uint8Array.of(...key, 0);
 
-/** How many of these entries make a step, estimated from the largest of three. */
-async function entriesOfStep(keyValue: KeyValueStore, keys: readonly Uint8Array[]): Promise<number> {
+/** Estimates how many of the entries fit into one step, using the largest of three samples. */
+async function estimateStepEntries(keyValue: KeyValueStore, keys: readonly Uint8Array[]): Promise<number> {
   const samples = [keys[0], keys[keys.length >> 1], keys.at(-1)].filter((key) => key !== undefined);
   const records = await keyValue.getMany(samples);
   const largest = Math.max(1, ...records.map((record) => record?.length ?? 0));

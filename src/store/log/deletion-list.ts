@@ -1,97 +1,112 @@
 /**
- * All deletions of a cluster outside of it, with the ids of their traces: the file `deletions` of a backup, and what `quorate deletions --export`
- * writes. So a restored cluster deletes them again, also after the `erase` entries have expired.
+ * An export of all of a cluster's deletions with their trace IDs: the `deletions` file of a backup, and the output of
+ * `quorate deletions --export`. It lets a restored cluster reapply the deletions even after their `erase` entries have
+ * expired.
  *
- *   checksum u32 | length u32 of the header | header in JSON | for each part: length u32 | payload of its `erase` entry
+ *   checksum u32 | header length u32 | header as JSON | for each part: length u32 | payload of its `erase` entry
  */
 import { asIndex, type LogIndex } from '../../raft/types.ts';
-import { CorruptionError, UnsupportedFormatError } from '../damaged.ts';
-import { checkedBody, checksumBytes, parseJson, readFields, toDataView, writeChecksum } from '../record.ts';
-import { list, logIndex, type ReadersOf, shape, text, wholeNumber, yesOrNo } from '../shape.ts';
+import { CorruptionError, UnsupportedFormatError } from '../storage-errors.ts';
+import { verifyChecksum, checksumBytes, parseJson, readFields, toDataView, writeChecksum } from '../record.ts';
+import { list, logIndex, type ReadersOf, shape, string, wholeNumber, boolean } from '../shape.ts';
 import { hashPayload } from './entry.ts';
-import { decodeErase, encodeErase, type EraseRecord, finishedDeletions } from './erase-record.ts';
+import {
+  decodeTombstoneRecord,
+  encodeTombstoneRecord,
+  type TombstoneRecord,
+  groupCompleteDeletions,
+} from './tombstone-record.ts';
 
 export interface DeletionList {
   readonly clusterId: string;
-  /** When a node made the list. */
+  /** When the list was created. */
   readonly atMs: number;
-  /** The oldest first. */
+  /** Oldest first. */
   readonly parts: readonly ListedPart[];
 }
 
-/** The entry `index` of the cluster that made the list. */
-type ListedPart = EraseRecord & { readonly index: LogIndex };
+/** A part of a deletion, with the index of its entry in the cluster that created the list. */
+type ListedPart = TombstoneRecord & { readonly index: LogIndex };
 
 interface Header extends Omit<DeletionList, 'parts'> {
   readonly format: number;
-  /** Those of the `erase` entries. */
+  /** The log indexes of the parts. */
   readonly indexes: readonly LogIndex[];
-  /** In a backup: its files have none of these traces any more. */
+  /** Only in a backup: the listed traces have been purged from its files. */
   readonly isClean: boolean;
 }
 
 const formatVersion = 1;
 const header = shape({
   format: wholeNumber,
-  clusterId: text,
+  clusterId: string,
   atMs: wholeNumber,
   indexes: list(logIndex),
-  isClean: yesOrNo,
+  isClean: boolean,
 } satisfies ReadersOf<Header>);
 const lengthBytes = 4;
 
-export function encodeDeletions({ parts, ...others }: DeletionList, isClean = false): Uint8Array {
-  const head = { ...others, format: formatVersion, isClean, indexes: parts.map(({ index }) => index) };
-  const pieces = [Buffer.from(JSON.stringify(head)), ...parts.map(encodeErase)].flatMap((bytes) => {
+export function encodeDeletions({ parts, ...fields }: DeletionList, isClean = false): Uint8Array {
+  const headerFields = { ...fields, format: formatVersion, isClean, indexes: parts.map(({ index }) => index) };
+  const chunks = [Buffer.from(JSON.stringify(headerFields)), ...parts.map(encodeTombstoneRecord)].flatMap((bytes) => {
     const length = Buffer.alloc(lengthBytes);
     length.writeUInt32BE(bytes.length);
     return [length, bytes];
   });
-  const record = Buffer.concat([new Uint8Array(checksumBytes), ...pieces]);
+  const record = Buffer.concat([new Uint8Array(checksumBytes), ...chunks]);
   writeChecksum(record);
   return record;
 }
 
-/** Throws `DamagedError`, or `UnsupportedFormatError` for the list of a newer version. */
-export function decodeDeletions(record: Uint8Array, where: string): DeletionList & Pick<Header, 'isClean'> {
-  const pieces: Uint8Array[] = [];
-  const body = checkedBody(record, where);
-  for (let at = 0; at < body.length;) {
-    const end = at + lengthBytes > body.length ? Infinity : at + lengthBytes + toDataView(body).getUint32(at);
-    if (end > body.length) throw new CorruptionError(where, 'it is cut');
-    pieces.push(body.subarray(at + lengthBytes, end));
-    at = end;
+/** Throws `CorruptionError`, or `UnsupportedFormatError` if a newer version wrote the list. */
+export function decodeDeletions(record: Uint8Array, location: string): DeletionList & Pick<Header, 'isClean'> {
+  const chunks: Uint8Array[] = [];
+  const body = verifyChecksum(record, location);
+  for (let offset = 0; offset < body.length;) {
+    const end =
+      offset + lengthBytes > body.length ? Infinity : offset + lengthBytes + toDataView(body).getUint32(offset);
+    if (end > body.length) throw new CorruptionError(location, 'it is cut');
+    chunks.push(body.subarray(offset + lengthBytes, end));
+    offset = end;
   }
-  const [first = new Uint8Array(0), ...payloads] = pieces;
-  const fields = parseJson(first, where) as { readonly format?: unknown };
+  const [headerChunk = new Uint8Array(0), ...payloads] = chunks;
+  const fields = parseJson(headerChunk, location) as { readonly format?: unknown };
   if (typeof fields.format === 'number' && fields.format > formatVersion)
-    throw new UnsupportedFormatError(where, `format ${fields.format}`);
-  const { indexes, clusterId, atMs, isClean } = readFields(header, fields, where);
-  const parts = payloads.map((payload, at) => ({ ...decodeErase(payload), index: indexes[at] ?? asIndex(0) }));
+    throw new UnsupportedFormatError(location, `format ${fields.format}`);
+  const { indexes, clusterId, atMs, isClean } = readFields(header, fields, location);
+  const parts = payloads.map((payload, i) => ({ ...decodeTombstoneRecord(payload), index: indexes[i] ?? asIndex(0) }));
   return { clusterId, atMs, isClean, parts };
 }
 
-const nameOf = ({ atMs, traceIds }: EraseRecord): string => `${atMs} ${hashPayload(traceIds)}`;
+const getPartKey = ({ atMs, traceIds }: TombstoneRecord): string => `${atMs} ${hashPayload(traceIds)}`;
 
-/** All deletions of these lists, each once: a backup may know later ones than a file, and the other way round. */
-export function joinDeletions(lists: readonly DeletionList[]): DeletionList | null {
+/**
+ * Returns the union of the lists, without duplicates. A backup can contain deletions that an exported file lacks, and
+ * vice versa.
+ */
+export function mergeDeletionLists(lists: readonly DeletionList[]): DeletionList | null {
   const seen = new Set<string>();
   const parts: ListedPart[] = [];
-  for (const deletion of lists.flatMap((one) => finishedDeletions(one.parts))) {
-    const name = deletion.map(nameOf).join(' ');
-    if (seen.has(name)) continue;
-    seen.add(name);
-    const number = Math.max((parts.at(-1)?.deletion ?? 0) + 1, deletion[0]?.deletion ?? 0);
-    parts.push(...deletion.map((part) => ({ ...part, deletion: number })));
+  for (const deletion of lists.flatMap((deletionList) => groupCompleteDeletions(deletionList.parts))) {
+    const key = deletion.map(getPartKey).join(' ');
+    if (seen.has(key)) continue;
+    seen.add(key);
+    const deletionNumber = Math.max((parts.at(-1)?.deletion ?? 0) + 1, deletion[0]?.deletion ?? 0);
+    parts.push(...deletion.map((part) => ({ ...part, deletion: deletionNumber })));
   }
   const [newest] = lists.toSorted((a, b) => b.atMs - a.atMs);
   return newest === undefined ? null : { ...newest, parts };
 }
 
-/** The list, and the deletions among these `erase` entries that it lacks: a backup adds its files first, and may have been interrupted. */
-export function withLaterDeletions(known: DeletionList, entries: readonly ListedPart[]): DeletionList {
-  const names = new Set(known.parts.map(nameOf));
-  // By their parts: the first ones of a deletion may have expired.
-  const later = finishedDeletions(entries).filter((deletion) => !deletion.every((part) => names.has(nameOf(part))));
-  return joinDeletions([known, { ...known, parts: later.flat() }]) ?? known;
+/**
+ * Adds the deletions in `entries` that the list lacks. A backup writes its log files before the list, so the list is
+ * stale after an interruption.
+ */
+export function addMissingDeletions(existing: DeletionList, entries: readonly ListedPart[]): DeletionList {
+  const existingKeys = new Set(existing.parts.map(getPartKey));
+  // Compare individual parts, because the first parts of a deletion may have expired.
+  const missing = groupCompleteDeletions(entries).filter(
+    (deletion) => !deletion.every((part) => existingKeys.has(getPartKey(part))),
+  );
+  return mergeDeletionLists([existing, { ...existing, parts: missing.flat() }]) ?? existing;
 }

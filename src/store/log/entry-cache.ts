@@ -1,24 +1,25 @@
 /**
- * Recent entries in memory. They are always the end of the log, without gaps, so every other entry is on disk.
+ * An in-memory cache of the newest entries. It always holds a contiguous suffix of the log, and all earlier entries are
+ * on disk.
  *
- *   first <= written + 1,  entries [first, last] are held
+ *   first <= written + 1,  entries [first, last] are cached
  *
- * Entries above `written` are the only copy this process can read, so they are never evicted.
+ * Entries above `written` are never evicted, because the cache has the only readable copy.
  */
 import type { Entry, LogIndex } from '../../raft/types.ts';
 import { entryHeadBytes } from './entry.ts';
 import { invariant } from '../../raft/invariant.ts';
 
 export class EntryCache {
-  readonly #bytesMax: number;
+  readonly #maxBytes: number;
   readonly #entries = new Map<number, Entry>();
   #first: number;
   #bytes = 0;
 
-  /** An empty cache of a log that ends at `last`. */
-  constructor(last: LogIndex, bytesMax: number) {
+  /** Creates an empty cache for a log that ends at `last`. */
+  constructor(last: LogIndex, maxBytes: number) {
     this.#first = last + 1;
-    this.#bytesMax = bytesMax;
+    this.#maxBytes = maxBytes;
   }
 
   get bytes(): number {
@@ -29,31 +30,31 @@ export class EntryCache {
     return this.#entries.get(index);
   }
 
-  /** Adds the entry after the last one. */
+  /** Appends the next entry. */
   push(entry: Entry): void {
     invariant(entry.index === this.#first + this.#entries.size, `entry ${entry.index} would leave a gap in the cache`);
     this.#entries.set(entry.index, entry);
-    this.#bytes += weightOf(entry);
+    this.#bytes += getEntryBytes(entry);
   }
 
-  /** Takes another copy of an entry, if it holds one. */
+  /** Replaces the cached entry with the same index, if there is one. */
   replace(entry: Entry): void {
-    const before = this.#entries.get(entry.index);
-    if (before === undefined) return;
+    const cached = this.#entries.get(entry.index);
+    if (cached === undefined) return;
     this.#entries.set(entry.index, entry);
-    this.#bytes += weightOf(entry) - weightOf(before);
+    this.#bytes += getEntryBytes(entry) - getEntryBytes(cached);
   }
 
-  /** Drops the entries from `from` on. */
+  /** Drops the entries with an index of `from` or higher. */
   truncate(from: LogIndex): void {
     for (let index = this.#first + this.#entries.size - 1; index >= from && index >= this.#first; index -= 1)
       this.#drop(index);
     this.#first = Math.min(this.#first, from);
   }
 
-  /** Makes room by dropping the oldest entries up to `written`. */
+  /** Evicts the oldest entries, but none above `written`, until the cache is within its limit. */
   evict(written: LogIndex): void {
-    while (this.#bytes > this.#bytesMax && this.#first <= written && this.#entries.size > 0) {
+    while (this.#bytes > this.#maxBytes && this.#first <= written && this.#entries.size > 0) {
       this.#drop(this.#first);
       this.#first += 1;
     }
@@ -63,10 +64,10 @@ export class EntryCache {
     const entry = this.#entries.get(index);
     invariant(entry !== undefined, `entry ${index} is missing from the cache`);
     this.#entries.delete(index);
-    this.#bytes -= weightOf(entry);
+    this.#bytes -= getEntryBytes(entry);
   }
 }
 
-function weightOf(entry: Entry): number {
+function getEntryBytes(entry: Entry): number {
   return entry.payload.length + entryHeadBytes;
 }

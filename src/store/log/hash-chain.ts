@@ -1,4 +1,7 @@
-/** Walks a chain of entries in which each names its predecessor by index and hash, as `archive` and `erase` entries do. */
+/**
+ * Walks a hash chain in which each entry refers to its predecessor by index and hash, as `archive` and `erase` entries
+ * do.
+ */
 import { emptyLog, type EntryRef } from '../../raft/types.ts';
 
 export interface HashChain<Link> {
@@ -22,11 +25,11 @@ export async function walkHashChain<Link>(
   { read, previous, isKnown }: HashChain<Link>,
 ): Promise<ChainWalk<Link>> {
   const links: Link[] = [];
-  for (let at = newest; at !== undefined && at.index > emptyLog.index;) {
-    const link = isKnown?.(at) === true ? null : await read(at);
-    if (link === null) return { links: links.toReversed(), stoppedAt: at };
+  for (let ref = newest; ref !== undefined && ref.index > emptyLog.index;) {
+    const link = isKnown?.(ref) === true ? null : await read(ref);
+    if (link === null) return { links: links.toReversed(), stoppedAt: ref };
     links.push(link);
-    at = previous(link);
+    ref = previous(link);
   }
   return { links: links.toReversed(), stoppedAt: null };
 }

@@ -1,41 +1,44 @@
 /**
- * Legal holds as `holds` entries have them: changes, and now and then a list of all. So a hold costs little in the log, however many there
- * are, and what was released is soon forgotten.
+ * Legal holds are stored in `holds` entries as deltas with periodic snapshots. The log cost of a hold is therefore
+ * small regardless of how many exist, and released holds soon drop out of the journal.
  */
 import type { LogIndex } from '../../raft/types.ts';
 import type { ArchiveRecord, Hold } from './archive-record.ts';
 
 export type HoldsEntry = ArchiveRecord & { readonly what: 'holds'; readonly index: LogIndex };
-type HoldName = Pick<Hold, 'traceId' | 'ticket'>;
+type HoldKey = Pick<Hold, 'traceId' | 'ticket'>;
 export type HoldChange = Pick<HoldsEntry, 'added' | 'ended'>;
 
-/** A list of all holds comes after so many changes. Short lists are always whole. */
-export const changesMax = 64;
+/** A snapshot is written after this many deltas, and whenever there are at most this many holds. */
+export const maxHoldChanges = 64;
 
-const keyOf = ({ traceId, ticket }: HoldName): string => `${traceId} ${ticket}`;
+const formatHoldKey = ({ traceId, ticket }: HoldKey): string => `${traceId} ${ticket}`;
 
-/** What is held after these changes. The first entry has all holds. */
-export function holdsOf(changes: readonly HoldChange[]): readonly Hold[] {
+/** Returns the active holds after these changes. The first change must be a snapshot. */
+export function replayHolds(changes: readonly HoldChange[]): readonly Hold[] {
   const held = new Map<string, Hold>();
   for (const { added, ended } of changes) {
-    for (const one of ended) held.delete(keyOf(one));
-    for (const one of added) held.set(keyOf(one), one);
+    for (const hold of ended) held.delete(formatHoldKey(hold));
+    for (const hold of added) held.set(formatHoldKey(hold), hold);
   }
   return [...held.values()];
 }
 
-/** The holds of `others` that `known` lacks, each once. */
-export function holdsMissingFrom(known: readonly Hold[], others: readonly Hold[]): readonly Hold[] {
-  const keys = new Set(known.map(keyOf));
-  return holdsOf([{ added: others.filter((one) => !keys.has(keyOf(one))), ended: [] }]);
+/** Returns the holds in `candidates` that are not in `existing`, without duplicates. */
+export function findMissingHolds(existing: readonly Hold[], candidates: readonly Hold[]): readonly Hold[] {
+  const keys = new Set(existing.map(formatHoldKey));
+  return replayHolds([{ added: candidates.filter((hold) => !keys.has(formatHoldKey(hold))), ended: [] }]);
 }
 
-/** The next `holds` entry after these; `isWhole`: it has all holds, so the ones before are not needed any more. */
-export function nextHolds(
+/**
+ * Returns the content of the next `holds` entry. If `isSnapshot` is true, it lists all holds and supersedes the earlier
+ * entries.
+ */
+export function createHoldsUpdate(
   entries: readonly HoldsEntry[],
   change: HoldChange,
-): HoldChange & { readonly isWhole: boolean } {
-  const all = holdsOf([...entries, change]);
-  const isWhole = all.length <= changesMax || entries.length >= changesMax;
-  return isWhole ? { added: all, ended: [], isWhole } : { ...change, isWhole };
+): HoldChange & { readonly isSnapshot: boolean } {
+  const all = replayHolds([...entries, change]);
+  const isSnapshot = all.length <= maxHoldChanges || entries.length >= maxHoldChanges;
+  return isSnapshot ? { added: all, ended: [], isSnapshot } : { ...change, isSnapshot };
 }

@@ -1,52 +1,54 @@
 /**
- * The stored entries of an archive journal, read backward from the newest one. Unlike `Journal`, this tolerates missing entries, because a
- * backup or a surviving disk may have only a part of them. Also the format of the file `archive` in a backup: the records of these
- * entries, concatenated.
+ * The stored entries of an archive journal, read backward from the newest one. Unlike `ArchiveJournal`, this tolerates
+ * missing entries, because a backup or a surviving disk may have only some of them. This file also defines the format
+ * of a backup's `archive` file: the concatenated records of those entries.
  */
 import type { Entry, EntryRef } from '../../raft/types.ts';
-import { CorruptionError } from '../damaged.ts';
-import { decodeArchive, type Hold } from './archive-record.ts';
-import { decodeEntry, encodeEntry, entryHeadBytes, entryLengthAt, faultOf, verifyEntry } from './entry.ts';
+import { CorruptionError } from '../storage-errors.ts';
+import { decodeArchiveRecord, type Hold } from './archive-record.ts';
+import { decodeEntry, encodeEntry, entryHeadBytes, readEntryLength, findHashError, verifyEntry } from './entry.ts';
 import { walkHashChain } from './hash-chain.ts';
-import { holdsOf } from './hold-list.ts';
+import { replayHolds } from './hold-list.ts';
 
 export interface JournalChain {
   readonly newest: Entry;
-  /** The entries that are not about holds, in log order. */
+  /** All entries other than `holds` entries, in log order. */
   readonly entries: readonly Entry[];
   /** False if older entries are missing. */
   readonly isComplete: boolean;
-  /** The newest list of all holds and the changes after it, in log order. */
+  /** The newest snapshot of the holds and the deltas after it, in log order. */
   readonly holdsEntries: readonly Entry[];
   readonly holds: readonly Hold[];
-  /** False if there may be more holds than `holds`. */
+  /** False if `holds` may be incomplete. */
   readonly hasAllHolds: boolean;
 }
 
-/** Returns a copy of the entry, or null. The caller checks its hash. */
-export type FindEntry = (named: EntryRef) => Promise<Entry | null>;
+/** Returns a copy of the entry, or null. The caller verifies its hash. */
+export type FindEntry = (ref: EntryRef) => Promise<Entry | null>;
 
 export async function readJournalChain(newest: Entry, find: FindEntry): Promise<JournalChain> {
-  const read = async (at: EntryRef): Promise<Entry | null> => {
-    const entry = at.hash === newest.hash ? newest : await find(at);
-    return entry?.hash === at.hash && faultOf(entry) === null ? entry : null;
+  const read = async (ref: EntryRef): Promise<Entry | null> => {
+    const entry = ref.hash === newest.hash ? newest : await find(ref);
+    return entry?.hash === ref.hash && findHashError(entry) === null ? entry : null;
   };
-  const record = decodeArchive(newest.payload);
+  const record = decodeArchiveRecord(newest.payload);
   const files = await walkHashChain(record.what === 'holds' ? record.previous : newest, {
     read,
-    previous: ({ payload }) => decodeArchive(payload).previous,
+    previous: ({ payload }) => decodeArchiveRecord(payload).previous,
   });
   const holds = await walkHashChain(record.what === 'holds' ? newest : record.holds, {
     read,
-    previous: ({ payload }) => decodeArchive(payload).holds,
+    previous: ({ payload }) => decodeArchiveRecord(payload).holds,
   });
-  const changes = holds.links.map(({ payload }) => decodeArchive(payload)).filter((one) => one.what === 'holds');
+  const changes = holds.links
+    .map(({ payload }) => decodeArchiveRecord(payload))
+    .filter((link) => link.what === 'holds');
   return {
     newest,
     entries: files.links,
     isComplete: files.stoppedAt === null,
     holdsEntries: holds.links,
-    holds: holdsOf(changes),
+    holds: replayHolds(changes),
     hasAllHolds: holds.stoppedAt === null,
   };
 }
@@ -54,20 +56,20 @@ export async function readJournalChain(newest: Entry, find: FindEntry): Promise<
 export const encodeJournal = (chain: JournalChain | null): Uint8Array =>
   Buffer.concat([...(chain?.entries ?? []), ...(chain?.holdsEntries ?? [])].map((entry) => encodeEntry(entry)));
 
-/** Throws `DamagedError`, or `UnsupportedFormatError` for the entries of a newer version. */
-export function decodeJournal(bytes: Uint8Array, where: string): readonly Entry[] {
+/** Throws `CorruptionError`, or `UnsupportedFormatError` if a newer version wrote an entry. */
+export function decodeJournal(bytes: Uint8Array, location: string): readonly Entry[] {
   const entries: Entry[] = [];
-  for (let rest = bytes; rest.length > 0;) {
-    const length = rest.length < entryHeadBytes ? Infinity : entryLengthAt(rest);
-    if (length > rest.length) throw new CorruptionError(where, 'it is truncated');
+  for (let remaining = bytes; remaining.length > 0;) {
+    const length = remaining.length < entryHeadBytes ? Infinity : readEntryLength(remaining);
+    if (length > remaining.length) throw new CorruptionError(location, 'it is truncated');
     try {
-      const entry = decodeEntry(rest.subarray(0, length));
+      const entry = decodeEntry(remaining.subarray(0, length));
       verifyEntry(entry);
       entries.push(entry);
     } catch (error) {
-      throw error instanceof CorruptionError ? new CorruptionError(where, error.what, { cause: error }) : error;
+      throw error instanceof CorruptionError ? new CorruptionError(location, error.reason, { cause: error }) : error;
     }
-    rest = rest.subarray(length);
+    remaining = remaining.subarray(length);
   }
   return entries;
 }

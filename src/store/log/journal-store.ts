@@ -1,10 +1,10 @@
 /**
- * Copies of `archive` and `erase` entries, stored under keys of their own so that they survive trimming. A copy is written in the same
- * batch as its entry, but is not deleted when the entry is truncated, so readers must check its hash.
+ * Copies of `archive` and `erase` entries, stored under separate keys so that they survive trimming. A copy is written
+ * in the same batch as its entry, but is not deleted when the entry is truncated, so readers must verify its hash.
  */
 import { asIndex, type Entry, type LogIndex } from '../../raft/types.ts';
 import { decodeEntry, encodeEntry } from './entry.ts';
-import { indexOfJournalKey, type JournalKind, journalKey, journalKindOf } from './log-keys.ts';
+import { parseJournalKey, type JournalKind, journalKey, getJournalKind } from './log-keys.ts';
 import type { LogStorage } from './log-storage.ts';
 
 export class JournalStore {
@@ -19,17 +19,23 @@ export class JournalStore {
     return this.#storage.readIntact(journalKey(index, kind), (record) => decodeEntry(record, index));
   }
 
-  /** The indexes of all `erase` entries up to `last` that were ever on this disk, ascending. Some may have been truncated. */
-  async listEraseIndexes(last: LogIndex): Promise<LogIndex[]> {
+  /**
+   * Returns the indexes of all `erase` entries up to `last` that were ever on this disk, in ascending order. Some may
+   * have been truncated.
+   */
+  async listTombstoneIndexes(last: LogIndex): Promise<LogIndex[]> {
     this.#storage.assertUsable();
     const keys = await this.#storage.keyValue.keys({
       gte: journalKey(asIndex(0), 'erase'),
       lt: journalKey(asIndex(last + 1), 'erase'),
     });
-    return keys.map(indexOfJournalKey);
+    return keys.map(parseJournalKey);
   }
 
-  /** The index of the newest copy of an `archive` entry before `end`, or null if there is none. It may have been truncated. */
+  /**
+   * Returns the index of the newest copy of an `archive` entry before `end`, or null. The entry may have been
+   * truncated.
+   */
   async findNewestArchiveIndex(end: LogIndex): Promise<LogIndex | null> {
     this.#storage.assertUsable();
     const keys = await this.#storage.keyValue.keys({
@@ -38,21 +44,21 @@ export class JournalStore {
       reverse: true,
       limit: 1,
     });
-    return keys.map(indexOfJournalKey)[0] ?? null;
+    return keys.map(parseJournalKey)[0] ?? null;
   }
 
-  /** Keeps a copy that came from another node. */
+  /** Stores a copy, such as one fetched from a peer. */
   async put(entry: Entry): Promise<void> {
     this.#storage.assertUsable();
-    const kind = journalKindOf(entry) ?? 'archive';
+    const kind = getJournalKind(entry) ?? 'archive';
     await this.#storage.write([{ type: 'put', key: journalKey(entry.index, kind), value: encodeEntry(entry) }]);
   }
 
-  /** Deletes the copies of `archive` entries in [first, end), but for those in `kept`. */
-  async deleteArchiveRange(first: LogIndex, end: LogIndex, kept: ReadonlySet<number>): Promise<void> {
+  /** Deletes the copies of `archive` entries in [first, end), except those in `retained`. */
+  async deleteArchiveRange(first: LogIndex, end: LogIndex, retained: ReadonlySet<number>): Promise<void> {
     this.#storage.assertUsable();
     const keys = await this.#storage.keyValue.keys({ gte: journalKey(first), lt: journalKey(end) });
-    const others = keys.filter((key) => !kept.has(indexOfJournalKey(key)));
-    if (others.length > 0) await this.#storage.write(others.map((key) => ({ type: 'del', key })));
+    const obsolete = keys.filter((key) => !retained.has(parseJournalKey(key)));
+    if (obsolete.length > 0) await this.#storage.write(obsolete.map((key) => ({ type: 'del', key })));
   }
 }

@@ -5,11 +5,11 @@
 import type { KeyValueOperation } from '../../platform/key-value.ts';
 import { asIndex, type Entry, type LogIndex, type LogPosition } from '../../raft/types.ts';
 import { encodeBaseRecord } from './base-record.ts';
-import { recordOf } from './entry.ts';
+import { getEntryRecord } from './entry.ts';
 import { invariant, InvariantError } from '../../raft/invariant.ts';
-import { baseKey, entryKey, journalKey, journalKindOf } from './log-keys.ts';
+import { baseKey, entryKey, journalKey, getJournalKind } from './log-keys.ts';
 import type { Batch } from './staged-writes.ts';
-import { noteOfReplaced } from './replaced-entries.ts';
+import { createReplacedMarker } from './replaced-entries.ts';
 import type { LogStorage } from './log-storage.ts';
 
 /** The log on disk before the batch is written. */
@@ -19,27 +19,34 @@ export interface DurableLog {
   readonly last: LogPosition;
 }
 
-/** The first entry of a batch must chain to the entry before it on disk. Otherwise this log has diverged. */
-export async function assertChained({ puts, base, below, position }: Batch, durable: DurableLog): Promise<void> {
-  if (base !== null && below === durable.last) await assertHeld(durable.storage, base.position, puts);
+/**
+ * Asserts that the first entry of a batch chains to its predecessor on disk. A mismatch means that this log has
+ * diverged.
+ */
+export async function assertChained({ puts, base, previous, position }: Batch, durable: DurableLog): Promise<void> {
+  if (base !== null && previous === durable.last) await assertBaseMatches(durable.storage, base.position, puts);
   const [first] = puts;
   if (first === undefined) return;
   invariant(puts.length === position.index - first.index + 1, 'a batch has no gaps');
-  if (first.index === below.index + 1) {
-    invariant(first.previousHash === below.hash, `entry ${first.index} does not chain to the disk's last entry`);
+  if (first.index === previous.index + 1) {
+    invariant(first.previousHash === previous.hash, `entry ${first.index} does not chain to the disk's last entry`);
     return;
   }
   const index = asIndex(first.index - 1);
-  const before = index === durable.base.index ? durable.base.hash : await durable.storage.readEntryHash(index);
-  if (before !== null && before !== first.previousHash) {
+  const previousHash = index === durable.base.index ? durable.base.hash : await durable.storage.readEntryHash(index);
+  if (previousHash !== null && previousHash !== first.previousHash) {
     throw new InvariantError(`entry ${first.index} does not chain to this node's entry ${index}: the logs diverged`);
   }
 }
 
-/** The log must have the cluster's entry at the new base. Otherwise it has diverged, and is not trimmed (rule E1). */
-async function assertHeld(storage: LogStorage, { index, hash }: LogPosition, puts: readonly Entry[]): Promise<void> {
-  const here = puts.find((entry) => entry.index === index)?.hash ?? (await storage.readEntryHash(index));
-  if (here !== null && here !== hash) {
+/** Asserts that the local entry at the new base matches the cluster's. A diverged log must not be trimmed (rule E1). */
+async function assertBaseMatches(
+  storage: LogStorage,
+  { index, hash }: LogPosition,
+  puts: readonly Entry[],
+): Promise<void> {
+  const localHash = puts.find((entry) => entry.index === index)?.hash ?? (await storage.readEntryHash(index));
+  if (localHash !== null && localHash !== hash) {
     throw new InvariantError(
       `entry ${index} of this node is not the one that the cluster trims its log up to: the logs diverged`,
     );
@@ -57,9 +64,10 @@ export function encodeBatch(
     operations.push({ type: 'del', key: entryKey(index) });
   }
   for (const entry of puts) {
-    operations.push({ type: 'put', key: entryKey(entry.index), value: recordOf(entry) });
-    const kind = journalKindOf(entry);
-    if (kind !== null) operations.push({ type: 'put', key: journalKey(entry.index, kind), value: recordOf(entry) });
+    operations.push({ type: 'put', key: entryKey(entry.index), value: getEntryRecord(entry) });
+    const kind = getJournalKind(entry);
+    if (kind !== null)
+      operations.push({ type: 'put', key: journalKey(entry.index, kind), value: getEntryRecord(entry) });
   }
   return operations;
 }
@@ -67,5 +75,5 @@ export function encodeBatch(
 /** Returns the marker for the entries on disk that a batch replaces or deletes, if there are any. */
 export function markReplacedEntries({ puts, position, sequence }: Batch, durableLast: LogIndex): KeyValueOperation[] {
   const first = puts[0]?.index ?? position.index + 1;
-  return first <= durableLast ? [noteOfReplaced(first, durableLast, sequence)] : [];
+  return first <= durableLast ? [createReplacedMarker(first, durableLast, sequence)] : [];
 }

@@ -12,8 +12,8 @@ import type { KeyValueStore } from '../../platform/key-value.ts';
 import { asIndex, type Entry, type LogIndex, type LogPosition } from '../../raft/types.ts';
 import { type BaseRecord, decodeBaseRecord } from './base-record.ts';
 import { BlockReader } from '../blocks/block-reader.ts';
-import { CorruptionError } from '../damaged.ts';
-import { decodeEntry, faultOf, getPosition } from './entry.ts';
+import { CorruptionError } from '../storage-errors.ts';
+import { decodeEntry, findHashError, getPosition } from './entry.ts';
 import type { Finding } from '../finding.ts';
 import { indexedBlock, type IndexedBlock, noBlock } from '../blocks/indexed-block.ts';
 import { Summarizer } from '../blocks/summariser.ts';
@@ -74,7 +74,7 @@ export class LogCheck {
       base = decodeBaseRecord(record);
     } catch (error) {
       if (!(error instanceof CorruptionError)) throw error;
-      tell('the base record', error.what);
+      tell('the base record', error.reason);
       return null;
     }
     const last = newest === undefined ? null : parseEntryKey(newest);
@@ -124,12 +124,12 @@ export class LogCheck {
     try {
       if (record instanceof DiskError) throw new CorruptionError(`entry ${index}`, record.message);
       const entry = decodeEntry(record, index);
-      const fault = faultOf(entry);
+      const fault = findHashError(entry);
       if (fault === null) return entry;
       this.#tell(index, fault);
     } catch (error) {
       if (!(error instanceof CorruptionError)) throw error;
-      this.#tell(index, error.what);
+      this.#tell(index, error.reason);
     }
     return null;
   }
@@ -146,7 +146,7 @@ export class LogCheck {
       return { ...block, fingerprints: [...block.fingerprints] };
     } catch (error) {
       if (!(error instanceof CorruptionError)) throw error;
-      this.#tell(entry.index, `the block in it is damaged: ${error.what}`);
+      this.#tell(entry.index, `the block in it is damaged: ${error.reason}`);
       return null;
     }
   }

@@ -5,11 +5,11 @@
  *   deletedTo <= durable base,  deletedTo <= every pin
  */
 import { asIndex, emptyLog, type LogIndex } from '../../raft/types.ts';
-import { type CleaningRecord, decodeCleaning, encodeCleaning } from './cleaning-record.ts';
-import { cleaningKey } from './log-keys.ts';
-import { deleteStep, nextStep, readableRange } from './delete-steps.ts';
+import { type PurgeRecord, decodePurgeRecord, encodePurgeRecord } from './purge-record.ts';
+import { purgeKey } from './log-keys.ts';
+import { deleteStep, findNextStep, verifyRangeReadable } from './delete-steps.ts';
 import type { LogStorage } from './log-storage.ts';
-import { replacedIn } from './replaced-entries.ts';
+import { listReplacedMarkers } from './replaced-entries.ts';
 
 export interface LogCompactorDeps {
   readonly storage: LogStorage;
@@ -57,7 +57,7 @@ export class LogCompactor {
   async deleteTrimmed(): Promise<number> {
     this.#storage.assertUsable();
     const end = this.#garbageEnd;
-    const step = await nextStep(this.#storage.keyValue, end);
+    const step = await findNextStep(this.#storage.keyValue, end);
     if (step.length === 0) this.#deletedTo = end;
     this.#storage.assertUsable();
     try {
@@ -84,7 +84,7 @@ export class LogCompactor {
     if (!this.#hasReplaced) return;
     this.#hasReplaced = false;
     try {
-      for (const { key, first, last } of await replacedIn(this.#storage.keyValue)) {
+      for (const { key, first, last } of await listReplacedMarkers(this.#storage.keyValue)) {
         await this.forgetBefore(first, last);
         await this.#storage.write([{ type: 'del', key }]);
       }
@@ -100,7 +100,7 @@ export class LogCompactor {
    */
   async forgetBefore(first: LogIndex, last: LogIndex): Promise<void> {
     this.#storage.assertUsable();
-    const keys = await readableRange(this.#storage.keyValue, first, last);
+    const keys = await verifyRangeReadable(this.#storage.keyValue, first, last);
     this.#storage.assertUsable();
     try {
       await this.#storage.keyValue.compact(keys);
@@ -110,12 +110,12 @@ export class LogCompactor {
   }
 
   /** How far deleted traces were taken out of the files of this node; null: never, or the record is damaged. */
-  readCleaning(): Promise<CleaningRecord | null> {
-    return this.#storage.readIntact(cleaningKey, decodeCleaning);
+  readCleaning(): Promise<PurgeRecord | null> {
+    return this.#storage.readIntact(purgeKey, decodePurgeRecord);
   }
 
-  async noteCleaning(record: CleaningRecord): Promise<void> {
+  async noteCleaning(record: PurgeRecord): Promise<void> {
     this.#storage.assertUsable();
-    await this.#storage.write([{ type: 'put', key: cleaningKey, value: encodeCleaning(record) }]);
+    await this.#storage.write([{ type: 'put', key: purgeKey, value: encodePurgeRecord(record) }]);
   }
 }

@@ -1,44 +1,46 @@
-/** Keys of the `log` store. Entry keys only grow, so LevelDB moves its files between levels and never merges them. */
+/**
+ * The key layout of the `log` store. Entry keys increase monotonically, so LevelDB moves its files between levels
+ * without merging them.
+ */
 import { asIndex, type Entry, type LogIndex } from '../../raft/types.ts';
 import { getUint32, getUint64, setUint32, setUint64, toDataView } from '../record.ts';
 
 const replacedPrefix = 0x64;
 const entryPrefix = 0x65;
-/** By the kind of entry. */
 const journalPrefixes = { archive: 0x6a, erase: 0x78 } as const;
 export type JournalKind = keyof typeof journalPrefixes;
 
-/** Sorts before every entry. */
+/** Sorts before all entries. */
 export const baseKey: Uint8Array = Uint8Array.of(0x62);
-/** See cleaning-record.ts. Sorts before every entry, too. */
-export const cleaningKey: Uint8Array = Uint8Array.of(0x63);
-/** See replaced-entries.ts. These keys sort before every entry, too. */
+/** The key of the `PurgeRecord`. Sorts before all entries. */
+export const purgeKey: Uint8Array = Uint8Array.of(0x63);
+/** The key of a marker for replaced entries (see replaced-entries.ts). Sorts before all entries. */
 export function replacedKey(first: number, last: number, sequence: number): Uint8Array {
   const key = new Uint8Array(25);
   key[0] = replacedPrefix;
-  for (const [at, number] of [first, last, sequence].entries()) setUint64(toDataView(key), 1 + 8 * at, number);
+  for (const [i, value] of [first, last, sequence].entries()) setUint64(toDataView(key), 1 + 8 * i, value);
   return key;
 }
 export const replacedEnd: Uint8Array = Uint8Array.of(replacedPrefix + 1);
-/** Sorts behind every entry. */
+/** Sorts after all entries. */
 export const entriesEnd: Uint8Array = Uint8Array.of(entryPrefix + 1);
 
-export const entryKey = (index: LogIndex | number): Uint8Array => keyOf(entryPrefix, index);
+export const entryKey = (index: LogIndex | number): Uint8Array => encodeKey(entryPrefix, index);
 
-/** The copy of an `archive` entry that stays when the log is trimmed, or that of an `erase` entry. */
+/** The key of the copy of an `archive` or `erase` entry that survives trimming. */
 export const journalKey = (index: LogIndex, kind: JournalKind = 'archive'): Uint8Array =>
-  keyOf(journalPrefixes[kind], index);
+  encodeKey(journalPrefixes[kind], index);
 
-/** Sorts behind the copies of all `erase` entries. */
+/** Sorts after all journal copies. */
 export const journalEnd: Uint8Array = Uint8Array.of(journalPrefixes.erase + 1);
 
-export const indexOfJournalKey = (key: Uint8Array): LogIndex => asIndex(getUint64(toDataView(key), 1));
+export const parseJournalKey = (key: Uint8Array): LogIndex => asIndex(getUint64(toDataView(key), 1));
 
-/** null: no copy of the entry stays. */
-export const journalKindOf = ({ kind }: Pick<Entry, 'kind'>): JournalKind | null =>
+/** Returns null for entries that have no journal copy. */
+export const getJournalKind = ({ kind }: Pick<Entry, 'kind'>): JournalKind | null =>
   kind === 'archive' || kind === 'erase' ? kind : null;
 
-function keyOf(prefix: number, index: number): Uint8Array {
+function encodeKey(prefix: number, index: number): Uint8Array {
   const key = new Uint8Array(9);
   key[0] = prefix;
   setUint32(key, 1, Math.floor(index / 2 ** 32));
@@ -46,7 +48,7 @@ function keyOf(prefix: number, index: number): Uint8Array {
   return key;
 }
 
-/** The index in an entry's key; null for a key that no version writes. */
+/** Returns the index in an entry key, or null if the key is malformed. */
 export function parseEntryKey(key: Uint8Array): number | null {
   if (key.length !== 9 || key[0] !== entryPrefix) return null;
   const index = getUint32(key, 1) * 2 ** 32 + getUint32(key, 5);

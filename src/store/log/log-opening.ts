@@ -9,10 +9,10 @@ import type { KeyValueStore } from '../../platform/key-value.ts';
 import type { Entry, LogIndex, LogPosition } from '../../raft/types.ts';
 import { asIndex } from '../../raft/types.ts';
 import type { BaseRecord } from './base-record.ts';
-import { CorruptionError } from '../damaged.ts';
-import { decodeEntry, faultOf, getPosition } from './entry.ts';
+import { CorruptionError } from '../storage-errors.ts';
+import { decodeEntry, findHashError, getPosition } from './entry.ts';
 import { entriesEnd, entryKey, parseEntryKey } from './log-keys.ts';
-import { noteOfReplaced } from './replaced-entries.ts';
+import { createReplacedMarker } from './replaced-entries.ts';
 import { type Hole, type LogPromise, VerifiedTail } from './verified-tail.ts';
 
 export interface OpenedLog {
@@ -81,7 +81,7 @@ export async function openEntries(
   const timeMs = end === null ? base.timeMs : end.timeMs;
   if (strangers.length > 0) {
     await keyValue.batch(
-      strangers.flatMap((index) => [{ type: 'del', key: entryKey(index) }, noteOfReplaced(index, index)]),
+      strangers.flatMap((index) => [{ type: 'del', key: entryKey(index) }, createReplacedMarker(index, index)]),
       { sync: true },
     );
   }
@@ -110,10 +110,10 @@ function tryDecode(index: LogIndex | null, value: Uint8Array): Entry | { readonl
   if (index === null) return { fault: 'its key is damaged' };
   try {
     const entry = decodeEntry(value, index);
-    const fault = faultOf(entry);
+    const fault = findHashError(entry);
     return fault === null ? entry : { fault };
   } catch (error) {
-    if (error instanceof CorruptionError) return { fault: error.what };
+    if (error instanceof CorruptionError) return { fault: error.reason };
     throw error;
   }
 }
@@ -145,7 +145,7 @@ export async function deleteEntriesAbove(keyValue: KeyValueStore, end: number): 
     const keys = await keyValue.keys({ gte: entryKey(end + 1), lt: entriesEnd, reverse: true, limit: deletesMax });
     const [highest] = keys;
     if (highest === undefined) return dropped;
-    const note = noteOfReplaced(end + 1, parseEntryKey(highest) ?? Number.MAX_SAFE_INTEGER - 1);
+    const note = createReplacedMarker(end + 1, parseEntryKey(highest) ?? Number.MAX_SAFE_INTEGER - 1);
     await keyValue.batch([...keys.map((key) => ({ type: 'del' as const, key })), note], { sync: true });
     dropped += keys.length;
   }

@@ -18,9 +18,9 @@ import type { Clock } from '../../platform/clock.ts';
 import { DiskError } from '../../platform/disk-error.ts';
 import { Pause } from '../../platform/pause.ts';
 import { type BlockLog, NotInLogError } from './block-log.ts';
-import { CorruptEntryError } from '../damaged.ts';
+import { CorruptEntryError } from '../storage-errors.ts';
 import { type Limiter, unlimited } from '../../platform/semaphore.ts';
-import { faultOf } from './entry.ts';
+import { findHashError } from './entry.ts';
 import {
   asIndex,
   emptyLog,
@@ -151,7 +151,7 @@ export class LogReader {
     try {
       return await this.#ofThisLog(await this.#options.log.readRange(first, last, bytesMax));
     } catch (error) {
-      if (error instanceof CorruptEntryError) this.meet(error.index, error.what);
+      if (error instanceof CorruptEntryError) this.meet(error.index, error.reason);
       throw error;
     }
   }
@@ -166,7 +166,7 @@ export class LogReader {
       if (entry !== null) await this.#ofThisLog([entry]);
       return entry;
     } catch (error) {
-      if (error instanceof CorruptEntryError) this.meet(error.index, error.what);
+      if (error instanceof CorruptEntryError) this.meet(error.index, error.reason);
       throw error;
     }
   }
@@ -320,7 +320,7 @@ export class LogReader {
       if (known === undefined || known === by) return hash;
       this.meet(above, `it is of term ${by} instead of ${known}`);
     } catch (error) {
-      if (error instanceof CorruptEntryError) this.meet(error.index, error.what);
+      if (error instanceof CorruptEntryError) this.meet(error.index, error.reason);
       // A failed disk read is tried again later, and ends the node elsewhere if it must. A trimmed entry is no error.
       else if (!(error instanceof DiskError || error instanceof NotInLogError)) throw error;
     }
@@ -338,7 +338,7 @@ export class LogReader {
         index <= (base?.position.index ?? 0)
           ? await this.#inJournal({ index, hash })
           : (await this.tryReadRange(index, index, 0))[0];
-      return entry?.hash === hash && faultOf(entry) === null ? entry : null;
+      return entry?.hash === hash && findHashError(entry) === null ? entry : null;
     } catch (error) {
       if (error instanceof CorruptEntryError || error instanceof NotInLogError || error instanceof DiskError)
         return null;
@@ -370,7 +370,8 @@ export class LogReader {
     const damage = this.#damaged.get(entry.index);
     if (this.#closed || damage === undefined || damage.answered || damage.hash !== entry.hash) return;
     const known = this.#standing.termAt(entry.index) ?? entry.term;
-    const fault = faultOf(entry) ?? (known === entry.term ? null : `it is of term ${entry.term} instead of ${known}`);
+    const fault =
+      findHashError(entry) ?? (known === entry.term ? null : `it is of term ${entry.term} instead of ${known}`);
     if (fault !== null) {
       this.#options.logger.warn(
         { index: entry.index, peer: from, fault },
@@ -408,7 +409,7 @@ export class LogReader {
     } catch (error) {
       // The next entry, which names this one, was damaged since the request. It is repaired first.
       if (!(error instanceof CorruptEntryError)) throw error;
-      this.meet(error.index, error.what);
+      this.meet(error.index, error.reason);
       damage.answered = false;
       damage.retryAtMs = 0;
       return;
@@ -417,7 +418,7 @@ export class LogReader {
   }
 
   /**
-   * Writes a committed entry again, without traces that were deleted (`rewrittenEntry`). Resolves with whether it was written: not if it
+   * Writes a committed entry again, without traces that were deleted (`withPurgedPayload`). Resolves with whether it was written: not if it
    * has expired. Rejects with `CorruptEntryError`.
    */
   rewrite(entry: Entry): Promise<boolean> {

@@ -5,10 +5,10 @@
 import { DiskError } from '../../platform/disk-error.ts';
 import type { KeyValueStore, KeyValueOperation } from '../../platform/key-value.ts';
 import { asIndex, type Entry, type EntryHash, type LogIndex } from '../../raft/types.ts';
-import { CorruptEntryError, CorruptionError } from '../damaged.ts';
+import { CorruptEntryError, CorruptionError } from '../storage-errors.ts';
 import { decodeEntry } from './entry.ts';
 import { entryKey } from './log-keys.ts';
-import { writeFailure } from './write-failure.ts';
+import { createWriteError } from './write-failure.ts';
 
 export class LogStorage {
   readonly keyValue: KeyValueStore;
@@ -39,7 +39,7 @@ export class LogStorage {
   /** Makes the log unusable, and returns the error that every later call rejects with. */
   failWrite(cause: unknown): Error {
     if (this.#failure === null) {
-      this.#failure = writeFailure('the log', cause);
+      this.#failure = createWriteError('the log', cause);
       this.onWriteFailure(this.#failure);
     }
     return this.#failure;
@@ -99,6 +99,6 @@ export function decodeStoredEntry(index: LogIndex, record: Uint8Array | undefine
     return decodeEntry(record, index);
   } catch (error) {
     if (!(error instanceof CorruptionError)) throw error;
-    throw new CorruptEntryError(index, error.what, { cause: error });
+    throw new CorruptEntryError(index, error.reason, { cause: error });
   }
 }

@@ -1,6 +1,6 @@
 /**
- * Changes of the log that wait for the disk. They get there in the order of their staging. None is lost or overtaken, even
- * when the log is truncated, grows and is truncated again during a write (bug e9).
+ * A queue of log writes that are not yet on disk. They are written in the order in which they were staged. No write is
+ * lost or reordered, even if the log is truncated, extended and truncated again during a flush (bug e9).
  */
 import { invariant } from '../../raft/invariant.ts';
 import {
@@ -14,22 +14,22 @@ import {
 } from '../../raft/types.ts';
 import { entryHeadBytes, getPosition } from './entry.ts';
 
-export const isBase = (write: LogWrite): write is BaseWrite => 'base' in write;
+export const isBaseWrite = (write: LogWrite): write is BaseWrite => 'base' in write;
 
-/** The net effect of some staged writes, applied at once. */
+/** The net effect of several staged writes, applied atomically. */
 export interface Batch {
-  /** Gapless, ascending. */
+  /** Consecutive entries in ascending order. */
   readonly puts: readonly Entry[];
-  /** The new base record; null: as it is. */
+  /** The new base, or null if it is unchanged. */
   readonly base: LogBase | null;
-  /** Where the batch continues the log on disk: at its durable end, or at a base that replaces the log. */
-  readonly below: LogPosition;
-  /** The last entry of the batch, and of the log on disk afterwards. Entries behind it are deleted. */
+  /** The position that the batch continues from: the durable end of the log, or a base that replaces the log. */
+  readonly previous: LogPosition;
+  /** The last entry of the batch, which becomes the end of the log on disk. Any later entries are deleted. */
   readonly position: LogPosition;
   readonly sequence: number;
 }
 
-const bytesOf = ({ payload }: Entry): number => payload.length + entryHeadBytes;
+const getEntryBytes = ({ payload }: Entry): number => payload.length + entryHeadBytes;
 
 export class StagedWrites {
   #writes: LogWrite[] = [];
@@ -39,65 +39,65 @@ export class StagedWrites {
     return this.#writes.length === 0;
   }
 
-  /** Bytes of all entries. */
+  /** The total size of the staged entries. */
   get bytes(): number {
     return this.#bytes;
   }
 
   push(write: LogWrite): void {
-    const before = this.#writes.at(-1)?.sequence ?? 0;
-    invariant(write.sequence > before, 'writes are staged in the order of their sequence');
+    const lastSequence = this.#writes.at(-1)?.sequence ?? 0;
+    invariant(write.sequence > lastSequence, 'writes are staged in the order of their sequence');
     this.#writes.push(write);
-    if (!isBase(write)) for (const entry of write.entries) this.#bytes += bytesOf(entry);
+    if (!isBaseWrite(write)) for (const entry of write.entries) this.#bytes += getEntryBytes(entry);
   }
 
   /**
-   * Takes writes up to `bytesMax`, but at least one entry. A write that does not fit any more is split between its
-   * entries. `durable` is the end of the log on disk.
+   * Dequeues writes up to `maxBytes`, but at least one entry. A write that does not fit is split at an entry boundary.
+   * `durable` is the end of the log on disk.
    */
-  takeBatch(durable: LogPosition, bytesMax: number): Batch {
+  takeBatch(durable: LogPosition, maxBytes: number): Batch {
     let puts: Entry[] = [];
     let base: LogBase | null = null;
-    let below = durable;
+    let previous = durable;
     let bytes = 0;
     let sequence = 0;
     for (let [write] = this.#writes; write !== undefined; [write] = this.#writes) {
-      if (isBase(write)) {
-        // The entries that the base replaces go into a batch of their own: a batch has no gap.
+      if (isBaseWrite(write)) {
+        // A batch must have no gaps, so entries that the base replaces go into a separate batch.
         if (write.replacesLog && puts.length > 0) break;
         ({ base, sequence } = write);
-        if (write.replacesLog) below = base.position;
+        if (write.replacesLog) previous = base.position;
         this.#writes.shift();
         continue;
       }
       const { truncateFrom, entries } = write;
-      let taken = 0;
+      let count = 0;
       for (const entry of entries) {
-        if (bytes + bytesOf(entry) > bytesMax && puts.length + taken > 0) break;
-        bytes += bytesOf(entry);
-        taken += 1;
+        if (bytes + getEntryBytes(entry) > maxBytes && puts.length + count > 0) break;
+        bytes += getEntryBytes(entry);
+        count += 1;
       }
-      if (taken === 0) break;
+      if (count === 0) break;
       if (truncateFrom !== null) puts = puts.filter(({ index }) => index < truncateFrom);
-      puts.push(...entries.slice(0, taken));
+      puts.push(...entries.slice(0, count));
       ({ sequence } = write);
       this.#writes.shift();
-      if (taken === entries.length) continue;
-      this.#writes.unshift({ sequence, truncateFrom: null, entries: entries.slice(taken) });
+      if (count === entries.length) continue;
+      this.#writes.unshift({ sequence, truncateFrom: null, entries: entries.slice(count) });
       break;
     }
     this.#bytes -= bytes;
     const last = puts.at(-1);
-    return { puts, base, below, position: last === undefined ? below : getPosition(last), sequence };
+    return { puts, base, previous, position: last === undefined ? previous : getPosition(last), sequence };
   }
 
-  /** How far a disk that holds the log up to `end` agrees with it once all these writes are done. */
-  agreesUpTo(end: LogIndex): LogIndex {
-    let agreed: number = end;
+  /** Given a log on disk that ends at `end`, returns the highest index that the staged writes leave unchanged. */
+  getMatchingPrefix(end: LogIndex): LogIndex {
+    let matching: number = end;
     for (const write of this.#writes) {
-      if (!isBase(write)) agreed = Math.min(agreed, (write.truncateFrom ?? Infinity) - 1);
-      else if (write.replacesLog) agreed = write.base.position.index;
+      if (!isBaseWrite(write)) matching = Math.min(matching, (write.truncateFrom ?? Infinity) - 1);
+      else if (write.replacesLog) matching = write.base.position.index;
     }
-    return asIndex(agreed);
+    return asIndex(matching);
   }
 }

@@ -1,11 +1,14 @@
-/** Finds where terms begin in a log, with few reads: terms never fall, so equal terms have no other between them. */
+/**
+ * Finds term boundaries by binary search. Terms never decrease, so all entries between two entries of the same term
+ * also have that term.
+ */
 import { asIndex, type Term, type TermRun } from '../../raft/types.ts';
-import { CorruptionError } from '../damaged.ts';
+import { CorruptionError } from '../storage-errors.ts';
 
 /**
- * The runs of [first, last]; none when the range is empty. A damaged entry between two entries of the same term is
- * skipped (rule A4: it costs neither vote nor lead). A damaged entry where a term may begin rejects with its
- * `CorruptEntryError`.
+ * Returns the term runs in [first, last], or none if the range is empty. A corrupt entry between two entries of the
+ * same term is skipped, so it does not keep the node from voting or leading (rule A4). Rejects with `CorruptEntryError`
+ * if a corrupt entry may be at a term boundary.
  */
 export async function findTermRuns(
   first: number,
@@ -15,14 +18,14 @@ export async function findTermRuns(
   if (last < first) return [];
   const runs: TermRun[] = [];
 
-  /** Adds the runs that begin in (low, high]. */
+  /** Adds the runs that start in (low, high]. */
   const search = async (low: number, lowTerm: Term, high: number, highTerm: Term): Promise<void> => {
     if (lowTerm === highTerm) return;
     if (high === low + 1) {
       runs.push({ term: highTerm, first: asIndex(high) });
       return;
     }
-    const middle = await readNear(low, high, termAt);
+    const middle = await readNearMiddle(low, high, termAt);
     await search(low, lowTerm, middle.index, middle.term);
     await search(middle.index, middle.term, high, highTerm);
   };
@@ -33,14 +36,14 @@ export async function findTermRuns(
   return runs;
 }
 
-/** A readable entry strictly between `low` and `high`, as close to the middle as possible. */
-async function readNear(
+/** Returns the readable entry closest to the midpoint, strictly between `low` and `high`. */
+async function readNearMiddle(
   low: number,
   high: number,
   termAt: (index: number) => Promise<Term>,
 ): Promise<{ index: number; term: Term }> {
   const middle = Math.floor((low + high) / 2);
-  let damage: unknown;
+  let firstError: unknown;
   for (let distance = 0; middle - distance > low || middle + distance < high; distance += 1) {
     for (const index of distance === 0 ? [middle] : [middle + distance, middle - distance]) {
       if (index <= low || index >= high) continue;
@@ -48,9 +51,9 @@ async function readNear(
         return { index, term: await termAt(index) };
       } catch (error) {
         if (!(error instanceof CorruptionError)) throw error;
-        damage ??= error;
+        firstError ??= error;
       }
     }
   }
-  throw damage;
+  throw firstError;
 }

@@ -1,6 +1,6 @@
 /**
- * The payload of a trim entry: the new base of the log (rule E1). The leader makes the whole base, as of that position.
- * So every node takes the very same base, even a node that has not seen all entries up to there.
+ * Encodes the payload of a trim entry, which is the new base of the log (rule E1). The leader computes the complete
+ * base as of that position, so every node installs an identical base, even one that has not seen all earlier entries.
  */
 import type { LogBase } from '../../raft/types.ts';
 import { parseJson, readFields } from '../record.ts';
@@ -12,8 +12,8 @@ export function encodeTrim(base: LogBase): Uint8Array {
   return Buffer.from(JSON.stringify(fields), 'utf8');
 }
 
-/** Throws `DamagedError` for a payload that no version writes. */
+/** Throws `CorruptionError` if the payload is malformed. */
 export function decodeTrim(payload: Uint8Array): LogBase {
-  const where = 'a trim entry';
-  return readFields(logBase, parseJson(payload, where), where);
+  const location = 'a trim entry';
+  return readFields(logBase, parseJson(payload, location), location);
 }

@@ -1,25 +1,27 @@
 /**
- * The error with which a node stops after a failed write: nothing is tried again (rule A5). Requests that are still in
- * flight fail with the same error, so it is retryable: another node can serve them.
+ * The error that stops a node after a failed write, which is never retried (rule A5). Requests in flight fail with the
+ * same error. It is retryable, because another node can serve them.
  */
 import { QuorateError } from '../../common/errors.ts';
 import { DiskError } from '../../platform/disk-error.ts';
 
-/** @param what could not be written: `the log`, `the hard state` */
-export function writeFailure(what: string, cause: unknown): QuorateError {
+/** @param target what could not be written: `the log` or `the hard state` */
+export function createWriteError(target: string, cause: unknown): QuorateError {
   const isFull = cause instanceof DiskError && cause.code === 'full';
   const error = new QuorateError(
     'unavailable',
     isFull
-      ? `${what} could not be written, because the disk is full: restart the node. It deletes its ballast file to have room, and takes exports again once disk space is free`
-      : `${what} could not be written (${reasonOf(cause)}): check the disk, then restart the node`,
+      ? `${target} could not be written, because the disk is full: restart the node. It deletes its ballast file to have room, and takes exports again once disk space is free`
+      : `${target} could not be written (${getRootMessage(cause)}): check the disk, then restart the node`,
   );
   error.cause = cause;
   return error;
 }
 
-/** What the operating system or LevelDB said: it names the file. */
-function reasonOf(cause: unknown): string {
+/**
+ * Returns the innermost cause's message, which comes from the operating system or LevelDB and includes the file name.
+ */
+function getRootMessage(cause: unknown): string {
   if (!(cause instanceof Error)) return String(cause);
-  return cause.cause instanceof Error ? reasonOf(cause.cause) : cause.message;
+  return cause.cause instanceof Error ? getRootMessage(cause.cause) : cause.message;
 }

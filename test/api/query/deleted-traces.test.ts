@@ -9,8 +9,8 @@ import { jaegerMethods } from '../../../src/api/jaeger/grpc-methods.ts';
 import { readExportResponse } from '../../../src/otlp/responses.ts';
 import { realCodec } from '../../../src/platform/real/codec.ts';
 import { BlockReader } from '../../../src/store/blocks/block-reader.ts';
-import { faultOf } from '../../../src/store/log/entry.ts';
-import { readPiece } from '../../../src/store/log/log-piece.ts';
+import { findHashError } from '../../../src/store/log/entry.ts';
+import { readSegment } from '../../../src/store/log/log-segment.ts';
 import { writeObject } from '../../../src/otlp/write-object.ts';
 import { TraceCleaner } from '../../../src/replication/maintenance/trace-cleaner.ts';
 import { GrpcClient } from '../../support/grpc-client.ts';
@@ -118,10 +118,10 @@ test.each([...jaegerMethods.keys()])('%s does not find them', async (path) => {
 test('a copy of the log, for backups and Parquet files, lacks them', async () => {
   const { body } = await fetch(`${cleared.url}/api/v1/log`);
   if (body === null) throw new Error('an answer without a body');
-  const { entries } = await readPiece(body);
+  const { entries } = await readSegment(body);
   const texts: string[] = [];
   for await (const entry of entries) {
-    expect(faultOf(entry)).toBeNull();
+    expect(findHashError(entry)).toBeNull();
     if (entry.kind !== 'block') continue;
     const frames = [...new BlockReader(entry.payload, realCodec).frames()];
     texts.push(

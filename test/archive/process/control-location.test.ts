@@ -6,7 +6,7 @@ import { nameOfRenamed, spansKey } from '../../../src/archive/file-name.ts';
 import type { OwnerClaim } from '../../../src/archive/location-control.ts';
 import { archiveProcess } from '../../../src/archive/process/writing-process.ts';
 import { asIndex, asTerm, type Entry, zeroHash } from '../../../src/raft/types.ts';
-import { epochOf } from '../../../src/store/epoch.ts';
+import { getClusterEpoch } from '../../../src/store/epoch.ts';
 import type { ArchivedFile } from '../../../src/store/log/archive-record.ts';
 import { directoryForTest } from '../../support/for-test.ts';
 import { exportWithWord } from '../../support/word-in-span.ts';
@@ -20,7 +20,7 @@ afterAll(async () => worker.close());
 const { control } = worker;
 
 const [previous, successor] = ['c', 'c.1.restored'];
-const epoch = epochOf(previous);
+const epoch = getClusterEpoch(previous);
 const asOf = { epoch, term: 2, index: 17 };
 const traceIds = ['1'.repeat(32), '2'.repeat(32)] as const;
 const entry: Entry = {
@@ -35,7 +35,7 @@ control.guard(() => claim);
 
 const write = (first: number): Promise<readonly ArchivedFile[]> =>
   worker.write({
-    ...{ cluster: claim.cluster, isNew: claim.isNew, epoch: epochOf(claim.cluster), keep: [], proofs: true },
+    ...{ cluster: claim.cluster, isNew: claim.isNew, epoch: getClusterEpoch(claim.cluster), keep: [], proofs: true },
     ...{ first: asIndex(first), last: asIndex(first + 5), cleanTo: asIndex(0) },
     ...{ blocks: () => streamOf([[entry]]), around: () => streamOf([]) },
   });
@@ -84,7 +84,7 @@ describe('a missing marker', () => {
     'another cluster has written a file': () =>
       cpSync(
         join(location, spansKey(file.name)),
-        join(location, spansKey(file.name.replace(epoch, epochOf(successor)))),
+        join(location, spansKey(file.name.replace(epoch, getClusterEpoch(successor)))),
       ),
   };
   test.each(Object.entries(obstacles))('is not recreated if %s', async (_, prepare) => {
@@ -118,7 +118,7 @@ test('published state replaces the earlier one, and corrupt state is reported', 
   await control.publish({ epoch, state: { kind: 'holds', holds: [], asOf } });
   await control.publish({ epoch, state: { kind: 'holds', holds, asOf } });
   await control.publish({ epoch, state: { kind: 'files', files: [file] } });
-  const survey = (): ReturnType<typeof control.survey> => control.survey({ epoch: epochOf(successor) });
+  const survey = (): ReturnType<typeof control.survey> => control.survey({ epoch: getClusterEpoch(successor) });
   expect((await survey()).published).toEqual([
     { kind: 'files', files: [file] },
     { kind: 'holds', holds, asOf },

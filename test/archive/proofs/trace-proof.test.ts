@@ -21,7 +21,7 @@ import { countDistinctSpans, decodeProofs, verifyProofs } from '../../../src/arc
 import { decodeProof, encodeProof, type TraceProof, verifyProof } from '../../../src/archive/proofs/trace-proof.ts';
 import { realCodec } from '../../../src/platform/real/codec.ts';
 import { asIndex, zeroHash } from '../../../src/raft/types.ts';
-import { type ArchivedFile, type ArchiveRecord, encodeArchive } from '../../../src/store/log/archive-record.ts';
+import { type ArchivedFile, type ArchiveRecord, encodeArchiveRecord } from '../../../src/store/log/archive-record.ts';
 import { computeFingerprint } from '../../../src/store/blocks/fingerprint.ts';
 import { directoryForTest } from '../../support/for-test.ts';
 import { smallExport } from '../../support/otlp-workload.ts';
@@ -53,7 +53,8 @@ const common = {
   previous: { index: asIndex(0), hash: zeroHash },
   settings: { everyMs: 1, keep: [], proofs: true },
 };
-const payloadOf = (record: object): Uint8Array => encodeArchive({ ...common, ...record } as unknown as ArchiveRecord);
+const payloadOf = (record: object): Uint8Array =>
+  encodeArchiveRecord({ ...common, ...record } as unknown as ArchiveRecord);
 const write = async (first: number, bodies: readonly Uint8Array[]): Promise<ArchivedFile> => {
   const entries = bodies.map((body, n) => ({
     ...{ index: asIndex(first + n), kind: 'block' as const, timeMs: 1_797_516_000_000 + n, payload: blockOf(body, n) },

@@ -6,7 +6,7 @@ import { createVoterConfiguration } from '../../../src/raft/configuration.ts';
 import { asIndex, asNodeId, asReplicaId, emptyLog, type Entry, type LogBase } from '../../../src/raft/types.ts';
 import { BlockLog } from '../../../src/store/log/block-log.ts';
 import { encodeEntry, hashPayload, getPosition, sealEntry } from '../../../src/store/log/entry.ts';
-import { encodePieceStart } from '../../../src/store/log/log-piece.ts';
+import { encodeSegmentHeader } from '../../../src/store/log/log-segment.ts';
 import { encodeTrim } from '../../../src/store/log/trim-record.ts';
 import { ClockSkew } from '../../sim/platform/clock.ts';
 import { SimDiskState } from '../../sim/platform/disk-state.ts';
@@ -36,7 +36,7 @@ entries.push(entryAfter(entries[8] ?? emptyLog));
 function fileOf(first: number, last: number, spoil = (bytes: Buffer): Buffer => bytes): BackupFile {
   const held = entries.slice(first - 1, last);
   const range = { first: asIndex(first), last: asIndex(last), hash: entries[last - 1]?.hash ?? emptyLog.hash };
-  const start = encodePieceStart({ clusterId, ...base(entries[first - 2]) });
+  const start = encodeSegmentHeader({ clusterId, ...base(entries[first - 2]) });
   const bytes = spoil(Buffer.concat([start, ...held.map(encodeEntry)]));
   return {
     ...range,

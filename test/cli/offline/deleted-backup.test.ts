@@ -12,7 +12,7 @@ import {
   decodeDeletions,
   type DeletionList,
   encodeDeletions,
-  joinDeletions,
+  mergeDeletionLists,
 } from '../../../src/store/log/deletion-list.ts';
 import { simCodec } from '../../sim/platform/codec.ts';
 import { SimDiskState } from '../../sim/platform/disk-state.ts';
@@ -79,7 +79,7 @@ test('a backup of before the deletion is restored without it, and knows it from 
   expect(await textsOf(cluster, node, [1, 2, 3, 4])).toEqual([1, 0, 0, 1]);
 
   // The list of the old cluster and that of the new one: each deletion counts once.
-  const joined = joinDeletions([deletions, both]);
+  const joined = mergeDeletionLists([deletions, both]);
   expect(joined?.parts.map(({ deletion }) => deletion)).toEqual([1, 2]);
   const again = await restore(cluster, [old], { id: 'n8', deletions: joined });
   expect(await textsOf(cluster, again, [1, 2, 3])).toEqual([1, 0, 0]);

@@ -2,7 +2,7 @@
 import { type BackupFile, nameOfFile } from '../../../src/cli/offline/backup-file.ts';
 import { asIndex, asNodeId } from '../../../src/raft/types.ts';
 import { getPosition } from '../../../src/store/log/entry.ts';
-import { readPiece } from '../../../src/store/log/log-piece.ts';
+import { readSegment } from '../../../src/store/log/log-segment.ts';
 import { ClockSkew } from '../../sim/platform/clock.ts';
 import type { SimDiskState } from '../../sim/platform/disk-state.ts';
 import { bootSimPlatform, type SimPlatform } from '../../sim/platform/platform.ts';
@@ -23,7 +23,7 @@ export async function fileOf(chunks: readonly Uint8Array[]): Promise<BackupFile>
   const read = async function* (): AsyncGenerator<Uint8Array, void, undefined> {
     yield* chunks;
   };
-  const { base, entries } = await readPiece(read());
+  const { base, entries } = await readSegment(read());
   let { index, hash } = base.position;
   for await (const entry of entries) ({ index, hash } = getPosition(entry));
   const range = { first: asIndex(base.position.index + 1), last: index, hash };

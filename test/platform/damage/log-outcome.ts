@@ -4,7 +4,7 @@ import type { KeyValueStore } from '../../../src/platform/key-value.ts';
 import type { Entry, EntryHash } from '../../../src/raft/types.ts';
 import { asIndex } from '../../../src/raft/types.ts';
 import { BlockLog } from '../../../src/store/log/block-log.ts';
-import { CorruptionError } from '../../../src/store/damaged.ts';
+import { CorruptionError } from '../../../src/store/storage-errors.ts';
 import { decodeEntry, hashPayload } from '../../../src/store/log/entry.ts';
 import { parseEntryKey } from '../../../src/store/log/log-keys.ts';
 import { bytesOf } from '../../sim/platform/ordered-bytes.ts';

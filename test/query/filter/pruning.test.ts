@@ -11,7 +11,7 @@ import { BlockReader } from '../../../src/store/blocks/block-reader.ts';
 import { noTime, type SummaryColumns } from '../../../src/store/blocks/block-summary.ts';
 import { valueTypes } from '../../../src/store/blocks/canonical-value.ts';
 import { Summarizer } from '../../../src/store/blocks/summariser.ts';
-import { TextColumn } from '../../../src/store/varint.ts';
+import { StringColumn } from '../../../src/store/varint.ts';
 import { WindowSummary } from '../../../src/store/index/window-summary.ts';
 import { spanFields } from '../../otlp/bytes.ts';
 import { bytesField, messageField } from '../../support/protobuf-writer.ts';
@@ -20,7 +20,7 @@ import { attribute } from '../../support/shop-model.ts';
 test('attribute names that look the same once they are decoded can be different ones', () => {
   const window = new WindowSummary();
   const one = Uint8Array.of(1);
-  const texts = new TextColumn(Buffer.alloc(0), Uint32Array.of());
+  const texts = new StringColumn(Buffer.alloc(0), Uint32Array.of());
   const columns: SummaryColumns = {
     near: { min: 0, max: 0 },
     far: noTime,
@@ -30,7 +30,7 @@ test('attribute names that look the same once they are decoded can be different 
     bits: Uint8Array.of(0),
     longest: one,
     frames: one,
-    names: new TextColumn(Buffer.from([0xfe, 0xff]), Uint32Array.of(1, 2)),
+    names: new StringColumn(Buffer.from([0xfe, 0xff]), Uint32Array.of(1, 2)),
     nameFlags: Uint8Array.of(valueTypes.integer, valueTypes.text),
     hasMoreNames: false,
   };

@@ -21,7 +21,7 @@ import { sampleTraces } from '../../../src/query/search/trace-sample.ts';
 import { Summarizer } from '../../../src/store/blocks/summariser.ts';
 import { indexedBlock } from '../../../src/store/blocks/indexed-block.ts';
 import { TraceIndex } from '../../../src/store/index/trace-index.ts';
-import { weightOf } from '../../../src/store/log/entry.ts';
+import { getEntryStats } from '../../../src/store/log/entry.ts';
 import { Machine } from '../../store/machine.ts';
 import { isDeep } from '../../support/depth.ts';
 import { SeededRandom } from '../../support/seeded-random.ts';
@@ -84,7 +84,12 @@ class Searcher {
       if (entry === undefined) return;
       const block = indexedBlock(entry, { codec, summariser: this.#summariser });
       const isUnknown = this.#isOld && entry.kind === 'block' && this.#random.below(6) === 0;
-      this.#index.apply(entry.index, entry.hash, isUnknown ? { ...block, summary: 'unknown' } : block, weightOf(entry));
+      this.#index.apply(
+        entry.index,
+        entry.hash,
+        isUnknown ? { ...block, summary: 'unknown' } : block,
+        getEntryStats(entry),
+      );
     }
   }
 

@@ -4,7 +4,7 @@ import { Drain } from '../../../src/replication/ap/drain.ts';
 import type { LocalLog } from '../../../src/replication/ap/own-log.ts';
 import { silentLogger } from '../../../src/common/logger.ts';
 import { asIndex, emptyLog } from '../../../src/raft/types.ts';
-import { LogMetadataTracker } from '../../../src/store/log/log-facts.ts';
+import { LogMetadataTracker } from '../../../src/store/log/log-metadata.ts';
 import { Machine } from '../../store/machine.ts';
 
 test('who waits for a block that is damaged hears that it is lost, and never that it is stored', async () => {

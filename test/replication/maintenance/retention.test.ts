@@ -16,7 +16,7 @@ import {
 } from '../../../src/raft/types.ts';
 import { NotInLogError } from '../../../src/store/log/block-log.ts';
 import { encodeConfiguration } from '../../../src/store/log/configuration-record.ts';
-import { hashPayload, getPosition, sealEntry, weightOf, type EntryWeight } from '../../../src/store/log/entry.ts';
+import { hashPayload, getPosition, sealEntry, getEntryStats, type EntryStats } from '../../../src/store/log/entry.ts';
 import type { WindowSeen } from '../../../src/store/index/window-list.ts';
 import { Retention, type RetentionOptions, windowBounds } from '../../../src/replication/maintenance/retention.ts';
 import { entryAfter } from '../../store/support.ts';
@@ -111,8 +111,8 @@ class Leader {
     });
   }
 
-  weightFrom(first: number, last: number): EntryWeight {
-    const weights = this.entries.slice(first - 1, last).map(weightOf);
+  weightFrom(first: number, last: number): EntryStats {
+    const weights = this.entries.slice(first - 1, last).map(getEntryStats);
     return { bytes: weights.reduce((sum, { bytes }) => sum + bytes, 0), timeMs: weights.at(-1)?.timeMs ?? 0 };
   }
 

@@ -6,7 +6,7 @@ import { asIndex, emptyLog, type Entry, type LogPosition } from '../../../src/ra
 import { createVoterConfiguration } from '../../../src/raft/configuration.ts';
 import { silentLogger } from '../../../src/common/logger.ts';
 import type { BaseRecord } from '../../../src/store/log/base-record.ts';
-import { CorruptEntryError } from '../../../src/store/damaged.ts';
+import { CorruptEntryError } from '../../../src/store/storage-errors.ts';
 import { getPosition } from '../../../src/store/log/entry.ts';
 import { Scrub } from '../../../src/replication/maintenance/scrub.ts';
 import { Machine } from '../../store/machine.ts';

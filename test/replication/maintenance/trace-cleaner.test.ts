@@ -22,13 +22,13 @@ import {
 import { BlockBuilder } from '../../../src/store/blocks/block-builder.ts';
 import { spanCountOf } from '../../../src/store/blocks/block-format.ts';
 import { computeFingerprint } from '../../../src/store/blocks/fingerprint.ts';
-import { ErasedTraceTable } from '../../../src/store/erased-traces.ts';
+import { TombstoneTable } from '../../../src/store/tombstone-set.ts';
 import type { Finding } from '../../../src/store/finding.ts';
 import { TraceIndexer } from '../../../src/store/index/trace-indexer.ts';
-import { CorruptEntryError } from '../../../src/store/damaged.ts';
+import { CorruptEntryError } from '../../../src/store/storage-errors.ts';
 import { BlockLog } from '../../../src/store/log/block-log.ts';
-import { faultOf, getPosition, sealEntry } from '../../../src/store/log/entry.ts';
-import { encodeErase, type EraseRecord } from '../../../src/store/log/erase-record.ts';
+import { findHashError, getPosition, sealEntry } from '../../../src/store/log/entry.ts';
+import { encodeTombstoneRecord, type TombstoneRecord } from '../../../src/store/log/tombstone-record.ts';
 import { LogReader } from '../../../src/store/log/log-reader.ts';
 import { TraceCleaner } from '../../../src/replication/maintenance/trace-cleaner.ts';
 import { exportOf, type SpanText, traceIdOf } from '../../store/exports.ts';
@@ -95,11 +95,11 @@ test.each([
     let node = await openNode(dataDir);
     const [lost, ...reversed] = entries(node.platform, 21).toReversed();
     const blocks = reversed.toReversed();
-    const record: EraseRecord = {
+    const record: TombstoneRecord = {
       ...{ previous: emptyLog, deletion: 1, isLast: true, ticket: null, by: null, atMs: 0, spans: 2 },
       traceIds: traceIdOf(5),
     };
-    const payload = encodeErase(record);
+    const payload = encodeTombstoneRecord(record);
     const draft = entryAfter(getPosition(blocks[19] as Entry), { payload, term: 2 });
     const erase = sealEntry({ ...draft, kind: 'erase' });
     const written = [...blocks, erase];
@@ -116,7 +116,7 @@ test.each([
       expect(await verified(dataDir)).toEqual({ deletedTraces: 1, uncleanBlocks: 2 });
       node = await openNode(dataDir);
     }
-    const erased = new ErasedTraceTable();
+    const erased = new TombstoneTable();
     const fingerprint = computeFingerprint(traceIdOf(5));
     const cleaned = new Set<LogIndex>();
     const cleaner = new TraceCleaner({
@@ -131,7 +131,7 @@ test.each([
     });
     cleaner.look();
     expect(cleaner.state.cleanTo).toBe(0);
-    erased.take({ ...record, index: erase.index });
+    erased.apply({ ...record, index: erase.index });
     // What it rewrote stays in memory, too, for other nodes.
     cleaner.look();
     await cleaner.idle();
@@ -155,9 +155,9 @@ function cleanerOf(
   { damaged, onIndexed = () => undefined }: { readonly damaged?: LogIndex; readonly onIndexed?: () => void },
   log: { base: { readonly position: LogPosition } | null; deletedTo: number } = { base: null, deletedTo: 0 },
 ) {
-  const erased = new ErasedTraceTable();
+  const erased = new TombstoneTable();
   const erase = (deletion: number): void =>
-    erased.take({
+    erased.apply({
       ...{ previous: emptyLog, deletion, isLast: true, ticket: null, by: null, atMs: 0, spans: 1 },
       ...{ traceIds: traceIdOf(deletion), index: asIndex(10 + deletion) },
     });
@@ -214,7 +214,7 @@ test('a deletion that comes while a block is cleaned for another one counts for 
   await machine.wait(cleaner.idle());
   const left = stored.get(first.index) ?? first;
   expect(spanCountOf(left.payload)).toBe(0);
-  expect(faultOf(left)).toBeNull();
+  expect(findHashError(left)).toBeNull();
 });
 
 test('a node that knows a deletion from its disk is not clean before it has applied the log up to there', async () => {

@@ -5,7 +5,7 @@ import { AppendSender } from '../../../src/replication/replica/append-sender.ts'
 import type { AppendRange } from '../../../src/raft/message.ts';
 import type { Raft } from '../../../src/raft/raft.ts';
 import { asBootId, asIndex, asReplicaId, asTerm, type Entry, type ReplicaId } from '../../../src/raft/types.ts';
-import { CorruptEntryError } from '../../../src/store/damaged.ts';
+import { CorruptEntryError } from '../../../src/store/storage-errors.ts';
 import { chain } from '../../store/support.ts';
 
 const entries = chain(6);

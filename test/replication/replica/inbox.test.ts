@@ -39,7 +39,7 @@ let inbox: Inbox;
 beforeEach(() => {
   core = new Core();
   const clock = new SimClock(new SimProcess(new SimScheduler()));
-  const facts = { now: { modeEpoch: 0, early: {} } };
+  const facts = { current: { modeEpoch: 0, early: {} } };
   const link = { send: () => false };
   const driver = { isWriting: () => false, due: () => undefined };
   inbox = new Inbox({ self, core, link, clock, codec: realCodec, facts, ...driver });

@@ -7,7 +7,7 @@ import { blockIdOf, readBlockHeader } from '../../../src/store/blocks/block-form
 import { limits } from '../../../src/common/limits.ts';
 import { BlockBuilder, type SealedBlock } from '../../../src/store/blocks/block-builder.ts';
 import { BlockReader, type OpenSlices } from '../../../src/store/blocks/block-reader.ts';
-import { CorruptionError, UnsupportedFormatError } from '../../../src/store/damaged.ts';
+import { CorruptionError, UnsupportedFormatError } from '../../../src/store/storage-errors.ts';
 import { none, ScopeTable } from '../../../src/store/blocks/scope-table.ts';
 import { bytesField, messageField } from '../../support/protobuf-writer.ts';
 import { computeFingerprint } from '../../../src/store/blocks/fingerprint.ts';

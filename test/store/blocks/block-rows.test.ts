@@ -10,7 +10,7 @@ import { BlockSummary, labelsOf } from '../../../src/store/blocks/block-summary.
 import { BlockJoiner } from '../../../src/store/blocks/join-blocks.ts';
 import { fineBucketOf, type RollupLabels, type Rollups } from '../../../src/store/blocks/rollups.ts';
 import { Summarizer } from '../../../src/store/blocks/summariser.ts';
-import { CorruptionError } from '../../../src/store/damaged.ts';
+import { CorruptionError } from '../../../src/store/storage-errors.ts';
 import { spanFields } from '../../otlp/bytes.ts';
 import { isDeep } from '../../support/depth.ts';
 import { bytesField, messageField, varintField } from '../../support/protobuf-writer.ts';

@@ -64,7 +64,7 @@ class NotingSummariser extends Summarizer {
   override add(raw: Uint8Array, end: number, scopes: readonly Scope[]): void {
     super.add(raw, end, scopes);
     const reader = new VarintReader(raw);
-    while (reader.at < end) {
+    while (reader.offset < end) {
       const { resourceBytes, scopeBytes } = scopes[reader.next()] as Scope;
       const stored = bytesField(2, reader.take(reader.next()));
       const traces = messageField(1, [Buffer.from(resourceBytes), messageField(2, [Buffer.from(scopeBytes), stored])]);
@@ -134,7 +134,7 @@ function readableColumns({ columns, spans }: BlockSummary): ReadableColumns {
     longest: longest.slice(first),
     frames: frames.slice(first),
     spans: spans.slice(first),
-    names: Array.from(names.ends, (_, name) => names.textAt(name)),
+    names: Array.from(names.ends, (_, name) => names.stringAt(name)),
   };
 }
 

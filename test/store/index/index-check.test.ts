@@ -2,7 +2,7 @@
 import { expect, test } from 'vitest';
 import { crc32 } from '../../../src/platform/digest.ts';
 import { asIndex, type Entry } from '../../../src/raft/types.ts';
-import { weightOf } from '../../../src/store/log/entry.ts';
+import { getEntryStats } from '../../../src/store/log/entry.ts';
 import { type Fingerprint, computeFingerprint } from '../../../src/store/blocks/fingerprint.ts';
 import { IndexCheck } from '../../../src/store/index/index-check.ts';
 import { windowKey } from '../../../src/store/index/index-records.ts';
@@ -34,7 +34,7 @@ async function trimmed(base: number): Promise<Machine> {
       expiredWindows: 1,
     });
     for (const entry of entries)
-      index.apply(entry.index, entry.hash, { fingerprints: tracesOf(entry), summary: null }, weightOf(entry));
+      index.apply(entry.index, entry.hash, { fingerprints: tracesOf(entry), summary: null }, getEntryStats(entry));
     await index.flush();
     index.trimTo(asIndex(base));
     await index.maybeFlush();

@@ -128,7 +128,7 @@ export function rowsOf(spans: readonly PlainSpan[]): BlockRollups {
     names('to'),
   ];
   const writer = new ByteWriter();
-  writer.texts([...texts.keys()]);
+  writer.strings([...texts.keys()]);
   let end = 0;
   const columns = {
     placeService,
@@ -147,5 +147,5 @@ export function rowsOf(spans: readonly PlainSpan[]): BlockRollups {
     bucket: Uint16Array.from(rows.flatMap(({ buckets }) => buckets.map(([bucket]) => bucket))),
     counts: Uint32Array.from(rows.flatMap(({ buckets }) => buckets.map(([, ofBucket]) => ofBucket.length))),
   };
-  return new BlockRollups(columns, new VarintReader(writer.bytes).textColumn());
+  return new BlockRollups(columns, new VarintReader(writer.bytes).stringColumn());
 }

@@ -2,10 +2,10 @@ import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import type { KeyValueStore } from '../../../src/platform/key-value.ts';
 import { asHash, asIndex, type EntryHash } from '../../../src/raft/types.ts';
-import { CorruptionError } from '../../../src/store/damaged.ts';
-import { DiskReads } from '../../../src/store/log/disk-reads.ts';
+import { CorruptionError } from '../../../src/store/storage-errors.ts';
+import { DiskReadSemaphore } from '../../../src/store/log/disk-read-semaphore.ts';
 import { type Fingerprint, computeFingerprint } from '../../../src/store/blocks/fingerprint.ts';
-import type { EntryWeight } from '../../../src/store/log/entry.ts';
+import type { EntryStats } from '../../../src/store/log/entry.ts';
 import { windowOfKey } from '../../../src/store/index/index-records.ts';
 import { TraceIndex, type TraceIndexOptions } from '../../../src/store/index/trace-index.ts';
 import { isDeep } from '../../support/depth.ts';
@@ -15,7 +15,7 @@ import { Machine } from '../machine.ts';
 const traceOf = (number: number): Fingerprint => computeFingerprint(traceIdOf(number));
 const hashAt = (index: number): EntryHash => asHash(index.toString(16).padStart(32, '0'));
 /** Entry n has n bytes, a second after the one before. */
-const weightAt = (index: number): EntryWeight => ({ bytes: index, timeMs: index * 1_000 });
+const weightAt = (index: number): EntryStats => ({ bytes: index, timeMs: index * 1_000 });
 const small = { windowTraces: 6, flushEntries: 20, flushMs: 1_000, flushWindows: 3 };
 
 /** A log of blocks: the traces of entry 1, entry 2... */
@@ -150,7 +150,7 @@ describe('trace index', () => {
     applyTo(index, someBlocks, 20);
     await machine.wait(index.flush());
     index.apply(asIndex(21), hashAt(21), { fingerprints: [traceOf(99)], summary: null }, weightAt(21));
-    const reads = new DiskReads(machine.platform.clock, 1).limiter(Infinity);
+    const reads = new DiskReadSemaphore(machine.platform.clock, 1).limiter(Infinity);
     let end = (): void => undefined;
     void reads(() => new Promise<void>((resolve) => (end = resolve)));
     let answer: number[] | null = null;

@@ -2,7 +2,7 @@
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { realCodec } from '../../../src/platform/real/codec.ts';
-import { UnsupportedFormatError } from '../../../src/store/damaged.ts';
+import { UnsupportedFormatError } from '../../../src/store/storage-errors.ts';
 import { RollupAccumulator } from '../../../src/store/index/row-sums.ts';
 import { WindowRollups } from '../../../src/store/index/window-rows.ts';
 import { SeededRandom } from '../../support/seeded-random.ts';

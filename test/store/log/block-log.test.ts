@@ -6,7 +6,7 @@ import { createVoterConfiguration } from '../../../src/raft/configuration.ts';
 import type { Entry } from '../../../src/raft/types.ts';
 import { asIndex, asReplicaId, emptyLog } from '../../../src/raft/types.ts';
 import { BlockLog, NotInLogError } from '../../../src/store/log/block-log.ts';
-import { CorruptEntryError, CorruptionError } from '../../../src/store/damaged.ts';
+import { CorruptEntryError, CorruptionError } from '../../../src/store/storage-errors.ts';
 import { encodeEntry, getPosition } from '../../../src/store/log/entry.ts';
 import { entryKey } from '../../../src/store/log/log-keys.ts';
 import { keyOf } from '../../sim/platform/ordered-bytes.ts';

@@ -3,7 +3,7 @@ import { describe, expect, test } from 'vitest';
 import { asIndex, asReplicaId, type Configuration } from '../../../src/raft/types.ts';
 import { decodeBaseRecord, encodeBaseRecord } from '../../../src/store/log/base-record.ts';
 import { decodeConfiguration, encodeConfiguration } from '../../../src/store/log/configuration-record.ts';
-import { CorruptionError, UnsupportedFormatError } from '../../../src/store/damaged.ts';
+import { CorruptionError, UnsupportedFormatError } from '../../../src/store/storage-errors.ts';
 import { emptyLog } from '../../../src/raft/types.ts';
 
 const [n1, n2, n3, n4] = ['n1#a', 'n2#b', 'n3#c', 'n4#d'].map(asReplicaId) as [never, never, never, never];

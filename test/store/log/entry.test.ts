@@ -1,14 +1,14 @@
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { asHash, asIndex, asTerm, emptyLog, zeroHash } from '../../../src/raft/types.ts';
-import { CorruptionError, UnsupportedFormatError } from '../../../src/store/damaged.ts';
+import { CorruptionError, UnsupportedFormatError } from '../../../src/store/storage-errors.ts';
 import {
   decodeEntry,
   encodeEntry,
-  entryHash,
-  faultOf,
+  computeEntryHash,
+  findHashError,
   hashPayload,
-  rewrittenEntry,
+  withPurgedPayload,
   sealEntry,
   verifyEntry,
 } from '../../../src/store/log/entry.ts';
@@ -31,7 +31,7 @@ const anyEntry = fc
   .chain((entry) =>
     fc.oneof(
       fc.constant(entry),
-      anyPayload.map((payload) => rewrittenEntry(entry, payload, asIndex(7))),
+      anyPayload.map((payload) => withPurgedPayload(entry, payload, asIndex(7))),
     ),
   );
 
@@ -79,12 +79,12 @@ describe('entry', () => {
 
   test('a rewritten payload leaves the hash of the entry, and must be the one that the mark names', () => {
     const entry = entryAfter(emptyLog, { payload: bytesOf('spans of ada, spans of bob') });
-    const rewritten = rewrittenEntry(entry, bytesOf('spans of bob'), asIndex(9));
+    const rewritten = withPurgedPayload(entry, bytesOf('spans of bob'), asIndex(9));
     expect(rewritten.hash).toBe(entry.hash);
-    expect(faultOf(rewritten)).toBeNull();
-    expect(faultOf({ ...rewritten, payload: bytesOf('spans of eve') })).toContain('the hash in its mark');
-    expect(faultOf({ ...entry, payload: rewritten.payload })).toContain('the hash in its header');
-    expect(faultOf({ ...rewritten, timeMs: 5 })).toContain('its header');
+    expect(findHashError(rewritten)).toBeNull();
+    expect(findHashError({ ...rewritten, payload: bytesOf('spans of eve') })).toContain('the hash in its mark');
+    expect(findHashError({ ...entry, payload: rewritten.payload })).toContain('the hash in its header');
+    expect(findHashError({ ...rewritten, timeMs: 5 })).toContain('its header');
   });
 
   test('the hash covers every field of the header', () => {
@@ -97,14 +97,14 @@ describe('entry', () => {
       { ...entry, previousHash: hashPayload(bytesOf('x')) },
       { ...entry, payloadHash: hashPayload(bytesOf('y')) },
     ];
-    expect(new Set([entry, ...others].map(entryHash)).size).toBe(others.length + 1);
-    for (const other of others) expect(faultOf(other)).not.toBeNull();
+    expect(new Set([entry, ...others].map(computeEntryHash)).size).toBe(others.length + 1);
+    for (const other of others) expect(findHashError(other)).not.toBeNull();
   });
 
   test('the hash does not cover the payload itself, so that a payload can be redacted (rule C5)', () => {
     const entry = entryAfter(emptyLog, { payload: bytesOf('a secret') });
     const redacted = { ...entry, payload: bytesOf('') };
-    expect(entryHash(redacted)).toBe(entry.hash);
+    expect(computeEntryHash(redacted)).toBe(entry.hash);
     expect(() => verifyEntry(redacted)).toThrow('its payload does not have the hash in its header');
   });
 

@@ -8,7 +8,7 @@ import { encodeConfiguration } from '../../../src/store/log/configuration-record
 import { encodeEntry, hashPayload, getPosition, sealEntry } from '../../../src/store/log/entry.ts';
 import { entryKey, parseEntryKey } from '../../../src/store/log/log-keys.ts';
 import { decodeTrim, encodeTrim } from '../../../src/store/log/trim-record.ts';
-import { CorruptionError } from '../../../src/store/damaged.ts';
+import { CorruptionError } from '../../../src/store/storage-errors.ts';
 import { type Machine, story } from '../machine.ts';
 import { chain, entriesAfter } from '../support.ts';
 

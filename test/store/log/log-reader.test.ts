@@ -17,7 +17,7 @@ import {
 import { LogReader } from '../../../src/store/log/log-reader.ts';
 import { BlockLog } from '../../../src/store/log/block-log.ts';
 import type { Limiter } from '../../../src/platform/semaphore.ts';
-import { DiskReads } from '../../../src/store/log/disk-reads.ts';
+import { DiskReadSemaphore } from '../../../src/store/log/disk-read-semaphore.ts';
 import { encodeEntry, sealEntry } from '../../../src/store/log/entry.ts';
 import { entryKey } from '../../../src/store/log/log-keys.ts';
 import { keyOf } from '../../sim/platform/ordered-bytes.ts';
@@ -152,7 +152,7 @@ describe('who is asked', () => {
   test('who waits for it keeps no place among the reads of the disk', async () => {
     const stage = await staged();
     stage.flip(5);
-    const reads = new DiskReads(stage.machine.platform.clock, 1).limiter(Infinity);
+    const reads = new DiskReadSemaphore(stage.machine.platform.clock, 1).limiter(Infinity);
     const [damaged, whole] = [stage.read(5, Infinity, reads), stage.read(7, Infinity, reads)];
     await stage.runFor(fewMs);
     expect([damaged.ended, whole.ended]).toMatchObject([null, { hash: stage.entry(7).hash }]);

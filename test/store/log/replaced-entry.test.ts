@@ -6,7 +6,7 @@ import { expect, test } from 'vitest';
 import { createVoterConfiguration } from '../../../src/raft/configuration.ts';
 import { asIndex, asReplicaId, type Entry, emptyLog } from '../../../src/raft/types.ts';
 import { BlockLog } from '../../../src/store/log/block-log.ts';
-import { CorruptionError } from '../../../src/store/damaged.ts';
+import { CorruptionError } from '../../../src/store/storage-errors.ts';
 import { getPosition } from '../../../src/store/log/entry.ts';
 import { entryKey, replacedKey } from '../../../src/store/log/log-keys.ts';
 import { Machine } from '../machine.ts';

@@ -5,7 +5,7 @@ import { openRealPlatform } from '../../../src/platform/real/platform.ts';
 import { createVoterConfiguration } from '../../../src/raft/configuration.ts';
 import { asIndex, asNodeId, asReplicaId, type Entry, emptyLog } from '../../../src/raft/types.ts';
 import { BlockLog } from '../../../src/store/log/block-log.ts';
-import { encodeEntry, getPosition, rewrittenEntry } from '../../../src/store/log/entry.ts';
+import { encodeEntry, getPosition, withPurgedPayload } from '../../../src/store/log/entry.ts';
 import { entryKey } from '../../../src/store/log/log-keys.ts';
 import { LogReader } from '../../../src/store/log/log-reader.ts';
 import { directoryForTest } from '../../support/for-test.ts';
@@ -53,7 +53,7 @@ test('so is a damaged entry, if the copy that repairs it has lost a deleted trac
   const damaged = encodeEntry(entry).fill(0, 0, 4);
   await keyValue.batch([{ type: 'put', key: entryKey(entry.index), value: damaged }], { sync: true });
 
-  const copy = rewrittenEntry(entry, Buffer.from('nothing'), asIndex(9));
+  const copy = withPurgedPayload(entry, Buffer.from('nothing'), asIndex(9));
   const reader: LogReader = new LogReader({
     ...{ log, clock, logger: silentLogger, peers: () => [asNodeId('n2')] },
     ask: (peer) => {

@@ -4,7 +4,7 @@ import { describe, expect, test } from 'vitest';
 import { createVoterConfiguration } from '../../../src/raft/configuration.ts';
 import { asIndex, asReplicaId, emptyLog, type Entry } from '../../../src/raft/types.ts';
 import { BlockLog } from '../../../src/store/log/block-log.ts';
-import { CorruptEntryError } from '../../../src/store/damaged.ts';
+import { CorruptEntryError } from '../../../src/store/storage-errors.ts';
 import { encodeEntry, getPosition } from '../../../src/store/log/entry.ts';
 import { entryKey } from '../../../src/store/log/log-keys.ts';
 import { type LogPromise, VerifiedTail } from '../../../src/store/log/verified-tail.ts';

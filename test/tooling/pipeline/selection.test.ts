@@ -81,7 +81,7 @@ it.each<[string, Stage, string, Relevance]>([
   ['packages', 'packages', 'packaging/deb.sh', 'direct'],
   ['packages', 'packages', 'src/raft/raft.ts', 'none'],
   ['containers', 'containers', 'Dockerfile', 'direct'],
-  [plants, 'deep', 'src/store/log/log-facts.ts', 'direct'],
+  [plants, 'deep', 'src/store/log/log-metadata.ts', 'direct'],
   [plants, 'deep', 'test/sim/nemesis.ts', 'direct'],
   [plants, 'deep', 'docs/testing.md', 'none'],
   ['test/interop/jaeger.test.ts', 'interop', 'test/interop/install.ts', 'direct'],

@@ -9,7 +9,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { notOurs } from '../../../platform/real/new-directory.ts';
 import { ignoreAbsent } from '../../../platform/real/system-error.ts';
-import { epochOf } from '../../../store/epoch.ts';
+import { getClusterEpoch } from '../../../store/epoch.ts';
 import type { LocationOperations, OwnerClaim } from '../../location-control.ts';
 import { epochsIn } from '../../ownership.ts';
 import { parseKey } from '../../sweep.ts';
@@ -76,9 +76,9 @@ export async function claimPlace(
   place: ObjectStore,
   claim: Marker & Pick<OwnerClaim, 'isNew'> & Partial<OwnerClaim>,
 ): Promise<void> {
-  const { cluster, writer, isNew, newest = null, epochs = [epochOf(cluster)] } = claim;
+  const { cluster, writer, isNew, newest = null, epochs = [getClusterEpoch(cluster)] } = claim;
   const found = await markerOf(place);
-  if (writer === 'nodes' && (await place.read(fenceKey(epochOf(cluster)), 0, markerBytesMax)) !== null)
+  if (writer === 'nodes' && (await place.read(fenceKey(getClusterEpoch(cluster)), 0, markerBytesMax)) !== null)
     throw new ObjectStoreError(
       `${found === null || found.cluster === cluster ? 'Another cluster' : `The cluster ${found.cluster}`} has taken over the archive in ${place.name}, so this cluster no longer changes it. Stop this cluster if that one replaces it.`,
     );
@@ -143,8 +143,8 @@ export async function fencePlace(
       `${place.name} now belongs to ${owner === null ? 'no cluster' : `the cluster ${owner}`}, which differs from when the take-over was requested. Check --archive on all nodes, and run \`quorate archive take-over\` again.`,
     );
   if (found === null) await assertNoOtherFiles(place, ownFolders);
-  const own = epochOf(cluster);
-  for (const epoch of new Set(from === null ? epochs : [epochOf(from), ...epochs]))
+  const own = getClusterEpoch(cluster);
+  for (const epoch of new Set(from === null ? epochs : [getClusterEpoch(from), ...epochs]))
     if (epoch !== own) await putJson(place, fenceKey(epoch), { takenOverBy: cluster });
   await writeMarker(place, { cluster, writer: 'nodes' });
   await place.remove(fenceKey(own));

@@ -6,7 +6,7 @@ import { type Data, type RecordBatch, tableFromIPC } from 'apache-arrow';
 import type * as ParquetWasm from 'parquet-wasm/esm';
 import { nsPerUs } from '../../../common/units.ts';
 import { none, type Scope, ScopeTable } from '../../../store/blocks/scope-table.ts';
-import type { TombstoneSet } from '../../../store/erased-traces.ts';
+import type { TombstoneSet } from '../../../store/tombstone-set.ts';
 import { parquetLibrary } from './parquet.ts';
 import type { Piece, PlacedSpan } from './row-groups.ts';
 import { SpanColumns } from './span-columns.ts';

@@ -9,9 +9,9 @@ import { writeFiles } from '../../../archive/process/range-writer.ts';
 import { hourMs, MiB } from '../../../common/units.ts';
 import { realCodec } from '../../../platform/real/codec.ts';
 import { asIndex, type Entry, type LogIndex } from '../../../raft/types.ts';
-import { epochOf } from '../../../store/epoch.ts';
+import { getClusterEpoch } from '../../../store/epoch.ts';
 import type { ArchivedFile } from '../../../store/log/archive-record.ts';
-import { type LogPiece, readPiece } from '../../../store/log/log-piece.ts';
+import { type LogSegment, readSegment } from '../../../store/log/log-segment.ts';
 import { fetchPieces } from '../../client/fetch-json.ts';
 import { ProgressBar } from '../../output/progress-bar.ts';
 
@@ -75,7 +75,7 @@ async function goOn(url: string, place: ObjectStore): Promise<LogIndex | null> {
 async function endOfArchive(place: ObjectStore): Promise<LogIndex | null> {
   const marker = await markerOf(place);
   if (marker === null) return null;
-  const epoch = epochOf(marker.cluster);
+  const epoch = getClusterEpoch(marker.cluster);
   let end: LogIndex | null = null;
   for await (const { key } of place.list('spans/')) {
     const range = rangeInName(key.replace(/\.parquet$/, ''));
@@ -108,7 +108,7 @@ async function addFile(url: string, place: ObjectStore, after: LogIndex | null):
       yield entry;
     }
   }
-  const range = { epoch: epochOf(base.clusterId), keep: [], first: null, last: null, cleanTo: asIndex(0) };
+  const range = { epoch: getClusterEpoch(base.clusterId), keep: [], first: null, last: null, cleanTo: asIndex(0) };
   const [file = null] = await writeFiles(place, realCodec, { ...range, entries: untilFileEnds });
   return {
     file,
@@ -118,9 +118,9 @@ async function addFile(url: string, place: ObjectStore, after: LogIndex | null):
   };
 }
 
-async function logAfter(url: string, after: LogIndex | null): Promise<LogPiece & { readonly headers: Headers }> {
+async function logAfter(url: string, after: LogIndex | null): Promise<LogSegment & { readonly headers: Headers }> {
   let headers = new Headers();
   const path = `/api/v1/log${after === null ? '' : `?after=${after}`}`;
-  const piece = await readPiece(fetchPieces(url, path, 'application/octet-stream', (given) => (headers = given)));
+  const piece = await readSegment(fetchPieces(url, path, 'application/octet-stream', (given) => (headers = given)));
   return { ...piece, headers };
 }

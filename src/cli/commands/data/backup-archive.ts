@@ -7,7 +7,7 @@ import { join } from 'node:path';
 import { syncDirectory } from '../../../platform/real/slot-file.ts';
 import { toDiskError, ignoreAbsent } from '../../../platform/real/system-error.ts';
 import type { Entry } from '../../../raft/types.ts';
-import { CorruptionError } from '../../../store/damaged.ts';
+import { CorruptionError } from '../../../store/storage-errors.ts';
 import { decodeJournal } from '../../../store/log/journal-chain.ts';
 import { requestCluster } from '../../client/ask-cluster.ts';
 import { CommandError } from '../../command.ts';

@@ -15,12 +15,12 @@ import { syncDirectory } from '../../../platform/real/slot-file.ts';
 import { toDiskError, ignoreAbsent } from '../../../platform/real/system-error.ts';
 import { isSameLineage } from '../../../raft/cluster-epoch.ts';
 import type { LogIndex } from '../../../raft/types.ts';
-import { CorruptionError } from '../../../store/damaged.ts';
+import { CorruptionError } from '../../../store/storage-errors.ts';
 import {
   decodeDeletions,
   type DeletionList,
   encodeDeletions,
-  joinDeletions,
+  mergeDeletionLists,
 } from '../../../store/log/deletion-list.ts';
 import { addFile, filesOf } from './backup-directory.ts';
 import { CommandError } from '../../command.ts';
@@ -119,7 +119,7 @@ async function cleanFiles(
 ): Promise<number> {
   const known = await deletionsOf(directory);
   // The node may lack a deletion that the backup knows, for example after a restore.
-  const list = joinDeletions([known, fetched].filter((one) => one !== null));
+  const list = mergeDeletionLists([known, fetched].filter((one) => one !== null));
   if (list === null || list.parts.length === 0) return 0;
   const path = join(directory, fileName);
   await writeDeletions(path, list, false);

@@ -7,9 +7,9 @@ import { resolve } from 'node:path';
 import { MiB } from '../../../common/units.ts';
 import { backupSettings } from '../../../config/command-flags.ts';
 import { checkFile, type FileRange } from '../../offline/backup-file.ts';
-import { CorruptionError } from '../../../store/damaged.ts';
+import { CorruptionError } from '../../../store/storage-errors.ts';
 import { getPosition } from '../../../store/log/entry.ts';
-import { readPiece } from '../../../store/log/log-piece.ts';
+import { readSegment } from '../../../store/log/log-segment.ts';
 import { backUpJournal, readBackupJournal } from './backup-archive.ts';
 import { addFile, filesOf, someFilesOf } from './backup-directory.ts';
 import { beginChanges, cleanBackup, cleanEndedBackup, deletionsOf } from './backup-deletions.ts';
@@ -151,7 +151,7 @@ async function addPiece(url: string, to: string, progress: (bytes: number) => vo
       };
     },
     check: async (read) => {
-      const { base, entries } = await readPiece(read());
+      const { base, entries } = await readSegment(read());
       if (before !== null && base.position.hash !== before.hash)
         throw new GapError(
           `The node at ${url} has another entry ${before.last} than the backup in ${to}: it belongs to another cluster, or was restored to an earlier time. Begin another backup with --to EMPTY.`,

@@ -4,8 +4,8 @@ import { restoreBackup } from '../../offline/restore-backup.ts';
 import { withNewDirectory } from '../../../platform/real/new-directory.ts';
 import { openRealPlatform } from '../../../platform/real/platform.ts';
 import { asNodeId } from '../../../raft/types.ts';
-import { joinDeletions } from '../../../store/log/deletion-list.ts';
-import { finishedDeletions } from '../../../store/log/erase-record.ts';
+import { mergeDeletionLists } from '../../../store/log/deletion-list.ts';
+import { groupCompleteDeletions } from '../../../store/log/tombstone-record.ts';
 import { readBackupJournal } from './backup-archive.ts';
 import { someFilesOf } from './backup-directory.ts';
 import { deletionsOf, readDeletions } from './backup-deletions.ts';
@@ -24,7 +24,7 @@ export const restore = command({
     if (file !== null && given === null)
       throw new CommandError(`${file} does not exist. \`quorate deletions --export FILE\` writes such a file.`);
     const known = [await deletionsOf(from), given].filter((list) => list !== null);
-    const deletions = joinDeletions(known);
+    const deletions = mergeDeletionLists(known);
     const journal = await readBackupJournal(from);
     const bar = new ProgressBar();
     const restored = await withNewDirectory(data, async (path) =>
@@ -41,7 +41,7 @@ export const restore = command({
     ).finally(() => bar.clear());
     const { clusterId, first, kept, endTimeMs, archive, losses } = restored;
     const summary = [
-      ...describeKeptState(archive, finishedDeletions(restored.deletions ?? []).length),
+      ...describeKeptState(archive, groupCompleteDeletions(restored.deletions ?? []).length),
       ...losses.map((loss) => `may be lost: ${loss}`),
     ];
     if (summary.length > 0) process.stdout.write(`${summary.join('\n')}\n\n`);

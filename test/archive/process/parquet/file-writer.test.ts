@@ -10,7 +10,7 @@ import { limits } from '../../../../src/common/limits.ts';
 import { mergeTraceSync } from '../../../../src/otlp/trace-merge.ts';
 import { walkExportSync } from '../../../../src/otlp/walk.ts';
 import { computeFingerprint } from '../../../../src/store/blocks/fingerprint.ts';
-import { toTraceSet } from '../../../../src/store/erased-traces.ts';
+import { toTraceSet } from '../../../../src/store/tombstone-set.ts';
 import { directoryForTest } from '../../../support/for-test.ts';
 import { OtlpWorkload } from '../../../support/otlp-workload.ts';
 import { blockOf, spansOf } from '../made-blocks.ts';

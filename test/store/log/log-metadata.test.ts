@@ -1,7 +1,7 @@
 /** Which own blocks a node has applied, also if it knows of later ones. */
 import { expect, test } from 'vitest';
 import { asIndex } from '../../../src/raft/types.ts';
-import { LogMetadataTracker } from '../../../src/store/log/log-facts.ts';
+import { LogMetadataTracker } from '../../../src/store/log/log-metadata.ts';
 
 const origin = 'ab'.repeat(8);
 const own = (number: number) => ({ origin, start: 1, number });
@@ -14,9 +14,9 @@ test('a record may name a later own block than this node has applied: the earlie
   const facts = new LogMetadataTracker();
   facts.merge(factsAt(9, 90));
   facts.merge(factsAt(3, 30));
-  facts.continueAfter(asIndex(40));
+  facts.resumeAfter(asIndex(40));
   expect([2, 3, 4, 9].map((number) => facts.hasApplied(own(number)))).toEqual([true, true, false, false]);
-  facts.continueAfter(asIndex(90));
+  facts.resumeAfter(asIndex(90));
   expect(facts.hasApplied(own(9))).toBe(true);
   expect(facts.hasApplied(own(10))).toBe(false);
 });
@@ -27,5 +27,5 @@ test('a record names the own blocks up to its last entry, and none behind it', (
   expect(facts.upTo(asIndex(5)).early).toEqual({});
   expect(facts.upTo(asIndex(25))).toEqual(factsAt(2, 20));
   expect(facts.upTo(asIndex(30))).toEqual(factsAt(3, 30));
-  expect(facts.now).toEqual(factsAt(3, 30));
+  expect(facts.current).toEqual(factsAt(3, 30));
 });

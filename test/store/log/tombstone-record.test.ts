@@ -1,10 +1,14 @@
 /** What an `erase` entry holds. */
 import { expect, test } from 'vitest';
 import { asHash, asIndex } from '../../../src/raft/types.ts';
-import { CorruptionError } from '../../../src/store/damaged.ts';
-import { decodeErase, encodeErase, type EraseRecord } from '../../../src/store/log/erase-record.ts';
+import { CorruptionError } from '../../../src/store/storage-errors.ts';
+import {
+  decodeTombstoneRecord,
+  encodeTombstoneRecord,
+  type TombstoneRecord,
+} from '../../../src/store/log/tombstone-record.ts';
 
-const record: EraseRecord = {
+const record: TombstoneRecord = {
   previous: { index: asIndex(7), hash: asHash('ab'.repeat(16)) },
   deletion: 17,
   isLast: true,
@@ -16,15 +20,15 @@ const record: EraseRecord = {
 };
 
 test('a record comes back as it was, with a trace in 16 bytes', () => {
-  const payload = encodeErase(record);
-  expect(decodeErase(payload)).toEqual(record);
-  expect(payload.length - encodeErase({ ...record, traceIds: new Uint8Array(0) }).length).toBe(48);
+  const payload = encodeTombstoneRecord(record);
+  expect(decodeTombstoneRecord(payload)).toEqual(record);
+  expect(payload.length - encodeTombstoneRecord({ ...record, traceIds: new Uint8Array(0) }).length).toBe(48);
 });
 
 test('a payload that is cut anywhere, or has no fields, is damaged', () => {
-  const payload = encodeErase(record);
+  const payload = encodeTombstoneRecord(record);
   for (let length = 0; length < payload.length; length += 1) {
     if ((payload.length - length) % 16 === 0 && length >= payload.length - 48) continue;
-    expect(() => decodeErase(payload.subarray(0, length)), `${length} bytes`).toThrow(CorruptionError);
+    expect(() => decodeTombstoneRecord(payload.subarray(0, length)), `${length} bytes`).toThrow(CorruptionError);
   }
 });

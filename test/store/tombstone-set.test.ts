@@ -2,8 +2,8 @@
 import { expect, test } from 'vitest';
 import { asHash, asIndex, zeroHash } from '../../src/raft/types.ts';
 import { computeFingerprint } from '../../src/store/blocks/fingerprint.ts';
-import { ErasedTraceTable } from '../../src/store/erased-traces.ts';
-import type { ErasePart } from '../../src/store/log/erase-record.ts';
+import { TombstoneTable } from '../../src/store/tombstone-set.ts';
+import type { TombstonePart } from '../../src/store/log/tombstone-record.ts';
 import { toDataView } from '../../src/store/record.ts';
 import { SimRandom } from '../sim/platform/random.ts';
 
@@ -12,7 +12,7 @@ const idOf = (...words: readonly number[]): Uint8Array => {
   words.forEach((word, at) => toDataView(id).setInt32(4 * at, word));
   return id;
 };
-const part = (index: number, deletion: number, isLast: boolean, ids: readonly Uint8Array[]): ErasePart => ({
+const part = (index: number, deletion: number, isLast: boolean, ids: readonly Uint8Array[]): TombstonePart => ({
   previous: { index: asIndex(0), hash: zeroHash },
   ...{ deletion, isLast, ticket: null, by: null, atMs: 0, spans: 0 },
   index: asIndex(index),
@@ -21,25 +21,25 @@ const part = (index: number, deletion: number, isLast: boolean, ids: readonly Ui
 });
 
 test('an empty table has no trace', () => {
-  const table = new ErasedTraceTable();
+  const table = new TombstoneTable();
   expect([table.isEmpty, table.newest, table.has(idOf(1)), table.hasFingerprint(computeFingerprint(idOf(1)))]).toEqual([
     ...[true, 0, false, false],
   ]);
 });
 
 test('the traces of a deletion are hidden together, with its last part', () => {
-  const table = new ErasedTraceTable();
-  table.take(part(5, 1, false, [idOf(1), idOf(2)]));
-  expect([table.isEmpty, table.has(idOf(1)), table.taken, table.newest]).toEqual([true, false, 5, 0]);
-  table.take(part(7, 1, true, [idOf(3)]));
+  const table = new TombstoneTable();
+  table.apply(part(5, 1, false, [idOf(1), idOf(2)]));
+  expect([table.isEmpty, table.has(idOf(1)), table.applied, table.newest]).toEqual([true, false, 5, 0]);
+  table.apply(part(7, 1, true, [idOf(3)]));
   expect([1, 2, 3, 4].map((id) => table.has(idOf(id)))).toEqual([true, true, true, false]);
   expect(table.newest).toBe(7);
 });
 
 test('a deletion without its last part was given up when the next one begins', () => {
-  const table = new ErasedTraceTable();
-  table.take(part(5, 1, false, [idOf(1)]));
-  table.take(part(6, 2, true, [idOf(2)]));
+  const table = new TombstoneTable();
+  table.apply(part(5, 1, false, [idOf(1)]));
+  table.apply(part(6, 2, true, [idOf(2)]));
   expect([table.has(idOf(1)), table.has(idOf(2))]).toEqual([false, true]);
 });
 
@@ -50,24 +50,24 @@ test('thousands of traces of an open deletion are shown, also after it was given
     Uint8Array[],
     Uint8Array[],
   ];
-  const table = new ErasedTraceTable();
+  const table = new TombstoneTable();
   const hidden = (): number[] =>
     [earlier, open, later].flatMap((ids) => [
       ids.filter((id) => table.has(id)).length,
       ids.filter((id) => table.hasFingerprint(computeFingerprint(id))).length,
     ]);
-  table.take(part(1, 1, true, earlier));
-  table.take(part(2, 2, false, [...open, ...earlier]));
+  table.apply(part(1, 1, true, earlier));
+  table.apply(part(2, 2, false, [...open, ...earlier]));
   expect([table.size, ...hidden()]).toEqual([3_000, 3_000, 3_000, 0, 0, 0, 0]);
-  table.take(part(3, 3, true, later));
+  table.apply(part(3, 3, true, later));
   expect([table.size, ...hidden()]).toEqual([6_000, 3_000, 3_000, 0, 0, 3_000, 3_000]);
   expect([...table.fingerprintsAfter(asIndex(1))]).toEqual(later.map((id) => computeFingerprint(id)));
 });
 
 test('an earlier entry is asked for as it was', () => {
-  const table = new ErasedTraceTable();
-  table.take(part(5, 1, true, [idOf(1)]));
-  table.take(part(9, 2, true, [idOf(2), idOf(1)]));
+  const table = new TombstoneTable();
+  table.apply(part(5, 1, true, [idOf(1)]));
+  table.apply(part(9, 2, true, [idOf(2), idOf(1)]));
   const before = table.asOf(asIndex(8));
   expect([before.newest, before.has(idOf(1)), before.has(idOf(2))]).toEqual([5, true, false]);
   expect(before.hasFingerprint(computeFingerprint(idOf(2)))).toBe(false);
@@ -78,8 +78,8 @@ test('an earlier entry is asked for as it was', () => {
 test('among 20,000 random ids, each is found at any place of a buffer, and no other', () => {
   const random = new SimRandom(17);
   const [ids, others] = [new Uint8Array(random.bytes(16 * 20_000)), new Uint8Array(random.bytes(16 * 20_000))];
-  const table = new ErasedTraceTable();
-  table.take(part(1, 1, true, [ids]));
+  const table = new TombstoneTable();
+  table.apply(part(1, 1, true, [ids]));
   const count = (of: Uint8Array): number => {
     let found = 0;
     for (let at = 0; at < of.length; at += 16) found += table.has(of, at) ? 1 : 0;
@@ -91,13 +91,13 @@ test('among 20,000 random ids, each is found at any place of a buffer, and no ot
 test('two traces with the same fingerprint are told apart', () => {
   const [one, other] = [idOf(1, 2, 3, 4), twinOf(1, 2, 3, 4)];
   expect(computeFingerprint(other)).toBe(computeFingerprint(one));
-  const table = new ErasedTraceTable();
-  table.take(part(1, 1, true, [one]));
+  const table = new TombstoneTable();
+  table.apply(part(1, 1, true, [one]));
   expect([table.has(one), table.has(other)]).toEqual([true, false]);
-  table.take(part(2, 2, false, [other]));
-  table.take(part(3, 3, true, [idOf(9)]));
+  table.apply(part(2, 2, false, [other]));
+  table.apply(part(3, 3, true, [idOf(9)]));
   expect([table.has(one), table.has(other)]).toEqual([true, false]);
-  table.take(part(4, 4, true, [other]));
+  table.apply(part(4, 4, true, [other]));
   expect([table.has(one), table.has(other)]).toEqual([true, true]);
   expect([table.asOf(asIndex(1)).has(one), table.asOf(asIndex(1)).has(other)]).toEqual([true, false]);
 });

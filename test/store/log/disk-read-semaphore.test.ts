@@ -1,17 +1,17 @@
 import { describe, expect, test } from 'vitest';
 import { realClock } from '../../../src/platform/real/clock.ts';
-import { DiskReads } from '../../../src/store/log/disk-reads.ts';
+import { DiskReadSemaphore } from '../../../src/store/log/disk-read-semaphore.ts';
 
 const deadlineMs = 5_000;
 
 class Stage {
-  readonly reads: DiskReads;
+  readonly reads: DiskReadSemaphore;
   readonly begun: string[] = [];
   readonly #ends = new Map<string, () => void>();
   nowMs = 0;
 
   constructor(atOnce: number) {
-    this.reads = new DiskReads({ ...realClock, monotonicMs: () => this.nowMs }, atOnce);
+    this.reads = new DiskReadSemaphore({ ...realClock, monotonicMs: () => this.nowMs }, atOnce);
   }
 
   begin(name: string, failure?: Error): Promise<string> {

@@ -1,0 +1,196 @@
+/**
+ * Tracks `LogMetadata`, which is accumulated entry by entry and stored in every record from which a log can start (rule
+ * H3).
+ */
+import {
+  type ArchiveState,
+  asIndex,
+  emptyLog,
+  type Entry,
+  type TombstoneState,
+  type LogMetadata,
+  type LogIndex,
+  type LocalPosition,
+} from '../../raft/types.ts';
+import { type LocalBlockId, ownBlockNameOf } from '../blocks/block-format.ts';
+import { CorruptionError } from '../storage-errors.ts';
+import { getUint64, setUint64, toDataView } from '../record.ts';
+import {
+  dictionary,
+  logIndex,
+  optional,
+  type Reader,
+  type ReadersOf,
+  shape,
+  storedHash,
+  string,
+  wholeNumber,
+  boolean,
+} from '../shape.ts';
+import { getClusterEpoch } from '../epoch.ts';
+import { toArchiveState } from './archive-record.ts';
+import { toTombstoneState } from './tombstone-record.ts';
+
+const entryRef = shape({ index: logIndex, hash: storedHash });
+
+const archiveState: Reader<ArchiveState> = shape({
+  epoch: string,
+  newest: entryRef,
+  to: logIndex,
+  holdsBack: boolean,
+} satisfies ReadersOf<ArchiveState>);
+
+/** The schema of the metadata in a record. */
+export const storedMetadata: Reader<LogMetadata> = shape({
+  modeEpoch: wholeNumber,
+  early: dictionary(string, shape({ start: wholeNumber, number: wholeNumber, index: logIndex })),
+  archive: optional(archiveState),
+  erased: optional(shape({ newest: entryRef } satisfies ReadersOf<TombstoneState>)),
+} satisfies ReadersOf<LogMetadata>);
+
+type LocalBlockLocation = LogMetadata['early'][string];
+
+const emptyMetadata: LogMetadata = { modeEpoch: 0, early: {} };
+
+/** An odd mode epoch means AP mode. */
+export const isAp = ({ modeEpoch }: Pick<LogMetadata, 'modeEpoch'>): boolean => modeEpoch % 2 === 1;
+
+/** Encodes the payload of a `mode` entry. */
+export function encodeMode(epoch: number): Uint8Array {
+  const payload = new Uint8Array(8);
+  setUint64(toDataView(payload), 0, epoch);
+  return payload;
+}
+
+/** Throws `CorruptionError` if the payload is malformed. */
+export function decodeMode(payload: Uint8Array): number {
+  const epoch = payload.length === 8 ? getUint64(toDataView(payload), 0) : Number.NaN;
+  if (!Number.isSafeInteger(epoch)) throw new CorruptionError('a mode entry', 'it holds no epoch');
+  return epoch;
+}
+
+/** Whether `a` is at or before `b` in the same local log. */
+export const isAtOrBefore = (a: LocalPosition, b: LocalPosition): boolean =>
+  a.start < b.start || (a.start === b.start && a.number <= b.number);
+
+/** Returns the metadata after `entry`. */
+function applyEntry(metadata: LogMetadata, entry: Entry): LogMetadata {
+  const { kind, payload, index } = entry;
+  if (kind === 'archive') return mergeMetadata(metadata, { ...emptyMetadata, archive: toArchiveState(entry) });
+  if (kind === 'erase') return mergeMetadata(metadata, { ...emptyMetadata, erased: toTombstoneState(entry) });
+  if (kind === 'mode') return { ...metadata, modeEpoch: Math.max(metadata.modeEpoch, decodeMode(payload)) };
+  const block = kind === 'block' ? ownBlockNameOf(payload) : null;
+  if (block === null) return metadata;
+  const { origin, start, number } = block;
+  return mergeMetadata(metadata, { modeEpoch: 0, early: { [origin]: { start, number, index } } });
+}
+
+/** Accumulates the metadata of one log. The metadata can be ahead of the entries that this node has applied. */
+export class LogMetadataTracker {
+  #current = emptyMetadata;
+  #applied = emptyLog.index;
+  /**
+   * The log positions of local blocks by origin, in ascending order: the newest from each merged record, and all
+   * applied since the last flush.
+   */
+  readonly #localBlocks = new Map<string, LocalBlockLocation[]>();
+
+  get current(): LogMetadata {
+    return this.#current;
+  }
+
+  /** Records that this node has applied `entry`. */
+  apply(entry: Entry): void {
+    const previous = this.#current;
+    this.#current = applyEntry(previous, entry);
+    if (this.#current !== previous) this.#recordLocalBlocks(this.#current);
+    this.#applied = entry.index;
+  }
+
+  /** Sets the applied index without applying the entries up to it. */
+  resumeAfter(index: LogIndex): void {
+    this.#applied = index;
+  }
+
+  /**
+   * Whether a local block is in the log and has been applied on this node. The current metadata alone is not enough:
+   * after a power failure, it can include a later block that the node has yet to reapply.
+   */
+  hasApplied(block: LocalBlockId): boolean {
+    const newest = this.#localBlocks.get(block.origin)?.findLast(({ index }) => index <= this.#applied);
+    return newest !== undefined && isAtOrBefore(block, newest);
+  }
+
+  /**
+   * Returns the metadata for a record that covers entries up to `index`. Discards older positions, so `index` must
+   * never decrease.
+   */
+  upTo(index: LogIndex): LogMetadata {
+    const early: Record<string, LocalBlockLocation> = {};
+    for (const [origin, locations] of this.#localBlocks) {
+      const position = locations.findLastIndex((location) => location.index <= index);
+      if (position > 0) locations.splice(0, position);
+      if (position >= 0) early[origin] = locations[0] as LocalBlockLocation;
+    }
+    return { ...this.#current, early };
+  }
+
+  merge(metadata: LogMetadata | undefined): void {
+    this.#current = mergeMetadata(this.#current, metadata);
+    if (metadata !== undefined) this.#recordLocalBlocks(metadata);
+  }
+
+  #recordLocalBlocks({ early }: LogMetadata): void {
+    for (const [origin, location] of Object.entries(early)) {
+      const locations = this.#localBlocks.get(origin) ?? [];
+      const position = locations.findLastIndex(({ index }) => index <= location.index);
+      if (locations[position]?.index !== location.index) locations.splice(position + 1, 0, location);
+      this.#localBlocks.set(origin, locations);
+    }
+  }
+}
+
+/** Combines two metadata values, keeping the newer of each field. */
+function mergeMetadata(a: LogMetadata, b: LogMetadata | undefined): LogMetadata {
+  if (b === undefined) return a;
+  const newest = { ...a.early };
+  for (const [origin, location] of Object.entries(b.early)) {
+    const existing = newest[origin];
+    if (existing === undefined || !isAtOrBefore(location, existing)) newest[origin] = location;
+  }
+  const modeEpoch = Math.max(a.modeEpoch, b.modeEpoch);
+  const archive = pickNewer(a.archive, b.archive);
+  const erased = pickNewer(a.erased, b.erased);
+  return {
+    modeEpoch,
+    early: newest,
+    ...(archive === undefined ? {} : { archive }),
+    ...(erased === undefined ? {} : { erased }),
+  };
+}
+
+const pickNewer = <State extends Pick<ArchiveState, 'newest'>>(
+  a: State | undefined,
+  b: State | undefined,
+): State | undefined => ((a?.newest.index ?? -1) >= (b?.newest.index ?? -1) ? a : b);
+
+/**
+ * Returns this cluster's archive state, or null if it has none yet. A previous cluster's archive applies only from the
+ * `inherit` entry on.
+ */
+export function getArchiveState({ archive }: LogMetadata, clusterId: string | null): ArchiveState | null {
+  return archive !== undefined && archive.epoch === getClusterEpoch(clusterId ?? '') ? archive : null;
+}
+
+/** Returns the highest index that may be trimmed. Entries do not expire before they are archived (rule J3). */
+export function getTrimLimit(metadata: LogMetadata, clusterId: string | null): LogIndex {
+  const archive = getArchiveState(metadata, clusterId);
+  return archive?.holdsBack === true ? archive.to : asIndex(Number.MAX_SAFE_INTEGER);
+}
+
+/** Returns undefined for empty metadata, so that the record omits the field, as Quorate 0.2 does. */
+export function toStoredMetadata(metadata: LogMetadata): LogMetadata | undefined {
+  const { modeEpoch, early, archive, erased } = metadata;
+  const isEmpty = modeEpoch === 0 && Object.keys(early).length === 0 && archive === undefined && erased === undefined;
+  return isEmpty ? undefined : metadata;
+}

@@ -1,0 +1,114 @@
+/**
+ * A log segment outside a node: the response to `GET /api/v1/log`, and the format of a backup's log files.
+ *
+ *   length of the base record u32 | base record | records of consecutive entries, as stored on a node
+ *
+ * The base record identifies where the segment starts, so each segment can be restored without its predecessors. An
+ * entry is returned only if its checksum, both hashes and its link in the hash chain are valid.
+ */
+import { limits } from '../../common/limits.ts';
+import { asIndex, type Entry, type LogPosition } from '../../raft/types.ts';
+import { CorruptionError } from '../storage-errors.ts';
+import { toDataView } from '../record.ts';
+import { type BaseRecord, decodeBaseRecord, encodeBaseRecord } from './base-record.ts';
+import { decodeEntry, readEntryLength, entryHeadBytes, getPosition, verifyEntry } from './entry.ts';
+
+const lengthBytes = 4;
+
+export function encodeSegmentHeader(base: BaseRecord): Uint8Array {
+  const record = encodeBaseRecord(base);
+  const header = new Uint8Array(lengthBytes + record.length);
+  toDataView(header).setUint32(0, record.length);
+  header.set(record, lengthBytes);
+  return header;
+}
+
+export interface LogSegment {
+  readonly base: BaseRecord;
+  /** Can be iterated only once. Throws `CorruptionError` at the first corrupt entry. */
+  readonly entries: AsyncGenerator<Entry, void, undefined>;
+}
+
+/** Throws `CorruptionError`, or `UnsupportedFormatError` if a newer version wrote the segment. */
+export async function readSegment(chunks: AsyncIterable<Uint8Array>): Promise<LogSegment> {
+  const bytes = new ByteQueue(chunks);
+  const length = toDataView(await bytes.take(lengthBytes, 'its beginning')).getUint32(0);
+  if (length > limits.frameBytesMax) throw new CorruptionError('its beginning', `it says that it has ${length} bytes`);
+  const base = decodeBaseRecord(await bytes.take(length, 'its beginning'));
+  return { base, entries: readEntries(bytes, base.position) };
+}
+
+async function* readEntries(bytes: ByteQueue, from: LogPosition): AsyncGenerator<Entry, void, undefined> {
+  try {
+    for (let previous = from; await bytes.hasMore();) {
+      const entry = await readEntry(bytes, previous);
+      yield entry;
+      previous = getPosition(entry);
+    }
+  } finally {
+    await bytes.close();
+  }
+}
+
+async function readEntry(bytes: ByteQueue, previous: LogPosition): Promise<Entry> {
+  const index = asIndex(previous.index + 1);
+  const location = `entry ${index}`;
+  const length = readEntryLength(await bytes.peek(entryHeadBytes, location));
+  if (length > limits.frameBytesMax) throw new CorruptionError(location, `it says that it has ${length} bytes`);
+  const record = await bytes.take(length, location);
+  try {
+    const entry = decodeEntry(record, index);
+    verifyEntry(entry);
+    if (entry.previousHash === previous.hash) return entry;
+  } catch (error) {
+    throw error instanceof CorruptionError ? new CorruptionError(location, error.reason, { cause: error }) : error;
+  }
+  throw new CorruptionError(location, `it does not follow entry ${previous.index}`);
+}
+
+/** Buffers a stream so that it can be read in exact lengths. */
+class ByteQueue {
+  readonly #chunks: AsyncIterator<Uint8Array>;
+  #buffered: Uint8Array[] = [];
+  #length = 0;
+
+  constructor(chunks: AsyncIterable<Uint8Array>) {
+    this.#chunks = chunks[Symbol.asyncIterator]();
+  }
+
+  async close(): Promise<void> {
+    await this.#chunks.return?.();
+  }
+
+  async hasMore(): Promise<boolean> {
+    return this.#fill(1);
+  }
+
+  async peek(length: number, location: string): Promise<Uint8Array> {
+    if (!(await this.#fill(length))) throw new CorruptionError(location, 'the file ends before it');
+    const [first = new Uint8Array(0)] = this.#buffered;
+    if (first.length >= length) return first.subarray(0, length);
+    const joined = Buffer.concat(this.#buffered);
+    this.#buffered = [joined];
+    return joined.subarray(0, length);
+  }
+
+  async take(length: number, location: string): Promise<Uint8Array> {
+    const result = await this.peek(length, location);
+    const [first = result, ...rest] = this.#buffered;
+    this.#buffered = first.length === length ? rest : [first.subarray(length), ...rest];
+    this.#length -= length;
+    return result;
+  }
+
+  /** Buffers at least `length` bytes. Returns false if the stream ends first. */
+  async #fill(length: number): Promise<boolean> {
+    while (this.#length < length) {
+      const next = await this.#chunks.next();
+      if (next.done === true) return false;
+      this.#buffered.push(next.value);
+      this.#length += next.value.length;
+    }
+    return true;
+  }
+}

@@ -1,0 +1,34 @@
+/**
+ * A node's progress in purging deleted traces from its files. Stored next to the log, so that purging resumes after a
+ * restart.
+ */
+import { emptyLog, type LogIndex } from '../../raft/types.ts';
+import { decodeJsonRecord, encodeJsonRecord, readFields } from '../record.ts';
+import { list, logIndex, type Reader, type ReadersOf, shape, wholeNumber } from '../shape.ts';
+
+export interface PurgeRecord {
+  /** All traces deleted up to this entry are purged from every file of this node. */
+  readonly cleanTo: LogIndex;
+  /** The wall-clock time at which `cleanTo` was reached. */
+  readonly sinceMs: number;
+  /** Rewritten blocks whose old versions may still be on disk. */
+  readonly blocks: readonly LogIndex[];
+}
+
+/** Returns the index up to which deletions are purged, or 0 while any block is still being purged. */
+export const getPurgedIndex = (record: PurgeRecord | null): LogIndex =>
+  record === null || record.blocks.length > 0 ? emptyLog.index : record.cleanTo;
+
+const purgeRecord: Reader<PurgeRecord> = shape({
+  cleanTo: logIndex,
+  sinceMs: wholeNumber,
+  blocks: list(logIndex),
+} satisfies ReadersOf<PurgeRecord>);
+
+const location = 'the record of cleaned deletions';
+
+export const encodePurgeRecord = (record: PurgeRecord): Uint8Array => encodeJsonRecord({ ...record });
+
+/** Throws `CorruptionError`. */
+export const decodePurgeRecord = (record: Uint8Array): PurgeRecord =>
+  readFields(purgeRecord, decodeJsonRecord(record, location), location);

@@ -1,0 +1,71 @@
+/**
+ * All `erase` entries of this cluster, including trimmed ones. They form a hash chain whose head is recorded in the log
+ * metadata.
+ */
+import { emptyLog, type Entry, type TombstoneState } from '../../raft/types.ts';
+import type { BlockLog } from './block-log.ts';
+import { JournalEntryFetcher, type JournalEntryFetcherOptions } from './journal-entry-fetcher.ts';
+import { decodeTombstoneRecord, toTombstoneState, type TombstonePart } from './tombstone-record.ts';
+import type { HardState } from './hard-state.ts';
+import { walkHashChain } from './hash-chain.ts';
+
+export class TombstoneJournal {
+  readonly #fetcher: JournalEntryFetcher;
+  #parts: readonly TombstonePart[] = [];
+  #reading: Promise<void> | null = null;
+
+  constructor(options: JournalEntryFetcherOptions) {
+    this.#fetcher = new JournalEntryFetcher('erase', options);
+  }
+
+  /** The entries loaded so far, in log order and without gaps. */
+  get entries(): readonly TombstonePart[] {
+    return this.#parts;
+  }
+
+  has({ newest }: TombstoneState): boolean {
+    return (this.#parts.at(-1)?.index ?? emptyLog.index) >= newest.index;
+  }
+
+  /**
+   * Returns the entries up to at least `target`. Rejects with `unavailable` if an entry is missing locally and no
+   * connected node has it.
+   */
+  async upTo(target: TombstoneState): Promise<readonly TombstonePart[]> {
+    while (!this.has(target)) {
+      this.#reading ??= this.#read(target).finally(() => (this.#reading = null));
+      await this.#reading;
+    }
+    return this.#parts;
+  }
+
+  async #read({ newest }: TombstoneState): Promise<void> {
+    const lastLoaded = this.#parts.at(-1)?.index ?? emptyLog.index;
+    const { links, stoppedAt } = await walkHashChain<TombstonePart>(newest, {
+      read: async (ref) => ({ ...decodeTombstoneRecord((await this.#fetcher.find(ref)).payload), ...ref }),
+      previous: (part) => part.previous,
+      isKnown: ({ index }) => index <= lastLoaded,
+    });
+    // A restored cluster starts a new chain, which repeats all deletions of the old cluster.
+    this.#parts = stoppedAt === null ? links : [...this.#parts, ...links];
+  }
+
+  receive(entry: Entry): void {
+    this.#fetcher.receive(entry);
+  }
+}
+
+/**
+ * Returns the newest `erase` entry above the base that the hard state shows to be committed, or null. After a restart,
+ * this lets the node hide the deleted traces before it has reapplied the entry.
+ */
+export async function findNewestTombstone(log: BlockLog, state: HardState | null): Promise<TombstoneState | null> {
+  // A log that has lost its durable tail may contain different entries at the committed indexes.
+  if (state === null || log.base === null || !(await log.holds(state.promised))) return null;
+  for (const index of (await log.journal.listTombstoneIndexes(state.commit)).toReversed()) {
+    if (index <= log.base.position.index) return null;
+    const entry = index > log.last.index ? null : await log.readStored(index).catch(() => null);
+    if (entry?.kind === 'erase') return toTombstoneState(entry);
+  }
+  return null;
+}

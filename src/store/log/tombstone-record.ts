@@ -1,0 +1,101 @@
+/**
+ * The payload of an `erase` entry: tombstones for traces that must no longer be visible. Each entry links to its
+ * predecessor, so together they form a journal that survives trimming (rule J6). The query that selected the traces is
+ * never stored, because a list of deleted users would itself be personal data.
+ *
+ *   length of the JSON u32 | fields as JSON | trace IDs, 16 bytes each
+ */
+import { traceIdBytes } from '../../otlp/constants.ts';
+import type { TombstoneState, Entry, LogIndex, EntryRef } from '../../raft/types.ts';
+import { CorruptionError } from '../storage-errors.ts';
+import { parseJson, readFields, toDataView } from '../record.ts';
+import { logIndex, nullable, type ReadersOf, shape, storedHash, string, wholeNumber, boolean } from '../shape.ts';
+
+export interface TombstoneRecord {
+  /** The previous `erase` entry. Its index is 0 if there is none. */
+  readonly previous: EntryRef;
+  /**
+   * The deletion's sequence number, starting at 1, as in `quorate deletions 17`. A large deletion has several parts
+   * with the same number.
+   */
+  readonly deletion: number;
+  /**
+   * A deletion takes effect atomically with its last part. A deletion without a last part was abandoned and hides
+   * nothing.
+   */
+  readonly isLast: boolean;
+  readonly ticket: string | null;
+  readonly by: string | null;
+  readonly atMs: number;
+  /** The number of spans in all traces of the deletion, counted beforehand. */
+  readonly spans: number;
+  /** Concatenated 16-byte IDs in ascending order. */
+  readonly traceIds: Uint8Array;
+}
+
+const jsonFields = shape({
+  previous: shape({ index: logIndex, hash: storedHash }),
+  deletion: wholeNumber,
+  isLast: boolean,
+  ticket: nullable(string),
+  by: nullable(string),
+  atMs: wholeNumber,
+  spans: wholeNumber,
+} satisfies ReadersOf<Omit<TombstoneRecord, 'traceIds'>>);
+
+const lengthBytes = 4;
+
+/** Validates the record first and throws `ShapeError`, because an undecodable entry would stop every node. */
+export function encodeTombstoneRecord({ traceIds, ...fields }: TombstoneRecord): Uint8Array {
+  const json = Buffer.from(JSON.stringify(jsonFields(fields)), 'utf8');
+  const payload = new Uint8Array(lengthBytes + json.length + traceIds.length);
+  toDataView(payload).setUint32(0, json.length);
+  payload.set(json, lengthBytes);
+  payload.set(traceIds, lengthBytes + json.length);
+  return payload;
+}
+
+/** The returned `traceIds` is a view of the payload. Throws `CorruptionError` if the payload is malformed. */
+export function decodeTombstoneRecord(payload: Uint8Array): TombstoneRecord {
+  const location = 'an erase entry';
+  const idsOffset = payload.length < lengthBytes ? Infinity : lengthBytes + toDataView(payload).getUint32(0);
+  if (idsOffset > payload.length || (payload.length - idsOffset) % traceIdBytes !== 0)
+    throw new CorruptionError(location, `it has ${payload.length} bytes, which do not end with a trace id`);
+  const fields = readFields(jsonFields, parseJson(payload.subarray(lengthBytes, idsOffset), location), location);
+  return { ...fields, traceIds: payload.subarray(idsOffset) };
+}
+
+/** Returns the tombstone state of the log metadata after this entry. */
+export const toTombstoneState = ({ index, hash }: Pick<Entry, 'index' | 'hash'>): TombstoneState => ({
+  newest: { index, hash },
+});
+
+export type TombstonePart = TombstoneRecord & EntryRef;
+
+/** Groups the `erase` entries in `parts` by deletion, and omits deletions that lack their last part. */
+export function groupCompleteDeletions<Part extends TombstoneRecord>(
+  parts: readonly Part[],
+): readonly (readonly Part[])[] {
+  const deletions: Part[][] = [];
+  let pending: Part[] = [];
+  for (const part of parts) {
+    if (pending[0]?.deletion !== part.deletion) pending = [];
+    pending.push(part);
+    if (!part.isLast) continue;
+    deletions.push(pending);
+    pending = [];
+  }
+  return deletions;
+}
+
+/** Returns the concatenated 16-byte trace IDs of all deletions that took effect in (after, upTo]. */
+export function collectDeletedIds(
+  parts: readonly TombstonePart[],
+  { after, upTo }: { readonly after: LogIndex; readonly upTo: LogIndex },
+): Uint8Array {
+  const inRange = groupCompleteDeletions(parts).filter((deletion) => {
+    const index = deletion.at(-1)?.index ?? 0;
+    return index > after && index <= upTo;
+  });
+  return Buffer.concat(inRange.flat().map(({ traceIds }) => traceIds));
+}

@@ -1,0 +1,42 @@
+/**
+ * Errors for stored data that cannot be used. Corruption, a newer format and missing data are always reported as
+ * distinct errors.
+ */
+import type { LogIndex } from '../raft/types.ts';
+
+/** Stored bytes differ from what was written: a checksum, length or hash does not match, or a record is malformed. */
+export class CorruptionError extends Error {
+  override readonly name = 'DamagedError';
+  /** Identifies the record, for example `entry 17 of the log`. */
+  readonly location: string;
+  /** Describes the corruption, for example `its checksum does not match`. */
+  readonly reason: string;
+
+  constructor(location: string, reason: string, options?: ErrorOptions) {
+    super(`${location} is damaged: ${reason}`, options);
+    this.location = location;
+    this.reason = reason;
+  }
+}
+
+/** A corrupt or missing log entry. Another node may have an intact copy (rule A4). */
+export class CorruptEntryError extends CorruptionError {
+  readonly index: LogIndex;
+
+  constructor(index: LogIndex, reason: string, options?: ErrorOptions) {
+    super(`entry ${index} of the log`, reason, options);
+    this.index = index;
+  }
+}
+
+/** Intact data in a newer format. An older binary must reject such data, and never repair or truncate it (rule B4). */
+export class UnsupportedFormatError extends Error {
+  override readonly name = 'UnsupportedFormatError';
+
+  /** @param release the first release that can read the data, if known */
+  constructor(location: string, format: string, release?: string) {
+    const requiredVersion =
+      release === undefined ? 'the version of Quorate that wrote it' : `Quorate ${release} or newer`;
+    super(`${location} was written by a newer version (${format}): start ${requiredVersion}`);
+  }
+}
