@@ -3,7 +3,7 @@
  * unreadable, the last valid version stays in effect.
  */
 import { readFile } from 'node:fs/promises';
-import { describeFileFault, invalidFileError } from '../config/settings.ts';
+import { describeFileError, createInvalidFileError } from '../config/settings.ts';
 import type { Logger } from '../common/logger.ts';
 import type { Clock } from '../platform/clock.ts';
 import { textOf } from '../platform/file-text.ts';
@@ -54,7 +54,7 @@ export class WatchedFile {
     try {
       return new WatchedFile(path, textOf(await readFile(path)), options);
     } catch (error) {
-      throw invalidFileError(options.flag, path, error);
+      throw createInvalidFileError(options.flag, path, error);
     }
   }
 
@@ -76,7 +76,7 @@ export class WatchedFile {
       this.#content = content;
       this.#lastError = '';
     } catch (error) {
-      const problem = describeFileFault(error);
+      const problem = describeFileError(error);
       if (problem !== this.#lastError)
         logger.error(
           { file: this.#path },

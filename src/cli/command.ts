@@ -1,6 +1,6 @@
 /** What all commands share: flags made from the tables of src/config/, and errors of one sentence. */
 import type { CommandModule, Options } from 'yargs';
-import { type Given, isBare, readCommandSettings } from '../config/command-flags.ts';
+import { type ResolvedSettings, isBooleanFlag, readCommandSettings } from '../config/command-flags.ts';
 import { ConfigError, type Setting, type Settings } from '../config/settings.ts';
 import { manualPage } from '../common/own-files.ts';
 
@@ -27,7 +27,7 @@ interface Command<Table extends Settings> {
   readonly examples?: Readonly<Record<string, string>>;
   readonly epilogue?: string;
   readonly below?: readonly CommandModule[];
-  readonly run: (settings: Given<Table>, argv: Words) => Promise<void> | void;
+  readonly run: (settings: ResolvedSettings<Table>, argv: Words) => Promise<void> | void;
 }
 
 /** A command for yargs. `run` gets the value of each flag in `settings`. */
@@ -79,7 +79,7 @@ const minus = '\u2212';
 export const withoutHyphens = (words: readonly string[]): string[] =>
   words.map((word, at) => {
     if (/^-(?!-)/.test(word)) return minus + word.slice(1);
-    return isBare(word, words[0]) && !words.slice(0, at).includes('--') ? `${word}=` : word;
+    return isBooleanFlag(word, words[0]) && !words.slice(0, at).includes('--') ? `${word}=` : word;
   });
 
 const withHyphen = (word: string): string => (word.startsWith(minus) ? `-${word.slice(1)}` : word);

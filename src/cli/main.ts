@@ -3,7 +3,7 @@
  * or a gateway with a wrong setting ends with 78, so that its supervisor need not try again.
  */
 import yargs, { type CommandModule } from 'yargs';
-import { unknownVariables } from '../config/command-flags.ts';
+import { listVariableWarnings } from '../config/command-flags.ts';
 import { ConfigError } from '../config/settings.ts';
 import { archive } from './commands/archive/archive.ts';
 import { backup } from './commands/data/backup.ts';
@@ -178,7 +178,7 @@ quorate --help    all commands
 }
 
 // These go to stderr, also for `start`. A mistyped variable may be why the next line reports a missing setting.
-for (const warning of unknownVariables(process.env)) process.stderr.write(`Warning: ${warning}\n`);
+for (const warning of listVariableWarnings(process.env)) process.stderr.write(`Warning: ${warning}\n`);
 try {
   const meant = fullCommand(process.argv.slice(2));
   if (meant !== null) throw new CommandError(`There is no such command. Did you mean \`quorate ${meant}\`?`);

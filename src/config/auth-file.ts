@@ -1,127 +1,133 @@
 /**
- * The file of `--auth`: who may do what on a node. It holds the SHA-256 hashes of tokens and never a token, so nobody who
- * reads it can use it to get in. Errors name the place of a mistake and never quote a value, because somebody may have
- * written a token there.
+ * Parses the `--auth` file, which defines clients and their permissions. It stores only the SHA-256 hashes of tokens,
+ * so reading it grants no access. Errors never quote a value, because an operator may have pasted a token by mistake.
  */
-import { type Rights, rightsIn, rolesIn } from './client-roles.ts';
+import { type Permissions, parsePermissions, parseRoles } from './client-roles.ts';
 import { parseBytes } from './flag-values.ts';
-import { listOf, objectOf, readParts } from './json-file.ts';
-import { type PeopleEntry, peopleIn } from './people-list.ts';
+import { expectList, expectObject, parseJsonFile } from './json-file.ts';
+import { type UserRule, parseUserRules } from './user-rules.ts';
 import { ConfigError } from './settings.ts';
 
-/** The name of all clients without a token, in logs and metrics. */
-export const anybody = 'anybody';
+/** The name under which clients without a token appear in logs and metrics. */
+export const anonymousName = 'anybody';
 
-export interface Identity extends Rights {
+export interface Identity extends Permissions {
   readonly name: string;
 }
 
-/** What one name may send: bytes of exports after decompression. */
+/** The ingest rate limit of a client name, measured after decompression. */
 export interface ByteLimit {
   readonly bytesPerSecond: number;
-  /** What it may send at once after a pause. */
+  /** The capacity of the token bucket. */
   readonly burstBytes: number;
 }
 
 export interface AuthFile {
-  /** By the SHA-256 hash of the token, in lower-case hex. */
+  /** Keyed by the SHA-256 hash of the token, in lowercase hex. */
   readonly tokens: ReadonlyMap<string, Identity>;
-  /** By a name that the certificate of the client proves (its subject alternative name). */
+  /** Keyed by a subject alternative name of the client certificate. */
   readonly certificates: ReadonlyMap<string, Identity>;
   readonly anonymous: Identity;
-  /** What those may do whom an identity provider knows. */
-  readonly people: readonly PeopleEntry[];
-  /** By name. A name without an entry has no limit. */
+  /** The permissions of users that an identity provider authenticates (`people` in the file). */
+  readonly userRules: readonly UserRule[];
+  /** Keyed by client name. A name without an entry has no limit. */
   readonly byteLimits: ReadonlyMap<string, ByteLimit>;
 }
 
-/** Metrics have a series for each name. */
-const clientsMax = 1_000;
-/** Without `burstBytes`, a name may send at once what it may send in this time. */
-const burstSeconds = 2;
+/** Bounds metric cardinality, because each name has its own series. */
+const maxClients = 1_000;
+/** `burstBytes` defaults to this many seconds of the client's rate. */
+const defaultBurstSeconds = 2;
 const clientKeys = ['name', 'roles', 'services', 'bytesPerSecond', 'burstBytes'];
 
-/** Throws ConfigError, with one sentence that does not name the file. */
-export const parseAuthFile = (text: string): AuthFile => readParts(text, authFileIn);
+/** Throws ConfigError. The message does not name the file. */
+export const parseAuthFile = (text: string): AuthFile => parseJsonFile(text, decodeAuthFile);
 
-function authFileIn(value: unknown): AuthFile {
-  const file = objectOf(value, 'the file', ['tokens', 'certificates', 'anonymous', 'people']);
+function decodeAuthFile(value: unknown): AuthFile {
+  const file = expectObject(value, 'the file', ['tokens', 'certificates', 'anonymous', 'people']);
   const byteLimits = new Map<string, ByteLimit>();
-  /** The clients in a list, by what `keyOf` returns for them. */
-  const clientsIn = (list: string, own: string, keyOf: (value: unknown, at: string) => string) => {
+  /** Parses a list of clients, keyed by the credential in their field `credentialKey`. */
+  const parseClients = (
+    listName: string,
+    credentialKey: string,
+    parseCredential: (value: unknown, path: string) => string,
+  ) => {
     const clients = new Map<string, Identity>();
-    const entries = listOf(file[list] ?? [], list);
-    if (entries.length > clientsMax) throw new ConfigError(`there are more than ${clientsMax} ${list}`);
-    for (const [index, one] of entries.entries()) {
-      const at = `${list}[${index}]`;
-      const entry = objectOf(one, at, [own, ...clientKeys]);
-      const client = identityIn(entry, at);
-      const key = keyOf(entry[own], `${at}.${own}`);
-      if (clients.has(key))
-        throw new ConfigError(`${at} has the same ${own} as an entry before it: remove one of them`);
-      clients.set(key, client);
-      addByteLimit(byteLimits, { name: client.name, limit: byteLimitIn(entry, at), at });
+    const entries = expectList(file[listName] ?? [], listName);
+    if (entries.length > maxClients) throw new ConfigError(`there are more than ${maxClients} ${listName}`);
+    for (const [index, item] of entries.entries()) {
+      const path = `${listName}[${index}]`;
+      const entry = expectObject(item, path, [credentialKey, ...clientKeys]);
+      const client = parseIdentity(entry, path);
+      const credential = parseCredential(entry[credentialKey], `${path}.${credentialKey}`);
+      if (clients.has(credential))
+        throw new ConfigError(`${path} has the same ${credentialKey} as an entry before it: remove one of them`);
+      clients.set(credential, client);
+      addByteLimit(byteLimits, { name: client.name, limit: parseByteLimit(entry, path), path });
     }
     return clients;
   };
-  const tokens = clientsIn('tokens', 'sha256', hashIn);
-  const certificates = clientsIn('certificates', 'san', sanIn);
-  const anonymous = { name: anybody, roles: rolesIn(file['anonymous'] ?? [], 'anonymous'), services: null };
-  const people = peopleIn(file['people'] ?? []);
-  // An editor may have written only a part of the file so far.
-  if (tokens.size + certificates.size + people.length + anonymous.roles.size === 0)
+  const tokens = parseClients('tokens', 'sha256', parseTokenHash);
+  const certificates = parseClients('certificates', 'san', parseSan);
+  const anonymous = { name: anonymousName, roles: parseRoles(file['anonymous'] ?? [], 'anonymous'), services: null };
+  const userRules = parseUserRules(file['people'] ?? []);
+  // Guards against reloading a file that an editor has only partly written.
+  if (tokens.size + certificates.size + userRules.length + anonymous.roles.size === 0)
     throw new ConfigError('the file lets nobody in: give it a token');
-  return { tokens, certificates, anonymous, people, byteLimits };
+  return { tokens, certificates, anonymous, userRules, byteLimits };
 }
 
-function identityIn(entry: Readonly<Record<string, unknown>>, at: string): Identity {
+function parseIdentity(entry: Readonly<Record<string, unknown>>, path: string): Identity {
   const { name } = entry;
-  if (!isClientName(name)) throw new ConfigError(`${at}.name ${clientNameRule}`);
-  return { name, ...rightsIn(entry, at) };
+  if (!isClientName(name)) throw new ConfigError(`${path}.name ${clientNameRule}`);
+  return { name, ...parsePermissions(entry, path) };
 }
 
-function hashIn(value: unknown, at: string): string {
-  // `sha256sum` prints a name behind the hash.
+function parseTokenHash(value: unknown, path: string): string {
+  // Allow the file name that `sha256sum` prints after the hash.
   const [, hash] = /^\s*(?:sha256:)?([\da-f]{64})(?:\s.*)?$/is.exec(typeof value === 'string' ? value : '') ?? [];
   if (hash !== undefined) return hash.toLowerCase();
-  throw new ConfigError(`${at} is not a SHA-256 hash in hex: \`quorate token create\` makes a token and its entry`);
+  throw new ConfigError(`${path} is not a SHA-256 hash in hex: \`quorate token create\` makes a token and its entry`);
 }
 
-function sanIn(value: unknown, at: string): string {
+function parseSan(value: unknown, path: string): string {
   if (typeof value === 'string' && value !== '') return value;
-  throw new ConfigError(`${at} must be a name in the certificate, such as "otel.mesh" or "spiffe://mesh/otel"`);
+  throw new ConfigError(`${path} must be a name in the certificate, such as "otel.mesh" or "spiffe://mesh/otel"`);
 }
 
-/** The end of a sentence that begins with the name. */
-export const clientNameRule = `must be 1 to 63 letters, digits, dots, dashes or underscores, and not "${anybody}"`;
+/** Completes an error message that starts with an invalid client name. */
+export const clientNameRule = `must be 1 to 63 letters, digits, dots, dashes or underscores, and not "${anonymousName}"`;
 
-/** Whether the file can call a client so. */
 export const isClientName = (name: unknown): name is string =>
-  typeof name === 'string' && /^[\w.-]{1,63}$/.test(name) && name !== anybody;
+  typeof name === 'string' && /^[\w.-]{1,63}$/.test(name) && name !== anonymousName;
 
-function byteLimitIn(entry: Readonly<Record<string, unknown>>, at: string): ByteLimit | null {
-  const bytesAt = (key: string): number | null => {
+function parseByteLimit(entry: Readonly<Record<string, unknown>>, path: string): ByteLimit | null {
+  const readBytes = (key: string): number | null => {
     const value = entry[key];
     if (value === undefined) return null;
     const bytes = typeof value === 'string' || typeof value === 'number' ? parseBytes(String(value)) : null;
-    if (typeof bytes !== 'number') throw new ConfigError(`${at}.${key} must be text such as "10MB", and "1MB" or more`);
+    if (typeof bytes !== 'number')
+      throw new ConfigError(`${path}.${key} must be text such as "10MB", and "1MB" or more`);
     return bytes;
   };
-  const bytesPerSecond = bytesAt('bytesPerSecond');
-  const burstBytes = bytesAt('burstBytes');
-  if (bytesPerSecond !== null) return { bytesPerSecond, burstBytes: burstBytes ?? bytesPerSecond * burstSeconds };
-  if (burstBytes !== null) throw new ConfigError(`${at} has burstBytes without bytesPerSecond: give both`);
+  const bytesPerSecond = readBytes('bytesPerSecond');
+  const burstBytes = readBytes('burstBytes');
+  if (bytesPerSecond !== null)
+    return { bytesPerSecond, burstBytes: burstBytes ?? bytesPerSecond * defaultBurstSeconds };
+  if (burstBytes !== null) throw new ConfigError(`${path} has burstBytes without bytesPerSecond: give both`);
   return null;
 }
 
-/** Entries with the same name share one limit, and one of them is enough to give it. */
+/** Entries with the same name share one limit, which only one of them needs to specify. */
 function addByteLimit(
   limits: Map<string, ByteLimit>,
-  { name, limit, at }: { readonly name: string; readonly limit: ByteLimit | null; readonly at: string },
+  { name, limit, path }: { readonly name: string; readonly limit: ByteLimit | null; readonly path: string },
 ): void {
   if (limit === null) return;
   const { bytesPerSecond, burstBytes } = limits.get(name) ?? limit;
   if (bytesPerSecond !== limit.bytesPerSecond || burstBytes !== limit.burstBytes)
-    throw new ConfigError(`${at} has another limit than an entry before it with the same name: give it to one of them`);
+    throw new ConfigError(
+      `${path} has another limit than an entry before it with the same name: give it to one of them`,
+    );
   limits.set(name, limit);
 }

@@ -1,62 +1,68 @@
-/**
- * The file of `quorate gateway --cells`: the clusters behind a gateway (docs/cells.md).
- */
+/** Parses the `--cells` file of `quorate gateway`, which lists the clusters behind a gateway (docs/cells.md). */
 import { parseUrl } from './flag-values.ts';
-import { listOf, objectOf, readParts } from './json-file.ts';
+import { expectList, expectObject, parseJsonFile } from './json-file.ts';
 import { ConfigError } from './settings.ts';
 
-/** `write`: takes exports and answers lookups. `read`: only answers lookups. `gone`: nobody asks it. */
+/**
+ * A `write` cell accepts exports and serves queries, a `read` cell only serves queries, and a `gone` cell is never
+ * contacted.
+ */
 export const cellStates = ['write', 'read', 'gone'] as const;
 export type CellState = (typeof cellStates)[number];
 
 export interface CellConfig {
   readonly name: string;
   readonly state: CellState;
-  /** HTTP addresses of nodes. */
+  /** HTTP addresses of the cell's nodes. */
   readonly urls: readonly string[];
   /** Relative share of the traces when spans are routed by trace ID. Defaults to 1. */
   readonly weight?: number;
 }
 
-/** The header Quorate-Partial has these words, and the names of cells that did not answer. */
-const partialWords = ['page', 'expired', 'search', 'time'];
-const weightRange = { least: 0.001, most: 1_000_000 };
+/**
+ * Reserved because the Quorate-Partial header lists these keywords alongside the names of cells that did not respond.
+ */
+const reservedNames = ['page', 'expired', 'search', 'time'];
+const weightRange = { min: 0.001, max: 1_000_000 };
 const example = '{"cells": [{"name": "a", "state": "write", "urls": ["http://10.0.0.1:4318"]}]}';
 
-/** Throws ConfigError, with one sentence that does not name the file. */
-export const parseCellsFile = (text: string): readonly CellConfig[] => readParts(text, cellsIn);
+/** Throws ConfigError. The message does not name the file. */
+export const parseCellsFile = (text: string): readonly CellConfig[] => parseJsonFile(text, decodeCells);
 
-function cellsIn(value: unknown): readonly CellConfig[] {
-  const file = objectOf(value, 'the file', ['cells']);
-  const cells = listOf(file['cells'], 'cells').map((one, at) => cellIn(one, `cells[${at}]`));
-  for (const [at, { name, urls }] of cells.entries())
-    for (const other of cells.slice(0, at)) {
-      if (other.name === name) throw new ConfigError(`cells[${at}] has the same name as a cell before it: rename one`);
-      if (other.urls.some((url) => urls.includes(url)))
-        throw new ConfigError(`cells[${at}] has an address that a cell before it has, too: remove one of them`);
+function decodeCells(value: unknown): readonly CellConfig[] {
+  const file = expectObject(value, 'the file', ['cells']);
+  const cells = expectList(file['cells'], 'cells').map((item, index) => parseCell(item, `cells[${index}]`));
+  for (const [index, { name, urls }] of cells.entries())
+    for (const earlier of cells.slice(0, index)) {
+      if (earlier.name === name)
+        throw new ConfigError(`cells[${index}] has the same name as a cell before it: rename one`);
+      if (earlier.urls.some((url) => urls.includes(url)))
+        throw new ConfigError(`cells[${index}] has an address that a cell before it has, too: remove one of them`);
     }
-  // An editor may have written only a part of the file so far.
+  // Guards against reloading a file that an editor has only partly written.
   if (!cells.some(({ state }) => state === 'write'))
     throw new ConfigError(`no cell takes exports: give one the state "write", for example ${example}`);
   return cells;
 }
 
-function cellIn(value: unknown, at: string): CellConfig {
-  const { name, state, urls, weight } = objectOf(value, at, ['name', 'state', 'urls', 'weight']);
-  if (typeof name !== 'string' || !/^[\w.-]{1,63}$/.test(name) || partialWords.includes(name))
+function parseCell(value: unknown, path: string): CellConfig {
+  const { name, state, urls, weight } = expectObject(value, path, ['name', 'state', 'urls', 'weight']);
+  if (typeof name !== 'string' || !/^[\w.-]{1,63}$/.test(name) || reservedNames.includes(name))
     throw new ConfigError(
-      `${at}.name must be 1 to 63 letters, digits, dots, dashes or underscores, and none of ${partialWords.join(', ')}`,
+      `${path}.name must be 1 to 63 letters, digits, dots, dashes or underscores, and none of ${reservedNames.join(', ')}`,
     );
-  const known = cellStates.find((one) => one === String(state).trim().toLowerCase());
-  if (known === undefined) throw new ConfigError(`${at}.state must be one of ${cellStates.join(', ')}`);
-  const addresses = listOf(urls, `${at}.urls`).map((url) => (typeof url === 'string' ? parseUrl(url.trim()) : null));
-  const found = addresses.filter((url) => typeof url === 'string');
-  if (found.length === 0 || found.length < addresses.length)
-    throw new ConfigError(`${at}.urls must be HTTP addresses of nodes, such as ["http://10.0.0.1:4318"]`);
-  if (weight === undefined) return { name, state: known, urls: found };
-  if (typeof weight !== 'number' || !(weight >= weightRange.least && weight <= weightRange.most))
+  const parsedState = cellStates.find((candidate) => candidate === String(state).trim().toLowerCase());
+  if (parsedState === undefined) throw new ConfigError(`${path}.state must be one of ${cellStates.join(', ')}`);
+  const addresses = expectList(urls, `${path}.urls`).map((url) =>
+    typeof url === 'string' ? parseUrl(url.trim()) : null,
+  );
+  const validUrls = addresses.filter((url) => typeof url === 'string');
+  if (validUrls.length === 0 || validUrls.length < addresses.length)
+    throw new ConfigError(`${path}.urls must be HTTP addresses of nodes, such as ["http://10.0.0.1:4318"]`);
+  if (weight === undefined) return { name, state: parsedState, urls: validUrls };
+  if (typeof weight !== 'number' || !(weight >= weightRange.min && weight <= weightRange.max))
     throw new ConfigError(
-      `${at}.weight must be a number from ${weightRange.least} to ${weightRange.most}: to stop exports to a cell, set its state to "read"`,
+      `${path}.weight must be a number from ${weightRange.min} to ${weightRange.max}: to stop exports to a cell, set its state to "read"`,
     );
-  return { name, state: known, urls: found, weight };
+  return { name, state: parsedState, urls: validUrls, weight };
 }

@@ -1,4 +1,4 @@
-/** The flags of all commands but `quorate start`, `gateway` and `dev`, and how a command reads them. */
+/** The flags of all commands except `quorate start`, `gateway` and `dev`. */
 import { resolve } from 'node:path';
 import { roles as allRoles } from './client-roles.ts';
 import { groupOrderNames } from '../common/group-orders.ts';
@@ -6,7 +6,7 @@ import { limits } from '../common/limits.ts';
 import { isNodeId } from '../raft/types.ts';
 import {
   parseAge,
-  parseBare,
+  createBooleanParser,
   parseChoice,
   parseCount,
   parseNodeHosts,
@@ -16,42 +16,42 @@ import {
 } from './flag-values.ts';
 import { devSettings } from './dev-flags.ts';
 import { gatewaySettings } from './gateway-flags.ts';
-import { accessSettings } from './node-access.ts';
+import { credentialSettings } from './node-credentials.ts';
 import { nodeSettings, parseFile } from './node-flags.ts';
-import { ConfigError, readSettings, Refusal, strangersIn } from './settings.ts';
-import type { Setting, Settings, SettingSources, Values } from './settings.ts';
-import { parsePlace } from './archive-flags.ts';
+import { ConfigError, readSettings, InvalidValue, describeUnknownVariables } from './settings.ts';
+import type { Setting, Settings, SettingSources, SettingValues } from './settings.ts';
+import { parseArchiveLocation } from './archive-flags.ts';
 import { parseDirectory } from './tls-flags.ts';
 
-/** The tables of all commands: for flags without a value, and for names of variables. */
+/** The settings of all commands, used to recognize boolean flags and environment variables. */
 const tables: Settings[] = [devSettings, nodeSettings, gatewaySettings];
 
-function table<const Table extends Settings>(rows: Table): Table {
-  tables.push(rows);
-  return rows;
+function registerTable<const Table extends Settings>(settings: Table): Table {
+  tables.push(settings);
+  return settings;
 }
 
-/** Settings of every command that talks to a running cluster. */
-export const nodeAccess = table({
+/** Settings of every command that connects to a running cluster. */
+export const connectionSettings = registerTable({
   url: {
     placeholder: 'URL',
     description: 'HTTP address of any node of the cluster.',
     parse: parseUrl,
     default: 'http://127.0.0.1:4318',
   },
-  ...accessSettings,
+  ...credentialSettings,
 });
 
 const jsonSetting: Setting<boolean> = {
   placeholder: '',
   description: 'Prints one JSON object instead of a table.',
-  parse: parseBare('json'),
+  parse: createBooleanParser('json'),
   default: 'false',
 };
 
-/** Settings of the commands that show a trace, or the cluster. */
-export const clientSettings = table({
-  ...nodeAccess,
+/** Settings of `quorate trace get`. */
+export const traceGetSettings = registerTable({
+  ...connectionSettings,
   consistency: {
     placeholder: 'linearizable|stale',
     description:
@@ -69,11 +69,11 @@ export const clientSettings = table({
 });
 
 /** Settings of `quorate trace search`. */
-export const searchSettings = table({
+export const searchSettings = registerTable({
   limit: {
     placeholder: 'NUMBER',
     description: 'How many traces are shown at a time.',
-    parse: (text) => parseCount(text, { least: 1, most: 1_000_000 }),
+    parse: (text) => parseCount(text, { min: 1, max: 1_000_000 }),
     default: '20',
   },
   by: {
@@ -81,7 +81,7 @@ export const searchSettings = table({
     description:
       'Counts the matching spans of the last hour by the values of an attribute, or of service, version, operation, to, kind or status.',
     parse: (text) =>
-      text.trim() === '' ? new Refusal('names nothing. Use service, or an attribute such as tenant.id') : text,
+      text.trim() === '' ? new InvalidValue('names nothing. Use service, or an attribute such as tenant.id') : text,
     default: '<none>',
   },
   sort: {
@@ -93,16 +93,16 @@ export const searchSettings = table({
   all: {
     placeholder: '',
     description: 'Shows all traces that match, whatever --limit says.',
-    parse: parseBare('all'),
+    parse: createBooleanParser('all'),
     default: 'false',
   },
   archive: {
     placeholder: '',
     description: 'Also searches the archive, which is slower. Narrow the time range if you can.',
     parse: (text) => {
-      const isWanted = parseBare('archive')(text);
-      // In a container, commands also see the variables of the node. There, QUORATE_ARCHIVE is a place.
-      return isWanted instanceof Refusal ? false : isWanted;
+      const isEnabled = createBooleanParser('archive')(text);
+      // In a container, commands inherit the node's variables, where QUORATE_ARCHIVE is the archive location.
+      return isEnabled instanceof InvalidValue ? false : isEnabled;
     },
     default: 'false',
   },
@@ -119,24 +119,26 @@ export const searchSettings = table({
     default: '<the newest trace>',
   },
   json: { ...jsonSetting, description: 'Prints one JSON object for each trace, each on its own line.' },
-  ...nodeAccess,
-  consistency: clientSettings.consistency,
+  ...connectionSettings,
+  consistency: traceGetSettings.consistency,
 });
 
 /** Settings of `quorate trace tail`. */
-export const tailSettings = table({
+export const tailSettings = registerTable({
   json: searchSettings.json,
-  ...nodeAccess,
+  ...connectionSettings,
 });
 
 /** Settings of `quorate trace delete`. */
-export const deleteSettings = table({
+export const deleteSettings = registerTable({
   where: {
     placeholder: 'CONDITION',
     description:
       'Deletes all traces that match a search query, for example user.id=4711. See search.md for the syntax.',
     parse: (text) =>
-      text.trim() === '' ? new Refusal('is empty, and would match every trace. Use for example user.id=4711') : text,
+      text.trim() === ''
+        ? new InvalidValue('is empty, and would match every trace. Use for example user.id=4711')
+        : text,
     default: '<none>',
   },
   ticket: {
@@ -150,16 +152,16 @@ export const deleteSettings = table({
     placeholder: 'NUMBER',
     description:
       'Deletes without a prompt if this is the number of matching traces, for use in scripts. Without this flag, the command asks for confirmation.',
-    parse: (text) => parseCount(text, { least: 1, most: limits.deletionTracesMax }),
+    parse: (text) => parseCount(text, { min: 1, max: limits.deletionTracesMax }),
     default: '<none>',
   },
   from: { ...searchSettings.from, description: 'With --where, only traces after this time.' },
   to: { ...searchSettings.to, description: 'With --where, only traces before this time.' },
-  ...nodeAccess,
+  ...connectionSettings,
 });
 
 /** Settings of `quorate deletions`. */
-export const deletionsSettings = table({
+export const deletionsSettings = registerTable({
   export: {
     placeholder: 'FILE',
     description: 'Writes the ids of all deleted traces to a file, for `quorate restore --deletions`.',
@@ -167,11 +169,11 @@ export const deletionsSettings = table({
     default: '<no file>',
   },
   json: jsonSetting,
-  ...nodeAccess,
+  ...connectionSettings,
 });
 
 /** Settings of `quorate services`. */
-export const servicesSettings = table({
+export const servicesSettings = registerTable({
   last: {
     placeholder: 'AGE',
     description: 'Time range that the statistics cover, ending now, for example 15m or 24h.',
@@ -179,35 +181,35 @@ export const servicesSettings = table({
     default: '1h',
   },
   json: jsonSetting,
-  ...nodeAccess,
+  ...connectionSettings,
 });
 
-/** Settings of the commands by which a member leaves the cluster. */
-export const leavingSettings = table({
-  ...nodeAccess,
+/** Settings of `quorate cluster remove` and `replace`. */
+export const removeMemberSettings = registerTable({
+  ...connectionSettings,
   force: {
     placeholder: '',
     description: 'Removes the member even if only its disk has some spans (mode ap). They are lost.',
-    parse: parseBare('force'),
+    parse: createBooleanParser('force'),
     default: 'false',
   },
 });
 
 /** Settings of `quorate cluster transfer`. */
-export const transferSettings = table({
+export const transferSettings = registerTable({
   to: {
     placeholder: 'ID',
     description: 'The node that becomes the leader.',
     parse: parseNodeId,
     default: '<the voter that has most of the log>',
   },
-  ...nodeAccess,
+  ...connectionSettings,
 });
 
 /** Settings of `quorate cluster ok-to-stop`. */
-export const stopSettings = table({
-  ...nodeAccess,
-  url: { ...nodeAccess.url, description: 'HTTP address of the node that is to stop.' },
+export const okToStopSettings = registerTable({
+  ...connectionSettings,
+  url: { ...connectionSettings.url, description: 'HTTP address of the node that is to stop.' },
   wait: {
     placeholder: 'AGE',
     description: 'How long to wait until it is safe to stop the node. The command fails after this time.',
@@ -217,13 +219,13 @@ export const stopSettings = table({
   all: {
     placeholder: '',
     description: 'Lets all nodes stop, to shut down the whole cluster.',
-    parse: parseBare('all'),
+    parse: createBooleanParser('all'),
     default: 'false',
   },
 });
 
-/** Settings of the commands that look at a data directory, or compare the nodes of a cluster. */
-const maintenanceSettings = table({
+/** Settings of the commands that inspect a data directory or compare the nodes of a cluster. */
+const maintenanceSettings = registerTable({
   data: {
     ...nodeSettings.data,
     description: 'Data directory of a stopped node.',
@@ -235,35 +237,35 @@ const maintenanceSettings = table({
     parse: parseUrl,
     default: '<none>',
   },
-  ...accessSettings,
+  ...credentialSettings,
   json: jsonSetting,
 });
 
 /** Settings of `quorate verify`. */
-export const verifySettings = table({
+export const verifySettings = registerTable({
   ...maintenanceSettings,
   'skip-archive': {
     placeholder: '',
     description: 'With --url, only compares the nodes. Otherwise every archive file is downloaded and verified.',
-    parse: parseBare('skip-archive'),
+    parse: createBooleanParser('skip-archive'),
     default: 'false',
   },
 });
 
 /** Settings of `quorate reindex`. */
-export const reindexSettings = table({
+export const reindexSettings = registerTable({
   data: { ...maintenanceSettings.data, needed: 'DIR, the data directory of a stopped node' },
 });
 
 /** Settings of `quorate export`. */
-export const exportSettings = table({
+export const exportSettings = registerTable({
   ...reindexSettings,
-  ...nodeAccess,
-  url: { ...nodeAccess.url, description: 'HTTP address of the node that gets the spans.' },
+  ...connectionSettings,
+  url: { ...connectionSettings.url, description: 'HTTP address of the node that gets the spans.' },
 });
 
 /** Settings of `quorate import`. */
-export const importSettings = table({
+export const importSettings = registerTable({
   from: {
     placeholder: 'URL',
     description: 'Address of a running Jaeger, Tempo, Zipkin or Quorate. Its traces are taken, in place of files.',
@@ -282,12 +284,12 @@ export const importSettings = table({
     parse: parseAge,
     default: '30d',
   },
-  ...nodeAccess,
-  url: { ...nodeAccess.url, description: 'HTTP address of the node that gets the spans.' },
+  ...connectionSettings,
+  url: { ...connectionSettings.url, description: 'HTTP address of the node that gets the spans.' },
 });
 
 /** Settings of `quorate recover`. */
-export const recoverSettings = table({
+export const recoverSettings = registerTable({
   data: {
     placeholder: 'DIR,...',
     description:
@@ -295,7 +297,7 @@ export const recoverSettings = table({
     parse: (text) => {
       const directories = text.split(',');
       return directories.includes('')
-        ? new Refusal('is not a list of directories. Use DIR or DIR,DIR,...')
+        ? new InvalidValue('is not a list of directories. Use DIR or DIR,DIR,...')
         : directories.map((path) => resolve(path));
     },
     needed: 'DIR, the data directory of a stopped node',
@@ -315,42 +317,42 @@ export const recoverSettings = table({
   'accept-loss': {
     placeholder: '',
     description: 'Keeps the data of --keep although another node has more. The difference is lost.',
-    parse: parseBare('accept-loss'),
+    parse: createBooleanParser('accept-loss'),
     default: 'false',
   },
   yes: {
     placeholder: '',
     description: 'Changes the data directory. Without --yes the command only shows what it would do.',
-    parse: parseBare('yes'),
+    parse: createBooleanParser('yes'),
     default: 'false',
   },
 });
 
-/** Settings of the commands that give up a part of the archive. */
-export const archiveChangeSettings = table({
+/** Settings of the commands that change the archive and require `--yes`. */
+export const archiveChangeSettings = registerTable({
   yes: {
     placeholder: '',
     description: 'Applies the change. Without --yes the command only shows what it would do.',
-    parse: parseBare('yes'),
+    parse: createBooleanParser('yes'),
     default: 'false',
   },
-  ...nodeAccess,
+  ...connectionSettings,
 });
 
 /** Settings of `quorate archive take-over`. */
-export const takeOverSettings = table({
+export const takeOverSettings = registerTable({
   'accept-loss': {
     placeholder: '',
     description:
       'Takes over a location that has no quorate-archive.json and lacks archived files, such as a new, empty one. The missing files are dropped from the archive.',
-    parse: parseBare('accept-loss'),
+    parse: createBooleanParser('accept-loss'),
     default: 'false',
   },
   'in-place': {
     placeholder: '',
     description:
       'Does not rename the files of a previous cluster that ran 0.6.0 or older. Use it only if that cluster can never run again, because it could still delete them.',
-    parse: parseBare('in-place'),
+    parse: createBooleanParser('in-place'),
     default: 'false',
   },
   ...archiveChangeSettings,
@@ -358,11 +360,12 @@ export const takeOverSettings = table({
 
 const ticketSetting = {
   placeholder: 'TICKET',
-  parse: (text: string) => (text.trim() === '' ? new Refusal('is empty. Give for example "case 12"') : text.trim()),
+  parse: (text: string) =>
+    text.trim() === '' ? new InvalidValue('is empty. Give for example "case 12"') : text.trim(),
 };
 
 /** Settings of `quorate archive accept`. */
-export const archiveAcceptSettings = table({
+export const archiveAcceptSettings = registerTable({
   ticket: {
     ...ticketSetting,
     description: 'Why the file is accepted, for example "case 12". It is written to the audit log.',
@@ -371,40 +374,40 @@ export const archiveAcceptSettings = table({
   lost: {
     placeholder: '',
     description: 'Accepts that the file is permanently lost, and removes it from the archive.',
-    parse: parseBare('lost'),
+    parse: createBooleanParser('lost'),
     default: 'false',
   },
   ...archiveChangeSettings,
 });
 
 /** Settings of `quorate trace hold`. */
-export const holdSettings = table({
+export const holdSettings = registerTable({
   ticket: {
     ...ticketSetting,
     description: 'Why the trace is held, for example "case 12".',
     needed: 'TICKET, why the trace is held',
   },
-  ...nodeAccess,
+  ...connectionSettings,
 });
 
 /** Settings of `quorate trace release`. */
-export const releaseSettings = table({
+export const releaseSettings = registerTable({
   ticket: {
     ...ticketSetting,
     description: 'The hold that ends, if the trace is held for several tickets.',
     default: '<none>',
   },
-  ...nodeAccess,
+  ...connectionSettings,
 });
 
 /** Settings of `quorate trace holds`. */
-export const holdsSettings = table({
+export const holdsSettings = registerTable({
   json: { ...jsonSetting, description: 'Prints one JSON object for each hold, each on its own line.' },
-  ...nodeAccess,
+  ...connectionSettings,
 });
 
 /** Settings of `quorate proof verify`. */
-export const proofSettings = table({
+export const proofSettings = registerTable({
   checkpoint: {
     placeholder: 'FILE',
     description: 'Lines that `quorate checkpoint` has printed. The auditor keeps them.',
@@ -414,29 +417,29 @@ export const proofSettings = table({
 });
 
 /** Settings of `quorate backup`. */
-export const backupSettings = table({
+export const backupSettings = registerTable({
   to: {
     placeholder: 'DIR',
     description: 'Directory of the backup. If it holds an earlier backup, only new data is added.',
     parse: parseDirectory,
     needed: 'DIR, the directory of the backup',
   },
-  ...nodeAccess,
+  ...connectionSettings,
 });
 
 /** Settings of `quorate archive write`. */
-export const archiveWriteSettings = table({
+export const archiveWriteSettings = registerTable({
   to: {
     placeholder: 'DIR|s3://BUCKET/PREFIX',
     description: 'Place of the archive. If it has earlier files, only new spans are added.',
-    parse: parsePlace,
+    parse: parseArchiveLocation,
     needed: 'DIR or s3://BUCKET/PREFIX, the place of the archive',
   },
-  ...nodeAccess,
+  ...connectionSettings,
 });
 
 /** Settings of `quorate restore`. */
-export const restoreSettings = table({
+export const restoreSettings = registerTable({
   from: {
     placeholder: 'DIR',
     description: 'Directory of the backup.',
@@ -458,13 +461,13 @@ export const restoreSettings = table({
     placeholder: 'TIME|INDEX',
     description:
       'Restores the cluster as it was then: an age such as 2h, a time such as "2026-12-21 13:52", or the index of a log entry.',
-    parse: (text): { readonly index: number } | { readonly timeMs: number } | Refusal => {
+    parse: (text): { readonly index: number } | { readonly timeMs: number } | InvalidValue => {
       if (/^\d{1,15}$/.test(text)) return { index: Number(text) };
       const time = parseTime(text);
       const isNs = typeof time === 'string' && /^\d+$/.test(time);
       const timeMs = isNs ? Number(time) / 1e6 : typeof time === 'string' ? Date.parse(time) : Number.NaN;
       return Number.isNaN(timeMs)
-        ? new Refusal('is neither a time nor an index. Use 2h, "2026-12-21 13:52", or the index of a log entry')
+        ? new InvalidValue('is neither a time nor an index. Use 2h, "2026-12-21 13:52", or the index of a log entry')
         : { timeMs };
     },
     default: '<the end of the backup>',
@@ -479,29 +482,29 @@ export const restoreSettings = table({
   'accept-loss': {
     placeholder: '',
     description: 'Restores although the backup lacks the list of legal holds. The holds must then be placed again.',
-    parse: parseBare('accept-loss'),
+    parse: createBooleanParser('accept-loss'),
     default: 'false',
   },
 });
 
 /** Settings of `quorate token create`. */
-export const tokenSettings = table({
+export const tokenSettings = registerTable({
   roles: {
     placeholder: 'ROLE,...',
     description: `What the token allows: ${allRoles.join(', ')}.`,
     parse: (text) => {
-      const roles = text.split(',').map((word) => allRoles.find((role) => role === word.trim()));
-      const known = roles.filter((role) => role !== undefined);
-      return known.length === roles.length
-        ? known
-        : new Refusal(`is not ROLE,ROLE,... Use some of ${allRoles.join(', ')}`);
+      const roles = text.split(',').map((name) => allRoles.find((role) => role === name.trim()));
+      const validRoles = roles.filter((role) => role !== undefined);
+      return validRoles.length === roles.length
+        ? validRoles
+        : new InvalidValue(`is not ROLE,ROLE,... Use some of ${allRoles.join(', ')}`);
     },
     needed: `ROLE,... with some of ${allRoles.join(', ')}`,
   },
 });
 
 /** Settings of `quorate certificates create`. */
-export const certificateSettings = table({
+export const certificateSettings = registerTable({
   ca: {
     placeholder: 'DIR',
     description:
@@ -520,26 +523,34 @@ export const certificateSettings = table({
     description: 'Clients that get a certificate, for --client-certificates, for example collector.',
     parse: (text) => {
       const names = text.split(',').map((name) => name.trim());
-      return names.every(isNodeId) ? names : new Refusal('is not NAME,NAME,... Use letters, digits, dots and dashes');
+      return names.every(isNodeId)
+        ? names
+        : new InvalidValue('is not NAME,NAME,... Use letters, digits, dots and dashes');
     },
     default: '<none>',
   },
 });
 
-/** Whether this word is a flag that takes no value, such as `--yes`. For `quorate start`, `--archive` has one; for a search, it has none. */
-export const isBare = (word: string, command: string | undefined): boolean =>
+/**
+ * Whether `argument` is a flag that takes no value, such as `--yes`. This depends on the command: `--archive` takes a
+ * value for `quorate start`, but not for a search.
+ */
+export const isBooleanFlag = (argument: string, command: string | undefined): boolean =>
   (command === 'start' ? [nodeSettings as Settings] : tables).some(
-    (rows) => word.startsWith('--') && rows[word.slice(2)]?.placeholder === '',
+    (settings) => argument.startsWith('--') && settings[argument.slice(2)]?.placeholder === '',
   );
 
-/** A warning for each variable that looks like a setting but is none: it is mistyped, or belongs to another program. */
-export const unknownVariables = (environment: SettingSources['environment']): string[] =>
-  strangersIn(Object.keys(environment), [...tables.flatMap(Object.keys), 'config']);
+/**
+ * Returns a warning for each `QUORATE_*` variable that matches no setting. It may be mistyped, or belong to another
+ * program.
+ */
+export const listVariableWarnings = (environment: SettingSources['environment']): string[] =>
+  describeUnknownVariables(Object.keys(environment), [...tables.flatMap(Object.keys), 'config']);
 
-/** What a command gets: null for what is not given, and has no default. */
-export type Given<Table extends Settings> = {
+/** The values that a command receives. A setting that is unset and has no default is null. */
+export type ResolvedSettings<Table extends Settings> = {
   readonly [Name in keyof Table]:
-    | NonNullable<Values<Table>[Name]>
+    | NonNullable<SettingValues<Table>[Name]>
     | (Table[Name] extends { readonly needed: string }
         ? never
         : Table[Name] extends { readonly default: `<${string}` }
@@ -547,16 +558,16 @@ export type Given<Table extends Settings> = {
           : never);
 };
 
-/** The settings of a command. Throws ConfigError. */
+/** Reads the settings of a command, and applies their defaults. Throws ConfigError. */
 export function readCommandSettings<Table extends Settings>(
-  rows: Table,
+  settings: Table,
   sources: Omit<SettingSources, 'readFile'>,
-): Given<Table> {
-  const { values } = readSettings(rows, { ...sources, readFile: () => '{}' });
-  const complete = Object.entries(rows).map(([name, { needed, parse, default: text = '<none>' }]) => {
+): ResolvedSettings<Table> {
+  const { values } = readSettings(settings, { ...sources, readFile: () => '{}' });
+  const resolved = Object.entries(settings).map(([name, { needed, parse, default: text = '<none>' }]) => {
     if (values[name] === undefined && needed !== undefined)
       throw new ConfigError(`--${name} is missing. Give --${name} ${needed}.`);
     return [name, values[name] ?? (text.startsWith('<') ? null : parse(text))];
   });
-  return Object.fromEntries(complete) as Given<Table>;
+  return Object.fromEntries(resolved) as ResolvedSettings<Table>;
 }

@@ -1,18 +1,18 @@
 /** The flags of `quorate dev`. */
 import { join } from 'node:path';
 import { type Mode, modes } from '../raft/types.ts';
-import { parseBare, parseChoice, parseCount } from './flag-values.ts';
+import { createBooleanParser, parseChoice, parseCount } from './flag-values.ts';
 import { nodeSettings } from './node-flags.ts';
 import { ConfigError, readSettings, type Setting, type SettingSources } from './settings.ts';
 
-/** Each node takes ten ports above the one before. */
-const basePortMax = 65_535 - 50;
+/** Leaves room for five nodes, whose ports are ten apart. */
+const maxBasePort = 65_535 - 50;
 
 export const devSettings = {
   sample: {
     placeholder: '',
     description: 'Sends traces of a small shop, so that there is something to look at.',
-    parse: parseBare('sample'),
+    parse: createBooleanParser('sample'),
     default: 'false',
   },
   nodes: {
@@ -36,25 +36,25 @@ export const devSettings = {
   'base-port': {
     placeholder: 'PORT',
     description: 'The port for gRPC. HTTP has the next one. The other nodes begin 10 and 20 higher.',
-    parse: (text) => parseCount(text, { least: 1, most: basePortMax }),
+    parse: (text) => parseCount(text, { min: 1, max: maxBasePort }),
     default: '4317',
   },
 } as const satisfies Record<string, Setting<unknown>>;
 
 export interface DevConfig {
   readonly sample: boolean;
-  /** null: as many as the cluster in `data` has, or 3. */
+  /** Null selects the size of the existing cluster in `data`, or else 3. */
   readonly nodes: number | null;
   readonly mode: Mode | null;
   readonly data: string;
   readonly basePort: number;
-  /** The host where the ports for clients listen. */
+  /** The host on which the client ports listen. */
   readonly host: string;
 }
 
 /**
- * Throws ConfigError. QUORATE_DATA does not count here, because it may name the data of a real node. The container image says by
- * QUORATE_HTTP that others reach the ports.
+ * Ignores QUORATE_DATA, which may point to the data of a real node. Takes the host from QUORATE_HTTP, which the
+ * container image sets to expose the ports. Throws ConfigError.
  */
 export function readDevConfig({ flags, environment }: Omit<SettingSources, 'readFile'>): DevConfig {
   const { values } = readSettings(devSettings, { flags, environment, readFile: () => '' });
@@ -65,15 +65,15 @@ export function readDevConfig({ flags, environment }: Omit<SettingSources, 'read
     'base-port': basePort = Number(devSettings['base-port'].default),
   } = values;
   const { HOME: home } = environment;
-  const state = environment['XDG_STATE_HOME'] || (home && join(home, '.local/state'));
-  if (flags['data'] === undefined && !state)
+  const stateHome = environment['XDG_STATE_HOME'] || (home && join(home, '.local/state'));
+  if (flags['data'] === undefined && !stateHome)
     throw new ConfigError('--data is missing, and HOME is not set. Give --data DIR.');
   const http = readSettings({ http: nodeSettings.http }, { flags: {}, environment, readFile: () => '' }).values.http;
   return {
     sample,
     nodes: nodes === undefined ? null : Number(nodes),
     mode,
-    data: flags['data'] === undefined ? join(state ?? '', 'quorate/dev') : (values.data ?? ''),
+    data: flags['data'] === undefined ? join(stateHome ?? '', 'quorate/dev') : (values.data ?? ''),
     basePort,
     host: http?.host ?? 'localhost',
   };

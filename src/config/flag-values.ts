@@ -1,67 +1,78 @@
-/** What the value of a flag may be: a size, an age, an address, and so on, from text and back. */
+/** Parsers and formatters for flag values: sizes, durations, times, addresses and lists. */
 import { type FreeSpaceMin, limits } from '../common/limits.ts';
 import { dayMs, hourMs, KiB, MiB, minuteMs } from '../common/units.ts';
 import { isWildcard } from '../platform/hosts.ts';
 import { type Address, addressIn } from '../platform/pipe.ts';
 import { isNodeId } from '../raft/types.ts';
-import { Refusal } from './settings.ts';
+import { InvalidValue } from './settings.ts';
 
-export function parseChoice<Choice extends string>(text: string, choices: readonly Choice[]): Choice | Refusal {
+export function parseChoice<Choice extends string>(text: string, choices: readonly Choice[]): Choice | InvalidValue {
   return (
     choices.find((choice) => choice === text.toLowerCase()) ??
-    new Refusal(`is not allowed. Use one of ${choices.join(', ')}`)
+    new InvalidValue(`is not allowed. Use one of ${choices.join(', ')}`)
   );
 }
 
-const yes = ['', 'true', 'yes', 'on', '1', 'y', 't', 'enabled'];
-const no = ['false', 'no', 'off', '0', 'n', 'f', 'disabled'];
+const trueWords = ['', 'true', 'yes', 'on', '1', 'y', 't', 'enabled'];
+const falseWords = ['false', 'no', 'off', '0', 'n', 'f', 'disabled'];
 
-/** A switch: a flag without a value. In the environment and in a file it has one. */
-export function parseBare(name: string): (text: string) => boolean | Refusal {
+/**
+ * Creates the parser of a boolean flag. The flag needs no value on the command line, but has one in the environment and
+ * in a file.
+ */
+export function createBooleanParser(name: string): (text: string) => boolean | InvalidValue {
   return (text) => {
     const word = text.toLowerCase();
-    if (yes.includes(word)) return true;
-    return no.includes(word) ? false : new Refusal(`is not allowed. Use --${name} alone, or with true or false`);
+    if (trueWords.includes(word)) return true;
+    return falseWords.includes(word)
+      ? false
+      : new InvalidValue(`is not allowed. Use --${name} alone, or with true or false`);
   };
 }
 
-export function parseNodeId(text: string): string | Refusal {
+export function parseNodeId(text: string): string | InvalidValue {
   return isNodeId(text)
     ? text
-    : new Refusal('is not a node id. Use at most 63 letters, digits, dots, dashes and underscores, for example n1');
+    : new InvalidValue(
+        'is not a node id. Use at most 63 letters, digits, dots, dashes and underscores, for example n1',
+      );
 }
 
-export interface Range {
-  readonly least: number;
-  readonly most: number;
+export interface NumberRange {
+  readonly min: number;
+  readonly max: number;
 }
 
-export function parseCount(text: string, { least, most }: Range): number | Refusal {
+export function parseCount(text: string, { min, max }: NumberRange): number | InvalidValue {
   const value = /^\d{1,12}$/.test(text) ? Number(text) : Number.NaN;
-  return value >= least && value <= most
+  return value >= min && value <= max
     ? value
-    : new Refusal(`is not allowed. Use a whole number from ${least} to ${most}`);
+    : new InvalidValue(`is not allowed. Use a whole number from ${min} to ${max}`);
 }
 
-const powers = ['', 'k', 'm', 'g', 't', 'p'];
+const unitPrefixes = ['', 'k', 'm', 'g', 't', 'p'];
 
-/** Bytes as people write them: `1000000`, `20GB`, `20 gb`, `1.5TiB`, `20Gi`. NaN for anything else. */
-function bytesIn(text: string): number | Refusal {
-  const [, number = '', prefix = '', i, b] = /^(\d{1,15}(?:\.\d{1,9})?)\s*([kmgtp]?)(i?)(b|bytes?)?$/i.exec(text) ?? [];
-  // Kubernetes and Docker disagree about `20G`.
-  if (prefix !== '' && i === '' && b === undefined) {
-    const [decimal, binary] = ['B', 'iB'].map((end) => number + prefix.toUpperCase() + end);
-    return new Refusal(`can mean ${decimal} or ${binary}. Write one of them`);
+/**
+ * Parses a byte count such as `1000000`, `20GB`, `20 gb`, `1.5TiB` or `20Gi`. Rejects an ambiguous unit, and returns
+ * NaN for anything else.
+ */
+function parseByteQuantity(text: string): number | InvalidValue {
+  const [, number = '', prefix = '', binaryMarker, byteSuffix] =
+    /^(\d{1,15}(?:\.\d{1,9})?)\s*([kmgtp]?)(i?)(b|bytes?)?$/i.exec(text) ?? [];
+  // `20G` is decimal in Kubernetes, but binary in Docker.
+  if (prefix !== '' && binaryMarker === '' && byteSuffix === undefined) {
+    const [decimal, binary] = ['B', 'iB'].map((suffix) => number + prefix.toUpperCase() + suffix);
+    return new InvalidValue(`can mean ${decimal} or ${binary}. Write one of them`);
   }
-  if (number === '' || (prefix === '' && i !== '')) return Number.NaN;
-  return Math.round(Number(number) * (i === '' ? 1000 : 1024) ** powers.indexOf(prefix.toLowerCase()));
+  if (number === '' || (prefix === '' && binaryMarker !== '')) return Number.NaN;
+  return Math.round(Number(number) * (binaryMarker === '' ? 1000 : 1024) ** unitPrefixes.indexOf(prefix.toLowerCase()));
 }
 
-/** Bytes within a range: `65536`, `64KiB`, `4MiB`. */
-export function parseSize(text: string, { least, most }: Range): number | Refusal {
-  const value = bytesIn(text);
-  if (value instanceof Refusal || (value >= least && value <= most)) return value;
-  return new Refusal(`is not a size. Use ${formatSize(least)} to ${formatSize(most)}, for example 4MiB`);
+/** Parses a byte count within a range: `65536`, `64KiB`, `4MiB`. */
+export function parseSize(text: string, { min, max }: NumberRange): number | InvalidValue {
+  const value = parseByteQuantity(text);
+  if (value instanceof InvalidValue || (value >= min && value <= max)) return value;
+  return new InvalidValue(`is not a size. Use ${formatSize(min)} to ${formatSize(max)}, for example 4MiB`);
 }
 
 /** The inverse of `parseSize`. */
@@ -76,10 +87,10 @@ const ageUnits = [
   ['m', minuteMs],
   ['s', 1_000],
 ] as const;
-const ageMsMax = 36_500 * dayMs;
+const maxAgeMs = 36_500 * dayMs;
 
-/** `M` alone is missing: it would be months to some. */
-const ageWords: readonly (readonly [word: RegExp, ms: number])[] = [
+/** `M` is not accepted, because it could mean months. */
+const ageUnitPatterns: readonly (readonly [word: RegExp, ms: number])[] = [
   [/^(?:w|weeks?)$/i, 7 * dayMs],
   [/^(?:d|days?)$/i, dayMs],
   [/^(?:h|hrs?|hours?)$/i, hourMs],
@@ -88,24 +99,25 @@ const ageWords: readonly (readonly [word: RegExp, ms: number])[] = [
   [/^(?:ms|milliseconds?)$/, 1],
 ];
 
-/** Milliseconds, of text with units: `7d`, `36h`, `1h30m`, `2 weeks`, `168h0m0s`. */
-export function parseAge(text: string): number | Refusal {
+/** Parses a duration such as `7d`, `36h`, `1h30m`, `2 weeks` or `168h0m0s`, and returns milliseconds. */
+export function parseAge(text: string): number | InvalidValue {
   const isAge = /^(?:\d{1,10}(?:\.\d{1,9})?\s*[a-z]+[\s,]*)+$/i.test(text);
   const parts = isAge ? [...text.matchAll(/([\d.]+)\s*([a-z]+)/gi)] : [];
   const partsMs = parts.map(
-    ([, number, unit = '']) => Number(number) * (ageWords.find(([word]) => word.test(unit))?.[1] ?? Number.NaN),
+    ([, number, unit = '']) =>
+      Number(number) * (ageUnitPatterns.find(([pattern]) => pattern.test(unit))?.[1] ?? Number.NaN),
   );
-  const ageMs = Math.round(partsMs.reduce((sum, one) => sum + one, 0));
-  return ageMs > 0 && ageMs <= ageMsMax && ageMs % 1_000 === 0
+  const ageMs = Math.round(partsMs.reduce((sum, partMs) => sum + partMs, 0));
+  return ageMs > 0 && ageMs <= maxAgeMs && ageMs % 1_000 === 0
     ? ageMs
-    : new Refusal('is not an age. Use 1s to 36500d, for example 7d, 36h, 90m or 45s');
+    : new InvalidValue('is not an age. Use 1s to 36500d, for example 7d, 36h, 90m or 45s');
 }
 
 /**
- * A point in time for the API of a node, from an age (`1h`: an hour ago), from a date with or without a time, or from a
- * number since 1970. Without a time zone it is a time of this machine.
+ * Parses an age (`1h` is an hour ago), a date with an optional time, or a Unix timestamp, and returns a time in a form
+ * that the HTTP API accepts. A time without a zone is local.
  */
-export function parseTime(text: string): string | Refusal {
+export function parseTime(text: string): string | InvalidValue {
   if (/^now$/i.test(text)) return new Date().toISOString();
   const ageMs = parseAge(text.replace(/^(?:now)?\s*-\s*|\s+ago$/gi, ''));
   if (typeof ageMs === 'number') return new Date(Date.now() - ageMs).toISOString();
@@ -120,12 +132,12 @@ export function parseTime(text: string): string | Refusal {
     .replace(',', '.');
   const ms = Date.parse(`${day}T${clock}${offset}`);
   return Number.isNaN(ms)
-    ? new Refusal('is not a time. Use an age, for example 90m, or a time, for example "2026-12-21 13:52"')
+    ? new InvalidValue('is not a time. Use an age, for example 90m, or a time, for example "2026-12-21 13:52"')
     : new Date(ms).toISOString();
 }
 
-/** The inverse of `parseAge`, in the largest unit that leaves no rest. */
-export const formatAge = (ageMs: number): string => inUnits(ageMs, ageUnits);
+/** The inverse of `parseAge`. Uses the largest unit that divides the value exactly. */
+export const formatAge = (ageMs: number): string => formatInLargestUnit(ageMs, ageUnits);
 
 const byteUnits = [
   ['TB', 1e12],
@@ -138,137 +150,153 @@ const byteUnits = [
   ['KiB', KiB],
   ['B', 1],
 ] as const;
-const keptBytesMin = 1e6;
-const keptBytesMax = 1e15;
+const minStorageBytes = 1e6;
+const maxStorageBytes = 1e15;
 
-/** Bytes, with or without a unit, decimal or binary: `50GB`, `500MB`, `2GiB`, `1000000`. */
-export function parseBytes(text: string): number | Refusal {
-  const bytes = bytesIn(text);
-  return bytes instanceof Refusal || (bytes >= keptBytesMin && bytes <= keptBytesMax)
+/** Parses a storage size with an optional decimal or binary unit: `50GB`, `500MB`, `2GiB`, `1000000`. */
+export function parseBytes(text: string): number | InvalidValue {
+  const bytes = parseByteQuantity(text);
+  return bytes instanceof InvalidValue || (bytes >= minStorageBytes && bytes <= maxStorageBytes)
     ? bytes
-    : new Refusal('is not a number of bytes. Use 1MB to 1000TB, for example 50GB, 500MB or 2GiB');
+    : new InvalidValue('is not a number of bytes. Use 1MB to 1000TB, for example 50GB, 500MB or 2GiB');
 }
 
 /**
- * A percentage of the disk, or bytes: `5%`, `500MB`. Bytes never mean more than half of the disk, so that a node on a
- * small disk still takes data.
+ * Parses a percentage of the disk or a byte count: `5%`, `500MB`. A byte count is capped at half of the disk, so that a
+ * node on a small disk still accepts data.
  */
-export function parseFreeSpace(text: string): FreeSpaceMin | Refusal {
+export function parseFreeSpace(text: string): FreeSpaceMin | InvalidValue {
   const percent = /^\d{1,2}(?:\.\d+)?\s*%$/.test(text) ? Number.parseFloat(text) : null;
   if (percent !== null && percent <= 50) return { percent, bytes: Number.POSITIVE_INFINITY };
   const bytes = parseBytes(text);
   if (typeof bytes === 'number') return { percent: 50, bytes };
-  return bytes.sentence.startsWith('can mean')
+  return bytes.reason.startsWith('can mean')
     ? bytes
-    : new Refusal('is not an amount of free space. Use 0% to 50% of the disk, or bytes, for example 500MB or 2GiB');
+    : new InvalidValue(
+        'is not an amount of free space. Use 0% to 50% of the disk, or bytes, for example 500MB or 2GiB',
+      );
 }
 
-/** The inverse of `parseBytes`, in the largest unit that leaves no rest. */
-export const formatBytes = (bytes: number): string => inUnits(bytes, byteUnits);
+/** The inverse of `parseBytes`. Uses the largest unit that divides the value exactly. */
+export const formatBytes = (bytes: number): string => formatInLargestUnit(bytes, byteUnits);
 
-function inUnits(value: number, units: readonly (readonly [name: string, size: number])[]): string {
+function formatInLargestUnit(value: number, units: readonly (readonly [name: string, size: number])[]): string {
   const [name, size] = units.find(([, unit]) => value % unit === 0) ?? ['', 1];
   return `${value / size}${name}`;
 }
 
-export function parseAddress(text: string): Address | Refusal {
-  return addressIn(text) ?? new Refusal('is not an address. Use HOST:PORT, for example 127.0.0.1:4318');
+export function parseAddress(text: string): Address | InvalidValue {
+  return addressIn(text) ?? new InvalidValue('is not an address. Use HOST:PORT, for example 127.0.0.1:4318');
 }
 
-export function parseHost(text: string): string | Refusal {
+export function parseHost(text: string): string | InvalidValue {
   const host = addressIn(/:.*:/.test(text) ? `[${text}]:1` : `${text}:1`)?.host;
   if (host === undefined)
-    return new Refusal('is not a host. Use a name or an address without a port, for example 10.0.0.1');
+    return new InvalidValue('is not a host. Use a name or an address without a port, for example 10.0.0.1');
   return isWildcard(host)
-    ? new Refusal('is only for listening. Use a name or an address where others reach this node')
+    ? new InvalidValue('is only for listening. Use a name or an address where others reach this node')
     : host;
 }
 
-/** The parts of a list whose parts have no spaces. Scripts and YAML put spaces, line ends and a last comma there. */
-export const partsOf = (text: string): string[] => text.split(/[\s,;]+/).filter((part) => part !== '');
+/**
+ * Splits a list whose items contain no spaces. Tolerates the spaces, newlines and trailing commas that scripts and YAML
+ * add.
+ */
+export const splitList = (text: string): string[] => text.split(/[\s,;]+/).filter((part) => part !== '');
 
-export function parseCluster(text: string): ReadonlyMap<string, Address> | Refusal {
-  const example =
+export function parseCluster(text: string): ReadonlyMap<string, Address> | InvalidValue {
+  const syntaxError =
     'is not a list of nodes. Use ID=HOST:PORT,..., for example n1=127.0.0.1:4319,n2=127.0.0.1:4329,n3=127.0.0.1:4339';
   const members = new Map<string, Address>();
   const addresses = new Set<string>();
-  for (const part of partsOf(text)) {
-    const [id = '', address = '', ...more] = part.split('=');
+  for (const part of splitList(text)) {
+    const [id = '', address = '', ...extra] = part.split('=');
     const parsed = parseAddress(address);
-    if (parseNodeId(id) instanceof Refusal || parsed instanceof Refusal || parsed.port === 0 || more.length > 0) {
-      return new Refusal(example);
+    if (
+      parseNodeId(id) instanceof InvalidValue ||
+      parsed instanceof InvalidValue ||
+      parsed.port === 0 ||
+      extra.length > 0
+    ) {
+      return new InvalidValue(syntaxError);
     }
-    if (members.has(id)) return new Refusal(`lists ${id} twice. List each node once`);
+    if (members.has(id)) return new InvalidValue(`lists ${id} twice. List each node once`);
     if (addresses.has(address))
-      return new Refusal(`gives the address ${address} to two nodes. Each node needs its own`);
+      return new InvalidValue(`gives the address ${address} to two nodes. Each node needs its own`);
     members.set(id, parsed);
     addresses.add(address);
   }
-  if (members.size === 0) return new Refusal(example);
+  if (members.size === 0) return new InvalidValue(syntaxError);
   const unreachable = [...members].find(([, { host }]) => members.size > 1 && isWildcard(host));
   if (unreachable !== undefined)
-    return new Refusal(
+    return new InvalidValue(
       `gives ${unreachable[0]} the host ${unreachable[1].host}, where no other node reaches it. Use its name or address`,
     );
   if (members.size > limits.votersMax) {
-    return new Refusal(`lists ${members.size} nodes, and a cluster has at most ${limits.votersMax}. Use three or five`);
+    return new InvalidValue(
+      `lists ${members.size} nodes, and a cluster has at most ${limits.votersMax}. Use three or five`,
+    );
   }
   return members;
 }
 
 /**
- * The hosts of nodes, from `ID=HOST,...`. A node may have several. A port is ignored, so that the value of --cluster can be
- * given.
+ * Parses `ID=HOST,...`, where a node may have several hosts. Ports are ignored, so that the value of `--cluster` is
+ * accepted.
  */
-export function parseNodeHosts(text: string): ReadonlyMap<string, readonly string[]> | Refusal {
+export function parseNodeHosts(text: string): ReadonlyMap<string, readonly string[]> | InvalidValue {
   const hosts = new Map<string, readonly string[]>();
-  for (const part of partsOf(text)) {
-    const [id = '', address = '', ...more] = part.split('=');
+  for (const part of splitList(text)) {
+    const [id = '', address = '', ...extra] = part.split('=');
     const host = addressIn(address)?.host ?? parseHost(address);
-    if (parseNodeId(id) instanceof Refusal || host instanceof Refusal || more.length > 0)
-      return new Refusal('is not a list of nodes. Use ID=HOST,..., for example n1=10.0.0.1,n2=10.0.0.2,n3=10.0.0.3');
+    if (parseNodeId(id) instanceof InvalidValue || host instanceof InvalidValue || extra.length > 0)
+      return new InvalidValue(
+        'is not a list of nodes. Use ID=HOST,..., for example n1=10.0.0.1,n2=10.0.0.2,n3=10.0.0.3',
+      );
     hosts.set(id, [...(hosts.get(id) ?? []), host]);
   }
-  return hosts.size > 0 ? hosts : new Refusal('is not a list of nodes. Use ID=HOST,..., for example n1=10.0.0.1');
+  return hosts.size > 0 ? hosts : new InvalidValue('is not a list of nodes. Use ID=HOST,..., for example n1=10.0.0.1');
 }
 
-/** Names of attributes. `user.*` stands for all names that begin with `user.`. */
-export function parseAttributeNames(text: string): readonly string[] | Refusal {
+/** Parses attribute names. `user.*` matches all names that start with `user.`. */
+export function parseAttributeNames(text: string): readonly string[] | InvalidValue {
   const names = text.split(',').map((part) => part.trim());
   return names.every((name) => /^[^*]+\*?$/.test(name))
     ? names
-    : new Refusal('is not KEY,KEY,... Use names of attributes, or beginnings with `*`, for example user.email,card.*');
+    : new InvalidValue(
+        'is not KEY,KEY,... Use names of attributes, or beginnings with `*`, for example user.email,card.*',
+      );
 }
 
-/** Origins as browsers write them: without a path, in lower case, and without the default port. */
-export function parseOrigins(text: string): readonly string[] | Refusal {
-  const origins = partsOf(text).map(originIn);
-  const known = origins.filter((origin) => origin !== null);
-  return known.length === origins.length && known.length > 0
-    ? known
-    : new Refusal('is not ORIGIN,ORIGIN,... or *, for example https://shop.example,http://localhost:8080');
+/** Parses origins, and normalizes them as browsers do: lowercase, without a path or the default port. */
+export function parseOrigins(text: string): readonly string[] | InvalidValue {
+  const origins = splitList(text).map(parseOrigin);
+  const validOrigins = origins.filter((origin) => origin !== null);
+  return validOrigins.length === origins.length && validOrigins.length > 0
+    ? validOrigins
+    : new InvalidValue('is not ORIGIN,ORIGIN,... or *, for example https://shop.example,http://localhost:8080');
 }
 
-function originIn(text: string): string | null {
+function parseOrigin(text: string): string | null {
   if (text === '*') return text;
   if (!/^[a-z][a-z0-9+.-]*:\/\/[^/?#@*\s]+\/?$/i.test(text) || !URL.canParse(text)) return null;
   const { protocol, host } = new URL(text);
   return `${protocol}//${host}`;
 }
 
-export function parseUrl(given: string): string | Refusal {
-  // HOST:PORT is accepted, too, as in the flags of a node.
-  const [host = ''] = given.split('/');
-  const text = addressIn(host) === null ? given : `http://${given}`;
-  const refusal = new Refusal('is not an HTTP address. Use for example http://127.0.0.1:4318');
-  if (!URL.canParse(text)) return refusal;
+export function parseUrl(input: string): string | InvalidValue {
+  // Also accept HOST:PORT, as the node flags do.
+  const [host = ''] = input.split('/');
+  const text = addressIn(host) === null ? input : `http://${input}`;
+  const invalid = new InvalidValue('is not an HTTP address. Use for example http://127.0.0.1:4318');
+  if (!URL.canParse(text)) return invalid;
   const { protocol } = new URL(text);
-  return protocol === 'http:' || protocol === 'https:' ? text.replace(/\/+$/, '') : refusal;
+  return protocol === 'http:' || protocol === 'https:' ? text.replace(/\/+$/, '') : invalid;
 }
 
-/** A pattern for whole names, in which `*` stands for any text. */
-export function parsePattern(text: string): RegExp | Refusal {
-  if (!/[^*]/.test(text)) return new Refusal('is not a pattern. Use for example spiffe://mesh/*/quorate');
+/** Compiles a glob that matches whole names, in which `*` matches any characters. */
+export function parsePattern(text: string): RegExp | InvalidValue {
+  if (!/[^*]/.test(text)) return new InvalidValue('is not a pattern. Use for example spiffe://mesh/*/quorate');
   return new RegExp(
     `^${text
       .split('*')

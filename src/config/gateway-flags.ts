@@ -1,30 +1,30 @@
-/** Every flag of `quorate gateway`. Those that a node has, too, mean the same. */
+/** The flags of `quorate gateway`. A flag that nodes also have means the same here. */
 import type { ClientLimits } from '../common/limits.ts';
 import type { Address } from '../platform/pipe.ts';
-import { parseUrl, partsOf } from './flag-values.ts';
-import { accessSettings, type NodeAccess, readNodeAccess } from './node-access.ts';
-import { limitsOf } from './limit-flags.ts';
+import { parseUrl, splitList } from './flag-values.ts';
+import { credentialSettings, type NodeCredentials, readNodeCredentials } from './node-credentials.ts';
+import { resolveLimits } from './limit-flags.ts';
 import {
-  connectionAgeOf,
-  refuseOidcAlone,
-  refuseSharedPorts,
+  resolveConnectionAgeMs,
+  rejectOidcWithoutAuth,
+  rejectPortConflicts,
   type LogLevel,
   nodeSettings,
   parseFile,
 } from './node-flags.ts';
-import { assertParsed, ConfigError, environmentName, readSettings, Refusal } from './settings.ts';
+import { assertParsed, ConfigError, toVariableName, readSettings, InvalidValue } from './settings.ts';
 import type { Setting, SettingSources } from './settings.ts';
-import { type ClientTlsConfig, clientTlsOf } from './tls-flags.ts';
+import { type ClientTlsConfig, resolveClientTls } from './tls-flags.ts';
 
 type Headers = Readonly<Record<string, string>>;
 
-/** The settings of `quorate gateway`, checked. */
+/** The validated settings of `quorate gateway`. */
 export interface GatewayConfig {
-  /** HTTP addresses of nodes of one cluster; null: `cells` names several. */
+  /** HTTP addresses of the nodes of a single cluster, or null if `cells` is set. */
   readonly members: readonly string[] | null;
-  /** Path of the file that names the clusters; null: there is one. */
+  /** Path of the file that lists several clusters, or null if `members` is set. */
   readonly cells: string | null;
-  /** Where other signals go, by OTLP/HTTP; null: they are refused. */
+  /** The OTLP/HTTP endpoints to which metrics and logs are forwarded. A signal without an endpoint is rejected. */
   readonly signals: {
     readonly metrics: string | null;
     readonly logs: string | null;
@@ -33,52 +33,54 @@ export interface GatewayConfig {
   readonly http: Address;
   readonly grpc: Address;
   readonly corsOrigins: readonly string[];
-  /** How long clients keep a connection, about. */
+  /** Approximate time after which clients are asked to reconnect. */
   readonly connectionAgeMs: number;
-  /** Path of the file that says who may do what; null: the gateway lets everybody in. */
+  /** Path of the `--auth` file, or null if the gateway does not authenticate clients. */
   readonly auth: string | null;
-  /** Path of the file with the identity providers; null: there are none. */
+  /** Path of the `--oidc` file, or null if there are no identity providers. */
   readonly oidc: string | null;
   readonly tls: ClientTlsConfig | null;
-  /** How the gateway gets into the nodes. */
-  readonly access: NodeAccess;
+  /** The credentials with which the gateway connects to the nodes. */
+  readonly access: NodeCredentials;
   readonly logLevel: LogLevel;
   readonly limits: ClientLimits;
 }
 
-function parseUrls(text: string): readonly string[] | Refusal {
-  const urls = partsOf(text).map(parseUrl);
-  const known = urls.filter((url) => typeof url === 'string');
-  return known.length === urls.length && known.length > 0 && known.every((url) => new URL(url).pathname === '/')
-    ? [...new Set(known)]
-    : new Refusal(
+function parseUrls(text: string): readonly string[] | InvalidValue {
+  const urls = splitList(text).map(parseUrl);
+  const validUrls = urls.filter((url) => typeof url === 'string');
+  return validUrls.length === urls.length &&
+    validUrls.length > 0 &&
+    validUrls.every((url) => new URL(url).pathname === '/')
+    ? [...new Set(validUrls)]
+    : new InvalidValue(
         'is not URL,URL,... Use HTTP addresses of nodes, for example http://10.0.0.1:4318,http://10.0.0.2:4318',
       );
 }
 
 const { http, grpc, tls, auth } = nodeSettings;
 
-const otherSignal = (signal: string, example: string) => ({
+const createSignalUrlSetting = (signal: string, example: string) => ({
   placeholder: 'URL',
   description: `OTLP/HTTP endpoint that gets ${signal}, for example ${example}. Without this flag, the gateway refuses ${signal}.`,
   parse: parseUrl,
   default: '<none>',
 });
 
-/** The form of OTEL_EXPORTER_OTLP_HEADERS. */
-function parseHeaders(text: string): Headers | Refusal {
+/** Parses headers in the format of OTEL_EXPORTER_OTLP_HEADERS. */
+function parseHeaders(text: string): Headers | InvalidValue {
   const pairs = text.split(',').map((pair) => /^\s*([\w!#$%&'*+.^`|~-]+)\s*=(.*)$/.exec(pair)?.slice(1) ?? []);
   try {
     const headers = pairs.map(([name = '', value = '']) => [name.toLowerCase(), decodeURIComponent(value.trim())]);
     if (headers.every(([name, value = '']) => name !== '' && /^[\t\x20-\x7e]*$/.test(value)))
       return Object.fromEntries(headers) as Headers;
   } catch {
-    // A value has a % that begins no byte.
+    // A value has an invalid percent-encoding.
   }
-  return new Refusal('is not NAME=VALUE,... Write %25 for %, %2C for a comma, and %20 for a space');
+  return new InvalidValue('is not NAME=VALUE,... Write %25 for %, %2C for a comma, and %20 for a space');
 }
 
-const signalHeaders = (signal: string) => ({
+const createSignalHeadersSetting = (signal: string) => ({
   placeholder: 'NAME=VALUE,...',
   description: `Headers for --${signal}-to, as in OTEL_EXPORTER_OTLP_HEADERS.`,
   parse: parseHeaders,
@@ -99,10 +101,10 @@ export const gatewaySettings = {
     parse: parseFile,
     default: '<none>',
   },
-  'metrics-to': otherSignal('metrics', 'http://prometheus:9090/api/v1/otlp'),
-  'metrics-headers': signalHeaders('metrics'),
-  'logs-to': otherSignal('logs', 'http://loki:3100/otlp'),
-  'logs-headers': signalHeaders('logs'),
+  'metrics-to': createSignalUrlSetting('metrics', 'http://prometheus:9090/api/v1/otlp'),
+  'metrics-headers': createSignalHeadersSetting('metrics'),
+  'logs-to': createSignalUrlSetting('logs', 'http://loki:3100/otlp'),
+  'logs-headers': createSignalHeadersSetting('logs'),
   http: {
     ...http,
     description: 'Where the gateway listens for OTLP/HTTP, the web UI and the API. `localhost` is 127.0.0.1 and ::1.',
@@ -119,9 +121,9 @@ export const gatewaySettings = {
       'JSON file with tokens and roles of clients, as on the nodes. Without it, the nodes alone check each client.',
   },
   oidc: nodeSettings.oidc,
-  ...accessSettings,
+  ...credentialSettings,
   'token-file': {
-    ...accessSettings['token-file'],
+    ...credentialSettings['token-file'],
     description:
       'File with the token of this gateway, for nodes with --auth. It needs the roles write and read. Only a gateway with --auth sends spans in its own name.',
   },
@@ -139,39 +141,39 @@ export const gatewaySettings = {
   },
 } as const satisfies Record<string, Setting<unknown>>;
 
-/** The configuration of a gateway. Throws ConfigError. */
+/** Throws ConfigError. */
 export function readGatewayConfig(sources: SettingSources): GatewayConfig {
   const { values } = readSettings(gatewaySettings, sources);
   const { members = null, cells = null } = values;
-  refuseOidcAlone(values);
+  rejectOidcWithoutAuth(values);
   if (members === null && cells === null)
     throw new ConfigError(
-      `--members is missing. Give --members http://HOST:4318 with the address of a node, or set ${environmentName('members')}.`,
+      `--members is missing. Give --members http://HOST:4318 with the address of a node, or set ${toVariableName('members')}.`,
     );
   if (members !== null && cells !== null)
     throw new ConfigError(
       '--members and --cells are both given. Keep --members for one cluster, or --cells for several.',
     );
-  const address = (name: 'http' | 'grpc'): Address =>
+  const getAddress = (name: 'http' | 'grpc'): Address =>
     values[name] ?? assertParsed(nodeSettings[name].parse(nodeSettings[name].default));
-  const listening = { http: address('http'), grpc: address('grpc') };
-  refuseSharedPorts(listening);
+  const listenAddresses = { http: getAddress('http'), grpc: getAddress('grpc') };
+  rejectPortConflicts(listenAddresses);
   return {
     members,
     cells,
-    ...listening,
+    ...listenAddresses,
     signals: {
       metrics: values['metrics-to'] ?? null,
       logs: values['logs-to'] ?? null,
       headers: { metrics: values['metrics-headers'] ?? {}, logs: values['logs-headers'] ?? {} },
     },
     corsOrigins: values['cors-origins'] ?? [],
-    connectionAgeMs: connectionAgeOf(values),
+    connectionAgeMs: resolveConnectionAgeMs(values),
     auth: values.auth ?? null,
     oidc: values.oidc ?? null,
-    tls: clientTlsOf(values),
-    access: readNodeAccess(sources),
+    tls: resolveClientTls(values),
+    access: readNodeCredentials(sources),
     logLevel: values['log-level'] ?? nodeSettings['log-level'].default,
-    limits: limitsOf(values),
+    limits: resolveLimits(values),
   };
 }

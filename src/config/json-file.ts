@@ -1,46 +1,49 @@
-/** Reads the parts of a JSON file that an operator wrote. Errors name the place of a mistake and never quote a value. */
+/**
+ * Helpers that validate JSON configuration files. They throw ConfigError, which gives the path of the invalid value but
+ * never quotes the value.
+ */
 import { nearestName } from '../common/nearest-name.ts';
-import { type JsonText, readJson } from './json-text.ts';
+import { type JsonDocument, readJson } from './json-text.ts';
 import { ConfigError } from './settings.ts';
 
 /**
- * What `read` makes of the value in a JSON file. Throws ConfigError, as all functions here. If its sentence begins with a place,
- * such as `tokens[0].name`, it gets the line.
+ * Parses `text` and passes the value to `decode`. If an error message starts with a path such as `tokens[0].name`, the
+ * line number is prepended.
  */
-export function readParts<Value>(text: string, read: (value: unknown) => Value): Value {
-  let json: JsonText;
+export function parseJsonFile<Value>(text: string, decode: (value: unknown) => Value): Value {
+  let json: JsonDocument;
   try {
     json = readJson(text);
   } catch (error) {
     throw new ConfigError(`the file is not JSON at ${(error as Error).message}`);
   }
   try {
-    return read(json.value);
+    return decode(json.value);
   } catch (error) {
     if (!(error instanceof ConfigError)) throw error;
-    const [place = ''] = /^[a-z][\w.]*(?:\[\d+\][\w.]*)*(?= )/i.exec(error.message) ?? [];
-    const isPlace = typeof json.value === 'object' && Object.hasOwn(json.value ?? {}, place.replace(/[.[].*/, ''));
-    throw isPlace ? new ConfigError(`line ${json.lineOf(place)}: ${error.message}`) : error;
+    const [path = ''] = /^[a-z][\w.]*(?:\[\d+\][\w.]*)*(?= )/i.exec(error.message) ?? [];
+    const isPath = typeof json.value === 'object' && Object.hasOwn(json.value ?? {}, path.replace(/[.[].*/, ''));
+    throw isPath ? new ConfigError(`line ${json.findLine(path)}: ${error.message}`) : error;
   }
 }
 
-/** `at` names the place. */
-export function objectOf(value: unknown, at: string, known: readonly string[]): Record<string, unknown> {
+/** Requires an object that has only the allowed keys. `path` locates the value in error messages. */
+export function expectObject(value: unknown, path: string, allowedKeys: readonly string[]): Record<string, unknown> {
   if (typeof value !== 'object' || value === null || Array.isArray(value))
-    throw new ConfigError(`${at} must be an object with ${known.join(', ')}`);
+    throw new ConfigError(`${path} must be an object with ${allowedKeys.join(', ')}`);
   for (const key of Object.keys(value)) {
-    if (known.includes(key)) continue;
-    const near = nearestName(key, known);
+    if (allowedKeys.includes(key)) continue;
+    const nearest = nearestName(key, allowedKeys);
     throw new ConfigError(
-      `${at} has an unknown key: ${near === undefined ? `the keys are ${known.join(', ')}` : `did you mean "${near}"?`}`,
+      `${path} has an unknown key: ${nearest === undefined ? `the keys are ${allowedKeys.join(', ')}` : `did you mean "${nearest}"?`}`,
     );
   }
   return value as Record<string, unknown>;
 }
 
-/** A text alone is a list of one. */
-export function listOf(value: unknown, at: string): readonly unknown[] {
+/** Accepts a single string as a list of one element. */
+export function expectList(value: unknown, path: string): readonly unknown[] {
   if (typeof value === 'string') return [value];
-  if (!Array.isArray(value)) throw new ConfigError(`${at} must be a list`);
+  if (!Array.isArray(value)) throw new ConfigError(`${path} must be a list`);
   return value;
 }

@@ -1,26 +1,27 @@
 /**
- * JSON that people write by hand, with comments and last commas: on which line each value stands, and what to write where it is
- * wrong. `JSON.parse` names the place of some mistakes only, and quotes the file, which may have a secret.
+ * Parses handwritten JSON, which may have comments and trailing commas. Tracks the line of each value, and suggests a
+ * fix for each syntax error. `JSON.parse` locates only some errors, and its messages quote the file, which may contain
+ * secrets.
  */
 
-export interface JsonText {
+export interface JsonDocument {
   readonly value: unknown;
-  /** The line of a value by its path, such as `tokens[0].name`, or of what it would be in. null: there is neither. */
-  readonly lineOf: (path: string) => number | null;
+  /** Returns the line of the value at a path such as `tokens[0].name`, or else of its nearest ancestor, or null. */
+  readonly findLine: (path: string) => number | null;
 }
 
-/** Throws SyntaxError, with the end of a sentence: `line 2: put the value in double quotes`. */
-export function readJson(given: string): JsonText {
-  const text = given.replace(/^\uFEFF/, '');
-  const places = new Map<string, number>();
-  const value = parseStrict(text) ?? new Reader(text, places).file();
-  const lineOf = (path: string): number | null => {
-    if (places.size === 0) new Reader(text, places).file();
-    const place = places.get(path);
-    if (place !== undefined) return lineAt(text, place);
-    return path === '' ? null : lineOf(path.replace(/(?:^|\.)[^.[]*$|\[\d+\]$/, ''));
+/** Throws SyntaxError with a message such as `line 2: put the value in double quotes`. */
+export function readJson(source: string): JsonDocument {
+  const text = source.replace(/^\uFEFF/, '');
+  const offsets = new Map<string, number>();
+  const value = parseStrict(text) ?? new LenientJsonParser(text, offsets).file();
+  const findLine = (path: string): number | null => {
+    if (offsets.size === 0) new LenientJsonParser(text, offsets).file();
+    const offset = offsets.get(path);
+    if (offset !== undefined) return getLineNumber(text, offset);
+    return path === '' ? null : findLine(path.replace(/(?:^|\.)[^.[]*$|\[\d+\]$/, ''));
   };
-  return { value, lineOf };
+  return { value, findLine };
 }
 
 /** A fast path for large generated files, such as a price list. Returns undefined unless the text is a plain JSON object. */
@@ -32,110 +33,111 @@ function parseStrict(text: string): unknown {
   }
 }
 
-const lineAt = (text: string, place: number): number => text.slice(0, place).split(/\r\n|\r|\n/).length;
+const getLineNumber = (text: string, offset: number): number => text.slice(0, offset).split(/\r\n|\r|\n/).length;
 
-const space = /(?:\s+|(?:\/\/|#).*|\/\*[^]*?\*\/)*/y;
-/** All but the quote at the end. */
-const begun = /"(?:[^"\\\p{Cc}]|[\u007F-\u009F]|\\(?:["\\/bfnrt]|u[\dA-Fa-f]{4}))*/uy;
-const complete = new RegExp(`${begun.source}"`, 'uy');
-const word = /(?:-?(?:0|[1-9]\d*)(?:\.\d+)?(?:[Ee][-+]?\d+)?|true|false|null)(?![^\s,:[\]{}/#])/y;
+const whitespacePattern = /(?:\s+|(?:\/\/|#).*|\/\*[^]*?\*\/)*/y;
+/** Matches a string up to, but not including, its closing quote. */
+const openStringPattern = /"(?:[^"\\\p{Cc}]|[\u007F-\u009F]|\\(?:["\\/bfnrt]|u[\dA-Fa-f]{4}))*/uy;
+const stringPattern = new RegExp(`${openStringPattern.source}"`, 'uy');
+const literalPattern = /(?:-?(?:0|[1-9]\d*)(?:\.\d+)?(?:[Ee][-+]?\d+)?|true|false|null)(?![^\s,:[\]{}/#])/y;
 
-class Reader {
+class LenientJsonParser {
   readonly #text: string;
-  /** Where each value begins, by its path. */
-  readonly #places: Map<string, number>;
-  #at = 0;
-  /** The end of what was read last. What is missing is missing there. */
-  #end = 0;
+  /** The start offset of each value, by path. */
+  readonly #offsets: Map<string, number>;
+  #offset = 0;
+  /** The end of the previous token, which is where a missing token is reported. */
+  #tokenEnd = 0;
 
-  constructor(text: string, places: Map<string, number>) {
+  constructor(text: string, offsets: Map<string, number>) {
     this.#text = text;
-    this.#places = places;
+    this.#offsets = offsets;
   }
 
   file(): unknown {
-    const first = this.#next();
-    if (first === '') throw this.#mistake('the file is empty');
-    if (!/["{[]/.test(first)) throw this.#mistake('the file must begin with "{"');
-    const value = this.#value('');
-    if (this.#next() !== '') throw this.#mistake('remove what follows the last bracket');
+    const first = this.#peek();
+    if (first === '') throw this.#createError('the file is empty');
+    if (!/["{[]/.test(first)) throw this.#createError('the file must begin with "{"');
+    const value = this.#parseValue('');
+    if (this.#peek() !== '') throw this.#createError('remove what follows the last bracket');
     return value;
   }
 
-  #value(path: string): unknown {
-    const next = this.#next();
-    this.#places.set(path, this.#at);
-    if (next === '{') return Object.fromEntries(this.#list('}', () => this.#member(path)));
-    if (next === '[') return this.#list(']', (index) => this.#value(`${path}[${index}]`));
-    const token = this.#take(complete) ?? this.#take(word);
-    if (token === null) throw this.#wrong('value');
+  #parseValue(path: string): unknown {
+    const next = this.#peek();
+    this.#offsets.set(path, this.#offset);
+    if (next === '{') return Object.fromEntries(this.#parseList('}', () => this.#parseMember(path)));
+    if (next === '[') return this.#parseList(']', (index) => this.#parseValue(`${path}[${index}]`));
+    const token = this.#match(stringPattern) ?? this.#match(literalPattern);
+    if (token === null) throw this.#createUnexpectedTokenError('value');
     return JSON.parse(token);
   }
 
-  #member(path: string): [string, unknown] {
-    this.#next();
-    const token = this.#take(complete);
-    if (token === null) throw this.#wrong('name');
+  #parseMember(path: string): [string, unknown] {
+    this.#peek();
+    const token = this.#match(stringPattern);
+    if (token === null) throw this.#createUnexpectedTokenError('name');
     const name = JSON.parse(token) as string;
-    if (this.#next() !== ':') throw this.#mistake('write a colon after the name', this.#end);
-    this.#step();
-    return [name, this.#value(path === '' ? name : `${path}.${name}`)];
+    if (this.#peek() !== ':') throw this.#createError('write a colon after the name', this.#tokenEnd);
+    this.#advance();
+    return [name, this.#parseValue(path === '' ? name : `${path}.${name}`)];
   }
 
-  #list<Item>(close: string, item: (index: number) => Item): Item[] {
+  #parseList<Item>(close: string, parseItem: (index: number) => Item): Item[] {
     const items: Item[] = [];
-    this.#step();
-    while (this.#next() !== close) {
-      items.push(item(items.length));
-      const next = this.#next();
-      if (next === ',') this.#step();
-      else if (next === '') throw this.#mistake(`the file ends too early: write "${close}" at its end`, this.#end);
-      else if (next !== close) throw this.#mistake('write a comma at the end', this.#end);
+    this.#advance();
+    while (this.#peek() !== close) {
+      items.push(parseItem(items.length));
+      const next = this.#peek();
+      if (next === ',') this.#advance();
+      else if (next === '')
+        throw this.#createError(`the file ends too early: write "${close}" at its end`, this.#tokenEnd);
+      else if (next !== close) throw this.#createError('write a comma at the end', this.#tokenEnd);
     }
-    this.#step();
+    this.#advance();
     return items;
   }
 
-  /** Why there is neither a value nor a name here. */
-  #wrong(what: 'value' | 'name'): SyntaxError {
-    const rest = this.#text.slice(this.#at, this.#at + 2);
-    if (rest === '') return this.#mistake('the file ends too early', this.#end);
+  /** Explains why the input at the cursor is not a valid value or member name. */
+  #createUnexpectedTokenError(expected: 'value' | 'name'): SyntaxError {
+    const rest = this.#text.slice(this.#offset, this.#offset + 2);
+    if (rest === '') return this.#createError('the file ends too early', this.#tokenEnd);
     if (rest.startsWith('"')) {
-      this.#take(begun);
-      return this.#mistake(
-        this.#text[this.#at] === '\\'
-          ? `write \\\\ for each backslash in the ${what}`
-          : `write a double quote at the end of the ${what}`,
+      this.#match(openStringPattern);
+      return this.#createError(
+        this.#text[this.#offset] === '\\'
+          ? `write \\\\ for each backslash in the ${expected}`
+          : `write a double quote at the end of the ${expected}`,
       );
     }
     if (/^['\u2018-\u201F\u00AB`]/.test(rest))
-      return this.#mistake(`put the ${what} in straight double quotes, as in "id"`);
-    if (/^[,:}\]=]/.test(rest)) return this.#mistake(`a ${what} is missing`);
-    if (/^(?:[Tt]r|[Ff]a|[Nn]u)/i.test(rest)) return this.#mistake('write true, false and null in small letters');
-    return this.#mistake(`put the ${what} in double quotes`);
+      return this.#createError(`put the ${expected} in straight double quotes, as in "id"`);
+    if (/^[,:}\]=]/.test(rest)) return this.#createError(`a ${expected} is missing`);
+    if (/^(?:[Tt]r|[Ff]a|[Nn]u)/i.test(rest)) return this.#createError('write true, false and null in small letters');
+    return this.#createError(`put the ${expected} in double quotes`);
   }
 
-  #mistake(advice: string, at = this.#at): SyntaxError {
-    return new SyntaxError(`line ${lineAt(this.#text, at)}: ${advice}`);
+  #createError(advice: string, offset = this.#offset): SyntaxError {
+    return new SyntaxError(`line ${getLineNumber(this.#text, offset)}: ${advice}`);
   }
 
-  /** The next character that is neither a space nor in a comment; '' at the end. */
-  #next(): string {
-    space.lastIndex = this.#at;
-    space.test(this.#text);
-    this.#at = space.lastIndex;
-    return this.#text[this.#at] ?? '';
+  /** Skips whitespace and comments, and returns the next character, or '' at the end of the input. */
+  #peek(): string {
+    whitespacePattern.lastIndex = this.#offset;
+    whitespacePattern.test(this.#text);
+    this.#offset = whitespacePattern.lastIndex;
+    return this.#text[this.#offset] ?? '';
   }
 
-  #step(): void {
-    this.#at += 1;
-    this.#end = this.#at;
+  #advance(): void {
+    this.#offset += 1;
+    this.#tokenEnd = this.#offset;
   }
 
-  #take(token: RegExp): string | null {
-    token.lastIndex = this.#at;
-    const [found = null] = token.exec(this.#text) ?? [];
-    if (found !== null) this.#at = this.#end = token.lastIndex;
-    return found;
+  #match(pattern: RegExp): string | null {
+    pattern.lastIndex = this.#offset;
+    const [match = null] = pattern.exec(this.#text) ?? [];
+    if (match !== null) this.#offset = this.#tokenEnd = pattern.lastIndex;
+    return match;
   }
 }

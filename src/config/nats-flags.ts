@@ -1,16 +1,16 @@
-/** The flags of `quorate start` for NATS. */
+/** The NATS flags of `quorate start`. */
 import { resolve } from 'node:path';
-import { ConfigError, Refusal, type Setting, type Values } from './settings.ts';
+import { ConfigError, InvalidValue, type Setting, type SettingValues } from './settings.ts';
 
 export interface NatsConfig {
-  /** Each as `host:port`. */
+  /** Addresses in the form `host:port`. */
   readonly servers: readonly string[];
   readonly isTls: boolean;
-  /** Path of a credentials file; null: none is needed. */
+  /** Path of a credentials file, or null to connect without credentials. */
   readonly credentials: string | null;
-  /** Where events are published. */
+  /** The subject on which events are published. */
   readonly subject: string;
-  /** From where exports are taken; null: none are. */
+  /** The subject from which exports are consumed, or null to disable ingest from NATS. */
   readonly ingest: string | null;
 }
 
@@ -18,31 +18,33 @@ type Servers = Pick<NatsConfig, 'servers' | 'isTls'>;
 
 const defaultPort = '4222';
 
-/** Others can see the flags of a process, so they must not hold a password. */
-function parseServers(text: string): Servers | Refusal {
-  // A refusal would quote the password. One with unusual characters makes no URL.
+/** Rejects URLs with credentials, because other users can see the flags of a process. */
+function parseServers(text: string): Servers | InvalidValue {
+  // Throw, because the error for an `InvalidValue` would quote the password. Test for `@` rather than parse the URL,
+  // because a password with special characters makes it invalid.
   if (text.includes('@'))
     throw new ConfigError(
       '--nats holds a user, password or token, which others could read in the list of processes. Write USER:PASSWORD into a file, and use --nats-credentials FILE.',
     );
   const urls = text
     .split(',')
-    .map((one) => (one.includes('://') ? one : `nats://${one.trim()}`))
-    .map((one) => (URL.canParse(one) ? new URL(one) : null));
-  const isPlain = (url: URL | null): boolean =>
+    .map((server) => (server.includes('://') ? server : `nats://${server.trim()}`))
+    .map((server) => (URL.canParse(server) ? new URL(server) : null));
+  const isServerUrl = (url: URL | null): boolean =>
     url !== null && /^(?:nats|tls):$/.test(url.protocol) && url.hostname !== '' && /^\/?$/.test(url.pathname);
-  if (!urls.every(isPlain)) return new Refusal('is not the URL of a NATS server. Use for example nats://10.0.0.9:4222');
-  const known = urls.filter((url) => url !== null);
+  if (!urls.every(isServerUrl))
+    return new InvalidValue('is not the URL of a NATS server. Use for example nats://10.0.0.9:4222');
+  const validUrls = urls.filter((url) => url !== null);
   return {
-    servers: known.map(({ hostname, port }) => `${hostname}:${port || defaultPort}`),
-    isTls: known.some(({ protocol }) => protocol === 'tls:'),
+    servers: validUrls.map(({ hostname, port }) => `${hostname}:${port || defaultPort}`),
+    isTls: validUrls.some(({ protocol }) => protocol === 'tls:'),
   };
 }
 
-const parseSubject = (text: string): string | Refusal =>
+const parseSubject = (text: string): string | InvalidValue =>
   /^[^\s.*>]+(?:\.[^\s.*>]+)*$/.test(text)
     ? text
-    : new Refusal('is not the subject of a message. Use words with dots between them, without * and >');
+    : new InvalidValue('is not the subject of a message. Use words with dots between them, without * and >');
 
 export const natsSettings = {
   nats: {
@@ -61,7 +63,7 @@ export const natsSettings = {
   'nats-credentials': {
     placeholder: 'FILE',
     description: 'File with USER:PASSWORD or a token for NATS, or its .creds file.',
-    parse: (text) => (text === '' ? new Refusal('is not a file. Use the path of a file') : resolve(text)),
+    parse: (text) => (text === '' ? new InvalidValue('is not a file. Use the path of a file') : resolve(text)),
     default: '<none>',
   },
   'nats-ingest': {
@@ -72,8 +74,8 @@ export const natsSettings = {
   },
 } as const satisfies Record<string, Setting<unknown>>;
 
-/** null: the node has nothing to do with NATS. Throws ConfigError. */
-export function natsOf(values: Values<typeof natsSettings>): NatsConfig | null {
+/** Returns null if NATS is not configured. Throws ConfigError. */
+export function resolveNatsConfig(values: SettingValues<typeof natsSettings>): NatsConfig | null {
   const { nats, 'nats-subject': subject, 'nats-credentials': credentials, 'nats-ingest': ingest } = values;
   if (nats !== undefined)
     return {
@@ -82,9 +84,9 @@ export function natsOf(values: Values<typeof natsSettings>): NatsConfig | null {
       subject: subject ?? natsSettings['nats-subject'].default,
       ingest: ingest ?? null,
     };
-  const alone = Object.entries({ subject, credentials, ingest }).find(([, value]) => value !== undefined);
-  if (alone === undefined) return null;
+  const orphanFlag = Object.entries({ subject, credentials, ingest }).find(([, value]) => value !== undefined);
+  if (orphanFlag === undefined) return null;
   throw new ConfigError(
-    `--nats is missing. With --nats-${alone[0]}, give --nats URL, for example nats://10.0.0.9:4222.`,
+    `--nats is missing. With --nats-${orphanFlag[0]}, give --nats URL, for example nats://10.0.0.9:4222.`,
   );
 }

@@ -1,6 +1,6 @@
 /**
- * Every flag of `quorate start`. The flags, the `QUORATE_*` environment, the config file, validation and
- * docs/configuration.md are all made from this table.
+ * The flags of `quorate start`. These tables define the command line, the `QUORATE_*` variables, the config file, their
+ * validation, and docs/configuration.md.
  */
 import { resolve } from 'node:path';
 import { type ClientLimits, defaultFreeSpaceMin, type FreeSpaceMin, type RetentionLimits } from '../common/limits.ts';
@@ -8,12 +8,12 @@ import type { RedactionRules } from '../otlp/redaction/redaction-rules.ts';
 import { hostsOverlap, isLiteral, isLoopback, isWildcard, listeningFor } from '../platform/hosts.ts';
 import { type Address, formatAddress } from '../platform/pipe.ts';
 import { type Mode, modes } from '../raft/types.ts';
-import { type ArchiveConfig, parseKeepRules, parsePlace } from './archive-flags.ts';
+import { type ArchiveConfig, parseKeepRules, parseArchiveLocation } from './archive-flags.ts';
 import {
   parseAddress,
   parseAge,
   parseAttributeNames,
-  parseBare,
+  createBooleanParser,
   parseBytes,
   parseChoice,
   parseCluster,
@@ -24,70 +24,70 @@ import {
   parseOrigins,
   parseUrl,
 } from './flag-values.ts';
-import { type NatsConfig, natsOf, natsSettings } from './nats-flags.ts';
-import { limitSettings, limitsOf } from './limit-flags.ts';
+import { type NatsConfig, resolveNatsConfig, natsSettings } from './nats-flags.ts';
+import { limitSettings, resolveLimits } from './limit-flags.ts';
 import {
-  type AsGiven,
-  asGiven,
+  type CamelCaseValues,
+  toCamelCaseValues,
   assertParsed,
   ConfigError,
-  environmentName,
+  toVariableName,
   readSettings,
-  Refusal,
+  InvalidValue,
   type Setting,
   type Settings,
   type SettingSources,
-  type Values,
+  type SettingValues,
 } from './settings.ts';
 import {
   type ClientTlsConfig,
-  clientTlsOf,
+  resolveClientTls,
   parseDirectory,
   type PeerTlsConfig,
-  peerTlsOf,
+  resolvePeerTls,
   tlsSettings,
 } from './tls-flags.ts';
 import { manualPage } from '../common/own-files.ts';
 
-/** The settings of `quorate start`, checked. */
-export interface NodeConfig extends AsGiven<typeof access>, AsGiven<typeof telemetry> {
+/** The validated settings of `quorate start`. */
+export interface NodeConfig extends CamelCaseValues<typeof authSettings>, CamelCaseValues<typeof telemetrySettings> {
   readonly id: string;
   /** Absolute path of the data directory. */
   readonly data: string;
   /**
-   * Peer addresses of all members by node id, including this node. Once the cluster is founded, the log says who is a
-   * member, and these are only addresses (rule B1). Empty for a node that joins.
+   * The peer addresses of all members by node ID, including this node. After bootstrap, the log determines membership,
+   * and this map only supplies addresses (rule B1). Empty for a joining node.
    */
   readonly cluster: ReadonlyMap<string, Address>;
-  /** The peer address of any member, for a node that joins; null for a node that is in `cluster`. */
+  /** The peer address of any member if this node is joining, or null if it is in `cluster`. */
   readonly join: Address | null;
-  /** The mode of a new cluster; null: CP. An existing cluster keeps its own (rule H13). */
+  /** The mode of a new cluster, or null for the default, CP. An existing cluster keeps its mode (rule H13). */
   readonly mode: Mode | null;
-  /** Where the HTTP API listens. */
+  /** The listen address of the HTTP API. */
   readonly http: Address;
-  /** Where OTLP/gRPC listens. */
+  /** The listen address for OTLP/gRPC. */
   readonly grpc: Address;
-  /** Where this node listens for the other nodes. */
+  /** The listen address for peer connections. */
   readonly peer: Address;
-  /** Origins of the web pages that may use this node; `*` allows every origin. */
+  /** The origins that CORS allows. `*` allows every origin. */
   readonly corsOrigins: readonly string[];
-  /** How long clients keep a connection, about. */
+  /** Approximate time after which clients are asked to reconnect. */
   readonly connectionAgeMs: number;
-  /** How clients connect; null: without TLS. */
+  /** TLS for client connections, or null for plaintext. */
   readonly tls: ClientTlsConfig | null;
-  /** How this node and the other ones know each other; null: they do not, and connect without TLS. */
+  /** Mutual TLS between nodes, or null for unauthenticated plaintext. */
   readonly peerTls: PeerTlsConfig | null;
-  /** null: the node has nothing to do with NATS. */
+  /** Null if NATS is not configured. */
   readonly nats: NatsConfig | null;
-  /** The addresses that this node tells others: one for the other nodes, one for clients of its HTTP API. */
+  /** The addresses that this node advertises to peers and to HTTP clients. */
   readonly advertised: { readonly peer: Address; readonly http: Address };
-  /** What is taken out of spans before they are stored; null: nothing. */
+  /** The redaction applied to spans before they are stored, or null for none. */
   readonly redaction: RedactionRules | null;
-  /** Where the API of another tool is also served without its prefix, such as `/tempo`. */
+  /** Additional addresses at which a compatibility API is served without its path prefix, such as `/tempo`. */
   readonly toolPorts: Partial<Record<Tool, Address>>;
   readonly logLevel: LogLevel;
   readonly retention: RetentionLimits;
-  /** null: there is no archive, or this node does not see to it. */
+  /** Null if this node was started without `--archive`. */
   readonly archive: ArchiveConfig | null;
   readonly freeSpaceMin: FreeSpaceMin;
   readonly limits: ClientLimits;
@@ -96,21 +96,21 @@ export interface NodeConfig extends AsGiven<typeof access>, AsGiven<typeof telem
 export const logLevels = ['trace', 'debug', 'info', 'warn', 'error', 'silent'] as const;
 export type LogLevel = (typeof logLevels)[number];
 
-/** Tools whose API a node serves below `/tempo`, `/jaeger` and `/zipkin`. */
+/** The tools whose APIs a node serves under `/tempo`, `/jaeger` and `/zipkin`. */
 const tools = ['tempo', 'jaeger', 'zipkin'] as const;
 type Tool = (typeof tools)[number];
 
-/** `usual`: the port of that tool. */
-function toolPort(name: string, usual: number) {
-  const parse = (text: string): number | Refusal => parseCount(text, { least: 1, most: 65_535 });
-  const description = `Serves the API of ${name} here, too, without \`/${name.toLowerCase()}\`. ${name} itself uses ${usual}.`;
+/** `defaultPort` is the port that the tool itself uses, and appears only in the help text. */
+function createToolPortSetting(name: string, defaultPort: number) {
+  const parse = (text: string): number | InvalidValue => parseCount(text, { min: 1, max: 65_535 });
+  const description = `Serves the API of ${name} here, too, without \`/${name.toLowerCase()}\`. ${name} itself uses ${defaultPort}.`;
   return { placeholder: 'PORT', description, parse, default: '<none>' };
 }
 
-export const parseFile = (text: string): string | Refusal =>
-  text === '' ? new Refusal('is not a file. Use the path of a file') : resolve(text);
+export const parseFile = (text: string): string | InvalidValue =>
+  text === '' ? new InvalidValue('is not a file. Use the path of a file') : resolve(text);
 
-const founding = {
+const bootstrapSettings = {
   id: {
     placeholder: 'ID',
     description: 'Name of this node, for example n1. Each node has its own name, and keeps it.',
@@ -144,7 +144,7 @@ const founding = {
   },
 } as const satisfies Settings;
 
-const addresses = {
+const addressSettings = {
   http: {
     placeholder: 'HOST:PORT',
     description:
@@ -174,7 +174,7 @@ const addresses = {
   },
 } as const satisfies Settings;
 
-const clients = {
+const clientSettings = {
   'cors-origins': {
     placeholder: 'ORIGIN,...|*',
     description: 'Web pages that may send and read spans, for example https://shop.example. `*`: all pages.',
@@ -189,7 +189,7 @@ const clients = {
   },
 } as const satisfies Settings;
 
-const access = {
+const authSettings = {
   auth: {
     placeholder: 'FILE',
     description:
@@ -213,7 +213,7 @@ const access = {
   },
 } as const satisfies Settings;
 
-const sensitive = {
+const redactionSettings = {
   redact: {
     placeholder: 'KEY,...',
     description:
@@ -237,14 +237,14 @@ const sensitive = {
   'redact-cards': {
     placeholder: '',
     description: 'Masks payment card numbers in all texts.',
-    parse: parseBare('redact-cards'),
+    parse: createBooleanParser('redact-cards'),
     default: 'false',
   },
   'redact-prompts': {
     placeholder: '',
     description:
       'Removes all text from GenAI spans before they are stored, including error messages and custom attributes. Numbers and the names of models, agents, tools, users and conversations are kept. See agents.md.',
-    parse: parseBare('redact-prompts'),
+    parse: createBooleanParser('redact-prompts'),
     default: 'false',
   },
   'redact-keep': {
@@ -255,7 +255,7 @@ const sensitive = {
   },
 } as const satisfies Settings;
 
-const storage = {
+const storageSettings = {
   retention: {
     placeholder: 'AGE',
     description: 'How long spans are kept, for example 7d or 90m, on all nodes alike.',
@@ -272,7 +272,7 @@ const storage = {
     placeholder: 'DIR|s3://BUCKET/PREFIX',
     description:
       'Archives spans as Parquet files in an S3 bucket, or in a directory that all nodes share. Spans do not expire until they are archived. Use the same value on all nodes. See archive.md.',
-    parse: parsePlace,
+    parse: parseArchiveLocation,
     default: '<none>',
   },
   'archive-every': {
@@ -293,7 +293,7 @@ const storage = {
     placeholder: '',
     description:
       'Records hashes of archived traces, so that `quorate trace prove` can show an auditor that a trace has not changed since a checkpoint. Applies only to new archive files, and requires --archive. Use the same value on all nodes. See proofs.md.',
-    parse: parseBare('archive-proofs'),
+    parse: createBooleanParser('archive-proofs'),
     default: 'false',
   },
   duckdb: {
@@ -311,15 +311,15 @@ const storage = {
   },
 } as const satisfies Settings;
 
-const telemetry = {
+const telemetrySettings = {
   'self-traces': {
     placeholder: 'self|URL',
     description:
       'Makes spans of the lookups, searches, slow exports and cluster changes of this node, at most ten a second. `self`: stored here, as the service `quorate`. URL: sent there by OTLP/HTTP.',
     parse: (text) => {
       const url = text === 'self' ? text : parseUrl(text);
-      return url instanceof Refusal
-        ? new Refusal('is neither self nor an HTTP address. Use for example self or http://127.0.0.1:4318')
+      return url instanceof InvalidValue
+        ? new InvalidValue('is neither self nor an HTTP address. Use for example self or http://127.0.0.1:4318')
         : url;
     },
     default: '<none>',
@@ -328,14 +328,14 @@ const telemetry = {
     placeholder: '',
     description:
       'Adds metrics for the Grafana service graph to /metrics: calls between services, with their failures and durations. Use the same value on all nodes. See grafana.md.',
-    parse: parseBare('service-graph'),
+    parse: createBooleanParser('service-graph'),
     default: 'false',
   },
   'watch-changes': {
     placeholder: '',
     description:
       'Checks recent traces every minute for changes, such as a rise in errors or latency, and reports each new change as an event and in /metrics. Use the same value on all nodes. See events.md.',
-    parse: parseBare('watch-changes'),
+    parse: createBooleanParser('watch-changes'),
     default: 'false',
   },
   'change-webhook': {
@@ -354,13 +354,13 @@ const telemetry = {
   },
 } as const satisfies Settings;
 
-const toolPorts = {
-  'tempo-port': toolPort('Tempo', 3_200),
-  'jaeger-port': toolPort('Jaeger', 16_686),
-  'zipkin-port': toolPort('Zipkin', 9_411),
+const toolPortSettings = {
+  'tempo-port': createToolPortSetting('Tempo', 3_200),
+  'jaeger-port': createToolPortSetting('Jaeger', 16_686),
+  'zipkin-port': createToolPortSetting('Zipkin', 9_411),
 } as const satisfies Settings;
 
-const logging = {
+const loggingSettings = {
   'log-level': {
     placeholder: logLevels.join('|'),
     description: 'Minimum severity of the messages that are logged.',
@@ -369,23 +369,23 @@ const logging = {
   },
 } as const satisfies Settings;
 
-/** Of several wrong settings, a node names the first one in this order. */
+/** If several settings are invalid, the first in this order is reported. */
 export const nodeSettings = {
-  ...founding,
-  ...addresses,
+  ...bootstrapSettings,
+  ...addressSettings,
   ...tlsSettings,
   ...natsSettings,
-  ...clients,
-  ...access,
-  ...sensitive,
-  ...storage,
-  ...telemetry,
-  ...toolPorts,
-  ...logging,
+  ...clientSettings,
+  ...authSettings,
+  ...redactionSettings,
+  ...storageSettings,
+  ...telemetrySettings,
+  ...toolPortSettings,
+  ...loggingSettings,
   ...limitSettings,
 };
 
-/** The path of the config file. It cannot be set in that file. */
+/** The `--config` flag, which cannot itself be set in the config file. */
 export const configFileSetting: Setting<string> = {
   placeholder: 'FILE',
   description: 'JSON file with settings. Its keys are these flags without the leading dashes.',
@@ -398,73 +398,81 @@ export const startSettings = { ...nodeSettings, config: configFileSetting };
 
 /** The groups in which `quorate start --help` and docs/configuration.md show these flags. */
 export const flagGroups: Readonly<Record<string, readonly string[]>> = {
-  'To start a node': namesIn(founding, { config: configFileSetting }),
-  Addresses: namesIn(addresses, clients),
-  Storage: namesIn(storage),
-  Security: namesIn(tlsSettings, access),
-  'Sensitive data': namesIn(sensitive),
-  'Logs and metrics': namesIn(logging, telemetry),
-  'Other tools': namesIn(toolPorts, natsSettings),
-  'Limits (the defaults suit nearly everybody)': namesIn(limitSettings),
+  'To start a node': listFlagNames(bootstrapSettings, { config: configFileSetting }),
+  Addresses: listFlagNames(addressSettings, clientSettings),
+  Storage: listFlagNames(storageSettings),
+  Security: listFlagNames(tlsSettings, authSettings),
+  'Sensitive data': listFlagNames(redactionSettings),
+  'Logs and metrics': listFlagNames(loggingSettings, telemetrySettings),
+  'Other tools': listFlagNames(toolPortSettings, natsSettings),
+  'Limits (the defaults suit nearly everybody)': listFlagNames(limitSettings),
 };
 
-function namesIn(...tables: readonly Settings[]): string[] {
+function listFlagNames(...tables: readonly Settings[]): string[] {
   return tables.flatMap((table) => Object.keys(table));
 }
 
-/** The configuration of a node, and warnings about settings that are allowed but unwise. Throws ConfigError. */
+/** Returns the configuration of a node, and warnings about settings that are valid but risky. Throws ConfigError. */
 export function readNodeConfig(sources: SettingSources): { config: NodeConfig; warnings: string[] } {
   const { values, origins } = readSettings(nodeSettings, sources, configFileSetting);
-  refuseOidcAlone(values);
-  const required = <Name extends 'id' | 'data'>(name: Name) => {
+  rejectOidcWithoutAuth(values);
+  const getRequired = <Name extends 'id' | 'data'>(name: Name) => {
     const value = values[name];
     if (value !== undefined) return value as Exclude<typeof value, undefined>;
     const { placeholder } = nodeSettings[name];
-    throw new ConfigError(`--${name} is missing. Give --${name} ${placeholder} or set ${environmentName(name)}.`);
+    throw new ConfigError(`--${name} is missing. Give --${name} ${placeholder} or set ${toVariableName(name)}.`);
   };
-  const id = required('id');
-  const data = required('data');
+  const id = getRequired('id');
+  const data = getRequired('data');
   const { cluster, join = null } = values;
   if (cluster === undefined && join === null) {
     throw new ConfigError(
-      `--cluster is missing. For a new cluster, give --cluster ${nodeSettings.cluster.placeholder} or set ${environmentName('cluster')}, the same on every node. To add this node to a running cluster, give --join HOST:PORT instead.`,
+      `--cluster is missing. For a new cluster, give --cluster ${nodeSettings.cluster.placeholder} or set ${toVariableName('cluster')}, the same on every node. To add this node to a running cluster, give --join HOST:PORT instead.`,
     );
   }
   if (cluster !== undefined && join !== null)
     throw new ConfigError(
       '--cluster and --join are both given. Give --cluster alone to start a new cluster, or --join alone to add this node to a running cluster.',
     );
-  const own = cluster?.get(id) ?? values.peer;
-  if (cluster === undefined && own === undefined) {
+  const selfAddress = cluster?.get(id) ?? values.peer;
+  if (cluster === undefined && selfAddress === undefined) {
     throw new ConfigError(
       '--peer is missing. With --join, give --peer HOST:PORT, the address where the other nodes reach this node.',
     );
   }
-  if (own === undefined || (cluster !== undefined && !cluster.has(id))) {
+  if (selfAddress === undefined || (cluster !== undefined && !cluster.has(id))) {
     throw new ConfigError(
       `--id: ${JSON.stringify(id)}${origins['id'] ?? ''} is not in --cluster, which lists ${[...(cluster?.keys() ?? [])].join(', ')}. Give the id of one of these nodes, or use --join instead of --cluster to add a new node to a running cluster.`,
     );
   }
   const http = values.http ?? assertParsed(parseAddress(nodeSettings.http.default));
-  const { peer: asked } = values;
-  const peer = asked !== undefined && isLiteral(asked.host) ? asked : listeningFor(asked ?? own);
+  const { peer: peerFlag } = values;
+  const peer = peerFlag !== undefined && isLiteral(peerFlag.host) ? peerFlag : listeningFor(peerFlag ?? selfAddress);
   const grpc = values.grpc ?? assertParsed(parseAddress(nodeSettings.grpc.default));
-  const ofTools = tools.flatMap((tool) => {
+  const toolAddresses = tools.flatMap((tool) => {
     const port = values[`${tool}-port`];
     return port === undefined ? [] : [[tool, { host: http.host, port }] as const];
   });
-  refuseSharedPorts({ http, grpc, peer, ...Object.fromEntries(ofTools.map(([tool, at]) => [`${tool}-port`, at])) });
-  const advertised = advertisedAt({ http, own, isJoining: cluster === undefined }, values.advertise);
+  rejectPortConflicts({
+    http,
+    grpc,
+    peer,
+    ...Object.fromEntries(toolAddresses.map(([tool, address]) => [`${tool}-port`, address])),
+  });
+  const advertised = resolveAdvertisedAddresses(
+    { http, selfAddress, isJoining: cluster === undefined },
+    values.advertise,
+  );
   const warnings: string[] = [];
-  const open = Object.entries({ http, grpc }).filter(([, { host }]) => !isLoopback(host));
-  if (values.auth === undefined && values['client-certificates'] !== 'required' && open.length > 0) {
-    const flags = open.map(([name, address]) => `--${name} ${formatAddress(address)}`).join(' and ');
+  const exposed = Object.entries({ http, grpc }).filter(([, { host }]) => !isLoopback(host));
+  if (values.auth === undefined && values['client-certificates'] !== 'required' && exposed.length > 0) {
+    const flags = exposed.map(([name, address]) => `--${name} ${formatAddress(address)}`).join(' and ');
     warnings.push(
       `Everybody who reaches ${flags} may read all spans, write, and change the cluster. Use --auth FILE to change that (${manualPage('security')}).`,
     );
   }
-  const guards = values.auth !== undefined || values.tls !== undefined;
-  if (guards && values['peer-tls'] === undefined && !isLoopback(peer.host)) {
+  const securesClients = values.auth !== undefined || values.tls !== undefined;
+  if (securesClients && values['peer-tls'] === undefined && !isLoopback(peer.host)) {
     warnings.push(
       `Everybody who reaches --peer ${formatAddress(peer)} can pass for a node, and so read and write all spans. Use --peer-tls DIR to prevent that (${manualPage('security')}).`,
     );
@@ -485,8 +493,8 @@ export function readNodeConfig(sources: SettingSources): { config: NodeConfig; w
     );
   }
   const config = {
-    ...asGiven(access, values),
-    ...asGiven(telemetry, values),
+    ...toCamelCaseValues(authSettings, values),
+    ...toCamelCaseValues(telemetrySettings, values),
     id,
     data,
     cluster: cluster ?? new Map<string, Address>(),
@@ -496,45 +504,51 @@ export function readNodeConfig(sources: SettingSources): { config: NodeConfig; w
     grpc,
     peer,
     corsOrigins: values['cors-origins'] ?? [],
-    connectionAgeMs: connectionAgeOf(values),
-    tls: clientTlsOf(values),
-    peerTls: peerTlsOf(values),
-    nats: natsOf(values),
+    connectionAgeMs: resolveConnectionAgeMs(values),
+    tls: resolveClientTls(values),
+    peerTls: resolvePeerTls(values),
+    nats: resolveNatsConfig(values),
     advertised,
-    redaction: redactionOf(values, sources.readFile),
-    toolPorts: Object.fromEntries(ofTools),
+    redaction: resolveRedactionRules(values, sources.readFile),
+    toolPorts: Object.fromEntries(toolAddresses),
     logLevel: values['log-level'] ?? nodeSettings['log-level'].default,
     retention: { ageMs: values.retention ?? null, bytes: values['retention-bytes'] ?? null },
-    archive: archiveOf(values),
+    archive: resolveArchiveConfig(values),
     freeSpaceMin: values['free-space-min'] ?? defaultFreeSpaceMin,
-    limits: limitsOf(values),
+    limits: resolveLimits(values),
   };
   return { config, warnings };
 }
 
-function archiveOf({
+function resolveArchiveConfig({
   archive: place,
   'archive-every': everyMs,
   'archive-keep': keep,
   'archive-proofs': proofs,
   duckdb,
-}: Values<typeof nodeSettings>): NodeConfig['archive'] {
-  const usual = assertParsed(parseAge(storage['archive-every'].default));
+}: SettingValues<typeof nodeSettings>): NodeConfig['archive'] {
+  const defaultEveryMs = assertParsed(parseAge(storageSettings['archive-every'].default));
   if (place !== undefined)
-    return { place, everyMs: everyMs ?? usual, keep: keep ?? [], proofs: proofs ?? false, duckdb: duckdb ?? null };
-  const strays = Object.entries({
+    return {
+      place,
+      everyMs: everyMs ?? defaultEveryMs,
+      keep: keep ?? [],
+      proofs: proofs ?? false,
+      duckdb: duckdb ?? null,
+    };
+  const orphanFlags = Object.entries({
     '--archive-every': everyMs,
     '--archive-keep': keep,
     '--archive-proofs': proofs === true ? proofs : undefined,
     '--duckdb': duckdb,
   }).filter(([, value]) => value !== undefined);
-  const [[stray] = []] = strays;
-  if (stray === undefined) return null;
-  throw new ConfigError(`--archive is missing. ${stray} has no effect without it: give --archive, too.`);
+  const [[orphanFlag] = []] = orphanFlags;
+  if (orphanFlag === undefined) return null;
+  throw new ConfigError(`--archive is missing. ${orphanFlag} has no effect without it: give --archive, too.`);
 }
 
-/** Without roles, nobody who signs in could do anything. */
-export function refuseOidcAlone({
+/** Without the roles in the `--auth` file, users who sign in would have no permissions. */
+export function rejectOidcWithoutAuth({
   auth,
   oidc,
 }: {
@@ -545,12 +559,15 @@ export function refuseOidcAlone({
     throw new ConfigError(`--oidc needs --auth FILE, whose "people" say who may do what (${manualPage('sign-in')}).`);
 }
 
-export const connectionAgeOf = (values: { readonly 'max-connection-age'?: number | undefined }): number =>
+export const resolveConnectionAgeMs = (values: { readonly 'max-connection-age'?: number | undefined }): number =>
   values['max-connection-age'] ?? assertParsed(parseAge(nodeSettings['max-connection-age'].default));
 
-const hashKeyCharactersMin = 32;
+const minHashKeyLength = 32;
 
-function redactionOf(values: Values<typeof nodeSettings>, readFile: SettingSources['readFile']): RedactionRules | null {
+function resolveRedactionRules(
+  values: SettingValues<typeof nodeSettings>,
+  readFile: SettingSources['readFile'],
+): RedactionRules | null {
   const { redact: remove = [], 'redact-hash': hash = [], 'redact-keep': keep = [] } = values;
   const { 'redact-cards': cards = false, 'redact-prompts': prompts = false } = values;
   const file = values['redact-key-file'];
@@ -572,36 +589,47 @@ function redactionOf(values: Values<typeof nodeSettings>, readFile: SettingSourc
       `--redact-key-file: the file ${file} cannot be read (${(error as Error).message}). Give the path of a file that this user can read.`,
     );
   }
-  if (key.length < hashKeyCharactersMin || key.includes('\uFFFD'))
+  if (key.length < minHashKeyLength || key.includes('\uFFFD'))
     throw new ConfigError(
-      `--redact-key-file: the file ${file} does not hold ${hashKeyCharactersMin} characters of text or more. Make a key, for example with \`openssl rand -hex 32\`.`,
+      `--redact-key-file: the file ${file} does not hold ${minHashKeyLength} characters of text or more. Make a key, for example with \`openssl rand -hex 32\`.`,
     );
   return { remove, hash, hashKey: new TextEncoder().encode(key), cards, prompts, keep };
 }
 
-/** The addresses that a node tells others. `own` is its address in --cluster or, if it joins, its --peer. */
-function advertisedAt(
-  { http, own, isJoining }: { readonly http: Address; readonly own: Address; readonly isJoining: boolean },
+/**
+ * `selfAddress` is the node's address in `--cluster` or, if it is joining, its `--peer`. `host` is the value of
+ * `--advertise`.
+ */
+function resolveAdvertisedAddresses(
+  {
+    http,
+    selfAddress,
+    isJoining,
+  }: { readonly http: Address; readonly selfAddress: Address; readonly isJoining: boolean },
   host: string | undefined,
 ): NodeConfig['advertised'] {
-  const peer = isJoining && host !== undefined ? { host, port: own.port } : own;
+  const peer = isJoining && host !== undefined ? { host, port: selfAddress.port } : selfAddress;
   if (isJoining && isWildcard(peer.host)) {
     throw new ConfigError(
       `--advertise is missing. The other nodes cannot reach this node at ${peer.host}: give --advertise HOST, its name or address.`,
     );
   }
   const isReachable = !isWildcard(http.host) && (!isLoopback(http.host) || isLoopback(peer.host));
-  const reached = isWildcard(peer.host) ? 'localhost' : peer.host;
-  return { peer, http: { host: host ?? (isReachable ? http.host : reached), port: http.port } };
+  const fallbackHost = isWildcard(peer.host) ? 'localhost' : peer.host;
+  return { peer, http: { host: host ?? (isReachable ? http.host : fallbackHost), port: http.port } };
 }
 
-export function refuseSharedPorts(listening: Readonly<Record<string, Address>>): void {
+export function rejectPortConflicts(listenAddresses: Readonly<Record<string, Address>>): void {
   const taken: { readonly name: string; readonly address: Address }[] = [];
-  for (const [name, address] of Object.entries(listening)) {
+  for (const [name, address] of Object.entries(listenAddresses)) {
     const { port } = address;
-    const other = taken.find((one) => one.address.port === port && hostsOverlap(one.address.host, address.host));
-    if (other !== undefined && port !== 0) {
-      throw new ConfigError(`--${other.name} and --${name} both listen at port ${port}; give each a port of its own.`);
+    const conflict = taken.find(
+      (entry) => entry.address.port === port && hostsOverlap(entry.address.host, address.host),
+    );
+    if (conflict !== undefined && port !== 0) {
+      throw new ConfigError(
+        `--${conflict.name} and --${name} both listen at port ${port}; give each a port of its own.`,
+      );
     }
     taken.push({ name, address });
   }

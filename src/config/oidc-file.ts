@@ -1,45 +1,45 @@
 /**
- * The file of `--oidc`: which identity providers Quorate trusts, and how people sign in. It holds no secret, only the paths of
- * files with secrets.
+ * Parses the `--oidc` file, which lists the trusted identity providers and configures user sign-in. It contains no
+ * secrets, only the paths of files that do.
  */
 import { isAbsolute } from 'node:path';
 import { parseAge } from './flag-values.ts';
-import { listOf, objectOf, readParts } from './json-file.ts';
+import { expectList, expectObject, parseJsonFile } from './json-file.ts';
 import { ConfigError } from './settings.ts';
 
 export interface IssuerConfig {
-  /** Its address, as its tokens name it. */
+  /** The issuer URL, as it appears in the `iss` claim. */
   readonly issuer: string;
-  /** One of these must be the audience of the token of a program. None: programs cannot use its tokens. */
+  /** Accepted audiences of bearer tokens. If empty, API clients cannot use this issuer's tokens. */
   readonly audience: readonly string[];
-  /** Whether ID tokens count for programs, too. Some issuers make their access tokens in the same form. */
+  /** Whether API clients may also present ID tokens. Some issuers give their access tokens the same form. */
   readonly idTokens: boolean;
-  /** The claim with the name of a person or program. */
+  /** The claim that holds the name of the user or program. */
   readonly nameClaim: string;
   readonly groupsClaim: string;
-  /** Authorities that its certificate needs, as a PEM file; null: those that everybody trusts. */
+  /** A PEM file with the CAs that sign the issuer's certificate, or null for the system CAs. */
   readonly caFile: string | null;
-  /** A token without which it does not show its keys, as for the API of Kubernetes; null: none. */
+  /** A file with a token for fetching the issuer's keys, which the Kubernetes API requires. Null if none is needed. */
   readonly tokenFile: string | null;
 }
 
-/** How people sign in, at the first issuer. */
+/** Configures user sign-in, which uses the first issuer. */
 export interface SignInConfig {
-  /** Where people reach Quorate, without a slash at its end. */
+  /** The external URL of Quorate, without a trailing slash. */
   readonly url: string;
   readonly clientId: string;
   readonly clientSecretFile: string | null;
-  /** How the client secret is sent; null: as the provider's metadata requires. */
+  /** How the client secret is sent, or null to follow the provider's metadata. */
   readonly clientAuth: (typeof clientAuthMethods)[number] | null;
   readonly scopes: string;
   readonly keyFile: string;
-  /** How long a session lasts; null: as long as the ID token. */
+  /** The session lifetime, or null to use that of the ID token. */
   readonly sessionMs: number | null;
 }
 
 export interface OidcFile {
   readonly issuers: readonly IssuerConfig[];
-  /** null: only programs use the tokens of the issuers. */
+  /** Null if sign-in is disabled, and only API clients use the issuers' tokens. */
   readonly signIn: SignInConfig | null;
 }
 
@@ -47,92 +47,93 @@ const clientAuthMethods = ['client_secret_basic', 'client_secret_post'] as const
 const issuerKeys = ['issuer', 'audience', 'nameClaim', 'groupsClaim', 'caFile', 'tokenFile', 'idTokens'];
 const signInKeys = ['url', 'clientId', 'clientSecretFile', 'clientAuth', 'scopes', 'keyFile', 'session'];
 
-/** Throws ConfigError, with one sentence that does not name the file. */
-export const parseOidcFile = (text: string): OidcFile => readParts(text, oidcFileIn);
+/** Throws ConfigError. The message does not name the file. */
+export const parseOidcFile = (text: string): OidcFile => parseJsonFile(text, decodeOidcFile);
 
-function oidcFileIn(value: unknown): OidcFile {
-  const file = objectOf(value, 'the file', [...signInKeys, 'issuers']);
-  const signIn = signInKeys.some((key) => file[key] !== undefined) ? signInOf(file) : null;
-  const entries = listOf(file['issuers'] ?? null, 'issuers');
+function decodeOidcFile(value: unknown): OidcFile {
+  const file = expectObject(value, 'the file', [...signInKeys, 'issuers']);
+  const signIn = signInKeys.some((key) => file[key] !== undefined) ? parseSignIn(file) : null;
+  const entries = expectList(file['issuers'] ?? null, 'issuers');
   if (entries.length === 0) throw new ConfigError('issuers is empty: give the address of an identity provider');
-  const issuers = entries.map((one, index) => {
-    const at = `issuers[${index}]`;
-    return issuerIn(objectOf(one, at, issuerKeys), at, index === 0 && signIn !== null);
+  const issuers = entries.map((item, index) => {
+    const path = `issuers[${index}]`;
+    return parseIssuer(expectObject(item, path, issuerKeys), path, index === 0 && signIn !== null);
   });
   if (new Set(issuers.map(({ issuer }) => issuer)).size < issuers.length)
     throw new ConfigError('issuers names one issuer twice: remove one of them');
   return { issuers, signIn };
 }
 
-function signInOf(file: Readonly<Record<string, unknown>>): SignInConfig {
-  const text = textsOf(file, '');
-  const needed = (key: string, example: string): string => {
-    const given = text(key);
-    if (given === null)
+function parseSignIn(file: Readonly<Record<string, unknown>>): SignInConfig {
+  const readString = createStringReader(file, '');
+  const requireString = (key: string, example: string): string => {
+    const value = readString(key);
+    if (value === null)
       throw new ConfigError(`${key} is missing, without which nobody can sign in: give it, such as ${example}`);
-    return given;
+    return value;
   };
-  const session = text('session');
+  const session = readString('session');
   const sessionMs = session === null ? null : parseAge(session);
   if (sessionMs !== null && typeof sessionMs !== 'number')
     throw new ConfigError('session must be an age, such as "8h"');
-  const clientAuth = clientAuthMethods.find((method) => method === text('clientAuth')) ?? null;
-  if (clientAuth !== text('clientAuth')) throw new ConfigError(`clientAuth must be ${clientAuthMethods.join(' or ')}`);
+  const clientAuth = clientAuthMethods.find((method) => method === readString('clientAuth')) ?? null;
+  if (clientAuth !== readString('clientAuth'))
+    throw new ConfigError(`clientAuth must be ${clientAuthMethods.join(' or ')}`);
   return {
     clientAuth,
-    url: addressIn(needed('url', '"https://traces.example.com"'), 'url').replace(/\/+$/, ''),
-    clientId: needed('clientId', '"quorate"'),
-    clientSecretFile: pathOf(text('clientSecretFile'), 'clientSecretFile'),
-    scopes: text('scopes') ?? 'openid profile email',
-    keyFile: pathOf(needed('keyFile', '"/etc/quorate/session.key"'), 'keyFile'),
+    url: expectHttpsUrl(requireString('url', '"https://traces.example.com"'), 'url').replace(/\/+$/, ''),
+    clientId: requireString('clientId', '"quorate"'),
+    clientSecretFile: expectAbsolutePath(readString('clientSecretFile'), 'clientSecretFile'),
+    scopes: readString('scopes') ?? 'openid profile email',
+    keyFile: expectAbsolutePath(requireString('keyFile', '"/etc/quorate/session.key"'), 'keyFile'),
     sessionMs,
   };
 }
 
-function issuerIn(entry: Readonly<Record<string, unknown>>, at: string, isForPeople: boolean): IssuerConfig {
-  const text = textsOf(entry, `${at}.`);
-  const issuer = text('issuer');
-  if (issuer === null) throw new ConfigError(`${at} needs an issuer, such as "https://login.example.com"`);
-  const audience = entry['audience'] === undefined ? [] : listOf(entry['audience'], `${at}.audience`);
-  // Without this check, the tokens for every other program of the company would count.
-  const isMissing = audience.length === 0 && !isForPeople;
-  if (isMissing || !audience.every((one) => typeof one === 'string' && one !== ''))
-    throw new ConfigError(`${at}.audience must say for whom tokens are made, such as "quorate"`);
+function parseIssuer(entry: Readonly<Record<string, unknown>>, path: string, isForSignIn: boolean): IssuerConfig {
+  const readString = createStringReader(entry, `${path}.`);
+  const issuer = readString('issuer');
+  if (issuer === null) throw new ConfigError(`${path} needs an issuer, such as "https://login.example.com"`);
+  const audience = entry['audience'] === undefined ? [] : expectList(entry['audience'], `${path}.audience`);
+  // Without an audience, tokens issued for any other application would be accepted.
+  const isMissing = audience.length === 0 && !isForSignIn;
+  if (isMissing || !audience.every((name) => typeof name === 'string' && name !== ''))
+    throw new ConfigError(`${path}.audience must say for whom tokens are made, such as "quorate"`);
   if (audience.includes('account'))
     throw new ConfigError(
-      `${at}.audience cannot be "account", which Keycloak writes into the tokens of all its programs: add a mapper *Audience* there, and name its audience here`,
+      `${path}.audience cannot be "account", which Keycloak writes into the tokens of all its programs: add a mapper *Audience* there, and name its audience here`,
     );
   const { idTokens = false } = entry;
-  if (typeof idTokens !== 'boolean') throw new ConfigError(`${at}.idTokens must be true or false`);
+  if (typeof idTokens !== 'boolean') throw new ConfigError(`${path}.idTokens must be true or false`);
   return {
-    issuer: addressIn(issuer, `${at}.issuer`),
+    issuer: expectHttpsUrl(issuer, `${path}.issuer`),
     audience: audience as string[],
     idTokens,
-    nameClaim: text('nameClaim') ?? 'email',
-    groupsClaim: text('groupsClaim') ?? 'groups',
-    caFile: pathOf(text('caFile'), `${at}.caFile`),
-    tokenFile: pathOf(text('tokenFile'), `${at}.tokenFile`),
+    nameClaim: readString('nameClaim') ?? 'email',
+    groupsClaim: readString('groupsClaim') ?? 'groups',
+    caFile: expectAbsolutePath(readString('caFile'), `${path}.caFile`),
+    tokenFile: expectAbsolutePath(readString('tokenFile'), `${path}.tokenFile`),
   };
 }
 
-/** Reads the texts of `entry` by their keys; null if there is none. */
-const textsOf =
-  (entry: Readonly<Record<string, unknown>>, at: string) =>
+/** Creates a function that returns a string field of `entry`, or null if the field is absent. */
+const createStringReader =
+  (entry: Readonly<Record<string, unknown>>, prefix: string) =>
   (key: string): string | null => {
     const value = entry[key];
     if (value === undefined) return null;
     if (typeof value === 'string' && value !== '') return value;
-    throw new ConfigError(`${at}${key} must be a text`);
+    throw new ConfigError(`${prefix}${key} must be a text`);
   };
 
-function pathOf<Path extends string | null>(path: Path, at: string): Path {
-  if (path !== null && !isAbsolute(path))
-    throw new ConfigError(`${at} must be a whole path, such as "/etc/quorate/${at.replace(/.*\./, '')}"`);
-  return path;
+function expectAbsolutePath<Path extends string | null>(file: Path, location: string): Path {
+  if (file !== null && !isAbsolute(file))
+    throw new ConfigError(`${location} must be a whole path, such as "/etc/quorate/${location.replace(/.*\./, '')}"`);
+  return file;
 }
 
-/** Who can change what goes over plain HTTP could sign everybody in. So it is only for tests on one machine. */
-function addressIn(text: string, at: string): string {
+/** Allows plain HTTP only on loopback, for tests: an attacker who can modify that traffic could sign in as any user. */
+function expectHttpsUrl(text: string, path: string): string {
   const url = URL.canParse(text) ? new URL(text) : null;
   const isLocal = url?.protocol === 'http:' && /^(?:localhost|127\.\d+\.\d+\.\d+|\[::1\])$/.test(url.hostname);
   if (
@@ -142,6 +143,6 @@ function addressIn(text: string, at: string): string {
     url.username !== '' ||
     (url.protocol !== 'https:' && !isLocal)
   )
-    throw new ConfigError(`${at} must be an address with https://, such as "https://login.example.com"`);
+    throw new ConfigError(`${path} must be an address with https://, such as "https://login.example.com"`);
   return text;
 }

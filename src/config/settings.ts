@@ -1,117 +1,129 @@
 /**
- * Reads the values of a table of settings. A flag wins over the `QUORATE_*` environment, and the environment over the
- * config file. The error for a wrong value says where the value came from and what is allowed. An unknown flag or key
- * of the file is refused, with the nearest known name. An unknown variable is only warned of, because it may belong to
- * another program. The tables are in node-flags.ts and command-flags.ts.
+ * Reads the values of a table of settings. Flags override `QUORATE_*` environment variables, which override the config
+ * file. The error for an invalid value names its source and the allowed values.
+ *
+ * An unknown flag or config file key is rejected, with a suggestion of the nearest known name. An unknown variable only
+ * causes a warning, because it may belong to another program. The tables are in the `*-flags.ts` files.
  */
 import { nearestName } from '../common/nearest-name.ts';
-import { type JsonText, readJson } from './json-text.ts';
+import { type JsonDocument, readJson } from './json-text.ts';
 
-/** A mistake of the operator, in one sentence. */
+/** An invalid configuration. The message is a single sentence for the operator. */
 export class ConfigError extends Error {
   override readonly name = 'ConfigError';
 }
 
-/** One row of the table. `parse` returns the value, or the end of a sentence that begins with the quoted value. */
+/** The definition of one flag, which also serves as an environment variable and a config file key. */
 export interface Setting<Value> {
-  /** As in the synopsis: `HOST:PORT`. */
+  /** The form of the value in usage text, such as `HOST:PORT`. Empty for a boolean flag. */
   readonly placeholder: string;
   readonly description: string;
-  readonly parse: (text: string) => Value | Refusal;
-  /** Written as for the flag, or a description in <angle brackets>. A setting without a default is required. */
+  readonly parse: (text: string) => Value | InvalidValue;
+  /** A value in flag syntax, or a description in <angle brackets>. A setting without a default is required. */
   readonly default?: string;
-  /** For a command that cannot do without it: what to give, after `Give --name`. */
+  /** Marks a command's flag as required. Completes the error message after `Give --name`. */
   readonly needed?: string;
 }
 
-export class Refusal {
-  readonly sentence: string;
-  constructor(message: string) {
-    this.sentence = message;
+/** Returned by a parser for an invalid value. `reason` completes a sentence that starts with the quoted value. */
+export class InvalidValue {
+  readonly reason: string;
+  constructor(reason: string) {
+    this.reason = reason;
   }
 }
 
 export type Settings = Readonly<Record<string, Setting<unknown>>>;
-export type Values<Table extends Settings> = {
-  -readonly [Name in keyof Table]: Exclude<ReturnType<Table[Name]['parse']>, Refusal> | undefined;
+export type SettingValues<Table extends Settings> = {
+  -readonly [Name in keyof Table]: Exclude<ReturnType<Table[Name]['parse']>, InvalidValue> | undefined;
 };
 
 type CamelCase<Name extends string> = Name extends `${infer Word}-${infer Rest}`
   ? `${Word}${Capitalize<CamelCase<Rest>>}`
   : Name;
 
-/** `service-graph` as `serviceGraph`. What is not given is null, or false for a switch. */
-export type AsGiven<Table extends Settings> = {
-  readonly [Name in keyof Table & string as CamelCase<Name>]: boolean extends Values<Table>[Name]
+/**
+ * Values keyed in camel case (`service-graph` becomes `serviceGraph`). An unset value is null, or false for a boolean
+ * flag.
+ */
+export type CamelCaseValues<Table extends Settings> = {
+  readonly [Name in keyof Table & string as CamelCase<Name>]: boolean extends SettingValues<Table>[Name]
     ? boolean
-    : Exclude<Values<Table>[Name], undefined> | null;
+    : Exclude<SettingValues<Table>[Name], undefined> | null;
 };
 
-export function asGiven<Table extends Settings>(table: Table, values: Partial<Values<Table>>): AsGiven<Table> {
+export function toCamelCaseValues<Table extends Settings>(
+  table: Table,
+  values: Partial<SettingValues<Table>>,
+): CamelCaseValues<Table> {
   const entries = Object.entries(table).map(([name, { placeholder }]) => [
     name.replaceAll(/-(\w)/g, (_, letter: string) => letter.toUpperCase()),
     values[name] ?? (placeholder === '' ? false : null),
   ]);
-  return Object.fromEntries(entries) as AsGiven<Table>;
+  return Object.fromEntries(entries) as CamelCaseValues<Table>;
 }
 
-/** Where settings come from. `readFile` returns the text of the config file or throws. */
+/** The sources of settings. `readFile` returns the text of a file, or throws. */
 export interface SettingSources {
   readonly flags: Readonly<Record<string, unknown>>;
   readonly environment: Readonly<Record<string, string | undefined>>;
   readonly readFile: (path: string) => string;
-  /** Whether there is a file or directory. One with quotes in its name is then meant as it is written. */
+  /** Tests whether a path exists. A value that names an existing path is used verbatim, even if it contains quotes. */
   readonly exists?: (path: string) => boolean;
 }
 
-/** `log-level` -> `QUORATE_LOG_LEVEL`. */
-export const environmentName = (name: string): string => `QUORATE_${name.toUpperCase().replaceAll('-', '_')}`;
+/** Converts `log-level` to `QUORATE_LOG_LEVEL`. */
+export const toVariableName = (name: string): string => `QUORATE_${name.toUpperCase().replaceAll('-', '_')}`;
 
 /**
- * Parses every given setting of `table`. `fileSetting` names the config file, for commands that have one. `origins` has
- * ` (from X)` for a value that did not come from a flag, otherwise ''. Throws ConfigError.
+ * Parses every setting of `table` that is set. `fileSetting` is the `--config` flag, for commands that have one.
+ * `origins` holds a suffix for error messages: ` (from X)` for a value that did not come from a flag, otherwise ''.
+ * Throws ConfigError.
  */
 export function readSettings<Table extends Settings>(
   table: Table,
   { flags, environment, readFile, exists = () => false }: SettingSources,
   fileSetting?: Setting<string>,
-): { values: Values<Table>; origins: Record<string, string> } {
+): { values: SettingValues<Table>; origins: Record<string, string> } {
   const names = Object.keys(table);
   const flagNames = fileSetting === undefined ? names : [...names, 'config'];
-  refuseUnknown(Object.keys(flags), flagNames, (name) => `--${name}`, '');
+  rejectUnknownSettings(Object.keys(flags), flagNames, (name) => `--${name}`, '');
 
-  const meant = (given: string, read: (text: string) => string): string => (exists(given) ? given : read(given));
+  const normalizeUnlessPath = (raw: string, normalize: (text: string) => string): string =>
+    exists(raw) ? raw : normalize(raw);
 
-  const found = new Map<string, { text: string; origin: string }>();
-  const path = flags['config'] ?? (variableOf(environment, 'config') || undefined);
+  const rawValues = new Map<string, { text: string; origin: string }>();
+  const path = flags['config'] ?? (readVariable(environment, 'config') || undefined);
   if (fileSetting !== undefined && typeof path === 'string') {
-    const file = assertParsed(fileSetting.parse(meant(path, meantText)), '--config', path);
-    const { value: content, lineOf } = parseFile(file, readFile);
+    const file = assertParsed(fileSetting.parse(normalizeUnlessPath(path, normalizeValue)), '--config', path);
+    const { value: content, findLine } = readConfigFile(file, readFile);
     for (const [name, value] of Object.entries(content)) {
-      const place = `${file}, line ${lineOf(name)}`;
-      refuseUnknown([name], names, (one) => `"${one}"`, ` (in ${place})`);
-      const text = meantByJson(value, table[name]?.placeholder ?? '');
+      const location = `${file}, line ${findLine(name)}`;
+      rejectUnknownSettings([name], names, (key) => `"${key}"`, ` (in ${location})`);
+      const text = jsonToSettingText(value, table[name]?.placeholder ?? '');
       if (text === undefined)
         throw new ConfigError(
-          `--${name}: ${JSON.stringify(value)} (from ${place}) is not ${table[name]?.placeholder}. Put the value in double quotes.`,
+          `--${name}: ${JSON.stringify(value)} (from ${location}) is not ${table[name]?.placeholder}. Put the value in double quotes.`,
         );
-      if (text !== null) found.set(name, { text, origin: ` (from ${place})` });
+      if (text !== null) rawValues.set(name, { text, origin: ` (from ${location})` });
     }
   }
   for (const [name, setting] of Object.entries(table)) {
-    const given = variableOf(environment, name);
-    const text = given === undefined ? '' : meant(given, meantByVariable);
-    // Files with examples have empty variables for what is not set. An empty switch has always been on.
-    if (given !== undefined && (text !== '' || !(setting.parse('') instanceof Refusal)))
-      found.set(name, { text, origin: ` (from ${environmentName(name)})` });
+    const variable = readVariable(environment, name);
+    const text = variable === undefined ? '' : normalizeUnlessPath(variable, normalizeVariable);
+    // Sample environment files leave unused variables empty, so empty means unset. The exception is a setting that
+    // accepts an empty value, such as a boolean flag, which is then enabled.
+    if (variable !== undefined && (text !== '' || !(setting.parse('') instanceof InvalidValue)))
+      rawValues.set(name, { text, origin: ` (from ${toVariableName(name)})` });
     const flag = flags[name];
-    const word = typeof flag === 'string' ? flag : JSON.stringify(flag);
-    if (word !== undefined) found.set(name, { text: meant(word, meantText), origin: '' });
+    const flagText = typeof flag === 'string' ? flag : JSON.stringify(flag);
+    if (flagText !== undefined)
+      rawValues.set(name, { text: normalizeUnlessPath(flagText, normalizeValue), origin: '' });
   }
 
   const values: Record<string, unknown> = {};
   const origins: Record<string, string> = {};
-  for (const [name, { text, origin }] of found) {
+  for (const [name, { text, origin }] of rawValues) {
     const setting = table[name];
     if (setting === undefined)
       throw new Error(`The setting ${name} has no row in src/config/. This is a bug in Quorate: please report it.`);
@@ -119,111 +131,120 @@ export function readSettings<Table extends Settings>(
     origins[name] = origin;
   }
   for (const name of names) origins[name] ??= '';
-  return { values: values as Values<Table>, origins };
+  return { values: values as SettingValues<Table>, origins };
 }
 
-/** A file with a byte order mark gives it to the name of its first variable. */
-function variableOf(environment: SettingSources['environment'], name: string): string | undefined {
-  const variable = environmentName(name);
+/** If an environment file starts with a byte order mark, the mark becomes part of the name of its first variable. */
+function readVariable(environment: SettingSources['environment'], name: string): string | undefined {
+  const variable = toVariableName(name);
   const text = environment[variable] ?? environment[`\uFEFF${variable}`];
-  // Kubernetes sets QUORATE_TEMPO_PORT in every container beside a service named `quorate-tempo`.
-  return kubernetesVariable.test(variable) && /^\w+:\/\//.test(text ?? '') ? undefined : text;
+  // A Kubernetes service named `quorate-tempo` causes QUORATE_TEMPO_PORT to be set to a URL in every container.
+  return kubernetesVariablePattern.test(variable) && /^\w+:\/\//.test(text ?? '') ? undefined : text;
 }
 
-/** Completes a sentence about a configuration file. The message of a system error is left out, because it repeats the path. */
-export function describeFileFault(error: unknown): string {
+/**
+ * Returns the end of a sentence that starts with the name of a configuration file. Omits the message of a system error,
+ * which would repeat the path.
+ */
+export function describeFileError(error: unknown): string {
   const { code, message } = error as NodeJS.ErrnoException;
   if (code !== undefined) return `cannot be read (${code})`;
   return `is invalid (${error instanceof SyntaxError ? `the file is not JSON at ${message}` : message})`;
 }
 
-/** The error for any configuration file that prevents a start. */
-export const invalidFileError = (flag: string, path: string, cause: unknown): ConfigError =>
-  new ConfigError(`--${flag}: ${path} ${describeFileFault(cause)}. Correct it, and start again.`, { cause });
+/** Creates the error for a configuration file that prevents startup. */
+export const createInvalidFileError = (flag: string, path: string, cause: unknown): ConfigError =>
+  new ConfigError(`--${flag}: ${path} ${describeFileError(cause)}. Correct it, and start again.`, { cause });
 
-function parseFile(
+function readConfigFile(
   file: string,
   readFile: (path: string) => string,
-): JsonText & { readonly value: Record<string, unknown> } {
+): JsonDocument & { readonly value: Record<string, unknown> } {
   try {
-    const { value, lineOf } = readJson(readFile(file));
+    const { value, findLine } = readJson(readFile(file));
     if (typeof value === 'object' && value !== null && !Array.isArray(value))
-      return { value: value as Record<string, unknown>, lineOf };
+      return { value: value as Record<string, unknown>, findLine };
     throw new Error('the file must be a JSON object, such as {"id": "n1", "data": "./data/n1"}');
   } catch (error) {
-    throw invalidFileError('config', file, error);
+    throw createInvalidFileError('config', file, error);
   }
 }
 
-export function assertParsed<Value>(value: Value | Refusal, name = '', text = '', origin = ''): Value {
-  if (!(value instanceof Refusal)) return value;
-  // A URL can contain a password, and this error goes to the log.
-  const shown = text.replace(/(?<=:\/\/).*@/s, '***@');
-  throw new ConfigError(`${name}: ${JSON.stringify(shown)}${origin} ${value.sentence}.`);
+export function assertParsed<Value>(value: Value | InvalidValue, name = '', text = '', origin = ''): Value {
+  if (!(value instanceof InvalidValue)) return value;
+  // Mask credentials in URLs, because this error is logged.
+  const masked = text.replace(/(?<=:\/\/).*@/s, '***@');
+  throw new ConfigError(`${name}: ${JSON.stringify(masked)}${origin} ${value.reason}.`);
 }
 
-function refuseUnknown(
-  given: readonly string[],
+function rejectUnknownSettings(
+  names: readonly string[],
   known: readonly string[],
-  show: (name: string) => string,
+  format: (name: string) => string,
   origin: string,
 ): void {
-  for (const name of given) {
+  for (const name of names) {
     if (known.includes(name)) continue;
-    const near = nearestName(name, known);
-    const hint = near === undefined ? `The settings are ${known.map(show).join(', ')}.` : `Did you mean ${show(near)}?`;
-    throw new ConfigError(`${show(name)}${origin} is not a setting of this command. ${hint}`);
+    const nearest = nearestName(name, known);
+    const hint =
+      nearest === undefined ? `The settings are ${known.map(format).join(', ')}.` : `Did you mean ${format(nearest)}?`;
+    throw new ConfigError(`${format(name)}${origin} is not a setting of this command. ${hint}`);
   }
 }
 
-/** Variables that Kubernetes sets in every container beside a service named `quorate...`. They are not settings. */
-const kubernetesVariable = /^QUORATE_(.+_)?(SERVICE_HOST|SERVICE_PORT(_.+)?|PORT(_\d+_.+)?)$/;
+/**
+ * Matches the variables that Kubernetes sets in every container for a service named `quorate...`. They are not
+ * settings.
+ */
+const kubernetesVariablePattern = /^QUORATE_(.+_)?(SERVICE_HOST|SERVICE_PORT(_.+)?|PORT(_\d+_.+)?)$/;
 
-/** A warning for each variable that begins with `QUORATE_` and names none of `settings`. */
-export function strangersIn(variables: readonly string[], settings: readonly string[]): string[] {
-  const known = settings.map(environmentName);
-  const strangers = variables.filter(
-    (name) => name.startsWith('QUORATE_') && !known.includes(name) && !kubernetesVariable.test(name),
+/** Returns a warning for each variable that starts with `QUORATE_` but matches none of `settings`. */
+export function describeUnknownVariables(variables: readonly string[], settings: readonly string[]): string[] {
+  const known = settings.map(toVariableName);
+  const unknownNames = variables.filter(
+    (name) => name.startsWith('QUORATE_') && !known.includes(name) && !kubernetesVariablePattern.test(name),
   );
-  return strangers.map((name) => {
-    const near = nearestName(name, known);
-    return `${name} is not a setting and has no effect.${near === undefined ? '' : ` Did you mean ${near}?`}`;
+  return unknownNames.map((name) => {
+    const nearest = nearestName(name, known);
+    return `${name} is not a setting and has no effect.${nearest === undefined ? '' : ` Did you mean ${nearest}?`}`;
   });
 }
 
-const inQuotes = /^(?:"([^"]*)"|'([^']*)'|[\u2018-\u201F]([^\u2018-\u201F]*)[\u2018-\u201F])$/s;
-/** One part of a list, as in `"a","b"` or `n1="host:1",n2="host:2"`. */
-const partInQuotes = /(?<=^|[,=])\s*(["'])([^"',]*)\1\s*(?=,|$)/g;
-const comment = /^("[^"]*"|'[^']*'|[^"'#]*?)\s+#.*$/s;
+const quotedPattern = /^(?:"([^"]*)"|'([^']*)'|[\u2018-\u201F]([^\u2018-\u201F]*)[\u2018-\u201F])$/s;
+/** Matches a quoted list item, as in `"a","b"` or `n1="host:1",n2="host:2"`. */
+const quotedItemPattern = /(?<=^|[,=])\s*(["'])([^"',]*)\1\s*(?=,|$)/g;
+const trailingCommentPattern = /^("[^"]*"|'[^']*'|[^"'#]*?)\s+#.*$/s;
 
 /**
  * Strips surrounding quotes and whitespace from a value. `docker run --env-file` and YAML lists keep quotes, and Windows adds
  * line endings and byte order marks.
  */
-function meantText(given: string): string {
-  const text = given.trim();
-  const [, ...inner] = inQuotes.exec(text) ?? [];
-  const found = inner.find((one) => one !== undefined);
-  return found === undefined ? text.replaceAll(partInQuotes, '$2') : meantText(found);
+function normalizeValue(raw: string): string {
+  const text = raw.trim();
+  const [, ...groups] = quotedPattern.exec(text) ?? [];
+  const unquoted = groups.find((group) => group !== undefined);
+  return unquoted === undefined ? text.replaceAll(quotedItemPattern, '$2') : normalizeValue(unquoted);
 }
 
-/** The same for a variable. Docker also keeps a comment behind the value. */
-const meantByVariable = (given: string): string => meantText(given.trim().replace(comment, '$1'));
+/** Like `normalizeValue`, but also strips a trailing comment, which Docker keeps in a variable. */
+const normalizeVariable = (raw: string): string => normalizeValue(raw.trim().replace(trailingCommentPattern, '$1'));
 
 /**
- * The text for a value in a JSON file, for a setting with this placeholder. null: the setting is not set. undefined: the value
- * means nothing there.
+ * Converts a config file value to flag syntax. Returns null if the value leaves the setting unset, and undefined if its
+ * type does not fit `placeholder`.
  */
-function meantByJson(value: unknown, placeholder: string): string | null | undefined {
+function jsonToSettingText(value: unknown, placeholder: string): string | null | undefined {
   const isSwitch = placeholder === '';
-  if (typeof value === 'string') return meantText(value);
+  if (typeof value === 'string') return normalizeValue(value);
   if (typeof value === 'number') return String(value);
   if (value === null || (value === false && !isSwitch)) return null;
   if (typeof value === 'boolean') return isSwitch ? String(value) : undefined;
   const parts = Array.isArray(value)
     ? (value as unknown[])
-    : Object.entries(value as object).flatMap(([name, one]) => [one].flat().map((each) => `${name}=${String(each)}`));
+    : Object.entries(value as object).flatMap(([name, nested]) =>
+        [nested].flat().map((item) => `${name}=${String(item)}`),
+      );
   const isList = Array.isArray(value) ? placeholder.includes(',...') : placeholder.startsWith('ID=');
   const isPlain = parts.every((part) => ['string', 'number'].includes(typeof part) && !String(part).includes(','));
-  return isList && isPlain ? parts.map((part) => meantText(String(part))).join(',') : undefined;
+  return isList && isPlain ? parts.map((part) => normalizeValue(String(part))).join(',') : undefined;
 }

@@ -1,32 +1,35 @@
-/** The flags of `quorate start` for TLS. */
+/** The TLS flags of `quorate start`. */
 import { resolve } from 'node:path';
 import { parseChoice, parsePattern } from './flag-values.ts';
-import { ConfigError, Refusal, type Setting, type Values } from './settings.ts';
+import { ConfigError, InvalidValue, type Setting, type SettingValues } from './settings.ts';
 
-/** `prefer`: connections without TLS are taken, too, while a running cluster or its clients change to TLS. */
+/** `prefer` also accepts plaintext connections, for use while a running cluster or its clients migrate to TLS. */
 const tlsModes = ['require', 'prefer'] as const;
 export type TlsMode = (typeof tlsModes)[number];
 
-/** `optional`: a client may show a certificate. `required`: it must. In both cases a wrong one is refused. */
-const certificateDemands = ['none', 'optional', 'required'] as const;
+/**
+ * Whether a client may (`optional`) or must (`required`) present a certificate. In both modes, an invalid one is
+ * rejected.
+ */
+const clientCertificateModes = ['none', 'optional', 'required'] as const;
 
 export interface ClientTlsConfig {
   /** The directory with the certificates. */
   readonly directory: string;
   readonly mode: TlsMode;
-  readonly clientCertificates: (typeof certificateDemands)[number];
+  readonly clientCertificates: (typeof clientCertificateModes)[number];
 }
 
 export interface PeerTlsConfig {
   /** The directory with the certificates. */
   readonly directory: string;
   readonly mode: TlsMode;
-  /** Names in certificates that may be those of any node; null: each certificate names its node. */
+  /** Matches subject alternative names that are valid for any node. If null, each certificate must name its node. */
   readonly san: RegExp | null;
 }
 
-export const parseDirectory = (text: string): string | Refusal =>
-  text === '' ? new Refusal('is not a directory. Use for example ./data/n1') : resolve(text);
+export const parseDirectory = (text: string): string | InvalidValue =>
+  text === '' ? new InvalidValue('is not a directory. Use for example ./data/n1') : resolve(text);
 
 export const tlsSettings = {
   tls: {
@@ -44,10 +47,10 @@ export const tlsSettings = {
     default: 'require',
   },
   'client-certificates': {
-    placeholder: certificateDemands.join('|'),
+    placeholder: clientCertificateModes.join('|'),
     description:
       'Whether clients show a certificate, which ca.crt must have signed. `optional`: they may. `required`: clients without a certificate only get probes and the files of the web UI.',
-    parse: (text) => parseChoice(text, certificateDemands),
+    parse: (text) => parseChoice(text, clientCertificateModes),
     default: 'none',
   },
   'peer-tls': {
@@ -73,29 +76,36 @@ export const tlsSettings = {
   },
 } as const satisfies Record<string, Setting<unknown>>;
 
-type TlsValues = Values<typeof tlsSettings>;
+type TlsValues = SettingValues<typeof tlsSettings>;
 
-/** How clients connect; null: without TLS. Throws ConfigError. */
-export function clientTlsOf(values: Partial<TlsValues>): ClientTlsConfig | null {
+/** Returns null if clients connect without TLS. Throws ConfigError. */
+export function resolveClientTls(values: Partial<TlsValues>): ClientTlsConfig | null {
   const { tls: directory, 'tls-mode': mode = 'require', 'client-certificates': clientCertificates = 'none' } = values;
   if (directory !== undefined) return { directory, mode, clientCertificates };
-  refuseAlone(values, 'tls', ['tls-mode', 'client-certificates']);
+  rejectOrphanFlags(values, 'tls', ['tls-mode', 'client-certificates']);
   return null;
 }
 
-/** How this node and the other ones know each other; null: they do not, and connect without TLS. Throws ConfigError. */
-export function peerTlsOf(values: TlsValues): PeerTlsConfig | null {
+/** Returns null if peers connect without TLS. Throws ConfigError. */
+export function resolvePeerTls(values: TlsValues): PeerTlsConfig | null {
   const { 'peer-tls': directory, 'peer-tls-mode': mode = 'require', 'peer-san': san = null } = values;
   if (directory !== undefined) return { directory, mode, san };
-  refuseAlone(values, 'peer-tls', ['peer-tls-mode', 'peer-san']);
+  rejectOrphanFlags(values, 'peer-tls', ['peer-tls-mode', 'peer-san']);
   return null;
 }
 
-/** Without `needed`, the other flags would promise what the node does not do. */
-function refuseAlone(values: Partial<TlsValues>, needed: string, others: readonly (keyof TlsValues)[]): void {
-  const alone = others.find((name) => values[name] !== undefined);
-  if (alone !== undefined)
+/**
+ * Rejects flags that depend on the absent `requiredFlag`, because they would suggest a protection that is not in
+ * effect.
+ */
+function rejectOrphanFlags(
+  values: Partial<TlsValues>,
+  requiredFlag: string,
+  dependentFlags: readonly (keyof TlsValues)[],
+): void {
+  const orphanFlag = dependentFlags.find((name) => values[name] !== undefined);
+  if (orphanFlag !== undefined)
     throw new ConfigError(
-      `--${needed} is missing. With --${alone}, give --${needed} DIR, the directory with the certificates of this node.`,
+      `--${requiredFlag} is missing. With --${orphanFlag}, give --${requiredFlag} DIR, the directory with the certificates of this node.`,
     );
 }

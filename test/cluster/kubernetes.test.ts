@@ -3,7 +3,7 @@ import { spawnSync } from 'node:child_process';
 import { globSync, readFileSync } from 'node:fs';
 import { basename, join } from 'node:path';
 import { describe, expect, test } from 'vitest';
-import { unknownVariables } from '../../src/config/command-flags.ts';
+import { listVariableWarnings } from '../../src/config/command-flags.ts';
 import { readGatewayConfig } from '../../src/config/gateway-flags.ts';
 import { readNodeConfig } from '../../src/config/node-flags.ts';
 import { limits } from '../../src/common/limits.ts';
@@ -61,7 +61,7 @@ describe('the pods', () => {
   test('have settings with which a node starts, and know one another by their names in the service', () => {
     for (const { name, environment: own } of pods) {
       const environment = { ...ofImage, ...own };
-      expect(unknownVariables(environment)).toEqual([]);
+      expect(listVariableWarnings(environment)).toEqual([]);
       const { config } = readNodeConfig({ flags: {}, environment, readFile: () => '{}' });
       expect([config.id, config.data]).toEqual([name, '/data']);
       const ports = template.spec.containers[0].ports.map(({ containerPort }) => containerPort);
@@ -76,7 +76,7 @@ describe('the pods', () => {
     const [gateways] = manifestsIn(readFileSync(join(folder, file), 'utf8'));
     const [{ env }] = (gateways as StatefulSet).spec.template.spec.containers;
     const environment = { ...ofImage, ...Object.fromEntries(env.map(({ name, value = '' }) => [name, value])) };
-    expect(unknownVariables(environment)).toEqual([]);
+    expect(listVariableWarnings(environment)).toEqual([]);
     const { members } = readGatewayConfig({ flags: {}, environment, readFile: () => '-----BEGIN CERTIFICATE-----' });
     const scheme = file.startsWith('tls') ? 'https' : 'http';
     expect(members).toEqual(pods.map(({ name }) => `${scheme}://${name}.${serviceName}:4318`));
@@ -100,5 +100,5 @@ test.skipIf(minor < 21)('kubectl puts them together, with all components', () =>
   const set = all.find(({ kind }) => kind === 'StatefulSet') as StatefulSet;
   const { environment } = podOf(set, 0);
   expect(environment).toMatchObject({ QUORATE_TLS: '/tls', QUORATE_RETENTION: '7d' });
-  expect(unknownVariables(environment)).toEqual([]);
+  expect(listVariableWarnings(environment)).toEqual([]);
 });

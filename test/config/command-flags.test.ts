@@ -1,9 +1,14 @@
 import { describe, expect, it } from 'vitest';
-import { backupSettings, clientSettings, nodeAccess, readCommandSettings } from '../../src/config/command-flags.ts';
+import {
+  backupSettings,
+  traceGetSettings,
+  connectionSettings,
+  readCommandSettings,
+} from '../../src/config/command-flags.ts';
 
 describe('settings of client commands', () => {
   it('take flags, then the environment, then defaults', () => {
-    const settings = readCommandSettings(clientSettings, {
+    const settings = readCommandSettings(traceGetSettings, {
       flags: { consistency: 'stale' },
       environment: { QUORATE_URL: 'http://n2:4318/' },
     });
@@ -12,7 +17,7 @@ describe('settings of client commands', () => {
   });
 
   it('refuse what is no HTTP address', () => {
-    const reading = (url: string) => () => readCommandSettings(nodeAccess, { flags: { url }, environment: {} });
+    const reading = (url: string) => () => readCommandSettings(connectionSettings, { flags: { url }, environment: {} });
     expect(reading('ftp://n1')).toThrow(
       '--url: "ftp://n1" is not an HTTP address. Use for example http://127.0.0.1:4318.',
     );
@@ -20,12 +25,12 @@ describe('settings of client commands', () => {
   });
 
   it('take HOST:PORT for an HTTP address', () => {
-    const { url } = readCommandSettings(nodeAccess, { flags: { url: 'localhost:4318' }, environment: {} });
+    const { url } = readCommandSettings(connectionSettings, { flags: { url: 'localhost:4318' }, environment: {} });
     expect(url).toBe('http://localhost:4318');
   });
 
   it('refuse flags of other commands', () => {
-    expect(() => readCommandSettings(nodeAccess, { flags: { format: 'json' }, environment: {} })).toThrow(
+    expect(() => readCommandSettings(connectionSettings, { flags: { format: 'json' }, environment: {} })).toThrow(
       '--format is not a setting of this command. The settings are --url, --token-file, --ca-file, --certificate.',
     );
   });

@@ -25,8 +25,8 @@ test.each([
 
 test('comments and a last comma are fine', () => {
   const text = '// mine\n{\n# a week\n"a": [1, "//", /* two\n lines */ 2,], // http://x\n"b": 7,\n}\n';
-  const { value, lineOf } = readJson(text);
-  expect({ value, line: lineOf('b') }).toEqual({ value: { a: [1, '//', 2], b: 7 }, line: 6 });
+  const { value, findLine } = readJson(text);
+  expect({ value, line: findLine('b') }).toEqual({ value: { a: [1, '//', 2], b: 7 }, line: 6 });
 });
 
 test('every JSON is read, and each value has its line', () => {
@@ -35,6 +35,6 @@ test('every JSON is read, and each value has its line', () => {
       expect(readJson(JSON.stringify(value, null, 2)).value).toEqual(JSON.parse(JSON.stringify(value)));
     }),
   );
-  const { lineOf } = readJson('\uFEFF{\n"tokens": [\n{"name": "a"},\n{\n"name": "b"}]}');
-  expect(['tokens[1].name', 'tokens[1].absent', 'tokens', 'other'].map(lineOf)).toEqual([5, 4, 2, 1]);
+  const { findLine } = readJson('\uFEFF{\n"tokens": [\n{"name": "a"},\n{\n"name": "b"}]}');
+  expect(['tokens[1].name', 'tokens[1].absent', 'tokens', 'other'].map(findLine)).toEqual([5, 4, 2, 1]);
 });

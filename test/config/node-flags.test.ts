@@ -1,9 +1,9 @@
 import { expect, it, describe } from 'vitest';
-import { clientSettings, unknownVariables } from '../../src/config/command-flags.ts';
+import { traceGetSettings, listVariableWarnings } from '../../src/config/command-flags.ts';
 import { formatAge, formatBytes } from '../../src/config/flag-values.ts';
-import { limitFlag } from '../../src/config/limit-flags.ts';
+import { toLimitFlagName } from '../../src/config/limit-flags.ts';
 import { type NodeConfig, nodeSettings, readNodeConfig } from '../../src/config/node-flags.ts';
-import { environmentName } from '../../src/config/settings.ts';
+import { toVariableName } from '../../src/config/settings.ts';
 import { formatAddress } from '../../src/platform/pipe.ts';
 import { limits, settableLimits } from '../../src/common/limits.ts';
 import { nearestName } from '../../src/common/nearest-name.ts';
@@ -42,7 +42,7 @@ describe('where a setting comes from', () => {
   });
 
   it('every setting has a variable of its own', () => {
-    const names = [...Object.keys(nodeSettings), ...Object.keys(clientSettings)].map(environmentName);
+    const names = [...Object.keys(nodeSettings), ...Object.keys(traceGetSettings)].map(toVariableName);
     expect(new Set(names).size).toBe(names.length);
   });
 
@@ -144,7 +144,7 @@ describe('a node that joins', () => {
 describe('limits', () => {
   it('every limit that can be set has a flag, with the value of limits.ts as its default', () => {
     for (const name of settableLimits) {
-      const setting = nodeSettings[limitFlag(name) as keyof typeof nodeSettings];
+      const setting = nodeSettings[toLimitFlagName(name) as keyof typeof nodeSettings];
       const byDefault = 'default' in setting ? setting.parse(setting.default) : null;
       expect([name, byDefault]).toEqual([name, limits[name]]);
     }
@@ -355,7 +355,7 @@ describe('an unknown name is refused with the nearest known one', () => {
   it("a variable is warned of, with the one that was probably meant: it may be another program's", () => {
     const environment = { QUORATE_LOGLEVEL: 'x', QUORATE_DEPLOYED_BY: 'helm', QUORATE_URL: 'http://h:1', HOME: '/' };
     expect(config({ flags: complete, environment }).logLevel).toBe('info');
-    expect(unknownVariables(environment)).toEqual([
+    expect(listVariableWarnings(environment)).toEqual([
       'QUORATE_LOGLEVEL is not a setting and has no effect. Did you mean QUORATE_LOG_LEVEL?',
       'QUORATE_DEPLOYED_BY is not a setting and has no effect.',
     ]);
@@ -369,7 +369,7 @@ describe('an unknown name is refused with the nearest known one', () => {
       QUORATE_PORT_4318_TCP_ADDR: '10.0.0.9',
       QUORATE_PEERS_SERVICE_HOST: '10.0.0.8',
     };
-    expect(unknownVariables(environment)).toEqual([]);
+    expect(listVariableWarnings(environment)).toEqual([]);
   });
 
   it('nearest is by edits', () => {

@@ -2,9 +2,9 @@
 import { execFile } from 'node:child_process';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
-import { unknownVariables } from '../../src/config/command-flags.ts';
+import { listVariableWarnings } from '../../src/config/command-flags.ts';
 import { configFileSetting, nodeSettings } from '../../src/config/node-flags.ts';
-import { environmentName } from '../../src/config/settings.ts';
+import { toVariableName } from '../../src/config/settings.ts';
 
 const fakeYargs = new URL('fake-yargs.ts', import.meta.url);
 
@@ -14,7 +14,7 @@ export async function commandLines(): Promise<string[]> {
     ...(await listDeclarations('cluster/bootstrap', 'cluster/bootstrap.ts')),
   ];
   const flags = lines.flatMap((line) => /^quorate .*--(\S+)/.exec(line)?.[1] ?? []);
-  const variables = flags.map(environmentName).filter((name) => unknownVariables({ [name]: '' }).length === 0);
+  const variables = flags.map(toVariableName).filter((name) => listVariableWarnings({ [name]: '' }).length === 0);
   const keys = Object.keys(nodeSettings).map((name) => `${configFileSetting.placeholder} of --config: "${name}"`);
   return [...lines, ...variables, ...keys];
 }

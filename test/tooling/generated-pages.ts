@@ -2,9 +2,9 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { buildOpenApiDocument } from '../../src/api/v1/openapi.ts';
-import { nodeAccess } from '../../src/config/command-flags.ts';
+import { connectionSettings } from '../../src/config/command-flags.ts';
 import { gatewaySettings } from '../../src/config/gateway-flags.ts';
-import { accessSettings } from '../../src/config/node-access.ts';
+import { credentialSettings } from '../../src/config/node-credentials.ts';
 import { flagGroups, nodeSettings, startSettings } from '../../src/config/node-flags.ts';
 import type { Setting, Settings } from '../../src/config/settings.ts';
 import { limits, shownLimits } from '../../src/common/limits.ts';
@@ -41,7 +41,7 @@ ${groups.replaceAll(/^(?=.)/gm, '  ')}
 }
 
 function configurationPage(): string {
-  const [ofNode, ofCommands] = [sharedWith(nodeSettings), sharedWith(accessSettings)];
+  const [ofNode, ofCommands] = [sharedWith(nodeSettings), sharedWith(credentialSettings)];
   const ofGateway = Object.keys(gatewaySettings).filter((name) => ![...ofNode, ...ofCommands].includes(name));
   return `${notice('src/config/')}
 
@@ -80,7 +80,7 @@ These flags of [other commands](#other-commands) mean the same here: ${flagList(
 
 All commands that talk to a cluster have these flags:
 
-${settingsTable(nodeAccess)}
+${settingsTable(connectionSettings)}
 `;
 }
 

@@ -2,12 +2,12 @@
 import type { IncomingHttpHeaders } from 'node:http';
 import type { Socket } from 'node:net';
 import type { RouteOptions } from 'fastify';
-import { anybody } from '../../config/auth-file.ts';
-import type { GivenRole } from '../../config/client-roles.ts';
+import { anonymousName } from '../../config/auth-file.ts';
+import type { GrantedRole } from '../../config/client-roles.ts';
 import type { TokenBucket } from './token-bucket.ts';
 
 /** The role that a route requires. An `open` route requires none. */
-export type Role = GivenRole | 'open';
+export type Role = GrantedRole | 'open';
 
 /** The authenticated client of a request. */
 export interface Principal {
@@ -45,7 +45,7 @@ export interface Authorizer {
   authorize(request: RequestHead, role: Role): Principal | Promise<Principal>;
 }
 
-const anonymousPrincipal: Principal = { name: anybody, services: null, quota: null };
+const anonymousPrincipal: Principal = { name: anonymousName, services: null, quota: null };
 
 /** The authorizer of a server without `--auth`. */
 export const allowAllAuthorizer = {

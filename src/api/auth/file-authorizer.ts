@@ -5,7 +5,7 @@
  */
 import { createHash } from 'node:crypto';
 import type { AuthFile, Identity } from '../../config/auth-file.ts';
-import type { GivenRole } from '../../config/client-roles.ts';
+import type { GrantedRole } from '../../config/client-roles.ts';
 import { errorCodes, QuorateError } from '../../common/errors.ts';
 import type { Clock } from '../../platform/clock.ts';
 import type { Meters } from '../metrics/meters.ts';
@@ -35,7 +35,7 @@ interface AuthenticatedClient {
 export interface AccessDecision {
   /** The user, reduced to the groups and claims that affect authorization. */
   readonly sessionUser: User;
-  readonly roles: readonly GivenRole[];
+  readonly roles: readonly GrantedRole[];
   /** Why the user has no role, as a clause for an error message. Null if the user has one. */
   readonly denialReason: string | null;
 }
@@ -62,7 +62,7 @@ export class FileAuthorizer implements Authorizer {
     const { userResolver = null, clock } = options;
     this.#options = options;
     this.#userCache = userResolver === null ? null : new UserCache(userResolver, clock);
-    this.#userCache?.load(file.people);
+    this.#userCache?.load(file.userRules);
     this.#clients = buildClientTable(file, options.clock);
     options.meters.counters(
       'name',
@@ -82,7 +82,7 @@ export class FileAuthorizer implements Authorizer {
   load(file: AuthFile): void {
     this.#clients = buildClientTable(file, this.#options.clock, this.#clients.quotas);
     this.#headerCache.clear();
-    this.#userCache?.load(file.people);
+    this.#userCache?.load(file.userRules);
   }
 
   /** Evaluates the permissions of a user who is signing in. */
@@ -114,7 +114,7 @@ export class FileAuthorizer implements Authorizer {
     }
   }
 
-  #reject(error: unknown, { socket }: RequestHead, role: GivenRole): never {
+  #reject(error: unknown, { socket }: RequestHead, role: GrantedRole): never {
     // Exporters do not retry a rejected export, and few of them log the reason.
     if (role === 'write' && error instanceof QuorateError && !errorCodes[error.code].retryable)
       this.#options.warnings.warn(
@@ -124,7 +124,7 @@ export class FileAuthorizer implements Authorizer {
     throw error;
   }
 
-  #checkRole({ identity, principal, denialReason = null }: AuthenticatedClient, role: GivenRole): Principal {
+  #checkRole({ identity, principal, denialReason = null }: AuthenticatedClient, role: GrantedRole): Principal {
     // A token never grants less than anonymous access does.
     if (identity.roles.has(role) || this.#clients.anonymous.identity.roles.has(role)) return principal;
     const grantedRoles = [...identity.roles].join(', ') || 'none';
@@ -141,7 +141,7 @@ export class FileAuthorizer implements Authorizer {
   /** Identifies the client. A token takes precedence over a client certificate. */
   #authenticate(
     { headers, rawHeaders, socket }: RequestHead,
-    role: GivenRole,
+    role: GrantedRole,
   ): AuthenticatedClient | Promise<AuthenticatedClient> {
     const { authorization } = headers;
     if (authorization === undefined) {

@@ -2,15 +2,15 @@
  * Caches authenticated users by credential, because verifying a signature takes a hundred times as long as the rest of
  * authorization. Entries expire after a minute, since the issuer may have rotated its key by then.
  */
-import type { Rights } from '../../config/client-roles.ts';
-import type { PeopleEntry } from '../../config/people-list.ts';
+import type { Permissions } from '../../config/client-roles.ts';
+import type { UserRule } from '../../config/user-rules.ts';
 import type { Clock } from '../../platform/clock.ts';
 import { TokenBucket } from './token-bucket.ts';
 import type { Principal } from './authorizer.ts';
 import { type UserResolver, computeRights, explainMissingRole } from './users.ts';
 
 export interface AuthenticatedUser {
-  readonly identity: Rights & { readonly name: string };
+  readonly identity: Permissions & { readonly name: string };
   readonly principal: Principal;
   /** Why the user has no role. Null if the user has one. */
   readonly denialReason: string | null;
@@ -29,7 +29,7 @@ export class UserCache {
   readonly #resolver: UserResolver;
   readonly #clock: Clock;
   /** The `people` list of the `--auth` file. */
-  entries: readonly PeopleEntry[] = [];
+  entries: readonly UserRule[] = [];
   /** Keyed by the full Authorization header, or by the session cookie. */
   readonly #byCredential = new Map<string, CacheEntry>();
   /**
@@ -44,7 +44,7 @@ export class UserCache {
   }
 
   /** Applies a new version of the `people` list. */
-  load(entries: readonly PeopleEntry[]): void {
+  load(entries: readonly UserRule[]): void {
     this.entries = entries;
     this.clear();
   }

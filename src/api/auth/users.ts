@@ -1,7 +1,7 @@
 /** Users authenticated by an identity provider, and the permissions that `people` in the `--auth` file grants them. */
 import type { IncomingHttpHeaders } from 'node:http';
-import type { Rights } from '../../config/client-roles.ts';
-import type { PeopleEntry } from '../../config/people-list.ts';
+import type { Permissions } from '../../config/client-roles.ts';
+import type { UserRule } from '../../config/user-rules.ts';
 
 /** A person or program that an issuer has authenticated. */
 export interface User {
@@ -32,7 +32,7 @@ export interface UserResolver {
 }
 
 /** Returns the union of the rights of all matching entries. A matching entry without roles revokes all access. */
-export function computeRights(user: User, entries: readonly PeopleEntry[]): Rights {
+export function computeRights(user: User, entries: readonly UserRule[]): Permissions {
   const matching = entries.filter((entry) => matchesEntry(user, entry));
   if (matching.some(isRevocation)) return { roles: new Set(), services: null };
   const readScopes = matching.filter(({ roles }) => roles.has('read')).map(({ services }) => services);
@@ -43,7 +43,7 @@ export function computeRights(user: User, entries: readonly PeopleEntry[]): Righ
   };
 }
 
-const isRevocation = ({ roles }: PeopleEntry): boolean => roles.size === 0;
+const isRevocation = ({ roles }: UserRule): boolean => roles.size === 0;
 
 /** Claims that can identify a user. A revocation matches any of them, and sessions always keep them. */
 const identityClaims = ['sub', 'oid', 'email', 'preferred_username', 'upn'];
@@ -56,13 +56,13 @@ export function isEmailUnverified(claims: Claims): boolean {
   return values !== null && !['true', '1'].includes(foldSpelling(values.join()));
 }
 
-function matchesEntry(user: User, entry: PeopleEntry): boolean {
+function matchesEntry(user: User, entry: UserRule): boolean {
   if (entry.issuer === null ? !user.isFromFirstIssuer : entry.issuer !== user.issuer) return false;
   return isRevocation(entry) ? matchesRevocation(user, entry) : matchesGrant(user, entry);
 }
 
 /** A grant requires the exact spelling, and never matches an unverified email address. */
-function matchesGrant(user: User, { names, groups, claims }: PeopleEntry): boolean {
+function matchesGrant(user: User, { names, groups, claims }: UserRule): boolean {
   if (names !== null && !names.has(user.name)) return false;
   if (groups !== null && user.groups?.some((group) => groups.has(group)) !== true) return false;
   if (claims.has('email') && isEmailUnverified(user.claims)) return false;
@@ -72,7 +72,7 @@ function matchesGrant(user: User, { names, groups, claims }: PeopleEntry): boole
 }
 
 /** A revocation fails closed: it matches any spelling of any identity claim, whether verified or not. */
-function matchesRevocation(user: User, { names, groups, claims }: PeopleEntry): boolean {
+function matchesRevocation(user: User, { names, groups, claims }: UserRule): boolean {
   const identities = [user.name, ...identityClaims.flatMap((name) => toClaimStrings(user.claims[name]) ?? [])];
   if (names !== null && !hasAnySpelling(names, identities)) return false;
   if (groups !== null && !hasAnySpelling(groups, user.groups)) return false;
@@ -89,7 +89,7 @@ function hasAnySpelling(listed: ReadonlySet<string>, actual: readonly string[] |
 }
 
 /** Explains why a user has no role, as a clause for an error message. */
-export function explainMissingRole(user: User, entries: readonly PeopleEntry[]): string {
+export function explainMissingRole(user: User, entries: readonly UserRule[]): string {
   const { name, groups, groupsClaim } = user;
   if (entries.some((entry) => isRevocation(entry) && matchesEntry(user, entry)))
     return `an entry without roles in "people" in the file of --auth has ended the access of ${name}`;
@@ -119,7 +119,7 @@ export function explainMissingRole(user: User, entries: readonly PeopleEntry[]):
  * Keeps the identity claims, and only the groups and other claims that an entry refers to, so that the user fits in a
  * cookie.
  */
-export function trimUserForSession(user: User, entries: readonly PeopleEntry[]): User {
+export function trimUserForSession(user: User, entries: readonly UserRule[]): User {
   const groups = new Set(entries.flatMap((entry) => [...(entry.groups ?? [])]));
   const names = new Set(entries.flatMap(({ claims }) => [...claims.keys()]));
   const claims = [...names].flatMap((name) => {

@@ -3,7 +3,7 @@
  * up in the logs of proxies, and the condition can name a person.
  */
 import type { FastifyInstance, FastifyReply } from 'fastify';
-import { anybody } from '../../config/auth-file.ts';
+import { anonymousName } from '../../config/auth-file.ts';
 import { readGaps, summarizeGaps } from './gaps.ts';
 import { badRequest, QuorateError } from '../../common/errors.ts';
 import type { DeletablePart, DeletableTraces, DeletionResult } from '../../common/http-answers.ts';
@@ -39,7 +39,7 @@ export async function deletionRoutes(
   });
 
   serve(routes.deleteTraces, async ({ body, query, principal, request }, reply): Promise<DeletionResult> => {
-    const by = principal.name === anybody ? null : principal.name;
+    const by = principal.name === anonymousName ? null : principal.name;
     const { gaps, ...order } =
       body instanceof Uint8Array
         ? { traceIds: body, spans: query.spans, ticket: query.ticket, gaps: [] }

@@ -3,7 +3,7 @@
  * and never costs 0.
  */
 import { isDeepStrictEqual } from 'node:util';
-import { readParts } from '../../config/json-file.ts';
+import { parseJsonFile } from '../../config/json-file.ts';
 import type { PricesAnswer } from '../../common/http-answers.ts';
 import type { BilledCall } from '../../otlp/agents/model-calls.ts';
 import { WatchedFile, type WatchedFileOptions } from '../watched-file.ts';
@@ -42,7 +42,7 @@ export class Prices implements PriceList {
 
   /** Throws an error with the end of a sentence, and then has changed nothing. */
   use(text: string): void {
-    const entries = Object.entries(readParts(text, requireObject)).flatMap(
+    const entries = Object.entries(parseJsonFile(text, requireObject)).flatMap(
       ([key, entry]: [string, { readonly litellm_provider?: unknown }]) => {
         const price = parseRates(entry);
         if (price === null) return [];

@@ -1,13 +1,13 @@
 /** What a command needs to get into a node: the authority that it trusts, its certificate, and its token or session. */
 import { readFileSync } from 'node:fs';
 import { getCACertificates } from 'node:tls';
-import { type NodeAccess, readNodeAccess } from '../../config/node-access.ts';
+import { type NodeCredentials, readNodeCredentials } from '../../config/node-credentials.ts';
 import { textOf } from '../../platform/file-text.ts';
 import { flagsOf } from '../command.ts';
 import { sessionAt } from './sessions.ts';
 
-let read = (): NodeAccess => ({ token: null, ca: null, certificate: null });
-let prepared: Promise<NodeAccess> | null = null;
+let read = (): NodeCredentials => ({ token: null, ca: null, certificate: null });
+let prepared: Promise<NodeCredentials> | null = null;
 /** The address that the user gave. */
 let first: string | null = null;
 const withheldFrom = new Set<string>();
@@ -15,7 +15,7 @@ const withheldFrom = new Set<string>();
 /** Notes the flags. Commands that ask no node do not need the files, so they are read later. */
 export function noteNodeAccess(argv: Readonly<Record<string, unknown>>): void {
   read = () =>
-    readNodeAccess({
+    readNodeCredentials({
       flags: flagsOf(argv),
       environment: process.env,
       readFile: (path) => textOf(readFileSync(path)),
@@ -43,7 +43,7 @@ function isPrivate(url: string): boolean {
   return protocol === 'https:' || /^(?:localhost|127\.\d+\.\d+\.\d+|\[::1\])$/.test(hostname);
 }
 
-async function prepare(access: NodeAccess): Promise<NodeAccess> {
+async function prepare(access: NodeCredentials): Promise<NodeCredentials> {
   const { ca, certificate } = access;
   if (ca !== null || certificate !== null) {
     // `fetch` itself has no settings for TLS. Most commands do without this library, so it is loaded late.

@@ -8,7 +8,7 @@ import {
   explainMissingRole,
 } from '../../../src/api/auth/users.ts';
 import { Issuer } from '../../../src/api/auth/sign-in/issuer.ts';
-import { peopleIn } from '../../../src/config/people-list.ts';
+import { parseUserRules } from '../../../src/config/user-rules.ts';
 import { silentLogger } from '../../../src/common/logger.ts';
 import { realClock } from '../../../src/platform/real/clock.ts';
 
@@ -42,10 +42,10 @@ function createPerson(claims: Claims, nameClaim = 'email'): User {
 describe.each([
   { credential: 'a bearer token', keep: (person: User) => person },
   // The session predates every entry except the group grant.
-  { credential: 'a session', keep: (person: User) => trimUserForSession(person, peopleIn([groupGrant])) },
+  { credential: 'a session', keep: (person: User) => trimUserForSession(person, parseUserRules([groupGrant])) },
 ])('with $credential', ({ keep }) => {
   const listRoles = (person: User, entries: readonly object[]): string[] => [
-    ...computeRights(keep(person), peopleIn(entries)).roles,
+    ...computeRights(keep(person), parseUserRules(entries)).roles,
   ];
 
   test.each([
@@ -89,7 +89,7 @@ test.each([
   { claims: { groups: undefined, _claim_names: { groups: 'src1' } }, cause: 'too many groups' },
 ])('a user with $claims is told the cause of the rejection', ({ claims, cause }) => {
   expect(
-    explainMissingRole(createPerson(claims), peopleIn([groupGrant, { person: email, roles: ['read'] }])),
+    explainMissingRole(createPerson(claims), parseUserRules([groupGrant, { person: email, roles: ['read'] }])),
   ).toContain(cause);
 });
 

@@ -1,5 +1,5 @@
 /** `quorate archive`: how far the archive is. Below it, `skip` and `stop` give up what cannot be archived. */
-import { archiveChangeSettings, archiveWriteSettings, nodeAccess } from '../../../config/command-flags.ts';
+import { archiveChangeSettings, archiveWriteSettings, connectionSettings } from '../../../config/command-flags.ts';
 import { manualPage } from '../../../common/own-files.ts';
 import { archiveTakeOver } from './archive-take-over.ts';
 import { archiveAccept } from './archive-accept.ts';
@@ -43,7 +43,7 @@ const stop = command({
 export const archive = command({
   command: 'archive',
   describe: 'Show how far the archive is: Parquet files, which DuckDB, ClickHouse and others read',
-  settings: nodeAccess,
+  settings: connectionSettings,
   epilogue: `${manualPage('archive')} explains the archive.`,
   below: [write, archiveAccept, skip, stop, archiveTakeOver],
   run: async ({ url }) => {

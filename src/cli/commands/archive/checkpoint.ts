@@ -1,5 +1,5 @@
 /** `quorate checkpoint`: a line that says what the archive has now. Who keeps it can check proofs of traces later. */
-import { nodeAccess } from '../../../config/command-flags.ts';
+import { connectionSettings } from '../../../config/command-flags.ts';
 import { command } from '../../command.ts';
 import { fetchJson, getPartialResult } from '../../client/fetch-json.ts';
 import { clean } from '../../output/terminal-text.ts';
@@ -16,7 +16,7 @@ interface CheckpointResponse {
 export const checkpoint = command({
   command: 'checkpoint',
   describe: 'Print a line for an auditor, which proves archived traces later',
-  settings: nodeAccess,
+  settings: connectionSettings,
   examples: { '$0 checkpoint >> auditor.txt': '' },
   run: async ({ url }) => {
     const response = await fetchJson(url, '/api/v1/cluster/checkpoint', { notFound }).catch((error: unknown) => {

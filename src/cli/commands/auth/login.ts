@@ -1,5 +1,5 @@
 /** `quorate login` and `quorate logout`: people sign in at the identity provider, and all commands then act for them. */
-import { nodeAccess } from '../../../config/command-flags.ts';
+import { connectionSettings } from '../../../config/command-flags.ts';
 import { command, CommandError } from '../../command.ts';
 import { fetchJson, ApiRequestError } from '../../client/fetch-json.ts';
 import { shortTime } from '../../output/local-time.ts';
@@ -20,7 +20,7 @@ const timeoutMs = 60_000;
 export const login = command({
   command: 'login',
   describe: 'Sign in with a browser, for all commands that ask this cluster',
-  settings: nodeAccess,
+  settings: connectionSettings,
   examples: { '$0 login --url https://traces.example.com': '' },
   run: async ({ url }) => {
     const begun = (await fetchJson(url, '/sign-in/device', { body: {} }).catch((error: unknown) => {
@@ -44,7 +44,7 @@ export const login = command({
 export const logout = command({
   command: 'logout',
   describe: 'Forget the session of `quorate login`',
-  settings: nodeAccess,
+  settings: connectionSettings,
   run: async ({ url }) => {
     const session = sessionAt(url);
     if (session === null) throw new CommandError(`Nobody is signed in at ${url}.`);

@@ -1,5 +1,5 @@
 /** `quorate cluster add`, `replace` and `remove`: change the members while the cluster works. */
-import { leavingSettings, nodeAccess } from '../../../config/command-flags.ts';
+import { removeMemberSettings, connectionSettings } from '../../../config/command-flags.ts';
 import { requestCluster } from '../../client/ask-cluster.ts';
 import { command } from '../../command.ts';
 import { fetchJson, type FetchOptions } from '../../client/fetch-json.ts';
@@ -17,7 +17,7 @@ export const clusterAdd = command({
   command: 'add <id>',
   describe: 'Add a node that was started with --join. It becomes a voter by itself once it has caught up',
   args: { id: 'Id of the node to add' },
-  settings: nodeAccess,
+  settings: connectionSettings,
   ignored: ['force'],
   examples: {
     '$0 start --id n4 --data ./data/n4 --join 10.0.0.1:4319 --peer 10.0.0.4:4319': '',
@@ -30,7 +30,7 @@ export const clusterReplace = command({
   command: 'replace <id> <by>',
   describe: 'Replace a member by a node that was started with --join, once that node has caught up',
   args: { id: 'Id of the member to remove', by: 'Id of the node that takes its place' },
-  settings: leavingSettings,
+  settings: removeMemberSettings,
   run: async ({ url, force }, { id, by }) => {
     if (force) await tellLoss(url, String(id));
     const body = { id: by, replaces: id, ...(force && { force }) };
@@ -42,7 +42,7 @@ export const clusterRemove = command({
   command: 'remove <id>',
   describe: 'Remove a member. Afterwards stop that node and delete its --data',
   args: { id: 'Id of the member to remove' },
-  settings: leavingSettings,
+  settings: removeMemberSettings,
   run: async ({ url, force }, argv) => {
     const id = String(argv['id']);
     if (force) await tellLoss(url, id);

@@ -1,5 +1,5 @@
 /** `quorate cluster mode`: switches what an acknowledged export means, while the cluster works. */
-import { nodeAccess } from '../../../config/command-flags.ts';
+import { connectionSettings } from '../../../config/command-flags.ts';
 import { type Mode, modes } from '../../../raft/types.ts';
 import { requestCluster, type ClusterStatus } from '../../client/ask-cluster.ts';
 import { command, CommandError } from '../../command.ts';
@@ -19,7 +19,7 @@ export const clusterMode = command({
   command: 'mode <mode>',
   describe: 'Switch what an acknowledged export means: cp (a majority has it) or ap (one node has it)',
   args: { mode: modes.join(' or ') },
-  settings: nodeAccess,
+  settings: connectionSettings,
   epilogue: `${manualPage('modes')} says what each mode promises, and when to choose it.`,
   run: async ({ url }, argv) => {
     const mode = modes.find((one) => one === argv['mode']);

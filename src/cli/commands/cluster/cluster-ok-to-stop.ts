@@ -3,7 +3,7 @@
  * keeps its majority however many nodes are to be restarted.
  */
 import { setTimeout as pause } from 'node:timers/promises';
-import { stopSettings } from '../../../config/command-flags.ts';
+import { okToStopSettings } from '../../../config/command-flags.ts';
 import { command, CommandError } from '../../command.ts';
 import { fetchJson } from '../../client/fetch-json.ts';
 
@@ -12,7 +12,7 @@ const askEveryMs = 500;
 export const clusterOkToStop = command({
   command: 'ok-to-stop',
   describe: 'Wait until a node may stop: one at a time, and only if the others go on',
-  settings: stopSettings,
+  settings: okToStopSettings,
   epilogue:
     'The exit code is 0 if the node may stop. After its restart, the next node may stop as soon as it is ready.',
   run: async ({ url, wait: waitMs, all }) => {

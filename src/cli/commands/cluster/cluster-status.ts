@@ -1,5 +1,5 @@
 /** `quorate cluster status`: the nodes, the leader, and how far each node is. */
-import { nodeAccess } from '../../../config/command-flags.ts';
+import { connectionSettings } from '../../../config/command-flags.ts';
 import { formatAge, formatBytes } from '../../../config/flag-values.ts';
 import type { RetentionStatus } from '../../../replication/maintenance/expiry.ts';
 import type { MemberStatus } from '../../../replication/membership/status.ts';
@@ -25,7 +25,7 @@ ${manualPage('health')} tells more.`;
 export const clusterStatus = command({
   command: 'status',
   describe: 'Show the nodes of the cluster, the leader, and the health of each node',
-  settings: nodeAccess,
+  settings: connectionSettings,
   epilogue: columnsExplained,
   run: async ({ url }) => {
     const status = await requestCluster(url);

@@ -1,12 +1,12 @@
 /** `quorate ready`: says whether a node is ready, also by its exit code. The container image checks its health with it. */
-import { nodeAccess } from '../../../config/command-flags.ts';
+import { connectionSettings } from '../../../config/command-flags.ts';
 import { command } from '../../command.ts';
 import { fetchJson } from '../../client/fetch-json.ts';
 
 export const ready = command({
   command: 'ready',
   describe: 'Check that a node takes spans and answers lookups. If it does not, the exit code is 1',
-  settings: nodeAccess,
+  settings: connectionSettings,
   run: async ({ url }) => {
     await fetchJson(url, '/readyz');
     process.stdout.write(`The node at ${url} is ready.\n`);

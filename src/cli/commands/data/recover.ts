@@ -3,7 +3,7 @@
  * cluster of one node from the longest log. It reads copies of the directories, and refuses to work while anything
  * answers at the address of a voter. docs/recover.md is the runbook.
  */
-import { type Given, recoverSettings } from '../../../config/command-flags.ts';
+import { type ResolvedSettings, recoverSettings } from '../../../config/command-flags.ts';
 import { ConfigError } from '../../../config/settings.ts';
 import { addressIn, formatAddress } from '../../../platform/pipe.ts';
 import { withDirectoryCopy } from '../../../platform/real/directory-copy.ts';
@@ -22,7 +22,7 @@ import { manualPage } from '../../../common/own-files.ts';
 /** A voter that does not answer within this time counts as stopped. docs/recover.md asks the operator to make sure. */
 const answerMs = 3_000;
 
-type RecoverSettings = Given<typeof recoverSettings>;
+type RecoverSettings = ResolvedSettings<typeof recoverSettings>;
 type Source = Awaited<ReturnType<typeof readRecoverySource>>;
 
 export const recover = command({

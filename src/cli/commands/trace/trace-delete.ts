@@ -3,7 +3,7 @@
  * that once the user has typed the number. It prints every coverage gap, and exits with code 1 if a match may remain readable.
  */
 import { readGaps, summarizeGaps } from '../../../api/deletion/gaps.ts';
-import { deleteSettings, type Given } from '../../../config/command-flags.ts';
+import { deleteSettings, type ResolvedSettings } from '../../../config/command-flags.ts';
 import { ConfigError } from '../../../config/settings.ts';
 import type { DeletablePart, DeletableTraces, DeletionGap, DeletionResult } from '../../../common/http-answers.ts';
 import { limits } from '../../../common/limits.ts';
@@ -19,7 +19,7 @@ import { tellMistake } from './query-mistake.ts';
 import { clean } from '../../output/terminal-text.ts';
 import { queryString } from '../../client/trace-pages.ts';
 
-type DeleteSettings = Given<typeof deleteSettings>;
+type DeleteSettings = ResolvedSettings<typeof deleteSettings>;
 
 const path = '/api/v1/deletions';
 /** While a node reads the archive, it has nothing to say. The log has to take the ids of all traces. */

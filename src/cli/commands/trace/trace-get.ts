@@ -3,7 +3,7 @@ import { describeFaults } from '../../../common/archive-faults.ts';
 import { shorterThan } from '../../../common/duration-quantile.ts';
 import { slowerText, usualCallsMin } from '../../../common/format.ts';
 import type { UsualCalls } from '../../../common/http-answers.ts';
-import { clientSettings } from '../../../config/command-flags.ts';
+import { traceGetSettings } from '../../../config/command-flags.ts';
 import { encodingJson } from '../../../otlp/json/json-encode.ts';
 import { iterateSpans, type DecodedSpan } from '../../../otlp/read-trace.ts';
 import { invalidTraceIdMessage, extractTraceId } from '../../../otlp/trace-id.ts';
@@ -27,7 +27,7 @@ export const traceGet = command({
   command: 'get <trace-id>',
   describe: 'Show one trace',
   args: { 'trace-id': 'As any tool shows it: hex digits, a UUID, or a whole traceparent' },
-  settings: clientSettings,
+  settings: traceGetSettings,
   run: async ({ url, consistency, format, json }, argv) => {
     const given = String(argv['trace-id']);
     const traceId = extractTraceId(given);

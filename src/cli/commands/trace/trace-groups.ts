@@ -1,5 +1,5 @@
 /** `quorate trace search --by KEY`: the matching spans by the values of a field or an attribute. */
-import type { Given, searchSettings } from '../../../config/command-flags.ts';
+import type { ResolvedSettings, searchSettings } from '../../../config/command-flags.ts';
 import { countedText, formatDuration } from '../../../common/format.ts';
 import { callsOf, errorsOf, groupOrders } from '../../../common/group-orders.ts';
 import type { CountedGroup, GroupsAnswer } from '../../../common/http-answers.ts';
@@ -28,7 +28,7 @@ export function failedText(failed: number, total: number): string {
   return failed === 0 ? '-' : percent < 0.1 ? '<0.1 %' : `${percent.toFixed(1)} %`;
 }
 
-type Settings = Pick<Given<typeof searchSettings>, 'url' | 'sort' | 'json' | 'limit'>;
+type Settings = Pick<ResolvedSettings<typeof searchSettings>, 'url' | 'sort' | 'json' | 'limit'>;
 
 export async function showGroups(by: string, parameters: SearchParameters, settings: Settings): Promise<void> {
   const { url, sort, json, limit } = settings;

@@ -1,6 +1,6 @@
 /** `quorate trace prove`: a file by which an auditor can check an archived trace without a node. */
 import { describeFaults, type FileFault } from '../../../common/archive-faults.ts';
-import { nodeAccess } from '../../../config/command-flags.ts';
+import { connectionSettings } from '../../../config/command-flags.ts';
 import { invalidTraceIdMessage, extractTraceId } from '../../../otlp/trace-id.ts';
 import { command, CommandError } from '../../command.ts';
 import { counted } from './deletions.ts';
@@ -23,7 +23,7 @@ export const traceProve = command({
   command: 'prove <trace-id>',
   describe: 'Print a proof of an archived trace, for an auditor',
   args: { 'trace-id': 'As any tool shows it: hex digits, a UUID, or a whole traceparent' },
-  settings: nodeAccess,
+  settings: connectionSettings,
   examples: { '$0 trace prove TRACE_ID > trace.proof': '' },
   run: async ({ url }, argv) => {
     const given = String(argv['trace-id']);

@@ -1,7 +1,7 @@
 /** `quorate trace search`: the traces that match a query, as a table that fills while they are found. */
 import { describeFaults } from '../../../common/archive-faults.ts';
 import type { FoundTrace } from '../../../common/http-answers.ts';
-import { type Given, searchSettings } from '../../../config/command-flags.ts';
+import { type ResolvedSettings, searchSettings } from '../../../config/command-flags.ts';
 import { ConfigError } from '../../../config/settings.ts';
 import { ask } from '../../output/ask-user.ts';
 import { command, CommandError, wordsOf } from '../../command.ts';
@@ -69,7 +69,7 @@ export const traceSearch = command({
   },
 });
 
-type SearchSettings = Given<typeof searchSettings>;
+type SearchSettings = ResolvedSettings<typeof searchSettings>;
 
 const sizeText = (bytes: number): string =>
   bytes < 1e9 ? `${Math.ceil(bytes / 1e6)} MB` : `${(bytes / 1e9).toFixed(1)} GB`;

@@ -11,7 +11,7 @@ import {
   type BucketSettings,
   resolveBucketSettings,
 } from '../../../../src/archive/process/object-store/bucket-settings.ts';
-import { parsePlace } from '../../../../src/config/archive-flags.ts';
+import { parseArchiveLocation } from '../../../../src/config/archive-flags.ts';
 import { assertParsed } from '../../../../src/config/settings.ts';
 import { directoryForTest } from '../../../support/for-test.ts';
 import { errorResponse, MockBucket, type MockRequest } from './mock-bucket.ts';
@@ -162,7 +162,7 @@ test.for(['s3://traces/quorate/', 's3://traces//quorate', 's3://traces/quorate//
 
 test('credentials in --archive are rejected without being repeated', () => {
   const text = 's3://KEY:hunter2+/x@eu-west-1/traces';
-  expect(() => assertParsed(parsePlace(text), '--archive', text)).toThrow(
+  expect(() => assertParsed(parseArchiveLocation(text), '--archive', text)).toThrow(
     /^--archive: "s3:\/\/\*\*\*@eu-west-1\/traces" must not contain credentials/,
   );
 });

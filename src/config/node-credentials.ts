@@ -1,10 +1,10 @@
-/** The flags by which a command, or a gateway, gets into a node. */
+/** The flags for the credentials with which a command or a gateway connects to a node. */
 import { join } from 'node:path';
 import { parseFile } from './node-flags.ts';
 import { ConfigError, readSettings, type Setting, type SettingSources } from './settings.ts';
 import { parseDirectory } from './tls-flags.ts';
 
-export const accessSettings = {
+export const credentialSettings = {
   'token-file': {
     placeholder: 'FILE',
     description: 'File with a token, for nodes with --auth.',
@@ -25,20 +25,20 @@ export const accessSettings = {
   },
 } as const satisfies Record<string, Setting<unknown>>;
 
-export interface NodeAccess {
+export interface NodeCredentials {
   readonly token: string | null;
-  /** The authorities that the command trusts, as PEM; null: those that everybody trusts. */
+  /** The trusted CAs as PEM, or null for the system CAs. */
   readonly ca: string | null;
-  /** What the command shows to the nodes, as PEM. */
+  /** The client certificate and its key, as PEM. */
   readonly certificate: { readonly cert: string; readonly key: string } | null;
 }
 
-/** What is in the files that say how to get into a node. Throws ConfigError, which never quotes a file. */
-export function readNodeAccess({ flags, environment, readFile }: SettingSources): NodeAccess {
-  const given = Object.fromEntries(Object.keys(accessSettings).map((name) => [name, flags[name]]));
-  const { values } = readSettings(accessSettings, { flags: given, environment, readFile });
+/** Reads the credential files. Throws ConfigError, which never quotes their contents. */
+export function readNodeCredentials({ flags, environment, readFile }: SettingSources): NodeCredentials {
+  const credentialFlags = Object.fromEntries(Object.keys(credentialSettings).map((name) => [name, flags[name]]));
+  const { values } = readSettings(credentialSettings, { flags: credentialFlags, environment, readFile });
   const { 'token-file': tokenFile, 'ca-file': caFile, certificate } = values;
-  const textIn = (name: string, file: string): string => {
+  const readText = (name: string, file: string): string => {
     try {
       return readFile(file).trim();
     } catch (error) {
@@ -47,23 +47,24 @@ export function readNodeAccess({ flags, environment, readFile }: SettingSources)
       );
     }
   };
-  const token = tokenFile === undefined ? null : textIn('token-file', tokenFile);
+  const token = tokenFile === undefined ? null : readText('token-file', tokenFile);
   if (token !== null && !/^[\w.~+/-]+=*$/.test(token))
     throw new ConfigError(
       `--token-file: the file ${tokenFile} does not hold one token and nothing else. Write the token there alone, without quotes.`,
     );
-  /** Windows exports certificates in binary, unless it is told otherwise. */
-  const pemIn = (name: string, file: string): string => {
-    const text = textIn(name, file);
+  /** Checks the format, because Windows exports certificates as DER by default. */
+  const readPem = (name: string, file: string): string => {
+    const text = readText(name, file);
     if (text.includes('-----BEGIN ')) return text;
     throw new ConfigError(
       `--${name}: the file ${file} is not PEM, which begins with -----BEGIN. Give a PEM file: \`openssl x509 -inform der -in FILE\` makes one from a binary certificate.`,
     );
   };
-  const own = (name: string): string => pemIn('certificate', join(certificate ?? '', name));
+  const readCertificateFile = (name: string): string => readPem('certificate', join(certificate ?? '', name));
   return {
     token,
-    ca: caFile === undefined ? null : pemIn('ca-file', caFile),
-    certificate: certificate === undefined ? null : { cert: own('tls.crt'), key: own('tls.key') },
+    ca: caFile === undefined ? null : readPem('ca-file', caFile),
+    certificate:
+      certificate === undefined ? null : { cert: readCertificateFile('tls.crt'), key: readCertificateFile('tls.key') },
   };
 }

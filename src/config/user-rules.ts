@@ -1,0 +1,56 @@
+/**
+ * Parses the `people` list of the `--auth` file, which grants permissions to users that an identity provider
+ * authenticates (`--oidc`). A rule matches a user who meets all of its conditions. A user gets the union of the
+ * permissions of all matching rules.
+ */
+import { type Permissions, parsePermissions } from './client-roles.ts';
+import { expectList, expectObject } from './json-file.ts';
+import { ConfigError } from './settings.ts';
+
+export interface UserRule extends Permissions {
+  /** The required issuer, or null for the first issuer in the `--oidc` file. */
+  readonly issuer: string | null;
+  /** The user must have one of these names. Null matches any name. */
+  readonly names: ReadonlySet<string> | null;
+  /** The user must be in one of these groups. Null matches any user. */
+  readonly groups: ReadonlySet<string> | null;
+  /** For each claim, the user must have one of these values. */
+  readonly claims: ReadonlyMap<string, ReadonlySet<string>>;
+}
+
+const maxRules = 1_000;
+
+/** Throws ConfigError. */
+export function parseUserRules(value: unknown): readonly UserRule[] {
+  const entries = expectList(value, 'people');
+  if (entries.length > maxRules) throw new ConfigError(`there are more than ${maxRules} people`);
+  return entries.map((item, index) => {
+    const path = `people[${index}]`;
+    const entry = expectObject(item, path, ['person', 'group', 'claims', 'issuer', 'roles', 'services']);
+    const readValues = (key: 'person' | 'group'): ReadonlySet<string> | null =>
+      entry[key] === undefined ? null : parseStringSet(entry[key], `${path}.${key}`);
+    const names = readValues('person');
+    const groups = readValues('group');
+    const claims = parseClaims(entry['claims'] ?? {}, `${path}.claims`);
+    // A rule without conditions would match every user of the issuer, such as every Google account.
+    if (names === null && groups === null && claims.size === 0)
+      throw new ConfigError(`${path} says nothing of who it is for: give it a person, a group or claims`);
+    const issuer = entry['issuer'] ?? null;
+    if (issuer !== null && typeof issuer !== 'string') throw new ConfigError(`${path}.issuer must be a text`);
+    return { issuer, names, groups, claims, ...parsePermissions(entry, path) };
+  });
+}
+
+function parseClaims(value: unknown, path: string): ReadonlyMap<string, ReadonlySet<string>> {
+  if (typeof value !== 'object' || value === null || Array.isArray(value))
+    throw new ConfigError(`${path} must be an object with claims and their values, such as { "department": "shop" }`);
+  return new Map(Object.entries(value).map(([name, claimValues]) => [name, parseStringSet(claimValues, path)]));
+}
+
+function parseStringSet(value: unknown, path: string): ReadonlySet<string> {
+  const list = expectList(value, path);
+  const values = list.filter((item) => typeof item === 'string' && item !== '');
+  if (values.length === 0 || values.length < list.length)
+    throw new ConfigError(`${path} must be a text or a list of texts`);
+  return new Set(values as string[]);
+}
